@@ -220,6 +220,10 @@ paths:
           in: query
           description: Return only the span with this ID and its descendants.
           schema: {type: string, pattern: "^[0-9a-fA-F]{16}$"}
+        - name: logs
+          in: query
+          description: Also list the log records of the trace or, with `below`, those of the returned spans.
+          schema: {type: boolean, default: false}
       responses:
         "200":
           description: The outline.
@@ -271,6 +275,8 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Tenant"
         - $ref: "#/components/parameters/AllowPartial"
+        - $ref: "#/components/parameters/Environment"
+        - $ref: "#/components/parameters/Namespace"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Fields"
@@ -344,6 +350,8 @@ paths:
       description: Give both `start` and `end`, or `since`. Spans must start in this range, without its end. Unknown parameters are refused.
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Environment"
+        - $ref: "#/components/parameters/Namespace"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - name: q
@@ -439,6 +447,8 @@ paths:
         - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/TagScope"
         - $ref: "#/components/parameters/TagFilter"
+        - $ref: "#/components/parameters/Environment"
+        - $ref: "#/components/parameters/Namespace"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/TagLimit"
@@ -468,6 +478,8 @@ paths:
         - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/TagScope"
         - $ref: "#/components/parameters/TagFilter"
+        - $ref: "#/components/parameters/Environment"
+        - $ref: "#/components/parameters/Namespace"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/TagLimit"
@@ -497,6 +509,8 @@ paths:
         - $ref: "#/components/parameters/Tenant"
         - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/TagFilter"
+        - $ref: "#/components/parameters/Environment"
+        - $ref: "#/components/parameters/Namespace"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/TagLimit"
@@ -526,6 +540,8 @@ paths:
         - $ref: "#/components/parameters/Tenant"
         - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/TagFilter"
+        - $ref: "#/components/parameters/Environment"
+        - $ref: "#/components/parameters/Namespace"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/TagLimit"
@@ -555,6 +571,8 @@ paths:
         - $ref: "#/components/parameters/Tenant"
         - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/MetricsQuery"
+        - $ref: "#/components/parameters/Environment"
+        - $ref: "#/components/parameters/Namespace"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Since"
@@ -592,6 +610,8 @@ paths:
         - $ref: "#/components/parameters/Tenant"
         - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/MetricsQuery"
+        - $ref: "#/components/parameters/Environment"
+        - $ref: "#/components/parameters/Namespace"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Since"
@@ -623,11 +643,14 @@ paths:
       parameters:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
         - {"name":"baseline_start","in":"query","required":false,"description":"The start of a normal time to compare with; by default, at least the hour before the range.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"baseline_end","in":"query","required":false,"description":"Its end. Required with `baseline_start`.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"service","in":"query","required":false,"description":"Only this service, and its dependencies in both directions.","schema":{"type":"string"}}
       responses:
         "200": {"description":"The changes within a time range. Each `_total` is the length of a list before it was cut.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ChangesResponse"}}}}
@@ -641,17 +664,20 @@ paths:
     get:
       operationId: "diagnose"
       summary: "Find out why requests are slow or fail"
-      description: "The time range and the baseline can each be up to two days long."
+      description: "A range of more than six hours is compared in steps of several minutes."
       tags: ["Metrics"]
       x-permission: "read"
       parameters:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
         - {"name":"baseline_start","in":"query","required":false,"description":"The start of a normal time to compare with; by default, at least the hour before the range.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"baseline_end","in":"query","required":false,"description":"Its end. Required with `baseline_start`.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"service","in":"query","required":false,"description":"Only calls of this service, and what they lead to.","schema":{"type":"string"}}
         - {"name":"q","in":"query","required":false,"description":"A TraceQL filter for the affected requests, instead of `service`.","schema":{"type":"string"}}
         - {"name":"about","in":"query","required":false,"description":"By default, whatever got worse.","schema":{"$ref":"#/components/schemas/Symptom"}}
@@ -674,12 +700,16 @@ paths:
       parameters:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
         - {"name":"baseline_start","in":"query","required":false,"description":"The start of a normal time to compare with; by default, at least the hour before the range.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"baseline_end","in":"query","required":false,"description":"Its end. Required with `baseline_start`.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"service","in":"query","required":false,"description":"Only failures that began in this service.","schema":{"type":"string"}}
+        - {"name":"peer","in":"query","required":false,"description":"Only failed calls to this database, host or queue.","schema":{"type":"string"}}
         - {"name":"q","in":"query","required":false,"description":"Only failures in traces that match this TraceQL filter.","schema":{"type":"string"}}
         - {"name":"limit","in":"query","required":false,"description":"The maximum number of groups.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":100}}
       responses:
@@ -700,11 +730,13 @@ paths:
       parameters:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"service","in":"query","required":false,"description":"Only this service, with its operations.","schema":{"type":"string"}}
-        - {"name":"environment","in":"query","required":false,"description":"Only the spans of this environment.","schema":{"type":"string"}}
       responses:
         "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceHealthResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
@@ -723,13 +755,68 @@ paths:
       parameters:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"name","in":"query","required":false,"description":"Only the nodes of this name, with all their edges.","schema":{"type":"string"}}
         - {"name":"kind","in":"query","required":false,"description":"Only the nodes of this kind, with all their edges.","schema":{"$ref":"#/components/schemas/NodeKind"}}
+        - {"name":"details","in":"query","required":false,"description":"Adds percentiles and operations. It needs `name`.","schema":{"type":"boolean"}}
       responses:
         "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceGraphResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/service-history:
+    get:
+      operationId: "getServiceHistory"
+      summary: "Get the requests, errors and latency of some nodes of the service graph over time"
+      description: "The time range is widened to whole minutes."
+      tags: ["Metrics"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"name","in":"query","required":false,"description":"The name of a node. Repeat it for several. By default, all services.","schema":{"type":"array","items":{"type":"string"},"maxItems":50}}
+        - {"name":"kind","in":"query","required":false,"description":"By default, `service`.","schema":{"$ref":"#/components/schemas/NodeKind"}}
+        - {"name":"steps","in":"query","required":false,"description":"About how many steps there are at most.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":360,"default":90}}
+      responses:
+        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceHistoryResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/scopes:
+    get:
+      operationId: "listScopes"
+      summary: "List the environments and namespaces that have spans"
+      description: ""
+      tags: ["Metrics"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
+      responses:
+        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ScopesResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -746,6 +833,9 @@ paths:
       parameters:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
       responses:
         "200": {"description":"The SLOs from files and those set by API.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/SlosResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
@@ -950,6 +1040,8 @@ paths:
           in: query
           description: Delete all traces that match this TraceQL query, optionally between `start` and `end`.
           schema: {type: string}
+        - $ref: "#/components/parameters/Environment"
+        - $ref: "#/components/parameters/Namespace"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - name: series
@@ -973,6 +1065,8 @@ paths:
               properties:
                 traceID: {type: array, maxItems: 1000, items: {$ref: "#/components/schemas/TraceId"}}
                 q: {type: string}
+                environment: {type: string}
+                namespace: {type: string}
                 start: {$ref: "#/components/schemas/Time"}
                 end: {$ref: "#/components/schemas/Time"}
                 series: {type: array, maxItems: 100, items: {type: string}}
@@ -1676,6 +1770,21 @@ components:
         With `false`, the request fails with 503 or 422 if its response would be partial. That is the default for
         Grafana's alert rules, and for searches with `querier.partial_search_enabled=false`.
       schema: {type: boolean}
+    MaxAge:
+      name: max_age
+      in: query
+      description: Accepts the response to an equal request whose query began up to this long ago; at most `1m`.
+      schema: {type: string, examples: [30s]}
+    Environment:
+      name: environment
+      in: query
+      description: Limits the spans that `q` matches to this deployment environment, or with `<none>` to those without one.
+      schema: {type: string}
+    Namespace:
+      name: namespace
+      in: query
+      description: The same for `service.namespace`.
+      schema: {type: string}
     Fields:
       name: X-Clew-Fields
       in: header
@@ -2022,7 +2131,8 @@ components:
         unit: {"$ref":"#/components/schemas/CauseUnit"}
         from: {"type":"number","format":"double"}
         to: {"type":"number","format":"double"}
-        requests: {"type":"integer","format":"int64","minimum":0,"description":"Their number while the cause lasted."}
+        requests: {"type":"integer","format":"int64","minimum":0,"description":"Their number while the cause lasted, including those that went well."}
+        failed: {"type":"integer","format":"int64","minimum":0,"description":"For `error_rate`, how many of them failed."}
       required: ["service","operation","figure","unit","from","to","requests"]
       description: "The requests that suffer most from a cause, and a figure of theirs that moved."
     CauseKind:
@@ -2040,12 +2150,15 @@ components:
       type: "object"
       properties:
         service: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
         kind: {"$ref":"#/components/schemas/CauseKind"}
         operation: {"type":"string"}
         caller: {"type":"string","description":"The caller if calls are the problem, or the producer of a queue. Otherwise empty."}
         about: {"$ref":"#/components/schemas/Symptom"}
         since: {"type":"string","format":"date-time"}
         until: {"type":"string","format":"date-time"}
+        ended: {"type":"boolean","description":"True if it ended at `until`, before the end of the time range."}
         summary: {"type":"string","description":"This cause and its evidence in one sentence."}
         callee: {"type":"string","description":"For `wait`, the service whose calls are waited for."}
         queue: {"type":"string","description":"For `queue`, its name."}
@@ -2073,6 +2186,8 @@ components:
         retried: {"type":"boolean","description":"Whether the calls are repeated after they have failed."}
         timeout_ms: {"type":"number","format":"double","description":"The duration after which the failed spans give up, if they time out."}
         slow_span: {"type":"string","description":"The name of a span within the visit or call that has most of the added time."}
+        statement: {"type":"string","description":"The database query that has most of the added time, calls or failures."}
+        waits_for_server: {"type":"boolean","description":"For `call`, true if the added time passes before the service starts on a request."}
         only: {"type":"array","items":{"$ref":"#/components/schemas/DistinctiveValue"}}
         combination: {"type":"boolean","description":"Whether the first two values of `only` are needed together."}
         query: {"type":"string","description":"TraceQL that finds the affected spans."}
@@ -2105,9 +2220,11 @@ components:
         dependencies_total: {"type":"integer","format":"int64","minimum":0}
         operations: {"type":"array","items":{"$ref":"#/components/schemas/PresenceEvent"},"maxItems":200}
         operations_total: {"type":"integer","format":"int64","minimum":0}
+        estimated: {"type":"boolean","description":"Whether some figures are extrapolated from sampling weights."}
+        suggestion: {"type":"string","description":"Set if the service, namespace, environment or tenant has no spans: what may have been meant."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
-      required: ["start","end","baseline_start","baseline_end","step_seconds","releases","releases_total","services","services_total","dependencies","dependencies_total","operations","operations_total"]
+      required: ["start","end","baseline_start","baseline_end","step_seconds","releases","releases_total","services","services_total","dependencies","dependencies_total","operations","operations_total","estimated"]
       description: "The changes within a time range. Each `_total` is the length of a list before it was cut."
     ClusterClocks:
       type: "object"
@@ -2180,9 +2297,10 @@ components:
       type: "object"
       properties:
         service: {"type":"string"}
+        namespace: {"type":"string"}
         environment: {"type":"string","description":"Empty if the spans name none."}
         version: {"type":"string"}
-        previous_version: {"type":"string","description":"Empty if the spans had no version before."}
+        previous_version: {"type":"string","description":"The version that it replaced. Empty if the spans had no version before."}
         attribute: {"type":"string","description":"The attribute with the version, in TraceQL syntax."}
         rollback: {"type":"boolean","description":"Whether the version was seen before the previous one."}
         since: {"type":"string","format":"date-time"}
@@ -2193,6 +2311,18 @@ components:
         operations_total: {"type":"integer","format":"int64","minimum":0}
       required: ["service","environment","version","previous_version","attribute","rollback","since","share","series","verdict","operations","operations_total"]
       description: "A release, with the new version compared to the old one."
+    ConsumerLag:
+      type: "object"
+      properties:
+        kind: {"$ref":"#/components/schemas/NodeKind"}
+        name: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
+        mean_ms: {"type":["number","null"],"format":"double","description":"Over the whole range."}
+        series_ms: {"type":"array","items":{"type":["number","null"],"format":"double"},"description":"The mean in each step."}
+        sampled: {"type":"boolean","description":"Whether it is estimated from a sample, as for producers in other traces."}
+      required: ["kind","name","mean_ms","series_ms","sampled"]
+      description: "How long messages waited, from the end of the producer's span to the start of the consumer's."
     DeletionList:
       type: "object"
       properties:
@@ -2231,9 +2361,12 @@ components:
         start: {"type":"string","format":"date-time"}
         end: {"type":"string","format":"date-time"}
         changed: {"$ref":"#/components/schemas/RequestChange"}
-        causes: {"type":"array","items":{"$ref":"#/components/schemas/CauseReport"},"description":"The clearest first. Empty if nothing stands out."}
+        causes: {"type":"array","items":{"$ref":"#/components/schemas/CauseReport"},"description":"The most harmful first, and those that are over last. Empty if nothing stands out."}
         explained: {"type":"number","format":"double","description":"The share of the change that the causes explain."}
         verdict: {"type":"string","description":"The result in one sentence."}
+        environment: {"type":"string","description":"The one that `verdict` and `changed` are about, if there are several."}
+        suggestion: {"type":"string","description":"What may have been meant, if the service, the scope or the tenant has no spans."}
+        estimated: {"type":"boolean","description":"True if counts are estimates, because senders sample."}
         affected: {"description":"That of the first cause.","$ref":"#/components/schemas/CauseImpact"}
         series: {"description":"That of the first cause or, without causes, of all requests.","$ref":"#/components/schemas/FigureSeries"}
         silent_since: {"type":"string","description":"Only if all traffic has stopped.","format":"date-time"}
@@ -2277,33 +2410,40 @@ components:
       type: "object"
       properties:
         service: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
         operation: {"type":"string"}
         count: {"type":"integer","format":"int64","minimum":0}
       required: ["service","operation","count"]
+      description: "What tells a service from others of its name."
     ErrorGroupSummary:
       type: "object"
       properties:
         id: {"type":"string","description":"The same in every response."}
         service: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
         operation: {"type":"string"}
         exception_type: {"type":"string","description":"Empty if the spans have none."}
-        message: {"type":"string","description":"The first line of the message, with `*` for the parts that vary."}
+        message: {"type":"string","description":"The start of the message, with `*` for the parts that vary."}
         example_message: {"type":"string","description":"The message of the first example, up to 1,000 characters."}
+        frames: {"type":"array","items":{"type":"string"},"description":"The top frames of the application, the innermost first."}
+        unavailable: {"type":"boolean","description":"Whether the type and the message are unknown, because no span of the group could be read."}
         count: {"type":"integer","format":"int64","minimum":0}
         baseline_count: {"type":"integer","format":"int64","minimum":0}
         sampled: {"type":"boolean","description":"Whether the counts of this group are estimates."}
-        new: {"type":"boolean"}
+        new: {"type":"boolean","description":"Not seen for a week or, if the request chose a baseline, not seen in that."}
         trend: {"$ref":"#/components/schemas/ErrorTrend"}
         series: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The count in each step, from `start`."}
         first_seen: {"type":"string","description":"In the time range or the baseline.","format":"date-time"}
         last_seen: {"type":"string","format":"date-time"}
         versions: {"type":"array","items":{"$ref":"#/components/schemas/VersionCount"},"description":"The ten most frequent."}
-        entry_points: {"type":"array","items":{"$ref":"#/components/schemas/EntryPointCount"},"description":"The ten most frequent topmost spans above the failures."}
+        entry_points: {"type":"array","items":{"$ref":"#/components/schemas/EntryPointCount"},"description":"The ten most frequent endpoints of the requests that had the failures."}
         examples: {"type":"array","items":{"$ref":"#/components/schemas/SpanReference"},"description":"The newest failures from up to three traces."}
         query: {"type":"string","description":"TraceQL that finds the failed spans."}
         peer: {"type":"string","description":"The server without spans that the failed call went to."}
-      required: ["id","service","operation","exception_type","message","example_message","count","baseline_count","sampled","new","trend","series","first_seen","last_seen","versions","entry_points","examples","query"]
-      description: "Failures that began in the same operation, with the same exception and message."
+      required: ["id","service","operation","exception_type","message","example_message","frames","unavailable","count","baseline_count","sampled","new","trend","series","first_seen","last_seen","versions","entry_points","examples","query"]
+      description: "Failures that began in the same operation, with the same exception, frames and message."
     ErrorTrend:
       type: "string"
       enum: ["new","rising","steady","falling"]
@@ -2318,11 +2458,13 @@ components:
         step_seconds: {"type":"integer","format":"int64","minimum":0}
         total: {"type":"integer","format":"int64","minimum":0,"description":"The failures in all groups, including those beyond `limit`."}
         groups_total: {"type":"integer","format":"int64","minimum":0}
-        sampled: {"type":"boolean","description":"Whether some counts are estimates."}
+        sampled: {"type":"boolean","description":"Whether some counts are estimates, because not all failures could be read."}
+        estimated: {"type":"boolean","description":"Whether counts use the weights of senders that sample."}
+        suggestion: {"type":"string","description":"What to try instead, if the service, the scope or the tenant has no spans at all."}
         groups: {"type":"array","items":{"$ref":"#/components/schemas/ErrorGroupSummary"},"description":"New and rising groups first, then the most frequent."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
-      required: ["start","end","baseline_start","baseline_end","step_seconds","total","groups_total","sampled","groups"]
+      required: ["start","end","baseline_start","baseline_end","step_seconds","total","groups_total","sampled","estimated","groups"]
       description: "The failures within a time range."
     ExplainedQuery:
       type: "object"
@@ -2424,6 +2566,13 @@ components:
       type: "object"
       properties:
         values: {"type":"array","items":{"$ref":"#/components/schemas/KeyValue"}}
+    LatencyPercentiles:
+      type: "object"
+      properties:
+        p50_ms: {"type":"number","format":"double"}
+        p99_ms: {"type":"number","format":"double"}
+      required: ["p50_ms","p99_ms"]
+      description: "Of the whole range, and accurate to 1 %."
     LatencyShift:
       type: "object"
       properties:
@@ -2514,6 +2663,20 @@ components:
         newest: {"type":"integer","format":"int64","minimum":0}
       required: ["oldest","newest"]
       description: "The feature levels that a node supports."
+    NodeHistory:
+      type: "object"
+      properties:
+        kind: {"$ref":"#/components/schemas/NodeKind"}
+        name: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
+        requests: {"type":"array","items":{"type":"number","format":"double"}}
+        failures: {"type":"array","items":{"type":"number","format":"double"}}
+        p50_ms: {"type":"array","items":{"type":["number","null"],"format":"double"}}
+        p99_ms: {"type":"array","items":{"type":["number","null"],"format":"double"}}
+        consumers: {"type":"array","items":{"$ref":"#/components/schemas/ConsumerLag"},"description":"Only queues have any. The busiest come first."}
+      required: ["kind","name","requests","failures","p50_ms","p99_ms","consumers"]
+      description: "The figures of a node in each step. Durations are null without requests."
     NodeKind:
       type: "string"
       enum: ["service","database","queue","host"]
@@ -2528,6 +2691,7 @@ components:
         span: {"type":"array","items":{"type":"integer","format":"int64","minimum":0}}
         name: {"type":"array","items":{"type":"integer","format":"int64","minimum":0}}
         time: {"type":"array","items":{"type":"integer","format":"int64","minimum":0}}
+        severity: {"type":"array","items":{"type":"integer","format":"int32"},"description":"The severity number of a log record, or -1 for another event. Only if there are records."}
       required: ["span","name","time"]
       description: "One list for each property, as for spans."
     OutlineResponse:
@@ -2542,6 +2706,7 @@ components:
         spans: {"$ref":"#/components/schemas/OutlineSpans"}
         events: {"$ref":"#/components/schemas/OutlineEvents"}
         links: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The indices of the spans with links to other traces."}
+        logs: {"description":"Only with `logs=true`.","$ref":"#/components/schemas/TraceLogs"}
         weight: {"type":"integer","format":"int64","minimum":0,"description":"Only for sampled traces: how many traces this one stands for."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
@@ -2626,7 +2791,10 @@ components:
       type: "object"
       properties:
         caller: {"type":"string","description":"Only for dependencies."}
+        caller_namespace: {"type":"string"}
         service: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
         operation: {"type":"string","description":"Only for operations."}
         change: {"$ref":"#/components/schemas/PresenceTransition"}
         at: {"type":"string","format":"date-time"}
@@ -2672,9 +2840,10 @@ components:
       type: "object"
       properties:
         service: {"type":"string"}
+        namespace: {"type":"string"}
         environment: {"type":"string","description":"Empty if the spans name none."}
         version: {"type":"string"}
-        previous_version: {"type":"string","description":"Empty if the spans had no version before."}
+        previous_version: {"type":"string","description":"The version that it replaced. Empty if the spans had no version before."}
         attribute: {"type":"string","description":"The attribute with the version, in TraceQL syntax."}
         rollback: {"type":"boolean","description":"Whether the version was seen before the previous one."}
         since: {"type":"string","format":"date-time"}
@@ -2703,6 +2872,8 @@ components:
       type: "object"
       properties:
         name: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
         unit: {"$ref":"#/components/schemas/TrafficUnit"}
         requests: {"type":"number","format":"double"}
         failures: {"type":"number","format":"double"}
@@ -2734,12 +2905,26 @@ components:
         warnings: {"type":"array","items":{"type":"string"},"description":"Ignored in requests, so that a response can be edited and sent back.","readOnly":true}
       required: ["rules"]
       description: "The rules of a tenant, with the same keys as in the settings."
+    ScopeLabels:
+      type: "object"
+      properties:
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
+      description: "What tells a service from others of its name."
     ScopeTags:
       type: "object"
       properties:
         name: {"type":"string"}
         tags: {"type":"array","items":{"type":"string"}}
       required: ["name","tags"]
+    ScopesResponse:
+      type: "object"
+      properties:
+        scopes: {"type":"array","items":{"$ref":"#/components/schemas/ScopeLabels"},"description":"Each combination once."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["scopes"]
+      description: "The fields with which a response says that it is incomplete."
     SearchErrorEvent:
       type: "object"
       properties:
@@ -2779,6 +2964,7 @@ components:
         requests: {"type":"number","format":"double"}
         failures: {"type":"number","format":"double"}
         mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
+        percentiles: {"description":"Only with `details`.","$ref":"#/components/schemas/LatencyPercentiles"}
         health: {"$ref":"#/components/schemas/Health","description":"`failing` or `healthy`."}
         messaging: {"type":"boolean","description":"Whether all of the calls are messages."}
         filter: {"type":"string","description":"The TraceQL condition for the calls: for the server's spans, where there are any."}
@@ -2789,15 +2975,19 @@ components:
       properties:
         seconds: {"type":"number","format":"double","description":"How much of the widened range has passed. Divide by it to get rates."}
         nodes: {"type":"array","items":{"$ref":"#/components/schemas/ServiceNode"},"description":"Those with the most failed or slowed requests come first, then the busiest."}
-        edges: {"type":"array","items":{"$ref":"#/components/schemas/ServiceEdge"},"description":"Failing ones come first, then the busiest. A service's calls to itself are left out."}
+        edges: {"type":"array","items":{"$ref":"#/components/schemas/ServiceEdge"},"description":"Failing ones come first, then the busiest. A service's calls to itself are left out. One end of an edge may be outside the scope, and is then not among the nodes."}
+        estimated: {"type":"boolean","description":"Whether some figures are extrapolated from sampling weights."}
+        suggestion: {"type":"string","description":"Set if the service, namespace, environment or tenant has no spans: what may have been meant."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
-      required: ["seconds","nodes","edges"]
+      required: ["seconds","nodes","edges","estimated"]
       description: "The fields with which a response says that it is incomplete."
     ServiceHealth:
       type: "object"
       properties:
         name: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
         unit: {"$ref":"#/components/schemas/TrafficUnit"}
         requests: {"type":"number","format":"double"}
         failures: {"type":"number","format":"double"}
@@ -2816,24 +3006,39 @@ components:
         services: {"type":"array","items":{"$ref":"#/components/schemas/ServiceHealth"},"description":"Those with the most failed or slowed requests come first, then the busiest."}
         operations: {"type":"array","items":{"$ref":"#/components/schemas/RequestHealth"},"description":"Those of `service`, in the same order. Empty without that parameter."}
         environments: {"type":"array","items":{"type":"string"},"description":"The values that `environment` can have."}
-        filters: {"$ref":"#/components/schemas/UnitFilters"}
+        estimated: {"type":"boolean","description":"Whether some figures are extrapolated from sampling weights."}
+        suggestion: {"type":"string","description":"Set if the service, namespace, environment or tenant has no spans: what may have been meant."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
-      required: ["seconds","services","operations","environments","filters"]
+      required: ["seconds","services","operations","environments","estimated"]
+      description: "The fields with which a response says that it is incomplete."
+    ServiceHistoryResponse:
+      type: "object"
+      properties:
+        times: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The start of the first step, and then the end of each, in Unix seconds. The first and the last step may be shorter than the others."}
+        nodes: {"type":"array","items":{"$ref":"#/components/schemas/NodeHistory"}}
+        estimated: {"type":"boolean","description":"Whether some figures are extrapolated from sampling weights."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["times","nodes","estimated"]
       description: "The fields with which a response says that it is incomplete."
     ServiceNode:
       type: "object"
       properties:
         kind: {"$ref":"#/components/schemas/NodeKind"}
         name: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
         unit: {"$ref":"#/components/schemas/TrafficUnit"}
         requests: {"type":"number","format":"double"}
         failures: {"type":"number","format":"double"}
         mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
+        percentiles: {"description":"Only with `details`.","$ref":"#/components/schemas/LatencyPercentiles"}
         health: {"$ref":"#/components/schemas/Health"}
         entry_requests: {"type":"number","format":"double","description":"The requests from outside the traced system."}
         filter: {"type":"string","description":"The TraceQL condition for its requests."}
         consumer_filter: {"type":"string","description":"For a queue, the condition for the spans that consume from it."}
+        operations: {"type":"array","items":{"$ref":"#/components/schemas/RequestHealth"},"description":"Only with `details`: its requests by the names of their spans. A queue has none."}
       required: ["kind","name","unit","requests","failures","mean_ms","health","entry_requests","filter"]
       description: "A service, or a peer as its callers see it."
     ServiceNodeId:
@@ -2841,8 +3046,10 @@ components:
       properties:
         kind: {"$ref":"#/components/schemas/NodeKind"}
         name: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
       required: ["kind","name"]
-      description: "A queue or a database may have the name of a service."
+      description: "A queue or a database may have the name of a service. It is in the environment of those that use it, and has no namespace."
     ServiceSpanCounts:
       type: "object"
       properties:
@@ -2889,6 +3096,8 @@ components:
       properties:
         name: {"type":"string"}
         service: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
         description: {"type":"string"}
         target: {"type":"number","format":"double","description":"A ratio."}
         windowSeconds: {"type":"integer","format":"int64","minimum":0}
@@ -3007,6 +3216,26 @@ components:
       type: "string"
       description: "Unix seconds, milliseconds, microseconds or nanoseconds, RFC 3339, a time of day in UTC, or a duration before now."
       examples: ["1767225600","2026-01-01T00:00:00Z","02:40","now-1h"]
+    TraceLogRecord:
+      type: "object"
+      properties:
+        span: {"$ref":"#/components/schemas/HexSpanId"}
+        service: {"type":"string"}
+        time: {"type":"integer","format":"int64","description":"Nanoseconds since `startTimeUnixNano`; negative if the record is earlier."}
+        severity: {"type":"integer","format":"int32","description":"As OTLP numbers it: warnings from 13, errors from 17, and 0 if it is unknown."}
+        level: {"type":"string"}
+        logger: {"type":"string"}
+        message: {"type":"string","description":"The body or, without one, the name of the event."}
+        exception: {"type":"string","description":"The type and the message of its exception."}
+      required: ["span","service","time","severity","message"]
+      description: "A log record, with long texts cut. The event of its span has them in full."
+    TraceLogs:
+      type: "object"
+      properties:
+        records: {"type":"array","items":{"$ref":"#/components/schemas/TraceLogRecord"},"description":"The first 10,000."}
+        total: {"type":"integer","format":"int64","minimum":0}
+      required: ["records","total"]
+      description: "The log records of a trace, in the order of time."
     TracePatch:
       type: "object"
       properties:
@@ -3052,13 +3281,6 @@ components:
       type: "string"
       description: "An unsigned 64-bit integer as a string."
       pattern: "^[0-9]+$"
-    UnitFilters:
-      type: "object"
-      properties:
-        requests: {"type":"string"}
-        spans: {"type":"string","description":"Empty if all spans count."}
-      required: ["requests","spans"]
-      description: "For each `unit`, the TraceQL condition for the counted spans of any service."
     VersionCount:
       type: "object"
       properties:

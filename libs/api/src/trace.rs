@@ -37,6 +37,9 @@ pub struct OutlineResponse {
     pub events: OutlineEvents,
     /// The indices of the spans with links to other traces.
     pub links: Vec<u32>,
+    /// Only with `logs=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub logs: Option<TraceLogs>,
     /// Only for sampled traces: how many traces this one stands for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u64>,
@@ -73,11 +76,44 @@ pub struct OutlineSpans {
 
 /// One list for each property, as for spans.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct OutlineEvents {
     pub span: Vec<u32>,
     pub name: Vec<u32>,
     pub time: Vec<u64>,
+    /// The severity number of a log record, or -1 for another event. Only if there are records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub severity: Option<Vec<i32>>,
+}
+
+/// The log records of a trace, in the order of time.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct TraceLogs {
+    /// The first 10,000.
+    pub records: Vec<TraceLogRecord>,
+    pub total: usize,
+}
+
+/// A log record, with long texts cut. The event of its span has them in full.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct TraceLogRecord {
+    pub span: HexSpanId,
+    pub service: String,
+    /// Nanoseconds since `startTimeUnixNano`; negative if the record is earlier.
+    pub time: i64,
+    /// As OTLP numbers it: warnings from 13, errors from 17, and 0 if it is unknown.
+    pub severity: i32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub level: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub logger: Option<String>,
+    /// The body or, without one, the name of the event.
+    pub message: String,
+    /// The type and the message of its exception.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exception: Option<String>,
 }
 
 #[cfg(test)]

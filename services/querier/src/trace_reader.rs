@@ -54,6 +54,8 @@ pub(crate) struct FetchedTrace {
     pub(crate) trace: Trace,
     /// Whether the trace is too large, so that some of its spans are missing.
     pub(crate) too_large: bool,
+    /// Says so if log records were dropped.
+    pub(crate) logs_notice: Option<String>,
     /// The number of traces that it stands for, if others were dropped by sampling.
     pub(crate) weight: u64,
     _reservations: Vec<MemoryReservation>,
@@ -199,7 +201,7 @@ impl<'a> TraceReader<'a> {
     ) -> Result<PartialResult<Option<FetchedTrace>>, ApiError> {
         let PartialResult { value, mut missing } =
             self.api.coordinator.trace(&self.tenants, id, range, None).await?;
-        let TraceLookupResult { trace, too_large, weight, reservations, .. } = value;
+        let TraceLookupResult { trace, too_large, logs_notice, weight, reservations, .. } = value;
         if too_large {
             let max = self.limits.trace_bytes_max.0;
             let why = format!("trace exceeds max size (max bytes: {max})");
@@ -208,6 +210,7 @@ impl<'a> TraceReader<'a> {
         let value = trace.filter(|trace| !trace.spans.is_empty()).map(|trace| FetchedTrace {
             trace,
             too_large,
+            logs_notice,
             weight,
             _reservations: reservations,
         });

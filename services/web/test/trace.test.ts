@@ -122,7 +122,7 @@ test('a pattern gives links to the web only', () => {
   const named = { traceId: 'a b', spanId: '1', service: 'x', from: 0, to: 1 };
   assert.equal(
     logsLink('https://logs/?q={traceId}&f={from}&{other}', named),
-    'https://logs/?q=a%20b&f=1970-01-01T00%3A00%3A00.000Z&{other}',
+    'https://logs/?q=a%20b&f=1969-12-31T23%3A59%3A00.000Z&{other}',
   );
   assert.equal(logsLink('javascript:alert({traceId})', named), undefined);
   assert.equal(logsLink('', named), undefined);

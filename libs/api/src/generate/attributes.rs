@@ -1,5 +1,6 @@
 //! The tables of the semantic conventions that the web UI needs for its facets and its span panel.
 
+use clew_model::logs;
 use clew_model::semconv::{
     CountingRules, ENVIRONMENT_ATTRIBUTES, EXCEPTION_EVENTS, ErrorRole, PeerRole, ROUTE_ATTRIBUTES,
     SERVICE_NAME, SERVICE_VERSION, STATEMENT_ATTRIBUTES,
@@ -18,6 +19,10 @@ pub(super) fn render() -> String {
         ("ERROR_TYPE", ErrorRole::Type.attributes().collect()),
         ("ERROR_MESSAGE", ErrorRole::Message.attributes().collect()),
         ("HTTP_CODE", ErrorRole::HttpCode.attributes().collect()),
+        ("LOG_LEVEL", json!(logs::LEVEL)),
+        ("LOG_MESSAGE", json!(logs::MESSAGE)),
+        ("LOG_SEVERITY", json!(logs::SEVERITY_NUMBER)),
+        ("LOG_UNMATCHED", json!(logs::UNMATCHED_SPAN_ID)),
     ];
     let lines = constants.map(|(name, value)| format!("export const {name} = {value};\n"));
     format!(

@@ -61,6 +61,7 @@ impl Serialize for LazyJaegerTrace {
         if self.0.too_large {
             trace.warnings.push("the trace is too large, so some spans are left out".to_owned());
         }
+        trace.warnings.extend(self.0.logs_notice.clone());
         trace.serialize(serializer)
     }
 }

@@ -2,19 +2,21 @@
 
 use std::cmp::Reverse;
 
+use clew_model::logs::ERROR_SEVERITY;
 use clew_model::{SpanId, Trace};
+use clew_query::{LoggedEvent, list_logs};
 use serde_json::{Value, json};
 
 use super::arguments::format_seconds;
 use super::call::ToolCall;
 use super::report::{ReportList, ToolReport, millis, without};
-use super::trace::{TimedOutline, describe_traces, span_not_found};
+use super::trace::{TimedOutline, damaged, describe_traces, span_not_found};
 use crate::http::error::ApiError;
 
 /// About this many spans fit into a report.
 const SPANS_PER_PAGE: usize = 60;
 
-/// Number of failure origins, and of spans with the most self time.
+/// Number of failure origins, of log records, and of spans with the most self time.
 const HIGHLIGHTS_MAX: usize = 5;
 
 /// Which spans of a trace to list.
@@ -22,6 +24,7 @@ struct OutlineSelection {
     top: Option<SpanId>,
     depth: Option<usize>,
     errors_only: bool,
+    lists_logs: bool,
     offset: usize,
 }
 
@@ -31,6 +34,7 @@ pub(super) async fn outline_trace(call: &ToolCall) -> Result<ToolReport, ApiErro
         top: arguments.span_id()?,
         depth: arguments.count("depth"),
         errors_only: arguments.is_true("errors_only"),
+        lists_logs: arguments.is_true("logs"),
         offset: arguments.offset(),
     };
     let span = Vec::from_iter(selection.top.map(|id| ("span", id.to_string())));
@@ -47,6 +51,17 @@ fn describe(
     let (outline, count) = (&tree.outline, tree.rows().len());
     if let (Some(top), 0) = (selection.top, count) {
         return Err(span_not_found(trace, top));
+    }
+    let mut logs = list_logs(trace, selection.top.map(|_| &*outline.id)).map_err(damaged)?;
+    if selection.lists_logs {
+        logs.retain(|log| !selection.errors_only || log.severity >= ERROR_SEVERITY);
+        let list =
+            ReportList::page("logs", &logs, selection.offset, |log| log_row(log, outline.start));
+        return Ok(ToolReport::new(json!({ "trace_id": trace.id.to_string() }), link)
+            .with_list(list)
+            .with_notes([
+                "span_details has the attributes and stack traces of a span's records.",
+            ]));
     }
     // Parents come before their children.
     let (mut depths, mut below, mut fails_below) =
@@ -113,11 +128,34 @@ fn describe(
     let origins = ReportList::top("failure_origins", first_origins, origins.len());
     let slowest_count = slowest.len();
     let spans = ReportList::page("spans", &listed, selection.offset, span_row);
-    Ok(ToolReport::new(without(&fields, &[]), link)
+    let mut report = ToolReport::new(without(&fields, &[]), link)
         .with_list(origins.with_advice("errors_only=true lists all failed spans."))
-        .with_list(ReportList::top("most_self_time", slowest, slowest_count))
-        .with_list(spans.with_advice("Or give the span_id of a subtree."))
-        .with_notes(hidden))
+        .with_list(ReportList::top("most_self_time", slowest, slowest_count));
+    if !logs.is_empty() {
+        report = report.with_list(most_severe_logs(logs, outline.start));
+    }
+    Ok(report.with_list(spans.with_advice("Or give the span_id of a subtree.")).with_notes(hidden))
+}
+
+fn most_severe_logs(mut logs: Vec<LoggedEvent<'_>>, start: u64) -> ReportList {
+    let total = logs.len();
+    logs.sort_by_key(|log| Reverse(log.severity));
+    logs.truncate(HIGHLIGHTS_MAX);
+    logs.sort_by_key(LoggedEvent::time);
+    ReportList::top("logs", logs.iter().map(|log| log_row(log, start)).collect(), total)
+        .with_advice("These are the most severe; logs=true lists all.")
+}
+
+fn log_row(log: &LoggedEvent<'_>, start: u64) -> Value {
+    let row = json!({
+        "time_ms": millis(log.time().saturating_sub(start)),
+        "level": log.level(),
+        "service": log.service(),
+        "span_id": log.span.to_string(),
+        "message": log.message(),
+        "exception": log.exception(),
+    });
+    without(&row, &[])
 }
 
 /// The deepest level down to which the spans fit on a page, but at least the children of the top.

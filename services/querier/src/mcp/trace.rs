@@ -46,6 +46,7 @@ pub(super) async fn describe_traces<const N: usize>(
             *trace = value.trace.ok_or_else(|| not_found(id, missing.message()))?;
             reservations.extend(value.reservations);
             notes.extend(missing.message().as_deref().map(incomplete_note));
+            notes.extend(value.logs_notice.as_deref().map(incomplete_note));
             if value.weight > 1 {
                 notes.push(format!("After sampling, {id} stands for {} traces.", value.weight));
             }

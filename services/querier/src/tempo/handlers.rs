@@ -170,7 +170,11 @@ pub(crate) async fn find_trace(
 ) -> Result<PartialResult<TraceLookupResult>, ApiError> {
     let id = params::parse_trace_id(id)?;
     let range = params::parse_trace_range(&context.parameters, api.deps.clock.now_unix())?;
-    Ok(api.coordinator.trace(&context.tenants, id, range, prune).await?)
+    let mut found = api.coordinator.trace(&context.tenants, id, range, prune).await?;
+    if let Some(notice) = found.value.logs_notice.take() {
+        found.missing.add("cut", "logs".to_owned(), notice);
+    }
+    Ok(found)
 }
 
 /// `GET /api/search`

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use clew_api::params::LimitBounds;
-use clew_api::trace::{OutlineEvents, OutlineResponse, OutlineSpans};
+use clew_api::trace::{OutlineEvents, OutlineResponse, OutlineSpans, TraceLogRecord, TraceLogs};
 use clew_api::{HexSpanId, PartialNotice, Uint64};
 use clew_coordinator::PartialResult;
 use clew_model::id::from_hex;
 use clew_model::{SpanId, TraceId};
-use clew_query::TraceOutline;
+use clew_query::{LoggedEvent, TraceOutline, list_logs};
 use http::{HeaderMap, StatusCode, Uri};
 
 use super::handlers::{RequestContext, find_trace};
@@ -22,6 +22,8 @@ use crate::state::QuerierState;
 
 /// The number of spans in an outline.
 const SPANS_LIMIT: LimitBounds = LimitBounds { default: 200_000, max: 1_000_000 };
+
+const LOG_RECORDS_MAX: usize = 10_000;
 
 /// Approximate size of a span in an outline, including its events.
 const SPAN_BYTES: u64 = 192;
@@ -37,6 +39,7 @@ pub(crate) async fn trace_outline(
         let context = RequestContext::from_request(&api, &uri, &headers)?;
         let (limit, below) =
             (context.parameters.limit(SPANS_LIMIT)?, parse_subtree_root(&context.parameters)?);
+        let has_logs = context.parameters.flag("logs")?;
         let PartialResult { value, mut missing } = find_trace(&api, &context, &id, None).await?;
         if value.too_large {
             let max = api.config.query.trace_bytes_max;
@@ -55,9 +58,12 @@ pub(crate) async fn trace_outline(
         let expected = SPAN_BYTES * trace.spans.len().min(limit) as u64;
         let response = api.encode_json(expected, move |out| {
             let outline = TraceOutline::new(&trace, below, limit)?;
+            let logs =
+                has_logs.then(|| list_logs(&trace, below.map(|_| &*outline.id))).transpose()?;
+            let logs = logs.map(|logs| build_logs(&logs, outline.start));
             Ok(serde_json::to_writer(
                 out,
-                &build_response(trace.id, outline, weight, message.clone()),
+                &build_response(trace.id, outline, logs, weight, message.clone()),
             )?)
         });
         let response = response.await?;
@@ -70,6 +76,7 @@ pub(crate) async fn trace_outline(
 fn build_response(
     id: TraceId,
     outline: TraceOutline,
+    logs: Option<TraceLogs>,
     weight: u64,
     missing: Option<String>,
 ) -> OutlineResponse {
@@ -97,10 +104,30 @@ fn build_response(
             span: outline.event_span,
             name: outline.event_name,
             time: outline.event_time,
+            severity: Some(outline.event_severity)
+                .filter(|all| all.iter().any(|number| *number >= 0)),
         },
         links: outline.link_span,
+        logs,
         weight: (weight > 1).then_some(weight),
         partial: PartialNotice::new(missing),
+    }
+}
+
+fn build_logs(logs: &[LoggedEvent<'_>], start: u64) -> TraceLogs {
+    let record = |log: &LoggedEvent<'_>| TraceLogRecord {
+        span: HexSpanId(log.span),
+        service: log.service(),
+        time: log.time().wrapping_sub(start).cast_signed(),
+        severity: log.severity,
+        level: log.level(),
+        logger: log.logger(),
+        message: log.message(),
+        exception: log.exception(),
+    };
+    TraceLogs {
+        records: logs.iter().take(LOG_RECORDS_MAX).map(record).collect(),
+        total: logs.len(),
     }
 }
 

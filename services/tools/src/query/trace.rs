@@ -1,11 +1,11 @@
-//! `clew trace`: prints a trace as a waterfall.
+//! `clew trace`: prints a trace as a waterfall, and its log records.
 //!
 //! The server's outline lists the spans depth first. It makes roots of spans whose parent is
 //! missing, breaks cycles, and leaves out the deepest spans of a large trace.
 
 use std::io::{self, Write};
 
-use clew_api::trace::{OutlineResponse, TraceResponse};
+use clew_api::trace::{OutlineResponse, TraceLogRecord, TraceResponse};
 use clew_model::UnixNanos;
 use clew_model::otlp::view::status;
 use clew_model::time::format_rfc3339;
@@ -51,7 +51,11 @@ pub async fn run(trace: TraceArgs, out: &mut dyn Write) -> Result<ResultStatus, 
         out.flush()?;
         return Ok(report_status(&partial));
     }
-    let parameters = [("limit", Some(trace.limit.to_string())), ("below", trace.below.clone())];
+    let parameters = [
+        ("limit", Some(trace.limit.to_string())),
+        ("below", trace.below.clone()),
+        ("logs", (!trace.no_logs).then(|| "true".to_owned())),
+    ];
     let outline: OutlineResponse =
         client.get(&format!("{path}/outline"), &parameters, activity).await?;
     let shown = outline.spans.id.len();
@@ -64,7 +68,13 @@ pub async fn run(trace: TraceArgs, out: &mut dyn Write) -> Result<ResultStatus, 
     print_summary(&outline, out)?;
     let terminal_width = Term::stdout().size_checked().map(|(_, columns)| usize::from(columns));
     print_waterfall(&rows, terminal_width, out)?;
+    let (records, logged) =
+        outline.logs.as_ref().map_or((&[][..], 0), |logs| (&logs.records, logs.total));
+    print_logs(records, out)?;
     out.flush()?;
+    if records.len() < logged {
+        print_note(&format!("{} of {logged} log records are shown; --json has all", records.len()));
+    }
     if rows.iter().any(|row| row.hidden > 0) || trace.below.is_none() && shown < total {
         print_note(&format!(
             "{shown} of {total} spans are shown; raise --limit, or select a part with --below SPAN_ID"
@@ -146,6 +156,26 @@ fn print_waterfall(
     for row in rows {
         let (start, duration) = (format_duration(row.start), format_duration(row.duration));
         print([&row.id, &label(row), &start, &duration, &row.bar(first, last, bar_width)])?;
+    }
+    Ok(())
+}
+
+/// One line for each record, so that `grep` finds it with its span.
+fn print_logs(records: &[TraceLogRecord], out: &mut dyn Write) -> io::Result<()> {
+    if records.is_empty() {
+        return Ok(());
+    }
+    writeln!(out)?;
+    let mut print = |[id, time, level, text]: [&str; 4]| {
+        writeln!(out, "{id:<16}  {time:>7}  {level:<5}  {text}")
+    };
+    print(["SPAN ID", "TIME", "LEVEL", "LOG"])?;
+    for TraceLogRecord { span, service, time, level, message, exception, .. } in records {
+        let sign = if *time < 0 { "-" } else { "" };
+        let time = format!("{sign}{}", format_duration(time.unsigned_abs()));
+        let parts = [service, message].into_iter().chain(exception).filter(|part| !part.is_empty());
+        let text = Vec::from_iter(parts.map(|part| escape(part))).join(": ");
+        print([&span.0.to_string(), &time, &escape(level.as_deref().unwrap_or("")), &text])?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 // A trace as columns of numbers. 100,000 spans as objects would take seconds; as columns they take
 // milliseconds.
 import { type Incomplete, json } from '../api.ts';
-import type { OutlineResponse } from '../generated/api.ts';
+import type { OutlineResponse, TraceLogs } from '../generated/api.ts';
 import { CLIENT, ERROR, SERVER } from './otlp.ts';
 import { applyOffsets, type ClockSkew, estimateOffsets, listSkews } from './skew.ts';
 
@@ -45,6 +45,10 @@ export interface Trace {
   firstEvent: Int32Array;
   eventTime: Float64Array;
   eventName: Int32Array;
+  /** Of log records; -1 or nothing for other events. */
+  eventSeverity: Int32Array;
+  /** With their times as recorded. */
+  logs: TraceLogs;
   /** The spans with links to other traces. */
   linking: number[];
   incomplete: Incomplete;
@@ -55,7 +59,7 @@ export interface Trace {
 export async function loadTrace(
   id: string,
   abort: AbortSignal,
-  part: { below?: string | undefined; limit?: number } = {},
+  part: { below?: string | undefined; limit?: number; logs?: 'true' } = {},
 ): Promise<Trace> {
   const path = `api/v2/traces/${encodeURIComponent(id)}/outline`;
   return adjustedTraceOf(await json<OutlineResponse>(path, part, { signal: abort }));
@@ -116,6 +120,8 @@ export function traceOf(outline: OutlineResponse): Trace {
     firstEvent,
     eventTime: Float64Array.from(events.time),
     eventName: Int32Array.from(events.name),
+    eventSeverity: Int32Array.from(events.severity ?? []),
+    logs: outline.logs ?? { records: [], total: 0 },
     linking: [...new Set(outline.links)],
     incomplete: { ...(status && { status }), ...(message !== undefined && { message }) },
   };

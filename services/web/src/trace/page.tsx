@@ -1,4 +1,4 @@
-// A trace: its timeline, statistics, links and raw JSON.
+// A trace: its timeline, logs, statistics, links and raw JSON.
 import { useMemo } from 'preact/hooks';
 import { Refusal } from '../api.ts';
 import { CompareWith } from '../compare/choose.tsx';
@@ -9,7 +9,9 @@ import { Copy } from '../shell/copy.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { traceIdIn } from '../traceql/trace-id.ts';
 import { BACKLINKS_MAX, LinksTab, useBacklinks } from './links.tsx';
-import { loadTrace, nameOf, type Trace } from './outline.ts';
+import { LogList, LogsTabLabel } from './log-list.tsx';
+import { LogsButton } from './logs-button.tsx';
+import { loadTrace, nameOf, serviceOf, type Trace } from './outline.ts';
 import { Raw } from './raw.tsx';
 import { asViewed, SkewNotice } from './skew-notice.tsx';
 import { Statistics } from './statistics.tsx';
@@ -17,7 +19,7 @@ import { TraceSummary } from './summary.tsx';
 import { Timeline, TimelineControls } from './timeline.tsx';
 import { viewOf } from './view.ts';
 
-const TABS = ['timeline', 'statistics', 'links', 'json'] as const;
+const TABS = ['timeline', 'logs', 'statistics', 'links', 'json'] as const;
 
 export function TracePage() {
   const given = place.value.rest[0] ?? '';
@@ -27,7 +29,7 @@ export function TracePage() {
 }
 
 function TraceLoader({ id, below }: { id: string; below: string | undefined }) {
-  const { value: trace, error } = useLoad(id, abort => loadTrace(id, abort, { below }));
+  const { value: trace, error } = useLoad(id, abort => loadTrace(id, abort, { below, logs: 'true' }));
   if ((error instanceof Refusal && error.status === 404) || trace?.count === 0)
     return <UnknownTrace id={id} />;
   if (error) return <Failure error={error} />;
@@ -58,6 +60,7 @@ function LoadedTrace({ loaded, isPart }: { loaded: Trace; isPart: boolean }) {
   const view = useMemo(() => viewOf(trace), [trace]);
   const backlinks = useBacklinks(trace);
   const tab = TABS.find(name => name === place.value.query.get('tab')) ?? 'timeline';
+  const { startedAt, duration } = loaded.adjustment?.recorded ?? loaded;
   const incoming = backlinks.value?.traces.length ?? 0;
   const links = (
     <>
@@ -91,6 +94,13 @@ function LoadedTrace({ loaded, isPart }: { loaded: Trace; isPart: boolean }) {
           </span>
         }
       >
+        <LogsButton
+          label="External logs"
+          traceId={trace.id}
+          service={serviceOf(trace, 0)}
+          from={startedAt}
+          to={startedAt + duration / 1e6}
+        />
         <CompareWith trace={trace} />
       </PageHeader>
       <Lacking of={trace.incomplete} />
@@ -98,13 +108,20 @@ function LoadedTrace({ loaded, isPart }: { loaded: Trace; isPart: boolean }) {
       <div class="trace-controls">
         <Tabs
           label="Views of the trace"
-          tabs={{ timeline: 'Timeline', statistics: 'Statistics', links, json: 'JSON' }}
+          tabs={{
+            timeline: 'Timeline',
+            logs: <LogsTabLabel trace={trace} />,
+            statistics: 'Statistics',
+            links,
+            json: 'JSON',
+          }}
           selected={tab}
           onSelect={next => change({ tab: next === 'timeline' ? undefined : next }, true)}
         />
         {tab === 'timeline' && <TimelineControls view={view} />}
       </div>
       {tab === 'timeline' && <Timeline view={view} hasBacklinks={incoming > 0} />}
+      {tab === 'logs' && <LogList view={view} />}
       {tab === 'statistics' && <Statistics trace={trace} critical={view.critical} />}
       {tab === 'links' && <LinksTab trace={trace} backlinks={backlinks} />}
       {tab === 'json' && <Raw id={trace.id} />}

@@ -4,6 +4,7 @@ import { duration } from '../time.ts';
 import type { Part } from './critical.ts';
 import { CONSUMER } from './otlp.ts';
 import { isError, nameOf, peerOf, serviceOf, type Trace } from './outline.ts';
+import { severityTone } from './severity.ts';
 import { beginningOf } from './span/values.ts';
 
 export const ROW = 24;
@@ -22,6 +23,7 @@ export interface Ink {
   accentSoft: string;
   bad: string;
   badSoft: string;
+  warn: string;
 }
 
 export interface Scene {
@@ -58,6 +60,7 @@ export function inkOf(element: Element): Ink {
     accentSoft: colour('accent-soft'),
     bad: colour('bad'),
     badSoft: colour('bad-soft'),
+    warn: colour('warn'),
   };
 }
 
@@ -264,7 +267,13 @@ function paintEvents(
     const x = place(trace.eventTime[event] ?? 0);
     if (x < split || x > width) continue;
     const isException = EXCEPTION_EVENTS.includes(trace.names[trace.eventName[event] ?? 0] ?? '');
-    pen.fillStyle = isException ? ink.bad : ink.text;
+    const severity = trace.eventSeverity[event] ?? -1;
+    const tone = isException ? 'bad' : severityTone(severity);
+    pen.fillStyle = tone === 'neutral' ? ink.text : ink[tone];
     pen.fillRect(x - 1, top - 3, 2, BAR + 6);
+    if (severity < 0) continue;
+    pen.beginPath();
+    pen.arc(x, top - 2, 3.5, 0, 2 * Math.PI);
+    pen.fill();
   }
 }

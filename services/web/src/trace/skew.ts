@@ -165,6 +165,7 @@ export function applyOffsets(
       span: pick(eventSpans, eventOrder),
       name: pick(events.name, eventOrder),
       time: pick(eventTimes, eventOrder),
+      severity: pick(events.severity, eventOrder),
     },
     links: outline.links.map(moved),
   };

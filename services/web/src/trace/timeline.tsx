@@ -69,7 +69,10 @@ export function TimelineControls({ view }: { view: View }) {
                 </Fact>
               ))}
             </dl>
-            <small>The line within the bars is the critical path. Ticks are events.</small>
+            <small>
+              The line within the bars is the critical path. Ticks are events, and those with a dot are log
+              records.
+            </small>
           </>
         )}
       </Popover>

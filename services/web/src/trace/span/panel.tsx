@@ -1,9 +1,16 @@
 // Everything about one span.
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { ERROR_MESSAGE, ERROR_TYPE, EXCEPTION_EVENTS } from '../../generated/attributes.ts';
+import {
+  ERROR_MESSAGE,
+  ERROR_TYPE,
+  EXCEPTION_EVENTS,
+  LOG_LEVEL,
+  LOG_MESSAGE,
+  LOG_SEVERITY,
+  LOG_UNMATCHED,
+} from '../../generated/attributes.ts';
 import { useLoad } from '../../load.ts';
-import { logsTemplate } from '../../session.ts';
 import { Badge, Fact, ServiceName, Skeleton } from '../../shell/components.tsx';
 import { Copy } from '../../shell/copy.tsx';
 import { Icon } from '../../shell/icon.tsx';
@@ -13,9 +20,10 @@ import { duration } from '../../time.ts';
 import { When } from '../../when.tsx';
 import { Limited } from '../limited.tsx';
 import { BacklinkList, LinkList, useBacklinks } from '../links.tsx';
-import { logsLink } from '../logs.ts';
+import { LogsButton } from '../logs-button.tsx';
 import { KINDS } from '../otlp.ts';
 import { isError, nameOf, peerOf, serviceOf, type Trace } from '../outline.ts';
+import { severityTone } from '../severity.ts';
 import { select, type View } from '../view.ts';
 import { type Detail, loadSpans, type SentEvent } from '../whole.ts';
 import { Attributes } from './attributes.tsx';
@@ -95,8 +103,15 @@ function SpanBody({ view, at, hasBacklinks }: SpanProps) {
   );
 }
 
+/** A log record has an exception in its attributes, whatever its name is. */
+const hasException = ({ name = '', attributes }: SentEvent) =>
+  EXCEPTION_EVENTS.includes(name) || Boolean(firstText(attributes, ERROR_TYPE));
+
+/** Whether a record is only shown here because its own span is missing. */
+const isUnmatched = ({ attributes = [] }: SentEvent) => attributes.some(({ key }) => key === LOG_UNMATCHED);
+
 function errorMessage({ span }: Detail): string {
-  const exception = span.events?.findLast(({ name = '' }) => EXCEPTION_EVENTS.includes(name))?.attributes;
+  const exception = span.events?.findLast(event => hasException(event) && !isUnmatched(event))?.attributes;
   const parts = [ERROR_TYPE, ERROR_MESSAGE].map(
     keys => firstText(exception, keys) || firstText(span.attributes, keys),
   );
@@ -110,13 +125,6 @@ function Facts({ view, at }: { view: View; at: number }) {
   const offset = trace.adjustment?.offsets[at] ?? 0;
   // Logs are stamped by the same clock as the span was.
   const recordedAt = trace.startedAt + (begin - offset) / 1e6;
-  const logs = logsLink(logsTemplate.value, {
-    traceId: trace.id,
-    spanId: id,
-    service: serviceOf(trace, at),
-    from: recordedAt,
-    to: recordedAt + length / 1e6,
-  });
   return (
     <dl class="fact-list">
       <Fact label="Duration">
@@ -142,11 +150,15 @@ function Facts({ view, at }: { view: View; at: number }) {
       <Fact label="Span ID">
         <span class="toolbar">
           <code>{id}</code> <Copy text={id} title="Copy the span ID" />
-          {logs && (
-            <a class="button small" href={logs} target="_blank" rel="noreferrer">
-              <Icon name="link" /> Logs of this span
-            </a>
-          )}
+          <LogsButton
+            small
+            label="Logs of this span"
+            traceId={trace.id}
+            spanId={id}
+            service={serviceOf(trace, at)}
+            from={recordedAt}
+            to={recordedAt + length / 1e6}
+          />
         </span>
       </Fact>
     </dl>
@@ -206,7 +218,9 @@ function Section({ title, count, children }: { title: string; count?: number; ch
 
 function SpanEvent({ event, startedAt, offset }: { event: SentEvent; startedAt: number; offset: number }) {
   const { name = '', timeUnixNano, attributes = [] } = event;
-  const isException = EXCEPTION_EVENTS.includes(name);
+  const isException = hasException(event);
+  const severity = firstText(attributes, [LOG_SEVERITY]);
+  const [level, message] = [LOG_LEVEL, LOG_MESSAGE].map(key => severity && firstText(attributes, [key]));
   const isOpen = useSignal(isException);
   const since = Number(timeUnixNano ?? 0) + offset - startedAt * 1e6;
   const type = isException && firstText(attributes, ERROR_TYPE);
@@ -217,7 +231,10 @@ function SpanEvent({ event, startedAt, offset }: { event: SentEvent; startedAt: 
       onToggle={toggle => (isOpen.value = toggle.currentTarget.open)}
     >
       <summary>
-        <span class={isException ? 'cut bad' : 'cut'}>{type || name || '(no name)'}</span>
+        {level && <Badge tone={severityTone(Number(severity))}>{level}</Badge>}
+        <span class={isException ? 'cut bad' : 'cut'}>
+          {type || message?.slice(0, 200) || name || '(no name)'}
+        </span>
         {Number(timeUnixNano) > 0 && (
           <small>
             {since < 0 ? '−' : '+'}
