@@ -102,7 +102,7 @@ impl Default for LogsConfig {
             severity_min: "trace".to_owned(),
             tenant_rate_bytes: ByteSize::mebi(16),
             tenant_burst_bytes: ByteSize::mebi(64),
-            bytes_in_flight_max: ByteSize::mebi(96),
+            bytes_in_flight_max: ByteSize::mebi(192),
         }
     }
 }
