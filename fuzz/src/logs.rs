@@ -1,8 +1,9 @@
 //! OTLP logs, in JSON and protobuf.
 
 use clew_logs::{Severity, TranslationOptions, translate, translated_len_max};
-use clew_model::UnixNanos;
+use clew_model::logs::placeholder_trace;
 use clew_model::otlp::{RejectReason, ScanLimits, Signal, scan, transcode_json};
+use clew_model::{Trace, UnixNanos};
 
 pub(crate) fn check(data: &[u8]) {
     let request = from_json(data).unwrap_or_else(|| data.to_vec());
@@ -13,6 +14,15 @@ pub(crate) fn check(data: &[u8]) {
     let Some(mut translated) = translated else { panic!("the bound is too low") };
     translated.keys.assign_ids(&mut translated.carriers);
     crate::otlp::otlp_scan(&translated.carriers);
+    for carriers in Trace::decode(&translated.carriers.clone().into()).unwrap_or_default() {
+        let mut trace = placeholder_trace(&carriers).unwrap_or_else(|| carriers.clone());
+        let before = trace.summary();
+        // The second time, the span has the same events already.
+        for records_max in [2, usize::MAX] {
+            trace.attach_logs(&carriers, records_max);
+        }
+        assert_eq!(trace.summary(), before);
+    }
     if let Ok(scanned) = scan(&translated.carriers.into(), &ScanLimits::default()) {
         assert_eq!(scanned.rejected.count_for(RejectReason::InvalidSpanId), 0);
     }

@@ -75,7 +75,11 @@ pub(crate) fn log_entries() -> Vec<Vec<u8>> {
             traces: zstd::bulk::compress(&request, level).unwrap().into(),
             ..Batch::default()
         };
-        LogEntry { batches: vec![batch], flushed: Vec::new() }.encode_to_vec()
+        LogEntry {
+            batches: vec![batch.clone(), Batch { logs: true, ..batch }],
+            flushed: Vec::new(),
+        }
+        .encode_to_vec()
     };
     otlp_protobuf().into_iter().map(entry).collect()
 }

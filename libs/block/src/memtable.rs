@@ -8,11 +8,12 @@
 //! Readers take `&self`. The owner either locks the table or seals it.
 
 mod batch_layout;
+mod logs;
 mod read;
 mod span_batch;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use clew_model::{TimeInterval, TraceId};
 use hashbrown::HashTable;
 
 use self::batch_layout::ResourceScopeRef;
+use self::logs::LogAdmission;
 pub use self::read::RowSummary;
 pub(crate) use self::read::TableView;
 pub use self::span_batch::SpanBatch;
@@ -149,6 +151,8 @@ pub struct SpanTable {
     repeated: Vec<u32>,
     /// Those of them whose duplicates may be parts of a Zipkin span.
     with_span_parts: BTreeSet<u32>,
+    /// In a table of carriers, how many errors each trace has kept beyond its cap.
+    errors_beyond_cap: BTreeMap<u32, u32>,
     resources: RecordInterner<ResourceRecord>,
     scopes: RecordInterner<ScopeRecord>,
     terms: TermStore,
@@ -176,6 +180,7 @@ impl SpanTable {
             identities: HashTable::new(),
             repeated: Vec::new(),
             with_span_parts: BTreeSet::new(),
+            errors_beyond_cap: BTreeMap::new(),
             resources: RecordInterner::new(seed),
             scopes: RecordInterner::new(seed),
             terms: TermStore::new(seed),
@@ -199,6 +204,15 @@ impl SpanTable {
     /// # Errors
     /// As [`SpanTable::push`].
     pub fn push_batch(&mut self, batch: &SpanBatch<'_>) -> Result<TablePushStats, BlockError> {
+        self.push_admitted(batch, None)
+    }
+
+    /// With `logs`, the batch has carriers, and only what that admits of them is appended.
+    fn push_admitted(
+        &mut self,
+        batch: &SpanBatch<'_>,
+        mut logs: Option<&mut LogAdmission>,
+    ) -> Result<TablePushStats, BlockError> {
         self.check_capacity(batch.bytes, batch.spans.len())?;
         let (first_row, first_trace) = (self.row_count(), self.trace_count());
         let mut rejected = 0;
@@ -208,7 +222,11 @@ impl SpanTable {
         let mut chunk = Vec::with_capacity(batch.bytes / 4);
         for span in &batch.spans {
             let row = to_u32(self.rows.len());
-            let raw = &batch.body[span.bytes.clone()];
+            let mut raw = &batch.body[span.bytes.clone()];
+            if let Some(logs) = &mut logs {
+                let Some(admitted) = logs.admit(self, raw) else { continue };
+                raw = admitted;
+            }
             let offset = to_u32(chunk.len());
             let view = self.interner.add(raw, row, &mut self.terms, &mut scratch, &mut chunk);
             let ids = view.and_then(|view| Some((view, view.trace()?, view.span()?)));
@@ -243,7 +261,7 @@ impl SpanTable {
                 scope,
                 chunk: to_u32(self.chunks.len()),
                 offset,
-                length: to_u32(span.bytes.len()),
+                length: to_u32(raw.len()),
             });
         }
         let pushed = TablePushStats {
@@ -302,9 +320,13 @@ impl SpanTable {
         }
     }
 
+    fn identity_hash(&self, trace: u32, id: [u8; 8]) -> u32 {
+        shorten_hash(hash64(self.seed ^ u64::from(trace), &id))
+    }
+
     /// Marks the trace if it already has another version or another part of this span.
     fn mark_if_duplicate(&mut self, trace: u32, row: u32, id: [u8; 8], kind: i32, scope: u32) {
-        let hash = shorten_hash(hash64(self.seed ^ u64::from(trace), &id));
+        let hash = self.identity_hash(trace, id);
         let is_zipkin = || self.scopes.entries()[scope as usize].record.is_zipkin();
         let (mut is_version, mut is_part) = (false, false);
         for (stored_hash, other) in self.identities.iter_hash(widen_hash(hash)) {
@@ -333,7 +355,7 @@ impl SpanTable {
         else {
             return false;
         };
-        let hash = shorten_hash(hash64(self.seed ^ u64::from(trace), &span.span_id));
+        let hash = self.identity_hash(trace, span.span_id);
         let is_client = |(stored_hash, other): &(u32, u32)| {
             let (at, other) = (*other as usize, *other);
             *stored_hash == hash
@@ -366,6 +388,11 @@ impl SpanTable {
         self.trace_index
             .find(hash64(self.seed, &id.0), |trace| self.traces[*trace as usize].id == *id)
             .copied()
+    }
+
+    /// Whether a trace has a row below `rows_max`.
+    pub fn has_trace(&self, id: &TraceId, rows_max: u32) -> bool {
+        self.find(id).is_some_and(|trace| self.traces[trace as usize].first < rows_max)
     }
 
     /// Marks a trace as split: it may have spans in other sources. Unknown ordinals are ignored.

@@ -83,6 +83,18 @@ impl MergedTrace {
         }
     }
 
+    /// Decodes the spans, and changes them.
+    ///
+    /// # Errors
+    /// As [`MergedTrace::trace`].
+    pub fn edit(&mut self, change: impl FnOnce(&mut Trace)) -> Result<(), BlockError> {
+        let mut trace = self.trace()?;
+        self.input_fragments.extend(self.only_input().map(|input| (input, trace.clone())));
+        change(&mut trace);
+        (self.spans, self.content) = (trace.spans.len(), MergedSpans::Joined(trace));
+        Ok(())
+    }
+
     /// The index of the input block, if the trace lies entirely in one of its pages.
     pub fn only_input(&self) -> Option<usize> {
         match &self.content {

@@ -5,6 +5,8 @@
 
 mod assemble;
 mod copy;
+mod errors;
+mod logs;
 mod narrow;
 mod open_traces;
 mod options;
@@ -21,6 +23,7 @@ use clew_model::wire::WireError;
 use clew_rollup::{Rollup, RollupOptions};
 
 use self::assemble::BlockAssembler;
+pub use self::logs::write_block_with_logs;
 pub use self::options::{BlockMeta, BlockOptions, TraceFlags};
 use self::parents::PositionedSpan;
 pub use self::tables::{TablePrefix, write_block};
@@ -48,6 +51,10 @@ pub struct BlockWriter {
     span_bytes: u64,
     /// Indexed by merge input.
     inputs: Vec<CopySource>,
+    options: BlockOptions,
+    seed: u64,
+    /// Writes the block with the log records, once there are any.
+    logs: Option<Box<BlockWriter>>,
 }
 
 impl std::fmt::Debug for BlockWriter {
@@ -72,6 +79,9 @@ impl BlockWriter {
             predictor: KeyPredictor::default(),
             span_bytes: 0,
             inputs: Vec::new(),
+            options: options.clone(),
+            seed,
+            logs: None,
         })
     }
 
@@ -149,7 +159,8 @@ impl BlockWriter {
     ///
     /// # Errors
     /// [`BlockError::Engine`] when the index or the compressor fails.
-    pub fn finish(self) -> Result<Vec<u8>, BlockError> {
+    pub fn finish(mut self) -> Result<Vec<u8>, BlockError> {
+        self.assembler.set_log_block(self.logs.map(|logs| logs.finish()).transpose()?);
         let rows = MappedTermStore {
             terms: &self.terms,
             renumbered: None,

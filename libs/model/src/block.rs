@@ -1,6 +1,8 @@
 //! The location and summary of a block. Writers register it in the catalog, and readers get it from
 //! there.
 
+use std::time::Duration;
+
 use crate::{TenantId, TimeInterval, TraceId, UnixNanos};
 
 /// One tenant's block inside an object.
@@ -27,9 +29,78 @@ pub struct TenantBlock {
     /// The lowest and the highest trace ID, if a compaction divided the traces of the tenant into
     /// several blocks. Flushed blocks can have any trace ID, so they have no range.
     pub ids: Option<(TraceId, TraceId)>,
+    /// The block with its log records, which is nested in it. The other fields only describe spans.
+    pub logs: Option<Box<LogBlockMeta>>,
+}
+
+/// The location and summary of a block of [carriers](crate::logs).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct LogBlockMeta {
+    /// Where it begins in the enclosing block.
+    pub offset: u64,
+    pub length: u64,
+    pub tail_length: u32,
+    pub min_time: UnixNanos,
+    pub max_time: UnixNanos,
+    pub records: u64,
+    pub traces: u64,
+    /// The number of its traces that have no span in the enclosing block.
+    pub detached: u64,
+    /// The latest search for their spans. Only the catalog records it.
+    pub orphan_check: Option<OrphanCheck>,
+}
+
+/// A compactor's search for the spans of detached log records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OrphanCheck {
+    /// How old the records were.
+    pub age: Duration,
+    /// Whether every shard and block could be read.
+    pub is_complete: bool,
+}
+
+impl LogBlockMeta {
+    /// Whether it lies inside a block of that length. It cannot be at the very start, because
+    /// blocks are told apart by their offsets.
+    pub fn fits_into(&self, length: u64) -> bool {
+        self.offset > 0
+            && self.offset.checked_add(self.length).is_some_and(|end| end <= length)
+            && u64::from(self.tail_length) <= self.length
+    }
 }
 
 impl TenantBlock {
+    /// Its log records as a block of their own, whose split traces are the detached ones.
+    pub fn log_block(&self) -> Option<TenantBlock> {
+        self.logs.as_deref().map(|logs| TenantBlock {
+            tenant: self.tenant.clone(),
+            offset: self.offset.saturating_add(logs.offset),
+            length: logs.length,
+            tail_length: logs.tail_length,
+            min_time: logs.min_time,
+            max_time: logs.max_time,
+            spans: logs.records,
+            traces: logs.traces,
+            splits: logs.detached,
+            ids: self.ids,
+            logs: None,
+        })
+    }
+
+    /// Whether it has neither spans nor the rollup of removed ones.
+    pub const fn has_only_logs(&self) -> bool {
+        self.logs.is_some() && self.spans == 0 && self.max_time.0 == 0
+    }
+
+    /// The earliest and the latest time of its spans and log records.
+    pub fn times_with_logs(&self) -> (UnixNanos, UnixNanos) {
+        match &self.logs {
+            None => (self.min_time, self.max_time),
+            Some(logs) if self.has_only_logs() => (logs.min_time, logs.max_time),
+            Some(logs) => (self.min_time.min(logs.min_time), self.max_time.max(logs.max_time)),
+        }
+    }
+
     /// The latest time that its spans can belong to. Spans without timestamps take their time from
     /// the rest of their trace, so a block that has no others matters at any time.
     pub const fn time_bound(&self) -> UnixNanos {

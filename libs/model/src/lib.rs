@@ -17,6 +17,7 @@ pub mod error;
 pub mod id;
 mod injected_bug;
 pub mod log_buckets;
+pub mod logs;
 pub mod otlp;
 pub mod semconv;
 pub mod tenant;
@@ -26,7 +27,7 @@ pub mod translated;
 pub mod utf8;
 pub mod wire;
 
-pub use block::TenantBlock;
+pub use block::{LogBlockMeta, OrphanCheck, TenantBlock};
 pub use error::{ErrorKind, ModelError};
 pub use id::{IdError, SpanId, TraceId};
 pub use injected_bug::is_bug_injected;

@@ -65,8 +65,9 @@ impl CompactionMeta {
         joined
     }
 
-    pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
-        if *self == CompactionMeta::default() {
+    /// Leaves out trailing defaults, unless it `is_followed` by other fields.
+    pub(crate) fn encode_into(&self, out: &mut Vec<u8>, is_followed: bool) {
+        if !is_followed && *self == CompactionMeta::default() {
             return;
         }
         for number in [u64::from(self.level), self.arrived, u64::from(self.objects)] {
@@ -79,7 +80,10 @@ impl CompactionMeta {
             }
         }
         let optional = [self.is_downsampled.into(), self.last_deletion, self.is_recounted.into()];
-        let length = optional.iter().rposition(|number| *number > 0).map_or(0, |last| last + 1);
+        let length = optional
+            .iter()
+            .rposition(|number| is_followed || *number > 0)
+            .map_or(0, |last| last + 1);
         optional[..length].iter().for_each(|number| put_varint(out, *number));
     }
 
@@ -154,7 +158,7 @@ mod tests {
             let covers = covers.into_iter().map(|(i, from, n)| log_range(i, from, from + n)).collect();
             let compaction_meta = CompactionMeta { level, arrived, objects, covers, is_downsampled, last_deletion, is_recounted };
             let mut bytes = Vec::new();
-            compaction_meta.encode_into(&mut bytes);
+            compaction_meta.encode_into(&mut bytes, false);
             if !bytes.is_empty() {
                 // Fields that a later release appends are ignored. It always writes all earlier
                 // fields.

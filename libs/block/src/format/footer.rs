@@ -11,8 +11,8 @@
 
 use std::ops::Range;
 
-use clew_model::TenantId;
 use clew_model::wire::put_varint;
+use clew_model::{LogBlockMeta, TenantId, UnixNanos};
 
 use super::compaction_meta::CompactionMeta;
 use crate::encoding::codec::{SectionReader, put_bytes, to_u32};
@@ -92,11 +92,13 @@ pub enum SectionKind {
     TextLists = 26,
     /// The keys of the text index, and the offsets and checksums of its chunks.
     TextDirectory = 27,
+    /// A whole block with the log records, which has checksums of its own.
+    Logs = 28,
 }
 
 impl SectionKind {
     /// Every kind that this release knows.
-    pub const ALL: [SectionKind; 27] = [
+    pub const ALL: [SectionKind; 28] = [
         SectionKind::Pages,
         SectionKind::PageDirectory,
         SectionKind::Traces,
@@ -124,6 +126,7 @@ impl SectionKind {
         SectionKind::TextTerms,
         SectionKind::TextLists,
         SectionKind::TextDirectory,
+        SectionKind::Logs,
     ];
 
     /// The name of the section that a footer lists as `kind`, if this release knows it.
@@ -160,6 +163,7 @@ impl SectionKind {
             SectionKind::PartitionedRollup => "partitioned rollup",
             SectionKind::TextTerms => "text terms",
             SectionKind::TextLists => "text lists",
+            SectionKind::Logs => "logs",
             SectionKind::TextDirectory => "text directory",
         }
     }
@@ -222,6 +226,8 @@ pub struct BlockFooter {
     pub sections: Vec<SectionEntry>,
     /// Metadata for rebuilding a catalog.
     pub compaction_meta: CompactionMeta,
+    /// Describes [`SectionKind::Logs`].
+    pub logs: Option<Box<LogBlockMeta>>,
     /// How many bytes at the block's end hold everything that is read when it is opened.
     pub tail_length: u32,
     /// Where the footer begins, which is the length of all sections.
@@ -256,7 +262,15 @@ impl BlockFooter {
             put_varint(&mut out, section.raw_length);
             out.extend_from_slice(&section.crc32c.to_le_bytes());
         }
-        self.compaction_meta.encode_into(&mut out);
+        self.compaction_meta.encode_into(&mut out, self.logs.is_some());
+        if let Some(logs) = &self.logs {
+            let LogBlockMeta { tail_length, min_time, max_time, records, traces, detached, .. } =
+                **logs;
+            out.extend_from_slice(&tail_length.to_le_bytes());
+            for number in [min_time.0, max_time.0, records, traces, detached] {
+                put_varint(&mut out, number);
+            }
+        }
         let footer_length = to_u32(out.len());
         let tail = self.footer_start - self.tail_start() + out.len() as u64 + TRAILER_BYTES as u64;
         out.extend_from_slice(&footer_length.to_le_bytes());
@@ -353,6 +367,8 @@ impl BlockFooter {
             sections.push(section);
         }
         let compaction_meta = CompactionMeta::read(&mut reader)?;
+        let logs = sections.iter().find(|section| section.kind == SectionKind::Logs as u8);
+        let logs = logs.map(|section| read_log_meta(&mut reader, section)).transpose()?;
         Ok(BlockFooter {
             version,
             tenant,
@@ -365,6 +381,7 @@ impl BlockFooter {
             max_end,
             sections,
             compaction_meta,
+            logs: logs.map(Box::new),
             tail_length,
             footer_start,
             footer_length: 0,
@@ -412,6 +429,27 @@ const TAIL_SECTIONS: [SectionKind; 8] = [
     SectionKind::SplitIds,
     SectionKind::IndexDirectory,
 ];
+
+fn read_log_meta(
+    reader: &mut SectionReader<'_>,
+    section: &SectionEntry,
+) -> Result<LogBlockMeta, BlockError> {
+    let logs = LogBlockMeta {
+        offset: section.bytes.start,
+        length: section.bytes.end - section.bytes.start,
+        tail_length: reader.u32()?,
+        min_time: UnixNanos(reader.short_varint()?),
+        max_time: UnixNanos(reader.short_varint()?),
+        records: reader.short_varint()?,
+        traces: reader.short_varint()?,
+        detached: reader.short_varint()?,
+        orphan_check: None,
+    };
+    match logs.fits_into(section.bytes.end) {
+        true => Ok(logs),
+        false => Err(reader.corrupt("its logs are out of range")),
+    }
+}
 
 fn read_section(reader: &mut SectionReader<'_>) -> Result<SectionEntry, BlockError> {
     let kind = reader.u8()?;

@@ -80,6 +80,7 @@ mod tests {
             max_end: 200,
             sections: Vec::new(),
             compaction_meta: CompactionMeta::default(),
+            logs: None,
             tail_length: 0,
             footer_start: 0,
             footer_length: 0,

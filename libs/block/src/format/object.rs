@@ -22,6 +22,7 @@ impl BlockFooter {
             traces: self.traces,
             splits: self.split,
             ids: None,
+            logs: self.logs.clone(),
         })
     }
 }

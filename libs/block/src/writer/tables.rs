@@ -11,7 +11,7 @@ use super::{BlockMeta, BlockOptions, TraceFlags};
 use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
 use crate::index::{DROPPED, MappedTermStore};
-use crate::memtable::{SpanTable, SpanTableRow};
+use crate::memtable::{SpanTable, SpanTableRow, SpanTableTrace};
 
 /// The prefix of a span table that is written to a block.
 #[derive(Debug, Clone, Copy)]
@@ -45,11 +45,21 @@ pub fn write_block(
     options: &BlockOptions,
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
-    let mut assembler = BlockAssembler::new(options, meta, 0)?;
+    write_tables(tables, None, options, BlockAssembler::new(options, meta, 0)?, &|trace| trace.split)
+}
+
+/// Completes a block with the rows of the tables, and marks the traces for which `is_split` holds.
+pub(super) fn write_tables(
+    tables: &[TablePrefix<'_>],
+    logs: Option<&SpanTable>,
+    options: &BlockOptions,
+    mut assembler: BlockAssembler,
+    is_split: &dyn Fn(&SpanTableTrace) -> bool,
+) -> Result<Vec<u8>, BlockError> {
     let mut fragments: Vec<TableFragment> = Vec::new();
     for (at, part) in tables.iter().enumerate() {
         for (trace, entry) in (0..).zip(part.table.traces()) {
-            fragments.push((entry.id, at, trace, entry.split));
+            fragments.push((entry.id, at, trace, is_split(entry)));
         }
     }
     fragments.sort_unstable();
@@ -89,6 +99,10 @@ pub fn write_block(
             spans.push(mapping.assign_row(&mut assembler, source, row));
         }
         assembler.add_trace(id, TraceFlags { split, ..TraceFlags::default() }, &spans)?;
+        if let Some(logs) = logs {
+            let carriers = || logs.fetch(logs.find(&id)?, logs.row_count());
+            assembler.errors.add_logs(id, || Ok(Trace::merge(carriers())))?;
+        }
     }
     assembler.keep_span_trees(arrivals.open_ordinals(options.open_percent_max));
     let stores: Vec<MappedTermStore<'_>> = tables

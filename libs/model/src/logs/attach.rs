@@ -159,36 +159,44 @@ impl SpanLogs<'_> {
     }
 }
 
-/// What an event and a record have in common if they report the same thing.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum EventIdentity<'a> {
-    /// The stack depends on where an exception was caught, and some loggers omit the module of its
-    /// type.
+/// Something that an event and a record have in common if they report the same thing. SDKs and
+/// loggers describe an exception differently, so one of these is enough.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum EventKey<'a> {
+    /// Python's stack depends on where an exception was caught, and its logger omits the module.
     Exception { simple_type: &'a str, message: &'a str },
+    /// Without causes, which pino appends to both the stack and the message.
+    Stack(&'a str),
+    /// Node's SDK reports the code of an error as its type.
+    Message(&'a str),
     /// An SDK can copy named events to their span, and an export has all records there.
     Named { name: &'a str, time: u64 },
 }
 
-impl<'a> EventIdentity<'a> {
-    fn new(event: &EventView<'a>) -> Option<EventIdentity<'a>> {
-        let text = |name| {
-            event.attributes().map_while(Result::ok).find_map(|pair| match pair.value {
-                AnyValueView::String(text) if pair.key == name => Some(text),
-                _ => None,
-            })
-        };
-        let [full_type, message] = [ErrorRole::Type, ErrorRole::Message]
-            .map(|role| role.attributes().find_map(text).unwrap_or(""));
-        if full_type.is_empty() && message.is_empty() {
-            let (name, time) = (event.name, event.time_unix_nanos);
-            let is_copy = name != DEFAULT_EVENT_NAME || has_attribute(event, SEVERITY_NUMBER);
-            return is_copy.then_some(EventIdentity::Named { name, time });
-        }
-        Some(EventIdentity::Exception {
-            simple_type: full_type.rsplit(['.', '$']).next()?,
-            message,
+const KEYS_PER_EVENT: usize = 3;
+
+/// The keys of an event, the most reliable first.
+fn event_keys<'a>(event: &EventView<'a>) -> [Option<EventKey<'a>>; KEYS_PER_EVENT] {
+    let attributes: Vec<_> = event.attributes().map_while(Result::ok).collect();
+    let text = |name| {
+        attributes.iter().find_map(|pair| match pair.value {
+            AnyValueView::String(text) if pair.key == name && !text.is_empty() => Some(text),
+            _ => None,
         })
+    };
+    let [full_type, message, stack] = [ErrorRole::Type, ErrorRole::Message, ErrorRole::Stacktrace]
+        .map(|role| role.attributes().find_map(text));
+    if full_type.is_none() && message.is_none() {
+        let (name, time) = (event.name, event.time_unix_nanos);
+        let is_copy = name != DEFAULT_EVENT_NAME || has_attribute(event, SEVERITY_NUMBER);
+        return [is_copy.then_some(EventKey::Named { name, time }), None, None];
     }
+    let simple_type = full_type.and_then(|name| name.rsplit(['.', '$']).next()).unwrap_or("");
+    [
+        Some(EventKey::Exception { simple_type, message: message.unwrap_or("") }),
+        stack.and_then(|stack| stack.split("\ncaused by: ").next()).map(EventKey::Stack),
+        message.map(EventKey::Message),
+    ]
 }
 
 fn has_attribute(event: &EventView<'_>, name: &str) -> bool {
@@ -200,13 +208,24 @@ fn find_repeats<'a>(events: &[EventView<'a>], records: &[EventView<'a>]) -> Vec<
     if events.is_empty() {
         return Vec::new();
     }
-    let mut unused: BTreeMap<EventIdentity<'a>, VecDeque<usize>> = BTreeMap::new();
+    let mut by_key: BTreeMap<EventKey<'a>, VecDeque<usize>> = BTreeMap::new();
     for (at, record) in records.iter().enumerate() {
-        if let Some(identity) = EventIdentity::new(record) {
-            unused.entry(identity).or_default().push_back(at);
+        for key in event_keys(record).into_iter().flatten() {
+            by_key.entry(key).or_default().push_back(at);
         }
     }
-    events.iter().map(|event| unused.get_mut(&EventIdentity::new(event)?)?.pop_front()).collect()
+    let keys: Vec<_> = events.iter().map(event_keys).collect();
+    let (mut repeats, mut used) = (vec![None; events.len()], BTreeSet::new());
+    for rank in 0..KEYS_PER_EVENT {
+        for (repeat, keys) in repeats.iter_mut().zip(&keys) {
+            if repeat.is_none()
+                && let Some(records) = keys[rank].and_then(|key| by_key.get_mut(&key))
+            {
+                *repeat = std::iter::from_fn(|| records.pop_front()).find(|at| used.insert(*at));
+            }
+        }
+    }
+    repeats
 }
 
 /// The event, with those attributes of the record that it lacks.

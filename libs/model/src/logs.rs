@@ -1,0 +1,138 @@
+//! Log records as Clew stores them (docs/design/logs.md).
+//!
+//! A *carrier* is an OTLP span with one event, the record. Its ID identifies the record, and its
+//! parent is the span that logged it. Carriers are kept apart from spans, but in the same types:
+//! the records of a trace are a [`Trace`] of carriers, and [`Trace::merge`] removes their
+//! duplicates.
+
+mod attach;
+
+pub use self::attach::AttachedLogs;
+use crate::otlp::view::{SpanView, status};
+use crate::otlp::writer::SpanWriter;
+use crate::trace::SpanRecord;
+use crate::wire::{ProtobufReader, put_bytes_field};
+use crate::{SpanId, Trace, TraceId};
+
+/// The name of the event of a record without one.
+pub const DEFAULT_EVENT_NAME: &str = "log";
+/// The event attribute with the body of a record.
+pub const MESSAGE: &str = "message";
+/// The event attribute with its severity as text.
+pub const LEVEL: &str = "level";
+/// The event attribute with its severity as OTLP numbers it. Every logged event has it.
+pub const SEVERITY_NUMBER: &str = "log.severity_number";
+/// The event attribute with the name of its scope.
+pub const LOGGER: &str = "log.logger";
+/// On a record that is shown on another span than its own: the ID of its own, or an empty string.
+pub const UNMATCHED_SPAN_ID: &str = "log.unmatched_span_id";
+/// On such a record: the service that logged it.
+pub const SERVICE: &str = "log.service";
+/// The span attribute that marks the stand-in for a trace without spans.
+pub const PLACEHOLDER: &str = "clew.placeholder";
+
+/// The lowest severity number of an error.
+pub const ERROR_SEVERITY: i32 = 17;
+
+/// The most dropped records of a trace that are counted.
+pub const DROPPED_COUNT_MAX: u32 = 100_000;
+
+const PLACEHOLDER_NAME: &str = "(logs without spans)";
+
+/// The field number of the events of a span.
+const EVENTS: u32 = 11;
+
+/// The most records that a trace keeps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TraceLogCap(pub u32);
+
+impl Default for TraceLogCap {
+    fn default() -> TraceLogCap {
+        TraceLogCap(1_000)
+    }
+}
+
+/// A log record on its way to being stored.
+#[derive(Debug, Clone, Copy)]
+pub struct LogCarrier<'a> {
+    pub trace_id: TraceId,
+    /// The same for every copy of the record.
+    pub record_id: SpanId,
+    /// The span that logged it.
+    pub span_id: Option<SpanId>,
+    /// In nanoseconds since the epoch, and never zero.
+    pub time: u64,
+    pub is_error: bool,
+    /// The record as an encoded `Span.Event`.
+    pub event: &'a [u8],
+}
+
+impl LogCarrier<'_> {
+    /// Appends the fields of a `Span`.
+    pub fn encode_into(&self, out: &mut Vec<u8>) {
+        const STATUS: u32 = 15;
+        const CODE_ERROR: [u8; 2] = [3 << 3, 2];
+        *out = SpanWriter::after(std::mem::take(out), self.trace_id.0, self.record_id.0)
+            .parent(self.span_id.map_or([0; 8], |id| id.0))
+            .times(self.time, self.time)
+            .finish();
+        put_bytes_field(out, EVENTS, self.event);
+        if self.is_error {
+            put_bytes_field(out, STATUS, &CODE_ERROR);
+        }
+    }
+}
+
+/// What stays of a carrier whose record is dropped: its IDs and its time. Unlike a counter, that
+/// counts a retry once.
+pub fn empty_carrier(carrier: &[u8]) -> &[u8] {
+    let (mut reader, mut length) = (ProtobufReader::new(carrier), 0);
+    while matches!(reader.next_field(), Ok(Some(field)) if field.number != EVENTS) {
+        length = carrier.len() - reader.rest().len();
+    }
+    &carrier[..length]
+}
+
+/// Whether the record of a carrier is an error.
+pub fn is_error(carrier: &SpanRecord) -> bool {
+    SpanView::parse(&carrier.bytes).is_ok_and(|view| view.status_code == status::ERROR)
+}
+
+/// Drops the records of merged carriers that exceed a limit. Errors stay first, then the earliest.
+pub fn cap_records(carriers: &mut Trace, mut records_max: usize, mut bytes_max: usize) {
+    let errors: Vec<bool> = carriers.spans.iter().map(is_error).collect();
+    for wanted in [true, false] {
+        for (carrier, _) in carriers.spans.iter_mut().zip(&errors).filter(|(_, is)| **is == wanted)
+        {
+            let (size, empty_size) = (carrier.bytes.len(), empty_carrier(&carrier.bytes).len());
+            if size > empty_size && records_max > 0 && size <= bytes_max {
+                (records_max, bytes_max) = (records_max - 1, bytes_max - size);
+            } else {
+                carrier.bytes.truncate(empty_size);
+            }
+        }
+    }
+    let mut dropped = 0u64;
+    carriers.spans.retain(|carrier| {
+        let is_empty = empty_carrier(&carrier.bytes).len() == carrier.bytes.len();
+        dropped += u64::from(is_empty);
+        !is_empty || dropped <= u64::from(DROPPED_COUNT_MAX)
+    });
+}
+
+/// A trace to attach records to if none of their spans has arrived. `None` unless one is an error:
+/// other records do not stay without spans.
+pub fn placeholder_trace(carriers: &Trace) -> Option<Trace> {
+    let error = carriers.spans.iter().find(|carrier| is_error(carrier))?;
+    let view = SpanView::parse(&error.bytes).ok()?;
+    let summary = carriers.summary();
+    let span = SpanWriter::new(carriers.id.0, view.parent().or(view.span())?.0)
+        .name(PLACEHOLDER_NAME)
+        .times(summary.start.0, summary.end.0)
+        .attribute(PLACEHOLDER, crate::otlp::AnyValueView::Bool(true))
+        .finish();
+    Some(Trace { id: carriers.id, spans: vec![SpanRecord { bytes: span.into(), ..error.clone() }] })
+}
+
+#[cfg(test)]
+mod tests;
