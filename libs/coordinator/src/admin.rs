@@ -2,6 +2,7 @@
 
 pub(crate) mod deletion;
 mod lease;
+mod orphan_logs;
 mod sampling;
 pub(crate) mod series_deletion;
 pub(crate) mod slos;

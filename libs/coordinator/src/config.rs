@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use clew_model::logs::TraceLogCap;
 use clew_rollup::RollupOptions;
 use clew_runtime::units::{AutoBytes, ByteSize, HumanDuration};
 use serde::{Deserialize, Serialize};
@@ -21,6 +22,7 @@ pub struct CoordinatorConfig {
     pub cache_bytes: AutoBytes,
     pub filter_cache_bytes: ByteSize,
     pub trace_horizon: HumanDuration,
+    pub log_cap: TraceLogCap,
     pub merge_rollups_above: ByteSize,
     pub split_set_max: u64,
     pub rollups: RollupOptions,

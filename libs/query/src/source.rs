@@ -74,8 +74,8 @@ pub struct CandidateSpans {
 pub trait SpanSource: Send + Sync {
     fn info(&self) -> &SourceInfo;
 
-    /// The [carriers](clew_model::logs) of its log records, as a source of their own. The split traces
-    /// of that are the detached ones, which have no span here.
+    /// The [carriers](clew_model::logs) of its log records, as a source of their own. The split
+    /// traces of that are the detached ones, which have no span here.
     fn logs(&self) -> Option<Arc<dyn SpanSource>> {
         None
     }

@@ -38,6 +38,8 @@ pub enum ProbeDepth {
     Memory,
     /// Also the filters of older blocks.
     Bucket,
+    /// Only what it has above this watermark, whatever the times.
+    After(u64),
 }
 
 /// Calls the node that leads a shard according to the topology. Cheap to clone.
@@ -97,7 +99,11 @@ impl ShardClient {
         found.map(|(probe, _)| (probe.tenant, probe.id)).collect()
     }
 
-    async fn probe_shard(
+    /// Whether each of up to [`PROBE_TRACES_MAX`] traces may have spans in one shard.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the shard is unavailable, or does not know `generation`.
+    pub async fn probe_shard(
         &self,
         shard: ShardId,
         probes: &[TraceProbe],
@@ -109,7 +115,14 @@ impl ShardClient {
         }
         let mut leader = self.leader(shard)?;
         let (read_blocks, tenants) = (depth == ProbeDepth::Bucket, encode_probes(probes));
-        let probe = leader.probe(ProbeRequest { shard: shard.0, generation, read_blocks, tenants });
+        let watermark = if let ProbeDepth::After(index) = depth { Some(index) } else { None };
+        let probe = leader.probe(ProbeRequest {
+            shard: shard.0,
+            generation,
+            read_blocks,
+            tenants,
+            watermark,
+        });
         let response = self.clock.timeout(PROBE_TIMEOUT, probe).await.ok_or_else(timed_out)??;
         let may_hold = response.into_inner().may_hold;
         if may_hold.len() != probes.len() {

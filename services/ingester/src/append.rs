@@ -129,8 +129,10 @@ impl AppendQueue {
                 return Err(IngesterError::Stopping);
             }
             let bytes = waiting.bytes + batch_bytes(&batch);
+            // Log records leave half of the queue to spans.
+            let bytes_max = if batch.logs { self.bytes_max / 2 } else { self.bytes_max };
             // A single batch above the bound still gets through an empty queue.
-            if bytes > self.bytes_max && !waiting.batches.is_empty() {
+            if bytes > bytes_max && !waiting.batches.is_empty() {
                 let (bytes, retry_after) = (waiting.bytes, self.retry_after);
                 return Err(IngesterError::QueueFull { bytes, retry_after });
             }

@@ -1,5 +1,6 @@
 //! Settings of the ingester.
 
+use clew_model::logs::TraceLogCap;
 use clew_raft::GroupOptions;
 use clew_rollup::RollupOptions;
 use clew_runtime::units::{ByteSize, HumanDuration};
@@ -30,6 +31,9 @@ pub struct IngesterConfig {
     pub read_timeout: HumanDuration,
     /// Deprecated name of `trace_horizon`. It applies if that is not set.
     pub trace_horizon: HumanDuration,
+    /// From `trace_logs_max`.
+    #[serde(skip)]
+    pub log_cap: TraceLogCap,
     /// How long clients are told to wait before they retry when `head_bytes_max` is reached.
     pub retry_after: HumanDuration,
     /// In metrics from spans, replace IDs in span names by `*`: `GET /user/8123` counts as
@@ -74,6 +78,7 @@ impl Default for IngesterConfig {
             raft_heartbeat: HumanDuration(GroupOptions::default().heartbeat),
             append_timeout: HumanDuration::seconds(10),
             read_timeout: HumanDuration::seconds(10),
+            log_cap: TraceLogCap::default(),
             trace_horizon: HumanDuration::seconds(3600),
             retry_after: HumanDuration::seconds(2),
             replace_ids: false,

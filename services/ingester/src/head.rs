@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_model::logs::TraceLogCap;
 use clew_model::{TenantId, UnixNanos, inject_bug};
 use clew_proto::shard::v1::CutLease;
 use clew_raft::{CommittedEntry, LogId};
@@ -28,7 +29,7 @@ pub(crate) use self::drain::DrainLimits;
 use self::intake::EntryDestination;
 use self::leases::LeasedSegments;
 pub(crate) use self::memory::HeadMemory;
-pub(crate) use self::segment::{HeadSegment, TenantTable};
+pub(crate) use self::segment::{HeadSegment, TableRows, TenantTable};
 use crate::metrics::ShardMetrics;
 use crate::moved::MovedTraceDetector;
 use crate::replay::ReplayFilter;
@@ -79,6 +80,7 @@ pub(crate) struct IntakeContext {
     /// `None` unless shards were added.
     pub(crate) moved: Option<MovedTraceDetector>,
     pub(crate) replay_filter: Arc<ReplayFilter>,
+    pub(crate) log_cap: TraceLogCap,
     pub(crate) metrics: ShardMetrics,
 }
 
@@ -86,7 +88,7 @@ pub(crate) struct IntakeContext {
 #[derive(Debug)]
 pub(crate) enum HeadSlice {
     /// One tenant's tables, each with the number of visible rows.
-    Tables(Vec<(Arc<TenantTable>, u32)>),
+    Tables(Vec<(Arc<TenantTable>, TableRows)>),
     /// W is older than the head, which has been flushed up to this index.
     FlushedThrough(u64),
     /// W is in the middle of a segment, because the catalog continued without this head, which has
@@ -175,17 +177,17 @@ impl Head {
         };
         let (log_id, hash_seed) = (entry.log_id, self.hash_seed);
         if let Some(data) = entry.data {
-            let spans_before = active.spans();
+            let rows_before = active.rows();
             EntryDestination { log_id, hash_seed, active: &active, sealed: &sealed, intake }
                 .apply(data);
-            let spans = active.spans();
+            let rows = active.rows();
             for segment in &sealed {
-                segment.close_later_entry(log_id.index, spans - spans_before);
+                segment.close_later_entry(log_id.index, rows - rows_before);
             }
-            if spans > 0 {
+            if rows > 0 {
                 active.close_entry(log_id, intake.now);
             } else if let Some(newest) = sealed.last().filter(|segment| segment.is_draining()) {
-                // There is no object without spans, so only that segment can free this entry.
+                // There is no empty object, so only that segment can free this entry.
                 let mut segments = self.segments.write();
                 newest.close_entry(log_id, intake.now);
                 segments.active = Arc::new(HeadSegment::new(log_id.index));
@@ -331,7 +333,7 @@ impl Head {
             }
             if let Some(table) = segment.tenant(tenant) {
                 let rows = table.rows_through(upto);
-                if rows > 0 {
+                if rows.total() > 0 {
                     tables.push((table, rows));
                 }
             }
@@ -376,6 +378,7 @@ pub fn read_entry(data: &Bytes) -> (u64, u64) {
         now,
         now_unix,
         moved: None,
+        log_cap: TraceLogCap::default(),
         replay_filter: Arc::default(),
         metrics: metrics.clone(),
     };

@@ -29,6 +29,8 @@ pub(crate) struct ShardMetrics {
     pub(crate) append_seconds: Histogram,
     pub(crate) entry_bytes: IntCounter,
     pub(crate) consumed_spans: IntCounter,
+    pub(crate) log_records: IntCounter,
+    pub(crate) capped_log_records: IntCounter,
     pub(crate) damaged_batches: IntCounter,
     pub(crate) split_traces: IntCounter,
     pub(crate) late_traces: IntCounter,
@@ -140,6 +142,14 @@ impl ShardMetrics {
             entry_bytes: metrics.counter("clew_ingester_log_bytes_total", "Bytes of log entries."),
             consumed_spans: metrics
                 .counter("clew_ingester_spans_total", "Spans added to memory from the log."),
+            log_records: metrics.counter(
+                "clew_ingester_log_records_total",
+                "Log records of traces added to memory.",
+            ),
+            capped_log_records: metrics.counter(
+                "clew_ingester_capped_log_records_total",
+                "Log records dropped because their trace had more than `trace_logs_max`.",
+            ),
             damaged_batches: metrics.counter(
                 "clew_ingester_damaged_batches_total",
                 "Committed batches that could not be read back, because of a bug or a bad disk.",

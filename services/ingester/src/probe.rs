@@ -27,7 +27,7 @@ struct TenantProbe {
 impl Shard {
     /// Whether each trace of the request may have spans in this shard.
     pub(crate) async fn probe(&self, request: ProbeRequest) -> Result<Vec<bool>, IngesterError> {
-        let ProbeRequest { generation, read_blocks, tenants, .. } = request;
+        let ProbeRequest { generation, read_blocks, tenants, watermark, .. } = request;
         if tenants.iter().map(|tenant| tenant.traces.len()).sum::<usize>() > PROBE_TRACES_MAX {
             return Err(invalid(format!("it has more than {PROBE_TRACES_MAX} traces")));
         }
@@ -37,11 +37,18 @@ impl Shard {
         self.ready().await?;
         let epoch = self.head_epoch();
         self.cut(self.incarnation.0).await?;
+        // Such a caller takes the response as final.
+        if watermark.is_some() && !self.recent.is_complete() {
+            return Err(IngesterError::TimedOut("the filters of recent flushes"));
+        }
         let (segments, recent) = (self.head.unflushed(), self.recent.clone());
         inject_bug!("bug::probe_without_head", let segments = Vec::new());
         let now = self.deps.clock.now_unix();
         let in_memory = move || -> Result<Vec<_>, IngesterError> {
-            tenants.iter().map(|tenant| probe_memory(tenant, &segments, &recent, now)).collect()
+            tenants
+                .iter()
+                .map(|tenant| probe_memory(tenant, &segments, &recent, watermark, now))
+                .collect()
         };
         let probes = self.deps.tasks.urgent().compute(in_memory).await??;
         let needs_blocks = read_blocks && probes.iter().any(|probe| !probe.late.is_empty());
@@ -69,6 +76,7 @@ fn probe_memory(
     request: &probe_request::Tenant,
     segments: &[Arc<HeadSegment>],
     recent: &RecentFlushes,
+    watermark: Option<u64>,
     now: UnixNanos,
 ) -> Result<TenantProbe, IngesterError> {
     let tenant = TenantId::parse(&request.tenant).map_err(|error| invalid(error.to_string()))?;
@@ -76,11 +84,14 @@ fn probe_memory(
     let ids: Vec<TraceId> =
         ids.collect::<Option<_>>().ok_or_else(|| invalid("a trace ID is invalid".to_owned()))?;
     let is_found = |id: &TraceId| {
-        segments.iter().any(|segment| segment.holds(&tenant, id)) || recent.may_hold(&tenant, id)
+        segments.iter().any(|segment| segment.holds(&tenant, id))
+            || recent.may_hold_after(&tenant, id, watermark.unwrap_or(0))
     };
     let found: BTreeSet<TraceId> = ids.iter().copied().filter(is_found).collect();
     let mut late = Vec::new();
-    if let Some(detector) = LateSpanDetector::new(recent, &tenant, now) {
+    if let Some(detector) =
+        LateSpanDetector::new(recent, &tenant, now).filter(|_| watermark.is_none())
+    {
         for (id, trace) in ids.iter().zip(&request.traces) {
             let period = TimeInterval { start: trace.start_unix_nanos, end: trace.end_unix_nanos };
             if detector.may_have_late_spans(period) && !found.contains(id) {

@@ -10,13 +10,13 @@ use clew_proto::shard::v1::{Behind, CutLease, TooOld};
 use clew_query::{SpanSource, TableSource};
 
 use crate::IngesterError;
-use crate::head::{HeadSlice, TenantTable};
+use crate::head::{HeadSlice, TableRows, TenantTable};
 use crate::shard::Shard;
 
 /// What the head has for the log range of a leaf request.
 pub(crate) enum HeadSources {
     /// The tenant's tables, each with the number of visible rows.
-    Tables(Vec<(Arc<TenantTable>, u32)>),
+    Tables(Vec<(Arc<TenantTable>, TableRows)>),
     /// The entries have been flushed: these objects hold them.
     Behind(Behind),
     /// The entries have been flushed, and the view of the caller is too old to be corrected.
@@ -85,15 +85,26 @@ impl Shard {
         }
     }
 
-    /// The tables, ready to be searched.
-    pub(crate) fn sources(&self, tables: &[(Arc<TenantTable>, u32)]) -> Vec<Arc<dyn SpanSource>> {
+    /// The tables that a cut reads, ready to be searched.
+    pub(crate) fn sources(
+        &self,
+        tables: &[(Arc<TenantTable>, TableRows)],
+        cut: &Cut,
+    ) -> Vec<Arc<dyn SpanSource>> {
         let name = format!("head of shard {}", self.shard.0);
-        let source = |(table, rows): &(Arc<TenantTable>, u32)| {
-            let tasks = self.deps.tasks.clone();
-            let source = TableSource::active(&name, table.table.clone(), *rows, tasks);
-            Arc::new(source) as Arc<dyn SpanSource>
+        let source = |(table, rows): &(Arc<TenantTable>, TableRows)| {
+            let prefix =
+                |table, rows| TableSource::active(&name, table, rows, self.deps.tasks.clone());
+            let mut source = prefix(table.table.clone(), rows.spans);
+            if let Some(logs) = table.logs.get().filter(|_| rows.logs > 0) {
+                source = source.with_logs(prefix(logs.clone(), rows.logs));
+            }
+            match cut.reads_logs {
+                true => source.logs(),
+                false => (rows.spans > 0).then(|| Arc::new(source) as Arc<dyn SpanSource>),
+            }
         };
-        tables.iter().map(source).collect()
+        tables.iter().filter_map(source).collect()
     }
 
     fn behind(&self, watermark: u64, through: u64) -> HeadSources {

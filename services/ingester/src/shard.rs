@@ -147,7 +147,9 @@ impl Shard {
     /// Appends one batch to the shard's log; completes when it is committed.
     pub(crate) async fn append(&self, batch: Batch) -> Result<u64, IngesterError> {
         self.check_leads()?;
-        if let Some((bytes, bytes_max)) = self.budget.exceeded() {
+        let exceeded =
+            if batch.logs { self.budget.exceeded_for_logs() } else { self.budget.exceeded() };
+        if let Some((bytes, bytes_max)) = exceeded {
             let retry_after = self.config.retry_after.0;
             return Err(IngesterError::HeadFull { bytes, bytes_max, retry_after });
         }
@@ -416,6 +418,7 @@ impl Shard {
                 now_unix: self.deps.clock.now_unix(),
                 moved: self.moved_trace_detector(),
                 replay_filter: Arc::clone(replay_filter),
+                log_cap: self.config.log_cap,
                 metrics: self.metrics.shard.clone(),
             };
             let is_full = move |active: &HeadSegment| is_full(active, &limits);

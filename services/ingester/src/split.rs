@@ -117,6 +117,11 @@ impl RecentFlushes {
         }
     }
 
+    /// Whether the filters of earlier leaders are loaded.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.state.read().complete
+    }
+
     /// How far apart the fragments of a trace may lie.
     pub(crate) fn horizon(&self) -> Duration {
         self.horizon
@@ -139,11 +144,31 @@ impl RecentFlushes {
 
     /// Whether a recent flush may hold spans of the trace.
     pub(crate) fn may_hold(&self, tenant: &TenantId, trace: &TraceId) -> bool {
+        self.any_filter(tenant, |_, filter| filter.contains(trace))
+    }
+
+    /// As [`RecentFlushes::may_hold`], without the flushes up to `watermark`.
+    pub(crate) fn may_hold_after(
+        &self,
+        tenant: &TenantId,
+        trace: &TraceId,
+        watermark: u64,
+    ) -> bool {
+        self.any_filter(tenant, |key, filter| {
+            key.flushed().is_none_or(|(_, through)| through > watermark) && filter.contains(trace)
+        })
+    }
+
+    fn any_filter(
+        &self,
+        tenant: &TenantId,
+        test: impl Fn(&ObjectKey, &TraceFilter) -> bool,
+    ) -> bool {
         let state = self.state.read();
         let mut filters = state.tenants.get(tenant).into_iter().flat_map(|known| &known.filters);
         let is_complete = state.complete;
         inject_bug!("bug::unknown_is_new", let is_complete = true);
-        !is_complete || filters.any(|(_, filter)| filter.contains(trace))
+        !is_complete || filters.any(|(key, filter)| test(key, filter))
     }
 
     /// A period that covers the tenant's spans in all blocks whose filters are not in memory.
@@ -218,6 +243,7 @@ pub(crate) mod tests {
             traces: 1,
             splits: 0,
             ids: None,
+            logs: None,
         };
         let object = ObjectMeta {
             key: ObjectKey::flush(ShardId(0), Incarnation(1), through, 0),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clew_config::hide_password;
 use clew_coordinator::{CoordinatorConfig, QueryConfig};
+use clew_model::logs::TraceLogCap;
 use clew_model::{ErrorKind, TenantId};
 use clew_rollup::RollupOptions;
 use clew_ruler::{RemoteWriteConfig, RulerConfig, SloConfig};
@@ -85,6 +86,9 @@ pub struct QuerierConfig {
     /// Deprecated name of `trace_horizon`. It applies if neither that nor `ingester.trace_horizon`
     /// is set.
     pub trace_horizon: HumanDuration,
+    /// From `trace_logs_max`.
+    #[serde(skip)]
+    pub log_cap: TraceLogCap,
     /// Metrics from spans for another system.
     pub remote_write: RemoteWriteConfig,
     /// Service level objectives (SLOs) of the services that send spans.
@@ -140,6 +144,7 @@ impl Default for QuerierConfig {
             filter_cache_bytes: ByteSize::mebi(128),
             merge_rollups_above: ByteSize::mebi(1),
             split_set_max: 16_384,
+            log_cap: TraceLogCap::default(),
             trace_horizon: HumanDuration::seconds(3_600),
             remote_write: RemoteWriteConfig::default(),
             slo: SloConfig::default(),
@@ -202,6 +207,7 @@ impl QuerierConfig {
             merge_rollups_above: self.merge_rollups_above,
             split_set_max: self.split_set_max,
             trace_horizon: self.trace_horizon,
+            log_cap: self.log_cap,
             rollups: self.rollups.clone(),
             span_buckets: self.span_buckets.clone(),
             call_buckets: self.call_buckets.clone(),

@@ -73,6 +73,9 @@ pub struct Config {
     /// The longest gap between the parts of a trace. Parts that are further apart may be searched
     /// like separate traces. Use the same value on all nodes.
     pub trace_horizon: Option<HumanDuration>,
+    /// The most log records that a trace keeps: errors first, then the earliest. Responses say how
+    /// many were dropped. Use the same value on all nodes.
+    pub trace_logs_max: u32,
     pub node: NodeConfig,
     pub rpc: RpcConfig,
     pub server: ServerConfig,
@@ -178,6 +181,7 @@ impl Default for Config {
             multitenancy_enabled: false,
             read_memory_max: AutoBytes::Auto,
             trace_horizon: None,
+            trace_logs_max: clew_model::logs::TraceLogCap::default().0,
             node: NodeConfig {
                 name: String::new(),
                 zone: String::new(),

@@ -10,6 +10,7 @@ use clew_config::ConfigError;
 use clew_distributor::Distributor;
 use clew_ingester::Ingester;
 use clew_metastore_client::MetastoreClient;
+use clew_model::logs::TraceLogCap;
 use clew_net::rpc::Channel;
 use clew_querier::{Querier, VersionInfo};
 use clew_raft::PeerServer;
@@ -231,6 +232,7 @@ impl Server {
             topology: self.topology.subscribe(),
         };
         let mut settings = config.ingester.clone();
+        settings.log_cap = TraceLogCap(config.trace_logs_max);
         settings.rollups = config.rollup_options();
         Ok(Some(settings.build(deps.clone(), parts).await?))
     }
@@ -263,6 +265,7 @@ impl Server {
             return Ok(None);
         }
         let mut settings = config.querier.clone();
+        settings.log_cap = TraceLogCap(config.trace_logs_max);
         settings.multitenancy_enabled = config.multitenancy_enabled;
         settings.rollups = config.rollup_options();
         settings.span_buckets = BucketBound::sorted(&config.span_metrics.histogram_buckets);
@@ -297,6 +300,7 @@ impl Server {
         };
         let mut settings = config.compactor.clone();
         settings.trace_horizon = config.ingester.trace_horizon;
+        settings.log_cap = TraceLogCap(config.trace_logs_max);
         settings.rollups = config.rollup_options();
         // It has its own threads, so that flushes and queries do not wait for a merge.
         let deps = Deps { tasks: TaskSpawner::new(settings.jobs_max), ..deps.clone() };

@@ -53,7 +53,13 @@ impl QueryCoordinator {
         loop {
             let ids = match &request.search {
                 None => request.ids.clone(),
-                Some(search) => self.find_all(tenant, search).await?,
+                Some(search) => {
+                    let mut ids = self.find_all(tenant, search).await?;
+                    if ids.len() < BATCH_TRACES {
+                        ids.extend(self.find_orphan_logs(tenant, search, &ids).await?);
+                    }
+                    ids
+                }
             };
             let found = ids.len();
             deleted.traces += found as u64;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use clew_catalog::{OBJECT_BYTES_MAX, ObjectKey, TenantBlock};
-use clew_model::{ErrorKind, TenantId, TraceId, UnixNanos};
+use clew_model::{ErrorKind, LogBlockMeta, TenantId, TraceId, UnixNanos};
 use clew_proto::query::v1::block_set::{Block, NameHashes};
 use clew_proto::query::v1::{BlockFailure, BlockSet};
 use clew_query::{DeletedNames, decode_ids, encode_ids};
@@ -50,6 +50,7 @@ pub(crate) fn encode(blocks: &[BlockRef]) -> BlockSet {
             deleted_names: u32::try_from(deleted_names).unwrap_or(u32::MAX),
             is_rollup_only: *is_rollup_only,
             is_summed: *is_summed,
+            logs: block.logs.as_deref().map(encode_logs).map(Box::new),
             id_range: block
                 .ids
                 .map(|(low, high)| encode_ids([&low, &high]))
@@ -84,8 +85,10 @@ pub(crate) fn decode(
     let to_block_ref = |block: Block| {
         let object = ObjectKey::parse(&block.object).map_err(|error| invalid(error.to_string()))?;
         let end = block.offset.checked_add(block.length);
+        let logs = block.logs.as_deref().map(decode_logs);
         let fits = end.is_some_and(|end| end <= OBJECT_BYTES_MAX)
-            && u64::from(block.tail_length) <= block.length;
+            && u64::from(block.tail_length) <= block.length
+            && logs.is_none_or(|logs| logs.fits_into(block.length));
         let list = usize::try_from(block.deleted).ok().and_then(|list| lists.get(list));
         let names = usize::try_from(block.deleted_names).ok().and_then(|list| names.get(list));
         let id_range = decode_ids(&block.id_range).map_err(to_service_error)?;
@@ -103,6 +106,7 @@ pub(crate) fn decode(
                     traces: block.traces,
                     splits: block.splits,
                     ids: id_range.first().copied().zip(id_range.get(1).copied()),
+                    logs: logs.map(Box::new),
                 },
                 deleted: Arc::clone(list),
                 deleted_names: names.clone(),
@@ -113,6 +117,34 @@ pub(crate) fn decode(
         }
     };
     blocks.into_iter().map(to_block_ref).collect()
+}
+
+fn encode_logs(logs: &LogBlockMeta) -> Block {
+    Block {
+        offset: logs.offset,
+        length: logs.length,
+        tail_length: logs.tail_length,
+        min_unix_nanos: logs.min_time.0,
+        max_unix_nanos: logs.max_time.0,
+        spans: logs.records,
+        traces: logs.traces,
+        splits: logs.detached,
+        ..Block::default()
+    }
+}
+
+fn decode_logs(logs: &Block) -> LogBlockMeta {
+    LogBlockMeta {
+        offset: logs.offset,
+        length: logs.length,
+        tail_length: logs.tail_length,
+        min_time: UnixNanos(logs.min_unix_nanos),
+        max_time: UnixNanos(logs.max_unix_nanos),
+        records: logs.spans,
+        traces: logs.traces,
+        detached: logs.splits,
+        orphan_check: None,
+    }
 }
 
 pub(crate) fn encode_failures(failed: Vec<UnreadableBlock>) -> Vec<BlockFailure> {
@@ -159,6 +191,7 @@ mod tests {
                 traces: 4,
                 splits: 1,
                 ids: None,
+                logs: None,
             },
             deleted: Arc::clone(deleted),
             deleted_names: (0..through % 3).collect(),

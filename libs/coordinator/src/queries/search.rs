@@ -27,8 +27,8 @@ use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::search::LargeSplitTrace;
 
 /// The result of a search for one tenant.
-struct TenantSearchResult {
-    response: query::SearchResponse,
+pub(crate) struct TenantSearchResult {
+    pub(crate) response: query::SearchResponse,
     reservation: MemoryReservation,
     extent: SearchExtent,
     costs: Vec<StepCost>,
@@ -36,10 +36,10 @@ struct TenantSearchResult {
 }
 
 /// A compiled search.
-struct SearchRead<'a> {
-    plan: &'a SearchPlan,
-    search: &'a SearchRequest,
-    progress: &'a SearchProgress,
+pub(crate) struct SearchRead<'a> {
+    pub(crate) plan: &'a SearchPlan,
+    pub(crate) search: &'a SearchRequest,
+    pub(crate) progress: &'a SearchProgress,
 }
 
 #[async_trait]

@@ -2,6 +2,7 @@
 //! time.
 
 use async_trait::async_trait;
+use clew_model::logs::{DROPPED_COUNT_MAX, TraceLogCap, cap_records, placeholder_trace};
 use clew_model::{TenantId, Trace, TraceId};
 use clew_query::{SampleWeightSource, SpanPruner};
 use clew_runtime::ServiceError;
@@ -10,7 +11,7 @@ use clew_runtime::memory_budget::MemoryReservation;
 use crate::coordinator::QueryCoordinator;
 use crate::error::to_service_error;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
-use crate::fanout::run::{ReadStep, SnapshotRead};
+use crate::fanout::run::{ReadStep, SnapshotRead, StepResult, done};
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::RequestRange;
 use crate::snapshot::tenant::TenantSnapshot;
@@ -29,6 +30,10 @@ pub struct TraceLookupResult {
     pub inspected_bytes: u64,
     /// Number of spans that a filter removed.
     pub left_out: usize,
+    /// Number of log records that were dropped because the trace has too many.
+    pub dropped_logs: u64,
+    /// Tells the reader if log records are missing.
+    pub logs_notice: Option<String>,
     /// The memory reserved for the trace.
     pub reservations: Vec<MemoryReservation>,
 }
@@ -41,7 +46,8 @@ struct TraceLookup {
 
 #[async_trait]
 impl SnapshotRead for TraceLookup {
-    type Value = FetchedFragments;
+    /// The spans and the log records.
+    type Value = (FetchedFragments, FetchedFragments);
 
     fn trace(&self) -> Option<TraceId> {
         Some(self.id)
@@ -53,9 +59,32 @@ impl SnapshotRead for TraceLookup {
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
+    ) -> StepResult<Self::Value> {
         snapshot.report_known_missing(self.range, missing);
+        let (logs, mut logs_missing) = (snapshot.logs(), MissingSources::default());
+        // The range may only touch a span, whose records are earlier or later.
+        let of_logs = TraceLookup { id: self.id, range: self.range.widened(coordinator.horizon()) };
+        let (spans, records) = futures::join!(
+            self.fetch(coordinator, snapshot, last, missing),
+            of_logs.fetch(coordinator, &logs, last, &mut logs_missing),
+        );
+        missing.merge(logs_missing);
+        Ok(ReadStep::Done((done!(spans?), done!(records?))))
+    }
+}
+
+impl TraceLookup {
+    async fn fetch(
+        &self,
+        coordinator: &QueryCoordinator,
+        snapshot: &TenantSnapshot,
+        last: bool,
+        missing: &mut MissingSources,
+    ) -> StepResult<FetchedFragments> {
         let blocks = snapshot.blocks_for_trace(self.range, self.id);
+        if blocks.is_empty() && snapshot.cuts.is_empty() {
+            return Ok(ReadStep::Done(FetchedFragments::default()));
+        }
         let blocks = Box::pin(coordinator.blocks_with_trace(snapshot, &blocks, self.id)).await;
         let fetch = FetchLeafQuery { ids: &[self.id], detail: FetchDetail::Spans };
         let mut heads_missing = MissingSources::default();
@@ -91,15 +120,26 @@ impl QueryCoordinator {
         let range = range.unwrap_or(RequestRange::ALL);
         let (found, missing) = self.run(tenants, &TraceLookup { id, range }).await?;
         let mut fragments = FetchedFragments::default();
-        for found in found {
-            fragments.add(found);
+        let mut logs = FetchedFragments::default();
+        for (spans, records) in found {
+            fragments.add(spans);
+            logs.add(records);
         }
+        let cap = self.config.log_cap;
         let limit = self.config.query.trace_bytes_max.0;
         let weight_source = SampleWeightSource::with_attribute(&self.config.query.weight_attribute);
-        let inspected_bytes = fragments.inspected.bytes;
+        let inspected_bytes = fragments.inspected.bytes.saturating_add(logs.inspected.bytes);
         let finish = move || {
             let mut trace = Trace::merge(fragments.traces.into_iter().filter(|t| t.id == id))
                 .filter(|trace| !trace.spans.is_empty());
+            let carriers = Trace::merge(logs.traces.into_iter().filter(|t| t.id == id));
+            if trace.is_none() && !fragments.too_large {
+                trace = carriers.as_ref().and_then(placeholder_trace);
+            }
+            let (dropped_logs, log_bytes) = trace
+                .as_mut()
+                .zip(carriers)
+                .map_or((0, 0), |(to, logs)| attach(to, logs, cap, limit));
             let (mut too_large, mut left_out) = (fragments.too_large, 0);
             let mut weight = fragments.weights.get(&id).copied().unwrap_or(1);
             if let Some(trace) = &mut trace {
@@ -108,21 +148,50 @@ impl QueryCoordinator {
                 if let Some(prune) = prune {
                     left_out = prune.apply(trace)?;
                 }
-                too_large |= limit > 0 && truncate_trace(trace, limit);
+                too_large |= limit > 0 && truncate_trace(trace, limit.saturating_add(log_bytes));
             }
-            let reservations = fragments.reservations;
+            let mut reservations = fragments.reservations;
+            reservations.extend(logs.reservations);
             Ok(TraceLookupResult {
                 trace,
                 weight,
                 too_large,
                 inspected_bytes,
                 left_out,
+                dropped_logs,
+                logs_notice: logs_notice(dropped_logs, logs.too_large, cap),
                 reservations,
             })
         };
         let value = self.blocks.compute(finish).await?.map_err(to_service_error)?;
         Ok(PartialResult { value, missing })
     }
+}
+
+/// Attaches records of up to `bytes_max` bytes (0 for any). Returns the number of the others, and
+/// by how much the spans have grown, which must not count against them.
+fn attach(trace: &mut Trace, mut carriers: Trace, cap: TraceLogCap, bytes_max: u64) -> (u64, u64) {
+    let size = |trace: &Trace| trace.spans.iter().map(|span| span.bytes.len() as u64).sum::<u64>();
+    let bytes_max = usize::try_from(bytes_max).ok().filter(|max| *max > 0).unwrap_or(usize::MAX);
+    cap_records(&mut carriers, cap.0 as usize, bytes_max);
+    let before = size(trace);
+    let dropped = trace.attach_logs(&carriers, usize::MAX).dropped;
+    (dropped, size(trace).saturating_sub(before))
+}
+
+fn logs_notice(dropped: u64, too_large: bool, TraceLogCap(cap): TraceLogCap) -> Option<String> {
+    let count = match dropped {
+        _ if too_large => "some log records were".to_owned(),
+        0 => return None,
+        1 => "1 log record was".to_owned(),
+        _ if dropped >= u64::from(DROPPED_COUNT_MAX) => {
+            format!("at least {dropped} log records were")
+        }
+        _ => format!("{dropped} log records were"),
+    };
+    Some(format!(
+        "{count} dropped: a trace keeps up to {cap} (trace_logs_max), within its size limit"
+    ))
 }
 
 /// A trace that is too large for a response is not an error. The response tells the client.

@@ -76,8 +76,15 @@ impl ShardClients {
                     }
                     let CutRequest { shard, incarnation, watermark, .. } = request;
                     let taken_by = taken.stretch;
-                    let cut =
-                        Cut { shard, incarnation, watermark, upto: taken.upto, stretch: taken_by };
+                    let cut = Cut {
+                        shard,
+                        incarnation,
+                        watermark,
+                        upto: taken.upto,
+                        stretch: taken_by,
+                        has_logs: taken.has_logs,
+                        reads_logs: false,
+                    };
                     return Ok(ShardSnapshot { cut, objects, split_ids });
                 }
                 Some(cut_response::Answer::Behind(behind)) => {

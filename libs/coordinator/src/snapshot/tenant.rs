@@ -35,6 +35,8 @@ pub(crate) struct TenantSnapshot {
     pub(crate) view: Arc<CatalogView>,
     /// If set, these blocks are read instead, ordered by key.
     listed: Option<Vec<BlockRef>>,
+    /// Whether the log blocks of the view are selected instead of its blocks of spans.
+    reads_logs: bool,
     /// The shards whose blocks are read; `None` for all.
     pub(crate) shards: Option<BTreeSet<ShardId>>,
     /// Objects that were flushed after the view was taken.
@@ -94,6 +96,7 @@ impl QueryCoordinator {
                 cut_guards,
                 head_split_ids: BTreeMap::new(),
                 listed: None,
+                reads_logs: false,
                 quarantined: view
                     .quarantined(tenant)
                     .filter(|damaged| is_candidate(damaged.object.shard()))
@@ -126,6 +129,10 @@ impl QueryCoordinator {
     }
 }
 
+fn has_spans_in(block: &TenantBlock, range: RequestRange) -> bool {
+    range.overlaps(block.min_time, block.time_bound()) && !block.has_only_logs()
+}
+
 impl TenantSnapshot {
     /// The blocks of a tenant in a view. This is only for planning: it reports nothing as missing.
     pub(crate) fn without_heads(view: &Arc<CatalogView>, tenant: &TenantId) -> TenantSnapshot {
@@ -138,9 +145,33 @@ impl TenantSnapshot {
             cut_guards: Vec::new(),
             head_split_ids: BTreeMap::new(),
             listed: None,
+            reads_logs: false,
             quarantined: Vec::new(),
             gaps: Vec::new(),
             missing: MissingSources::default(),
+        }
+    }
+
+    /// The same cut through the log records. Every leaf query reads their carriers as if these were
+    /// spans. It must not outlive this snapshot.
+    pub(crate) fn logs(&self) -> TenantSnapshot {
+        if self.reads_logs {
+            return self.with_sources(Vec::new(), |_| false);
+        }
+        let log_block = |of: &BlockRef| {
+            Some(BlockRef { block: of.block.log_block()?, is_summed: false, ..of.clone() })
+        };
+        let cuts = self.cuts.iter().filter(|cut| cut.has_logs);
+        TenantSnapshot {
+            listed: self
+                .listed
+                .as_ref()
+                .map(|blocks| blocks.iter().filter_map(log_block).collect()),
+            reads_logs: true,
+            shards: self.shards.clone(),
+            newer: self.newer.clone(),
+            cuts: cuts.map(|cut| Cut { has_logs: false, reads_logs: true, ..*cut }).collect(),
+            ..TenantSnapshot::without_heads(&self.view, &self.tenant)
         }
     }
 
@@ -204,24 +235,43 @@ impl TenantSnapshot {
         range: RequestRange,
         wanted: impl Fn(&TenantBlock) -> bool,
     ) -> Vec<BlockRef> {
+        self.filter_blocks(range, |block| has_spans_in(block, range) && wanted(block))
+    }
+
+    /// The blocks whose spans or log records overlap `range`, ordered by key.
+    pub(crate) fn blocks_with_spans_or_logs(&self, range: RequestRange) -> Vec<BlockRef> {
+        self.filter_blocks(range, |block| {
+            has_spans_in(block, range)
+                || block
+                    .logs
+                    .as_ref()
+                    .is_some_and(|logs| range.overlaps(logs.min_time, logs.max_time))
+        })
+    }
+
+    fn filter_blocks(
+        &self,
+        range: RequestRange,
+        is_wanted: impl Fn(&TenantBlock) -> bool,
+    ) -> Vec<BlockRef> {
         let TenantSnapshot { tenant, view, shards, newer, .. } = self;
-        let is_wanted = |block: &TenantBlock| {
-            range.overlaps(block.min_time, block.time_bound()) && wanted(block)
-        };
         if let Some(listed) = &self.listed {
             return listed.iter().filter(|block| is_wanted(&block.block)).cloned().collect();
         }
         let is_selected = |object: &ObjectMeta, block: &TenantBlock| {
-            is_wanted(block)
-                && shards.as_ref().is_none_or(|shards| shards.contains(&object.shard()))
+            let is_wanted = match self.reads_logs {
+                true => block.log_block().is_some_and(|logs| is_wanted(&logs)),
+                false => is_wanted(block),
+            };
+            is_wanted && shards.as_ref().is_none_or(|shards| shards.contains(&object.shard()))
         };
         let listed: Box<dyn Iterator<Item = _>> = match shards {
-            None => Box::new(view.blocks_between(tenant, range.start, range.end)),
+            None => Box::new(view.blocks_near(tenant, range.start, range.end)),
             Some(shards) => Box::new(shards.iter().flat_map(|s| view.shard_blocks(tenant, *s))),
         };
         let to_block_ref = |object: &ObjectMeta, block: &TenantBlock, lists: Tombstones| BlockRef {
             object: object.key,
-            block: block.clone(),
+            block: block.log_block().filter(|_| self.reads_logs).unwrap_or_else(|| block.clone()),
             deleted: lists.0,
             deleted_names: lists.1,
             is_rollup_only: object.is_rollup_only(),

@@ -22,27 +22,27 @@ pub(crate) struct DrainLimits {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SegmentDrain {
     limits: DrainLimits,
-    spans: u64,
-    /// Spans that the active segment got since this one last got any.
-    idle_spans: u64,
+    rows: u64,
+    /// Spans and log records that the active segment got since this one last got any.
+    idle_rows: u64,
 }
 
 impl SegmentDrain {
-    pub(super) fn new(limits: DrainLimits, spans: u64) -> SegmentDrain {
-        SegmentDrain { limits, spans, idle_spans: 0 }
+    pub(super) fn new(limits: DrainLimits, rows: u64) -> SegmentDrain {
+        SegmentDrain { limits, rows, idle_rows: 0 }
     }
 
-    /// Records an entry, after which the segment has `spans`. Returns whether it has grown.
-    pub(super) fn record_entry(&mut self, spans: u64, spans_elsewhere: u64) -> bool {
-        let has_grown = std::mem::replace(&mut self.spans, spans) < spans;
-        self.idle_spans = if has_grown { 0 } else { self.idle_spans + spans_elsewhere };
+    /// Records an entry, after which the segment has `rows`. Returns whether it has grown.
+    pub(super) fn record_entry(&mut self, rows: u64, rows_elsewhere: u64) -> bool {
+        let has_grown = std::mem::replace(&mut self.rows, rows) < rows;
+        self.idle_rows = if has_grown { 0 } else { self.idle_rows + rows_elsewhere };
         has_grown
     }
 
-    pub(super) fn is_due(&self, now: Duration, bytes: usize) -> bool {
+    pub(super) fn is_due(&self, now: Duration, (size, bytes): (u64, usize)) -> bool {
         now >= self.limits.deadline
-            || self.spans >= self.limits.spans_max
+            || size >= self.limits.spans_max
             || bytes >= self.limits.bytes_max
-            || self.idle_spans > self.spans / IDLE_DIVISOR
+            || self.idle_rows > self.rows / IDLE_DIVISOR
     }
 }

@@ -68,19 +68,35 @@ impl EntryDestination<'_> {
         let raw = decompress(&batch.traces, capacity).map_err(|error| decode(error.to_string()))?;
         let mut spans = SpanBatch::parse(&raw)?;
         self.intake.replay_filter.remove_flushed(&batch.tenant, self.log_id.index, &mut spans);
-        for segment in self.sealed.iter().filter(|segment| segment.is_draining()) {
+        let push = |table: &TenantTable, rows: &SpanBatch<'_>, older: &[Arc<HeadSegment>]| {
+            match batch.logs {
+                true => self.push_logs(table, rows),
+                false => self.push(&tenant, table, rows, older, batch.fallback),
+            }
+        };
+        for (at, segment) in self.sealed.iter().enumerate().filter(|(_, it)| it.is_draining()) {
             let Some(table) = segment.tenant(&tenant) else { continue };
-            let own = {
-                let known = table.table.read();
-                spans.extract_traces(|id| known.find(&id).is_some())
-            };
+            let own = table.extract_own(&mut spans);
             if !own.is_empty() {
-                self.push(&tenant, &table, &own, batch.fallback)?;
+                push(&table, &own, &self.sealed[..at])?;
             }
         }
         if !spans.is_empty() {
             let table = self.active.tenant_or_new(&tenant, self.hash_seed);
-            self.push(&tenant, &table, &spans, batch.fallback)?;
+            push(&table, &spans, self.sealed)?;
+        }
+        Ok(())
+    }
+
+    /// Records need no marks: those without a span in their own segment count as detached.
+    fn push_logs(&self, table: &TenantTable, batch: &SpanBatch<'_>) -> Result<(), IngesterError> {
+        let IntakeContext { log_cap, metrics, .. } = self.intake;
+        let logs = table.logs.get_or_init(|| Arc::new(SpanTable::new(self.hash_seed).into()));
+        let (pushed, dropped) = logs.write().push_logs(batch, *log_cap)?;
+        metrics.log_records.inc_by(pushed.rows.len() as u64);
+        metrics.capped_log_records.inc_by(dropped);
+        if pushed.rejected > 0 {
+            record_damaged_batch(self.log_id, "damaged log records", metrics);
         }
         Ok(())
     }
@@ -90,16 +106,16 @@ impl EntryDestination<'_> {
         tenant: &TenantId,
         table: &TenantTable,
         batch: &SpanBatch<'_>,
+        older: &[Arc<HeadSegment>],
         is_fallback: bool,
     ) -> Result<(), IngesterError> {
         let IntakeContext { recent, now_unix, moved, metrics, .. } = self.intake;
         let mut spans = table.table.write();
         let pushed = spans.push_batch(batch)?;
         metrics.consumed_spans.inc_by(pushed.rows.len() as u64);
-        // Only the active segment gets new traces, so this never locks a table twice.
         for trace in pushed.new_traces {
             let Some(id) = spans.trace_id(trace) else { continue };
-            if is_fallback || may_be_split(tenant, &id, self.sealed, recent) {
+            if is_fallback || may_be_split(tenant, &id, older, recent) {
                 spans.mark_split(trace);
                 metrics.split_traces.inc();
             }

@@ -46,6 +46,11 @@ impl HeadMemory {
         (used >= self.max).then_some((used, self.max))
     }
 
+    /// As [`HeadMemory::exceeded`], for log records. They leave the last eighth to spans.
+    pub(crate) fn exceeded_for_logs(&self) -> Option<(usize, usize)> {
+        Some((self.used(), self.max - self.max / 8)).filter(|(used, max)| used >= max)
+    }
+
     /// Whether the reserve above the limit is used up as well. It is for entries that were on their
     /// way into the log when the limit was reached. Reads wait for them, so they have to be added.
     pub(crate) fn exhausted(&self) -> bool {

@@ -1,10 +1,10 @@
 //! A log range in memory: one indexed table per tenant, and what its flush needs to know.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use clew_block::SpanTable;
+use clew_block::{SpanBatch, SpanTable};
 use clew_model::{TenantId, TraceId};
 use clew_raft::LogId;
 use parking_lot::RwLock;
@@ -35,12 +35,27 @@ struct SegmentProgress {
 #[derive(Debug)]
 pub(crate) struct TenantTable {
     pub(crate) table: Arc<RwLock<SpanTable>>,
+    /// The carriers of its log records, once it has any. Never locked before `table`.
+    pub(crate) logs: OnceLock<Arc<RwLock<SpanTable>>>,
     /// (log index, rows up to and including that entry), in order.
-    boundaries: RwLock<Vec<(u64, u32)>>,
+    boundaries: RwLock<Vec<(u64, TableRows)>>,
     /// Its [late traces](crate::late). Never locked before `table`.
     late: RwLock<BTreeSet<TraceId>>,
     /// Never locked before `table`.
     pub(crate) moved: RwLock<MovedTraces>,
+}
+
+/// The number of rows in each table of a tenant.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct TableRows {
+    pub(crate) spans: u32,
+    pub(crate) logs: u32,
+}
+
+impl TableRows {
+    pub(crate) fn total(self) -> u64 {
+        u64::from(self.spans) + u64::from(self.logs)
+    }
 }
 
 impl HeadSegment {
@@ -66,6 +81,7 @@ impl HeadSegment {
         let table = tenants.entry(tenant.clone()).or_insert_with(|| {
             Arc::new(TenantTable {
                 table: Arc::new(RwLock::new(SpanTable::new(hash_seed))),
+                logs: OnceLock::new(),
                 boundaries: RwLock::default(),
                 late: RwLock::default(),
                 moved: RwLock::default(),
@@ -85,7 +101,7 @@ impl HeadSegment {
     }
 
     pub(super) fn start_drain(&self, limits: DrainLimits) {
-        let drain = SegmentDrain::new(limits, self.spans());
+        let drain = SegmentDrain::new(limits, self.rows());
         self.progress.write().drain = Some(drain);
     }
 
@@ -99,18 +115,18 @@ impl HeadSegment {
 
     pub(super) fn is_drain_due(&self, now: Duration) -> bool {
         let drain = self.progress.read().drain;
-        drain.is_some_and(|drain| drain.is_due(now, self.memory_bytes()))
+        drain.is_some_and(|drain| drain.is_due(now, self.size()))
     }
 
-    /// Marks the end of an entry of the active segment, which got `spans_elsewhere` from it.
-    pub(super) fn close_later_entry(&self, index: u64, spans_elsewhere: u64) {
+    /// Marks the end of an entry of the active segment, which got `rows_elsewhere` from it.
+    pub(super) fn close_later_entry(&self, index: u64, rows_elsewhere: u64) {
         if !self.is_draining() {
             return;
         }
         self.tenants.read().values().for_each(|table| table.close_entry(index));
-        let spans = self.spans();
+        let rows = self.rows();
         let mut progress = self.progress.write();
-        if progress.drain.as_mut().is_some_and(|drain| drain.record_entry(spans, spans_elsewhere)) {
+        if progress.drain.as_mut().is_some_and(|drain| drain.record_entry(rows, rows_elsewhere)) {
             progress.drained_through = index;
         }
     }
@@ -147,19 +163,48 @@ impl HeadSegment {
         self.tenants.read().len()
     }
 
-    pub(crate) fn spans(&self) -> u64 {
-        let tenants = self.tenants.read();
-        tenants.values().map(|table| u64::from(table.table.read().row_count())).sum()
+    /// The number of its spans and log records.
+    pub(crate) fn rows(&self) -> u64 {
+        self.tenants.read().values().map(|table| table.rows().total()).sum()
+    }
+
+    /// The rows and bytes of its spans or of its log records, whichever are more. If their sum
+    /// counted for the size of a flush, logs would make blocks of spans smaller, and queries
+    /// slower.
+    pub(crate) fn size(&self) -> (u64, usize) {
+        let (mut spans, mut logs) = ((0, 0), (0, 0));
+        for table in self.tenants.read().values() {
+            let rows = table.rows();
+            spans = (spans.0 + u64::from(rows.spans), spans.1 + table.span_bytes());
+            logs = (logs.0 + u64::from(rows.logs), logs.1 + table.log_bytes());
+        }
+        (spans.0.max(logs.0), spans.1.max(logs.1))
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
         let tenants = self.tenants.read();
-        tenants.values().map(|table| table.memory_bytes()).sum()
+        tenants.values().map(|table| table.span_bytes() + table.log_bytes()).sum()
     }
 }
 
 impl TenantTable {
-    fn memory_bytes(&self) -> usize {
+    fn rows(&self) -> TableRows {
+        let spans = self.table.read().row_count();
+        TableRows { spans, logs: self.logs.get().map_or(0, |logs| logs.read().row_count()) }
+    }
+
+    /// Moves what belongs to its traces into a batch of its own. Records usually precede their
+    /// spans, so they count as the start of a trace.
+    pub(super) fn extract_own<'a>(&self, batch: &mut SpanBatch<'a>) -> SpanBatch<'a> {
+        let (spans, logs) = (self.table.read(), self.logs.get().map(|logs| logs.read()));
+        batch.extract_traces(|id| spans.find(&id).or_else(|| logs.as_ref()?.find(&id)).is_some())
+    }
+
+    fn log_bytes(&self) -> usize {
+        self.logs.get().map_or(0, |logs| logs.read().memory_bytes())
+    }
+
+    fn span_bytes(&self) -> usize {
         // The nodes of a B-tree are at least half full.
         let late = self.late.read().len() * 2 * size_of::<TraceId>();
         let moved = self.moved.read().memory_bytes();
@@ -187,26 +232,33 @@ impl TenantTable {
     }
 
     fn close_entry(&self, index: u64) {
-        let rows = self.table.read().row_count();
+        let rows = self.rows();
         let mut boundaries = self.boundaries.write();
-        if boundaries.last().is_none_or(|(_, before)| *before < rows) {
+        if boundaries.last().is_none_or(|(_, before)| *before != rows) {
             boundaries.push((index, rows));
         }
     }
 
-    /// The traces with spans in the log after `index`.
+    /// The traces with spans or records in the log after `index`.
     pub(crate) fn traces_after(&self, index: u64) -> Vec<TraceId> {
         let first = self.rows_through(index);
-        let table = self.table.read();
-        let traces: BTreeSet<u32> =
-            (first..table.row_count()).filter_map(|row| table.trace_of_row(row)).collect();
-        traces.into_iter().filter_map(|trace| table.trace_id(trace)).collect()
+        let logs = self.logs.get().map(|logs| (logs, first.logs));
+        let mut ids = BTreeSet::new();
+        for (table, first) in [(&self.table, first.spans)].into_iter().chain(logs) {
+            let table = table.read();
+            let traces = table.traces_of_rows(first..table.row_count());
+            ids.extend(traces.into_iter().filter_map(|trace| table.trace_id(trace)));
+        }
+        ids.into_iter().collect()
     }
 
     /// How many rows belong to the log up to and including `index`.
-    pub(crate) fn rows_through(&self, index: u64) -> u32 {
+    pub(crate) fn rows_through(&self, index: u64) -> TableRows {
         let boundaries = self.boundaries.read();
         let upto = boundaries.partition_point(|(border, _)| *border <= index);
-        upto.checked_sub(1).and_then(|at| boundaries.get(at)).map_or(0, |(_, rows)| *rows)
+        upto.checked_sub(1)
+            .and_then(|at| boundaries.get(at))
+            .map(|(_, rows)| *rows)
+            .unwrap_or_default()
     }
 }

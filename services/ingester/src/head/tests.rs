@@ -18,11 +18,16 @@ fn span(trace: u8, span: u8) -> Vec<u8> {
 
 /// An entry with one batch of spans (trace, span).
 fn entry(index: u64, tenant: &str, spans: &[(u8, u8)]) -> CommittedEntry {
+    batch_entry(index, tenant, spans, false)
+}
+
+fn batch_entry(index: u64, tenant: &str, spans: &[(u8, u8)], logs: bool) -> CommittedEntry {
     let traces = encode_request(&[], spans.iter().map(|(trace, id)| span(*trace, *id)));
     let batch = Batch {
         tenant: tenant.to_owned(),
         raw_bytes: traces.len() as u64,
         traces: Bytes::from(zstd::bulk::compress(&traces, 1).unwrap()),
+        logs,
         ..Batch::default()
     };
     CommittedEntry {
@@ -55,6 +60,7 @@ impl Fixture {
             now: Duration::ZERO,
             now_unix: UnixNanos(0),
             moved: None,
+            log_cap: TraceLogCap::default(),
             replay_filter: Arc::default(),
             metrics,
         };
@@ -67,7 +73,9 @@ impl Fixture {
 
     fn rows(&self, tenant: &str, watermark: u64, upto: u64) -> Option<u32> {
         match self.head.slice(&TenantId::parse(tenant).unwrap(), watermark, upto) {
-            HeadSlice::Tables(tables) => Some(tables.iter().map(|(_, rows)| rows).sum()),
+            HeadSlice::Tables(tables) => {
+                Some(tables.iter().map(|(_, rows)| rows.spans + rows.logs).sum())
+            }
             HeadSlice::FlushedThrough(_) => None,
             HeadSlice::Behind => panic!("{upto} is not consumed"),
             HeadSlice::Unconfirmed => panic!("the flush up to {watermark} has not ended"),
@@ -102,7 +110,7 @@ fn a_stale_epoch_consumes_nothing() {
     // A consumer of the earlier epoch continues from its old position.
     fixture.head.consume(fixture.epoch, entries().split_off(1), &fixture.intake, |_| false);
     assert_eq!(*fixture.head.consumed().borrow(), 2, "entry 3 would be skipped");
-    assert_eq!(fixture.head.active().spans(), 0);
+    assert_eq!(fixture.head.active().rows(), 0);
     fixture.head.consume(rebuilt, entries(), &fixture.intake, |_| false);
     assert_eq!(fixture.rows("a", 2, 5), Some(3));
 }
@@ -113,7 +121,7 @@ fn a_rebuild_in_the_middle_of_other_work_leaves_no_trace_of_it() {
     // Rebuilt between the second entry and the third.
     let rebuilt = std::cell::Cell::new(None);
     let rebuild = |segment: &HeadSegment| {
-        if segment.spans() == 2 {
+        if segment.rows() == 2 {
             rebuilt.set(Some(fixture.head.reset(0)));
         }
         false
@@ -154,7 +162,7 @@ fn a_segment_that_is_sealed_takes_nothing_more() {
 fn a_full_segment_takes_nothing_more() {
     let fixture = Fixture::new();
     let entries = (3..9).map(|index| entry(index, "a", &[(1, 1)])).collect();
-    fixture.head.consume(fixture.epoch, entries, &fixture.intake, |active| active.spans() >= 2);
+    fixture.head.consume(fixture.epoch, entries, &fixture.intake, |active| active.rows() >= 2);
     assert_eq!(*fixture.head.consumed().borrow(), 4);
 }
 
@@ -272,7 +280,20 @@ fn a_draining_segment_takes_the_rest_of_its_traces() {
     fixture.head.seal();
     assert!(matches!(after_a_flush(), HeadSlice::Unconfirmed));
     let drained = fixture.head.oldest_sealed().unwrap();
-    assert_eq!((drained.spans(), drained.through(), drained.drained_through()), (10, 2, 3));
+    assert_eq!((drained.rows(), drained.through(), drained.drained_through()), (10, 2, 3));
+}
+
+#[test]
+fn log_records_draw_their_spans_into_a_drain_and_split_nothing() {
+    let fixture = Fixture::new();
+    let records = Vec::from_iter((1..=8).map(|trace| (trace, 1)));
+    fixture.consume(vec![batch_entry(1, "a", &records, true)]);
+    fixture.head.seal_and_drain(Some(DRAIN));
+    fixture.consume(vec![entry(2, "a", &[(1, 1)]), batch_entry(3, "a", &[(1, 1), (1, 2)], true)]);
+    assert_eq!((fixture.rows("a", 0, 3), fixture.head.active().rows()), (Some(10), 0));
+    fixture.head.seal();
+    fixture.consume(vec![entry(4, "a", &[(2, 1)]), batch_entry(5, "a", &[(1, 3)], true)]);
+    assert_eq!((fixture.head.active().rows(), fixture.intake.metrics.split_traces.get()), (2, 0));
 }
 
 #[test]
@@ -292,7 +313,7 @@ fn a_drain_is_bounded() {
 }
 
 proptest! {
-    /// With any order of entries, drains, flushes and replays, each span is flushed or in the head.
+    /// With any order of entries, drains, flushes and replays, each row is flushed or in the head.
     #[test]
     fn a_replay_neither_loses_nor_repeats_drained_spans(
         steps in prop::collection::vec((0u8..9, 1u8..7, 1u8..7), 1..80),
@@ -303,14 +324,15 @@ proptest! {
         for (step, one, other) in steps {
             match step {
                 0..=3 => {
-                    log.extend(entry(0, "a", &[(one, sent + 1), (other, sent + 2)]).data);
+                    let rows = [(one, sent + 1), (other, sent + 2)];
+                    log.extend(batch_entry(0, "a", &rows, step == 0).data);
                     sent += 2;
                 }
                 4 | 5 => drop(fixture.head.seal_and_drain((one > 1).then_some(DRAIN))),
                 6 | 7 => {
                     fixture.head.end_due_drains(Duration::from_secs(4) * one.into());
                     if let Some(segment) = fixture.head.oldest_sealed() {
-                        (flushed, watermark) = (flushed + segment.spans(), segment.through());
+                        (flushed, watermark) = (flushed + segment.rows(), segment.through());
                         log.extend(flushed_trace_entries(&segment, 1 << 16));
                         fixture.head.drop_through(watermark);
                     }

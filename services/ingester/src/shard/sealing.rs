@@ -48,7 +48,7 @@ impl Shard {
         let age = self.deps.clock.monotonic().saturating_sub(first_at);
         let flush = &self.segment_size.limits(&self.config.flush);
         let sealed = self.head.sealed_count();
-        let size = || (active.spans(), active.memory_bytes());
+        let size = || active.size();
         let aged = is_due_by_age(age, size, flush) && sealed < SEALED_MAX;
         // Other shards may use most of the memory, so each frees what it can.
         let is_memory_full =
@@ -75,8 +75,9 @@ impl Shard {
 
 /// Whether a segment has reached the size of a flush.
 pub(super) fn is_full(segment: &HeadSegment, flush: &FlushConfig) -> bool {
-    segment.spans() >= u64::from(flush.spans_max)
-        || segment.memory_bytes() >= flush.bytes_max.as_usize()
+    let (rows, bytes) = segment.size();
+    rows >= u64::from(flush.spans_max)
+        || bytes >= flush.bytes_max.as_usize()
         || segment.tenant_count() >= TENANTS_MAX
 }
 

@@ -202,7 +202,14 @@ impl RunningIngester {
             panic!("behind")
         };
         let incarnation = self.watermark().0;
-        Cut { shard: 0, incarnation, watermark, upto: taken.upto, stretch: taken.stretch }
+        Cut {
+            shard: 0,
+            incarnation,
+            watermark,
+            upto: taken.upto,
+            stretch: taken.stretch,
+            ..Cut::default()
+        }
     }
 
     async fn fetch(&mut self, tenant: &str, cut: Cut, traces: &[u8]) -> Vec<(u8, u8)> {
@@ -400,7 +407,14 @@ async fn a_trace_that_goes_on_after_a_flush_is_named_as_split() {
         ..SearchRequest::default()
     };
     let (upto, stretch) = (taken.upto, taken.stretch);
-    let cut = Cut { shard: 0, incarnation: running.watermark().0, watermark, upto, stretch };
+    let cut = Cut {
+        shard: 0,
+        incarnation: running.watermark().0,
+        watermark,
+        upto,
+        stretch,
+        ..Cut::default()
+    };
     let request = ShardSearchRequest { cut: Some(cut), request: Some(request) };
     let answer = running.client.search(request).await.unwrap().into_inner().answer.unwrap();
     let shard_search_response::Answer::Result(found) = answer else { panic!("{answer:?}") };

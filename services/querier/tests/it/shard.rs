@@ -321,11 +321,15 @@ impl ShardService for FakeShard {
         self.maybe_flush(&self.flushes_before_cut).await;
         let CutRequest { tenant, shard, incarnation, watermark, .. } = request.into_inner();
         let upto = self.state.lock().last();
-        let cut = Cut { shard, incarnation, watermark, upto, stretch: 0 };
+        let cut = Cut { shard, incarnation, watermark, upto, ..Cut::default() };
         let answer = match self.look_up_head(&tenant, &cut)? {
             HeadLookup::Source(_, split) => {
                 let split_ids = encode_ids(&split).into();
-                cut_response::Answer::Taken(cut_response::Taken { upto, split_ids, stretch: 0 })
+                cut_response::Answer::Taken(cut_response::Taken {
+                    upto,
+                    split_ids,
+                    ..Default::default()
+                })
             }
             HeadLookup::Behind(behind) => cut_response::Answer::Behind(behind),
             HeadLookup::TooOld(too_old) => cut_response::Answer::TooOld(too_old),

@@ -101,6 +101,7 @@ impl Fixture {
             traces: 1,
             splits: 0,
             ids: None,
+            logs: None,
         };
         let object = ObjectMeta {
             key,
