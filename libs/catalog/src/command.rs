@@ -240,6 +240,8 @@ pub struct CommitJob {
     pub removed: Vec<DeletionCounts>,
     /// The age for which sampling rules were applied; zero if none were.
     pub sampled: Duration,
+    /// Set if the job has looked for the spans of detached log records.
+    pub orphan_check: Option<clew_model::OrphanCheck>,
 }
 
 /// A job failure that a worker attributes to one of its inputs.
@@ -464,6 +466,9 @@ impl CatalogCommand {
             CatalogCommand::SetSampling(_) => FeatureLevel::SAMPLING_API,
             CatalogCommand::ResumeRetention(_) => FeatureLevel::RETENTION_PAUSE,
             CatalogCommand::DeleteSeries(_) => FeatureLevel::SERIES_DELETION,
+            CatalogCommand::CommitJob(commit) if commit.orphan_check.is_some() => {
+                FeatureLevel::LOGS
+            }
             CatalogCommand::CommitJob(commit) if !commit.sampled.is_zero() => {
                 FeatureLevel::AGE_SAMPLING
             }

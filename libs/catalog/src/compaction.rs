@@ -141,6 +141,22 @@ pub struct JobSpec {
     /// The watermark of the shard, if it has not been flushed since a rule began to apply to the
     /// inputs. Its head may then have parts of their traces that arrived in time.
     pub stale_watermark: Option<u64>,
+    /// Set if the job drops the log records of traces that have no spans.
+    pub orphan_check: Option<OrphanCheckSpec>,
+}
+
+/// Where a job looks for the spans of detached log records.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OrphanCheckSpec {
+    /// The age of the youngest records.
+    pub age: Duration,
+    /// The objects that may have or have had the spans, reduced to the relevant blocks. `None` if
+    /// one of them is damaged.
+    pub objects: Option<Vec<Arc<ObjectMeta>>>,
+    /// The watermark of each shard, ascending by shard. Later spans are in none of the objects.
+    pub watermarks: Vec<(ShardId, u64)>,
+    /// Whether no input is due for sampling, so that rules are no reason to rewrite one.
+    pub is_sampling_done: bool,
 }
 
 /// The per-tenant part of a [`JobSpec`].

@@ -90,6 +90,7 @@ mod tests {
                 traces: 1,
                 splits: 0,
                 ids: None,
+                logs: None,
             }],
         }
     }

@@ -76,7 +76,8 @@ pub use command::{
 };
 pub use compaction::{
     CompactionJob, DeadObject, FAILURE_COUNT_MAX, FAILURE_WEIGHT_ERROR, FAILURE_WEIGHT_TIMEOUT,
-    FailureCount, JOB_INPUTS_MAX, JOB_LEASE_MAX, JobSpec, Retention, TenantJobSpec, TenantSettings,
+    FailureCount, JOB_INPUTS_MAX, JOB_LEASE_MAX, JobSpec, OrphanCheckSpec, Retention,
+    TenantJobSpec, TenantSettings,
 };
 pub use deletion::{
     DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,

@@ -1,7 +1,7 @@
 //! Object metadata: the log range that an object covers, and the directory of its tenant blocks.
 
 pub use clew_model::TenantBlock;
-use clew_model::{TenantId, UnixNanos};
+use clew_model::{OrphanCheck, TenantId, UnixNanos};
 use clew_ring::ShardId;
 
 use crate::ids::{Incarnation, LogPosition};
@@ -121,6 +121,7 @@ impl ObjectMeta {
         let fits = |block: &TenantBlock| {
             block.offset.checked_add(block.length).is_some_and(|end| end <= self.size)
                 && u64::from(block.tail_length) <= block.length
+                && block.logs.as_ref().is_none_or(|logs| logs.fits_into(block.length))
         };
         match self.tenants.iter().find(|block| !fits(block)) {
             Some(block) => Err(ObjectError::BlockRange { tenant: block.tenant.clone() }),
@@ -138,6 +139,13 @@ impl ObjectMeta {
     /// Whether it contains only the rollups of expired spans.
     pub const fn is_rollup_only(&self) -> bool {
         self.level == ROLLUP_LEVEL
+    }
+
+    /// Records a search for the spans of its detached log records, if there was one.
+    pub(crate) fn record_orphan_check(&mut self, check: Option<OrphanCheck>) {
+        for logs in self.tenants.iter_mut().filter_map(|block| block.logs.as_mut()) {
+            logs.orphan_check = check.or(logs.orphan_check);
+        }
     }
 
     /// Bytes that belong to no block any more.
@@ -199,6 +207,7 @@ mod tests {
             traces: 1,
             splits: 0,
             ids: Some((TraceId([1; 16]), TraceId([2; 16]))),
+            logs: None,
         };
         ObjectMeta {
             key: ObjectKey::flush(ShardId(0), Incarnation(1), 9, 1),

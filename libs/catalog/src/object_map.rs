@@ -38,6 +38,9 @@ pub(crate) struct ChunkBounds {
     /// The size of the smallest object of each level that can be merged.
     pub(crate) smallest: [Option<u64>; LEVEL_MAX as usize],
     pub(crate) has_dead_bytes: bool,
+    pub(crate) has_detached_logs: bool,
+    /// The earliest arrival of detached log records without a complete check.
+    pub(crate) oldest_unchecked_logs: Option<UnixNanos>,
 }
 
 fn lower_to<T: Ord + Copy>(bound: &mut Option<T>, value: T) {
@@ -64,8 +67,15 @@ impl ObjectChunk {
             let mut bounds = ChunkBounds::default();
             for object in &self.objects {
                 for block in &object.tenants {
-                    lower_to(&mut bounds.min_time, block.min_time);
-                    bounds.max_time = bounds.max_time.max(block.time_bound());
+                    let (min_time, max_time) = block.times_with_logs();
+                    lower_to(&mut bounds.min_time, min_time);
+                    bounds.max_time = bounds.max_time.max(max_time).max(block.time_bound());
+                    if let Some(logs) = block.logs.as_ref().filter(|logs| logs.detached > 0) {
+                        bounds.has_detached_logs = true;
+                        if !logs.orphan_check.is_some_and(|check| check.is_complete) {
+                            lower_to(&mut bounds.oldest_unchecked_logs, object.data_at);
+                        }
+                    }
                 }
                 match object.is_rollup_only() {
                     true => lower_to(&mut bounds.oldest_rollups, object.data_at),

@@ -15,6 +15,7 @@ mod compaction;
 mod levels;
 mod neighbours;
 mod options;
+mod orphan_logs;
 mod rollups;
 mod sampling;
 

@@ -273,8 +273,8 @@ impl<'a> CatalogRestorer<'a> {
                 from: object.from,
                 through: object.through.index,
                 object: Some(key),
-                min_time: times(|b| b.min_time).into_iter().min().unwrap_or_default(),
-                max_time: times(|b| b.max_time).into_iter().max().unwrap_or_default(),
+                min_time: times(|b| b.times_with_logs().0).into_iter().min().unwrap_or_default(),
+                max_time: times(|b| b.times_with_logs().1).into_iter().max().unwrap_or_default(),
                 at: self.at,
             });
         }

@@ -150,10 +150,21 @@ impl CatalogView {
         start: UnixNanos,
         end: UnixNanos,
     ) -> impl Iterator<Item = (&Arc<ObjectMeta>, &TenantBlock)> {
+        self.blocks_near(tenant, start, end).filter(move |(_, block)| {
+            block.min_time <= end && start <= block.time_bound() && !block.has_only_logs()
+        })
+    }
+
+    /// A superset of the blocks whose spans or log records overlap a period.
+    pub fn blocks_near(
+        &self,
+        tenant: &TenantId,
+        start: UnixNanos,
+        end: UnixNanos,
+    ) -> impl Iterator<Item = (&Arc<ObjectMeta>, &TenantBlock)> {
         let objects = self.objects.get(tenant).into_iter();
         let near = objects.flat_map(move |objects| objects.scan_period(start, end));
         with_blocks(near, tenant.clone())
-            .filter(move |(_, block)| block.min_time <= end && start <= block.time_bound())
     }
 
     /// The object with this key, if a query of `tenant` reads it.

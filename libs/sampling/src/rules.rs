@@ -139,6 +139,11 @@ impl SamplingRuleSet {
 }
 
 impl TenantSamplingRules {
+    /// Whether a rule can depend on events, and so on log records.
+    pub fn reads_events(&self) -> bool {
+        self.iter().filter_map(|rule| rule.when.as_ref()).any(|query| query.reads_events())
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &Arc<SamplingRule>> {
         self.0.iter()
     }

@@ -1,6 +1,7 @@
 //! Settings of the compactor.
 
 use clew_model::TenantId;
+use clew_model::logs::TraceLogCap;
 use clew_proto::metastore::v1::{CompactionOptions, SamplingAges};
 use clew_query::SearchPlan;
 use clew_rollup::RollupOptions;
@@ -56,6 +57,9 @@ pub struct CompactorConfig {
     /// as the setting of the ingester.
     #[serde(skip, default = "hour")]
     pub trace_horizon: HumanDuration,
+    /// From `trace_logs_max`.
+    #[serde(skip)]
+    pub log_cap: TraceLogCap,
     /// How spans are counted in rollups. Same as in the ingester.
     #[serde(skip)]
     pub rollups: RollupOptions,
@@ -124,6 +128,7 @@ impl Default for CompactorConfig {
             deletion_delay: HumanDuration::seconds(600),
             grace: HumanDuration::seconds(2_400),
             orphan_interval: HumanDuration::seconds(HOUR),
+            log_cap: TraceLogCap::default(),
             trace_horizon: HumanDuration::seconds(HOUR),
             rollups: RollupOptions::DEFAULT,
         }

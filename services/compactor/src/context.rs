@@ -8,6 +8,7 @@ use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
 
 use crate::metrics::CompactorMetrics;
+use crate::orphan_logs::OrphanLogs;
 use crate::pages::InputBlock;
 use crate::sampling::ConfiguredRules;
 use crate::shard_rings::ShardRings;
@@ -28,6 +29,7 @@ pub(crate) struct MergeContext<'a> {
     pub(crate) generations: &'a [Generation],
     pub(crate) rules: &'a ConfiguredRules,
     pub(crate) splits: &'a SplitIdCache,
+    pub(crate) orphan_logs: &'a OrphanLogs,
     /// The metadata for all blocks that the job writes.
     pub(crate) compaction_meta: &'a CompactionMeta,
     /// The level of the cluster, as far as this node knew it when the job began.

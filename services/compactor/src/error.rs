@@ -1,7 +1,7 @@
 //! What can go wrong in the compactor.
 
 use clew_block::BlockError;
-use clew_catalog::{CommandError, ObjectKey};
+use clew_catalog::{CommandError, ObjectKey, ShardId};
 use clew_metastore_client::ApplyError;
 use clew_model::ErrorKind;
 use clew_runtime::ServiceError;
@@ -18,6 +18,8 @@ pub enum CompactorError {
     /// The catalog refused a command.
     #[error("the catalog refused: {0}")]
     Refused(#[from] CommandError),
+    #[error("shard {}: {error}", shard.0)]
+    Shard { shard: ShardId, error: ServiceError },
     /// The bucket failed.
     #[error("the bucket: {0}")]
     Bucket(#[from] clew_storage::BucketError),
@@ -48,7 +50,7 @@ impl CompactorError {
     pub fn kind(&self) -> ErrorKind {
         match self {
             CompactorError::Config(_) => ErrorKind::Invalid,
-            CompactorError::Metastore(error) => error.kind,
+            CompactorError::Metastore(error) | CompactorError::Shard { error, .. } => error.kind,
             CompactorError::Refused(refusal) => refusal.kind(),
             CompactorError::Bucket(error) => error.kind(),
             CompactorError::Input { .. } => ErrorKind::Corrupt,

@@ -17,6 +17,7 @@ use clew_storage::Bucket;
 use crate::compactor::CompactionWorker;
 use crate::context::MergeContext;
 use crate::merge::{TenantMerge, needs_rewrite};
+use crate::orphan_logs::OrphanLogs;
 use crate::output::OutputWriter;
 use crate::pages::InputBlock;
 use crate::rollups::keep_rollups;
@@ -108,13 +109,22 @@ impl CompactionWorker {
         crash_point("compact::leased");
         self.flush_head(spec).await?;
         let topology = self.topology.borrow().clone();
-        let JobOutput { outputs, kept, removed } = self.build_outputs(spec, &topology).await?;
+        let orphans = Box::pin(self.find_orphan_logs(spec, &topology)).await?;
+        let JobOutput { outputs, kept, removed } =
+            self.build_outputs(spec, &topology, &orphans).await?;
         let (objects, bytes) = (outputs.len(), outputs.iter().map(|o| o.size).sum::<u64>());
         let spans: u64 = outputs.iter().map(ObjectMeta::spans).sum();
         let replaced = spec.inputs.iter().filter(|input| !kept.contains(&input.key));
         let replaced: Vec<u64> = replaced.map(|input| input.size).collect();
         let sampled = if spec.level == ROLLUP_LEVEL { Duration::ZERO } else { spec.age };
-        let commit = CommitJob { job: spec.job, outputs, kept, removed, sampled };
+        let commit = CommitJob {
+            job: spec.job,
+            outputs,
+            kept,
+            removed,
+            sampled,
+            orphan_check: orphans.check,
+        };
         crash_point("compact::made");
         self.commit(commit).await?;
         crash_point("compact::committed");
@@ -142,6 +152,7 @@ impl CompactionWorker {
         &self,
         spec: &JobSpec,
         topology: &SharedTopology,
+        orphan_logs: &OrphanLogs,
     ) -> Result<JobOutput, CompactorError> {
         let mut kept = Vec::new();
         // An object that stays on its level is only checked because something in it may have to be
@@ -150,6 +161,7 @@ impl CompactionWorker {
             for input in &spec.inputs {
                 let is_sampled = self.has_rules_for(spec, input);
                 if !is_sampled
+                    && !orphan_logs.objects.contains(&input.key)
                     && !needs_rewrite(&self.bucket, spec, input).await?
                     && !self.has_deleted_names(spec, input).await?
                 {
@@ -172,6 +184,7 @@ impl CompactionWorker {
             shards: &self.shards,
             generations: &generations,
             splits: &self.splits,
+            orphan_logs,
             compaction_meta: &compaction_meta,
             feature_level: topology.feature_level,
         };
@@ -196,6 +209,7 @@ impl CompactionWorker {
             block.spans > 0 && ages.first().is_some_and(|first| *first <= spec.age)
         };
         input.tenants.iter().any(is_due)
+            && !spec.orphan_check.as_ref().is_some_and(|check| check.is_sampling_done)
     }
 
     /// Commits the job, retrying while the outcome is unknown.
@@ -311,7 +325,9 @@ async fn merge_tenant(
     let split_detector = SplitTraceDetector::load(context, spec, tenant, &opened).await?;
     let sampling =
         Box::pin(TenantSampler::prepare(context, spec, topology, tenant_spec, &opened)).await?;
-    let mut merge = TenantMerge::new(context, spec, tenant_spec, opened, split_detector, sampling)?;
+    let logs = InputBlock::open_logs(context.bucket, &opened).await?;
+    let mut merge =
+        TenantMerge::new(context, spec, tenant_spec, opened, logs, split_detector, sampling)?;
     while let Some(block) = Box::pin(merge.next(context, removed)).await? {
         output.put(tenant_spec, block).await?;
     }

@@ -17,6 +17,7 @@ pub(crate) struct CompactorMetrics {
     pub(crate) joined_traces: IntCounter,
     pub(crate) cleared_marks: IntCounter,
     pub(crate) dropped_traces: IntCounterVec,
+    pub(crate) dropped_log_records: IntCounterVec,
     pub(crate) sampled_traces: IntCounterVec,
     pub(crate) sampled_bytes: IntCounterVec,
     pub(crate) waiting_traces: IntCounter,
@@ -69,6 +70,11 @@ impl CompactorMetrics {
             dropped_traces: metrics.counters(
                 "clew_compactor_dropped_traces_total",
                 "Traces removed by merges, by reason.",
+                &["reason"],
+            ),
+            dropped_log_records: metrics.counters(
+                "clew_compactor_dropped_log_records_total",
+                "Log records removed by merges, by reason.",
                 &["reason"],
             ),
             sampled_traces: metrics.counters(

@@ -107,6 +107,18 @@ impl InputBlock {
         try_join_all(objects.iter().filter_map(open).collect::<Vec<_>>()).await
     }
 
+    /// Opens the log blocks of those `inputs` that have one.
+    pub(crate) async fn open_logs(
+        bucket: &Bucket,
+        inputs: &[InputBlock],
+    ) -> Result<Vec<InputBlock>, CompactorError> {
+        let mut opening = Vec::new();
+        for InputBlock { object, entry, .. } in inputs {
+            opening.extend(entry.log_block().map(|logs| InputBlock::open(bucket, *object, logs)));
+        }
+        try_join_all(opening).await
+    }
+
     /// The time range of some blocks together.
     pub(crate) fn period_of_all(inputs: &[InputBlock]) -> TimeInterval {
         let periods = inputs.iter().map(|InputBlock { entry, .. }| TimeInterval {
@@ -217,4 +229,15 @@ pub(crate) fn input_error(object: ObjectKey, error: BucketError) -> CompactorErr
 
 pub(crate) fn damaged(object: ObjectKey, reason: &str) -> CompactorError {
     CompactorError::Input { object, reason: reason.to_owned() }
+}
+
+pub(crate) fn corrupt_input_at(
+    objects: &[ObjectKey],
+    input: usize,
+    error: BlockError,
+) -> CompactorError {
+    match objects.get(input) {
+        Some(object) => damaged(*object, &error.to_string()),
+        None => error.into(),
+    }
 }

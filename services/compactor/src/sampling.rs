@@ -11,6 +11,7 @@ mod budget;
 mod decisions;
 mod fetch;
 mod head;
+mod logs;
 mod neighbours;
 mod other_shards;
 mod rollups;
@@ -135,9 +136,10 @@ impl TenantSampler {
     pub(crate) fn decide(
         &mut self,
         merged: &MergedTrace,
+        logs: Option<&MergedTrace>,
         split: bool,
     ) -> Result<Option<f32>, BlockError> {
-        self.rollups.add_trace(merged)?;
+        self.rollups.add_trace(merged, logs)?;
         let found = self.decisions.binary_search_by_key(&merged.id, |decision| decision.id);
         let Some(decision) = found.ok().and_then(|at| self.decisions.get(at)) else {
             return Ok(Some(1.0));

@@ -118,7 +118,13 @@ impl TraceIndexer {
         for tenant in view.tenants() {
             let seed = TraceIndexKey::tenant_seed(cluster, tenant);
             let stored = known.indexes.values().filter(|index| index.key.seed == seed);
-            let plan = IndexPlan::new(config, view.shard_blocks(tenant, shard), stored);
+            // A log block is looked up like any other.
+            let own = || view.shard_blocks(tenant, shard);
+            let logs: Vec<_> =
+                own().filter_map(|(o, block)| Some((o, block.log_block()?))).collect();
+            let mut all: Vec<_> = own().collect();
+            all.extend(logs.iter().map(|(object, block)| (*object, block)));
+            let plan = IndexPlan::new(config, all.into_iter(), stored);
             unused.retain(|key, _| !plan.used.contains(key));
             for job in plan.jobs {
                 has_changed |= builder.build(shard, seed, job).await?;

@@ -78,7 +78,28 @@ impl CatalogState {
             let open = self.objects.scan(has_open).filter(|o| is_open(o.level, o.size));
             let open = open.filter(|object| !self.awaits_checkpoint(object, now));
             plan_merge(&self.group_available(open, options, now), options, now)
+                .or_else(|| self.plan_orphan_check(options, now))
         })
+    }
+
+    /// Plans a job for objects with log records whose spans may never come, or may be gone.
+    fn plan_orphan_check(
+        &self,
+        options: &CompactionOptions,
+        now: impl AgeSource,
+    ) -> Option<PlannedJob> {
+        let may_sample = self.may_sample(options);
+        let may_be_due = |bounds: &ChunkBounds| {
+            bounds.oldest_unchecked_logs.is_some_and(|oldest| now.age(oldest) >= options.horizon)
+                || bounds.has_detached_logs && may_sample
+        };
+        let due = self.objects.scan(may_be_due).filter(|object| {
+            self.is_due_for_orphan_check(object, options, now)
+                && !self.awaits_checkpoint(object, now)
+                && self.sampling_jobs(options, now).all(|job| job.shard != object.shard())
+        });
+        let (group, objects) = self.group_available(due, options, now).pop_first()?;
+        Some(PlannedJob { inputs: first_job_inputs(&objects, options), level: group.level.max(1) })
     }
 
     /// Whether the rollups of a flush are about to be summed. After a merge with flushes that are
@@ -285,6 +306,7 @@ impl CatalogState {
             neighbours: self.neighbours(job.shard, &inputs, options),
             contended: self.contended_objects(job.job, others, options, now),
             stale_watermark: self.stale_watermark(&inputs, options, age, now),
+            orphan_check: self.orphan_check_spec(job, &inputs, options, now),
             around,
             age,
             inputs,

@@ -18,10 +18,10 @@ use crate::timeline::AgeSource;
 pub(super) const DAY: Duration = Duration::from_secs(86_400);
 
 /// Maximum number of neighbour objects of a job.
-const OBJECTS_MAX: usize = 4_096;
+pub(super) const OBJECTS_MAX: usize = 4_096;
 
 /// Beyond this many blocks, only required ones are added.
-const BLOCKS_MAX: usize = 1 << 17;
+pub(super) const BLOCKS_MAX: usize = 1 << 17;
 
 /// How likely a block is to have parts of the traces, most likely first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,7 +99,8 @@ fn sampled_periods<'a>(
     age: Duration,
 ) -> BTreeMap<&'a TenantId, (UnixNanos, UnixNanos)> {
     let mut periods = BTreeMap::new();
-    let blocks = inputs.iter().flat_map(|input| &input.tenants);
+    let blocks =
+        inputs.iter().flat_map(|input| &input.tenants).filter(|block| !block.has_only_logs());
     for block in blocks.filter(|block| options.sampling.reached(&block.tenant, age).is_some()) {
         let low = saturating_before(block.min_time, options.horizon);
         let high = saturating_after(block.time_bound(), options.horizon);

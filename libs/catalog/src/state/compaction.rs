@@ -126,7 +126,7 @@ impl CatalogState {
         &mut self,
         command: CommitJob,
     ) -> Result<CommandOutcome, CommandError> {
-        let CommitJob { job: id, outputs, kept, removed, sampled } = command;
+        let CommitJob { job: id, outputs, kept, removed, sampled, orphan_check } = command;
         let Some(job) = self.jobs.get(&id) else {
             inject_bug!(
                 "bug::commit_without_lease",
@@ -159,7 +159,8 @@ impl CatalogState {
                 self.mark_dead(&key);
                 gone.push(key);
             } else if let Some(object) = self.objects.get(&key).cloned() {
-                let clean = ObjectMeta { revision: id.0, ..ObjectMeta::clone(&object) };
+                let mut clean = ObjectMeta { revision: id.0, ..ObjectMeta::clone(&object) };
+                clean.record_orphan_check(orphan_check);
                 added.push(self.replace_object(clean));
                 self.record_sampled(key, sampled);
             }
@@ -168,6 +169,7 @@ impl CatalogState {
             object.created_at = self.now;
             object.data_at = data_at;
             object.revision = id.0;
+            object.record_orphan_check(orphan_check);
             // A tenant that was removed while the job ran must not come back.
             object.tenants.retain(|block| !self.was_removed_since(&block.tenant, id.0));
             for block in &mut object.tenants {

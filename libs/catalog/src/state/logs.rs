@@ -156,7 +156,7 @@ impl CatalogState {
         let Some(block) = self.objects.get(&key).and_then(|object| object.block(&tenant)) else {
             return Ok(CommandOutcome::Quarantine(QuarantineOutcome::UnknownBlock));
         };
-        let (min_time, max_time) = (block.min_time, block.max_time);
+        let (min_time, max_time) = block.times_with_logs();
         let block_key = (tenant.clone(), key);
         if self.quarantined.contains_key(&block_key) {
             return Ok(CommandOutcome::Quarantine(QuarantineOutcome::AlreadyQuarantined));

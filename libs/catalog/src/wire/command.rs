@@ -98,7 +98,7 @@ messages! {
     AddGeneration { 1: after, 2: shard_count }
     BeginJob { 1: inputs, 2: level, 3: worker, 4: request, 5: expires_at }
     RenewJob { 1: job, 2: expires_at }
-    CommitJob { 1: job, 2: outputs, 3: kept, 4: removed, 5: sampled }
+    CommitJob { 1: job, 2: outputs, 3: kept, 4: removed, 5: sampled, 6: orphan_check }
     DeletionCounts { 1: deletion, 2: traces, 3: spans }
     AbandonJob { 1: job, 2: failures }
     InputFailure { 1: object, 2: count, 3: reason }

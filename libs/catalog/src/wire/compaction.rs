@@ -9,7 +9,9 @@ use super::{
     MessageFields, MessageWriter, Result, WireField, WireMessage, decode, encode, ensure, get,
     messages, put,
 };
-use crate::compaction::{CompactionJob, DeadObject, FailureCount, JobSpec, TenantJobSpec};
+use crate::compaction::{
+    CompactionJob, DeadObject, FailureCount, JobSpec, OrphanCheckSpec, TenantJobSpec,
+};
 use crate::deletion::{Deletion, DeletionScope};
 use crate::ids::{DeletionId, JobId};
 use crate::key::ObjectKey;
@@ -31,7 +33,9 @@ messages! {
         12: around with if_known,
         14: contended,
         15: stale_watermark,
+        16: orphan_check,
     }
+    OrphanCheckSpec { 1: age, 2: objects with if_known, 4: watermarks, 5: is_sampling_done }
     // Field 5 has another meaning in earlier releases.
     TenantJobSpec { 1: tenant, 3: class, 4: sampling, 6: pending with if_known, 8: shards }
     DeadObject { 1: object, 2: at }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_model::{LogBlockMeta, OrphanCheck, TenantId, TraceId, UnixNanos};
 use clew_ring::ShardId;
 
 use super::adapters::{KeyedValue, fixed};
@@ -38,7 +38,20 @@ messages! {
         9: traces,
         10: splits,
         11: ids with id_range,
+        12: logs,
     }
+    LogBlockMeta {
+        1: offset,
+        2: length,
+        3: tail_length,
+        4: min_time,
+        5: max_time,
+        6: records,
+        7: traces,
+        8: detached,
+        9: orphan_check,
+    }
+    OrphanCheck { 1: age, 2: is_complete }
     FlatObjectKey { 1: kind, 2: shard, 3: incarnation, 4: through, 5: random with fixed, 6: job }
     QuarantinedBlock { 1: object, 2: tenant, 3: reason, 4: at, 5: min_time, 6: max_time }
     DataGap {
@@ -105,6 +118,16 @@ impl WireMessage for Arc<ObjectMeta> {
         let object = ObjectMeta::read(fields)?;
         ensure(object.validate().is_ok(), "object")?;
         Ok(Arc::new(object))
+    }
+}
+
+impl WireMessage for Box<LogBlockMeta> {
+    fn write(&self, out: &mut MessageWriter) {
+        LogBlockMeta::write(self, out);
+    }
+
+    fn read(fields: MessageFields<'_>) -> Result<Self> {
+        LogBlockMeta::read(fields).map(Box::new)
     }
 }
 

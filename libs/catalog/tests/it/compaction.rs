@@ -144,6 +144,7 @@ impl CompactionModel {
             traces: 1,
             splits: 0,
             ids: None,
+            logs: None,
         };
         let tenants: Vec<TenantBlock> = (0..).zip(owner).map(block).collect();
         ObjectMeta {
@@ -207,6 +208,7 @@ impl CompactionModel {
             kept: vec![],
             removed: vec![],
             sampled: Duration::ZERO,
+            orphan_check: None,
         };
         let live = spec.inputs.iter().all(|input| self.state.object(&input.key).is_some());
         let runs = self.state.jobs().any(|job| job.job == spec.job);
@@ -434,6 +436,7 @@ fn a_job_whose_lease_ended_is_fenced_off() {
         kept: vec![],
         removed: vec![],
         sampled: Duration::ZERO,
+        orphan_check: None,
     };
     assert_eq!(model.apply(late), JobOutcome::Superseded);
     let orphan = ObjectKey::compacted(first.shard, first.job, 7);
@@ -514,8 +517,14 @@ fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
         vec![object]
     };
     let removed = vec![DeletionCounts { deletion, traces: 2, spans: 5 }];
-    let commit =
-        CommitJob { job: spec.job, outputs, kept: vec![kept], removed, sampled: Duration::ZERO };
+    let commit = CommitJob {
+        job: spec.job,
+        outputs,
+        kept: vec![kept],
+        removed,
+        sampled: Duration::ZERO,
+        orphan_check: None,
+    };
     assert_eq!(model.apply(commit), JobOutcome::Committed);
     model.check();
     let record = |model: &CompactionModel| model.state.deletions().next().unwrap().clone();
@@ -610,6 +619,7 @@ fn rollups_replace_expired_spans() {
         kept: vec![],
         removed: vec![],
         sampled: Duration::ZERO,
+        orphan_check: None,
     };
     assert_eq!(model.apply(commit), JobOutcome::Committed);
     let live: Vec<ObjectKey> = model.state.objects().map(|object| object.key).collect();
@@ -655,7 +665,14 @@ fn merged_objects_are_sampled_once_for_each_age() {
         "old nodes would not follow"
     );
     let kept = vec![merged.key];
-    let commit = CommitJob { job, outputs: vec![], kept, removed: vec![], sampled: spec.age };
+    let commit = CommitJob {
+        job,
+        outputs: vec![],
+        kept,
+        removed: vec![],
+        sampled: spec.age,
+        orphan_check: None,
+    };
     assert_eq!(model.apply(commit), JobOutcome::Committed);
     // Flushes that are alone in their time windows will not be merged any more.
     for number in 8..10 {
@@ -664,7 +681,14 @@ fn merged_objects_are_sampled_once_for_each_age() {
         let (inputs, worker, request) = (kept.clone(), "w".to_owned(), RequestId([number; 16]));
         let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
         let JobOutcome::Begun { job } = model.apply(begin) else { panic!("it does not begin") };
-        let commit = CommitJob { job, outputs: vec![], kept, removed: vec![], sampled: hours(11) };
+        let commit = CommitJob {
+            job,
+            outputs: vec![],
+            kept,
+            removed: vec![],
+            sampled: hours(11),
+            orphan_check: None,
+        };
         assert_eq!(model.apply(commit), JobOutcome::Committed);
     }
     assert_eq!((plan(&model, 11), plan(&model, 80).is_some()), (None, true));
@@ -704,7 +728,14 @@ fn a_sampling_job_knows_which_other_objects_follow_its_decisions() {
     assert_eq!(model.state.plan_job(&options, UnixNanos(model.time)), None, "one job at a time");
     assert_eq!(begin(&mut model, 2).contended, [keys[1]]);
     let (job, kept) = (first.job, vec![keys[1]]);
-    model.apply(CommitJob { job, outputs: vec![], kept, removed: vec![], sampled: first.age });
+    model.apply(CommitJob {
+        job,
+        outputs: vec![],
+        kept,
+        removed: vec![],
+        sampled: first.age,
+        orphan_check: None,
+    });
     model.flush(0, 1);
     let last = begin(&mut model, 3);
     let pending = last.tenants[0].pending.clone().unwrap();

@@ -81,6 +81,7 @@ fn object() -> ObjectMeta {
             traces: 1,
             splits: 0,
             ids: None,
+            logs: None,
         }],
     }
 }

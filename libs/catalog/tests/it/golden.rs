@@ -22,6 +22,7 @@ fn history() -> Vec<(UnixNanos, CatalogCommand)> {
         traces: 20,
         splits: 3,
         ids: None,
+        logs: None,
     };
     let object = |from, through, random| ObjectMeta {
         key: ObjectKey::flush(ShardId(1), Incarnation(1), through, random),
@@ -139,6 +140,7 @@ fn object_lifecycle(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Catalog
             kept: vec![],
             removed: vec![DeletionCounts { deletion: DeletionId(15), traces: 1, spans: 4 }],
             sampled: Duration::ZERO,
+            orphan_check: None,
         }),
         CatalogCommand::ConfirmDeleted(ConfirmDeleted { objects: vec![second] }),
         CatalogCommand::CommitFlush(CommitFlush { object: object(1_800, 2_700, 0xcafe) }),

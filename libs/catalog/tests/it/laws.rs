@@ -25,6 +25,7 @@ fn block(tenant: TenantId, at: u64) -> TenantBlock {
         traces: 2,
         splits: 1,
         ids: None,
+        logs: None,
     }
 }
 

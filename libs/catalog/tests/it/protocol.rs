@@ -83,6 +83,7 @@ fn flush(incarnation: u64, from: u64, through: u64, random: u64) -> CommitFlush 
         traces: 1,
         splits: 0,
         ids: None,
+        logs: None,
     };
     CommitFlush {
         object: ObjectMeta {

@@ -49,6 +49,7 @@ fn block_json(object: &ObjectMeta, block: &TenantBlock) -> Value {
         "spans": block.spans,
         "traces": block.traces,
         "splitTraces": block.splits,
+        "logRecords": block.logs.as_ref().map_or(0, |logs| logs.records),
         "startUnixNano": block.min_time.0.to_string(),
         "endUnixNano": block.max_time.0.to_string(),
         "registeredUnixNano": object.created_at.0.to_string(),

@@ -1,12 +1,13 @@
 //! Opens, reads and verifies blocks in the bucket.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
 use clew_block::{Block, BlockError, SearchSections, SectionKind};
 use clew_catalog::{ObjectKey, TenantBlock};
 use clew_compactor::block_identity;
-use clew_model::{ErrorKind, Trace};
+use clew_model::{ErrorKind, Trace, TraceId};
 use clew_storage::Bucket;
 
 /// Sections that are neither in the tail nor opened with the index.
@@ -87,12 +88,16 @@ pub(crate) async fn verify(
     key: ObjectKey,
     block_meta: &TenantBlock,
 ) -> Result<(), BlockReadError> {
-    match verify_once(bucket, key, block_meta).await {
-        Err(error) if error.kind() == ErrorKind::Corrupt => {
-            verify_once(bucket, key, block_meta).await
+    let logs = block_meta.log_block();
+    for block in std::iter::once(block_meta).chain(&logs) {
+        match verify_once(bucket, key, block).await {
+            Err(error) if error.kind() == ErrorKind::Corrupt => {
+                verify_once(bucket, key, block).await?
+            }
+            verified => verified?,
         }
-        verified => verified,
     }
+    Ok(())
 }
 
 async fn verify_once(
@@ -151,6 +156,23 @@ pub(super) async fn page(
         return Err(missing_section_error("page").into());
     };
     Ok(block.page(number, packed, columns)?.all_traces(block.records())?)
+}
+
+/// The carriers of a block's log records, by trace.
+pub(super) async fn log_records(
+    bucket: &Bucket,
+    key: ObjectKey,
+    block_meta: &TenantBlock,
+) -> Result<BTreeMap<TraceId, Trace>, BlockReadError> {
+    let mut records = BTreeMap::new();
+    let Some(logs) = block_meta.log_block() else { return Ok(records) };
+    let block = open(bucket, key, &logs).await?;
+    for number in 0..block.pages().entries().len() {
+        for Trace { id, spans } in page(bucket, key, &logs, &block, number).await? {
+            records.entry(id).or_insert(Trace { id, spans: Vec::new() }).spans.extend(spans);
+        }
+    }
+    Ok(records)
 }
 
 /// Converts a range of a block to one of its object.

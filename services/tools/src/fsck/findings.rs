@@ -234,6 +234,7 @@ mod tests {
             traces: 1,
             splits: 0,
             ids: None,
+            logs: None,
         }
     }
 

@@ -203,8 +203,14 @@ impl RestoreModel {
         }
         if how == MergeStage::Commits || how == MergeStage::Deletes {
             let (kept, removed) = (vec![], vec![]);
-            let commit =
-                CommitJob { job, outputs: made, kept, removed, sampled: std::time::Duration::ZERO };
+            let commit = CommitJob {
+                job,
+                outputs: made,
+                kept,
+                removed,
+                sampled: std::time::Duration::ZERO,
+                orphan_check: None,
+            };
             let outcome = self.apply(CatalogCommand::CommitJob(commit));
             assert_eq!(outcome, CommandOutcome::Job(JobOutcome::Committed));
         }
@@ -273,6 +279,7 @@ pub(crate) fn block(spans: u64) -> TenantBlock {
         traces: 1,
         splits: 0,
         ids: None,
+        logs: None,
     }
 }
 

@@ -1,0 +1,114 @@
+//! When a job looks for the spans of detached log records, and where (docs/design/logs.md).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use clew_model::{LogBlockMeta, TenantId};
+
+use super::neighbours::{BLOCKS_MAX, OBJECTS_MAX};
+use super::options::{CompactionOptions, saturating_after, saturating_before};
+use crate::compaction::{CompactionJob, OrphanCheckSpec};
+use crate::feature::FeatureLevel;
+use crate::object::{ObjectMeta, ROLLUP_LEVEL, TenantBlock};
+use crate::state::CatalogState;
+use crate::timeline::AgeSource;
+
+impl CatalogState {
+    /// The first check is due after the horizon. It is repeated, ever more rarely, if it was
+    /// incomplete or if sampling may have removed the spans since.
+    pub(super) fn is_due_for_orphan_check(
+        &self,
+        object: &ObjectMeta,
+        options: &CompactionOptions,
+        now: impl AgeSource,
+    ) -> bool {
+        let age = now.age(object.data_at);
+        // How much later than the records their spans can reach the age of a rule.
+        let lag = options.window.saturating_add(options.settle).saturating_add(options.horizon);
+        let is_due = |(tenant, logs): (&TenantId, &LogBlockMeta)| {
+            logs.orphan_check.is_none_or(|last| {
+                let step = options.sampling.reached(tenant, age);
+                let is_outdated = step.is_some_and(|step| last.age < step.saturating_add(lag));
+                (is_outdated || !last.is_complete) && age > last.age.saturating_add(last.age / 2)
+            })
+        };
+        self.feature_level >= FeatureLevel::LOGS
+            && self.retention_pause.is_none()
+            && age >= options.horizon
+            && detached_logs(object).any(is_due)
+    }
+
+    /// See [`crate::JobSpec::orphan_check`].
+    pub(super) fn orphan_check_spec(
+        &self,
+        job: &CompactionJob,
+        inputs: &[Arc<ObjectMeta>],
+        options: &CompactionOptions,
+        now: impl AgeSource,
+    ) -> Option<OrphanCheckSpec> {
+        let age = inputs.iter().map(|input| now.age(input.data_at)).min()?;
+        let is_due = inputs.iter().any(|input| self.is_due_for_orphan_check(input, options, now));
+        (is_due && age >= options.horizon && job.level != ROLLUP_LEVEL).then(|| OrphanCheckSpec {
+            age,
+            objects: self.objects_near_logs(job, inputs, options),
+            is_sampling_done: !inputs
+                .iter()
+                .any(|input| self.is_due_for_sampling(input, options, now)),
+            watermarks: self.shards.iter().map(|(id, log)| (*id, log.watermark.index)).collect(),
+        })
+    }
+
+    /// The nearest objects whose spans happened or arrived within the horizon of the records.
+    fn objects_near_logs(
+        &self,
+        job: &CompactionJob,
+        inputs: &[Arc<ObjectMeta>],
+        options: &CompactionOptions,
+    ) -> Option<Vec<Arc<ObjectMeta>>> {
+        let arrivals = || inputs.iter().map(|input| input.data_at);
+        let (first, last) = (arrivals().min()?, arrivals().max()?);
+        let mut periods = BTreeMap::new();
+        for (tenant, logs) in inputs.iter().flat_map(|input| detached_logs(input)) {
+            let (low, high) = periods.entry(tenant).or_insert((logs.min_time, logs.max_time));
+            *low = saturating_before(logs.min_time, options.horizon).min(*low);
+            *high = saturating_after(logs.max_time, options.horizon).max(*high);
+        }
+        let mut candidates = Vec::new();
+        for (tenant, (low, high)) in periods {
+            if self.tenant_has_quarantined_block(tenant) {
+                return None;
+            }
+            let objects = self.by_tenant.get(tenant).into_iter().flat_map(|own| own.values());
+            for object in objects.filter(|object| !object.is_rollup_only()) {
+                let Some(block) = object.block(tenant).filter(|b| !b.has_only_logs()) else {
+                    continue;
+                };
+                let distance = first.since(object.data_at).max(object.data_at.since(last));
+                let is_far = distance / 2 > options.horizon;
+                if !is_far || block.min_time <= high && block.time_bound() >= low {
+                    candidates.push((
+                        (is_far, object.shard() != job.shard, distance),
+                        object,
+                        block,
+                    ));
+                }
+            }
+        }
+        candidates.sort_by_key(|(rank, ..)| *rank);
+        let mut found: BTreeMap<_, (&ObjectMeta, Vec<TenantBlock>)> = BTreeMap::new();
+        for (_, object, block) in candidates.into_iter().take(BLOCKS_MAX) {
+            if found.len() < OBJECTS_MAX || found.contains_key(&object.key) {
+                found.entry(object.key).or_insert((object, Vec::new())).1.push(block.clone());
+            }
+        }
+        // The sort was stable, so the blocks of an object are still in the order of their tenants.
+        let reduced =
+            |(object, tenants): (&ObjectMeta, _)| Arc::new(ObjectMeta { tenants, ..*object });
+        Some(found.into_values().map(reduced).collect())
+    }
+}
+
+fn detached_logs(object: &ObjectMeta) -> impl Iterator<Item = (&TenantId, &LogBlockMeta)> {
+    let logs = object.tenants.iter().filter_map(|b| Some((&b.tenant, b.logs.as_deref()?)));
+    logs.filter(|(_, logs)| logs.detached > 0)
+}

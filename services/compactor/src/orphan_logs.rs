@@ -1,0 +1,231 @@
+//! Finds the log records whose trace has no spans: they never arrived, or sampling has removed
+//! them.
+//!
+//! Spans are in the home shard of their trace, or marked as split. Those that no listed object has
+//! are above the watermark of a home or a fallback. If anything cannot be read, records stay.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use clew_catalog::{JobSpec, ObjectKey, ObjectMeta, OrphanCheckSpec, SharedTopology};
+use clew_model::{OrphanCheck, TenantId, TimeInterval, TraceId, inject_bug};
+use clew_ring::ShardId;
+use clew_shard_client::{PROBE_TRACES_MAX, ProbeDepth, TraceProbe};
+
+use crate::CompactorError;
+use crate::compactor::CompactionWorker;
+use crate::pages::InputBlock;
+
+/// With more neighbours, only those in home shards are read for traces that sampling has removed.
+const REMOVAL_LISTS_MAX: usize = 512;
+
+/// Why the records of a trace have no spans.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OrphanCause {
+    /// Errors stay.
+    NeverArrived,
+    Sampled,
+}
+
+pub(crate) type OrphanTraces = BTreeMap<TraceId, OrphanCause>;
+
+/// What a job knows about the detached records in its inputs.
+#[derive(Default)]
+pub(crate) struct OrphanLogs {
+    pub(crate) check: Option<OrphanCheck>,
+    pub(crate) traces: BTreeMap<TenantId, Arc<OrphanTraces>>,
+    /// The inputs that lose records.
+    pub(crate) objects: BTreeSet<ObjectKey>,
+}
+
+/// The records of a trace in an input that has none of its spans.
+struct DetachedTrace {
+    id: TraceId,
+    object: ObjectKey,
+    has_only_errors: bool,
+}
+
+/// Trace IDs by shard.
+type ShardTraces = BTreeMap<ShardId, Arc<[TraceId]>>;
+
+impl CompactionWorker {
+    pub(crate) async fn find_orphan_logs(
+        &self,
+        spec: &JobSpec,
+        topology: &SharedTopology,
+    ) -> Result<OrphanLogs, CompactorError> {
+        let mut found = OrphanLogs::default();
+        let Some(check) = &spec.orphan_check else { return Ok(found) };
+        let objects = check.objects.as_deref().filter(|_| !topology.generations.is_empty());
+        let mut is_complete = objects.is_some();
+        for tenant_spec in &spec.tenants {
+            let (Some(objects), tenant) = (objects, &tenant_spec.tenant) else { break };
+            let search = SpanSearch { worker: self, spec, check, objects, topology, tenant };
+            let detached = search.detached_traces().await?;
+            let orphans = search.orphans_among(&detached).await.unwrap_or_else(|error| {
+                tracing::info!(job = %spec.job, %tenant, %error, "cannot check for orphan logs");
+                is_complete = false;
+                OrphanTraces::new()
+            });
+            let loses_records = |trace: &&DetachedTrace| {
+                orphans
+                    .get(&trace.id)
+                    .is_some_and(|cause| *cause == OrphanCause::Sampled || !trace.has_only_errors)
+            };
+            found.objects.extend(detached.iter().filter(loses_records).map(|trace| trace.object));
+            found.traces.insert(tenant.clone(), Arc::new(orphans));
+        }
+        Ok(OrphanLogs { check: Some(OrphanCheck { age: check.age, is_complete }), ..found })
+    }
+}
+
+/// Looks for the spans of one tenant's detached records.
+struct SpanSearch<'a> {
+    worker: &'a CompactionWorker,
+    spec: &'a JobSpec,
+    check: &'a OrphanCheckSpec,
+    objects: &'a [Arc<ObjectMeta>],
+    topology: &'a SharedTopology,
+    tenant: &'a TenantId,
+}
+
+impl SpanSearch<'_> {
+    async fn detached_traces(&self) -> Result<Vec<DetachedTrace>, CompactorError> {
+        let (bucket, mut detached) = (&self.worker.bucket, Vec::new());
+        for object in &self.spec.inputs {
+            let logs = object.block(self.tenant).and_then(|block| block.log_block());
+            let Some(logs) = logs.filter(|logs| logs.splits > 0) else { continue };
+            let input = InputBlock::open(bucket, object.key, logs).await?;
+            let table = input.trace_table(bucket).await?;
+            let list = move || {
+                let ids = input.block.split_ids().ids().iter();
+                detached.extend(ids.filter_map(|id| table.get(table.find(id)?)).map(|trace| {
+                    DetachedTrace {
+                        id: trace.id(),
+                        object: input.object,
+                        has_only_errors: trace.errors() == trace.extent().spans,
+                    }
+                }));
+                detached
+            };
+            detached = self.compute(list).await?;
+        }
+        Ok(detached)
+    }
+
+    async fn orphans_among(
+        &self,
+        detached: &[DetachedTrace],
+    ) -> Result<OrphanTraces, CompactorError> {
+        let mut orphans: OrphanTraces =
+            detached.iter().map(|trace| (trace.id, OrphanCause::NeverArrived)).collect();
+        let (homes, candidates) = self.place(orphans.keys().copied().collect()).await?;
+        // This comes first, while the flushes since the watermarks are still recent.
+        for (shard, watermark) in &self.check.watermarks {
+            let Some(ids) = candidates.get(shard) else { continue };
+            for ids in ids.chunks(PROBE_TRACES_MAX) {
+                let may_hold = self.probe(*shard, *watermark, ids).await?;
+                for (id, _) in ids.iter().zip(may_hold).filter(|(_, may_hold)| *may_hold) {
+                    orphans.remove(id);
+                }
+            }
+        }
+        inject_bug!("bug::detached_is_orphan", return Ok(orphans));
+        for object in self.objects {
+            if let Some(ids) = candidates.get(&object.shard()).filter(|_| !orphans.is_empty()) {
+                let is_home = homes.contains(&object.shard());
+                orphans = self.search_object(object, is_home, Arc::clone(ids), orphans).await?;
+            }
+        }
+        Ok(orphans)
+    }
+
+    /// The homes of the traces under any generation, and the traces that each shard may have.
+    async fn place(
+        &self,
+        ids: Vec<TraceId>,
+    ) -> Result<(BTreeSet<ShardId>, ShardTraces), CompactorError> {
+        let mut rings = Vec::new();
+        for generation in &self.topology.generations {
+            rings.push(self.worker.rings.for_generation(&generation.map).tenant(self.tenant, 0));
+        }
+        // A restored catalog may not know the map by which the records were placed.
+        let mut homes = BTreeSet::from([self.spec.shard]);
+        let (own, mut candidates) = (self.spec.shard, BTreeMap::<ShardId, Vec<TraceId>>::new());
+        self.compute(move || {
+            for id in ids {
+                for shards in rings.iter().map(|ring| ring.candidate_shards(id)) {
+                    homes.insert(shards.home);
+                    for shard in shards.all().iter().chain([&own]) {
+                        candidates.entry(*shard).or_default().push(id);
+                    }
+                }
+            }
+            candidates.values_mut().for_each(Vec::dedup);
+            (homes, candidates.into_iter().map(|(shard, ids)| (shard, ids.into())).collect())
+        })
+        .await
+    }
+
+    async fn probe(
+        &self,
+        shard: ShardId,
+        watermark: u64,
+        ids: &[TraceId],
+    ) -> Result<Vec<bool>, CompactorError> {
+        let period = TimeInterval::default();
+        let probe = |&id| TraceProbe { shard, tenant: self.tenant.clone(), id, period };
+        let probes: Vec<_> = ids.iter().map(probe).collect();
+        let generation = self.topology.generations.last().map_or(0, |last| last.map.generation());
+        let probed = self.worker.shards.probe_shard(
+            shard,
+            &probes,
+            generation,
+            ProbeDepth::After(watermark),
+        );
+        probed.await.map_err(|error| CompactorError::Shard { shard, error })
+    }
+
+    /// Removes the traces of which an object has spans, and notes those that it has lost to
+    /// sampling.
+    async fn search_object(
+        &self,
+        object: &ObjectMeta,
+        is_home: bool,
+        ids: Arc<[TraceId]>,
+        mut orphans: OrphanTraces,
+    ) -> Result<OrphanTraces, CompactorError> {
+        let (Some(entry), bucket) = (object.block(self.tenant), &self.worker.bucket) else {
+            return Ok(orphans);
+        };
+        let may_be_sampled = object.level > 0 && !self.spec.age.is_zero();
+        if is_home || may_be_sampled && self.objects.len() <= REMOVAL_LISTS_MAX {
+            let input = InputBlock::open(bucket, object.key, entry.clone()).await?;
+            let removed = input.removed(bucket).await?;
+            let search = move || {
+                for id in ids.iter() {
+                    if input.entry.may_hold(id) && input.block.filter().contains(id) {
+                        orphans.remove(id);
+                    } else if removed.contains(id) {
+                        orphans.entry(*id).and_modify(|cause| *cause = OrphanCause::Sampled);
+                    }
+                }
+                orphans
+            };
+            return self.compute(search).await;
+        }
+        if entry.splits > 0 {
+            for id in self.worker.splits.split_ids(bucket, object.key, entry).await?.iter() {
+                orphans.remove(id);
+            }
+        }
+        Ok(orphans)
+    }
+
+    async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, CompactorError> {
+        Ok(self.worker.throttle.paced(self.worker.deps.tasks.compute(work)).await?)
+    }
+}
