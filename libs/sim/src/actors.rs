@@ -82,7 +82,7 @@ const NAMES: [&str; SPANS_PER_TRACE] = ["root", "first", "second", "third"];
 
 /// The trace ended longer ago than the longest pause and the longest wait of a client, so none of
 /// it can still be on its way.
-const SETTLED: Duration = Duration::from_secs(90);
+pub(crate) const SETTLED: Duration = Duration::from_secs(90);
 
 /// Traces that one deletion names at most.
 const DELETED_MAX: u64 = 6;

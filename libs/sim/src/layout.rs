@@ -110,7 +110,11 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
         orphan_interval: HumanDuration::seconds(20),
         zstd_level: 1,
         sampling: SamplingConfig {
-            rules: crate::sampling::RULES.map(str::to_owned).to_vec(),
+            rules: crate::sampling::RULES
+                .into_iter()
+                .chain(crate::log_records::RULES)
+                .map(str::to_owned)
+                .collect(),
             traces_per_hour_min: 0,
             ..SamplingConfig::default()
         },

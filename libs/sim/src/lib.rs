@@ -24,6 +24,7 @@ mod invariants;
 mod journal;
 mod layout;
 mod ledger;
+mod log_records;
 mod marks;
 mod network;
 mod node;

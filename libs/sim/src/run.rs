@@ -24,6 +24,7 @@ use crate::invariants::InvariantChecker;
 use crate::journal::{EventJournal, PollCounter};
 use crate::layout::{ClusterLayout, settings};
 use crate::ledger::{SAMPLED_TENANT, SPANS_PER_TRACE, SimLedger};
+use crate::log_records::{self, LogLedger, has_logs};
 use crate::network::{HostName, SimNetwork};
 use crate::node::{NodeEnvironment, SimNode, client_clock};
 use crate::restore::{RestoreScenario, has_restore};
@@ -269,6 +270,10 @@ impl Simulation {
         let injection = Box::pin(chaos.clone().run(options.only.clone()));
         drop(chaos.process.spawn(injection));
         clients.spawn(with(fork()).write(SAMPLED_TENANT, 2 * WRITE_PAUSE_MAX, stop.clone()));
+        let logs = has_logs(options).then(LogLedger::default);
+        if let Some(logs) = &logs {
+            clients.spawn(with(fork()).write_logs(logs.clone(), options.chaos, stop.clone()));
+        }
         self.advance(options.chaos, |_| false).await;
         chaos.heal().await;
         chaos.end_drains().await;
@@ -283,6 +288,12 @@ impl Simulation {
         self.actors.send_remaining_halves().await;
         self.advance(HEAL_DURATION, |_| false).await;
         clients.kill().await;
+        if let Some(logs) = &logs {
+            self.advance(log_records::LAST_CHECK, |_| false).await;
+            if self.journal.is_clean() {
+                self.actors.check_final_logs(logs).await;
+            }
+        }
         if self.journal.is_clean() {
             self.actors.check_sampled_traces(&continued).await;
             self.actors.check_sampled_counts().await;

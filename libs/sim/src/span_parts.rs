@@ -82,7 +82,7 @@ impl ClientActors {
         Some(self.retry_until_complete(path, get).await?.json())
     }
 
-    async fn retry_until_complete<F: Future<Output = Option<SimHttpResponse>>>(
+    pub(crate) async fn retry_until_complete<F: Future<Output = Option<SimHttpResponse>>>(
         &self,
         path: &str,
         request: impl Fn() -> F,

@@ -137,6 +137,7 @@ impl TestCluster {
             traces: 1,
             splits: 1,
             ids: None,
+            logs: None,
         }];
         let mut size = ABSENT_BYTES;
         if !traces.new.is_empty() {
@@ -193,7 +194,9 @@ impl TestCluster {
         };
         let outputs = (0..3).zip(traces).map(output).collect();
         let (kept, removed, sampled) = (Vec::new(), Vec::new(), Duration::ZERO);
-        self.catalog.propose(CommitJob { job, outputs, kept, removed, sampled }, now).unwrap();
+        self.catalog
+            .propose(CommitJob { job, outputs, kept, removed, sampled, orphan_check: None }, now)
+            .unwrap();
         self.catalog.propose(ConfirmDeleted { objects: inputs }, now).unwrap();
     }
 }

@@ -1,0 +1,129 @@
+"""Log records follow their trace through crashes, flushes, merges, sampling, deletion and restores."""
+
+import json
+import time
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from cluster import wait_until
+from harness import Clew, run_clew
+from test_catalog_restore import Apart
+from test_compaction import FAST, blocks
+from test_log_receiver import SPAN, post, record, send
+
+Start = Callable[..., Clew]
+
+
+def trace_id(trace: int) -> str:
+    return f"{trace:032x}"
+
+
+def log(server: Clew, trace: int, *texts: str) -> None:
+    """Texts in capitals are errors."""
+    records = [record(text, traceId=trace_id(trace), severityNumber=17 if text.isupper() else 9) for text in texts]
+    response = send(server, *records)
+    assert response.status == 200, response
+
+
+def finish(server: Clew, *traces: int) -> None:
+    now = time.time_ns()
+    spans = [{"traceId": trace_id(trace), "spanId": SPAN, "name": "pay", "startTimeUnixNano": now,
+              "endTimeUnixNano": now + 1} for trace in traces]
+    assert post(server, "traces", {"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).status == 200
+
+
+def only_span(server: Clew, trace: int) -> dict[str, Any]:
+    response = server.get(f"/api/traces/{trace_id(trace)}")
+    if response.status == 404:
+        return {}
+    [batch] = response.json()["batches"]
+    [span] = batch["scopeSpans"][0]["spans"]
+    return span
+
+
+def shown(server: Clew, trace: int) -> list[str]:
+    pairs = [pair for event in only_span(server, trace).get("events", []) for pair in event["attributes"]]
+    return sorted(pair["value"]["stringValue"] for pair in pairs if pair["key"] == "message")
+
+
+def stored(server: Clew, field: str = "logRecords") -> int:
+    return sum(block[field] for block in blocks(server))
+
+
+def test_early_late_and_repeated_records_show_once(clew: Start) -> None:
+    server = clew(*FAST, "compactor.block_spans_max=1000", "trace_logs_max=400")
+    flood = [f"line {number}" for number in range(1200)] + ["LAST"]
+    log(server, 2, "early", "twice")
+    assert only_span(server, 2) == {}
+    server.flush()
+    finish(server, 1, 2)
+    log(server, 1, *flood)
+    server.flush()
+    log(server, 2, "late", "twice")
+    log(server, 1, *flood)
+    server.kill9()
+    server.start()
+
+    def check() -> None:
+        assert shown(server, 2) == ["early", "late", "twice"]
+        assert len(shown(server, 1)) == 400 and "LAST" in shown(server, 1)
+        assert only_span(server, 1)["droppedEventsCount"] == 801
+        assert "801 log records were dropped" in server.get(f"/api/v2/traces/{trace_id(1)}").text
+        assert (stored(server, "spans"), stored(server, "splitTraces")) == (2, 0)
+        assert server.found_ids("{ status = error }") == []
+    check()
+    server.flush()
+    wait_until(lambda: [block["level"] for block in blocks(server)] == [1, 1], "a merge into two blocks")
+    check()
+    checked = run_clew("fsck", "--verify", "--data-dir", str(server.data), "--addr", server.rpc_addr)
+    assert checked.returncode == 0, checked
+
+
+def test_without_spans_only_errors_stay_and_deletions_reach_them(clew: Start) -> None:
+    server = clew(*FAST, "compactor.fan_in=100", "trace_horizon=1s")
+    finish(server, 1)
+    server.flush()
+    for trace, error in enumerate(["ALICE", "ALICE", "BOB", "EVE"], 1):
+        log(server, trace, "info", error)
+    server.flush()
+    wait_until(lambda: stored(server) == 5, "the orphan check")
+    assert [shown(server, 1), shown(server, 2)] == [["ALICE", "info"], ["ALICE"]]
+    assert server.found_ids("{}") == [trace_id(1)]
+
+    for selection in (["--query", '{ "alice" }'], ["--trace-id", trace_id(3)]):
+        done = run_clew("delete", "--api", server.url, *selection)
+        assert done.returncode == 0, done
+    assert [shown(server, trace) for trace in (1, 2, 3, 4)] == [[], [], [], ["EVE"]]
+    wait_until(lambda: stored(server) == 1, "the rewrite")
+
+
+def test_sampling_reads_records_and_removes_them_with_their_trace(clew: Start) -> None:
+    rules = ['keep all when { event.message = "VIP" }', "keep none after 2s"]
+    server = clew(*FAST, "trace_horizon=1s", "compactor.window=1s", "compactor.levels=1",
+                  "compactor.sampling.traces_per_hour_min=0", f"compactor.sampling.rules={json.dumps(rules)}")
+    log(server, 1, "VIP")
+    server.flush()
+    finish(server, 1, 2)
+    log(server, 2, "BESIDE")
+    server.flush()
+    wait_until(lambda: stored(server, "spans") == 1, "sampling")
+    assert shown(server, 1) == ["VIP"] and only_span(server, 1)["name"] == "pay"
+    assert only_span(server, 2) == {}
+
+
+@pytest.mark.long
+def test_a_rebuilt_catalog_has_the_records(clew: Start) -> None:
+    apart = Apart(clew, members=1, ingesters=1)
+    [node] = apart.nodes
+    wait_until(lambda: log(node, 1, "early") or True, "an acknowledgement")
+    apart.flush()
+    finish(node, 1)
+    log(node, 1, "beside")
+    apart.flush()
+    apart.lose_metastores()
+    apart.start_metastores()
+    apart.restore("rebuild", "--shards", "3")
+    apart.wait_restored()
+    assert wait_until(lambda: shown(node, 1), "the trace") == ["beside", "early"]
