@@ -122,7 +122,8 @@ impl SeriesCensus {
 }
 
 fn has_reduced_name(key: &SeriesKey) -> bool {
-    matches!(key.shape, SeriesShape::Operation { precision, .. } if precision != NamePrecision::Exact)
+    let SeriesShape::Operation { precision, .. } = key.shape else { return false };
+    precision != NamePrecision::Exact
 }
 
 impl Rollup {

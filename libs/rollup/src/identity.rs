@@ -139,7 +139,8 @@ pub enum RequestKind {
     #[default]
     User,
     HealthCheck,
-    /// A client span without a parent, which sends no message and reaches no service.
+    /// A client span without a parent, which sends no message and reaches no service; or a
+    /// reconnect.
     Polling,
     /// Counted by rules that did not tell.
     Unclassified,

@@ -8,7 +8,8 @@ use super::walker::RequestClassId;
 use crate::identity::RequestKind;
 use crate::series::ConnectionType;
 use crate::span::{
-    CLIENT, CONSUMER, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId, StringId, ancestors,
+    CLIENT, CONSUMER, INTERNAL, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId, StringId,
+    ancestors,
 };
 
 /// What there is below a root.
@@ -46,6 +47,10 @@ impl RollupBuilder {
                 let is_polling = root.kind == CLIENT && !below.has_work && !sends;
                 let kind = if is_polling { RequestKind::Polling } else { RequestKind::User };
                 self.class_named_by(routed.map_or(root, |(_, at)| &spans[at]), kind)
+            } else if root.kind == INTERNAL
+                && self.name_category(root.name) == NameCategory::Connect
+            {
+                self.class_named_by(root, RequestKind::Polling)
             } else {
                 self.class_named_by(root, RequestKind::User)
             };

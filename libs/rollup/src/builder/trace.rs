@@ -7,8 +7,8 @@
 use clew_model::semconv::{CountingRules, SpanPurpose};
 
 use super::walker::{
-    ASTRAY, CALL_BELOW, CONSUMER_BELOW, CallerState, DISTINCT_CALL_BELOW, ON_PATH, RequestClassId,
-    SpanVisit, TraceWalker, UNSEEN,
+    ASTRAY, CALL_BELOW, CONSUMER_BELOW, CallerState, DISTINCT_CALL_BELOW, MESSAGE_BELOW, ON_PATH,
+    RequestClassId, SpanVisit, TraceWalker, UNSEEN,
 };
 use super::{InternedSeries, RollupBuilder};
 use crate::families::{FamilySet, SeriesFamily};
@@ -130,7 +130,11 @@ impl RollupBuilder {
                     self.count_served_call(spans, caller as usize, at, walk);
                 }
                 RollupParent::Span(above) if !is_entry && span.is_call() => {
-                    let distinct = if span.calls_database() { DISTINCT_CALL_BELOW } else { 0 };
+                    let distinct = match span.peer.map(|peer| peer.connection) {
+                        Some(ConnectionType::Database) => DISTINCT_CALL_BELOW,
+                        Some(ConnectionType::Messaging) => MESSAGE_BELOW,
+                        _ => 0,
+                    };
                     walk.mark_ancestors(spans, above as usize, CALL_BELOW | distinct);
                 }
                 RollupParent::Span(above)
@@ -179,6 +183,7 @@ impl RollupBuilder {
             if is_message { ConnectionType::Messaging } else { ConnectionType::Direct };
         self.count_call((client.service, served.service), connection, call, served);
         if is_message {
+            walk.mark_ancestors(spans, caller, MESSAGE_BELOW);
             self.count_delivery(client, served, walk.callers[caller].servers == 1);
         }
         if client.kind == PRODUCER && self.trace_rules >= CountingRules::V1 {
@@ -242,7 +247,11 @@ impl RollupBuilder {
                 true => span.calls_database() && below & DISTINCT_CALL_BELOW == 0,
                 false => below & CALL_BELOW == 0,
             };
-            if span.is_call() && servers == 0 && stands_for_call {
+            // A message is sent even if the call to its broker has a span, as with Celery on Redis.
+            let sends_message = self.trace_rules >= CountingRules::V2
+                && span.has_connection(ConnectionType::Messaging)
+                && below & MESSAGE_BELOW == 0;
+            if span.is_call() && servers == 0 && (stands_for_call || sends_message) {
                 let name = span.peer.map_or_else(|| self.intern_text(""), |peer| peer.name);
                 let server = self.peer_service(name, span.service);
                 // The time of a part of a query is the database's, but it is no further call.
@@ -254,8 +263,10 @@ impl RollupBuilder {
                         self.count_unpaired_message((span.service, server), CallSide::Sent, span);
                     }
                 }
-                let class = walk.visits[visit as usize].class;
-                self.count_gap(span, class, server, span, span.nanos, span.failed());
+                if stands_for_call {
+                    let class = walk.visits[visit as usize].class;
+                    self.count_gap(span, class, server, span, span.nanos, span.failed());
+                }
             }
         }
     }

@@ -55,6 +55,8 @@ pub(super) const CALL_BELOW: u8 = 1;
 pub(super) const DISTINCT_CALL_BELOW: u8 = 2;
 /// A consumer's span, such as one that processes what the span above it has received.
 pub(super) const CONSUMER_BELOW: u8 = 4;
+/// A span that sends a message, or the consumer of one.
+pub(super) const MESSAGE_BELOW: u8 = 8;
 
 impl TraceWalker {
     /// The visit of a span, unless its parents form a cycle.

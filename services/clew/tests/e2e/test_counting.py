@@ -20,6 +20,10 @@ READS, ROUNDS = (f"clew_querier_rollup_checkpoint_{name}_total" for name in ["re
 Json = dict[str, Any]
 
 
+def typed(key: str, value: str | int) -> Json:
+    return {"key": key, "value": {"intValue" if isinstance(value, int) else "stringValue": value}}
+
+
 class Traffic:
     """Spans of a few minutes ago, each with a resource of its own."""
 
@@ -35,7 +39,7 @@ class Traffic:
         span = {"traceId": parent["traceId"] if parent else f"{number:032x}", "spanId": f"{number:016x}",
                 "parentSpanId": parent["spanId"] if parent else "", "name": name, "kind": kind, "traceState": state,
                 "startTimeUnixNano": base + ms[0] * 10**6, "endTimeUnixNano": base + ms[1] * 10**6,
-                "status": {"code": 2 * failed}, "attributes": attributes(**(tags or {}))}
+                "status": {"code": 2 * failed}, "attributes": [typed(*pair) for pair in (tags or {}).items()]}
         resource = attributes(**{"service.name": service, "deployment.environment.name": environment})
         self.batches.append({"resource": {"attributes": resource},
                              "scopeSpans": [{"scope": {"name": library}, "spans": [span]}]})

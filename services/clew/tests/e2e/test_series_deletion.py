@@ -63,7 +63,7 @@ def test_the_name_of_sampled_traces_is_deleted_and_totals_stay(clew):
     refused = delete(server, "--series", NAME)
     assert refused.returncode == 1 and "409" in refused.stderr and "--with-traces" in refused.stderr, refused
     would = delete(server, "--series", NAME, "--with-traces", "--dry-run")
-    assert "would delete 4 series" in would.stdout and "would delete 2 traces" in would.stdout, would
+    assert "would delete 5 series" in would.stdout and "would delete 2 traces" in would.stdout, would
     assert "would delete 0 series" in delete(server, "--series", "GET /user/jo", "--dry-run").stdout
     assert label_values(server, "span_name") == ["GET /", NAME]
 

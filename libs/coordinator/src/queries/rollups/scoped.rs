@@ -15,7 +15,7 @@ use crate::partial::missing::{MissingSources, PartialResult};
 
 /// For how many minutes before a range the answers of a server are remembered. Checkpoints have
 /// these.
-const PEER_LOOKBACK: u32 = 180;
+pub const PEER_LOOKBACK: u32 = 180;
 
 /// The counts of one family over a whole range.
 fn select_counts(family: SeriesFamily, minutes: Range<Minute>) -> RollupSelection {
@@ -69,7 +69,8 @@ impl QueryCoordinator {
         };
         let (mut value, is_complete) = self.compute(finish).await?;
         if is_narrowed && !is_complete {
-            let why = "the span metrics do not have all of them, so spans without a known one are left out";
+            let why = "the span metrics do not have all of them, so spans without a known one \
+                       are left out";
             missing.add("overflow", "environments".to_owned(), why);
         }
         value.reservation.set((value.rollup.bytes() + value.peers.bytes()) as u64).await?;

@@ -7,7 +7,6 @@ use clew_model::otlp::writer::{SpanWriter, encode_resource};
 use clew_model::trace::{ResourceRecord, SpanRecord};
 
 use super::*;
-use crate::span::INTERNAL;
 use crate::{
     FamilySet, LinkedSpan, MINUTE_NANOS, Rollup, RollupDirectory, RollupOptions, RollupSelection,
     RollupSeries, RollupWriter, SeriesFamily, ServiceIdentity, ServiceScope, SpanTrees, TraceRoles,
@@ -113,6 +112,7 @@ fn health_checks_and_polling_are_no_requests_of_users() {
     );
     assert_eq!(request(&[("web", "GET", SERVER, "url.path=/readyz")]), "HealthCheck web GET");
     assert_eq!(request(&[("mail", "BRPOP", CLIENT, "db.system=redis")]), "Polling mail BRPOP");
+    assert_eq!(request(&[("web", "tcp.connect", INTERNAL, "")]), "Polling web tcp.connect");
     assert_eq!(request(&[call, web]), "User web GET /cart");
 }
 
