@@ -8,6 +8,7 @@ import re
 import signal
 import sys
 import time
+import urllib.request
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -102,6 +103,15 @@ def run_experiment(shop: Shop, name: str, seconds: int | None = None, directory:
     print("{}: {} requests, {} failed".format(name, *ledger.requests["traefik"]), flush=True)
 
 
+def check_endpoint(url: str) -> None:
+    """The collector would report a wrong URL only in its own log."""
+    try:
+        headers = {"Content-Type": "application/x-protobuf"}
+        urllib.request.urlopen(urllib.request.Request(f"{url.rstrip('/')}/v1/traces", b"", headers), timeout=30).close()
+    except (OSError, ValueError) as error:
+        raise ShopError(f"cannot send to {url}: {error}; start Clew with make run, or pass --url") from error
+
+
 def parse_step(text: str) -> tuple[str, int | None]:
     name, _, seconds = text.partition(":")
     if name not in EXPERIMENTS:
@@ -118,8 +128,11 @@ def main() -> None:
     parser.add_argument("--record", type=pathlib.Path, metavar="DIRECTORY")
     args = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    url = args.url or (None if args.record else "http://127.0.0.1:4318")
     try:
-        with running_shop(args.url or (None if args.record else "http://127.0.0.1:4318")) as shop:
+        if url:
+            check_endpoint(url)
+        with running_shop(url) as shop:
             for name, seconds in args.steps or map(parse_step, EXPERIMENTS):
                 run_experiment(shop, name, seconds, args.record)
     except ShopError as error:

@@ -46,7 +46,7 @@ def component(node):
 
 
 def counts(item):
-    return [item["traffic"]["requests"], item["traffic"]["failures"]]
+    return [item["requests"], item["failures"]]
 
 
 def map_counts(server, window):
@@ -55,7 +55,8 @@ def map_counts(server, window):
     requests = {component(node): counts(node) for node in graph["nodes"] if node["kind"] == "service"}
     calls = {f"{component(edge['from'])} -> {component(edge['to'])}": counts(edge) for edge in graph["edges"]}
     assert len(calls) == len(graph["edges"])
-    assert sorted(map(component, graph["nodes"])) == sorted({end for key in calls for end in key.split(" -> ")})
+    connected = {end for key in calls for end in key.split(" -> ")}
+    assert sorted(map(component, graph["nodes"])) == sorted(connected | requests.keys()), graph["nodes"]
     # A server that is down is on the map, without requests of its own.
     return {name: each for name, each in requests.items() if each[0]}, calls
 

@@ -50,11 +50,13 @@ def test_behind_a_collector_the_map_equals_the_ledger_and_so_does_a_new_recordin
     live = clew()
     with running_shop(otlp_url(live)) as shop:
         # The libraries make calls of their own when they start, which no ledger has.
+        run_experiment(shop, "cold-start", seconds=3)
+        first_line = len(shop.ledger_lines())
         start = next_minute()
         wait_until(lambda: time.time() >= start, "a new minute", timeout=120)
         for name in ("healthy", "held-lock", "rate-limited", "missing-column"):
             run_experiment(shop, name, seconds=5, directory=tmp_path)
-        window, ledger = {"start": start, "end": next_minute()}, shop.ledger()
+        window, ledger = {"start": start, "end": next_minute()}, shop.ledger(first_line)
 
         def equals_ledger():
             assert map_counts(live, window) == (ledger.requests, ledger.calls)

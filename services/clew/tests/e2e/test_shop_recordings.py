@@ -35,6 +35,9 @@ def test_the_map_equals_the_ledger(server, name):
     requests, calls = map_counts(server, window)
     server.flush()
     assert map_counts(server, window) == (requests, calls)
+    if name == "cold-start":
+        # The pool asks for the isolation level: a real query, but not one of the program.
+        calls["orders -> sales"][0] -= 1
     assert calls == ledger.calls
     if name == "crash-loop":
         # The process took some of its spans with it.
@@ -43,15 +46,18 @@ def test_the_map_equals_the_ledger(server, name):
     assert requests == ledger.requests
 
 
-@pytest.mark.parametrize(("name", "call"), [
-    ("missing-column", "catalog -> products"),
-    ("rate-limited", "payments -> provider"),
-    ("wrong-token", "orders -> payments"),
+@pytest.mark.parametrize(("name", "call", "route"), [
+    ("missing-column", "catalog -> products", "GET /api/products/:id/reviews"),
+    ("rate-limited", "payments -> provider", "POST /api/checkout"),
+    ("wrong-token", "orders -> payments", "POST /api/checkout"),
 ])
-def test_each_failed_request_counts_once_and_a_fault_is_one_group(server, name, call):
+def test_each_failed_request_counts_once_and_a_fault_is_one_group(server, name, call, route):
     errors, ledger = get(server, "/api/errors", **send(server, name)), MANIFEST[name].ledger
     assert errors["total"] == ledger.requests["traefik"][1], errors["groups"]
-    assert max(group["count"] for group in errors["groups"]) == ledger.calls[call][1]
+    largest = max(errors["groups"], key=lambda group: group["count"])
+    assert largest["count"] == ledger.calls[call][1]
+    # The proxy's root span has only the method.
+    assert [each["operation"] for each in largest["entry_points"]] == [route]
 
 
 def test_two_type_errors_of_one_route_are_two_groups(server):
