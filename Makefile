@@ -280,6 +280,7 @@ verify: system ## Check format, lints, layering and licences, without changing a
 	$(STEP) actionlint .ci/conda actionlint=1.7 .github/workflows/*
 	$(STEP) "Ruff and mypy" .ci/lint-python $(CACHE)/venv-lint
 	$(STEP) "web UI checks" .ci/web check
+	CI= $(STEP) "Go and Java" .ci/shop --lint
 
 .PHONY: fix
 fix: system ## Format the code, and apply automatic fixes
