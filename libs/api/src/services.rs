@@ -201,7 +201,7 @@ pub struct ServiceNode {
     #[cfg_attr(test, ts(optional))]
     pub percentiles: Option<LatencyPercentiles>,
     pub health: Health,
-    /// The requests from outside the traced system.
+    /// The requests from outside the traced system, without health checks.
     pub entry_requests: f64,
     /// The TraceQL condition for its requests.
     pub filter: String,

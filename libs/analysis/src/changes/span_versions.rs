@@ -308,7 +308,11 @@ impl<'a> SpanVersionReader<'a> {
     fn version_filter(&self, release: &ServiceRelease, version: &str) -> Option<String> {
         let versions = self.conditions.get(&(release.service.clone(), version.into()))?;
         let versions = any_of(versions.iter().cloned());
-        Some(format!("{} && {versions}", request_filter(release)))
+        Some(all_of(
+            [request_filter(release), versions]
+                .into_iter()
+                .chain(release.service.scope().condition()),
+        ))
     }
 
     /// Runs a query in steps of so many minutes.
@@ -346,9 +350,10 @@ impl<'a> SpanVersionReader<'a> {
     }
 }
 
-/// The condition for the requests of the released service, in all versions.
+/// The condition for the requests of the released service, in all versions and scopes. Rollups
+/// could not answer one for an absent namespace.
 fn request_filter(release: &ServiceRelease) -> String {
-    let service = release.service.condition();
+    let service = service_equals(&release.service.name);
     if release.has_entry_spans { format!("{service} && {ENTRY_SPANS}") } else { service }
 }
 

@@ -102,7 +102,9 @@ impl TrafficGraph {
             if to.kind != NodeKind::Service {
                 nodes.entry(to.clone()).or_default().at_clients.merge(&traffic.at_client);
             } else if is_virtual && from.name == USER_SERVICE {
-                nodes.entry(to).or_default().entry_requests += direct.counts.requests;
+                let checks = totals.health_checks.get(&call.server).unwrap_or(&0.0);
+                nodes.entry(to).or_default().entry_requests +=
+                    (direct.counts.requests - checks).round().max(0.0);
                 continue;
             } else if is_virtual {
                 nodes.entry(to.clone()).or_default().unanswered.add(&direct.counts);

@@ -116,7 +116,9 @@ async fn read_rollups(
     let all = read_counts(reader, request.minutes.clone(), &[Operations, Requests]).await?;
     let directory = ServiceDirectory::new(&all);
     let mut totals = TrafficTotals::new(request.minutes.clone(), &request.scope);
-    (totals.has_earlier_rules, totals.missing) = (all.has_earlier_rules, all.missing);
+    totals.has_earlier_rules = all.has_earlier_rules;
+    totals.health_checks = all.health_checks;
+    totals.missing = all.missing;
     if name.is_none() || selector.allows(NodeKind::Service) {
         let own =
             RollupSelection { names: request.has_details, ..select(&[Operations, Calls], name) };

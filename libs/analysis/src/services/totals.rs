@@ -10,8 +10,8 @@ use clew_model::UnixNanos;
 use clew_model::otlp::view::kind;
 use clew_rollup::{
     CallSide, ConnectionType, FamilySet, MINUTE_NANOS, Minute, OVERFLOW_NAME, PeerDirectory,
-    RollupSelection, RollupSeries, SeriesFamily, SeriesStats, ServiceIdentity, ServiceScope,
-    ServiceSet,
+    RequestKind, RollupSelection, RollupSeries, SeriesFamily, SeriesStats, ServiceIdentity,
+    ServiceScope, ServiceSet,
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -86,6 +86,8 @@ pub(super) struct TrafficTotals {
     /// Whether some traces were counted by rules that do not count messages by their queue. This needs
     /// the family of requests.
     pub(super) has_earlier_rules: bool,
+    /// The requests to each service that are health checks, also from that family.
+    pub(super) health_checks: BTreeMap<ServiceIdentity, f64>,
     pub(super) peers: PeerDirectory,
     pub(super) services: BTreeMap<ServiceIdentity, SpanTraffic>,
     pub(super) operations: BTreeMap<(ServiceIdentity, Arc<str>), SpanTraffic>,
@@ -133,6 +135,7 @@ impl TrafficTotals {
             minutes,
             scope: ServiceScope { namespace: None, ..scope.clone() },
             has_earlier_rules: false,
+            health_checks: BTreeMap::new(),
             peers: PeerDirectory::default(),
             peer_operations: BTreeMap::new(),
             services: BTreeMap::new(),
@@ -229,6 +232,10 @@ impl TrafficTotals {
                     operation.of_kind(*kind).part_mut(part).add(stats, weight);
                 }
             }
+            RollupSeries::Request { class, .. } if class.kind == RequestKind::HealthCheck => {
+                *self.health_checks.entry(class.service.clone()).or_default() +=
+                    stats.count as f64 * weight;
+            }
             RollupSeries::Gap { client, server, operation, .. } => {
                 let key = (client.clone(), server.clone(), Arc::clone(operation));
                 self.peer_operations.entry(key).or_default().part_mut(part).add(stats, weight);
@@ -307,7 +314,9 @@ pub(super) fn weight_of(series: &RollupSeries, missing: &mut MissingSources) -> 
         }
     };
     let is_overflow = match series {
-        _ if series.family() == SeriesFamily::Requests => return None,
+        RollupSeries::Request { .. } | RollupSeries::Other(SeriesFamily::Requests) => {
+            return series.weight();
+        }
         RollupSeries::Call { server, .. } => *server.name == *OVERFLOW_NAME,
         other => matches!(other, RollupSeries::Other(_)),
     };

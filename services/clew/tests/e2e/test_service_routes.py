@@ -138,6 +138,17 @@ def test_the_list_and_the_graph_agree_on_health(server):
     }
 
 
+def test_health_checks_make_no_entry_point_and_unanswered_calls_count_against_a_service(server):
+    hour = Hour(server)
+    for _ in range(10):
+        hour.add("cart", name="GET /healthz")
+        hour.add("web", hour.add("web"), kind=CLIENT, status=2, server__address="cart")
+    hour.send()
+    nodes = hour.get("/api/service-graph")["nodes"]
+    assert by_id(nodes, "entry_requests") == {"service cart": 0, "service web": 10}
+    assert by_id(nodes, "health") == {"service cart": "failing", "service web": "healthy"}
+
+
 def test_environments_operations_and_weights(server):
     hour = Hour(server)
     old, new = ("deployment.environment", "test"), ("deployment.environment.name", "live")

@@ -147,3 +147,48 @@ impl ResultsCache {
         slot
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use clew_coordinator::MissingSources;
+
+    use super::*;
+
+    /// Whether a request gets the response to another. Its own would have so many bytes.
+    async fn is_shared(
+        cache: &ResultsCache,
+        clock: &Clock,
+        route: &'static str,
+        max_age: Option<Duration>,
+        bytes: usize,
+    ) -> bool {
+        let key = ResultKey::new(route, &[], &QueryParams::default(), UnixNanos(0));
+        let query = async {
+            clock.sleep(Duration::from_secs(1)).await;
+            Ok(PartialResult { value: vec![0; bytes].into(), missing: MissingSources::default() })
+        };
+        cache.get_or_run(key, clock, clock.monotonic(), max_age, query).await.unwrap().age.is_some()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_requests_share_the_next_query_but_not_the_running_one() {
+        let (cache, clock) = (ResultsCache::default(), Clock::system());
+        let requests = (0..4).map(|_| is_shared(&cache, &clock, "a", None, 1));
+        assert_eq!(futures::future::join_all(requests).await, [false, false, true, true]);
+        assert!(cache.retained.lock().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn responses_are_kept_for_a_limited_time_and_size() {
+        let (cache, clock) = (ResultsCache::default(), Clock::system());
+        let request =
+            |route| is_shared(&cache, &clock, route, Some(AGE_MAX), RETAINED_BYTES_MAX / 2);
+        for (route, expected) in
+            [("a", false), ("b", false), ("a", true), ("c", false), ("a", false)]
+        {
+            assert_eq!(request(route).await, expected, "{route}");
+        }
+        clock.sleep(AGE_MAX).await;
+        assert!(!request("a").await);
+    }
+}

@@ -206,7 +206,8 @@ interface NodeBoxProps {
 function NodeBox({ node, centre, seconds, hidden, isSelected, isDimmed, onSelect }: NodeBoxProps) {
   const { kind, health } = node;
   const name = serviceLabel(node.name, node);
-  const label = useMemo(() => shorten(name), [name]);
+  const qualified = serviceLabel(node.name, { ...node, environment: '' });
+  const label = useMemo(() => shorten(qualified), [qualified]);
   return (
     // biome-ignore lint/a11y/useSemanticElements: SVG has no button element
     <g
@@ -241,6 +242,11 @@ function NodeBox({ node, centre, seconds, hidden, isSelected, isDimmed, onSelect
       <text class="map-status" x={TEXT_LEFT} y={kind === 'database' ? 36 : 33}>
         {statusOf(node, seconds)}
       </text>
+      {name !== qualified && (
+        <text class="map-environment" x={TEXT_LEFT} y={NODE_HEIGHT + 4}>
+          {shorten(node.environment ?? '')}
+        </text>
+      )}
       {hidden > 0 && (
         <g class="map-more" transform={`translate(${NODE_WIDTH - 16} 0)`}>
           <rect x="-20" y="-7" width="40" height="14" rx="7" />

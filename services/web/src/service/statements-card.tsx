@@ -1,14 +1,23 @@
 // The slowest statements of a database.
+import type { RequestHealth } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { isFailing } from '../map/graph.ts';
 import { change, place } from '../route.ts';
 import { BreakdownCard } from './breakdown.tsx';
-import { GROUPS_MAX, loadStatements } from './statements.ts';
+import { GROUPS_MAX, loadStatements, type Statement } from './statements.ts';
 import { countInUnit, type Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
 
 /** The spans of more calls are only read if the viewer asks for it. */
-const AUTOMATIC_CALLS_MAX = 2_000;
+const AUTOMATIC_CALLS_MAX = 500;
+/** Rollups may have cut a longer name. */
+const NAME_LENGTH_MAX = 80;
+
+/** A span that repeats the query of a sibling is no call, so rollups have no operation of its name. */
+function isCounted({ operation }: Statement, { operations = [] }: Subject): boolean {
+  const isPrecise = ({ name }: RequestHealth) => !/\*|^<other>$/.test(name) && name.length < NAME_LENGTH_MAX;
+  return operations.length === 0 || operations.some(each => each.name === operation || !isPrecise(each));
+}
 
 export function StatementsCard({ subject }: { subject: Subject }) {
   const { filter, range, requests, unit } = subject;
@@ -16,7 +25,9 @@ export function StatementsCard({ subject }: { subject: Subject }) {
   const load = useLoad(isWanted ? subject : undefined, signal => loadStatements(filter, range, signal), {
     refresh: false,
   });
-  const groups = (load.value?.groups ?? []).map(group => ({ ...group, isFailing: isFailing(subject) }));
+  const groups = (load.value?.groups ?? [])
+    .filter(group => isCounted(group, subject))
+    .map(group => ({ ...group, isFailing: isFailing(subject) }));
   return (
     <BreakdownCard
       title="Slowest statements"

@@ -8,8 +8,13 @@ import { allOf, anyOf, equals, escapeRegex, inScope } from '../traceql/compose.t
 import { quote } from '../traceql/syntax.ts';
 import type { Group } from './breakdown.tsx';
 
+export interface Statement extends Group {
+  /** The name of its spans. */
+  operation: string;
+}
+
 interface Statements extends Incomplete {
-  groups: Group[];
+  groups: Statement[];
   /** Whether there may be more groups than these. */
   isTruncated: boolean;
 }
@@ -51,10 +56,11 @@ async function loadGroups(filter: string, range: Span, signal: AbortSignal) {
     new Map(series.map(each => [identify(each).key, Number(each.value ?? 0)]));
   const failed = byKey(failures.series);
   const [p50, p99] = [0.5, 0.99].map(p => byKey(quantiles.series.filter(each => quantileOf(each) === p)));
-  const groups = requests.series.map((series): Group => {
+  const groups = requests.series.map((series): Statement => {
     const group = identify(series);
     return {
       ...group,
+      operation: textOf(labelOf(series.labels, 'name')),
       requests: Number(series.value ?? 0),
       failures: failed.get(group.key) ?? 0,
       p50: p50?.get(group.key) ?? NaN,
