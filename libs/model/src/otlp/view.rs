@@ -39,7 +39,7 @@ pub mod status {
 }
 
 /// One span, read from its encoded bytes.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct SpanView<'a> {
     /// The whole encoded message.
     pub raw: &'a [u8],
