@@ -17,7 +17,7 @@ use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::input::DiagnosisInput;
 use crate::stats::{FaultPeriod, Proportion, ratio};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
-use crate::thresholds::{CLEAR_GROWTH, HALF_FAILURE_MS, STEPS_ENOUGH, TRACES_ENOUGH};
+use crate::thresholds::{CLEAR_GROWTH, HALF_FAILURE_MS, STEPS_ENOUGH, TRACES_ENOUGH, TRACES_MIN};
 
 /// A significant change for the worse. It may still turn out to follow from another.
 #[derive(Debug, Clone)]
@@ -89,11 +89,11 @@ pub(crate) fn detect(
     if table.timeline.window().steps.is_empty() {
         return Vec::new();
     }
-    let sites = Vec::from_iter(
-        table
-            .selected_sites()
-            .filter(|site| examined.contains(&table.identity(site.observer()).name)),
-    );
+    // In a large system, most sites are too rarely used to show anything.
+    let sites = Vec::from_iter(table.selected_sites().filter(|site| {
+        examined.contains(&table.identity(site.observer()).name)
+            && SeriesTotals::of(table.cells(*site)).samples >= TRACES_MIN
+    }));
     let mut found = failures::find_failures(table, &sites, input);
     found.extend(slowdown::find_slowdowns(table, &sites));
     found.extend(volume::find_more_calls(table, &sites));

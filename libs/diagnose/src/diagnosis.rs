@@ -109,6 +109,8 @@ pub struct Cause {
     pub normal_minutes: Range<Minute>,
     /// Whether it ended before the window did.
     pub is_over: bool,
+    /// The number of failed requests per minute that would be as bad.
+    pub harm: f64,
     /// Mean time that this adds to a request, or 0 for failures.
     pub ms_per_request: f64,
     /// Share of the total change. Both ends of a slow call may include it.
@@ -151,6 +153,7 @@ impl Cause {
             minutes: 0..0,
             normal_minutes: 0..0,
             is_over: false,
+            harm: 0.0,
             ms_per_request: 0.0,
             share: 0.0,
             exclusive_ms_per_request: 0.0,

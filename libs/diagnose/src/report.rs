@@ -144,6 +144,7 @@ fn describe(
         minutes: timeline.minutes_of(&period.steps),
         normal_minutes: normal_minutes(table, period),
         is_over: timeline.is_over(period),
+        harm: candidate.harm / timeline.count_minutes(period.steps.clone()),
         ms_per_request,
         share,
         exclusive_ms_per_request: ms_per_request / shares.max(1.0),

@@ -119,18 +119,18 @@ pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> Diagnosi
 impl DiagnosisSuspects {
     fn add_failing_sites(&mut self, table: &DiagnosisTable<'_>) {
         let identity = |service: usize| table.identity(service).clone();
-        let has_few = |site: &FaultSite| {
-            SeriesTotals::of(table.cells(*site)).failed_samples <= DOUBTFUL_FAILURES_MAX
-        };
-        let doubtful = table
-            .selected_sites()
-            .filter(has_few)
-            .filter_map(|site| Some((site.observer(), doubtful_score(table, site)?)));
+        let failures = |site: &FaultSite| SeriesTotals::of(table.cells(*site)).failed_samples;
+        let failing =
+            Vec::from_iter(table.selected_sites().filter(|site| failures(site) >= TRACES_MIN));
+        let doubtful = failing
+            .iter()
+            .filter(|site| failures(site) <= DOUBTFUL_FAILURES_MAX)
+            .filter_map(|site| Some((site.observer(), doubtful_score(table, *site)?)));
         self.doubtful = BTreeSet::from_iter(top(doubtful, FAILING_SITES_MAX))
             .into_iter()
             .map(|at| identity(at).name)
             .collect();
-        let lasting = table.selected_sites().filter_map(|site| {
+        let lasting = failing.into_iter().filter_map(|site| {
             let failures = lasting_failures(table, site)?;
             let (service, caller) = (identity(site.service), site.caller.map(identity));
             Some((

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use clew_rollup::{
-    CallSide, ConnectionType, Dimensions, Minute, RequestClass, RequestKind, Rollup, RollupSeries,
-    SeriesStats, ServiceIdentity,
+    CallSide, ConnectionType, Dimensions, Minute, RequestClass, RequestKind, Rollup,
+    RollupSelection, RollupSeries, SeriesStats, ServiceIdentity,
 };
 
 use super::*;
@@ -267,4 +267,60 @@ fn a_service_filter_includes_downstream_services() {
     assert_eq!(&*diagnose_case("web").causes[0].service, "mail");
     assert_eq!(&*diagnose_case("mail").causes[0].service, "mail");
     assert_eq!(diagnose_case("nobody").verdict(), "there were no requests in this time");
+}
+
+#[test]
+fn requests_that_queue_up_before_a_waiting_service_are_no_cause() {
+    let found = diagnose_case(|shop| {
+        if shop.is_in_fault() {
+            (*shop.own_ms_mut("stock"), shop.gaps[0].2) = (900, 2_000);
+        }
+    });
+    assert_first_cause(&found, CauseKind::OwnTime, "stock", "");
+    assert_eq!(found.causes.len(), 1);
+}
+
+#[test]
+fn repeated_calls_take_time_to_make_and_sometimes_fail() {
+    let found = diagnose_case(|shop| {
+        if shop.is_in_fault() {
+            (shop.gaps[1].3, *shop.own_ms_mut("cart")) = (20, 500);
+            shop.errors = vec![("stock", 30)];
+        }
+    });
+    assert_first_cause(&found, CauseKind::MoreCalls, "stock", "cart");
+    assert_eq!(found.causes.len(), 1);
+}
+
+#[test]
+fn a_few_milliseconds_are_no_cause() {
+    let found =
+        diagnose_case(|shop| *shop.own_ms_mut("mail") = if shop.is_in_fault() { 10 } else { 5 });
+    assert_eq!(found.causes, []);
+}
+
+#[test]
+fn totals_name_the_suspect_of_a_busy_system_and_details_its_operation() {
+    let mut details = Rollup::default();
+    for minute in FIRST..FAULT.end {
+        let mut shop = ShopTraffic::at(minute);
+        *shop.own_ms_mut("stock") = if shop.is_in_fault() { 60 } else { 20 };
+        shop.count(&mut details);
+    }
+    (0..7).for_each(|_| details.merge(details.clone()));
+    let mut totals = details.clone();
+    totals.project(&RollupSelection { names: false, ..RollupSelection::ALL });
+    let query = DiagnosisQuery { baseline: Some(FIRST..FAULT.start), ..DiagnosisQuery::new(FAULT) };
+    let mut input = input_of(&totals, &query);
+    let services = find_suspects(&input, &query).services;
+    assert_eq!(services, ServiceSet::Named(vec!["stock".into()]));
+    let rough = diagnose(&input, &query, &ServiceSet::All);
+    assert_first_cause(&rough, CauseKind::OwnTime, "stock", "");
+    details.project(&RollupSelection { services: services.clone(), ..RollupSelection::ALL });
+    input.details = by_minute(&details);
+    let found = diagnose(&input, &query, &services);
+    assert_eq!(
+        (&*found.causes[0].operation, found.causes[0].each),
+        ("do stock", rough.causes[0].each)
+    );
 }

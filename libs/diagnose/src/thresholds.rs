@@ -97,7 +97,7 @@ pub(crate) const MAJOR_SHARE: f64 = 0.4;
 pub(crate) const CALLER_WEIGHT: f64 = 0.8;
 
 /// A delay can make other requests queue up if it occupies this many workers (Little's law).
-pub(crate) const OCCUPIED_WORKERS_MIN: f64 = 0.3;
+pub(crate) const OCCUPIED_WORKERS_MIN: f64 = 0.1;
 
 /// Retries that multiply the calls by this factor are a problem of their own.
 pub(crate) const STORM_GROWTH: f64 = 2.0;
@@ -108,10 +108,13 @@ pub(crate) const REPEATED_FAILURES_MAX: f64 = 0.05;
 // Harm, in failed requests
 
 /// A request that takes this much longer counts as half a failure, and none as more than one.
-pub(crate) const HALF_FAILURE_MS: f64 = 1_000.0;
+pub(crate) const HALF_FAILURE_MS: f64 = 2_000.0;
 
-/// The weight of what users may not have noticed: a failure that a caller handled, a late message,
-/// or a request that never came.
+/// The same for a message that waits longer. Nobody expects it to be handled at once.
+pub(crate) const HALF_FAILURE_LAG_MS: f64 = 10_000.0;
+
+/// The weight of what users may not have noticed: a failure that a caller handled, or a request
+/// that never came.
 pub(crate) const INDIRECT_HARM: f64 = 0.25;
 
 /// Harm of less than this share of another's is negligible beside it.

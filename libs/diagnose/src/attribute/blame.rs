@@ -14,7 +14,7 @@ pub(super) fn is_alike(slow: &CauseCandidate, other: &CauseCandidate) -> bool {
     other.kind == CauseKind::Call
         && other.site != slow.site
         && other.period.overlaps(&slow.period)
-        && other.delay_ms() >= MINOR_SHARE * slow.delay_ms()
+        && other.each.1 - other.each.0 >= MINOR_SHARE * (slow.each.1 - slow.each.0)
 }
 
 /// Covers the changes with few services, greedily by their harm.

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::blame::is_alike;
 use super::drops::mentions;
 use super::{accounts_for, failed_calls};
 use crate::detect::CauseCandidate;
 use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::stats::ratio;
-use crate::table::{DiagnosisTable, added_failures, added_ms};
+use crate::table::{DiagnosisTable, FaultSite, added_failures, added_ms};
 use crate::thresholds::{
     BRIEF_STEPS, GROWTH_MIN, MAJOR_SHARE, MINOR_SHARE, OCCUPIED_WORKERS_MIN, REPEATED_FAILURES_MAX,
     STORM_GROWTH,
@@ -226,9 +227,8 @@ fn saturation(pair: &CandidatePair<'_>) -> Option<Consequence> {
     let may_be_callers_fault = cause.kind == CauseKind::Call
         && cause.site.caller == Some(effect.culprit)
         && (table.is_traced(cause.culprit)
-            || all.iter().any(|of| {
-                of.site.caller == cause.site.caller && super::blame::is_alike(cause, of)
-            }));
+            || (effect.is_slowdown() && !is_alike(effect, cause))
+            || all.iter().any(|of| of.site.caller == cause.site.caller && is_alike(cause, of)));
     let follows = !may_be_callers_fault
         && pair.cause_began_first()
         && workers(cause) >= OCCUPIED_WORKERS_MIN
@@ -244,8 +244,9 @@ fn saturation(pair: &CandidatePair<'_>) -> Option<Consequence> {
 /// It takes time to make more calls, and to process their results.
 fn time_to_call(pair: &CandidatePair<'_>) -> Option<Consequence> {
     let CandidatePair { cause, effect, .. } = *pair;
-    let follows = pair.kinds() == (CauseKind::MoreCalls, CauseKind::OwnTime)
-        && cause.site.caller == Some(effect.culprit)
+    let follows = cause.kind == CauseKind::MoreCalls
+        && effect.is_slowdown()
+        && [cause.site, FaultSite::visits(cause.site.observer())].contains(&effect.site)
         && cause.added_ms >= MINOR_SHARE * effect.added_ms;
     follows.then_some(Consequence::Symptom)
 }

@@ -163,7 +163,10 @@ pub(super) fn locate(
     let has_lasted = activity.complete_minutes(period) >= minutes_needed as f64 + unfinished;
     drop.impact = ratio(comparison.missing_requests(), usual - now);
     (drop.site.caller, drop.queue) = (caller, queue);
-    drop.kind = if queue.is_some() { CauseKind::Queue } else { CauseKind::Traffic };
+    if queue.is_some() {
+        // These messages have been waiting for minutes.
+        (drop.kind, drop.harm) = (CauseKind::Queue, drop.affected);
+    }
     has_lasted && (is_own || table.is_named(service))
 }
 

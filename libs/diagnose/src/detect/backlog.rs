@@ -8,15 +8,15 @@ use std::ops::Range;
 
 use clew_rollup::{DurationHistogram, Minute, ServiceIdentity};
 
-use super::{CauseCandidate, delay_harm};
+use super::CauseCandidate;
 use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::input::{DiagnosisInput, DiagnosisQuery};
 use crate::stats::{
-    FaultPeriod, NANOS_PER_MS, median, poisson_deviance, score_needed, to_count, to_f64,
+    FaultPeriod, NANOS_PER_MS, median, poisson_deviance, ratio, score_needed, to_count, to_f64,
 };
 use crate::table::{CallCells, DiagnosisTable, FaultSite};
 use crate::thresholds::{
-    INDIRECT_HARM, LATE, LATE_SHARE_MIN, MAJOR_SHARE, RECURRENCES_MAX, SIGNIFICANCE, SKEW,
+    HALF_FAILURE_LAG_MS, LATE, LATE_SHARE_MIN, MAJOR_SHARE, RECURRENCES_MAX, SIGNIFICANCE, SKEW,
     TRACES_MIN,
 };
 
@@ -32,7 +32,7 @@ pub struct QueueEdge {
     /// Whether the consumers' spans are in other traces than the producers'. Rollups then lack the
     /// lag.
     pub is_linked: bool,
-    /// The number of consumers' spans in each step that has any, by its first minute in ascending order.
+    /// The first minute of each step with consumers' spans, and their number. In ascending order.
     pub messages: Vec<(Minute, u64)>,
 }
 
@@ -143,7 +143,7 @@ pub(super) fn find_backlogs(
             each: backlog.lag_ms,
             affected,
             added_ms,
-            harm: INDIRECT_HARM * delay_harm(affected, added_ms),
+            harm: added_ms / (ratio(added_ms, affected) + HALF_FAILURE_LAG_MS),
             queue: site.caller.filter(|source| !table.is_traced(*source)),
             backlog: Some(backlog),
             ..CauseCandidate::new(CauseKind::Queue, CauseUnit::Ms, site, period)

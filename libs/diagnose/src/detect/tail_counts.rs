@@ -34,21 +34,29 @@ impl TailCounts {
     pub(super) fn new(cells: &[StepCell<'_>], steps: usize, unit_weight: f64) -> TailCounts {
         let histograms = cells.iter().map(|cell| &cell.stats.durations);
         let (first, last) = DurationHistogram::bucket_extent(histograms).unwrap_or_default();
-        let mut sums = vec![0.0; usize::from(last - first) + 1];
+        let mut sums = vec![0f64; usize::from(last - first) + 1];
+        // Most series use few of the buckets between their extremes.
+        let mut used = Vec::new();
         for StepCell { stats, weight, .. } in cells {
             stats.durations.for_each(|bucket, count| {
-                sums[usize::from(bucket - first)] += weight * to_f64(count)
+                let at = usize::from(bucket - first);
+                if sums[at] == 0.0 {
+                    used.push(at);
+                }
+                sums[at] += weight * to_f64(count);
             });
         }
-        let (total, mut above, mut levels) = (sums.iter().sum::<f64>(), 0.0, vec![0; sums.len()]);
-        for (level, sum) in levels.iter_mut().zip(sums).rev().filter(|(_, sum)| *sum > 0.0) {
+        used.sort_unstable();
+        let total: f64 = used.iter().map(|at| sums[*at]).sum();
+        let (mut above, mut levels) = (0.0, vec![0; sums.len()]);
+        for &at in used.iter().rev() {
             // Equal durations share their middle rank.
-            let share = (above + sum / 2.0) / total;
-            *level = usize::from(share <= 0.75)
-                + to_count(share.recip().floor()).max(1).ilog2() as usize;
-            above += sum;
+            let share: f64 = (above + sums[at] / 2.0) / total;
+            let halvings = to_count(share.recip().floor()).max(1).ilog2();
+            levels[at] = usize::from(share <= 0.75) + halvings as usize;
+            above += sums[at];
         }
-        let highest = levels.iter().copied().max().unwrap_or(0);
+        let highest = used.iter().map(|at| levels[*at]).max().unwrap_or(0);
         let mut counts = vec![vec![Proportion::default(); steps]; highest + 1];
         for cell in cells {
             let weight = cell.weight / unit_weight;

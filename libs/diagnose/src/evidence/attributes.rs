@@ -53,19 +53,20 @@ const SYMPTOM_WORDS: [&str; 24] = [
 ];
 
 /// These say nothing that the cause or another attribute does not, or follow from the symptom.
-const IGNORED_PREFIXES: [&str; 12] = [
-    SERVICE_NAME,
-    "http.request.body.size",
-    "http.request.size",
-    "http.request_content_length",
-    "http.response.body.size",
-    "http.response.size",
-    "http.response_content_length",
-    "process.pid",
-    "thread.",
-    "otel.",
-    "sampling.",
-    "sampler.",
+const IGNORED_PREFIXES: [&str; 6] =
+    [SERVICE_NAME, "process.pid", "thread.", "otel.", "sampling.", "sampler."];
+
+/// Ports change with each connection, and sizes with the length of IDs and of error pages.
+const IGNORED_SUFFIXES: [&str; 9] = [
+    ".port",
+    "_port",
+    "body.size",
+    "envelope.size",
+    "request.size",
+    "response.size",
+    "size_bytes",
+    "content_length",
+    "content_length_uncompressed",
 ];
 
 /// A value of an attribute, and where it was found.
@@ -96,7 +97,7 @@ impl AttributeValue {
         }
     }
 
-    pub(super) fn is_on_same_span(&self, other: &AttributeValue) -> bool {
+    fn is_on_same_span(&self, other: &AttributeValue) -> bool {
         (self.owner, &self.service, &self.span) == (other.owner, &other.service, &other.span)
     }
 
@@ -119,9 +120,8 @@ fn restates_symptom(name: &str) -> bool {
     // The outcome of a look-up in a cache is a cause, whatever its name.
     let is_about_cache = name.contains("cache") && !name.contains("error");
     IGNORED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-        // A client gets another port with each connection.
-|| words(name).any(|word| word == "port")
-|| (!is_about_cache && words(name).any(|word| SYMPTOM_WORDS.contains(&&*word)))
+        || IGNORED_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+        || (!is_about_cache && words(name).any(|word| SYMPTOM_WORDS.contains(&&*word)))
 }
 
 type SharedValues = Vec<Arc<AttributeValue>>;

@@ -77,11 +77,11 @@ impl SpanObservation {
         self.attributes.binary_search_by(|own| (**own).cmp(value)).is_ok()
     }
 
-    /// Whether it has the span that a value would be on. Otherwise, every attribute of a span that
+    /// Whether it has any value of that attribute. Otherwise, every attribute of a span that
     /// only affected requests have would look like a cause.
     pub(super) fn could_have(&self, value: &AttributeValue) -> bool {
         value.owner != AttributeOwner::Trace
-            || self.attributes.iter().any(|own| own.is_on_same_span(value))
+            || self.attributes.iter().any(|own| own.is_same_attribute(value))
     }
 
     /// Its approximate size in memory.
@@ -356,6 +356,12 @@ impl TraceObserver<'_> {
         };
         let visit = tree.visit(at).iter().copied().filter(is_other);
         let visit = visit.flat_map(|other| std::iter::once(other).chain(tree.servers(other)));
-        reader.read(&subjects, self.root(at), tree.ancestors(at).take(ANCESTORS_MAX).chain(visit))
+        let ancestors = || tree.ancestors(at).take(ANCESTORS_MAX);
+        // Middleware records who the user is on a span beside the path.
+        let above = ancestors()
+            .filter(|other| tree.is_entry(*other) && *other != tree.spans[at].entry)
+            .flat_map(|entry| tree.visit(entry));
+        let beside = above.copied().filter(|at| !tree.spans[*at].is_call());
+        reader.read(&subjects, self.root(at), ancestors().chain(visit).chain(beside))
     }
 }

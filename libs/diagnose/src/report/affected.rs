@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_rollup::Minute;
+use clew_rollup::{Minute, OVERFLOW_NAME};
 
 use crate::detect::CauseCandidate;
 use crate::diagnosis::{
@@ -157,7 +157,7 @@ pub(super) fn find_affected(
         let [_, totals] = group.totals(&cause.period);
         let affected = AffectedRequests {
             service: Arc::clone(&table.identity(service).name),
-            operation: operation.into(),
+            operation: if operation == OVERFLOW_NAME { "" } else { operation }.into(),
             figure,
             before,
             now,

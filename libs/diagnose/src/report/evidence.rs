@@ -64,6 +64,10 @@ impl Cause {
     /// Such as ` with HTTP 429`.
     pub(super) fn failure_clause(&self, chars_max: usize) -> String {
         let found = &self.found;
+        // Whatever a client throws then only wraps the code.
+        if found.is_unanswered && !found.code.is_empty() {
+            return format!(" with {}", found.code);
+        }
         let text =
             message_headline(if found.message.is_empty() { &found.status } else { &found.message });
         // Statuses often begin with the name of the exception, which is shown anyway.

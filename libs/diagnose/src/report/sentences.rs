@@ -6,6 +6,7 @@ use clew_model::time::format_rfc3339;
 use clew_rollup::Minute;
 
 use crate::diagnosis::{Cause, CauseKind, CauseUnit};
+use crate::evidence::AttributeOwner;
 
 /// The number of characters of a message or a statement: in a headline, and in a summary.
 const QUOTE_CHARS_MAX: (usize, usize) = (70, 200);
@@ -66,6 +67,12 @@ impl Cause {
     /// What happened, with the one detail that tells most.
     pub(super) fn headline(&self) -> String {
         let what = self.statement(self.failure_clause(QUOTE_CHARS_MAX.0));
+        // A shift on other spans may explain why calls are made, and rarely anything else.
+        let is_circumstantial =
+            self.kind != CauseKind::MoreCalls
+                && self.found.only.first().is_some_and(|only| {
+                    only.on == AttributeOwner::Trace && only.frequency.is_some()
+                });
         let detail = match &self.release {
             Some(release) if release.is_rollback => {
                 format!(" after the rollback to {}", release.version)
@@ -75,7 +82,7 @@ impl Cause {
                 self.statement_clause(QUOTE_CHARS_MAX.0)
             }
             None => Some(self.attribute_clause())
-                .filter(|of| of.len() <= QUOTE_CHARS_MAX.0)
+                .filter(|clause| clause.len() <= QUOTE_CHARS_MAX.0 && !is_circumstantial)
                 .unwrap_or_default(),
         };
         what + &detail

@@ -2,10 +2,12 @@
 
 use super::sentences::{format_ms, format_percent, format_time};
 use crate::diagnosis::{Cause, Diagnosis, RequestChange, Symptom};
-use crate::thresholds::{GROWTH_MIN, NOTICEABLE_MS, NOTICEABLE_RATE};
+use crate::thresholds::{
+    GROWTH_MIN, MAJOR_SHARE, NEGLIGIBLE_SHARE, NOTICEABLE_MS, NOTICEABLE_RATE,
+};
 
 /// A second cause is only named if the verdict stays within this many characters.
-const VERDICT_CHARS_MAX: usize = 200;
+const VERDICT_CHARS_MAX: usize = 240;
 
 impl Diagnosis {
     /// The first cause and, if there is room, the next independent one. It has no full stop.
@@ -28,13 +30,26 @@ impl Diagnosis {
             _ => first.period_clause(today),
         };
         let verdict = format!("{}{period}{environment}", first.headline());
-        let is_independent = |other: &&Cause| {
+        let is_worth_naming = |other: &&Cause| {
+            let is_slow_and_failing = matches!(
+                (first.about(), other.about()),
+                (Symptom::Errors, Symptom::Latency) | (Symptom::Latency, Symptom::Errors)
+            );
             let is_peer = !first.is_traced || !other.is_traced;
-            other.environment == first.environment
+            // An earlier fault may be what the reader was called for.
+            let share = if other.is_over && other.about() == Symptom::Errors {
+                NEGLIGIBLE_SHARE
+            } else {
+                MAJOR_SHARE
+            };
+            other.harm >= share * first.harm
+                && other.environment == first.environment
                 && (other.namespace == first.namespace || is_peer)
-                && (other.service != first.service || other.is_over != first.is_over)
+                && (other.service != first.service
+                    || other.is_over != first.is_over
+                    || is_slow_and_failing)
         };
-        let both = others.iter().find(is_independent).map(|second| {
+        let both = others.iter().find(is_worth_naming).map(|second| {
             format!("{verdict}; {}{}", second.statement(String::new()), second.period_clause(today))
         });
         both.filter(|both| both.chars().count() <= VERDICT_CHARS_MAX).unwrap_or(verdict)

@@ -4,8 +4,7 @@
 #![allow(clippy::cast_possible_truncation, reason = "made-up numbers are small")]
 
 use clew_rollup::{
-    CardinalityLimits, FailureSeries, RollupBuilder, RollupParent, RollupSelection, RollupSpan,
-    UninstrumentedPeer,
+    CardinalityLimits, FailureSeries, RollupBuilder, RollupParent, RollupSpan, UninstrumentedPeer,
 };
 
 use super::traffic::TestRng;

@@ -155,7 +155,7 @@ def test_a_diagnosis_names_the_release(shop):
     found = shop.get("/api/diagnose", start=shop.base + 30 * 60, end=shop.base + 40 * 60, about="latency")
     release = found["causes"][0]["release"]
     assert (release["service"], release["version"], release["previous_version"]) == ("cart", "2.3", "2.2")
-    assert "began with the release of cart 2.3" in found["verdict"]
+    assert "after release 2.3" in found["verdict"]
 
 
 def test_the_command_prints_releases_with_links(shop):

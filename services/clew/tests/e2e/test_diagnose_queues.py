@@ -156,4 +156,4 @@ def test_an_empty_tenant_gets_a_hint_and_no_dates_of_1970(server):
     found = diagnose(server, "empty")
     assert "1970" not in json.dumps(found) and "series" not in found
     done = run_clew("diagnose", "--url", server.url, "--tenant", "empty")
-    assert done.stdout.startswith("There were no requests") and "check the tenant" in done.stdout, done
+    assert done.stdout.startswith('The tenant "empty" has no spans') and "check the tenant" in done.stdout, done
