@@ -60,7 +60,7 @@ const LAYERS: [&[&str]; 12] = [
 const FEATURES: &str = "clew-test-features";
 
 /// Crates without clock, I/O or async runtime, and what they must not touch.
-const PURE: [&str; 17] = [
+const PURE: [&str; 18] = [
     "clew-access",
     "clew-api",
     "clew-export",
