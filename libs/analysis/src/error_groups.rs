@@ -7,9 +7,12 @@ mod examples;
 mod filters;
 mod log_contrast;
 mod novelty;
+mod peers;
 mod sample;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clew_coordinator::request::RequestRange;
@@ -19,7 +22,7 @@ use clew_diagnose::errors::{
 };
 use clew_model::UnixNanos;
 use clew_model::semconv::{ErrorDescription, TraceFailure};
-use clew_rollup::{FailureSeries, MINUTE_NANOS, Minute, ServiceScope};
+use clew_rollup::{FailureSeries, MINUTE_NANOS, Minute, ServiceIdentity, ServiceScope};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
@@ -84,6 +87,10 @@ pub struct ReportedGroup {
     pub trend: ErrorTrend,
     /// Whether its counts are estimates.
     pub is_sampled: bool,
+    /// The service that usually answers at the address of its peer.
+    pub server: Option<ServiceIdentity>,
+    /// Whether a service of the same name may fail in another namespace or environment.
+    may_have_namesake: bool,
     /// The examples that were read, the newest first.
     failures: Vec<TraceFailure>,
 }
@@ -162,7 +169,8 @@ pub async fn group_errors(
         history_minutes: history.minutes.len(),
         step: counting_step,
     };
-    let judge = move || (judge_groups(grouper, &timeline), timeline);
+    let scope = request.scope.clone();
+    let judge = move || (judge_groups(grouper, &timeline, &scope), timeline);
     let (mut groups, timeline) = reader.compute(judge).await?;
     let total = groups.iter().map(|reported| reported.group.stats.count()).sum();
     for ReportedGroup { group, is_sampled, .. } in &mut groups {
@@ -174,6 +182,7 @@ pub async fn group_errors(
     let hidden = groups.len().saturating_sub(request.limit);
     groups.truncate(request.limit);
     Box::pin(scan.read_examples(&mut groups)).await?;
+    Box::pin(scan.resolve_peers(&mut groups)).await?;
     Box::pin(scan.name_by_logs(&mut groups, &timeline)).await?;
     rank(&mut groups);
     let ErrorScan { sampled, is_weighted, mut missing, expired, reservation, .. } = scan;
@@ -214,16 +223,33 @@ impl<'a> ErrorScan<'a> {
     }
 }
 
-fn judge_groups(grouper: ErrorGrouper, timeline: &ErrorTimeline) -> Vec<ReportedGroup> {
+fn judge_groups(
+    grouper: ErrorGrouper,
+    timeline: &ErrorTimeline,
+    scope: &ServiceScope,
+) -> Vec<ReportedGroup> {
     let judge = |group: ErrorGroup| ReportedGroup {
         trend: if timeline.is_new(&group) { ErrorTrend::New } else { timeline.rate_trend(&group) },
         group,
         is_sampled: false,
+        server: None,
+        may_have_namesake: false,
         failures: Vec::new(),
     };
     let mut groups = Vec::from_iter(grouper.finish().into_iter().map(judge));
+    mark_namesakes(&mut groups, scope);
     rank(&mut groups);
     groups
+}
+
+fn mark_namesakes(groups: &mut [ReportedGroup], scope: &ServiceScope) {
+    let services = BTreeSet::from_iter(groups.iter().map(|of| &of.group.site.service));
+    let pairs = services.iter().zip(services.iter().skip(1)).filter(|(a, b)| a.name == b.name);
+    let repeated = BTreeSet::from_iter(pairs.map(|(service, _)| Arc::clone(&service.name)));
+    for reported in groups {
+        reported.may_have_namesake =
+            *scope != ServiceScope::ALL || repeated.contains(&reported.group.site.service.name);
+    }
 }
 
 fn rank(groups: &mut [ReportedGroup]) {

@@ -50,7 +50,7 @@ pub use partial::missing::{ESTIMATED, EXPIRED, MissingSources, PartialResult, TH
 pub use partial::quarantine::DamageReporter;
 pub use progress::{ProgressUpdate, SearchProgress, SeriesProgress};
 pub use queries::metrics::{MetricsOutput, SpanCountQuery};
-pub use queries::rollups::TenantRollups;
+pub use queries::rollups::{PEER_LOOKBACK, TenantRollups};
 pub use queries::search::{QueryExplanation, SearchResult, search_metrics};
 pub use queries::tags::{TagNamesResult, TagValuesResult};
 pub use queries::trace_by_id::TraceLookupResult;

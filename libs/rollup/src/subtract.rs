@@ -30,9 +30,9 @@ impl Rollup {
         other.forget_unused();
     }
 
-    /// Subtracts a rollup that is part of this one, and was counted with the same options. Where this
-    /// one has [lost detail](Rollup::limit_cardinality), the coarser series is reduced instead.
-    /// The part must have all of its detail.
+    /// Subtracts a rollup that is part of this one, and was counted with the same options. Where
+    /// this one has [lost detail](Rollup::limit_cardinality), the coarser series is reduced
+    /// instead. The part must have all of its detail.
     pub fn subtract(&mut self, mut part: Rollup) {
         self.cancel(&mut part);
     }
@@ -98,8 +98,8 @@ impl Rollup {
     }
 }
 
-/// A failure has another fingerprint than it was counted with if its log records are no longer at hand.
-/// It is then taken from the failures of the same site, so that totals stay exact.
+/// A failure has another fingerprint than it was counted with if its log records are no longer at
+/// hand. It is then taken from the failures of the same site, so that totals stay exact.
 fn cancel_at_site(
     cells: &mut SeriesCells,
     keys: &[SeriesKey],

@@ -120,6 +120,7 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
         trace_id: example.trace_id.to_string(),
         span_id: example.span_id.to_string(),
     });
+    let peer = reported.server.as_ref().map_or(&site.peer, |server| &server.name);
     let (first_seen, last_seen) = stats.seen.unwrap_or_default();
     ErrorGroupSummary {
         id: format!("{:016x}", reported.id()),
@@ -143,7 +144,7 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
         entry_points: entry_points.collect(),
         examples: examples.collect(),
         query: reported.query(request),
-        peer: (!site.peer.is_empty()).then(|| site.peer.to_string()),
+        peer: (!peer.is_empty()).then(|| peer.to_string()),
     }
 }
 

@@ -46,7 +46,8 @@ impl ErrorScan<'_> {
         }
     }
 
-    /// Every span belongs to a visit, and the totals of visits are the smallest table of which that is true.
+    /// Every span belongs to a visit, and the totals of visits are the smallest table of which that
+    /// is true.
     pub(super) async fn read_activity_by_step(
         &mut self,
         minutes: &Range<Minute>,
@@ -65,7 +66,10 @@ impl ErrorScan<'_> {
         let read = self.reader.rollups(&selection).await?;
         self.missing.merge(read.missing);
         let (now, mut activity) = (to_minute(self.reader.now().0), PeriodActivity::default());
-        let is_earlier = |series: &RollupSeries| matches!(series, RollupSeries::Own { class, .. } if class.kind == RequestKind::Unclassified);
+        let is_earlier = |series: &RollupSeries| match series {
+            RollupSeries::Own { class, .. } => class.kind == RequestKind::Unclassified,
+            _ => false,
+        };
         for (first, mut cells) in read.value.rollup.minutes() {
             let (start, end) =
                 (first.max(minutes.start), first.saturating_add(step).min(minutes.end));

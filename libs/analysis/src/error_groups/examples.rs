@@ -1,4 +1,5 @@
-//! Reads the types, messages and frames of groups from their traces. Rollups only have fingerprints.
+//! Reads the types, messages and frames of groups from their traces. Rollups only have
+//! fingerprints.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +11,12 @@ use clew_runtime::ServiceError;
 use super::filters::{site_filter, within_traces};
 use super::{ErrorScan, ReportedGroup, time_range};
 
-/// This many groups have all their examples read. For the others, one is enough unless some are gone.
+/// This many groups have all their examples read. For the others, one is enough unless some are
+/// gone.
 const VERIFIED_GROUPS_MAX: usize = 10;
 
-/// Number of groups without a readable example for which others are searched, and of traces for each.
+/// Number of groups without a readable example for which others are searched, and of traces for
+/// each.
 const SEARCHES_MAX: usize = 20;
 const SEARCHED_TRACES_MAX: u32 = 20;
 
@@ -48,8 +51,8 @@ impl ErrorScan<'_> {
         Ok(())
     }
 
-    /// Reads all examples of the first `thorough` groups, and one of the others. Returns whether all
-    /// were there.
+    /// Reads all examples of the first `thorough` groups, and one of the others. Returns whether
+    /// all were there.
     async fn verify_examples(
         &self,
         groups: &mut [ReportedGroup],
@@ -90,7 +93,7 @@ impl ErrorScan<'_> {
         let last = clew_rollup::to_minute(group.stats.seen.unwrap_or_default().1);
         let minutes = request.window.start..request.window.end.min(last.saturating_add(2));
         let query =
-            within_traces(site_filter(&group.site, "status = error"), request.query.as_deref());
+            within_traces(site_filter(reported, "status = error"), request.query.as_deref());
         let ids = self.find_traces(query, &minutes, SEARCHED_TRACES_MAX).await?;
         let is_wanted = move |found: &LocatedFailure| {
             minutes.contains(&found.minute) && has_failure(&group, found)

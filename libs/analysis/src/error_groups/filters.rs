@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use clew_diagnose::errors::{ErrorSite, MessageVariation};
+use clew_diagnose::errors::MessageVariation;
 use clew_model::semconv::{
     ErrorDescription, ErrorField, ErrorRole, ErrorSource, StoredErrorType, message_headline,
     spellings_of_type,
 };
 use clew_rollup::{OVERFLOW_NAME, ServiceScope, id_pattern};
-use clew_traceql::conditions::{SERVICE_FIELD, all_of, any_of, equals, escape_regex};
+use clew_traceql::conditions::{
+    SERVICE_FIELD, all_of, any_of, equals, escape_regex, service_equals,
+};
 use clew_traceql::{Query, Static};
 
 use super::ReportedGroup;
@@ -62,7 +64,8 @@ pub(super) fn stratum_filter(stratum: &SamplingStratum, scope: &ServiceScope) ->
             return format!("{{ {failed} }}");
         }
         SamplingStratum::AllBut(services) => {
-            // Indexes look up ranges but not negations, and it is their candidates that are sampled.
+            // Indexes look up ranges but not negations, and it is their candidates that are
+            // sampled.
             let compare =
                 |op, name: &String| format!("{SERVICE_FIELD} {op} {}", Static::string(name));
             let gaps = services
@@ -89,18 +92,23 @@ pub(super) fn within_traces(filter: String, query: Option<&str>) -> String {
     format!("{filter} && ({plain})")
 }
 
-fn service_condition(site: &ErrorSite) -> Option<String> {
-    (!["", OVERFLOW_NAME].contains(&&*site.service.name)).then(|| site.service.condition())
+fn service_condition(reported: &ReportedGroup) -> Option<String> {
+    let service = &reported.group.site.service;
+    let mut scope = service.scope();
+    // The conditions for absent attributes are long, and rarely needed.
+    for part in [&mut scope.environment, &mut scope.namespace] {
+        part.take_if(|name| name.is_empty() && !reported.may_have_namesake);
+    }
+    let conditions = std::iter::once(service_equals(&service.name)).chain(scope.condition());
+    (!["", OVERFLOW_NAME].contains(&&*service.name)).then(|| all_of(conditions))
 }
 
-/// The spans of a site that meet a condition.
-pub(super) fn site_filter(site: &ErrorSite, condition: &str) -> String {
-    let name =
-        (&*site.operation != OVERFLOW_NAME).then(|| pattern_condition("name", &site.operation));
-    format!(
-        "{{ {} }}",
-        all_of(service_condition(site).into_iter().chain(name).chain([condition.to_owned()]))
-    )
+/// The spans of a group's operation that meet a condition.
+pub(super) fn site_filter(reported: &ReportedGroup, condition: &str) -> String {
+    let operation = &*reported.group.site.operation;
+    let name = (operation != OVERFLOW_NAME).then(|| pattern_condition("name", operation));
+    let site = service_condition(reported).into_iter().chain(name);
+    format!("{{ {} }}", all_of(site.chain([condition.to_owned()])))
 }
 
 /// Finds the spans of a group, in the fields in which its examples have their error.
@@ -123,8 +131,7 @@ fn build_filter(
     types: BTreeSet<String>,
     message_fields: &BTreeSet<ErrorField>,
 ) -> String {
-    let site = &reported.group.site;
-    let Some(error) = reported.error() else { return site_filter(site, FAILED) };
+    let Some(error) = reported.error() else { return site_filter(reported, FAILED) };
     let regex = Static::string(&message_regex(reported, error));
     let messages = Vec::from_iter(message_fields.iter().map(|field| format!("{field} =~ {regex}")));
     let (mut of_span, mut of_error) = (vec![FAILED.to_owned()], Vec::new());
@@ -135,10 +142,10 @@ fn build_filter(
     of_error.extend((!messages.is_empty()).then(|| any_of(messages)));
     of_error.extend(frame_condition(error));
     if of_error.is_empty() || !reported.failures.iter().any(|failure| failure.is_logged_elsewhere) {
-        return site_filter(site, &all_of(of_span.into_iter().chain(of_error)));
+        return site_filter(reported, &all_of(of_span.into_iter().chain(of_error)));
     }
-    let logged = all_of(service_condition(site).into_iter().chain(of_error));
-    format!("{} && {{ {logged} }}", site_filter(site, &all_of(of_span)))
+    let logged = all_of(service_condition(reported).into_iter().chain(of_error));
+    format!("{} && {{ {logged} }}", site_filter(reported, &all_of(of_span)))
 }
 
 fn message_regex(reported: &ReportedGroup, error: &ErrorDescription) -> String {

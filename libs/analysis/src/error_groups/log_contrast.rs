@@ -39,16 +39,20 @@ impl ErrorScan<'_> {
         groups: &mut Vec<ReportedGroup>,
         timeline: &ErrorTimeline,
     ) -> Result<(), ServiceError> {
-        let mut sites: Vec<ErrorSite> = Vec::new();
+        let mut sites: Vec<(ErrorSite, String)> = Vec::new();
         for reported in groups.iter().filter(|reported| lacks_exception(reported)) {
             let has_logs = reported.failures.iter().any(|failure| !failure.logs.is_empty());
-            if has_logs && sites.len() < SITES_MAX && !sites.contains(&reported.group.site) {
-                sites.push(reported.group.site.clone());
+            let is_known = sites.iter().any(|(site, _)| *site == reported.group.site);
+            if has_logs && sites.len() < SITES_MAX && !is_known {
+                sites.push((reported.group.site.clone(), site_filter(reported, "status != error")));
             }
         }
-        for site in sites {
-            let successes =
-                if self.is_late() { Vec::new() } else { self.read_successes(&site).await? };
+        for (site, filter) in sites {
+            let successes = if self.is_late() {
+                Vec::new()
+            } else {
+                self.read_successes(&site, filter).await?
+            };
             if successes.is_empty() {
                 continue;
             }
@@ -70,10 +74,13 @@ impl ErrorScan<'_> {
         Ok(())
     }
 
-    async fn read_successes(&mut self, site: &ErrorSite) -> Result<SuccessLogs, ServiceError> {
+    async fn read_successes(
+        &mut self,
+        site: &ErrorSite,
+        filter: String,
+    ) -> Result<SuccessLogs, ServiceError> {
         let window = &self.request.window;
-        let ids =
-            self.find_traces(site_filter(site, "status != error"), window, SUCCESSES_MAX).await?;
+        let ids = self.find_traces(filter, window, SUCCESSES_MAX).await?;
         let service = Arc::clone(&site.service.name);
         let extract = move |trace: &Trace| Vec::from_iter(logged_templates(trace, &service));
         self.reader.scan_traces_with_logs(ids, time_range(window), extract).await

@@ -24,7 +24,8 @@ const NAMED_SERVICES_MAX: usize = 64;
 const CONFIRMATIONS_MAX: usize = 20;
 
 impl ErrorScan<'_> {
-    /// Marks the errors that occurred in the week before the window, unless the caller chose the baseline.
+    /// Marks the errors that occurred in the week before the window, unless the caller chose the
+    /// baseline.
     pub(super) async fn read_history(
         &mut self,
         mut grouper: ErrorGrouper,
@@ -53,7 +54,8 @@ impl ErrorScan<'_> {
         Ok((grouper, activity))
     }
 
-    /// Keeps a group new only if its earlier failures cannot have been missed. New groups come first.
+    /// Keeps a group new only if its earlier failures cannot have been missed. New groups come
+    /// first.
     pub(super) async fn confirm_new_groups(
         &mut self,
         groups: &mut [ReportedGroup],

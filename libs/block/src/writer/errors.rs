@@ -1,4 +1,5 @@
-//! Reads the errors of failed spans while they are written, because the index has no whole stack trace.
+//! Reads the errors of failed spans while they are written, because the index has no whole stack
+//! trace.
 
 use clew_model::otlp::SpanView;
 use clew_model::{Trace, TraceId};

@@ -162,7 +162,11 @@ impl QueryCoordinator {
             ..RollupSelection::ALL
         });
         let probe = probe.with_options(plan.options().clone());
-        let heads = self.query_heads(snapshot, &RollupLeafQuery(&probe)).await;
+        let mut heads = self.query_heads(snapshot, &RollupLeafQuery(&probe)).await;
+        // Late log records may name failures.
+        if plan.counts_failures() {
+            heads.extend(self.query_heads(&snapshot.logs(), &RollupLeafQuery(&probe)).await);
+        }
         !heads
             .iter()
             .all(|(_, head)| matches!(head, Ok(ReadStep::Done(part)) if part.inspected.spans == 0))

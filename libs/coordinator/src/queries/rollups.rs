@@ -15,6 +15,7 @@ use clew_rollup::{PeerDirectory, Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
+pub use self::scoped::PEER_LOOKBACK;
 use crate::coordinator::QueryCoordinator;
 use crate::cost::StepCost;
 use crate::fanout::run::{ReadStep, SnapshotRead, done};

@@ -15,7 +15,7 @@ const BREAKDOWN_MAX: usize = 50;
 const EXAMPLES_MAX: usize = 3;
 
 /// Where failures began.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ErrorSite {
     pub service: ServiceIdentity,
     pub operation: Arc<str>,
@@ -73,7 +73,8 @@ pub struct ErrorGroup {
     /// The fingerprints of its failures, in ascending order.
     pub fingerprints: Vec<ErrorFingerprint>,
     pub variation: MessageVariation,
-    /// Whether there are too many groups around it to tell them apart, so that a rare one means nothing.
+    /// Whether there are too many groups around it to tell them apart, so that a rare one means
+    /// nothing.
     pub is_crowded: bool,
     /// Whether some of its failures may have been counted in a sum of rare groups.
     pub is_incomplete: bool,
@@ -114,8 +115,10 @@ impl GroupStats {
     pub fn add_examples(&mut self, examples: &[FailureExemplar]) {
         self.examples.extend(examples);
         self.examples.sort_unstable_by(|a, b| b.cmp(a));
-        let mut traces = BTreeSet::new();
-        self.examples.retain(|example| traces.insert(example.trace_id));
+        if self.examples.len() > 1 {
+            let mut traces = BTreeSet::new();
+            self.examples.retain(|example| traces.insert(example.trace_id));
+        }
         self.examples.truncate(EXAMPLES_MAX);
     }
 

@@ -1,10 +1,10 @@
 //! Adds up failures by group, in bounded memory.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use clew_model::semconv::ErrorFingerprint;
 use clew_rollup::{
     FailureExemplar, FailureSeries, MINUTE_NANOS, Minute, OVERFLOW_NAME, ServiceIdentity,
 };
@@ -12,7 +12,7 @@ use clew_rollup::{
 use super::group::{
     EntryPoint, ErrorGroup, ErrorSite, GroupStats, add_to_breakdown, name_without_ids,
 };
-use super::variants::{MessageVariation, combine, join_variants};
+use super::variants::{MessageVariation, SiteErrors, combine, join_variants};
 
 /// Further fingerprints are summed by service.
 pub(super) const FINGERPRINTS_MAX: usize = 40_000;
@@ -25,6 +25,9 @@ const RARE_OBSERVED_MAX: u64 = 3;
 
 /// If this many rare groups occur only in the baseline, it is usual for rare groups to come and go.
 const VANISHED_GROUPS_MIN: usize = 2;
+
+/// This many sites that only the baseline has are enough to tell that.
+const VANISHED_SITES_MAX: usize = 256;
 
 /// Approximate memory of a fingerprint with empty maps, and of an entry in a map.
 const FINGERPRINT_BYTES: usize = 2_000;
@@ -55,7 +58,9 @@ pub struct FailureCount<'a> {
 pub struct ErrorGrouper {
     window_start: Minute,
     step: u32,
-    sites: BTreeMap<ErrorSite, BTreeMap<ErrorFingerprint, GroupStats>>,
+    sites: HashMap<ErrorSite, SiteErrors>,
+    /// How many of these have no failure in the window.
+    vanished_sites: usize,
     /// The failures that have lost their fingerprints to a limit.
     overflow: BTreeMap<ServiceIdentity, GroupStats>,
     fingerprints: usize,
@@ -71,6 +76,7 @@ impl ErrorGrouper {
             step: step.max(1),
             sites,
             overflow,
+            vanished_sites: 0,
             fingerprints: 0,
             entries: 0,
         }
@@ -116,15 +122,25 @@ impl ErrorGrouper {
         series: &FailureSeries,
     ) -> Option<&mut GroupStats> {
         if let Some(fingerprint) = series.fingerprint {
-            let site = ErrorSite::from(series);
-            let known = self.sites.get(&site).map(|errors| errors.contains_key(&fingerprint));
-            let is_wanted = known.is_some() || period != ErrorPeriod::History;
-            if known == Some(true) || is_wanted && self.fingerprints < FINGERPRINTS_MAX {
-                self.fingerprints += usize::from(known != Some(true));
-                return Some(self.sites.entry(site).or_default().entry(fingerprint).or_default());
-            }
-            if period != ErrorPeriod::Window && !self.overflow.contains_key(&series.service) {
-                return None;
+            let has_room = self.fingerprints < FINGERPRINTS_MAX;
+            let errors = match (self.sites.entry(ErrorSite::from(series)), period) {
+                (Entry::Occupied(known), _) => Some(known.into_mut()),
+                (new, ErrorPeriod::Window) => has_room.then(|| new.or_default()),
+                (new, ErrorPeriod::Baseline)
+                    if has_room && self.vanished_sites < VANISHED_SITES_MAX =>
+                {
+                    self.vanished_sites += 1;
+                    Some(new.or_default())
+                }
+                _ if has_room || !self.overflow.contains_key(&series.service) => return None,
+                _ => None,
+            };
+            if let Some(errors) = errors.filter(|of| has_room || of.contains_key(&fingerprint)) {
+                let stats = errors.entry(fingerprint).or_insert_with(|| {
+                    self.fingerprints += 1;
+                    Box::default()
+                });
+                return Some(&mut **stats);
             }
         }
         Some(self.overflow.entry(series.service.clone()).or_default())
@@ -153,7 +169,9 @@ impl ErrorGrouper {
         let is_rare = |group: &ErrorGroup| (1..=RARE_OBSERVED_MAX).contains(&group.stats.observed);
         let (mut groups, mut vanished) = (Vec::new(), 0);
         let nameless = self.overflow.get(&ServiceIdentity::named(OVERFLOW_NAME));
-        for (site, errors) in self.sites {
+        let mut sites = Vec::from_iter(self.sites);
+        sites.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
+        for (site, errors) in sites {
             let (mut present, absent): (Vec<_>, Vec<_>) = join_variants(errors)
                 .into_iter()
                 .partition(|group| !group.stats.minutes.is_empty());

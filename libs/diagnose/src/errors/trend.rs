@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 pub use clew_api::errors::ErrorTrend;
-use clew_rollup::Minute;
+use clew_rollup::{MINUTE_NANOS, Minute};
 
 use super::group::ErrorGroup;
 use crate::stats::poisson_deviance;
@@ -27,7 +27,8 @@ const QUIET_SHARE_DIVISOR: usize = 30;
 /// A group at a crowded site needs this many spans to be new.
 const CROWDED_OBSERVED_MIN: u64 = 10;
 
-/// The minutes in which the tenant has spans. Only there does the absence of failures mean anything.
+/// The minutes in which the tenant has spans. Only there does the absence of failures mean
+/// anything.
 #[derive(Debug, Clone, Default)]
 pub struct ErrorTimeline {
     /// Those of the window, in ascending order.
@@ -76,7 +77,10 @@ impl ErrorTimeline {
         let quiet = self.minutes_before(*first);
         let later_share = 1.0 - quiet as f64 / self.total_minutes().max(1) as f64;
         // Failures come in bursts, so those of one minute count at most three times.
-        let independent = (stats.observed as f64).min(3.0 * stats.minutes.len() as f64);
+        let lasted =
+            stats.seen.map_or(0, |(first, last)| last / MINUTE_NANOS - first / MINUTE_NANOS);
+        let minutes = (stats.minutes.len() as u64 * u64::from(self.step)).min(lasted + 1);
+        let independent = stats.observed.min(3 * minutes) as f64;
         (self.has_baseline() && !group.is_sporadic)
             || (quiet >= self.quiet_minutes_min()
                 && later_share.powf(independent) <= LATE_START_CHANCE_MAX)

@@ -16,6 +16,9 @@ const MESSAGE_VARIANTS_MIN: usize = 10;
 /// A variant with at most this many failures may be an ID that happens to look like a word.
 const ID_OBSERVED_MAX: u64 = 3;
 
+/// The failures of one site. Most have few fingerprints, so boxes keep the nodes of the map small.
+pub(super) type SiteErrors = BTreeMap<ErrorFingerprint, Box<GroupStats>>;
+
 /// What differs between the message templates of a group.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum MessageVariation {
@@ -42,7 +45,7 @@ impl MessageVariation {
 }
 
 /// The groups of one site, without the site.
-pub(super) fn join_variants(mut errors: BTreeMap<ErrorFingerprint, GroupStats>) -> Vec<ErrorGroup> {
+pub(super) fn join_variants(mut errors: SiteErrors) -> Vec<ErrorGroup> {
     let mut classes: BTreeMap<ErrorFingerprint, Vec<ErrorFingerprint>> = BTreeMap::new();
     for fingerprint in errors.keys() {
         classes.entry(fingerprint.without_message()).or_default().push(*fingerprint);
@@ -81,10 +84,7 @@ pub(super) fn combine(key: Option<ErrorFingerprint>, groups: Vec<ErrorGroup>) ->
 }
 
 /// Takes the members that differ only in a value out of `errors`.
-fn join_by_word(
-    members: &[ErrorFingerprint],
-    errors: &mut BTreeMap<ErrorFingerprint, GroupStats>,
-) -> Vec<ErrorGroup> {
+fn join_by_word(members: &[ErrorFingerprint], errors: &mut SiteErrors) -> Vec<ErrorGroup> {
     let mut sets: BTreeMap<(u32, ErrorFingerprint), Vec<ErrorFingerprint>> = BTreeMap::new();
     for member in members.iter().filter(|_| members.len() > 1) {
         for word in 0..member.word_count() {
@@ -124,9 +124,9 @@ fn take_group(
     key: ErrorFingerprint,
     fingerprints: Vec<ErrorFingerprint>,
     variation: MessageVariation,
-    errors: &mut BTreeMap<ErrorFingerprint, GroupStats>,
+    errors: &mut SiteErrors,
 ) -> ErrorGroup {
-    let mut members = fingerprints.iter().filter_map(|member| errors.remove(member));
+    let mut members = fingerprints.iter().filter_map(|member| Some(*errors.remove(member)?));
     let mut stats = members.next().unwrap_or_default();
     members.for_each(|more| stats.merge(more));
     ErrorGroup { key: Some(key), fingerprints, variation, stats, ..ErrorGroup::default() }

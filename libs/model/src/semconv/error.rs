@@ -40,8 +40,8 @@ const ERROR_ATTRIBUTES: &[(&str, ErrorRole)] = &[
     ("http.status_code", HttpCode),
 ];
 
-/// The fields of OpenTracing's error log, and the body of a log record. On a span, these names may mean
-/// anything.
+/// The fields of OpenTracing's error log, and the body of a log record. On a span, these names may
+/// mean anything.
 const EVENT_ATTRIBUTES: &[(&str, ErrorRole)] =
     &[(logs::MESSAGE, Message), ("error.object", Message), ("stack", Stacktrace)];
 
@@ -189,7 +189,8 @@ impl<'a> SpanError<'a> {
         SpanError::read_events(span, |_| true)
     }
 
-    /// Considers only the events that `counts` accepts, given their severity if they are log records.
+    /// Considers only the events that `counts` accepts, given their severity if they are log
+    /// records.
     fn read_events(span: &SpanView<'a>, counts: impl Fn(Option<i64>) -> bool) -> SpanError<'a> {
         let events =
             span.events().map_while(Result::ok).filter_map(|event| SpanError::from_event(&event));

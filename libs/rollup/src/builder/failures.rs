@@ -85,7 +85,8 @@ impl RollupBuilder {
         self.walk.visit(span)
     }
 
-    /// For each origin, the record that says more than its span. Those of other origins do not count.
+    /// For each origin, the record that says more than its span. Those of other origins do not
+    /// count.
     fn choose_records(
         &self,
         origins: &[&FailedSpan],

@@ -99,7 +99,8 @@ mod tests {
     use super::*;
     use crate::span::{ERROR, ServiceId, SpanTraits, StringId};
 
-    /// Spans of which each is the child of the one before, given their kinds and whether they failed.
+    /// Spans of which each is the child of the one before, given their kinds and whether they
+    /// failed.
     fn chain(spans: &[(u8, bool)]) -> Vec<RollupSpan> {
         let span = |(at, &(kind, failed)): (u32, _)| RollupSpan {
             service: ServiceId(0),

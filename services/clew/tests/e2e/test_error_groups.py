@@ -118,7 +118,7 @@ def test_environments_and_namespaces_stay_apart_and_weights_count(server: Clew) 
         assert requests.counts("namespace", environment="prod", **only) == [("billing", 17), ("shop", 16)]
         assert requests.counts("environment", namespace="shop", **only) == [("prod", 16), ("staging", 18)]
     assert get(server, "/api/errors", **requests.window)["estimated"]
-    assert '"shop"' in get(server, "/api/errors", service="shpo", **requests.window)["suggestion"]
+    assert "shop" in get(server, "/api/errors", service="shpo", **requests.window)["suggestion"]
 
 
 def test_new_means_not_seen_for_a_week(server: Clew) -> None:
@@ -182,7 +182,7 @@ def test_a_logged_exception_names_its_group_wherever_it_is_stored(clew: Start, c
 
 
 def test_counts_outlive_spans_but_messages_do_not(clew: Start) -> None:
-    server = clew(*sampled("keep 10% after 4s", least=0))
+    server = clew(*sampled("keep 10% after 4s", least=0), "compactor.fan_in=2")
     wait_for_level(server, 6)
     requests = Requests(server)
     logged = [requests.new() for _ in range(100)]

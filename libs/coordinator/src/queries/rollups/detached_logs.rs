@@ -20,7 +20,8 @@ impl QueryScope<'_> {
         if !self.snapshot.has_summed_blocks() {
             return Ok(ReadStep::Done(done!(self.detached_traces(Some(plan), missing).await?).ids));
         }
-        // The sums of a checkpoint are right unless either the records or the spans came after them.
+        // The sums of a checkpoint are right unless either the records or the spans came after
+        // them.
         let [summed, newer] = [true, false].map(|is_summed| self.snapshot.with_summed(is_summed));
         let late = done!(self.find_detached(&newer.logs(), plan, missing).await?).ids;
         let newer = self.with_snapshot(&newer);

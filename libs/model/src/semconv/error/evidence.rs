@@ -107,7 +107,8 @@ impl SpanErrorDigest {
 
     /// Whether a record of the same span, or else of the same visit, says more than the span.
     pub fn yields_to(&self, record: &LogRecordDigest, is_of_span: bool) -> bool {
-        // What a program logs about a failed call is a consequence. The status of the call is the cause.
+        // What a program logs about a failed call is a consequence. The status of the call is the
+        // cause.
         if self.is_call && !(is_of_span && record.has_exception) {
             return false;
         }

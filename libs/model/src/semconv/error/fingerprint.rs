@@ -14,8 +14,9 @@ const WORDS_MAX: u32 = 24;
 /// Identifies the type, the frames and the message template of an error.
 ///
 /// Which words of a message are values often only shows among many messages, and these are not
-/// stored. So the words are hashed in a way that lets one [leave out](Self::without_word) any of them
-/// later: with the sums Σ h(i) and Σ i·h(i), the combination Σ (i − p)·h(i) does not depend on word p.
+/// stored. So the words are hashed in a way that lets one [leave out](Self::without_word) any of
+/// them later: with the sums Σ h(i) and Σ i·h(i), the combination Σ (i − p)·h(i) does not depend on
+/// word p.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ErrorFingerprint {
     /// The hash of everything but the words of the message.
@@ -70,8 +71,8 @@ impl ErrorFingerprint {
         ErrorFingerprint { class: hash(self.class, &status.to_le_bytes()), ..self }
     }
 
-    /// Whether the frames identify the error: it has some, and its message names no code and no part of
-    /// the program.
+    /// Whether the frames identify the error: it has some, and its message names no code and no
+    /// part of the program.
     pub const fn is_located(self) -> bool {
         self.is_located
     }

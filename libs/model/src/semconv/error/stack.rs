@@ -87,7 +87,8 @@ const GO_STANDARD_PACKAGES: &[&str] = &[
 pub(super) struct ApplicationStack<'a> {
     /// The innermost first.
     pub(super) frames: Vec<String>,
-    /// The class of the innermost exception that this one wraps, or in Python the statement that failed.
+    /// The class of the innermost exception that this one wraps, or in Python the statement that
+    /// failed.
     pub(super) detail: &'a str,
 }
 

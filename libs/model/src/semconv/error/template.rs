@@ -42,8 +42,8 @@ pub(super) struct MessageTemplate {
     pub(super) http_status: String,
 }
 
-/// The [headline](message_headline) of a message, with `*` for numbers, IDs, addresses, URLs, times and
-/// quoted values. Error codes and the names of fields stay.
+/// The [headline](message_headline) of a message, with `*` for numbers, IDs, addresses, URLs, times
+/// and quoted values. Error codes and the names of fields stay.
 pub fn message_template(message: &str) -> String {
     MessageTemplate::new(message).text
 }

@@ -42,7 +42,7 @@ const CODE_CUES: &[&str] = &[
 ];
 
 /// So is one after `code`, if these words precede that. A coupon code is a value.
-const CODE_KINDS: &[&str] = &["", "error", "exit", "response", "return", "status", "with"];
+const CODE_KINDS: &[&str] = &["", "error", "exit", "response", "return", "status"];
 
 /// A number after these words is a code if it is a common status of HTTP.
 const STATUS_CUES: &[&str] =
@@ -127,7 +127,8 @@ pub(super) fn is_code(before: &str, word: &str, after: &str) -> bool {
             || cue.eq_ignore_ascii_case("error") && matches!(gap, " " | " ["));
     let follows_code = cue.eq_ignore_ascii_case("code") && {
         let (_, kind, gap) = split_last_word(earlier);
-        gap != " " || is_among(kind, CODE_KINDS)
+        // A process exits with a short code, and a product with a code has a longer one.
+        gap != " " || is_among(kind, CODE_KINDS) || kind == "with" && word.len() <= 3
     };
     is_database_code
         || follows_code
