@@ -3035,7 +3035,7 @@ components:
         mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
         percentiles: {"description":"Only with `details`.","$ref":"#/components/schemas/LatencyPercentiles"}
         health: {"$ref":"#/components/schemas/Health"}
-        entry_requests: {"type":"number","format":"double","description":"The requests from outside the traced system."}
+        entry_requests: {"type":"number","format":"double","description":"The requests from outside the traced system, without health checks."}
         filter: {"type":"string","description":"The TraceQL condition for its requests."}
         consumer_filter: {"type":"string","description":"For a queue, the condition for the spans that consume from it."}
         operations: {"type":"array","items":{"$ref":"#/components/schemas/RequestHealth"},"description":"Only with `details`: its requests by the names of their spans. A queue has none."}

@@ -43,9 +43,13 @@ service: string,
  */
 operation: string, figure: RequestMetric, unit: CauseUnit, from: number, to: number,
 /**
- * Their number while the cause lasted.
+ * Their number while the cause lasted, including those that went well.
  */
-requests: number, };
+requests: number,
+/**
+ * For `error_rate`, how many of them failed.
+ */
+failed?: number, };
 
 /**
  * How a cause made requests slower, or fail.
@@ -61,6 +65,10 @@ export type CauseReport = { service: string, kind: CauseKind, operation: string,
  * The caller if calls are the problem, or the producer of a queue. Otherwise empty.
  */
 caller: string, about?: Symptom, since: string, until: string,
+/**
+ * True if it ended at `until`, before the end of the time range.
+ */
+ended?: boolean,
 /**
  * This cause and its evidence in one sentence.
  */
@@ -109,7 +117,15 @@ timeout_ms?: number,
 /**
  * The name of a span within the visit or call that has most of the added time.
  */
-slow_span?: string, only: Array<DistinctiveValue>,
+slow_span?: string,
+/**
+ * The database query that has most of the added time, calls or failures.
+ */
+statement?: string,
+/**
+ * For `call`, true if the added time passes before the service starts on a request.
+ */
+waits_for_server?: boolean, only: Array<DistinctiveValue>,
 /**
  * Whether the first two values of `only` are needed together.
  */
@@ -117,7 +133,11 @@ combination: boolean,
 /**
  * TraceQL that finds the affected spans.
  */
-query: string, examples: CauseExamples, slow_traces: Array<string>, normal_traces: Array<string>, };
+query: string, examples: CauseExamples, slow_traces: Array<string>, normal_traces: Array<string>,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, };
 
 /**
  * The unit of a figure that has changed.
@@ -153,7 +173,15 @@ end?: string,
 /**
  * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
  */
-since?: string, };
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
 
 /**
  * The changes within a time range. Each `_total` is the length of a list before it was cut.
@@ -163,6 +191,14 @@ export type ChangesResponse = { start: string, end: string, baseline_start: stri
  * The newest first.
  */
 releases: Array<ComparedRelease>, releases_total: number, services: Array<PresenceEvent>, services_total: number, dependencies: Array<PresenceEvent>, dependencies_total: number, operations: Array<PresenceEvent>, operations_total: number,
+/**
+ * Whether some figures are extrapolated from sampling weights.
+ */
+estimated: boolean,
+/**
+ * Set if the service, namespace, environment or tenant has no spans: what may have been meant.
+ */
+suggestion?: string,
 /**
  * Only in incomplete responses.
  */
@@ -227,13 +263,13 @@ series: Array<number | null>, verdict: ReleaseVerdict,
 /**
  * Those that differ first, then the busiest.
  */
-operations: Array<ComparedOperation>, operations_total: number, service: string,
+operations: Array<ComparedOperation>, operations_total: number, service: string, namespace?: string,
 /**
  * Empty if the spans name none.
  */
 environment: string, version: string,
 /**
- * Empty if the spans had no version before.
+ * The version that it replaced. Empty if the spans had no version before.
  */
 previous_version: string,
 /**
@@ -244,6 +280,27 @@ attribute: string,
  * Whether the version was seen before the previous one.
  */
 rollback: boolean, since: string, };
+
+/**
+ * How long messages waited, from the end of the producer's span to the start of the consumer's.
+ */
+export type ConsumerLag = {
+/**
+ * Over the whole range.
+ */
+mean_ms: number | null,
+/**
+ * The mean in each step.
+ */
+series_ms: Array<number | null>,
+/**
+ * Whether it is estimated from a sample, as for producers in other traces.
+ */
+sampled: boolean, kind: NodeKind, name: string,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, };
 
 export type DeletionList = { deletions: Array<DeletionStatus>, };
 
@@ -288,7 +345,7 @@ seriesNames: number, requestedUnixNano: Uint64, done: boolean, doneUnixNano: Uin
 /**
  * Find out why requests are slow or fail
  *
- * The time range and the baseline can each be up to two days long.
+ * A range of more than six hours is compared in steps of several minutes.
  */
 export type DiagnoseQuery = {
 /**
@@ -326,14 +383,22 @@ end?: string,
 /**
  * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
  */
-since?: string, };
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
 
 /**
  * What changed, and why.
  */
 export type DiagnoseResponse = { start: string, end: string, changed: RequestChange,
 /**
- * The clearest first. Empty if nothing stands out.
+ * The most harmful first, and those that are over last. Empty if nothing stands out.
  */
 causes: Array<CauseReport>,
 /**
@@ -344,6 +409,18 @@ explained: number,
  * The result in one sentence.
  */
 verdict: string,
+/**
+ * The one that `verdict` and `changed` are about, if there are several.
+ */
+environment?: string,
+/**
+ * What may have been meant, if the service, the scope or the tenant has no spans.
+ */
+suggestion?: string,
+/**
+ * True if counts are estimates, because senders sample.
+ */
+estimated?: boolean,
 /**
  * That of the first cause.
  */
@@ -394,10 +471,14 @@ from_share?: number, to_share?: number, };
  */
 export type Double = number | string;
 
-export type EntryPointCount = { service: string, operation: string, count: number, };
+export type EntryPointCount = { service: string, operation: string, count: number,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, };
 
 /**
- * Failures that began in the same operation, with the same exception and message.
+ * Failures that began in the same operation, with the same exception, frames and message.
  */
 export type ErrorGroupSummary = {
 /**
@@ -409,17 +490,29 @@ id: string, service: string, operation: string,
  */
 exception_type: string,
 /**
- * The first line of the message, with `*` for the parts that vary.
+ * The start of the message, with `*` for the parts that vary.
  */
 message: string,
 /**
  * The message of the first example, up to 1,000 characters.
  */
-example_message: string, count: number, baseline_count: number,
+example_message: string,
+/**
+ * The top frames of the application, the innermost first.
+ */
+frames: Array<string>,
+/**
+ * Whether the type and the message are unknown, because no span of the group could be read.
+ */
+unavailable: boolean, count: number, baseline_count: number,
 /**
  * Whether the counts of this group are estimates.
  */
-sampled: boolean, new: boolean, trend: ErrorTrend,
+sampled: boolean,
+/**
+ * Not seen for a week or, if the request chose a baseline, not seen in that.
+ */
+new: boolean, trend: ErrorTrend,
 /**
  * The count in each step, from `start`.
  */
@@ -433,7 +526,7 @@ first_seen: string, last_seen: string,
  */
 versions: Array<VersionCount>,
 /**
- * The ten most frequent topmost spans above the failures.
+ * The ten most frequent endpoints of the requests that had the failures.
  */
 entry_points: Array<EntryPointCount>,
 /**
@@ -447,7 +540,11 @@ query: string,
 /**
  * The server without spans that the failed call went to.
  */
-peer?: string, };
+peer?: string,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, };
 
 /**
  * How the frequency of a group has changed.
@@ -464,6 +561,10 @@ export type ErrorsQuery = {
  * Only failures that began in this service.
  */
 service?: string,
+/**
+ * Only failed calls to this database, host or queue.
+ */
+peer?: string,
 /**
  * Only failures in traces that match this TraceQL filter.
  */
@@ -491,7 +592,15 @@ end?: string,
 /**
  * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
  */
-since?: string, };
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
 
 /**
  * The failures within a time range.
@@ -502,9 +611,17 @@ export type ErrorsResponse = { start: string, end: string, baseline_start: strin
  */
 total: number, groups_total: number,
 /**
- * Whether some counts are estimates.
+ * Whether some counts are estimates, because not all failures could be read.
  */
 sampled: boolean,
+/**
+ * Whether counts use the weights of senders that sample.
+ */
+estimated: boolean,
+/**
+ * What to try instead, if the service, the scope or the tenant has no spans at all.
+ */
+suggestion?: string,
 /**
  * New and rising groups first, then the most frequent.
  */
@@ -624,6 +741,11 @@ export type KeyValue = { key: string, value: AnyValue, };
 export type KeyValueList = { values?: Array<KeyValue>, };
 
 /**
+ * Of the whole range, and accurate to 1 %.
+ */
+export type LatencyPercentiles = { p50_ms: number, p99_ms: number, };
+
+/**
  * The p90 in the first half of the range, and in its last quarter.
  */
 export type LatencyShift = { before_ms: number, after_ms: number, };
@@ -685,6 +807,19 @@ export type NodeDisk = { size_bytes: number, available_bytes: number, };
  */
 export type NodeFeatureLevels = { oldest: number, newest: number, };
 
+/**
+ * The figures of a node in each step. Durations are null without requests.
+ */
+export type NodeHistory = { requests: Array<number>, failures: Array<number>, p50_ms: Array<number | null>, p99_ms: Array<number | null>,
+/**
+ * Only queues have any. The busiest come first.
+ */
+consumers: Array<ConsumerLag>, kind: NodeKind, name: string,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, };
+
 export type NodeKind = "service" | "database" | "queue" | "host";
 
 /**
@@ -695,7 +830,11 @@ export type NumberOrText = number | string;
 /**
  * One list for each property, as for spans.
  */
-export type OutlineEvents = { span: Array<number>, name: Array<number>, time: Array<number>, };
+export type OutlineEvents = { span: Array<number>, name: Array<number>, time: Array<number>,
+/**
+ * The severity number of a log record, or -1 for another event. Only if there are records.
+ */
+severity?: Array<number>, };
 
 /**
  * The spans of a trace without attributes. Columns take a fifth of the size of a list of objects.
@@ -705,6 +844,10 @@ export type OutlineResponse = { traceID: string, startTimeUnixNano: Uint64, dura
  * The indices of the spans with links to other traces.
  */
 links: Array<number>,
+/**
+ * Only with `logs=true`.
+ */
+logs?: TraceLogs,
 /**
  * Only for sampled traces: how many traces this one stands for.
  */
@@ -817,7 +960,7 @@ export type PresenceEvent = {
 /**
  * Only for dependencies.
  */
-caller?: string, service: string,
+caller?: string, caller_namespace?: string, service: string,
 /**
  * Only for operations.
  */
@@ -825,7 +968,11 @@ operation?: string, change: PresenceTransition, at: string,
 /**
  * Its rate while it was there.
  */
-per_minute: number, };
+per_minute: number,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, };
 
 export type PresenceTransition = "appeared" | "vanished";
 
@@ -848,13 +995,13 @@ export type RangeSeries = { labels: Array<KeyValue>, samples: Array<SeriesSample
 /**
  * A version that began to get traffic.
  */
-export type Release = { service: string,
+export type Release = { service: string, namespace?: string,
 /**
  * Empty if the spans name none.
  */
 environment: string, version: string,
 /**
- * Empty if the spans had no version before.
+ * The version that it replaced. Empty if the spans had no version before.
  */
 previous_version: string,
 /**
@@ -889,7 +1036,11 @@ health: Health,
 /**
  * Set if it is slower, even if it is also failing.
  */
-slowdown: LatencyShift | null, requests: number, failures: number,
+slowdown: LatencyShift | null,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, requests: number, failures: number,
 /**
  * Null without requests.
  */
@@ -919,7 +1070,55 @@ bytes_per_day?: NumberOrText,
  */
 warnings?: Array<string>, };
 
+/**
+ * What tells a service from others of its name.
+ */
+export type ScopeLabels = {
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, };
+
 export type ScopeTags = { name: string, tags: Array<string>, };
+
+/**
+ * List the environments and namespaces that have spans
+ */
+export type ScopesQuery = {
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
+
+export type ScopesResponse = {
+/**
+ * Each combination once.
+ */
+scopes: Array<ScopeLabels>,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
 
 /**
  * The event `error`, which ends the stream of a search that has failed.
@@ -957,6 +1156,10 @@ export type SeriesSample = { timestampMs: Int64, value: Double, };
  */
 export type ServiceEdge = { from: ServiceNodeId, to: ServiceNodeId,
 /**
+ * Only with `details`.
+ */
+percentiles?: LatencyPercentiles,
+/**
  * `failing` or `healthy`.
  */
 health: Health,
@@ -988,6 +1191,10 @@ name?: string,
  */
 kind?: NodeKind,
 /**
+ * Adds percentiles and operations. It needs `name`.
+ */
+details?: boolean,
+/**
  * The start of the time range; by default, an hour before its end.
  */
 start?: string,
@@ -998,7 +1205,15 @@ end?: string,
 /**
  * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
  */
-since?: string, };
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
 
 export type ServiceGraphResponse = {
 /**
@@ -1011,8 +1226,17 @@ seconds: number,
 nodes: Array<ServiceNode>,
 /**
  * Failing ones come first, then the busiest. A service's calls to itself are left out.
+ * One end of an edge may be outside the scope, and is then not among the nodes.
  */
 edges: Array<ServiceEdge>,
+/**
+ * Whether some figures are extrapolated from sampling weights.
+ */
+estimated: boolean,
+/**
+ * Set if the service, namespace, environment or tenant has no spans: what may have been meant.
+ */
+suggestion?: string,
 /**
  * Only in incomplete responses.
  */
@@ -1038,7 +1262,11 @@ health: Health,
 /**
  * Set if it is slower, even if it is also failing.
  */
-slowdown: LatencyShift | null, requests: number, failures: number,
+slowdown: LatencyShift | null,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, requests: number, failures: number,
 /**
  * Null without requests.
  */
@@ -1055,10 +1283,6 @@ export type ServiceHealthQuery = {
  */
 service?: string,
 /**
- * Only the spans of this environment.
- */
-environment?: string,
-/**
  * The start of the time range; by default, an hour before its end.
  */
 start?: string,
@@ -1069,7 +1293,15 @@ end?: string,
 /**
  * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
  */
-since?: string, };
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
 
 export type ServiceHealthResponse = {
 /**
@@ -1087,7 +1319,73 @@ operations: Array<RequestHealth>,
 /**
  * The values that `environment` can have.
  */
-environments: Array<string>, filters: UnitFilters,
+environments: Array<string>,
+/**
+ * Whether some figures are extrapolated from sampling weights.
+ */
+estimated: boolean,
+/**
+ * Set if the service, namespace, environment or tenant has no spans: what may have been meant.
+ */
+suggestion?: string,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * Get the requests, errors and latency of some nodes of the service graph over time
+ *
+ * The time range is widened to whole minutes.
+ */
+export type ServiceHistoryQuery = {
+/**
+ * The name of a node. Repeat it for several. By default, all services.
+ */
+name?: Array<string>,
+/**
+ * By default, `service`.
+ */
+kind?: NodeKind,
+/**
+ * About how many steps there are at most.
+ */
+steps?: number,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
+
+export type ServiceHistoryResponse = {
+/**
+ * The start of the first step, and then the end of each, in Unix seconds. The first and the last
+ * step may be shorter than the others.
+ */
+times: Array<number>, nodes: Array<NodeHistory>,
+/**
+ * Whether some figures are extrapolated from sampling weights.
+ */
+estimated: boolean,
 /**
  * Only in incomplete responses.
  */
@@ -1100,9 +1398,13 @@ message?: string, };
 /**
  * A service, or a peer as its callers see it.
  */
-export type ServiceNode = { unit: TrafficUnit, health: Health,
+export type ServiceNode = { unit: TrafficUnit,
 /**
- * The requests from outside the traced system.
+ * Only with `details`.
+ */
+percentiles?: LatencyPercentiles, health: Health,
+/**
+ * The requests from outside the traced system, without health checks.
  */
 entry_requests: number,
 /**
@@ -1112,16 +1414,29 @@ filter: string,
 /**
  * For a queue, the condition for the spans that consume from it.
  */
-consumer_filter?: string, kind: NodeKind, name: string, requests: number, failures: number,
+consumer_filter?: string,
+/**
+ * Only with `details`: its requests by the names of their spans. A queue has none.
+ */
+operations?: Array<RequestHealth>, kind: NodeKind, name: string,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, requests: number, failures: number,
 /**
  * Null without requests.
  */
 mean_ms: number | null, };
 
 /**
- * A queue or a database may have the name of a service.
+ * A queue or a database may have the name of a service. It is in the environment of those that use it,
+ * and has no namespace.
  */
-export type ServiceNodeId = { kind: NodeKind, name: string, };
+export type ServiceNodeId = { kind: NodeKind, name: string,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, };
 
 export type ServiceSpanCounts = { spanCount: number, errorCount?: number, };
 
@@ -1215,7 +1530,11 @@ incomplete: boolean, windows: Array<SloWindow>, query: SloFilters, tenant?: stri
 /**
  * Only if it differs from the written one.
  */
-effectiveThresholdSeconds?: number, note?: string | null, };
+effectiveThresholdSeconds?: number, note?: string | null,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, };
 
 /**
  * What the requests of an SLO are counted from.
@@ -1231,7 +1550,15 @@ window: string, good: number, total: number, burnRate: number, };
 /**
  * Get the state of all SLOs
  */
-export type SlosQuery = Record<symbol, never>;
+export type SlosQuery = {
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
 
 /**
  * The SLOs from files and those set by API.
@@ -1332,6 +1659,36 @@ retentionBytes: number | null,
 limits: { [key in string]: string }, };
 
 /**
+ * A log record, with long texts cut. The event of its span has them in full.
+ */
+export type TraceLogRecord = { span: HexSpanId, service: string,
+/**
+ * Nanoseconds since `startTimeUnixNano`; negative if the record is earlier.
+ */
+time: number,
+/**
+ * As OTLP numbers it: warnings from 13, errors from 17, and 0 if it is unknown.
+ */
+severity: number, level?: string, logger?: string,
+/**
+ * The body or, without one, the name of the event.
+ */
+message: string,
+/**
+ * The type and the message of its exception.
+ */
+exception?: string, };
+
+/**
+ * The log records of a trace, in the order of time.
+ */
+export type TraceLogs = {
+/**
+ * The first 10,000.
+ */
+records: Array<TraceLogRecord>, total: number, };
+
+/**
  * The changes that turn `base` into `compare`.
  */
 export type TracePatch = { version: string, base: PatchTrace, compare: PatchTrace, modified: Array<ModifiedSpan>, added: Array<AddedOrRemovedSpan>, removed: Array<AddedOrRemovedSpan>, stats: PatchStats, warnings: Array<string>, };
@@ -1370,15 +1727,6 @@ export type TypedValue = { type: string, value: string, };
  * An unsigned 64-bit integer as a string.
  */
 export type Uint64 = string;
-
-/**
- * For each `unit`, the TraceQL condition for the counted spans of any service.
- */
-export type UnitFilters = { requests: string,
-/**
- * Empty if all spans count.
- */
-spans: string, };
 
 export type VersionCount = { version: string, count: number, };
 

@@ -1,1 +1,0 @@
-import{a,b,c}from"./chunk-DVP2IKWY.js";import"./chunk-OMVFFCJK.js";import"./chunk-6B7KH2G7.js";import"./chunk-F7CGJOAN.js";import"./chunk-NMSSRDBW.js";import"./chunk-MBKYEE2D.js";import"./chunk-XLCLJRAS.js";import"./chunk-NHRXPABA.js";import"./chunk-MN6RLV4T.js";import"./chunk-GXOFKD72.js";import"./chunk-SQE76S5B.js";export{a as ErrorsPage,c as GroupDetails,b as GroupSummary};
