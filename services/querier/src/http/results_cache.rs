@@ -151,44 +151,52 @@ impl ResultsCache {
 #[cfg(test)]
 mod tests {
     use clew_coordinator::MissingSources;
+    use clew_runtime::clock::ManualTime;
 
     use super::*;
 
     /// Whether a request gets the response to another. Its own would have so many bytes.
     async fn is_shared(
         cache: &ResultsCache,
-        clock: &Clock,
+        time: &ManualTime,
         route: &'static str,
         max_age: Option<Duration>,
         bytes: usize,
     ) -> bool {
         let key = ResultKey::new(route, &[], &QueryParams::default(), UnixNanos(0));
         let query = async {
-            clock.sleep(Duration::from_secs(1)).await;
+            tokio::task::yield_now().await;
+            time.advance(Duration::from_secs(1));
             Ok(PartialResult { value: vec![0; bytes].into(), missing: MissingSources::default() })
         };
-        cache.get_or_run(key, clock, clock.monotonic(), max_age, query).await.unwrap().age.is_some()
+        let clock = time.clock();
+        cache
+            .get_or_run(key, &clock, clock.monotonic(), max_age, query)
+            .await
+            .unwrap()
+            .age
+            .is_some()
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn waiting_requests_share_the_next_query_but_not_the_running_one() {
-        let (cache, clock) = (ResultsCache::default(), Clock::system());
-        let requests = (0..4).map(|_| is_shared(&cache, &clock, "a", None, 1));
+        let (cache, time) = (ResultsCache::default(), ManualTime::default());
+        let requests = (0..4).map(|_| is_shared(&cache, &time, "a", None, 1));
         assert_eq!(futures::future::join_all(requests).await, [false, false, true, true]);
         assert!(cache.retained.lock().is_empty());
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn responses_are_kept_for_a_limited_time_and_size() {
-        let (cache, clock) = (ResultsCache::default(), Clock::system());
+        let (cache, time) = (ResultsCache::default(), ManualTime::default());
         let request =
-            |route| is_shared(&cache, &clock, route, Some(AGE_MAX), RETAINED_BYTES_MAX / 2);
+            |route| is_shared(&cache, &time, route, Some(AGE_MAX), RETAINED_BYTES_MAX / 2);
         for (route, expected) in
             [("a", false), ("b", false), ("a", true), ("c", false), ("a", false)]
         {
             assert_eq!(request(route).await, expected, "{route}");
         }
-        clock.sleep(AGE_MAX).await;
+        time.advance(AGE_MAX);
         assert!(!request("a").await);
     }
 }
