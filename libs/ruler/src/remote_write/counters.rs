@@ -192,6 +192,9 @@ impl CumulativeCounters {
         });
         let mut overflow: HashMap<SeriesFamily, [SeriesStats; 3]> = HashMap::new();
         for (series, cells) in by_traffic {
+            if matches!(series, RollupSeries::Call { side, .. } if side.is_by_queue()) {
+                continue;
+            }
             let last = cells.last().map_or(0, |(minute, _)| *minute);
             let since = self.admit(counts, series, last);
             let mut own: [SeriesStats; 3] = Default::default();
