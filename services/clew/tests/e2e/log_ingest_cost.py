@@ -53,7 +53,7 @@ def count_instructions(requests: list[tuple[str, bytes]]) -> int:
     with tempfile.TemporaryDirectory() as directory:
         output = Path(directory, "counts")
         valgrind = ["valgrind", "--tool=cachegrind", "--cache-sim=no", f"--cachegrind-out-file={output}"]
-        server = Clew(["querier.merge_rollups_above=0"], launcher=valgrind)
+        server = Clew(["querier.merge_rollups_above=0", "distributor.append_timeout=60s"], launcher=valgrind)
         try:
             server.start(wait=False)
             server.wait_ready(300)
