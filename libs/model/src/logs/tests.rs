@@ -1,3 +1,5 @@
+//! Records become events once each, within the cap of their trace.
+
 use std::sync::Arc;
 
 use super::*;
