@@ -61,9 +61,9 @@ def read_counters(clew: Clew) -> list[float]:
 def measure(clew: Clew, collector: Collector) -> None:
     ledger = Ledger(collector)
     for _ in range(BACKLOG):
-        assert ledger.send(ledger.batch(traces=3, spans=2))
+        assert ledger.send(ledger.batch(traces=1, spans=5))
     rounds = range(int(2 * (WARM_UP + SECONDS) / PERIOD))
-    bodies = [[ledger.batch(traces=3, spans=2).SerializeToString() for _ in rounds] for _ in range(SENDERS)]
+    bodies = [[ledger.batch(traces=1, spans=5).SerializeToString() for _ in rounds] for _ in range(SENDERS)]
     clew.start()
     while not clew.metric("clew_distributor_batches_total"):
         assert collector.process.poll() is None, collector.log.read_text()
