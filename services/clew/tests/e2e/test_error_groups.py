@@ -18,7 +18,7 @@ from test_conventions import READS, ROUNDS, get, wait_for_level
 from test_log_receiver import record, send
 from test_sampling import sampled
 
-INTERNAL, CLIENT = 1, 3
+INTERNAL, SERVER, CLIENT = 1, 2, 3
 INFO, WARN, ERROR = 9, 13, 17
 Start = Callable[..., Clew]
 
@@ -69,7 +69,8 @@ def test_groups_separate_bugs_and_only_bugs(server: Clew) -> None:
     undefined = "Cannot read properties of undefined (reading '{}')"
     rpc = '<_InactiveRpcError of RPC that terminated with:\n\tstatus = StatusCode.{}\n\tdetails = "{}"\n>'
     bugs = [
-        *[(undefined.format(name), f"TypeError\n    at {name}Of (/srv/#/cart.js:#:7)") for name in ("address", "coupon")],
+        *[(undefined.format(name), f"TypeError\n    at {name}Of (/srv/#/cart.js:#:7)")
+          for name in ("address", "coupon")],
         *[("", f"NPE\n\tat java.util.Map.of(Map.java:#)\n\tat shop.{name}.lambda$run$#({name}.java:#)")
           for name in ("Cart", "Order")],
         *[(f"Request failed with status code {code}", "at call (/srv/api.js:#:1)") for code in (401, 504)],
@@ -105,6 +106,14 @@ def test_a_failure_that_several_spans_report_counts_once(server: Clew) -> None:
     requests.send(spans)
     assert requests.counts("peer") == [("bank", 2), ("books", 149)]
     assert requests.counts("peer", peer="bank") == [("bank", 2)]
+
+
+def test_the_peer_of_an_unanswered_call_is_the_service_that_usually_answers(server: Clew) -> None:
+    requests = Requests(server)
+    answered = [requests.new(30, kind=CLIENT, status=0, rpc__service="shop.Stock") for _ in range(5)]
+    requests.send([*answered, requests.new(kind=CLIENT, rpc__service="shop.Stock")])
+    requests.send([requests.child(call, "Get", SERVER, status=0) for call in answered], service="inventory")
+    assert requests.counts("peer") == [("inventory", 1)]
 
 
 def test_environments_and_namespaces_stay_apart_and_weights_count(server: Clew) -> None:
