@@ -260,6 +260,17 @@ fn missing_requests(pair: &CandidatePair<'_>) -> Option<Consequence> {
         (CauseKind::Queue, CauseKind::MoreCalls) => {
             table.calls(effect.site)?.is_messaging.then_some(Consequence::SideEffect)
         }
+        // If the quick calls stay away, the rest look slow, but take no more time in all.
+        (CauseKind::Traffic, CauseKind::OwnTime | CauseKind::Call) => {
+            let (timeline, period) = (&table.timeline, &effect.period);
+            let [before, now] = period.totals(table.cells(effect.site));
+            let is_remainder = cause.culprit != effect.culprit
+                && pair.cause_began_first()
+                && pair.depends_on(cause.culprit, effect.culprit)
+                && ratio(now.ms, timeline.count_minutes(period.steps.clone()))
+                    <= ratio(before.ms, timeline.count_minutes(period.baseline()));
+            is_remainder.then_some(Consequence::SideEffect)
+        }
         // A service's name says more than the address at which it no longer answers.
         (CauseKind::Traffic, CauseKind::Error) if cause.culprit != effect.culprit => {
             is_refused(table, effect, cause).then_some(Consequence::Secondary)

@@ -237,6 +237,7 @@ mod tests {
     fn a_fault_may_be_over_but_an_outlier_is_none() {
         assert_eq!(find(&[(30, &[20, 20, 20])], 60.0), [(30, 33)]);
         assert_eq!(find(&[(30, &[2; 10])], 60.0), [(30, 40)]);
+        assert_eq!(find(&[(30, &[4, 12, 9, 14, 3])], 60.0), [(30, 35)]);
         assert_eq!(find(&[(52, &[50])], 60.0), []);
     }
 

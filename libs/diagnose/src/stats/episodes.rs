@@ -4,7 +4,9 @@
 use std::ops::Range;
 
 use super::{Proportion, median};
-use crate::thresholds::{BRIEF_STEPS, CLEAR_SCORE, MINOR_SHARE, RECURRENCES_MAX, TRACES_MIN};
+use crate::thresholds::{
+    BRIEF_STEPS, CLEAR_SCORE, DOUBTFUL_SCORE, MINOR_SHARE, RECURRENCES_MAX, TRACES_MIN,
+};
 
 /// The median of the chi-squared distribution with one degree of freedom.
 const CHI_SQUARED_MEDIAN: f64 = 0.455;
@@ -44,6 +46,15 @@ pub(super) fn find_episodes(counts: &[Proportion]) -> Episodes {
     }
     if episodes.closed.iter().filter(|run| run.len() <= BRIEF_STEPS).count() > RECURRENCES_MAX {
         episodes.closed.retain(|run| run.len() > BRIEF_STEPS || Some(run.start) == first);
+    }
+    // An episode begins and ends within a step. Left in a baseline, those would look like bursts.
+    let is_raised =
+        |at: usize| counts[at].hits > 1.0 && counts[at].score_over(calm, 0.0) >= DOUBTFUL_SCORE;
+    let mut previous_end = 0;
+    for run in &mut episodes.closed {
+        run.start -= usize::from(run.start > previous_end && is_raised(run.start - 1));
+        run.end += usize::from(run.end + BRIEF_STEPS < counts.len() && is_raised(run.end));
+        previous_end = run.end;
     }
     episodes
 }
