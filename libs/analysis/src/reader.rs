@@ -34,6 +34,10 @@ impl<'a> TenantReader<'a> {
         TenantReader { coordinator, tenants }
     }
 
+    pub(crate) const fn tenants(self) -> &'a [TenantId] {
+        self.tenants
+    }
+
     pub(crate) fn now(self) -> UnixNanos {
         self.coordinator.clock().now_unix()
     }
@@ -130,6 +134,15 @@ impl TenantReader<'_> {
         Ok(sum)
     }
 
+    /// Where in `range` retention has removed spans. Unlike [`Self::span_coverage`], it reads no block.
+    pub(crate) async fn expired_spans(
+        self,
+        range: RequestRange,
+        missing: &mut MissingSources,
+    ) -> Result<SpanCoverage> {
+        self.coordinator.expired_spans(self.tenants, range, missing).await
+    }
+
     /// Where in `range` retention or sampling has removed spans.
     pub(crate) async fn span_coverage(
         self,
@@ -150,6 +163,16 @@ impl<'a> TenantReader<'a> {
         extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
     ) -> Result<Vec<T>> {
         self.coordinator.scan_traces(self.tenants, ids, range, extract).await
+    }
+
+    /// The same, with the log records of the traces as events.
+    pub(crate) async fn scan_traces_with_logs<T: Send + 'static>(
+        self,
+        ids: Vec<TraceId>,
+        range: RequestRange,
+        extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
+    ) -> Result<Vec<T>> {
+        self.coordinator.scan_traces_with_logs(self.tenants, ids, range, extract).await
     }
 
     /// Prepares a uniform sample of at most `traces_max` matching traces per tenant.

@@ -94,7 +94,8 @@ impl SeriesCells {
 
     /// Approximate size in memory.
     pub(crate) fn bytes(&self) -> usize {
-        let histograms = self.stats.iter().map(|stats| stats.durations.bytes() + stats.exemplars.bytes());
+        let histograms =
+            self.stats.iter().map(|stats| stats.durations.bytes() + stats.exemplars.bytes());
         self.len() * size_of::<(u64, SeriesStats)>() + histograms.sum::<usize>()
     }
 }

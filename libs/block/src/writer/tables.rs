@@ -45,7 +45,9 @@ pub fn write_block(
     options: &BlockOptions,
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
-    write_tables(tables, None, options, BlockAssembler::new(options, meta, 0)?, &|trace| trace.split)
+    write_tables(tables, None, options, BlockAssembler::new(options, meta, 0)?, &|trace| {
+        trace.split
+    })
 }
 
 /// Completes a block with the rows of the tables, and marks the traces for which `is_split` holds.

@@ -136,6 +136,8 @@ fn partial_match_interval(piece: &Piece) -> TimeInterval {
 #[derive(Debug, Default)]
 pub(crate) struct FetchedFragments {
     pub(crate) traces: Vec<Trace>,
+    /// The merged log records of the traces, if they were asked for apart from them.
+    pub(crate) carriers: Vec<Trace>,
     pub(crate) partial_matches: Vec<Piece>,
     pub(crate) partial_match_bytes: u64,
     pub(crate) span_trees: Vec<Arc<SpanTrees>>,
