@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use clew_catalog::ObjectKey;
 use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos, inject_bug};
 use clew_proto::shard::v1::{ProbeRequest, probe_request};
 use clew_shard_client::PROBE_TRACES_MAX;
@@ -37,17 +38,14 @@ impl Shard {
         self.ready().await?;
         let epoch = self.head_epoch();
         self.cut(self.incarnation.0).await?;
-        // Such a caller takes the response as final.
-        if watermark.is_some() && !self.recent.is_complete() {
-            return Err(IngesterError::TimedOut("the filters of recent flushes"));
-        }
         let (segments, recent) = (self.head.unflushed(), self.recent.clone());
+        let flushes = watermark.map(|after| self.flushes_before_head(after)).transpose()?;
         inject_bug!("bug::probe_without_head", let segments = Vec::new());
         let now = self.deps.clock.now_unix();
         let in_memory = move || -> Result<Vec<_>, IngesterError> {
             tenants
                 .iter()
-                .map(|tenant| probe_memory(tenant, &segments, &recent, watermark, now))
+                .map(|tenant| probe_memory(tenant, &segments, &recent, flushes.as_deref(), now))
                 .collect()
         };
         let probes = self.deps.tasks.urgent().compute(in_memory).await??;
@@ -68,6 +66,18 @@ impl Shard {
         }
         Ok(may_hold)
     }
+
+    /// The flushes between a watermark and the head. Other recent filters may still have traces
+    /// that sampling has removed since.
+    fn flushes_before_head(&self, watermark: u64) -> Result<Vec<ObjectKey>, IngesterError> {
+        let (head_from, _) = self.head.oldest();
+        match self.recent.covering(self.incarnation, watermark, head_from.max(watermark)) {
+            Some(flushes) if self.recent.is_complete() => {
+                Ok(flushes.iter().map(|object| object.key).collect())
+            }
+            _ => Err(IngesterError::TimedOut("the filters of recent flushes")),
+        }
+    }
 }
 
 /// Looks at segments, recent filters and the times of older blocks. Spans pass through them in the
@@ -76,7 +86,7 @@ fn probe_memory(
     request: &probe_request::Tenant,
     segments: &[Arc<HeadSegment>],
     recent: &RecentFlushes,
-    watermark: Option<u64>,
+    only_flushes: Option<&[ObjectKey]>,
     now: UnixNanos,
 ) -> Result<TenantProbe, IngesterError> {
     let tenant = TenantId::parse(&request.tenant).map_err(|error| invalid(error.to_string()))?;
@@ -85,12 +95,15 @@ fn probe_memory(
         ids.collect::<Option<_>>().ok_or_else(|| invalid("a trace ID is invalid".to_owned()))?;
     let is_found = |id: &TraceId| {
         segments.iter().any(|segment| segment.holds(&tenant, id))
-            || recent.may_hold_after(&tenant, id, watermark.unwrap_or(0))
+            || match only_flushes {
+                Some(flushes) => recent.may_hold_in(&tenant, id, flushes),
+                None => recent.may_hold(&tenant, id),
+            }
     };
     let found: BTreeSet<TraceId> = ids.iter().copied().filter(is_found).collect();
     let mut late = Vec::new();
     if let Some(detector) =
-        LateSpanDetector::new(recent, &tenant, now).filter(|_| watermark.is_none())
+        LateSpanDetector::new(recent, &tenant, now).filter(|_| only_flushes.is_none())
     {
         for (id, trace) in ids.iter().zip(&request.traces) {
             let period = TimeInterval { start: trace.start_unix_nanos, end: trace.end_unix_nanos };

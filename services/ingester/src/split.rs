@@ -147,16 +147,14 @@ impl RecentFlushes {
         self.any_filter(tenant, |_, filter| filter.contains(trace))
     }
 
-    /// As [`RecentFlushes::may_hold`], without the flushes up to `watermark`.
-    pub(crate) fn may_hold_after(
+    /// As [`RecentFlushes::may_hold`], for some of the flushes.
+    pub(crate) fn may_hold_in(
         &self,
         tenant: &TenantId,
         trace: &TraceId,
-        watermark: u64,
+        flushes: &[ObjectKey],
     ) -> bool {
-        self.any_filter(tenant, |key, filter| {
-            key.flushed().is_none_or(|(_, through)| through > watermark) && filter.contains(trace)
-        })
+        self.any_filter(tenant, |key, filter| flushes.contains(key) && filter.contains(trace))
     }
 
     fn any_filter(
