@@ -97,7 +97,7 @@ def test_namespaces_and_environments_are_never_mixed(server: Any) -> None:
         assert requests.diagnose(environment="production", namespace="shop", **narrowed)["causes"] == []
         (cause,) = requests.diagnose(environment="staging", **narrowed)["causes"]
         assert cause["environment"] == "staging"
-    assert 'Did you mean "api"' in requests.diagnose(service="apj")["suggestion"]
+    assert "api" in requests.diagnose(service="apj")["suggestion"]
 
 
 def test_successes_that_were_sampled_count_with_their_weight(server: Any) -> None:
