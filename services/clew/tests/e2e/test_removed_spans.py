@@ -70,8 +70,13 @@ def test_counts_over_several_thinned_blocks(tenants):
     tenant.thin("keep 25% after 4s", below=600)
     assert tenant.count(f"{COUNT} by (resource.service.name) with(exemplars=false)") == (2_003, "")
     # Rollups cannot tell whether a span without a service name matches.
-    mixed = tenant.count("{ resource.service.name != nil } | count_over_time() with(exemplars=false)")
-    weighted = tenant.count("{ resource.service.name != nil } | count_over_time()", headers=STRICT)
+    named = "{ resource.service.name != nil } | count_over_time()"
+    # The last blocks may still be thinned between two queries.
+    for _ in range(20):
+        stored = tenant.stored()
+        mixed, weighted = tenant.count(f"{named} with(exemplars=false)"), tenant.count(named, headers=STRICT)
+        if tenant.stored() == stored:
+            break
     assert mixed[0] == weighted[0] == pytest.approx(2_000, rel=0.2)
     assert "estimated" in mixed[1] and "estimated" in weighted[1]
     assert tenant.count(f"{COUNT} with(extrapolate=false)")[1] == ""
