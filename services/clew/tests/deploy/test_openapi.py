@@ -58,7 +58,7 @@ def resolve(node):
 def send(server, name, values=None, body=None, headers=None):
     """Sends the request of an operation. Its parameters and body must be as described."""
     method, path, shared, operation = OPERATIONS[name]
-    base = server.otlp_http.removesuffix(path) if "servers" in SPEC["paths"][path] else server.url
+    base = server.otlp_http.removesuffix("/v1/traces") if "servers" in SPEC["paths"][path] else server.url
     values, headers = dict(values or {}), dict(headers or {})
     path = re.sub(r"\{(\w+)\}", lambda found: values.pop(found[1], "1"), path)
     content = operation.get("requestBody", {}).get("content", {})
