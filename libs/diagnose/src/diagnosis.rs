@@ -59,6 +59,8 @@ pub struct RequestMetricSeries {
 pub struct RequestOverview {
     /// The minutes that were asked about.
     pub window: Range<Minute>,
+    /// The symptom that was asked about.
+    pub about: Option<Symptom>,
     /// The one that the verdict and the figures of all requests are about, if there are several.
     pub environment: Option<Arc<str>>,
     /// Only if there are no causes, which have their own.

@@ -63,6 +63,7 @@ pub(crate) fn report(
     let has_several = table.environments.values().filter(|of| !of.cells.is_empty()).count() > 1;
     let overview = RequestOverview {
         window: query.window.clone(),
+        about: query.about,
         environment: environment.filter(|of| has_several && !of.is_empty()).cloned(),
         series: causes
             .is_empty()
@@ -204,7 +205,7 @@ fn unexplained_change(
         timeline.search(score_needed(1, SIGNIFICANCE)).run(&failures, |_| 1.0).pop().filter(
             |risen| {
                 let [before, now] = risen.period.split(&failures);
-                query.is_about(Symptom::Errors) && now.rate() >= CLEAR_GROWTH * before.rate()
+                query.about != Some(Symptom::Latency) && now.rate() >= CLEAR_GROWTH * before.rate()
             },
         );
     if let Some(risen) = risen {

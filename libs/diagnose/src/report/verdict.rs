@@ -85,6 +85,9 @@ impl Diagnosis {
         let Some(before) = before else {
             return "there were no earlier requests to compare with".to_owned();
         };
+        if self.overview.about == Some(Symptom::Traffic) {
+            return "no service has lost traffic".to_owned();
+        }
         let (figure, [from, to], noticeable) = match about {
             Symptom::Errors => (
                 "the share of failed requests".to_owned(),
