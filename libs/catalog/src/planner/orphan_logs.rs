@@ -23,12 +23,10 @@ impl CatalogState {
         now: impl AgeSource,
     ) -> bool {
         let age = now.age(object.data_at);
-        // How much later than the records their spans can reach the age of a rule.
-        let lag = options.window.saturating_add(options.settle).saturating_add(options.horizon);
         let is_due = |(tenant, logs): (&TenantId, &LogBlockMeta)| {
             logs.orphan_check.is_none_or(|last| {
-                let step = options.sampling.reached(tenant, age);
-                let is_outdated = step.is_some_and(|step| last.age < step.saturating_add(lag));
+                // Spans may arrive late, and their sampling may be delayed for any time.
+                let is_outdated = options.sampling.reached(tenant, age).is_some();
                 (is_outdated || !last.is_complete) && age > last.age.saturating_add(last.age / 2)
             })
         };
