@@ -218,7 +218,7 @@ mod tests {
                 "every span is counted where it is stored",
             ]
         );
-        let lines = explain("{ event:name = `x` } | compare({ rootName = `y` })");
+        let lines = explain("{ link.a = `x` } | compare({ rootName = `y` })");
         assert_eq!(lines[2], "traces are decoded to find matches");
         assert!(lines[3].ends_with("gathered, and counted as a whole"), "{}", lines[3]);
         assert_eq!(explain("{ false } | rate()"), ["nothing can match, so nothing is read"]);

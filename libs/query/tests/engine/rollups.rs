@@ -595,7 +595,7 @@ fn client(id: u8, peers: &[(&str, &str)]) -> Bytes {
 fn servers_without_spans_are_named_alike_everywhere() {
     let long = "ü".repeat(200);
     type Case<'a> = (&'a [(&'a str, &'a str)], Option<(&'a str, ConnectionType)>);
-    let cases: [Case<'_>; 7] = [
+    let cases: [Case<'_>; 8] = [
         (
             &[("server.address", "10.0.0.1"), ("peer.service", "mail")],
             Some(("mail", ConnectionType::Virtual)),
@@ -605,7 +605,12 @@ fn servers_without_spans_are_named_alike_everywhere() {
             Some(("carts", ConnectionType::Database)),
         ),
         (&[("db.name", ""), ("db.system", "mysql")], Some(("mysql", ConnectionType::Database))),
-        (&[("messaging.system", "kafka")], Some(("kafka", ConnectionType::Messaging))),
+        (
+            &[("messaging.system", "kafka"), ("messaging.operation", "publish")],
+            Some(("kafka", ConnectionType::Messaging)),
+        ),
+        // A command to a broker is no message.
+        (&[("messaging.system", "rabbitmq")], None),
         // If an attribute is repeated, its smallest value counts.
         (&[("peer.service", "b"), ("peer.service", "a")], Some(("a", ConnectionType::Virtual))),
         (&[("peer.service", &long)], Some((&long[..256], ConnectionType::Virtual))),

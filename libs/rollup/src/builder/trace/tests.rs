@@ -143,6 +143,8 @@ fn servers_without_spans_are_known_by_their_clients() {
         ("user to shop Virtual Server", (1, 0, 100)),
         ("shop to mails Messaging Client", (1, 0, 10)),
         ("shop to mails Messaging Server", (1, 0, 10)),
+        ("shop to mails Messaging Sent", (1, 0, 10)),
+        ("shop to mails Messaging ViaQueue", (1, 0, 0)),
         ("shop to orders Database Client", (1, 1, 28)),
         ("shop to orders Database Server", (1, 1, 28)),
     ]);
