@@ -202,17 +202,32 @@ impl SpanSearch<'_> {
         if is_home || may_be_sampled && self.objects.len() <= REMOVAL_LISTS_MAX {
             let input = InputBlock::open(bucket, object.key, entry.clone()).await?;
             let removed = input.removed(bucket).await?;
-            let search = move || {
+            let filter = move || {
+                let mut candidates = Vec::new();
                 for id in ids.iter() {
-                    if input.entry.may_hold(id) && input.block.filter().contains(id) {
-                        orphans.remove(id);
-                    } else if removed.contains(id) {
-                        orphans.entry(*id).and_modify(|cause| *cause = OrphanCause::Sampled);
+                    let Some(cause) = orphans.get_mut(id) else { continue };
+                    if removed.contains(id) {
+                        *cause = OrphanCause::Sampled;
                     }
+                    if input.entry.may_hold(id) && input.block.filter().contains(id) {
+                        candidates.push(*id);
+                    }
+                }
+                (input, candidates, orphans)
+            };
+            let (input, candidates, mut orphans) = self.compute(filter).await?;
+            if candidates.is_empty() || entry.spans == 0 {
+                return Ok(orphans);
+            }
+            // Among hundreds of filters, most IDs are a false positive of one, in every check.
+            let table = input.trace_table(bucket).await?;
+            let confirm = move || {
+                for id in candidates.iter().filter(|id| table.find(id).is_some()) {
+                    orphans.remove(id);
                 }
                 orphans
             };
-            return self.compute(search).await;
+            return self.compute(confirm).await;
         }
         if entry.splits > 0 {
             for id in self.worker.splits.split_ids(bucket, object.key, entry).await?.iter() {
