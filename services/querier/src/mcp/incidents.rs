@@ -92,7 +92,7 @@ pub(super) async fn list_error_groups(call: &ToolCall) -> Result<ToolReport, Api
         .with_notes(incomplete)
         .with_notes(sampled)
         .with_notes(found.estimated.then_some(clew_api::ESTIMATE_NOTE))
-        .with_notes(found.suggestion.clone()))
+        .with_notes(found.suggestion))
 }
 
 fn group_row(group: &ErrorGroupSummary) -> Value {
