@@ -650,7 +650,8 @@ fn servers_without_spans_are_named_alike_everywhere() {
                     panic!()
                 };
                 assert_eq!((&*client.name, &*client.namespace), ("shop", "eu"));
-                assert_eq!((stats.count, stats.nanos), (1, 2 * SECOND));
+                let nanos = if *side == CallSide::ViaQueue { 0 } else { 2 * SECOND };
+                assert_eq!((stats.count, stats.nanos), (1, nanos));
                 if *side == CallSide::Client {
                     named.push((server.name.to_string(), *connection));
                 }

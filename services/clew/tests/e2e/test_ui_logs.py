@@ -1,10 +1,11 @@
 """The logs on the trace page."""
 
-from collections.abc import Callable
+import time
 
-from harness import Clew
-from test_log_queries import send_failure
+import test_log_queries
 
 
-def test_the_logs_of_a_trace_are_listed_and_filtered(server: Clew, use: Callable[..., object]) -> None:
-    use("list", server, trace=send_failure(server))
+def test_the_logs_of_a_trace_are_listed_and_filtered(server, use, monkeypatch):
+    # The page of a service shows the last hour, however long ago the tests were collected.
+    monkeypatch.setattr(test_log_queries, "START", int(time.time()) - 900)
+    use("list", server, trace=test_log_queries.send_failure(server))

@@ -45,7 +45,7 @@ def count(server, headers, query):
 
 
 def read_totals(server, headers, metric, *labels):
-    query = f"sum by ({','.join(labels)}) (increase({metric}[1h]))"
+    query = f"sum by ({','.join(labels)}) (increase({metric}[3h]))"
     result = server.get("/prometheus/api/v1/query", headers, query=query).json()["data"]["result"]
     return {tuple(map(each["metric"].get, labels)): round(float(each["value"][1])) for each in result}
 
