@@ -19,7 +19,7 @@ from otelcol import Collector, Config
 
 SENDERS = 100
 PERIOD = 1.0
-BACKLOG = 10_000
+BACKLOG = 20_000
 WARM_UP = 5
 SECONDS = 10
 
