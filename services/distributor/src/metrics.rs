@@ -190,13 +190,13 @@ impl IngestMetrics {
     }
 
     pub(crate) fn record_rejected(&self, tenant: &TenantMetrics, reason: &str, spans: u64) {
-        self.spans_rejected.with_label_values(&[&tenant.label, reason]).inc_by(spans);
+        self.spans_rejected.with_label_values(&[tenant.label.as_str(), reason]).inc_by(spans);
     }
 
     pub(crate) fn record_redacted(&self, tenant: &TenantId, counts: &RedactionCounts) {
         let tenant = self.tenant(tenant);
         for (action, count) in counts.by_action().into_iter().filter(|(_, count)| *count > 0) {
-            self.redacted.with_label_values(&[&tenant.label, action]).inc_by(count);
+            self.redacted.with_label_values(&[tenant.label.as_str(), action]).inc_by(count);
         }
     }
 
@@ -234,13 +234,15 @@ impl IngestMetrics {
             return self.record_refused(tenant, refusal.reason());
         }
         let tenant = tenant.map_or_else(|| self.others.clone(), |tenant| self.tenant(tenant));
-        self.log_requests_refused.with_label_values(&[&tenant.label, refusal.reason()]).inc();
+        self.log_requests_refused
+            .with_label_values(&[tenant.label.as_str(), refusal.reason()])
+            .inc();
     }
 
     /// Counts a refused request, with its tenant if that is known.
     pub(crate) fn record_refused(&self, tenant: Option<&TenantId>, reason: &str) {
         let tenant = tenant.map_or_else(|| self.others.clone(), |tenant| self.tenant(tenant));
-        self.requests_refused.with_label_values(&[&tenant.label, reason]).inc();
+        self.requests_refused.with_label_values(&[tenant.label.as_str(), reason]).inc();
     }
 }
 
