@@ -24,7 +24,7 @@ use crate::thresholds::{CLEAR_GROWTH, HALF_FAILURE_MS, STEPS_ENOUGH, TRACES_ENOU
 pub(crate) struct CauseCandidate {
     pub(crate) kind: CauseKind,
     pub(crate) site: FaultSite,
-    /// The service that is blamed: at first, that of the site.
+    /// The service to blame. It is the site's service until attribution changes it.
     pub(crate) culprit: usize,
     /// The operation that is affected most.
     pub(crate) operation: Arc<str>,

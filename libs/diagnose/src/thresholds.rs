@@ -9,8 +9,8 @@ pub(crate) const SIGNIFICANCE: f64 = 0.001;
 /// The same for failures. They are searched once, and durations at about ten levels.
 pub(crate) const FAILURE_SIGNIFICANCE: f64 = 0.01;
 
-/// The same for a [drastic](DRASTIC_GROWTH) slowdown in a few minutes of data. Ranks ignore how
-/// large a change is, so a dozen samples could never pass the usual test.
+/// The same for a [drastic](DRASTIC_GROWTH) slowdown in a few minutes of data. A rank test
+/// ignores the size of a change, so a dozen samples never reach the usual significance level.
 pub(crate) const DRASTIC_SIGNIFICANCE: f64 = 0.5;
 
 /// The log-likelihood ratio that decides a single question, such as whether a fault is over. It is

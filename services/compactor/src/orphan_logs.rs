@@ -186,8 +186,8 @@ impl SpanSearch<'_> {
         probed.await.map_err(|error| CompactorError::Shard { shard, error })
     }
 
-    /// Removes the traces of which an object has spans, and notes those that it has lost to
-    /// sampling.
+    /// Drops the traces that have spans in `object` from `orphans`, and marks those that were
+    /// sampled out of it.
     async fn search_object(
         &self,
         object: &ObjectMeta,

@@ -170,19 +170,6 @@ impl DistributorHandle {
         self.accept(Signal::Traces, tenant, body, deadline).await
     }
 
-    /// Like [`DistributorHandle::push`], for an encoded `ExportLogsServiceRequest`.
-    ///
-    /// # Errors
-    /// The same, and `Invalid` if logs are turned off.
-    pub async fn push_logs(
-        &self,
-        tenant: &TenantId,
-        body: Bytes,
-        deadline: Option<Duration>,
-    ) -> Result<PushOutcome, ServiceError> {
-        self.accept(Signal::Logs, tenant, body, deadline).await
-    }
-
     async fn accept(
         &self,
         signal: Signal,

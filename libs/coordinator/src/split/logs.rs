@@ -95,7 +95,7 @@ impl QueryScope<'_> {
         }))
     }
 
-    /// The carriers of traces near the range, from all sources.
+    /// Fetches the log records of these traces from every source near the time range.
     pub(crate) async fn gather_logs(
         self,
         ids: &[TraceId],

@@ -30,7 +30,7 @@ pub enum MessageVariation {
 }
 
 impl MessageVariation {
-    /// The template of the group, given that of one of its failures.
+    /// Turns the message template of one failure into the template of its group.
     pub fn generalize(self, template: &str) -> String {
         match self {
             MessageVariation::Nothing => template.to_owned(),

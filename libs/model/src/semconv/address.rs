@@ -3,7 +3,7 @@
 /// The names of the caller's own machine. There, only the port tells servers apart.
 pub const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// An index has no more of a text, so nothing may depend on the rest.
+/// The index truncates values to this length, so counting rules must not read beyond it.
 const INDEXED_BYTES: usize = 256;
 
 /// The start of a text that every source knows.
