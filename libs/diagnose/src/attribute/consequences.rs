@@ -18,7 +18,7 @@ const MS_PER_MINUTE: f64 = 60_000.0;
 
 /// What a change is to its cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Consequence {
+enum ConsequenceKind {
     /// It is left out.
     SideEffect,
     /// It is left out, and its harm counts for the cause.
@@ -35,7 +35,7 @@ struct CandidatePair<'a> {
     effect: &'a CauseCandidate,
 }
 
-type ConsequenceRule = fn(&CandidatePair<'_>) -> Option<Consequence>;
+type ConsequenceRule = fn(&CandidatePair<'_>) -> Option<ConsequenceKind>;
 
 /// What one rule has removed explains nothing in the next, so two changes never cancel each other.
 const RULES: [ConsequenceRule; 9] = [
@@ -67,11 +67,11 @@ pub(super) fn remove_consequences(
                 (other != at && pair.is_concurrent()).then(|| Some((other, rule(&pair)?)))?
             });
             let Some((cause, consequence)) = found else { continue };
-            if consequence != Consequence::SideEffect {
+            if consequence != ConsequenceKind::SideEffect {
                 let inherited = effect.harm * (minutes(&all[cause]) / minutes(effect)).max(1.0);
                 candidates[cause].harm += inherited;
             }
-            if consequence != Consequence::Secondary {
+            if consequence != ConsequenceKind::Secondary {
                 candidates.remove(at);
             }
         }
@@ -111,7 +111,7 @@ impl CandidatePair<'_> {
 }
 
 /// A request that fails early does not make its later calls, and users who wait send fewer.
-fn lost_traffic(pair: &CandidatePair<'_>) -> Option<Consequence> {
+fn lost_traffic(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     if effect.kind != CauseKind::Traffic
         || cause.unit == CauseUnit::PerMinute
@@ -121,7 +121,7 @@ fn lost_traffic(pair: &CandidatePair<'_>) -> Option<Consequence> {
     }
     let is_failure = cause.kind == CauseKind::Error;
     if is_failure && is_refused(table, cause, effect) {
-        return (cause.culprit == effect.culprit).then_some(Consequence::Secondary);
+        return (cause.culprit == effect.culprit).then_some(ConsequenceKind::Secondary);
     }
     let is_cut_off = is_failure
         && cause.affected >= MINOR_SHARE * effect.affected
@@ -131,7 +131,7 @@ fn lost_traffic(pair: &CandidatePair<'_>) -> Option<Consequence> {
     let is_held_up = effect.each.1 > 0.0
         && effect.impact >= MAJOR_SHARE
         && pair.depends_on(effect.site.observer(), cause.culprit);
-    (is_cut_off || is_held_up).then_some(Consequence::SideEffect)
+    (is_cut_off || is_held_up).then_some(ConsequenceKind::SideEffect)
 }
 
 /// Whether the calls that fail are meant for the service that lost its traffic.
@@ -143,7 +143,7 @@ fn is_refused(table: &DiagnosisTable<'_>, failing: &CauseCandidate, drop: &Cause
 
 /// Each retry or fallback follows a failed call. A storm of retries is still reported, and comes
 /// first if they succeed: users then only notice that they take time.
-fn retries(pair: &CandidatePair<'_>) -> Option<Consequence> {
+fn retries(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     let is_storm = |more: &CauseCandidate| {
         let is_failing =
@@ -153,28 +153,28 @@ fn retries(pair: &CandidatePair<'_>) -> Option<Consequence> {
     match pair.kinds() {
         (CauseKind::Error, CauseKind::MoreCalls) if !is_storm(effect) => {
             let failed = failed_calls(table, effect.site.observer(), &effect.period);
-            accounts_for(failed, effect.affected).then_some(Consequence::SideEffect)
+            accounts_for(failed, effect.affected).then_some(ConsequenceKind::SideEffect)
         }
         (CauseKind::MoreCalls, CauseKind::Error)
             if is_storm(cause) && cause.culprit == effect.culprit =>
         {
-            (effect.impact < MINOR_SHARE).then_some(Consequence::Secondary)
+            (effect.impact < MINOR_SHARE).then_some(ConsequenceKind::Secondary)
         }
         _ => None,
     }
 }
 
 /// A request that makes many calls repeats their usual failures, and all that these lead to.
-fn repeated_failures(pair: &CandidatePair<'_>) -> Option<Consequence> {
+fn repeated_failures(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let follows = pair.kinds() == (CauseKind::MoreCalls, CauseKind::Error)
         && pair.depends_on(pair.cause.culprit, pair.effect.culprit)
         && pair.cause_began_first()
         && pair.effect.affected <= REPEATED_FAILURES_MAX * pair.cause.affected;
-    follows.then_some(Consequence::SideEffect)
+    follows.then_some(ConsequenceKind::SideEffect)
 }
 
 /// It takes time to fail, and to back off before a retry.
-fn time_to_fail(pair: &CandidatePair<'_>) -> Option<Consequence> {
+fn time_to_fail(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     if cause.kind != CauseKind::Error
         || !effect.is_slowdown()
@@ -186,11 +186,11 @@ fn time_to_fail(pair: &CandidatePair<'_>) -> Option<Consequence> {
     if !effect.site.is_call {
         failed += failed_calls(table, effect.culprit, &effect.period);
     }
-    accounts_for(failed, effect.affected).then_some(Consequence::SideEffect)
+    accounts_for(failed, effect.affected).then_some(ConsequenceKind::SideEffect)
 }
 
 /// A call that times out is the fault of whatever its server was waiting for.
-fn timeouts(pair: &CandidatePair<'_>) -> Option<Consequence> {
+fn timeouts(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     let is_delay = cause.is_slowdown() || cause.kind == CauseKind::Error;
     let is_on_path = pair.is_below_effect() || cause.site == effect.site;
@@ -203,14 +203,14 @@ fn timeouts(pair: &CandidatePair<'_>) -> Option<Consequence> {
         && cause.affected >= MINOR_SHARE * effect.affected
         && cause.delay_ms() >= MINOR_SHARE * ratio(added_ms([before, now]), now.count);
     follows.then_some(if cause.culprit == effect.culprit {
-        Consequence::Secondary
+        ConsequenceKind::Secondary
     } else {
-        Consequence::Symptom
+        ConsequenceKind::Symptom
     })
 }
 
 /// While its workers or connections wait for something slow, all requests to a service queue up.
-fn saturation(pair: &CandidatePair<'_>) -> Option<Consequence> {
+fn saturation(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, all, .. } = *pair;
     let is_delay = |of: &CauseCandidate| of.is_slowdown() || of.kind == CauseKind::Error;
     if !is_delay(cause)
@@ -235,30 +235,32 @@ fn saturation(pair: &CandidatePair<'_>) -> Option<Consequence> {
         && cause.delay_ms() >= MINOR_SHARE * effect.delay_ms()
         && (effect.is_slowdown() || workers(effect) >= OCCUPIED_WORKERS_MIN);
     follows.then_some(if effect.site.is_call {
-        Consequence::Symptom
+        ConsequenceKind::Symptom
     } else {
-        Consequence::Secondary
+        ConsequenceKind::Secondary
     })
 }
 
 /// It takes time to make more calls, and to process their results.
-fn time_to_call(pair: &CandidatePair<'_>) -> Option<Consequence> {
+fn time_to_call(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { cause, effect, .. } = *pair;
     let follows = cause.kind == CauseKind::MoreCalls
         && effect.is_slowdown()
         && [cause.site, FaultSite::visits(cause.site.observer())].contains(&effect.site)
         && cause.added_ms >= MINOR_SHARE * effect.added_ms;
-    follows.then_some(Consequence::Symptom)
+    follows.then_some(ConsequenceKind::Symptom)
 }
 
 /// Requests or messages that stay away change the shares of all others.
-fn missing_requests(pair: &CandidatePair<'_>) -> Option<Consequence> {
+fn missing_requests(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     match pair.kinds() {
-        (CauseKind::Traffic | CauseKind::Queue, CauseKind::Mix) => Some(Consequence::SideEffect),
+        (CauseKind::Traffic | CauseKind::Queue, CauseKind::Mix) => {
+            Some(ConsequenceKind::SideEffect)
+        }
         // A message that is not consumed yet counts as a call to its queue.
         (CauseKind::Queue, CauseKind::MoreCalls) => {
-            table.calls(effect.site)?.is_messaging.then_some(Consequence::SideEffect)
+            table.calls(effect.site)?.is_messaging.then_some(ConsequenceKind::SideEffect)
         }
         // If the quick calls stay away, the rest look slow, but take no more time in all.
         (CauseKind::Traffic, CauseKind::OwnTime | CauseKind::Call) => {
@@ -269,23 +271,23 @@ fn missing_requests(pair: &CandidatePair<'_>) -> Option<Consequence> {
                 && pair.depends_on(cause.culprit, effect.culprit)
                 && ratio(now.ms, timeline.count_minutes(period.steps.clone()))
                     <= ratio(before.ms, timeline.count_minutes(period.baseline()));
-            is_remainder.then_some(Consequence::SideEffect)
+            is_remainder.then_some(ConsequenceKind::SideEffect)
         }
         // A service's name says more than the address at which it no longer answers.
         (CauseKind::Traffic, CauseKind::Error) if cause.culprit != effect.culprit => {
-            is_refused(table, effect, cause).then_some(Consequence::Secondary)
+            is_refused(table, effect, cause).then_some(ConsequenceKind::Secondary)
         }
         _ => None,
     }
 }
 
 /// A backlog is what users notice of a consumer that is slow, or takes fewer messages.
-fn slow_consumer(pair: &CandidatePair<'_>) -> Option<Consequence> {
+fn slow_consumer(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { cause, effect, .. } = *pair;
     cause.backlog.as_ref()?;
     match effect.unit {
-        CauseUnit::PerMinute if effect.culprit == cause.culprit => Some(Consequence::Symptom),
+        CauseUnit::PerMinute if effect.culprit == cause.culprit => Some(ConsequenceKind::Symptom),
         _ => (effect.is_slowdown() && effect.site.observer() == cause.culprit)
-            .then_some(Consequence::Secondary),
+            .then_some(ConsequenceKind::Secondary),
     }
 }

@@ -15,7 +15,7 @@ const CHI_SQUARED_MEDIAN: f64 = 0.455;
 const ROUNDS: usize = 3;
 
 #[derive(Debug, Default)]
-pub(super) struct Episodes {
+pub(super) struct OutlierEpisodes {
     /// Those after which the rate was normal again, in ascending order.
     pub(super) closed: Vec<Range<usize>>,
     /// The start of one that lasts until the end.
@@ -28,8 +28,8 @@ pub(super) fn has_recovered([before, during]: [Proportion; 2], after: Proportion
         && during.score_over(after, 0.0) >= CLEAR_SCORE
 }
 
-pub(super) fn find_episodes(counts: &[Proportion]) -> Episodes {
-    let mut episodes = Episodes::default();
+pub(super) fn find_episodes(counts: &[Proportion]) -> OutlierEpisodes {
+    let mut episodes = OutlierEpisodes::default();
     let Some((calm, outliers)) = find_outliers(counts) else { return episodes };
     let first = counts.iter().position(|count| count.trials > 0.0);
     for (number, &at) in outliers.iter().enumerate() {
