@@ -7,6 +7,7 @@ use clew_model::TraceId;
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
 use clew_proto::query::v1::{CopyPeriodResponse, Period, SplitIdsResponse};
+use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
 
 use crate::QueryError;
@@ -25,13 +26,13 @@ impl QueryEngine {
     ///
     /// # Errors
     /// [`QueryError`] if the query is invalid or exceeds a limit.
-    pub async fn execute(
-        &self,
-        sources: &[Arc<dyn SpanSource>],
+    pub fn execute<'a>(
+        &'a self,
+        sources: &'a [Arc<dyn SpanSource>],
         query: Question,
-    ) -> Result<LeafOutcome<Answer>, QueryError> {
-        // Boxed, because the futures of some queries are large.
-        Box::pin(self.dispatch(sources, query)).await
+    ) -> BoxFuture<'a, Result<LeafOutcome<Answer>, QueryError>> {
+        // The futures of some queries are large, and every caller would compile them again.
+        Box::pin(self.dispatch(sources, query))
     }
 
     async fn dispatch(

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_runtime::Deps;
+use futures::future::BoxFuture;
 use openraft::error::{InitializeError, RaftError};
 use openraft::storage::RaftStateMachine;
 use openraft::{Config, SnapshotPolicy};
@@ -169,7 +170,12 @@ impl RaftHost {
     ///
     /// # Errors
     /// As [`RaftHost::open`].
-    pub async fn open_shard(&self, spec: GroupSpec) -> Result<ShardGroup, RaftGroupError> {
+    pub fn open_shard(&self, spec: GroupSpec) -> BoxFuture<'_, Result<ShardGroup, RaftGroupError>> {
+        // Boxed, so that openraft is compiled here, and not in every crate that polls the future.
+        Box::pin(self.start_shard(spec))
+    }
+
+    async fn start_shard(&self, spec: GroupSpec) -> Result<ShardGroup, RaftGroupError> {
         let slot = self.prepare(&spec).await?;
         let machine = ShardMachine::open(Arc::clone(&self.store), spec.group)?;
         let (state, reached, watermark) =

@@ -16,6 +16,7 @@ use clew_querier::{Querier, VersionInfo};
 use clew_raft::PeerServer;
 use clew_ring::NodeId;
 use clew_runtime::{Deps, ServiceError, TaskSpawner};
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tonic::service::{Routes, RoutesBuilder};
 
@@ -56,7 +57,12 @@ impl Server {
     ///
     /// # Errors
     /// A role cannot start.
-    pub async fn start(&self) -> Result<PublicServices, StartupError> {
+    pub fn start(&self) -> BoxFuture<'_, Result<PublicServices, StartupError>> {
+        // Boxed, so that the binary and the simulation do not each compile the roles.
+        Box::pin(self.start_roles())
+    }
+
+    async fn start_roles(&self) -> Result<PublicServices, StartupError> {
         let (config, platform) = (&self.config, &self.platform);
         let mut routes = RoutesBuilder::default();
         if let Some(host) = &self.host {
