@@ -96,7 +96,8 @@ unit: test-build ## Run the tests of the crates, including simulations of a clus
 
 .PHONY: test-build
 test-build: system
-	MAKEFLAGS= $(STEP) build .ci/cargo build $(DEV_BUILD) --bins --tests --timings
+	MAKEFLAGS= RUSTC_WRAPPER="$(or $(RUSTC_WRAPPER),$(CURDIR)/.ci/rustc)" \
+	  $(STEP) build .ci/cargo build $(DEV_BUILD) --bins --tests --timings
 
 .PHONY: msrv
 msrv: system ## Check that everything compiles with the oldest supported Rust
