@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use clew_model::otlp::view::EXACT_INTEGER_MAX;
 use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as PhysicalType};
 use parquet::data_type::{BoolType, ByteArray, ByteArrayType, DataType, DoubleType, Int64Type};
 use parquet::errors::ParquetError;
@@ -18,7 +19,7 @@ use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use parquet::schema::types::{SchemaDescriptor, Type, TypePtr};
 
 use crate::options::TimestampUnit;
-use crate::table::{ColumnType, EXACT_INTEGER_MAX, ExportColumn, ExportValue};
+use crate::table::{ColumnType, ExportColumn, ExportValue};
 
 /// The types that a selected field may get, narrowest first. JSON holds every value.
 const CANDIDATE_TYPES: [ColumnType; 5] =

@@ -7,16 +7,13 @@ use clew_model::TenantId;
 use clew_model::id::to_hex;
 use clew_model::otlp::plain_json::{format_attributes, format_value};
 use clew_model::otlp::view::{
-    AnyValueView, ScopeView, SpanView, kind, resource_attributes, status,
+    AnyValueView, EXACT_INTEGER_MAX, ScopeView, SpanView, kind, resource_attributes, status,
 };
 use clew_model::trace::SpanRecord;
 use clew_model::wire::WireError;
 
 use crate::options::{TableOptions, TimestampUnit};
 use crate::plain_json;
-
-/// A double holds all integers up to this magnitude exactly.
-pub(crate) const EXACT_INTEGER_MAX: u64 = 1 << 53;
 
 /// A span, with its values for the [`ExtraColumns`].
 #[derive(Debug, Clone)]

@@ -4,20 +4,18 @@
 //! content is hashed after redaction, because a short secret can be guessed from its hash. The
 //! hash must not change between releases: a retry can reach another distributor.
 
-use std::collections::HashMap;
-
-use clew_model::otlp::view::messages;
-use clew_model::wire::ProtobufReader;
+use clew_model::otlp::envelope::{CHILDREN, MESSAGE, RESOURCES};
+use clew_model::otlp::view::{last_field, messages};
 use twox_hash::XxHash64;
 
-use crate::envelope::{CHILDREN, HEADER, RESOURCES};
 use crate::record::LogRecordView;
 
 /// Fields of a `Span`.
-const TRACE_ID: u32 = 1;
 const SPAN_ID: u32 = 2;
-const PARENT_ID: u32 = 4;
 const EVENT: u32 = 11;
+
+/// The event of a carrier starts with its time, a tag and eight bytes.
+const EVENT_TIME_BYTES: usize = 9;
 
 /// What identifies each record of a request and cannot be read from its redacted carrier.
 #[derive(Debug, Default)]
@@ -27,14 +25,18 @@ pub struct RecordKeys(Vec<RecordKey>);
 enum RecordKey {
     /// The hash of the sender's own ID.
     Uid(u64),
-    /// The time as it was sent. Without one, the carriers of two attempts have different times.
-    Time(u64),
+    /// The hash of its trace, its span and its time as it was sent. Without a time, the carriers of
+    /// two attempts have different ones.
+    Context(u64),
 }
 
 impl RecordKeys {
     pub(crate) fn push(&mut self, record: &LogRecordView<'_>) {
         self.0.push(match record.uid {
-            b"" => RecordKey::Time(record.time),
+            b"" => RecordKey::Context(XxHash64::oneshot(
+                XxHash64::oneshot(record.time, record.trace_id),
+                record.span_id,
+            )),
             uid => RecordKey::Uid(XxHash64::oneshot(0, uid)),
         });
     }
@@ -42,44 +44,47 @@ impl RecordKeys {
     /// Sets the span IDs in the carriers that these keys came with.
     pub fn assign_ids(self, carriers: &mut [u8]) {
         let mut ids = Vec::with_capacity(self.0.len());
-        let mut keys = self.0.into_iter();
+        let (mut keys, mut hashes) = (self.0.into_iter(), Vec::new());
         for resource in messages(carriers, RESOURCES).flatten() {
-            let seed = hash_field(0, resource, HEADER);
+            let seed = hash_envelope(0, resource);
             for scope in messages(resource, CHILDREN).flatten() {
-                let seed = hash_field(seed, scope, HEADER);
-                // A loop can log the same line twice in one tick of the clock. Unlike a retry, the
-                // second one is in the same list, even after a collector has combined requests.
-                let mut occurrences: HashMap<u64, u64> = HashMap::new();
+                let seed = hash_envelope(seed, scope);
                 for (carrier, key) in messages(scope, CHILDREN).flatten().zip(&mut keys) {
-                    let id = match key {
-                        RecordKey::Uid(hash) => hash,
-                        RecordKey::Time(time) => {
-                            let hash = hash_content(seed ^ time, carrier);
-                            let occurrence = occurrences.entry(hash).or_default();
-                            *occurrence += 1;
-                            hash.wrapping_add(*occurrence)
+                    let Some(Ok(blank)) = messages(carrier, SPAN_ID).next() else { continue };
+                    let offset = blank.as_ptr().addr() - carriers.as_ptr().addr();
+                    match key {
+                        RecordKey::Uid(hash) => ids.push((hash, offset)),
+                        RecordKey::Context(hash) => {
+                            hashes.push((hash_event(seed ^ hash, carrier), offset))
                         }
-                    };
-                    let blank = messages(carrier, SPAN_ID).flatten().next();
-                    ids.extend(
-                        blank.map(|blank| (blank.as_ptr().addr() - carriers.as_ptr().addr(), id)),
-                    );
+                    }
                 }
+                number_repetitions(&mut hashes);
+                ids.append(&mut hashes);
             }
         }
-        for (offset, id) in ids {
+        for (id, offset) in ids {
             carriers[offset..offset + 8].copy_from_slice(&id.max(1).to_be_bytes());
         }
     }
 }
 
-/// Hashes everything but the times.
-fn hash_content(seed: u64, carrier: &[u8]) -> u64 {
-    let ids = hash_field(hash_field(seed, carrier, TRACE_ID), carrier, PARENT_ID);
-    let fields = messages(carrier, EVENT).flatten().flat_map(ProtobufReader::new).flatten();
-    fields.filter_map(|field| field.bytes().ok()).fold(ids, XxHash64::oneshot)
+/// Makes equal hashes consecutive. A loop can log the same line twice in one tick of the clock. Unlike
+/// a retry, the second one is in the same list, even after a collector has combined requests.
+fn number_repetitions(hashes: &mut [(u64, usize)]) {
+    hashes.sort_unstable();
+    let mut unused = 0;
+    for (hash, _) in hashes {
+        *hash = unused.max(*hash);
+        unused = hash.wrapping_add(1);
+    }
 }
 
-fn hash_field(seed: u64, message: &[u8], number: u32) -> u64 {
-    messages(message, number).flatten().fold(seed, XxHash64::oneshot)
+/// Hashes everything but its time.
+fn hash_event(seed: u64, carrier: &[u8]) -> u64 {
+    XxHash64::oneshot(seed, last_field(carrier, EVENT).get(EVENT_TIME_BYTES..).unwrap_or_default())
+}
+
+fn hash_envelope(seed: u64, envelope: &[u8]) -> u64 {
+    messages(envelope, MESSAGE).flatten().fold(seed, XxHash64::oneshot)
 }

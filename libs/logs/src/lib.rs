@@ -4,12 +4,12 @@
 //! [`translate`] makes the carriers, and [`RecordKeys::assign_ids`] gives them their IDs after
 //! redaction. Texts are passed on as bytes: the scan repairs or rejects what is invalid.
 
-mod envelope;
 mod identity;
 mod record;
 mod severity;
 mod translate;
 
 pub use identity::RecordKeys;
+pub use record::LogRecordView;
 pub use severity::Severity;
 pub use translate::{TranslatedLogs, TranslationOptions, translate, translated_len_max};

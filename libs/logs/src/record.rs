@@ -1,28 +1,30 @@
 //! Reads a `LogRecord`, and writes it as the event of a span.
 
+use clew_model::TraceId;
 use clew_model::logs::{
     DEFAULT_EVENT_NAME, ERROR_SEVERITY, LEVEL, LOGGER, MESSAGE, SEVERITY_NUMBER,
 };
 use clew_model::otlp::AnyValueView;
-use clew_model::otlp::view::messages;
-use clew_model::otlp::writer::{EncodeValue, RawString};
+use clew_model::otlp::view::{last_field, messages, parse_short_key_value};
+use clew_model::otlp::writer::{EncodeValue, RawString, put_attributes};
 use clew_model::translated::logs::{DISPLACED_PREFIX, SEVERITY_TEXT};
 use clew_model::wire::{
-    ProtobufReader, WireError, begin_message, end_message, put_bytes_field, put_fixed64_field,
-    put_varint_field,
+    ProtobufReader, WireError, put_bytes_field, put_fixed64_field, put_varint_field,
 };
 
 use crate::severity::Severity;
 
+const TIME: u32 = 1;
+const OBSERVED_TIME: u32 = 11;
 const RECORD_ATTRIBUTES: u32 = 6;
 const EVENT_ATTRIBUTES: u32 = 3;
 
 /// The fields of a `LogRecord`. Those that were not sent are empty or zero.
 #[derive(Default)]
-pub(crate) struct LogRecordView<'a> {
+pub struct LogRecordView<'a> {
     raw: &'a [u8],
-    pub(crate) trace_id: &'a [u8],
-    pub(crate) span_id: &'a [u8],
+    pub trace_id: &'a [u8],
+    pub span_id: &'a [u8],
     /// When it was logged, or else when it was observed.
     pub(crate) time: u64,
     pub(crate) severity: Option<Severity>,
@@ -37,24 +39,29 @@ pub(crate) struct LogRecordView<'a> {
 }
 
 impl<'a> LogRecordView<'a> {
-    pub(crate) fn parse(raw: &'a [u8]) -> Result<LogRecordView<'a>, WireError> {
+    /// The numbers of the fields with its times.
+    pub const TIMES: [u32; 2] = [TIME, OBSERVED_TIME];
+
+    /// # Errors
+    /// [`WireError`] if the bytes are not a log record.
+    pub fn parse(raw: &'a [u8]) -> Result<LogRecordView<'a>, WireError> {
         let mut record = LogRecordView { raw, ..LogRecordView::default() };
         let mut observed = 0;
-        for field in ProtobufReader::new(raw) {
-            let field = field?;
+        let mut fields = ProtobufReader::new(raw);
+        while let Some(field) = fields.next_field()? {
             match field.number {
-                1 => record.time = field.fixed64()?,
+                TIME => record.time = field.fixed64()?,
                 2 => record.severity = Severity::from_number(field.varint()?),
                 3 => record.severity_text = field.bytes()?,
                 5 => record.body = field.bytes()?,
-                RECORD_ATTRIBUTES => match split_attribute(field.bytes()?)? {
-                    (b"log.record.uid", value) => record.uid = last_bytes(value, 1)?,
+                RECORD_ATTRIBUTES => match split_attribute(field.bytes()?) {
+                    (b"log.record.uid", value) => record.uid = last_field(value, 1),
                     (key, _) => record.has_exception |= key.starts_with(b"exception."),
                 },
                 7 => record.dropped_attributes = field.varint()?,
                 9 => record.trace_id = field.bytes()?,
                 10 => record.span_id = field.bytes()?,
-                11 => observed = field.fixed64()?,
+                OBSERVED_TIME => observed = field.fixed64()?,
                 12 => record.event_name = field.bytes()?,
                 _ => {}
             }
@@ -64,6 +71,16 @@ impl<'a> LogRecordView<'a> {
         }
         record.severity = record.severity.or_else(|| Severity::from_name(record.severity_text));
         Ok(record)
+    }
+
+    /// The checked trace ID.
+    pub fn trace(&self) -> Option<TraceId> {
+        TraceId::from_wire(self.trace_id)
+    }
+
+    /// Whether it has a field that no span or metric could have. Protobuf does not name its types.
+    pub fn is_unambiguous(&self) -> bool {
+        self.time != 0 || self.severity.is_some() || self.trace().is_some()
     }
 
     pub(crate) fn is_error(&self) -> bool {
@@ -91,20 +108,15 @@ impl<'a> LogRecordView<'a> {
             (SEVERITY_TEXT, &RawString(self.severity_text), has_own_text),
             (LOGGER, &RawString(logger), !logger.is_empty()),
         ];
-        let present = || fields.iter().filter(|(.., is_present)| *is_present);
-        for (key, value, _) in present() {
-            put_attribute(out, key.as_bytes(), *value);
-        }
+        let present = fields.iter().filter(|(.., is_present)| *is_present);
+        put_attributes(out, EVENT_ATTRIBUTES, present.map(|&(key, value, _)| (key, value)));
         for attribute in messages(self.raw, RECORD_ATTRIBUTES).flatten() {
-            match split_attribute(attribute) {
-                Ok((key, value)) if present().any(|(taken, ..)| taken.as_bytes() == key) => {
-                    put_attribute(
-                        out,
-                        &[DISPLACED_PREFIX.as_bytes(), key].concat(),
-                        &EncodedValue(value),
-                    );
-                }
-                _ => put_bytes_field(out, EVENT_ATTRIBUTES, attribute),
+            let (key, value) = split_attribute(attribute);
+            if fields.iter().any(|(taken, _, is_present)| *is_present && taken.as_bytes() == key) {
+                let key = [DISPLACED_PREFIX.as_bytes(), key].concat();
+                put_attributes(out, EVENT_ATTRIBUTES, [(key, EncodedValue(value))]);
+            } else {
+                put_bytes_field(out, EVENT_ATTRIBUTES, attribute);
             }
         }
         if self.dropped_attributes > 0 {
@@ -122,21 +134,7 @@ impl EncodeValue for EncodedValue<'_> {
     }
 }
 
-fn put_attribute(out: &mut Vec<u8>, key: &[u8], value: &dyn EncodeValue) {
-    let pair = begin_message(out, EVENT_ATTRIBUTES);
-    put_bytes_field(out, 1, key);
-    let start = begin_message(out, 2);
-    value.encode_value(out);
-    end_message(out, start);
-    end_message(out, pair);
-}
-
-/// The key and the encoded value of a `KeyValue`.
-fn split_attribute(raw: &[u8]) -> Result<(&[u8], &[u8]), WireError> {
-    Ok((last_bytes(raw, 1)?, last_bytes(raw, 2)?))
-}
-
-/// The content of a singular field, of which the last occurrence counts.
-pub(crate) fn last_bytes(message: &[u8], number: u32) -> Result<&[u8], WireError> {
-    messages(message, number).try_fold(&[][..], |_, next| next)
+/// The key and the encoded value of a `KeyValue`. The scan rejects the carrier of a broken one.
+fn split_attribute(raw: &[u8]) -> (&[u8], &[u8]) {
+    parse_short_key_value(raw).unwrap_or_else(|| (last_field(raw, 1), last_field(raw, 2)))
 }

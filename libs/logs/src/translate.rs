@@ -2,14 +2,14 @@
 //! for spans, so only the records change.
 
 use clew_model::logs::LogCarrier;
-use clew_model::otlp::view::messages;
+use clew_model::otlp::envelope::{CHILDREN, MESSAGE, RESOURCES, SCHEMA_URL};
+use clew_model::otlp::view::{last_field, messages};
 use clew_model::otlp::{RejectReason, Rejections};
 use clew_model::wire::{ProtobufReader, WireError, begin_message, end_message, put_bytes_field};
 use clew_model::{SpanId, TraceId, UnixNanos};
 
-use crate::envelope::{CHILDREN, HEADER, RESOURCES, SCHEMA_URL};
 use crate::identity::RecordKeys;
-use crate::record::{LogRecordView, last_bytes};
+use crate::record::LogRecordView;
 use crate::severity::Severity;
 
 /// The IDs, times, names and lengths that a carrier adds to a record, at most.
@@ -35,6 +35,8 @@ pub struct TranslatedLogs {
     /// An encoded `TracesData`, in which all span IDs are still zero.
     pub carriers: Vec<u8>,
     pub keys: RecordKeys,
+    /// For each carrier, how many bytes longer it is than its record.
+    pub growth: Vec<isize>,
     pub rejected: Rejections,
 }
 
@@ -73,7 +75,7 @@ pub fn translate(
 
 /// Bridges from logging libraries name the scope after the logger. The scan rejects a broken scope.
 fn logger_name(scope_logs: &[u8]) -> &[u8] {
-    last_bytes(scope_logs, HEADER).and_then(|scope| last_bytes(scope, 1)).unwrap_or_default()
+    last_field(last_field(scope_logs, MESSAGE), 1)
 }
 
 struct LogTranslator {
@@ -101,7 +103,7 @@ impl LogTranslator {
             match field.number {
                 _ if self.is_too_large() => break,
                 CHILDREN => add_child(self, field.bytes()?)?,
-                HEADER | SCHEMA_URL => {
+                MESSAGE | SCHEMA_URL => {
                     put_bytes_field(&mut self.out.carriers, field.number, field.bytes()?)
                 }
                 _ => {}
@@ -112,7 +114,7 @@ impl LogTranslator {
     }
 
     fn add_record(&mut self, raw: &[u8], logger: &[u8]) {
-        let TranslatedLogs { carriers, keys, rejected } = &mut self.out;
+        let TranslatedLogs { carriers, keys, growth, rejected } = &mut self.out;
         let record = match LogRecordView::parse(raw) {
             Ok(record) => record,
             Err(error) => {
@@ -135,7 +137,9 @@ impl LogTranslator {
             event: &self.event,
         };
         let start = begin_message(carriers, CHILDREN);
+        let before = carriers.len();
         carrier.encode_into(carriers);
+        growth.push((carriers.len() - before).cast_signed() - raw.len().cast_signed());
         end_message(carriers, start);
         keys.push(&record);
     }
@@ -159,6 +163,5 @@ fn check_record(
     if !matches!(record.span_id.len(), 0 | 8) {
         return Err((RejectReason::InvalidSpanId, "a span ID must have 8 bytes or be absent"));
     }
-    TraceId::from_wire(record.trace_id)
-        .ok_or((RejectReason::InvalidTraceId, "a trace ID must have 16 bytes"))
+    record.trace().ok_or((RejectReason::InvalidTraceId, "a trace ID must have 16 bytes"))
 }

@@ -2,6 +2,7 @@
 //! `trace/v1/trace.proto`, `common/v1/common.proto`, `resource/v1/resource.proto`), checks and
 //! regrouping of requests, and the two JSON forms.
 
+pub mod envelope;
 pub mod json;
 mod nested;
 pub mod plain_json;
@@ -12,7 +13,6 @@ pub mod to_protobuf;
 pub mod view;
 pub mod writer;
 
-pub(crate) mod envelope;
 mod ignored;
 mod schema;
 mod signal;

@@ -9,6 +9,7 @@
 //!
 //! Redaction runs before validation, so malformed parts are copied unchanged and rejected later.
 
+mod detect;
 mod json_text;
 mod mask;
 mod matcher;
@@ -18,6 +19,7 @@ mod rule;
 mod rules;
 mod translated;
 
+pub use detect::{SecretKind, find_secret, is_secret_name};
 pub use rewrite::{GROWTH_MAX, RedactedRequest, RedactionCounts};
 pub use rule::{KEY_BYTES_MIN, RULES_MAX, RedactionRuleError};
 pub use rules::{RedactionRuleSet, TenantRedactionRules};

@@ -8,6 +8,7 @@ use std::ops::Range;
 use aws_lc_rs::hmac;
 use clew_model::id::to_hex;
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
+use clew_model::otlp::view::last_field;
 use clew_model::wire::{
     ProtobufField, ProtobufReader, WireValue, begin_message, end_message, put_bytes_field,
 };
@@ -15,7 +16,7 @@ use clew_model::wire::{
 use crate::presets::{find_credential_start, is_credential_header};
 use crate::rule::RedactionAction;
 use crate::rules::TenantRedactionRules;
-use crate::translated::{SpanProtocol, last_field, original_name, strictest};
+use crate::translated::{SpanProtocol, original_name, strictest};
 
 /// A rewritten request is at most this many times as long as the original.
 pub const GROWTH_MAX: usize = 3;
@@ -24,13 +25,13 @@ pub const GROWTH_MAX: usize = 3;
 const DEPTH_MAX: u32 = VALUE_DEPTH_MAX + 1;
 
 /// The replacement for a secret.
-const MASKED: &str = "***";
+pub(crate) const MASKED: &str = "***";
 
 /// Appended to a truncated string.
 const ELLIPSIS: &str = "…";
 
 /// Number of hash bytes that are kept: enough to distinguish values.
-const HASH_BYTES: usize = 8;
+pub(crate) const HASH_BYTES: usize = 8;
 
 /// The field numbers of `KeyValue`.
 const KEY: u32 = 1;

@@ -1,7 +1,7 @@
 //! Where translations from Jaeger and Zipkin put the values of tags: under other names, and into
 //! fields of OTLP. A rule for the tag applies there, too. If several do, the strictest wins.
 
-use clew_model::otlp::view::messages;
+use clew_model::otlp::view::{last_field, messages};
 use clew_model::semconv::SERVICE_NAME;
 use clew_model::translated::{jaeger, logs, otel, zipkin};
 
@@ -110,11 +110,6 @@ impl FieldRules {
             self.error.filter(|_| protocol == SpanProtocol::Zipkin),
         )
     }
-}
-
-/// The content of a length-delimited field, or nothing.
-pub(crate) fn last_field(message: &[u8], number: u32) -> &[u8] {
-    messages(message, number).map_while(Result::ok).last().unwrap_or_default()
 }
 
 /// Compares bytes, because invalid UTF-8 is only repaired after redaction.

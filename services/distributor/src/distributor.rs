@@ -130,7 +130,7 @@ impl Distributor {
             let over_grpc = post(move |ingest, request| export_if_grpc(signal, ingest, request));
             router = router
                 .route(
-                    http::path(signal),
+                    signal.path(),
                     over_http.fallback(misdirected::refuse_method).layer(cors.clone()),
                 )
                 .route(grpc::path(signal), over_grpc);

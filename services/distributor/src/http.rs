@@ -21,17 +21,10 @@ use crate::push::{BodyFormat, PushOutcome, PushRequest};
 use crate::uploads::UploadSender;
 use crate::{response, tenant};
 
-pub(crate) const fn path(signal: Signal) -> &'static str {
-    match signal {
-        Signal::Traces => "/v1/traces",
-        Signal::Logs => "/v1/logs",
-    }
-}
-
 /// The longest content type shown to the client, in bytes.
 pub(crate) const TYPE_BYTES_MAX: usize = 128;
 
-/// Handles a POST to [`path`].
+/// Handles a POST to [`Signal::path`].
 pub(crate) async fn export(
     signal: Signal,
     State(ingest): State<Arc<IngestContext>>,

@@ -6,25 +6,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use clew_model::otlp::envelope::{CHILDREN, RESOURCES, envelope_len, put_message, put_schema_url};
 use clew_model::otlp::request::ScannedSpan;
 use clew_model::otlp::{ScannedRequest, Signal};
 use clew_model::wire::{bytes_field_len, put_bytes_field, put_len_header};
-use clew_proto::shard::v1::{Batch, ShardBatch};
+use clew_proto::shard::v1::{Batch, ReceivedSizes, ShardBatch};
 use hashbrown::HashMap;
 use zstd::bulk::Compressor;
 
 use crate::append::{AcceptedRequest, PendingPart, PendingRequest};
 use crate::error::PushError;
+use crate::request_sizes::RequestSizes;
 use crate::router::LeaderNode;
 
 /// A low level: the distributor is CPU-bound, and higher levels gain little.
 const ZSTD_LEVEL: i32 = 1;
-
-/// Field numbers. `ResourceSpans` and `ScopeSpans` have the same layout.
-const RESOURCE_SPANS: u32 = 1;
-const MESSAGE: u32 = 1;
-const CHILDREN: u32 = 2;
-const SCHEMA_URL: u32 = 3;
 
 thread_local! {
     /// Creating a context costs as much as compressing a small batch.
@@ -93,7 +89,7 @@ struct PlannedBatch {
 pub(crate) fn pack_requests(pending: Vec<PendingRequest>, bytes_max: usize) -> Vec<PackedBatch> {
     let (requests, parts): (Vec<_>, Vec<_>) =
         pending.into_iter().map(|pending| (pending.request, pending.parts)).unzip();
-    let mut encoder = BatchEncoder::new(requests.iter().map(|request| &request.scan));
+    let mut encoder = BatchEncoder::new(&requests);
     let mut packed = Vec::new();
     for planned in plan_batches(&requests, parts, bytes_max) {
         let made = make_batch(&planned, &requests, &mut encoder);
@@ -153,7 +149,7 @@ fn make_batch(
     let first = &requests[planned.parts[0].0];
     let parts = || planned.parts.iter().map(|(at, pending)| (*at, pending.part.spans.as_slice()));
     let uncompressed = BatchReservation::new(first, planned.raw_bytes)?;
-    let encoded = encoder.encode(parts());
+    let (encoded, received_sizes) = encoder.encode(parts());
     let raw_bytes = encoded.len() as u64;
     let traces =
         compress(&encoded).map_err(|error| PushError::Internal(format!("zstd: {error}")))?;
@@ -170,6 +166,7 @@ fn make_batch(
         generation: planned.key.generation,
         fallback: planned.key.fallback,
         logs: first.signal == Signal::Logs,
+        received_sizes: Some(received_sizes),
     };
     Ok((batch, reservation))
 }
@@ -202,17 +199,7 @@ struct SpanEnvelope<'a> {
 impl SpanEnvelope<'_> {
     /// The length of its `ResourceSpans` or `ScopeSpans`, with children of this length.
     fn len_with(&self, children: usize) -> usize {
-        let field_len = |number, bytes: &[u8]| match bytes.len() {
-            0 => 0,
-            length => bytes_field_len(number, length),
-        };
-        field_len(MESSAGE, self.message) + children + field_len(SCHEMA_URL, self.schema_url)
-    }
-}
-
-fn put_unless_empty(out: &mut Vec<u8>, number: u32, bytes: &[u8]) {
-    if !bytes.is_empty() {
-        put_bytes_field(out, number, bytes);
+        envelope_len(self.message, self.schema_url) + children
     }
 }
 
@@ -239,11 +226,22 @@ struct NumberedSpan<'a> {
     resource: usize,
     scope: usize,
     bytes: &'a [u8],
+    envelope_bytes: u32,
+    record_bytes: u32,
+}
+
+fn received_sizes(spans: &[NumberedSpan<'_>]) -> ReceivedSizes {
+    let records = spans.iter().map(|span| span.record_bytes).take_while(|bytes| *bytes > 0);
+    let firsts = (0u32..).zip(spans).filter(|(_, span)| span.envelope_bytes > 0);
+    let (envelope_spans, envelope_bytes) =
+        firsts.map(|(at, span)| (at, span.envelope_bytes)).unzip();
+    ReceivedSizes { envelope_spans, envelope_bytes, record_bytes: records.collect() }
 }
 
 /// One request, and the numbers of those of its resources and scopes that were used so far.
 struct NumberedRequest<'a> {
     scan: &'a ScannedRequest,
+    sizes: &'a RequestSizes,
     resources: Vec<Option<usize>>,
     scopes: Vec<Option<usize>>,
 }
@@ -257,11 +255,12 @@ struct BatchEncoder<'a> {
 }
 
 impl<'a> BatchEncoder<'a> {
-    fn new(scans: impl Iterator<Item = &'a ScannedRequest>) -> BatchEncoder<'a> {
-        let requests = scans.map(|scan| NumberedRequest {
-            scan,
-            resources: vec![None; scan.resources.len()],
-            scopes: vec![None; scan.scopes.len()],
+    fn new(requests: &'a [Arc<AcceptedRequest>]) -> BatchEncoder<'a> {
+        let requests = requests.iter().map(|request| NumberedRequest {
+            scan: &request.scan,
+            sizes: &request.sizes,
+            resources: vec![None; request.scan.resources.len()],
+            scopes: vec![None; request.scan.scopes.len()],
         });
         let (resources, scopes) = Default::default();
         BatchEncoder { requests: requests.collect(), resources, scopes }
@@ -279,33 +278,43 @@ impl<'a> BatchEncoder<'a> {
             let sent = &scan.scopes[scope];
             self.scopes.intern(resource, &sent.message, &sent.schema_url)
         });
-        NumberedSpan { resource, scope, bytes: scan.span_bytes(span) }
+        NumberedSpan {
+            resource,
+            scope,
+            bytes: scan.span_bytes(span),
+            envelope_bytes: request.sizes.envelope_bytes(span),
+            record_bytes: request.sizes.record_bytes(span),
+        }
     }
 
     /// Encodes spans, given with the positions of their requests. Those of a scope keep their order.
-    fn encode<'s>(&mut self, parts: impl Iterator<Item = (usize, &'s [ScannedSpan])>) -> Vec<u8> {
+    fn encode<'s>(
+        &mut self,
+        parts: impl Iterator<Item = (usize, &'s [ScannedSpan])>,
+    ) -> (Vec<u8>, ReceivedSizes) {
         let mut spans = Vec::new();
         for (position, part) in parts {
             spans.extend(part.iter().map(|span| self.number_span(position, span)));
         }
         spans.sort_by_key(|span| (span.resource, span.scope));
-        let runs = || spans.chunk_by(|a, b| a.resource == b.resource);
-        let length = runs().map(|run| bytes_field_len(RESOURCE_SPANS, self.resource_len(run)));
+        let runs = spans.chunk_by(|a, b| a.resource == b.resource);
+        let runs = Vec::from_iter(runs.map(|run| (run, self.resource_len(run))));
+        let length = runs.iter().map(|(_, length)| bytes_field_len(RESOURCES, *length));
         let mut out = Vec::with_capacity(length.sum());
-        for run in runs() {
+        for (run, length) in runs {
             let resource = self.resources.envelopes[run[0].resource];
-            put_len_header(&mut out, RESOURCE_SPANS, self.resource_len(run));
-            put_unless_empty(&mut out, MESSAGE, resource.message);
+            put_len_header(&mut out, RESOURCES, length);
+            put_message(&mut out, resource.message);
             for run in run.chunk_by(|a, b| a.scope == b.scope) {
                 let scope = self.scopes.envelopes[run[0].scope];
                 put_len_header(&mut out, CHILDREN, self.scope_len(run));
-                put_unless_empty(&mut out, MESSAGE, scope.message);
+                put_message(&mut out, scope.message);
                 run.iter().for_each(|span| put_bytes_field(&mut out, CHILDREN, span.bytes));
-                put_unless_empty(&mut out, SCHEMA_URL, scope.schema_url);
+                put_schema_url(&mut out, scope.schema_url);
             }
-            put_unless_empty(&mut out, SCHEMA_URL, resource.schema_url);
+            put_schema_url(&mut out, resource.schema_url);
         }
-        out
+        (out, received_sizes(&spans))
     }
 
     /// The length of the `ResourceSpans` of a run of spans with one resource.

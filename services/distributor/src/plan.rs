@@ -2,12 +2,13 @@
 //!
 //! No allocation per span: spans are positions in the request's body.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use clew_model::TraceId;
 use clew_model::otlp::ScannedRequest;
 use clew_model::otlp::request::ScannedSpan;
 use clew_ring::{CandidateShards, ShardId};
+use hashbrown::HashMap;
 
 use crate::router::LeaderNode;
 

@@ -3,15 +3,9 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
+use clew_model::otlp::envelope::{CHILDREN, MESSAGE, RESOURCES, SCHEMA_URL};
 use clew_model::otlp::view::messages;
 use clew_model::wire::{ProtobufReader, WireError};
-
-/// Field number of the resource or scope in `ResourceSpans` and `ScopeSpans`.
-const MESSAGE: u32 = 1;
-/// Field number of the children in `TracesData` (1), `ResourceSpans` and `ScopeSpans` (2).
-const CHILDREN: u32 = 2;
-/// Field number of the schema URL.
-const SCHEMA_URL: u32 = 3;
 
 /// The resource and scope of a group of spans.
 #[derive(Debug)]
@@ -27,6 +21,9 @@ pub(super) struct ResourceScopeRef<'a> {
 pub(super) struct BatchedSpan {
     pub(super) bytes: Range<usize>,
     pub(super) frame: usize,
+    /// See [`SpanBatch::set_received_sizes`](super::SpanBatch::set_received_sizes).
+    pub(super) envelope_bytes: u32,
+    pub(super) record_bytes: u32,
 }
 
 /// All spans of a buffer.
@@ -42,7 +39,7 @@ pub(super) struct BatchLayout<'a> {
 /// [`WireError`] when a message that holds spans is damaged.
 pub(super) fn read_batch_layout(body: &[u8]) -> Result<BatchLayout<'_>, WireError> {
     let mut frames = BatchLayout::default();
-    for resource_spans in messages(body, 1) {
+    for resource_spans in messages(body, RESOURCES) {
         let raw = resource_spans?;
         let (resource, resource_schema_url) = read_envelope(raw)?;
         for scope_spans in messages(raw, CHILDREN) {
@@ -52,7 +49,7 @@ pub(super) fn read_batch_layout(body: &[u8]) -> Result<BatchLayout<'_>, WireErro
             let spans_before = frames.spans.len();
             for span in messages(raw, CHILDREN) {
                 let bytes = range_in(body, span?);
-                frames.spans.push(BatchedSpan { bytes, frame });
+                frames.spans.push(BatchedSpan { bytes, frame, envelope_bytes: 0, record_bytes: 0 });
             }
             if frames.spans.len() > spans_before {
                 frames.frames.push(ResourceScopeRef {

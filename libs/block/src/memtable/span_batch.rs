@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use clew_model::TraceId;
-use clew_model::otlp::view::messages;
+use clew_model::otlp::view::last_field;
 
 use super::batch_layout::{BatchLayout, BatchedSpan, ResourceScopeRef, read_batch_layout};
 use crate::error::BlockError;
@@ -19,6 +19,7 @@ pub struct SpanBatch<'a> {
     pub(super) spans: Vec<BatchedSpan>,
     /// The size of these spans, with their share of resources and scopes.
     pub(super) bytes: usize,
+    pub(super) has_received_sizes: bool,
 }
 
 impl<'a> SpanBatch<'a> {
@@ -26,7 +27,30 @@ impl<'a> SpanBatch<'a> {
     /// [`BlockError::NotOtlp`] when the bytes cannot be split into spans.
     pub fn parse(body: &'a [u8]) -> Result<SpanBatch<'a>, BlockError> {
         let BatchLayout { frames, spans } = read_batch_layout(body)?;
-        Ok(SpanBatch { body, frames: Rc::new(frames), spans, bytes: body.len() })
+        Ok(SpanBatch {
+            body,
+            frames: Rc::new(frames),
+            spans,
+            bytes: body.len(),
+            has_received_sizes: false,
+        })
+    }
+
+    /// Says in which sizes it has arrived, so that it counts as [usage](super::SpanTable::usage).
+    /// `envelopes` has the position of the first span of each resource that was sent, with the bytes of
+    /// that resource and its scopes. `records` has the size of the record of each carrier.
+    pub fn set_received_sizes(
+        &mut self,
+        envelopes: impl IntoIterator<Item = (u32, u32)>,
+        records: &[u32],
+    ) {
+        self.has_received_sizes = true;
+        for (at, bytes) in envelopes {
+            if let Some(span) = self.spans.get_mut(at as usize) {
+                span.envelope_bytes = bytes;
+            }
+        }
+        self.spans.iter_mut().zip(records).for_each(|(span, bytes)| span.record_bytes = *bytes);
     }
 
     pub fn is_empty(&self) -> bool {
@@ -43,11 +67,11 @@ impl<'a> SpanBatch<'a> {
         let spans: Vec<_> = self.spans.extract_if(.., is_moved).collect();
         let bytes = self.bytes.saturating_mul(size(&spans)) / total.max(1);
         self.bytes -= bytes;
-        SpanBatch { body, frames: Rc::clone(&self.frames), spans, bytes }
+        SpanBatch { body, frames: Rc::clone(&self.frames), spans, bytes, ..*self }
     }
 }
 
 /// If the field is repeated, the last one counts, as protobuf requires.
 fn trace_id(span: &[u8]) -> Option<TraceId> {
-    messages(span, TRACE_ID).map_while(Result::ok).last().and_then(TraceId::from_wire)
+    TraceId::from_wire(last_field(span, TRACE_ID))
 }

@@ -7,7 +7,7 @@ use hashbrown::HashTable;
 
 use super::budget::LookupBudget;
 use super::query::TextQuery;
-use super::tokenizer::{HEX_PLACEHOLDER, OPAQUE_PLACEHOLDER, TokenIter, word_length};
+use super::tokenizer::{HEX_PLACEHOLDER, OPAQUE_PLACEHOLDER, TokenIter, is_word_char, word_length};
 use super::{MatchCertainty, TextPattern};
 use crate::encoding::codec::to_u32;
 use crate::encoding::hash::hash64;
@@ -42,16 +42,36 @@ const UNINDEXED: u32 = u32::MAX;
 pub(super) fn write_template(text: &str, template: &mut String) {
     template.clear();
     let mut rest = text;
-    while let Some(first) = rest.chars().next() {
-        let (word, after) = rest.split_at(word_length(rest));
+    loop {
+        let (unchanged, changing) = rest.split_at(unchanged_len(rest.as_bytes()));
+        template.push_str(unchanged);
+        let Some(first) = changing.chars().next() else { return };
+        let (word, after) = changing.split_at(word_length(changing));
         if word.is_empty() {
             template.push(first);
-            rest = &rest[first.len_utf8()..];
+            rest = &changing[first.len_utf8()..];
         } else {
             push_word(word, template.ends_with('-') && after.starts_with('-'), template);
             rest = after;
         }
     }
+}
+
+/// The length of the ASCII text before the first word that [`push_word`] may change.
+fn unchanged_len(text: &[u8]) -> usize {
+    let mut word_start = 0;
+    for (at, &byte) in text.iter().enumerate() {
+        if byte.is_ascii_alphabetic() {
+            continue;
+        }
+        let length = at - word_start;
+        let ends_word = byte.is_ascii() && !is_word_char(byte.into());
+        if !ends_word || length > WORD_BYTES_MAX || (byte == b'-' && length == UUID_GROUP_CHARS) {
+            return word_start;
+        }
+        word_start = at + 1;
+    }
+    if text.len() - word_start > WORD_BYTES_MAX { word_start } else { text.len() }
 }
 
 fn push_word(word: &str, is_between_dashes: bool, template: &mut String) {
@@ -209,7 +229,10 @@ mod tests {
 
     #[test]
     fn ids_are_masked_and_words_stay() {
+        let long_words = format!("{0} a {0}", "x".repeat(WORD_BYTES_MAX + 1));
         let cases = [
+            (long_words.as_str(), "* a *"),
+            ("a-beef-b Größe7", "a-#-b Größe0"),
             ("GET /v1/orders/48213377?a=7", "GET /v0/orders/#?a=#"),
             ("0b7e12aa-beef-4c1d-9a77-00ffab12cd34", "#-#-#-#-#"),
             ("a decade of bad beef", "a decade of bad beef"),

@@ -3,6 +3,7 @@
 
 use clew_model::trace::{self, SpanVersion};
 use clew_model::{TimeInterval, Trace, TraceId};
+use clew_rollup::RollupSelection;
 
 use super::assemble::BlockAssembler;
 use super::open_traces::TraceArrivals;
@@ -58,6 +59,12 @@ pub(super) fn write_tables(
     mut assembler: BlockAssembler,
     is_split: &dyn Fn(&SpanTableTrace) -> bool,
 ) -> Result<Vec<u8>, BlockError> {
+    if options.rollup.as_ref().is_some_and(|rollup| RollupSelection::STORED.counts_usage(rollup)) {
+        let logs = logs.map(|table| TablePrefix { table, rows_max: u32::MAX });
+        for part in tables.iter().chain(&logs) {
+            assembler.usage.add_usage(part.table.usage(part.rows_max, &RollupSelection::STORED));
+        }
+    }
     let mut fragments: Vec<TableFragment> = Vec::new();
     for (at, part) in tables.iter().enumerate() {
         for (trace, entry) in (0..).zip(part.table.traces()) {
@@ -103,7 +110,7 @@ pub(super) fn write_tables(
         assembler.add_trace(id, TraceFlags { split, ..TraceFlags::default() }, &spans)?;
         if let Some(logs) = logs {
             let carriers = || logs.fetch(logs.find(&id)?, logs.row_count());
-            assembler.errors.add_logs(id, || Ok(Trace::merge(carriers())))?;
+            assembler.errors.add_logs(id, || Ok(carriers()))?;
         }
     }
     assembler.keep_span_trees(arrivals.open_ordinals(options.open_percent_max));

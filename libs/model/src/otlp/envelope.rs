@@ -1,16 +1,18 @@
 //! `ResourceSpans` and `ScopeSpans` have the same shape: a resource or scope (field 1), repeated
-//! children (field 2) and a schema URL (field 3). Scan, decode and encode share that shape here.
+//! children (field 2) and a schema URL (field 3). So do `ResourceLogs` and `ScopeLogs`.
 
 use bytes::Bytes;
 
 use super::schema::INSTRUMENTATION_LIBRARY_SPANS;
 use crate::wire::{self, ProtobufReader, WireError};
 
+/// The field of a request that has its `ResourceSpans` or `ResourceLogs`.
+pub const RESOURCES: u32 = 1;
 /// The field of the resource or scope.
-const MESSAGE: u32 = 1;
-/// `scope_spans` of a resource, `spans` of a scope.
-pub(crate) const CHILDREN: u32 = 2;
-const SCHEMA_URL: u32 = 3;
+pub const MESSAGE: u32 = 1;
+/// The scopes of a resource, and the spans or log records of a scope.
+pub const CHILDREN: u32 = 2;
+pub const SCHEMA_URL: u32 = 3;
 
 /// The fields of a `ResourceSpans` or `ScopeSpans` other than its children.
 #[derive(Debug, Clone, Default)]
@@ -61,7 +63,7 @@ pub(crate) fn shared_slice(body: &Bytes, part: &[u8]) -> Bytes {
 }
 
 /// Content length of an envelope without its children.
-pub(crate) fn envelope_len(message: &[u8], schema_url: &[u8]) -> usize {
+pub fn envelope_len(message: &[u8], schema_url: &[u8]) -> usize {
     let field = |number, bytes: &[u8]| match bytes.len() {
         0 => 0,
         length => wire::bytes_field_len(number, length),
@@ -70,14 +72,14 @@ pub(crate) fn envelope_len(message: &[u8], schema_url: &[u8]) -> usize {
 }
 
 /// Appends the resource or scope, unless it is empty.
-pub(crate) fn put_message(out: &mut Vec<u8>, message: &[u8]) {
+pub fn put_message(out: &mut Vec<u8>, message: &[u8]) {
     if !message.is_empty() {
         wire::put_bytes_field(out, MESSAGE, message);
     }
 }
 
 /// Appends the schema URL, if there is one.
-pub(crate) fn put_schema_url(out: &mut Vec<u8>, schema_url: &[u8]) {
+pub fn put_schema_url(out: &mut Vec<u8>, schema_url: &[u8]) {
     if !schema_url.is_empty() {
         wire::put_bytes_field(out, SCHEMA_URL, schema_url);
     }

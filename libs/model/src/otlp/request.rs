@@ -24,14 +24,11 @@ pub use self::regroup::regroup;
 pub use self::rejection::{RejectReason, Rejections};
 pub use self::repair_utf8::{repair_exceeds, repair_utf8};
 use super::IgnoredFields;
-use super::envelope::{CHILDREN, Envelope};
+use super::envelope::{CHILDREN, Envelope, RESOURCES};
 use super::schema::{self, MessageDef};
 use super::view::messages;
 use crate::wire::{ProtobufReader, WireError};
 use crate::{ModelError, TraceId};
-
-/// The number of the field that holds the `ResourceSpans` of a request.
-const RESOURCE_SPANS: u32 = 1;
 
 /// A resource of the request, of which at least one span was accepted.
 #[derive(Debug, Clone)]
@@ -121,7 +118,7 @@ pub fn scan(body: &Bytes, limits: &ScanLimits) -> Result<ScannedRequest, ModelEr
         spans_seen: 0,
         malformed: None,
     };
-    for resource_spans in messages(body, RESOURCE_SPANS) {
+    for resource_spans in messages(body, RESOURCES) {
         resource_spans
             .and_then(|raw| scanner.scan_resource_spans(raw))
             .map_err(ModelError::Request)?;
@@ -147,10 +144,10 @@ pub fn unwrap_trace_response(body: Bytes) -> Bytes {
         let mut scopes = messages(resource_spans, CHILDREN).flatten();
         scopes.any(|scope| first(scope, CHILDREN).is_some())
     };
-    let trace = first(&body, RESOURCE_SPANS)
+    let trace = first(&body, RESOURCES)
         .filter(|trace| first(trace, CHILDREN).is_none())
-        .filter(|trace| messages(trace, RESOURCE_SPANS).flatten().any(has_spans))
-        .filter(|_| messages(&body, RESOURCE_SPANS).count() == 1);
+        .filter(|trace| messages(trace, RESOURCES).flatten().any(has_spans))
+        .filter(|_| messages(&body, RESOURCES).count() == 1);
     match trace {
         Some(trace) => body.slice_ref(trace),
         None => body,

@@ -9,6 +9,14 @@ pub enum Signal {
 }
 
 impl Signal {
+    /// The path of its requests in OTLP/HTTP.
+    pub const fn path(self) -> &'static str {
+        match self {
+            Signal::Traces => "/v1/traces",
+            Signal::Logs => "/v1/logs",
+        }
+    }
+
     /// The noun for `count` of its items.
     pub const fn noun(self, count: u64) -> &'static str {
         match (self, count) {

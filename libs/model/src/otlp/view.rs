@@ -13,6 +13,9 @@ pub const LINK_TYPE: &str = "opentracing.ref_type";
 /// Its value for a link from a child to its parent.
 pub const LINK_TO_PARENT: &str = "child_of";
 
+/// A double holds all integers up to this magnitude exactly.
+pub const EXACT_INTEGER_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
+
 /// Span kinds as OTLP numbers them.
 pub mod kind {
     pub const UNSPECIFIED: i32 = 0;
@@ -192,11 +195,33 @@ fn enum_value(field: &ProtobufField<'_>) -> Result<i32, WireError> {
 
 /// The encoded messages under field `number` of the message `raw`.
 pub fn messages(raw: &[u8], number: u32) -> impl Iterator<Item = Result<&[u8], WireError>> {
-    ProtobufReader::new(raw).filter_map(move |field| match field {
-        Ok(field) if field.number == number => Some(field.bytes()),
-        Ok(_) => None,
-        Err(error) => Some(Err(error)),
-    })
+    MessageIter { fields: ProtobufReader::new(raw), number }
+}
+
+/// Unlike an adapter, this is compiled once, and not again in every crate that reads a message.
+struct MessageIter<'a> {
+    fields: ProtobufReader<'a>,
+    number: u32,
+}
+
+impl<'a> Iterator for MessageIter<'a> {
+    type Item = Result<&'a [u8], WireError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            match self.fields.next()? {
+                Ok(field) if field.number == self.number => return Some(field.bytes()),
+                Ok(_) => {}
+                Err(error) => return Some(Err(error)),
+            }
+        }
+    }
+}
+
+/// The content of a singular length-delimited field, of which the last occurrence counts. It is
+/// empty if there is none before the end of the message or its first defect.
+pub fn last_field(message: &[u8], number: u32) -> &[u8] {
+    messages(message, number).map_while(Result::ok).last().unwrap_or_default()
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -306,7 +331,22 @@ pub fn parse_short_scalar(raw: &[u8]) -> Option<ScalarValueView<'_>> {
 /// Whether the bytes are UTF-8. Most text is ASCII, which is quicker to check.
 #[inline]
 pub fn is_utf8(bytes: &[u8]) -> bool {
-    bytes.is_ascii() || std::str::from_utf8(bytes).is_ok()
+    is_ascii(bytes) || std::str::from_utf8(bytes).is_ok()
+}
+
+/// Tests whole words, of which the last may overlap. The standard library tests up to 31 bytes one
+/// by one, and most attributes are that short.
+#[inline(always)]
+fn is_ascii(mut bytes: &[u8]) -> bool {
+    let is_ascii_word = |word: &[u8; 8]| u64::from_ne_bytes(*word) & 0x8080_8080_8080_8080 == 0;
+    let Some(last) = bytes.last_chunk() else { return bytes.is_ascii() };
+    while let Some((word, rest)) = bytes.split_first_chunk() {
+        if !is_ascii_word(word) {
+            return false;
+        }
+        bytes = rest;
+    }
+    is_ascii_word(last)
 }
 
 impl<'a> AnyValueView<'a> {
@@ -513,6 +553,18 @@ mod tests {
                 out
             },
         )
+    }
+
+    #[test]
+    fn an_invalid_byte_is_found_at_every_position() {
+        for length in 0..40 {
+            assert!(is_ascii(&vec![0x7f; length]));
+            for at in 0..length {
+                let mut text = vec![b'a'; length];
+                text[at] = 0x80;
+                assert!(!is_utf8(&text), "{length} bytes, position {at}");
+            }
+        }
     }
 
     proptest! {

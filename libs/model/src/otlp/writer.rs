@@ -294,11 +294,8 @@ impl EncodeValue for Value {
     }
 }
 
-pub(crate) fn put_attributes(
-    out: &mut Vec<u8>,
-    number: u32,
-    all: impl IntoIterator<Item: KeyValuePair>,
-) {
+/// Appends each attribute as a `KeyValue` in field `number`.
+pub fn put_attributes(out: &mut Vec<u8>, number: u32, all: impl IntoIterator<Item: KeyValuePair>) {
     for attribute in all {
         let (key, value) = attribute.parts();
         put_message(out, number, |out| {

@@ -1,14 +1,14 @@
 //! Applies the rules for attributes to the fields of OTLP that were tags in another protocol.
 
+use clew_model::otlp::envelope::SCHEMA_URL;
+use clew_model::otlp::view::last_field;
 use clew_model::wire::put_bytes_field;
 
 use super::{ELLIPSIS, GROWTH_MAX, MASKED, OtlpMessageKind, RequestRedactor, TextOptions};
 use crate::json_text::{next_key, unquote, value_end};
 use crate::presets::is_credential_header;
 use crate::rule::RedactionAction;
-use crate::translated::{SpanProtocol, last_field};
-
-const SCHEMA_URL: u32 = 3;
+use crate::translated::SpanProtocol;
 
 impl RequestRedactor<'_> {
     /// Finds out what depends on the whole message, whose fields may come in any order.

@@ -8,14 +8,12 @@ use std::collections::HashMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clew_api::Double;
+use clew_model::otlp::view::EXACT_INTEGER_MAX;
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::common::v1::{AnyValue, KeyValue};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_traceql::Static;
 use clew_traceql::series::{SeriesLabels, StepSeries};
-
-/// Larger integers lose digits as doubles.
-const EXACT_INTEGER_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ColumnType {

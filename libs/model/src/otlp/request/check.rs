@@ -131,14 +131,12 @@ pub(super) fn check_span(raw: &[u8], limits: &ScanLimits) -> Result<TraceId, Spa
 fn is_plain_attribute(field: &ProtobufField<'_>) -> bool {
     let WireValue::Bytes(raw) = field.value else { return false };
     let Some((key, value)) = parse_short_key_value(raw) else { return false };
-    is_utf8(key)
-        && match parse_short_scalar(value) {
-            Some(ScalarValueView::Text(text)) => is_utf8(text),
-            Some(
-                ScalarValueView::Bool(_) | ScalarValueView::Int(_) | ScalarValueView::Double(_),
-            ) => true,
-            None => false,
-        }
+    match parse_short_scalar(value) {
+        // The tags and lengths around the key and the text are ASCII, so one check covers both.
+        Some(ScalarValueView::Text(_)) => is_utf8(raw),
+        Some(_) => is_utf8(key),
+        None => false,
+    }
 }
 
 /// Checks an encoded resource or scope (`def` says which) and its schema URL.
