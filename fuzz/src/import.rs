@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use clew_import::{ImportLimits, TimeShift, read_trace_file};
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
-use clew_model::otlp::{ScanLimits, scan};
+use clew_model::otlp::{ScanLimits, Signal, scan};
 
 use crate::seeds;
 
@@ -16,6 +16,10 @@ pub(crate) fn check(mut data: &[u8]) {
     let report = read_trace_file(&mut data, limits, TimeShift(-1_000), &|| false, &mut |batch| {
         spans += batch.span_count();
         for half in batch.split() {
+            if half.signal() == Signal::Logs {
+                crate::logs::check(&half.encode());
+                continue;
+            }
             let scanned = scan(&half.encode().into(), &scan_limits).unwrap();
             assert_eq!(scanned.spans.len(), half.span_count());
         }
@@ -40,7 +44,9 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     ];
     let mut seeds: Vec<Vec<u8>> = texts.map(Vec::from).into();
     seeds.push(texts[0].encode_utf16().flat_map(u16::to_le_bytes).collect());
-    for request in seeds::otlp_json().into_iter().chain(seeds::otlp_protobuf()) {
+    for request in
+        seeds::otlp_json().into_iter().chain(seeds::otlp_protobuf()).chain(crate::logs::seeds())
+    {
         for message in [zstd::bulk::compress(&request, 1).unwrap(), request] {
             let length = u32::try_from(message.len()).unwrap().to_be_bytes();
             seeds.extend([[&length[..], &message].concat(), message]);

@@ -20,6 +20,9 @@ pub struct ImportResponse {
 pub struct ImportTotals {
     /// The spans that were stored.
     pub spans: u64,
+    /// The log records that were stored.
+    #[serde(default)]
+    pub log_records: u64,
     pub traces: usize,
     /// False if there are more traces than were counted.
     pub traces_exact: bool,

@@ -58,7 +58,7 @@ pub async fn import_file<T: PushTransport>(
         result
     };
     let (mut report, result) = tokio::join!(reading, sending);
-    report.skipped.merge(&sender.take_rejected());
+    sender.report_rejected(&mut report);
     (report, result)
 }
 
@@ -107,6 +107,7 @@ pub fn describe_totals(summary: &ImportSummary, shift: TimeShift) -> ImportTotal
     });
     ImportTotals {
         spans: summary.spans,
+        log_records: summary.log_records,
         traces: summary.trace_count(),
         traces_exact: !summary.has_uncounted_traces,
         start: time(summary.interval.start),

@@ -1,8 +1,10 @@
-//! Spans that are sent in one request.
+//! Spans that are sent in one request. Log records take their place in requests of the same shape.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use clew_model::otlp::Signal;
+use clew_model::otlp::envelope::{CHILDREN, RESOURCES};
 use clew_model::wire::{begin_message, end_message, put_bytes_field};
 use clew_model::{TimeInterval, TraceId};
 
@@ -11,9 +13,6 @@ const BATCH_BYTES: usize = 900 << 10;
 
 /// The encoded fields of a `ResourceSpans` or `ScopeSpans`, without its children.
 pub(crate) type EnvelopeFields = Arc<[u8]>;
-
-/// The field of a `ResourceSpans` or `ScopeSpans` that has its children.
-pub(crate) const CHILDREN: u32 = 2;
 
 #[derive(Debug, Clone)]
 pub(crate) struct BatchedSpan {
@@ -47,9 +46,10 @@ impl<T: Default> EnvelopeGroups<T> {
     }
 }
 
-/// Valid spans, grouped by resource and scope.
+/// Valid spans or log records, grouped by resource and scope.
 #[derive(Debug, Clone, Default)]
 pub struct SpanBatch {
+    signal: Signal,
     resources: EnvelopeGroups<EnvelopeGroups<Vec<BatchedSpan>>>,
     /// The size of the resource and the scope of the first span.
     first_envelope_bytes: usize,
@@ -58,6 +58,14 @@ pub struct SpanBatch {
 }
 
 impl SpanBatch {
+    pub(crate) fn new(signal: Signal) -> SpanBatch {
+        SpanBatch { signal, ..SpanBatch::default() }
+    }
+
+    pub const fn signal(&self) -> Signal {
+        self.signal
+    }
+
     pub const fn span_count(&self) -> usize {
         self.span_count
     }
@@ -67,16 +75,16 @@ impl SpanBatch {
         self.bytes
     }
 
-    /// The time that the spans cover.
+    /// The time that the spans cover. Log records have none.
     pub fn interval(&self) -> TimeInterval {
         self.spans().fold(TimeInterval::default(), |all, span| all.covering(span.interval))
     }
 
-    /// The spans as an `ExportTraceServiceRequest`.
+    /// The request of its signal.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.bytes + self.bytes / 8);
         for (resource, scopes) in &self.resources.groups {
-            let resource_spans = begin_message(&mut out, 1);
+            let resource_spans = begin_message(&mut out, RESOURCES);
             out.extend_from_slice(resource);
             for (scope, spans) in &scopes.groups {
                 let scope_spans = begin_message(&mut out, CHILDREN);
@@ -93,7 +101,7 @@ impl SpanBatch {
 
     /// Two batches with half of the spans each.
     pub fn split(self) -> [SpanBatch; 2] {
-        let mut halves = [SpanBatch::default(), SpanBatch::default()];
+        let mut halves = [self.signal; 2].map(SpanBatch::new);
         for (resource, scopes) in self.resources.groups {
             for (scope, spans) in scopes.groups {
                 for span in spans {
@@ -130,9 +138,11 @@ impl SpanBatch {
         }
         self.span_count += 1;
         self.bytes += span.bytes.len();
-        self.resources
-            .children(resource, &mut self.bytes)
-            .children(scope, &mut self.bytes)
-            .push(span);
+        let scopes = self.resources.children(resource, &mut self.bytes);
+        // Equal records count twice within one list, so a retry in the file must stay a list of its own.
+        if self.signal == Signal::Logs {
+            scopes.positions.clear();
+        }
+        scopes.children(scope, &mut self.bytes).push(span);
     }
 }

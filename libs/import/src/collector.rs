@@ -4,11 +4,16 @@ use std::fmt::{self, Display};
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use clew_logs::LogRecordView;
 use clew_model::TimeInterval;
 use clew_model::otlp::Signal;
+use clew_model::otlp::envelope::{
+    CHILDREN, MESSAGE, RESOURCES, SCHEMA_URL, put_message, put_schema_url,
+};
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
+use clew_model::otlp::view::{last_field, messages};
 use clew_model::otlp::{RejectReason, Rejections, ScanLimits, SpanView, repair_utf8, scan};
-use clew_model::wire::put_bytes_field;
+use clew_model::wire::WireError;
 
 use crate::batch::{BatchedSpan, EnvelopeFields};
 use crate::error::ReadError;
@@ -49,7 +54,8 @@ pub(crate) struct SpanCollector<'a> {
     pub(crate) is_cancelled: &'a dyn Fn() -> bool,
     shift: TimeShift,
     send: &'a mut dyn FnMut(SpanBatch) -> ControlFlow<()>,
-    batch: SpanBatch,
+    spans: SpanBatch,
+    logs: SpanBatch,
     report: FileReport,
 }
 
@@ -60,8 +66,9 @@ impl<'a> SpanCollector<'a> {
         is_cancelled: &'a dyn Fn() -> bool,
         send: &'a mut dyn FnMut(SpanBatch) -> ControlFlow<()>,
     ) -> SpanCollector<'a> {
-        let (position, batch, report) = Default::default();
-        SpanCollector { limits, position, is_cancelled, shift, send, batch, report }
+        let (position, report) = Default::default();
+        let [spans, logs] = [Signal::Traces, Signal::Logs].map(SpanBatch::new);
+        SpanCollector { limits, position, is_cancelled, shift, send, spans, logs, report }
     }
 
     /// For loops over a record in memory. Reads from the file check this by themselves.
@@ -92,27 +99,68 @@ impl<'a> SpanCollector<'a> {
         if let Some(warning) = scanned.ignored.warning(Signal::Traces) {
             self.skip("unknown_fields", 0, warning);
         }
-        if !scanned.spans.is_empty() && !self.report.formats.contains(&format) {
-            self.report.formats.push(format);
-        }
         let resources =
             scanned.resources.iter().map(|r| encode_envelope(&r.message, &r.schema_url));
         let scopes = scanned.scopes.iter().map(|s| encode_envelope(&s.message, &s.schema_url));
         let (resources, scopes): (Vec<_>, Vec<_>) = (resources.collect(), scopes.collect());
         for span in &scanned.spans {
-            let bytes = self.shift.apply(scanned.span_bytes(span));
+            let bytes = self.shift.apply(Signal::Traces, scanned.span_bytes(span));
             let interval = SpanView::parse(&bytes).map_or_else(
                 |_| TimeInterval::default(),
                 |view| TimeInterval::from_span_times(view.start_unix_nanos, view.end_unix_nanos),
             );
             let batched = BatchedSpan { trace_id: span.trace_id, interval, bytes };
             let (resource, scope) = (span.resource as usize, span.scope as usize);
-            self.batch.push(&resources[resource], &scopes[scope], batched);
-            if self.batch.is_full() {
-                self.send_batch()?;
+            self.spans.push(&resources[resource], &scopes[scope], batched);
+            self.after_push(format, Signal::Traces)?;
+        }
+        Ok(())
+    }
+
+    /// Adds those records of an `ExportLogsServiceRequest` that belong to a trace.
+    pub(crate) fn add_logs(
+        &mut self,
+        format: &'static str,
+        request: &[u8],
+    ) -> Result<(), ReadError> {
+        let envelope = |raw| encode_envelope(last_field(raw, MESSAGE), last_field(raw, SCHEMA_URL));
+        for raw in messages(request, RESOURCES) {
+            let Some(raw) = self.check_logs(raw) else { continue };
+            let resource = envelope(raw);
+            for raw in messages(raw, CHILDREN) {
+                let Some(raw) = self.check_logs(raw) else { continue };
+                let scope = envelope(raw);
+                for raw in messages(raw, CHILDREN) {
+                    if let Some(record) = self.check_logs(raw).and_then(|raw| self.read_record(raw))
+                    {
+                        self.logs.push(&resource, &scope, record);
+                        self.after_push(format, Signal::Logs)?;
+                    }
+                }
             }
         }
         Ok(())
+    }
+
+    fn read_record(&mut self, raw: &[u8]) -> Option<BatchedSpan> {
+        let Some(trace_id) = self.check_logs(LogRecordView::parse(raw))?.trace() else {
+            self.skip_items(Signal::Logs, "no_trace_id", 1, "it has no valid trace ID");
+            return None;
+        };
+        let bytes = self.shift.apply(Signal::Logs, raw);
+        Some(BatchedSpan { trace_id, interval: TimeInterval::default(), bytes })
+    }
+
+    fn check_logs<T>(&mut self, parsed: Result<T, WireError>) -> Option<T> {
+        parsed.map_err(|error| self.skip_items(Signal::Logs, "malformed_record", 1, error)).ok()
+    }
+
+    /// Notes the format, and sends a full batch.
+    fn after_push(&mut self, format: &'static str, signal: Signal) -> Result<(), ReadError> {
+        if !self.report.formats.contains(&format) {
+            self.report.formats.push(format);
+        }
+        if self.batch(signal).is_full() { self.send_batch(signal) } else { Ok(()) }
     }
 
     /// Adds a request with a single span, or reports why that could not be converted.
@@ -131,6 +179,24 @@ impl<'a> SpanCollector<'a> {
     /// Reports a loss. `spans` is 0 if they cannot be counted.
     pub(crate) fn skip(&mut self, reason: &str, spans: u64, message: impl Display) {
         self.report.skipped.add(reason, spans, format_args!("{}{message}", self.position));
+    }
+
+    /// Reports lost spans, or warns of lost log records: most files have some without a trace.
+    pub(crate) fn skip_items(
+        &mut self,
+        signal: Signal,
+        reason: &str,
+        count: u64,
+        message: impl Display,
+    ) {
+        match signal {
+            Signal::Traces => self.skip(reason, count, message),
+            Signal::Logs => self.report.warnings.add_log_records(
+                reason,
+                count.max(1),
+                format_args!("{}{message}", self.position),
+            ),
+        }
     }
 
     pub(crate) fn skip_rejected(&mut self, rejected: &Rejections) {
@@ -159,15 +225,24 @@ impl<'a> SpanCollector<'a> {
         if self.report.formats.is_empty() && self.report.skipped.is_empty() {
             self.report.skipped.add("no_spans", 0, "the file has no spans");
         }
-        if self.batch.span_count() > 0 {
-            // There is nothing left to stop.
-            let _ = self.send_batch();
-        }
+        // There is nothing left to stop.
+        let _ = self.send_batch(Signal::Traces).and_then(|()| self.send_batch(Signal::Logs));
         self.report
     }
 
-    fn send_batch(&mut self) -> Result<(), ReadError> {
-        match (self.send)(std::mem::take(&mut self.batch)) {
+    fn batch(&mut self, signal: Signal) -> &mut SpanBatch {
+        match signal {
+            Signal::Traces => &mut self.spans,
+            Signal::Logs => &mut self.logs,
+        }
+    }
+
+    fn send_batch(&mut self, signal: Signal) -> Result<(), ReadError> {
+        let batch = std::mem::replace(self.batch(signal), SpanBatch::new(signal));
+        if batch.span_count() == 0 {
+            return Ok(());
+        }
+        match (self.send)(batch) {
             ControlFlow::Continue(()) => Ok(()),
             ControlFlow::Break(()) => Err(ReadError::Stopped),
         }
@@ -176,10 +251,7 @@ impl<'a> SpanCollector<'a> {
 
 fn encode_envelope(message: &[u8], schema_url: &[u8]) -> EnvelopeFields {
     let mut fields = Vec::new();
-    for (number, bytes) in [(1, message), (3, schema_url)] {
-        if !bytes.is_empty() {
-            put_bytes_field(&mut fields, number, bytes);
-        }
-    }
+    put_message(&mut fields, message);
+    put_schema_url(&mut fields, schema_url);
     fields.into()
 }

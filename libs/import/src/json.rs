@@ -13,6 +13,8 @@ mod scanner;
 use std::borrow::Cow;
 use std::io::Read;
 
+use clew_model::otlp::Signal;
+
 use self::record::JsonRecord;
 use self::scanner::{JsonScanner, is_comment};
 use crate::collector::SpanCollector;
@@ -111,13 +113,12 @@ impl JsonReader<'_, '_, '_> {
         let (line, mut record) = (self.scanner.line, JsonRecord::default());
         while let Some(key) = self.scanner.next_key()? {
             match (&*normalize_key(&key), self.scanner.peek()?) {
-                ("resourcespans" | "batches", b'[') => self.read_resources()?,
+                ("resourcespans" | "batches", b'[') => self.read_resources(Signal::Traces)?,
+                ("resourcelogs", b'[') => self.read_resources(Signal::Logs)?,
                 ("scopespans" | "instrumentationlibraryspans", b'[') => {
-                    self.is_log = true;
-                    self.read_bare_resource(record)?;
-                    self.scanner.next_request = None;
-                    return Ok(());
+                    return self.read_bare_resource(Signal::Traces, record);
                 }
+                ("scopelogs", b'[') => return self.read_bare_resource(Signal::Logs, record),
                 // Tempo, Jaeger's API v3, and Grafana's query inspector.
                 ("trace" | "result" | "response", b'{')
                 // Jaeger, Tempo's search, and Grafana's responses and panel data.

@@ -1,4 +1,4 @@
-//! Reads files of traces, and turns them into OTLP requests of a moderate size.
+//! Reads files of traces and their logs, and turns them into OTLP requests of a moderate size.
 //!
 //! Compression, text encoding and format are recognised by content. A file is read as a stream, so
 //! the memory that is needed depends on its largest record, and not on its size. What cannot be
@@ -38,11 +38,11 @@ pub struct ImportLimits {
 /// What a file contained, apart from its spans.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FileReport {
-    /// The names of the formats in which spans were found.
+    /// The names of the formats in which spans or log records were found.
     pub formats: Vec<&'static str>,
     /// What is lost.
     pub skipped: ImportProblems,
-    /// What the user should know, although no span is lost.
+    /// What the user should know, although no span is lost. That includes lost log records.
     pub warnings: ImportProblems,
 }
 

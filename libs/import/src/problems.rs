@@ -21,9 +21,18 @@ impl From<Vec<ImportProblem>> for ImportProblems {
 }
 
 impl ImportProblems {
+    /// What precedes the cause in a message about log records.
+    pub const LOST_LOG_RECORD: &str = "a log record is left out: ";
+
     /// Counts an occurrence that loses `spans` spans.
     pub fn add(&mut self, reason: &str, spans: u64, message: impl Display) {
         self.add_repeated(reason, 1, spans, &message);
+    }
+
+    /// Counts log records that are lost.
+    pub fn add_log_records(&mut self, reason: &str, records: u64, message: impl Display) {
+        let message = format_args!("{}{message}", Self::LOST_LOG_RECORD);
+        self.add_repeated(reason, records, 0, &message);
     }
 
     pub fn merge(&mut self, other: &ImportProblems) {

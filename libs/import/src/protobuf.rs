@@ -2,7 +2,10 @@
 
 use std::io::{self, BufReader, Read};
 
+use clew_logs::LogRecordView;
+use clew_model::otlp::envelope::{CHILDREN, RESOURCES};
 use clew_model::otlp::unwrap_trace_response;
+use clew_model::otlp::view::messages;
 use clew_model::wire::put_len_header;
 
 use crate::collector::SpanCollector;
@@ -45,9 +48,18 @@ pub(crate) fn read_request(
         if field.limit() > 0 {
             return Err(ReadError::Truncated);
         }
-        collector.add_request(FORMAT, unwrap_trace_response(request.into()))?;
+        match has_log_records(&request) {
+            true => collector.add_logs(FORMAT, &request)?,
+            false => collector.add_request(FORMAT, unwrap_trace_response(request.into()))?,
+        }
     }
     Ok(())
+}
+
+fn has_log_records(request: &[u8]) -> bool {
+    let children = |raw| messages(raw, CHILDREN).flatten();
+    let mut items = messages(request, RESOURCES).flatten().flat_map(children).flat_map(children);
+    items.any(|item| LogRecordView::parse(item).is_ok_and(|record| record.is_unambiguous()))
 }
 
 /// Returns `None` at the end of the input.

@@ -1,5 +1,7 @@
-//! Moves spans in time.
+//! Moves spans and log records in time.
 
+use clew_logs::LogRecordView;
+use clew_model::otlp::Signal;
 use clew_model::wire::{ProtobufReader, WireValue};
 use clew_model::{TimeInterval, UnixNanos};
 
@@ -24,8 +26,8 @@ impl TimeShift {
         TimeShift(i64::try_from(nanos).unwrap_or(if nanos < 0 { i64::MIN } else { i64::MAX }))
     }
 
-    /// A copy of a valid span, with its own times and those of its events shifted.
-    pub(crate) fn apply(self, span: &[u8]) -> Vec<u8> {
+    /// A copy of a valid span or log record, with its own times and those of its events shifted.
+    pub(crate) fn apply(self, signal: Signal, span: &[u8]) -> Vec<u8> {
         let mut shifted = span.to_vec();
         if self.0 == 0 {
             return shifted;
@@ -37,14 +39,18 @@ impl TimeShift {
                 shifted[end - size_of::<u64>()..end].copy_from_slice(&time.to_le_bytes());
             }
         };
+        let (times, events) = match signal {
+            Signal::Traces => (SPAN_TIMES, Some(SPAN_EVENTS)),
+            Signal::Logs => (LogRecordView::TIMES, None),
+        };
         let mut fields = ProtobufReader::new(span);
         while let Ok(Some(field)) = fields.next_field() {
             let end = span.len() - fields.rest().len();
             match field.value {
-                WireValue::Fixed64(time) if SPAN_TIMES.contains(&field.number) => {
+                WireValue::Fixed64(time) if times.contains(&field.number) => {
                     shift_time(end, time);
                 }
-                WireValue::Bytes(event) if field.number == SPAN_EVENTS => {
+                WireValue::Bytes(event) if Some(field.number) == events => {
                     let mut event = ProtobufReader::new(event);
                     while let Ok(Some(field)) = event.next_field() {
                         if let (EVENT_TIME, WireValue::Fixed64(time)) = (field.number, field.value)

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use clew_model::otlp::SpanView;
+use clew_model::otlp::{Signal, SpanView};
 use clew_model::{TimeInterval, TraceId};
 
 use crate::SpanBatch;
@@ -28,6 +28,7 @@ pub struct ImportedTrace {
 #[derive(Debug, Clone, Default)]
 pub struct ImportSummary {
     pub spans: u64,
+    pub log_records: u64,
     pub interval: TimeInterval,
     pub first_traces: Vec<ImportedTrace>,
     /// Whether there are more traces than were counted.
@@ -36,6 +37,10 @@ pub struct ImportSummary {
 }
 
 impl ImportSummary {
+    pub const fn is_empty(&self) -> bool {
+        self.spans == 0 && self.log_records == 0
+    }
+
     pub fn trace_count(&self) -> usize {
         self.trace_ids.len()
     }
@@ -44,6 +49,10 @@ impl ImportSummary {
     pub fn add(&mut self, batch: &SpanBatch, rejected_spans: u64) {
         let accepted = (batch.span_count() as u64).saturating_sub(rejected_spans);
         if accepted == 0 {
+            return;
+        }
+        if batch.signal() == Signal::Logs {
+            self.log_records += accepted;
             return;
         }
         self.spans += accepted;

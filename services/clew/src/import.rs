@@ -24,6 +24,7 @@ use clew_client::import::{
 };
 use clew_import::{ImportLimits, TimeShift};
 use clew_model::TENANT_HEADER;
+use clew_model::otlp::Signal;
 use clew_runtime::fair_semaphore::{FairPermit, FairSemaphore};
 use clew_runtime::{Clock, TaskSpawner};
 use clew_wiring::Config;
@@ -72,7 +73,7 @@ pub(crate) struct ImportService {
 
 enum DistributorRoute {
     Local(Router),
-    Remote { url: String, client: LazyClient },
+    Remote { base: String, client: LazyClient },
 }
 
 impl ImportService {
@@ -80,7 +81,7 @@ impl ImportService {
     pub(crate) fn new(config: &Config, otlp: Option<Router>, clock: &Clock) -> ImportService {
         let remote = config.querier.import_otlp_url.trim_end_matches('/');
         let remote = (!remote.is_empty()).then(|| DistributorRoute::Remote {
-            url: format!("{}/v1/traces", remote.trim_end_matches("/v1/traces")),
+            base: remote.trim_end_matches(Signal::Traces.path()).to_owned(),
             client: LazyClient::default(),
         });
         ImportService {
@@ -263,17 +264,18 @@ struct DistributorTransport<'a> {
 }
 
 impl PushTransport for DistributorTransport<'_> {
-    async fn push(&self, body: Vec<u8>) -> Result<PushResponse, PushFailure> {
+    async fn push(&self, signal: Signal, body: Vec<u8>) -> Result<PushResponse, PushFailure> {
         let failed = |error: &dyn std::error::Error| PushFailure::without_response(causes(error));
         match self.distributor {
-            DistributorRoute::Remote { url, client } => {
+            DistributorRoute::Remote { base, client } => {
                 let client = client.get().await.map_err(PushFailure::without_response)?;
+                let url = format!("{base}{}", signal.path());
                 PushResponse::fetch(client.post(url).headers(self.headers.clone()), body).await
             }
             DistributorRoute::Local(router) => {
                 let mut request = Request::new(Body::from(body));
                 *request.method_mut() = Method::POST;
-                *request.uri_mut() = Uri::from_static("/v1/traces");
+                *request.uri_mut() = Uri::from_static(signal.path());
                 *request.headers_mut() = self.headers.clone();
                 let protobuf = HeaderValue::from_static(PushResponse::PROTOBUF);
                 request.headers_mut().insert(CONTENT_TYPE, protobuf);

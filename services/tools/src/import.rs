@@ -12,6 +12,7 @@ use clew_client::import::{
 };
 use clew_client::port::RequiredPort;
 use clew_import::{FileReport, ImportLimits, ImportSummary, ImportedTrace, TimeShift};
+use clew_model::otlp::Signal;
 use clew_model::time::format_rfc3339;
 use clew_model::{TimeInterval, UnixNanos};
 use clew_runtime::{Clock, TaskSpawner};
@@ -45,7 +46,8 @@ const LINK_MARGIN_SECONDS: u64 = 60;
 /// Nothing was imported, or the server did not take some spans.
 pub async fn run(args: ImportArgs, out: &mut dyn Write) -> Result<ResultStatus, QueryCommandError> {
     let base = args.api.server.parse().map_err(QueryCommandError::Invalid)?;
-    let destination = push_url(&args, &base).map_err(QueryCommandError::Invalid)?;
+    let destination = |signal| push_url(&args, &base, signal).map_err(QueryCommandError::Invalid);
+    let (traces_url, logs_url) = (destination(Signal::Traces)?, destination(Signal::Logs)?);
     let client = client(&args.api.caller.login).map_err(QueryCommandError::Failed)?;
     let files = list_files(&args)?;
     let (clock, tasks) = (Clock::system(), TaskSpawner::new(1));
@@ -57,7 +59,7 @@ pub async fn run(args: ImportArgs, out: &mut dyn Write) -> Result<ResultStatus, 
     let caller = args.api.caller.clone();
     let port = if args.otlp_url.is_some() { RequiredPort::OTLP } else { RequiredPort::API };
     let transport =
-        HttpTransport { client, port, url: destination, caller, progress: progress.clone() };
+        HttpTransport { client, port, traces_url, logs_url, caller, progress: progress.clone() };
     let mut sender = BatchSender::new(transport, clock.clone(), RETRY_LIMITS);
     let (mut reports, mut failure, mut is_complete) = (Vec::new(), None, true);
     for file in &files {
@@ -88,17 +90,17 @@ pub async fn run(args: ImportArgs, out: &mut dyn Write) -> Result<ResultStatus, 
     let printed = printed.and_then(|()| out.flush());
     match (failure, printed) {
         (Some(message), _) => Err(QueryCommandError::Failed(message)),
-        _ if summary.spans == 0 => Err(QueryCommandError::Failed("nothing was imported".into())),
+        _ if summary.is_empty() => Err(QueryCommandError::Failed("nothing was imported".into())),
         // The exit code has to tell of a loss, even if nobody reads the summary.
         _ if !is_complete => Ok(ResultStatus::Partial),
         (None, printed) => Ok(printed.map(|()| ResultStatus::Complete)?),
     }
 }
 
-fn push_url(args: &ImportArgs, base: &Url) -> Result<Url, String> {
+fn push_url(args: &ImportArgs, base: &Url, signal: Signal) -> Result<Url, String> {
     let Some(otlp) = &args.otlp_url else { return Ok(join_path(base, "/api/import", &[])) };
-    let otlp = otlp.trim_end_matches('/').trim_end_matches("/v1/traces");
-    Ok(join_path(&url("--otlp-url", otlp)?, "/v1/traces", &[]))
+    let otlp = otlp.trim_end_matches('/').trim_end_matches(Signal::Traces.path());
+    Ok(join_path(&url("--otlp-url", otlp)?, signal.path(), &[]))
 }
 
 struct InputFile {
@@ -198,16 +200,21 @@ fn progress_bar(activity: &'static str, files: &[InputFile]) -> ProgressBar {
 
 struct HttpTransport {
     client: Client,
-    url: Url,
+    traces_url: Url,
+    logs_url: Url,
     port: RequiredPort,
     caller: CallerArgs,
     progress: ProgressBar,
 }
 
 impl PushTransport for HttpTransport {
-    async fn push(&self, body: Vec<u8>) -> Result<PushResponse, PushFailure> {
+    async fn push(&self, signal: Signal, body: Vec<u8>) -> Result<PushResponse, PushFailure> {
         self.progress.set_message("");
-        let request = with_credentials(self.client.post(self.url.clone()), &self.caller);
+        let url = match signal {
+            Signal::Traces => &self.traces_url,
+            Signal::Logs => &self.logs_url,
+        };
+        let request = with_credentials(self.client.post(url.clone()), &self.caller);
         let response = PushResponse::fetch(request, body).await?;
         self.port.check(&response.headers).map_err(PushFailure::without_response)?;
         Ok(response)
@@ -238,7 +245,7 @@ fn describe_failure(failure: &PushFailure, args: &ImportArgs, summary: &ImportSu
     if failure.status == Some(StatusCode::NOT_FOUND) && args.otlp_url.is_none() {
         message += "; check that --url is the address of the query API, or use --otlp-url";
     }
-    if summary.spans > 0 {
+    if !summary.is_empty() {
         message += "; the import is incomplete";
     }
     escape(&message)
@@ -308,13 +315,17 @@ fn print_summary(
     now: UnixNanos,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    if summary.spans == 0 {
+    if summary.is_empty() {
         return Ok(());
     }
     let count = |n: u64, noun| format!("{n} {noun}{}", if n == 1 { "" } else { "s" });
     let (spans, traces) = (count(summary.spans, "span"), summary.trace_count());
     let more = if summary.has_uncounted_traces { "more than " } else { "" };
-    write!(out, "imported {spans} of {more}{}", count(traces as u64, "trace"))?;
+    let imported = [
+        (summary.spans > 0).then(|| format!("{spans} of {more}{}", count(traces as u64, "trace"))),
+        (summary.log_records > 0).then(|| count(summary.log_records, "log record")),
+    ];
+    write!(out, "imported {}", Vec::from_iter(imported.into_iter().flatten()).join(" and "))?;
     if shift.0 != 0 {
         let distance = HumanDuration(Duration::from_nanos(shift.0.unsigned_abs()));
         write!(out, ", shifted {} by {distance}", if shift.0 < 0 { "back" } else { "forward" })?;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use clew_api::import::ImportResponse;
-use clew_import::ImportProblems;
+use clew_import::{ImportProblems, SpanBatch};
+use clew_model::otlp::Signal;
 use clew_model::wire::{ProtobufField, ProtobufReader};
 use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use reqwest::{RequestBuilder, StatusCode};
@@ -35,7 +36,7 @@ impl PushFailure {
     }
 }
 
-/// A response of `/v1/traces` or of `/api/import`.
+/// A response of OTLP or of `/api/import`.
 pub struct PushResponse {
     pub status: StatusCode,
     pub headers: HeaderMap,
@@ -70,8 +71,8 @@ impl PushResponse {
         Ok(PushResponse { status: response.status(), headers: response.headers().clone(), body })
     }
 
-    /// The spans that were rejected, if the request was a success.
-    pub(super) fn parse(&self) -> Result<ImportProblems, PushFailure> {
+    /// What was rejected of the batch, if the request was a success.
+    pub(super) fn parse(&self, batch: &SpanBatch) -> Result<ImportProblems, PushFailure> {
         let header = |name| self.headers.get(name).and_then(|value| value.to_str().ok());
         let is_protobuf = header(CONTENT_TYPE).is_some_and(|name| name.contains("protobuf"));
         let failure = |message: &str| PushFailure {
@@ -82,7 +83,7 @@ impl PushResponse {
         match (self.status.is_success(), is_protobuf) {
             (true, true) => Ok(parse_partial_success(&self.body)),
             // The login page of a proxy also has the status 200.
-            (true, false) => parse_import_response(&self.body)
+            (true, false) => parse_import_response(&self.body, batch)
                 .ok_or_else(|| failure("the response is not that of a server that stores spans")),
             (false, true) => Err(failure(read_text(&self.body, 2))),
             (false, false) => Err(failure(&String::from_utf8_lossy(&self.body))),
@@ -99,9 +100,21 @@ fn parse_partial_success(response: &[u8]) -> ImportProblems {
     rejected
 }
 
-fn parse_import_response(body: &[u8]) -> Option<ImportProblems> {
-    let response: ImportResponse = serde_json::from_slice(body).ok()?;
-    Some(response.file.skipped.into())
+fn parse_import_response(body: &[u8], batch: &SpanBatch) -> Option<ImportProblems> {
+    let ImportResponse { totals, file } = serde_json::from_slice(body).ok()?;
+    if batch.signal() == Signal::Traces {
+        return Some(file.skipped.into());
+    }
+    let mut rejected = ImportProblems::default();
+    if let lost @ 1.. = (batch.span_count() as u64).saturating_sub(totals.log_records) {
+        // Earlier releases take the records for broken spans.
+        let cause = file
+            .warnings
+            .first()
+            .map(|warning| warning.message.trim_start_matches(ImportProblems::LOST_LOG_RECORD));
+        rejected.add("rejected", lost, cause.unwrap_or("the server does not import logs"));
+    }
+    Some(rejected)
 }
 
 fn find_field(message: &[u8], number: u32) -> Option<ProtobufField<'_>> {

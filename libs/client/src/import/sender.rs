@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
-use clew_import::{ImportProblems, ImportSummary, SpanBatch};
+use clew_import::{FileReport, ImportProblems, ImportSummary, SpanBatch};
+use clew_model::otlp::Signal;
 use clew_runtime::{Backoff, Clock};
+use reqwest::StatusCode;
 
 use super::response::{PushFailure, PushResponse};
 
@@ -12,9 +14,12 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from
 
 /// The way to a server that stores spans.
 pub trait PushTransport {
-    /// Sends an `ExportTraceServiceRequest`.
-    fn push(&self, body: Vec<u8>)
-    -> impl Future<Output = Result<PushResponse, PushFailure>> + Send;
+    /// Sends a request of OTLP.
+    fn push(
+        &self,
+        signal: Signal,
+        body: Vec<u8>,
+    ) -> impl Future<Output = Result<PushResponse, PushFailure>> + Send;
 
     /// Tells the user why nothing happens for a while.
     fn announce_retry(&self, _failure: &PushFailure, _delay: Duration) {}
@@ -38,7 +43,7 @@ pub struct BatchSender<T> {
     refused_bytes: usize,
     /// Until then, a failed connection is more likely a wrong address than a restart.
     has_responded: bool,
-    rejected: ImportProblems,
+    rejected: FileReport,
     summary: ImportSummary,
 }
 
@@ -53,26 +58,36 @@ impl<T: PushTransport> BatchSender<T> {
         &self.summary
     }
 
-    /// The spans that were rejected since the last call.
-    pub(super) fn take_rejected(&mut self) -> ImportProblems {
-        std::mem::take(&mut self.rejected)
+    /// Adds what was rejected since the last call.
+    pub(super) fn report_rejected(&mut self, report: &mut FileReport) {
+        let rejected = std::mem::take(&mut self.rejected);
+        report.skipped.merge(&rejected.skipped);
+        report.warnings.merge(&rejected.warnings);
     }
 
     pub(super) async fn send(&mut self, batch: SpanBatch) -> Result<(), PushFailure> {
+        let is_logs = batch.signal() == Signal::Logs;
         let mut pending = vec![batch];
         while let Some(batch) = pending.pop() {
             let can_split = batch.span_count() > 1;
             if !can_split || batch.bytes() < self.refused_bytes {
                 match self.push_with_retries(&batch).await {
                     Ok(rejected) => {
-                        self.summary.add(&batch, rejected.count_spans());
-                        self.rejected.merge(&rejected);
+                        self.count(&batch, &rejected);
+                        continue;
+                    }
+                    // A server without logs still gets the spans.
+                    Err(failure) if is_logs && failure.status == Some(StatusCode::NOT_FOUND) => {
+                        self.count_refused(&batch, "rejected", &failure);
                         continue;
                     }
                     Err(failure) if !failure.is_too_large() => return Err(failure),
                     Err(failure) if !can_split => {
-                        let message = format_args!("the server says: {}", failure.message);
-                        self.rejected.add("span_too_large", 1, message);
+                        self.count_refused(
+                            &batch,
+                            if is_logs { "too_large" } else { "span_too_large" },
+                            &failure,
+                        );
                         continue;
                     }
                     Err(_) => self.refused_bytes = batch.bytes(),
@@ -83,15 +98,35 @@ impl<T: PushTransport> BatchSender<T> {
         Ok(())
     }
 
+    fn count(&mut self, batch: &SpanBatch, rejected: &ImportProblems) {
+        self.summary.add(batch, rejected.count_spans());
+        match batch.signal() {
+            Signal::Traces => self.rejected.skipped.merge(rejected),
+            Signal::Logs => rejected.iter().for_each(|lost| {
+                self.rejected.warnings.add_log_records(&lost.reason, lost.spans, &lost.message);
+            }),
+        }
+    }
+
+    fn count_refused(&mut self, batch: &SpanBatch, reason: &str, failure: &PushFailure) {
+        let mut rejected = ImportProblems::default();
+        rejected.add(
+            reason,
+            batch.span_count() as u64,
+            format_args!("the server says: {}", failure.message),
+        );
+        self.count(batch, &rejected);
+    }
+
     async fn push_with_retries(
         &mut self,
         batch: &SpanBatch,
     ) -> Result<ImportProblems, PushFailure> {
         let (started, mut failures) = (self.clock.monotonic(), 0);
         loop {
-            let response = self.transport.push(batch.encode()).await;
+            let response = self.transport.push(batch.signal(), batch.encode()).await;
             self.has_responded |= response.is_ok();
-            let failure = match response.and_then(|response| response.parse()) {
+            let failure = match response.and_then(|response| response.parse(batch)) {
                 Ok(rejected) => return Ok(rejected),
                 Err(failure) => failure,
             };

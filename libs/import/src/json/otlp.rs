@@ -1,9 +1,11 @@
 //! OTLP in JSON. It is transcoded span by span, so that a request of any size can be read, and an
-//! invalid span is skipped alone.
+//! invalid span is skipped alone. Log records are read in the same way.
 
 use bytes::Bytes;
+use clew_logs::LogRecordView;
 use clew_model::ModelError;
-use clew_model::otlp::{json_to_protobuf, scan};
+use clew_model::otlp::envelope::CHILDREN;
+use clew_model::otlp::{Signal, json_to_protobuf, scan, transcode_json};
 use clew_model::wire::{ProtobufReader, begin_message, end_message, put_bytes_field};
 use serde_json::{Map, Value};
 
@@ -11,7 +13,6 @@ use super::raw::parse_value;
 use super::record::JsonRecord;
 use super::scanner::{OTLP_LINE, RESOURCE_LINE};
 use super::{JsonReader, normalize_key};
-use crate::batch::CHILDREN;
 use crate::collector::{NO_SCAN_LIMITS, SpanCollector};
 use crate::error::ReadError;
 
@@ -34,6 +35,7 @@ struct PendingEnvelope {
 
 #[derive(Default)]
 struct PendingResource {
+    signal: Signal,
     resource: PendingEnvelope,
     scope: PendingEnvelope,
     /// Spans in the children of `scope`, and in those of both envelopes.
@@ -42,6 +44,13 @@ struct PendingResource {
 }
 
 impl PendingResource {
+    /// Adds the only span or log record of a request.
+    fn push(&mut self, request: &[u8]) {
+        self.scope.children.extend_from_slice(first_field(first_field(request)));
+        self.scope_spans += 1;
+        self.spans += 1;
+    }
+
     fn close_scope(&mut self, collector: &mut SpanCollector<'_>) {
         let spans = std::mem::take(&mut self.scope_spans);
         let children = std::mem::take(&mut self.scope.children);
@@ -49,7 +58,7 @@ impl PendingResource {
             _ if spans == 0 => {}
             Some(defect) => {
                 self.spans -= spans;
-                collector.skip("malformed_scope", spans, defect);
+                collector.skip_items(self.signal, "malformed_scope", spans, defect);
             }
             None => {
                 let out = &mut self.resource.children;
@@ -69,14 +78,17 @@ impl PendingResource {
         match &self.resource.defect {
             _ if spans == 0 => Ok(()),
             Some(defect) => {
-                collector.skip("malformed_resource", spans, defect);
+                collector.skip_items(self.signal, "malformed_resource", spans, defect);
                 Ok(())
             }
             None => {
                 content.extend_from_slice(&self.resource.fields);
                 let mut request = Vec::new();
                 put_bytes_field(&mut request, 1, &content);
-                collector.add_request(FORMAT, request.into())
+                match self.signal {
+                    Signal::Traces => collector.add_request(FORMAT, request.into()),
+                    Signal::Logs => collector.add_logs(FORMAT, &request),
+                }
             }
         }
     }
@@ -90,17 +102,22 @@ enum OtlpLevel {
 }
 
 impl JsonReader<'_, '_, '_> {
-    /// Reads the array `resourceSpans`.
-    pub(super) fn read_resources(&mut self) -> Result<(), ReadError> {
+    /// Reads the array `resourceSpans` or `resourceLogs`.
+    pub(super) fn read_resources(&mut self, signal: Signal) -> Result<(), ReadError> {
         self.scanner.next_request = Some(OTLP_LINE);
-        self.read_objects(|reader| reader.deliver_resource(Self::read_resource))
+        self.read_objects(|reader| reader.deliver_resource(signal, Self::read_resource))
     }
 
     /// Reads the rest of a `ResourceSpans` outside of a request, as Java logs it, from its array
     /// `scopeSpans` on. `record` has the members before that.
-    pub(super) fn read_bare_resource(&mut self, record: JsonRecord) -> Result<(), ReadError> {
+    pub(super) fn read_bare_resource(
+        &mut self,
+        signal: Signal,
+        record: JsonRecord,
+    ) -> Result<(), ReadError> {
+        self.is_log = true;
         self.scanner.next_request = Some(RESOURCE_LINE);
-        self.deliver_resource(|reader, pending| {
+        self.deliver_resource(signal, |reader, pending| {
             pending.resource.defect =
                 record.is_too_large.then(|| "its resource is too large".to_owned());
             for (key, value) in record.members {
@@ -115,14 +132,17 @@ impl JsonReader<'_, '_, '_> {
             }
             reader.read_objects(|reader| reader.read_scope(pending))?;
             reader.read_resource(pending)
-        })
+        })?;
+        self.scanner.next_request = None;
+        Ok(())
     }
 
     fn deliver_resource(
         &mut self,
+        signal: Signal,
         read: impl FnOnce(&mut Self, &mut PendingResource) -> Result<(), ReadError>,
     ) -> Result<(), ReadError> {
-        let mut pending = PendingResource::default();
+        let mut pending = PendingResource { signal, ..PendingResource::default() };
         let result = read(self, &mut pending);
         // The spans before an error are kept, unless their resource would have followed.
         let is_complete = result.is_ok() || !pending.resource.fields.is_empty();
@@ -134,14 +154,15 @@ impl JsonReader<'_, '_, '_> {
 
     fn read_resource(&mut self, pending: &mut PendingResource) -> Result<(), ReadError> {
         while let Some(key) = self.scanner.next_key()? {
-            match &*normalize_key(&key) {
-                "scopespans" | "instrumentationlibraryspans" => {
+            match (pending.signal, &*normalize_key(&key)) {
+                (Signal::Traces, "scopespans" | "instrumentationlibraryspans")
+                | (Signal::Logs, "scopelogs") => {
                     self.read_objects(|reader| reader.read_scope(pending))?;
                 }
-                name @ ("resource" | "schemaurl") => {
+                (_, name @ ("resource" | "schemaurl")) => {
                     self.read_field(OtlpLevel::ResourceSpans, name, &mut pending.resource)?;
                 }
-                _ => self.skip_unknown_field(&key)?,
+                (signal, _) => self.skip_unknown_field(signal, &key)?,
             }
         }
         Ok(())
@@ -150,16 +171,21 @@ impl JsonReader<'_, '_, '_> {
     fn read_scope(&mut self, pending: &mut PendingResource) -> Result<(), ReadError> {
         pending.scope = PendingEnvelope::default();
         while let Some(key) = self.scanner.next_key()? {
-            match &*normalize_key(&key) {
-                "spans" if self.scanner.enter(b'[')? => {
+            match (pending.signal, &*normalize_key(&key)) {
+                (Signal::Traces, "spans") if self.scanner.enter(b'[')? => {
                     while self.scanner.next_element()? {
                         self.read_span(pending)?;
                     }
                 }
-                name @ ("scope" | "instrumentationlibrary" | "schemaurl") => {
+                (Signal::Logs, "logrecords") if self.scanner.enter(b'[')? => {
+                    while self.scanner.next_element()? {
+                        self.read_log_record(pending)?;
+                    }
+                }
+                (_, name @ ("scope" | "instrumentationlibrary" | "schemaurl")) => {
                     self.read_field(OtlpLevel::ScopeSpans, name, &mut pending.scope)?;
                 }
-                _ => self.skip_unknown_field(&key)?,
+                (signal, _) => self.skip_unknown_field(signal, &key)?,
             }
         }
         pending.close_scope(self.collector);
@@ -185,11 +211,21 @@ impl JsonReader<'_, '_, '_> {
         match result {
             Err(message) => self.collector.skip("malformed_span", 1, message),
             Ok((_, rejected)) if !rejected.is_empty() => self.collector.skip_rejected(&rejected),
-            Ok((request, _)) => {
-                pending.scope.children.extend_from_slice(first_field(first_field(&request)));
-                pending.scope_spans += 1;
-                pending.spans += 1;
-            }
+            Ok((request, _)) => pending.push(&request),
+        }
+        self.flush_if_full(pending)
+    }
+
+    fn read_log_record(&mut self, pending: &mut PendingResource) -> Result<(), ReadError> {
+        let text = self.read_text(self.collector.limits.record_bytes_max)?;
+        let transcoded = text.ok_or_else(|| "it is too large".to_owned()).and_then(|record| {
+            let result = transcode_log_record(&record);
+            let repaired = (!result.as_deref().is_ok_and(has_valid_ids)).then(|| repair(&record));
+            repaired.flatten().map_or(result, |repaired| transcode_log_record(&repaired))
+        });
+        match transcoded {
+            Ok(request) => pending.push(&request),
+            Err(message) => self.collector.skip_items(Signal::Logs, "malformed_record", 1, message),
         }
         self.flush_if_full(pending)
     }
@@ -248,10 +284,15 @@ impl JsonReader<'_, '_, '_> {
     }
 
     /// OTLP ignores unknown fields, but a list next to `scopeSpans` or `spans` may have spans.
-    fn skip_unknown_field(&mut self, key: &str) -> Result<(), ReadError> {
+    fn skip_unknown_field(&mut self, signal: Signal, key: &str) -> Result<(), ReadError> {
         if self.scanner.peek()? == b'[' {
             self.collector.position.line = self.scanner.line;
-            self.collector.skip("unknown_fields", 0, format!("OTLP has no list {key:?} here"));
+            self.collector.skip_items(
+                signal,
+                "unknown_fields",
+                0,
+                format!("OTLP has no list {key:?} here"),
+            );
         }
         self.scanner.skip_value()
     }
@@ -293,6 +334,20 @@ fn transcode_field(level: OtlpLevel, name: &str, value: &str) -> Result<Bytes, S
 
 pub(crate) fn transcode_request(json: &str) -> Result<Bytes, String> {
     json_to_protobuf(json.as_bytes(), &NO_SCAN_LIMITS).map(Bytes::from).map_err(describe_error)
+}
+
+/// A request that has nothing but this record.
+fn transcode_log_record(record: &str) -> Result<Vec<u8>, String> {
+    let json = format!(r#"{{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{record}]}}]}}]}}"#);
+    let transcoded = transcode_json(Signal::Logs, json.as_bytes(), &NO_SCAN_LIMITS);
+    transcoded.map(|(request, _)| request).map_err(describe_error)
+}
+
+fn has_valid_ids(request: &[u8]) -> bool {
+    let record = LogRecordView::parse(first_field(first_field(first_field(request))));
+    record.is_ok_and(|record| {
+        matches!((record.trace_id.len(), record.span_id.len()), (0 | 16, 0 | 8))
+    })
 }
 
 /// The message without its position, which is not that in the file.

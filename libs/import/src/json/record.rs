@@ -26,11 +26,11 @@ pub(super) struct JsonRecord {
 }
 
 impl JsonRecord {
-    /// Whether a normalised key is that of logs, metrics or profiles, which the collector may write
+    /// Whether a normalised key is that of metrics or profiles, which the collector may write
     /// into the same file as spans.
     pub(super) fn is_other_signal(name: &str) -> bool {
         let signal = name.strip_prefix("resource").or_else(|| name.strip_prefix("scope"));
-        matches!(signal, Some("logs" | "metrics" | "profiles"))
+        matches!(signal, Some("metrics" | "profiles"))
     }
 
     pub(super) const fn bytes(&self) -> usize {
@@ -97,7 +97,8 @@ impl JsonRecord {
         } else if is_python_log
             || members.keys().any(|key| Self::is_other_signal(&super::normalize_key(key)))
         {
-            collector.warn("other_signal", "logs, metrics and profiles are left out");
+            collector
+                .warn("other_signal", "metrics, profiles, and logs that are not OTLP are left out");
         } else if has("traceID") && (has("rootServiceName") || has("startTimeUnixNano")) {
             let message = "this is the result of a search: download the traces themselves";
             collector.skip("search_result", 0, message);

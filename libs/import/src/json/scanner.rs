@@ -13,10 +13,10 @@ const CHUNK_BYTES: usize = 16 << 10;
 const KEY_BYTES_MAX: usize = 256;
 
 /// How the lines of the collector's file exporter start.
-pub(super) const OTLP_LINE: &[u8] = b"{\"resourceSpans\"";
+pub(super) const OTLP_LINE: &[&[u8]] = &[b"{\"resourceSpans\"", b"{\"resourceLogs\""];
 
 /// How the messages of Java's logging exporter start.
-pub(super) const RESOURCE_LINE: &[u8] = b"{\"resource\":";
+pub(super) const RESOURCE_LINE: &[&[u8]] = &[b"{\"resource\":"];
 
 /// Text with one of these is a damaged document, and not just a line of a log.
 const SPAN_FRAGMENTS: [&[u8]; 5] =
@@ -48,7 +48,7 @@ pub(super) struct JsonScanner<'a> {
     pub(super) line: u64,
     /// Inside an OTLP request, how the next one would start. Such a line shows that the previous
     /// one was cut off.
-    pub(super) next_request: Option<&'static [u8]>,
+    pub(super) next_request: Option<&'static [&'static [u8]]>,
     /// Whether the document follows the prefix of a logger, so that it must end in its line.
     pub(super) is_in_log_line: bool,
     /// Whether the last error left the position at the start of a line.
@@ -85,7 +85,8 @@ impl<'a> JsonScanner<'a> {
                     }
                 }
                 next => {
-                    self.next_request = self.starts_with(RESOURCE_LINE)?.then_some(RESOURCE_LINE);
+                    self.next_request =
+                        self.starts_with_any(RESOURCE_LINE)?.then_some(RESOURCE_LINE);
                     return Ok(next);
                 }
             }
@@ -185,7 +186,7 @@ impl<'a> JsonScanner<'a> {
             // An element of an array is part of a document whose start is missing.
             if byte == b'{'
                 && !matches!(previous, b',' | b'[')
-                && self.starts_with_any(&[OTLP_LINE, RESOURCE_LINE])?
+                && (self.starts_with_any(OTLP_LINE)? || self.starts_with_any(RESOURCE_LINE)?)
             {
                 self.is_in_log_line = true;
                 return Ok(text);
@@ -232,7 +233,7 @@ impl<'a> JsonScanner<'a> {
         self.at += 1;
         self.line += 1;
         let starts_request =
-            self.next_request.map_or(Ok(false), |start| self.starts_with(start))?;
+            self.next_request.map_or(Ok(false), |start| self.starts_with_any(start))?;
         if is_in_string || self.is_in_log_line || starts_request {
             self.is_at_line_start = true;
             return Err(ReadError::Malformed("invalid JSON: the line is cut off".to_owned()));

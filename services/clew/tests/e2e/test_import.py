@@ -125,7 +125,7 @@ def test_what_is_damaged_is_skipped_alone_and_reported(server):
     spans[2]["attributes"] = files.attributes(**{f"key{number}": "" for number in range(51)})
     spans[3]["attributes"] = files.attributes(password="hunter2")
     whole = dump(files.otlp(trace_id))
-    lines = [dump(request), whole[:150], b'{"resourceLogs":[{}]}', dump(files.requests(trace_id)[1]), whole[:-9]]
+    lines = [dump(request), whole[:150], b'{"resourceMetrics":[{}]}', dump(files.requests(trace_id)[1]), whole[:-9]]
     code, output, errors = run_import(server, b"\n".join(lines), "--json")
     (report,) = json.loads(output)["files"]
     found = [(each["reason"], each["spans"], each["message"].split(":")[0]) for each in report["skipped"]]

@@ -100,12 +100,14 @@ function rangeOf({ start, end }: ImportedTimes): Query {
 function ImportResult({ report, tenant }: { report: ImportResponse; tenant: string }) {
   const traces = `${report.traces_exact ? '' : 'more than '}${count(report.traces, 'trace')}`;
   const shifted = report.shift_ms === 0 ? '' : ', shifted to now';
+  const imported = [
+    report.spans > 0 && `${count(report.spans, 'span')} of ${traces}`,
+    report.log_records > 0 && count(report.log_records, 'log record'),
+  ].filter(Boolean);
   return (
     <>
       <p role="status">
-        {report.spans === 0
-          ? 'Nothing was imported.'
-          : `Imported ${count(report.spans, 'span')} of ${traces}${shifted}. `}
+        {imported.length === 0 ? 'Nothing was imported.' : `Imported ${imported.join(' and ')}${shifted}. `}
         {report.spans > 0 && <a href={href('search', { ...rangeOf(report), tenant })}>Search that time</a>}
       </p>
       {report.skipped.map(problem => (
