@@ -18,6 +18,7 @@ pub(crate) struct CompactorMetrics {
     pub(crate) cleared_marks: IntCounter,
     pub(crate) dropped_traces: IntCounterVec,
     pub(crate) dropped_log_records: IntCounterVec,
+    pub(crate) orphan_check_tables: IntCounter,
     pub(crate) sampled_traces: IntCounterVec,
     pub(crate) sampled_bytes: IntCounterVec,
     pub(crate) waiting_traces: IntCounter,
@@ -77,6 +78,7 @@ impl CompactorMetrics {
                 "Log records removed by merges, by reason.",
                 &["reason"],
             ),
+            orphan_check_tables: metrics.counter("clew_compactor_orphan_check_tables_total", "Trace tables read to confirm that log records have spans."),
             sampled_traces: metrics.counters(
                 "clew_compactor_sampled_traces_total",
                 "Traces that a sampling rule has kept or dropped.",

@@ -19,6 +19,9 @@ use crate::pages::InputBlock;
 /// With more neighbours, only those in home shards are read for traces that sampling has removed.
 const REMOVAL_LISTS_MAX: usize = 512;
 
+/// How many trace tables of neighbours a check reads for a tenant. After that, it trusts their filters.
+const TRACE_TABLES_MAX: usize = 8;
+
 /// Why the records of a trace have no spans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OrphanCause {
@@ -131,13 +134,25 @@ impl SpanSearch<'_> {
             }
         }
         inject_bug!("bug::detached_is_orphan", return Ok(orphans));
+        // A repetition would confirm the same matches again.
+        let mut tables_left = if self.is_repetition() { 0 } else { TRACE_TABLES_MAX };
         for object in self.objects {
             if let Some(ids) = candidates.get(&object.shard()).filter(|_| !orphans.is_empty()) {
                 let is_home = homes.contains(&object.shard());
-                orphans = self.search_object(object, is_home, Arc::clone(ids), orphans).await?;
+                orphans = self
+                    .search_object(object, is_home, Arc::clone(ids), orphans, &mut tables_left)
+                    .await?;
             }
         }
         Ok(orphans)
+    }
+
+    /// Whether all detached records have been through a complete check.
+    fn is_repetition(&self) -> bool {
+        let logs =
+            self.spec.inputs.iter().filter_map(|input| input.block(self.tenant)?.logs.as_deref());
+        logs.filter(|logs| logs.detached > 0)
+            .all(|logs| logs.orphan_check.is_some_and(|last| last.is_complete))
     }
 
     /// The homes of the traces under any generation, and the traces that each shard may have.
@@ -194,6 +209,7 @@ impl SpanSearch<'_> {
         is_home: bool,
         ids: Arc<[TraceId]>,
         mut orphans: OrphanTraces,
+        tables_left: &mut usize,
     ) -> Result<OrphanTraces, CompactorError> {
         let (Some(entry), bucket) = (object.block(self.tenant), &self.worker.bucket) else {
             return Ok(orphans);
@@ -219,10 +235,17 @@ impl SpanSearch<'_> {
             if candidates.is_empty() || entry.spans == 0 {
                 return Ok(orphans);
             }
-            // Among hundreds of filters, most IDs are a false positive of one, in every check.
-            let table = input.trace_table(bucket).await?;
+            // A false positive of the filter would keep the same records in every check.
+            let mut table = None;
+            if *tables_left > 0 {
+                *tables_left -= 1;
+                self.worker.metrics.orphan_check_tables.inc();
+                table = Some(input.trace_table(bucket).await?);
+            }
             let confirm = move || {
-                for id in candidates.iter().filter(|id| table.find(id).is_some()) {
+                let has_spans =
+                    |id: &&TraceId| table.as_ref().is_none_or(|table| table.find(id).is_some());
+                for id in candidates.iter().filter(has_spans) {
                     orphans.remove(id);
                 }
                 orphans

@@ -262,7 +262,8 @@ impl AppendQueue {
 
 /// The size of a batch in the queue and in an entry.
 fn batch_bytes(batch: &Batch) -> usize {
-    batch.traces.len() + batch.tenant.len() + BATCH_OVERHEAD_BYTES
+    let sizes = batch.received_sizes.as_ref().map_or(0, prost::Message::encoded_len);
+    batch.traces.len() + batch.tenant.len() + sizes + BATCH_OVERHEAD_BYTES
 }
 
 /// A failpoint at which tests can abort the process. It does nothing unless failpoints are compiled
@@ -333,6 +334,17 @@ mod tests {
         leads.send_replace(Leadership::default());
         head.follow_leadership();
         assert!(!head.exceeds_limit(), "a follower has no head to wait for");
+    }
+
+    #[test]
+    fn log_records_leave_half_of_the_queue_to_spans() {
+        use futures::FutureExt as _;
+
+        let queue = AppendQueue::new(1_000, 1_000, Duration::ZERO);
+        push(&queue, 450);
+        let logs = queue.append(Batch { logs: true, ..batch(100) }).now_or_never();
+        assert!(matches!(logs, Some(Err(IngesterError::QueueFull { .. }))), "{logs:?}");
+        assert!(queue.append(batch(100)).now_or_never().is_none(), "spans wait for the log");
     }
 
     #[tokio::test]

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from cluster import Cluster, wait_until
 from harness import Clew, assert_ok, free_ports, http, run_clew
 
 Json = dict[str, Any]
@@ -96,8 +97,13 @@ def exported(server: Clew, query: str) -> list[tuple[str, str, int]]:
 
 @pytest.fixture(scope="module")
 def twins(shared_server: Clew) -> tuple[Clew, Clew]:
-    """One tenant has spans and records in three blocks and a head. In the other, the records are events."""
     logged, inline = (shared_server.as_tenant(uuid.uuid4().hex) for _ in range(2))
+    fill_twins(logged, inline, logged.flush)
+    return logged, inline
+
+
+def fill_twins(logged: Clew, inline: Clew, flush: Callable[[], None]) -> None:
+    """One tenant gets spans and records in three flushes and a head. In the other, the records are events."""
     rng, sources, whole = random.Random(1), [[], [], [], []], []
     for trace in range(1, 161):
         spans = {number: span(trace, number, status={"code": rng.choice([0, 0, 2])},
@@ -118,17 +124,38 @@ def twins(shared_server: Clew) -> tuple[Clew, Clew]:
         for item in items + rng.sample(items, len(items) // 6):
             sources[home if trace % 2 or rng.random() < 0.7 else rng.randrange("body" not in item, 4)].append(item)
     for items in sources:
-        logged.flush()
+        flush()
         # Within one request, an equal record would be no retry.
         send(logged, *(item for at, item in enumerate(items) if item not in items[:at]))
         send(logged, *items[:1])
     send(inline, *whole)
-    return logged, inline
 
 
 @pytest.mark.parametrize("condition", FILTERS)
 def test_records_match_like_events(twins: tuple[Clew, Clew], condition: str) -> None:
-    logged, inline = twins
+    assert_same_matches(*twins, condition)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("split_set_max", [2, 16384])
+def test_a_growing_cluster_matches_the_same(clew: Callable[..., Clew], server: Clew, split_set_max: int) -> None:
+    cluster = Cluster(clew, settings=[f"querier.split_set_max={split_set_max}", "metastore.shards=2"])
+    root, shard_counts = cluster.nodes[0], iter([None, None, 4, None])
+    cluster.wait_healthy()
+    root.wait_formed()
+
+    def flush() -> None:
+        cluster.flush()
+        if count := next(shard_counts):
+            assert run_clew("cluster", "shards", str(count), "--addr", root.rpc_addr).returncode == 0
+            wait_until(lambda: [shard["healthy"] for shard in cluster.status()["shards"]] == [True] * count, "shards")
+    fill_twins(root, server, flush)
+    for number, condition in enumerate(FILTERS):
+        assert_same_matches(cluster.nodes[number % 3], server, condition)
+    assert any(node.metric("clew_querier_shard_groups_total") for node in cluster.nodes) == (split_set_max == 2)
+
+
+def assert_same_matches(logged: Clew, inline: Clew, condition: str) -> None:
     # A negation keeps the index from deciding.
     query, decoded = f"{{ {condition} }}", f'{{ !(name = "") && {condition} }}'
     assert matches(inline, decoded)

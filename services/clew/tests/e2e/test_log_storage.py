@@ -1,4 +1,4 @@
-"""Log records follow their trace through crashes, flushes, merges, sampling, deletion and restores."""
+"""Log records follow their trace through crashes, flushes, merges, sampling, deletion, retention and restores."""
 
 import json
 import time
@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cluster import wait_until
-from harness import Clew, run_clew
+from harness import Clew, exchange, run_clew
 from test_catalog_restore import Apart
 from test_compaction import FAST, blocks
 from test_log_receiver import SPAN, post, record, send
@@ -27,8 +27,8 @@ def log(server: Clew, trace: int, *texts: str) -> None:
     assert response.status == 200, response
 
 
-def finish(server: Clew, *traces: int) -> None:
-    now = time.time_ns()
+def finish(server: Clew, *traces: int, now: int = 0) -> None:
+    now = now or time.time_ns()
     spans = [{"traceId": trace_id(trace), "spanId": SPAN, "name": "pay", "startTimeUnixNano": now,
               "endTimeUnixNano": now + 1} for trace in traces]
     assert post(server, "traces", {"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).status == 200
@@ -113,17 +113,68 @@ def test_sampling_reads_records_and_removes_them_with_their_trace(clew: Start) -
     assert only_span(server, 2) == {}
 
 
+def test_an_orphan_check_reads_few_trace_tables(clew: Start) -> None:
+    server = clew(*FAST, "compactor.fan_in=100", "trace_horizon=1s")
+    now = time.time_ns()
+    for trace in range(1, 11):
+        finish(server, trace, now=now)
+        server.flush()
+    records = [record("info", traceId=trace_id(trace), timeUnixNano=now) for trace in range(1, 12)]
+    assert send(server, *records).status == 200
+    server.flush()
+    wait_until(lambda: stored(server) == 10, "the orphan check")
+    assert server.metric("clew_compactor_orphan_check_tables_total") == 8
+    assert [shown(server, trace) for trace in range(1, 11)] == [["info"]] * 10
+
+
+def test_records_expire_with_and_without_spans(clew: Start) -> None:
+    server = clew(*FAST, "compactor.window=1s")
+    log(server, 1, "ALONE")
+    server.flush()
+    finish(server, 2)
+    log(server, 2, "BESIDE")
+    server.flush()
+    assert stored(server) == 2
+    server.stop()
+    server.settings.append("compactor.retention.age=1s")
+    server.start()
+    wait_until(lambda: stored(server) == 0 and [only_span(server, trace) for trace in (1, 2)] == [{}, {}], "retention")
+    assert blocks(server), "the rollups stay"
+
+
+def test_a_full_shard_refuses_records_and_still_takes_spans(clew: Start) -> None:
+    server = clew("ingester.head_bytes_max=8MiB", "ingester.flush.bytes_max=4MiB")
+    server.errors_expected = True
+    away = server.data / "away"
+    away.write_text("no folder")
+    exchange(server.data / "bucket", away)
+    for trace in range(2, 100):
+        response = send(server, record("x" * 200_000, traceId=trace_id(trace)))
+        if response.status != 200:
+            break
+        # A look-up waits until the head has the record.
+        only_span(server, 1)
+    assert response.status == 429 and "memory" in response.text, response
+    finish(server, 1)
+    assert only_span(server, 1)["name"] == "pay"
+    exchange(server.data / "bucket", away)
+
+
 @pytest.mark.long
-def test_a_rebuilt_catalog_has_the_records(clew: Start) -> None:
+@pytest.mark.parametrize("command", ["restore", "rebuild --shards 3"])
+def test_a_restored_catalog_has_the_records(clew: Start, command: str) -> None:
     apart = Apart(clew, members=1, ingesters=1)
     [node] = apart.nodes
     wait_until(lambda: log(node, 1, "early") or True, "an acknowledgement")
     apart.flush()
+    assert apart.clew("catalog", "backup").returncode == 0
     finish(node, 1)
     log(node, 1, "beside")
     apart.flush()
+    log(node, 1, "late")
     apart.lose_metastores()
     apart.start_metastores()
-    apart.restore("rebuild", "--shards", "3")
+    apart.restore(*command.split())
     apart.wait_restored()
-    assert wait_until(lambda: shown(node, 1), "the trace") == ["beside", "early"]
+    assert wait_until(lambda: shown(node, 1), "the trace") == ["beside", "early", "late"]
+    assert node.found_ids('{ "early" && "beside" && "late" }') == [trace_id(1)]
