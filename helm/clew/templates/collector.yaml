@@ -5,6 +5,9 @@
 {{- $context := dict "root" . "role" "collector" "component" $c }}
 {{- $processors := list "memory_limiter" }}
 {{- if $c.kubernetesAttributes }}{{ $processors = append $processors "k8sattributes" }}{{ end }}
+{{- /* The exporter makes the batches. The processor only runs for those who configure or list it. */}}
+{{- $batches := hasKey (default dict $c.config.processors) "batch" }}
+{{- if $batches }}{{ $processors = append $processors "batch" }}{{ end }}
 {{- $pipeline := dict "receivers" (list "otlp") "processors" $processors "exporters" (list "otlp") }}
 {{- /* deploy/collector/agent.yaml explains the sizes. Each consumer keeps a batch in memory. */}}
 {{- $queue := dict "storage" "file_storage/queue" "sizer" "bytes" "queue_size" 1073741824 "num_consumers" 4
@@ -48,11 +51,11 @@
         (dict "sources" (list (dict "from" "resource_attribute" "name" "k8s.pod.uid")))
         (dict "sources" (list (dict "from" "connection"))))) }}
 {{- end }}
-{{- /* Pipelines in collector.config may use the batch processor without defining it. */}}
 {{- range dig "service" "pipelines" dict $c.config }}
-{{- if has "batch" (default list (default dict .).processors) }}
-{{- $_ := set $config.processors "batch" (dict "send_batch_size" 4096 "send_batch_max_size" 8192 "timeout" "1s") }}
+{{- if has "batch" (default list (default dict .).processors) }}{{ $batches = true }}{{ end }}
 {{- end }}
+{{- if $batches }}
+{{- $_ := set $config.processors "batch" (dict "send_batch_size" 4096 "send_batch_max_size" 8192 "timeout" "1s") }}
 {{- end }}
 {{- $config = mergeOverwrite $config (deepCopy $c.config) }}
 {{- $_ := set $config.service "extensions" (append $config.service.extensions "file_storage/queue" | uniq) }}

@@ -101,3 +101,10 @@ def test_overrides_for_earlier_charts_stay_valid() -> None:
     }}})
     assert_uses_what_it_defines(config)
     assert config["exporters"]["otlp"]["sending_queue"]["sizer"] == "requests"
+
+
+def test_a_configured_batch_processor_runs_in_the_default_pipelines() -> None:
+    config = chart_config({"collector": {"config": {"processors": {"batch": {"timeout": "2s"}}}}})
+    assert_uses_what_it_defines(config)
+    assert config["processors"]["batch"] == {"send_batch_size": 4096, "send_batch_max_size": 8192, "timeout": "2s"}
+    assert [pipeline["processors"][-1] for pipeline in config["service"]["pipelines"].values()] == ["batch"] * 2
