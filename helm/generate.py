@@ -44,6 +44,7 @@ ENV = {"type": "array", "items": {
                    "valueFrom": {"type": "object"}}}}
 NAMED = {"type": "array", "items": {
     "type": "object", "required": ["name"], "properties": {"name": {"type": "string"}}}}
+PORTS = {"type": "array", "minItems": 1, "items": {"type": "integer", "minimum": 1, "maximum": 65535}}
 PROBE = {"type": "object", "additionalProperties": False, "properties": {
     **{kind: {"type": "object"} for kind in ("httpGet", "exec", "tcpSocket", "grpc")},
     **{number: {"type": "integer", "minimum": 0} for number in (
@@ -109,6 +110,8 @@ RULES = [
     ("configStorageType", words("ConfigMap", "Secret")),
     ("redaction", TEXTS),
     ("slos", {"type": "array", "items": {"type": "object", "required": ["name", "target"]}}),
+    ("incidents.alertmanagers", {"type": "array", "items": {"type": "string", "pattern": "^https?://.+"}}),
+    ("pinnedBytesMax", {"anyOf": [{"const": ""}, SETTINGS_BY_TYPE["size"]]}),
     ("shutdownDelay", {"type": "string", "pattern": "^[0-9]+s$"}),
     ("extraObjects", {"type": "array", "items": {"type": ["object", "string"]}}),
     ("image.pullPolicy", words("Always", "IfNotPresent", "Never")),
@@ -183,8 +186,8 @@ RULES = [
     ("metricsFrom", PEERS),
     ("bucketTo", PEERS),
     ("telemetryTo", PEERS),
-    ("bucketPorts", {"type": "array", "minItems": 1, "items": {
-        "type": "integer", "minimum": 1, "maximum": 65535}}),
+    ("bucketPorts", PORTS),
+    ("webhookPorts", PORTS),
     ("hosts", TEXTS),
     ("hostnames", TEXTS),
     ("ingress.*.tls", OBJECTS),

@@ -77,6 +77,27 @@ configStorageType: ConfigMap
 # Clew applies changes without a restart.
 slos: []
 
+# Incidents, and who is notified of them (docs/guides/notifications.md). Links in notifications need
+# `config.querier.slo.ui_url`.
+incidents:
+  # -- Watch all tenants for incidents.
+  enabled: true
+  # -- URLs of the Alertmanager that gets an alert for each incident, one for each of its members.
+  alertmanagers: []
+  # -- Each tenant's quota for pinned traces and incidents, such as `1GiB`. Empty: nothing can be pinned.
+  pinnedBytesMax: ""
+  existingSecret:
+    # -- The secret that holds the URLs of webhooks, and HTTP headers.
+    name: ""
+    # -- The secret's key for the URL of a webhook that takes JSON.
+    webhookUrlKey: ""
+    # -- The secret's key for the headers of that webhook, such as `Authorization=Bearer …`.
+    webhookHeadersKey: ""
+    # -- The secret's key for the URL of an incoming webhook of Slack.
+    slackUrlKey: ""
+    # -- The secret's key for the headers of requests to Alertmanager.
+    alertmanagerHeadersKey: ""
+
 # -- Rules that remove secrets from spans, such as `mask tokens` (docs/operations/security.md). Clew
 # applies changes without a restart.
 redaction: []
@@ -618,6 +639,8 @@ networkPolicy:
   # -- Where Clew may send its own traces, at the port of `config.telemetry.otlp_endpoint`. Empty
   # for anywhere.
   telemetryTo: []
+  # -- Ports of the webhooks in `incidents.existingSecret`, whose URLs the chart cannot read.
+  webhookPorts: [443]
 
 ingress:
   # Routes OTLP over HTTP (`POST /v1/traces` and `/v1/logs`).

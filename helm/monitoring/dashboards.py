@@ -226,6 +226,15 @@ def reads():
                                              'outcome!~"ok|skipped"'), "{{check}} {{outcome}}"), unit="ops"),
             latency("From acknowledgement to found (prober)", "clew_probe_duration_seconds", "check"),
         ]),
+        ("Incidents in your services", [
+            panel("Open incidents", (gauge("clew_querier_incidents_open", how="max"), "incidents")),
+            panel("Lag of the watcher", (gauge("clew_querier_watch_lag_seconds", how="max"), "lag"), unit="s",
+                  thresholds=[(300, "orange")]),
+            panel("Notifications",
+                  (rate("clew_querier_alertmanager_requests_total", "result"), "alertmanager {{result}}"),
+                  (rate("clew_querier_webhook_requests_total", "receiver, result"), "{{receiver}} {{result}}"),
+                  unit="reqps"),
+        ]),
     ]
 
 

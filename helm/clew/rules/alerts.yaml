@@ -413,6 +413,35 @@ groups:
       summary: 'Clew: an Alertmanager does not accept alerts'
       description: The log of the querier names it, with the reason.
       runbook_url: docs/runbooks.md#clewalertmanagerfailing
+  - alert: ClewWatchFailing
+    expr: sum by (cluster, namespace) (increase(clew_querier_watch_evaluations_total{result=~"failed"}[5m]))
+      > 0
+    for: 15m
+    labels:
+      severity: ticket
+    annotations:
+      summary: 'Clew: some tenants are not watched for incidents'
+      description: The log of the querier names them, with the reason.
+      runbook_url: docs/runbooks.md#clewwatchfailing
+  - alert: ClewWatchBehind
+    expr: max by (cluster, namespace) (clew_querier_watch_lag_seconds) > 300
+    for: 15m
+    labels:
+      severity: ticket
+    annotations:
+      summary: 'Clew: incidents are noticed late'
+      description: The watcher is {{ $value | humanizeDuration }} behind.
+      runbook_url: docs/runbooks.md#clewwatchbehind
+  - alert: ClewWebhookFailing
+    expr: sum by (cluster, namespace, receiver) (increase(clew_querier_webhook_requests_total{result=~"failed"}[5m]))
+      > 0
+    for: 15m
+    labels:
+      severity: ticket
+    annotations:
+      summary: 'Clew: a webhook does not accept notifications of incidents'
+      description: The log of the querier has the reason.
+      runbook_url: docs/runbooks.md#clewwebhookfailing
   - alert: ClewSloFileInvalid
     expr: max by (cluster, namespace) (clew_querier_slo_errors) > 0
     for: 15m

@@ -82,6 +82,14 @@
 {{- /* Also while the files are empty, so that the first SLO or rule needs no restart. */ -}}
 {{- $_ := set $config.querier "slo" (dict "path" "/etc/clew/slos.yaml") -}}
 {{- $_ := set $config "distributor" (dict "redaction" (dict "file" "/etc/clew/redaction.yaml")) -}}
+{{- /* Only what differs from the defaults, so that the image of an earlier release still starts. */ -}}
+{{- $incidents := dict -}}
+{{- with .Values.incidents -}}
+{{- if eq (toString .enabled) "false" }}{{ $_ := set $incidents "enabled" false }}{{ end -}}
+{{- with .alertmanagers }}{{ $_ := set $incidents "alertmanagers" . }}{{ end -}}
+{{- with .pinnedBytesMax }}{{ $_ := set $incidents "pinned_bytes_max" . }}{{ end -}}
+{{- end -}}
+{{- with $incidents }}{{ $_ := set $config.querier "incidents" . }}{{ end -}}
 {{- if .Values.access.existingSecret.name }}{{ $_ := set $config "access" (dict "file" "/etc/clew-access/access.yaml") }}{{ end -}}
 {{- if .Values.server.tls.existingSecret.name -}}
 {{- $tls := dict "cert_file" "/etc/clew-server-tls/tls.crt" "key_file" "/etc/clew-server-tls/tls.key" -}}
@@ -201,20 +209,35 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Which secret holds which setting: environment variables of a container. */}}
+{{/* Environment variables from the keys of a secret: (list "name" (dict "VARIABLE" "key")) */}}
+{{- define "clew.secretEnv" -}}
+{{- range $variable, $key := last . }}
+{{- if $key }}
+- name: {{ $variable }}
+  valueFrom: {secretKeyRef: {name: {{ first $ | quote }}, key: {{ $key | quote }}}}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* The credentials of the bucket, as environment variables of a container. */}}
 {{- define "clew.bucketEnv" -}}
 {{- with .Values.bucket.existingSecret -}}
-{{- $secret := .name -}}
-{{- range $variable, $key := dict
+{{- include "clew.secretEnv" (list .name (dict
       "CLEW_BUCKET_ACCESS_KEY_ID" .accessKeyIdKey
       "CLEW_BUCKET_SECRET_ACCESS_KEY" .secretAccessKeyKey
       "CLEW_BUCKET_SESSION_TOKEN" .sessionTokenKey
       "CLEW_BUCKET_SSE_CUSTOMER_KEY" .sseCustomerKeyKey
-      "CLEW_BUCKET_ACCOUNT_KEY" .accountKeyKey }}
-{{- if $key }}
-- name: {{ $variable }}
-  valueFrom: {secretKeyRef: {name: {{ $secret | quote }}, key: {{ $key | quote }}}}
-{{- end }}
-{{- end }}
+      "CLEW_BUCKET_ACCOUNT_KEY" .accountKeyKey)) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The same for the receivers of incidents. */}}
+{{- define "clew.incidentsEnv" -}}
+{{- with (.Values.incidents).existingSecret -}}
+{{- include "clew.secretEnv" (list .name (dict
+      "CLEW_QUERIER_INCIDENTS_WEBHOOK_URL" .webhookUrlKey
+      "CLEW_QUERIER_INCIDENTS_WEBHOOK_HEADERS" .webhookHeadersKey
+      "CLEW_QUERIER_INCIDENTS_SLACK_URL" .slackUrlKey
+      "CLEW_QUERIER_INCIDENTS_ALERTMANAGER_HEADERS" .alertmanagerHeadersKey)) -}}
 {{- end -}}
 {{- end -}}

@@ -180,6 +180,9 @@ spec:
           value: {{ include "clew.scheme" $root }}://{{ include "clew.otlpHost" $root }}:4318
         {{- end }}
         {{- include "clew.bucketEnv" $root | nindent 8 }}
+        {{- if has .role (list "single" "querier") }}
+        {{- include "clew.incidentsEnv" $root | nindent 8 }}
+        {{- end }}
         {{- include "clew.rpcTlsEnv" $root | nindent 8 }}
         {{- with concat $tls.env $root.Values.global.extraEnv }}
         {{- toYaml . | nindent 8 }}

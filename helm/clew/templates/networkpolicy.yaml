@@ -110,10 +110,21 @@ spec:
     {{- end }}
     {{- if has $role (list "single" "querier") }}
     {{- $outside := list (dig "querier" "remote_write" "url" "" $root.Values.config) }}
-    {{- $alertmanagers := dig "querier" "slo" "alertmanagers" list $root.Values.config }}
-    {{- range without (concat $outside (ternary $alertmanagers (list) (kindIs "slice" $alertmanagers)) | uniq) "" }}
+    {{- range list "slo" "incidents" }}
+    {{- $alertmanagers := dig "querier" . "alertmanagers" list (include "clew.config" $root | fromYaml) }}
+    {{- if kindIs "slice" $alertmanagers }}{{ $outside = concat $outside $alertmanagers }}{{ end }}
+    {{- end }}
+    {{- range without (uniq $outside) "" }}
     # Metrics and alerts from spans.
     - ports: [{port: {{ include "clew.urlPort" . }}, protocol: TCP}]
+    {{- end }}
+    {{- with ($root.Values.incidents).existingSecret }}
+    {{- if or .webhookUrlKey .slackUrlKey }}
+    {{- range default (list 443) $policy.webhookPorts }}
+    # Webhooks for incidents.
+    - ports: [{port: {{ . }}, protocol: TCP}]
+    {{- end }}
+    {{- end }}
     {{- end }}
     {{- end }}
     {{- if and $imports (eq $role "querier") }}

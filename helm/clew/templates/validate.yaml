@@ -163,6 +163,16 @@
     {{- fail (printf "config.bucket.%s: use bucket.%s instead" $key $key) -}}
   {{- end -}}
 {{- end -}}
+{{- with (.Values.incidents).existingSecret -}}
+  {{- if ne (empty .name) (omit . "name" | values | compact | empty) -}}
+    {{- fail "incidents.existingSecret: set the name of the secret and at least one of its keys, such as slackUrlKey" -}}
+  {{- end -}}
+{{- end -}}
+{{- range $key := list "webhook_url" "slack_url" -}}
+  {{- if dig "querier" "incidents" $key "" $.Values.config -}}
+    {{- fail (printf "config.querier.incidents.%s: the URL of a webhook is a credential. Use incidents.existingSecret" $key) -}}
+  {{- end -}}
+{{- end -}}
 {{- range $key := list "secret_access_key" "session_token" "account_key" "access_key_id" "sse_customer_key" -}}
   {{- if dig "bucket" $key "" $.Values.config -}}
     {{- fail (printf "config.bucket.%s: do not put credentials into values. Use bucket.existingSecret" $key) -}}

@@ -1,9 +1,10 @@
-//! The settings of the ruler. Users set them in `querier.slo` and `querier.remote_write`.
+//! The settings of the ruler. Users set them in `querier.slo`, `querier.incidents` and
+//! `querier.remote_write`.
 
 use std::collections::BTreeMap;
 
 use clew_config::Secret;
-use clew_runtime::units::AutoBytes;
+use clew_runtime::units::{AutoBytes, ByteSize};
 use serde::{Deserialize, Serialize};
 
 /// The settings of a querier that concern the ruler.
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct RulerConfig {
     pub multitenancy_enabled: bool,
     pub slo: SloConfig,
+    pub incidents: IncidentsConfig,
     pub remote_write: RemoteWriteConfig,
     /// Clew's version, for the header `User-Agent`.
     pub version: String,
@@ -28,10 +30,46 @@ pub struct SloConfig {
     pub alertmanagers: Vec<String>,
     /// HTTP headers of requests to Alertmanager, such as `Authorization` and `X-Scope-OrgID`.
     pub alertmanager_headers: BTreeMap<String, Secret>,
-    /// Labels that are added to every alert, such as `cluster: eu-1`.
+    /// Labels that are added to every alert, also those of incidents, such as `cluster: eu-1`.
     pub external_labels: BTreeMap<String, String>,
-    /// The URL of Clew's web UI, for links in alerts and in the results of MCP tools.
+    /// The URL of Clew's web UI, for links in alerts, notifications and the results of MCP tools.
     pub ui_url: String,
+}
+
+/// Incidents in the services that send spans, and who is notified of them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct IncidentsConfig {
+    /// Watch all tenants for incidents.
+    pub enabled: bool,
+    /// URLs of the Alertmanager that gets an alert for each incident. List every member of a
+    /// cluster. Empty: none, even if `slo.alertmanagers` is set.
+    pub alertmanagers: Vec<String>,
+    /// HTTP headers of these requests, such as `Authorization` and `X-Scope-OrgID`.
+    pub alertmanager_headers: BTreeMap<String, Secret>,
+    /// A URL to which [notifications](../guides/notifications.md) are posted as JSON. Empty: none.
+    pub webhook_url: Secret,
+    /// HTTP headers of these requests, such as `Authorization`.
+    pub webhook_headers: BTreeMap<String, Secret>,
+    /// The URL of an incoming webhook of Slack. Empty: none.
+    pub slack_url: Secret,
+    /// Each tenant's quota for traces and incidents that are pinned beyond retention. 0: nothing
+    /// can be pinned.
+    pub pinned_bytes_max: ByteSize,
+}
+
+impl Default for IncidentsConfig {
+    fn default() -> Self {
+        IncidentsConfig {
+            enabled: true,
+            alertmanagers: Vec::new(),
+            alertmanager_headers: BTreeMap::new(),
+            webhook_url: Secret::default(),
+            webhook_headers: BTreeMap::new(),
+            slack_url: Secret::default(),
+            pinned_bytes_max: ByteSize(0),
+        }
+    }
 }
 
 /// Metrics from spans for a Prometheus, Mimir or VictoriaMetrics.

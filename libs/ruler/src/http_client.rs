@@ -7,10 +7,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use clew_config::Secret;
 use clew_model::TenantId;
+use clew_runtime::Clock;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 
 /// The header that names the tenant for Mimir and Cortex.
 pub const TENANT_HEADER: &str = "x-scope-orgid";
+
+/// How long a receiver of alerts or notifications may take to respond.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Headers that belong to the protocols, and that settings must not replace.
 const RESERVED_HEADERS: [&str; 8] = [
@@ -99,4 +103,17 @@ pub(crate) fn request_headers(
         headers.entry(TENANT_HEADER).or_insert(tenant);
     }
     headers
+}
+
+/// Posts JSON, and waits for the response for a limited time.
+pub(crate) async fn post_json(
+    client: &dyn HttpClient,
+    clock: &Clock,
+    url: &str,
+    mut headers: HeaderMap,
+    body: Bytes,
+) -> Result<HttpResponse, String> {
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    let response = clock.timeout(TIMEOUT, client.post(url, headers, body)).await;
+    response.unwrap_or_else(|| Err("no response".to_owned()))
 }

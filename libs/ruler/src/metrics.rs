@@ -3,7 +3,10 @@
 use clew_runtime::MetricsRegistry;
 use prometheus::{IntCounterVec, IntGauge};
 
+use crate::incidents::metrics::WatchMetrics;
+
 pub(crate) struct RulerMetrics {
+    pub(crate) watch: WatchMetrics,
     /// By outcome.
     pub(crate) remote_write: IntCounterVec,
     pub(crate) remote_write_lag: IntGauge,
@@ -12,6 +15,10 @@ pub(crate) struct RulerMetrics {
     pub(crate) remote_write_overflow: IntCounterVec,
     /// By outcome.
     pub(crate) alertmanager_requests: IntCounterVec,
+    /// By receiver and outcome.
+    pub(crate) webhook_requests: IntCounterVec,
+    /// By outcome.
+    pub(crate) notification_rounds: IntCounterVec,
     pub(crate) slo_errors: IntGauge,
     /// By outcome.
     pub(crate) slo_evaluations: IntCounterVec,
@@ -37,6 +44,24 @@ impl RulerMetrics {
         for result in ["sent", "failed"] {
             alertmanager_requests.with_label_values(&[result]).inc_by(0);
         }
+        let webhook_requests = metrics.counters(
+            "clew_querier_webhook_requests_total",
+            "Requests that notify a webhook of an incident, by receiver and outcome: sent or failed.",
+            &["receiver", "result"],
+        );
+        for receiver in ["webhook", "slack"] {
+            for result in ["sent", "failed"] {
+                webhook_requests.with_label_values(&[receiver, result]).inc_by(0);
+            }
+        }
+        let notification_rounds = metrics.counters(
+            "clew_querier_notification_rounds_total",
+            "Rounds in which the incidents were read for notifications, by outcome: done or failed.",
+            &["result"],
+        );
+        for result in ["done", "failed"] {
+            notification_rounds.with_label_values(&[result]).inc_by(0);
+        }
         let slo_evaluations = metrics.counters(
             "clew_querier_slo_evaluations_total",
             "Evaluations of all SLOs for alerts, by outcome. Only one querier in a cluster evaluates them.",
@@ -54,6 +79,7 @@ impl RulerMetrics {
             slo_records.with_label_values(&[result]).inc_by(0);
         }
         RulerMetrics {
+            watch: WatchMetrics::new(metrics),
             remote_write,
             remote_write_lag: metrics.gauge(
                 "clew_querier_remote_write_lag_seconds",
@@ -69,6 +95,8 @@ impl RulerMetrics {
                 &["tenant"],
             ),
             alertmanager_requests,
+            webhook_requests,
+            notification_rounds,
             slo_errors: metrics.gauge(
                 "clew_querier_slo_errors",
                 "Errors in the files of SLOs. GET /api/slos and the log name them.",

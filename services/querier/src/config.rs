@@ -9,7 +9,7 @@ use clew_coordinator::{CoordinatorConfig, QueryConfig};
 use clew_model::logs::TraceLogCap;
 use clew_model::{ErrorKind, TenantId};
 use clew_rollup::RollupOptions;
-use clew_ruler::{RemoteWriteConfig, RulerConfig, SloConfig};
+use clew_ruler::{IncidentsConfig, RemoteWriteConfig, RulerConfig, SloConfig};
 use clew_runtime::units::{AutoBytes, ByteSize, HumanDuration};
 use serde::{Deserialize, Serialize};
 
@@ -93,6 +93,8 @@ pub struct QuerierConfig {
     pub remote_write: RemoteWriteConfig,
     /// Service level objectives (SLOs) of the services that send spans.
     pub slo: SloConfig,
+    /// Incidents in the services that send spans, and who is notified of them.
+    pub incidents: IncidentsConfig,
     /// How spans are counted in rollups. This and the buckets come from other sections.
     #[serde(skip)]
     pub rollups: RollupOptions,
@@ -148,6 +150,7 @@ impl Default for QuerierConfig {
             trace_horizon: HumanDuration::seconds(3_600),
             remote_write: RemoteWriteConfig::default(),
             slo: SloConfig::default(),
+            incidents: IncidentsConfig::default(),
             rollups: RollupOptions::DEFAULT,
             span_buckets: Vec::new(),
             call_buckets: Vec::new(),
@@ -206,6 +209,7 @@ impl QuerierConfig {
             filter_cache_bytes: self.filter_cache_bytes,
             merge_rollups_above: self.merge_rollups_above,
             split_set_max: self.split_set_max,
+            pinned_bytes_max: self.incidents.pinned_bytes_max,
             trace_horizon: self.trace_horizon,
             log_cap: self.log_cap,
             rollups: self.rollups.clone(),
@@ -218,6 +222,7 @@ impl QuerierConfig {
         RulerConfig {
             multitenancy_enabled: self.multitenancy_enabled,
             slo: self.slo.clone(),
+            incidents: self.incidents.clone(),
             remote_write: self.remote_write.clone(),
             version: version.to_owned(),
         }

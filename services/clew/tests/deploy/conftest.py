@@ -10,6 +10,7 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 
 import pytest  # noqa: E402
 
+from alerting import alertmanager, pager  # noqa: E402, F401
 from api_server import ApiServer  # noqa: E402
 from harness import Clew  # noqa: E402
 from helm_release import FEWER_OBJECTS, HelmRelease  # noqa: E402

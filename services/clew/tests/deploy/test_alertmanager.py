@@ -1,78 +1,15 @@
 """An SLO whose budget burns, told to a real Alertmanager."""
 
-import contextlib
 import datetime
-import http.server
 import json
-import os
-import shutil
-import subprocess
-import threading
 import time
 
-import pytest
-
 from cluster import wait_until
-from harness import clean_env, free_ports
 from harness import http as call
 from proxy import Proxy
 
-ALERTMANAGER = shutil.which("alertmanager") or shutil.which("prometheus-alertmanager")
-pytestmark = pytest.mark.skipif(
-    ALERTMANAGER is None, reason="Alertmanager is not installed (Debian: apt-get install prometheus-alertmanager)")
-
 OK, ERROR = 0, 2
 SLOS = "slos: [{name: orders, service: shop, target: 99}]"
-CONFIG = """
-route: {{receiver: pager, group_by: [alertname, slo, severity], group_wait: 0s, group_interval: 1s}}
-receivers: [{{name: pager, webhook_configs: [{{url: "http://127.0.0.1:{port}/"}}]}}]
-"""
-
-
-@pytest.fixture
-def pager():
-    """What Alertmanager sends to people: the alerts of each message, and the port that takes them."""
-    alerts = []
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            body = self.rfile.read(int(self.headers["Content-Length"]))
-            alerts.extend(json.loads(body)["alerts"])
-            self.send_response(200)
-            self.end_headers()
-
-        def log_message(self, *_):
-            pass
-
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    yield alerts, server.server_port
-    server.shutdown()
-
-
-@pytest.fixture
-def alertmanager(pager, tmp_path):
-    config = tmp_path / "alertmanager.yaml"
-    config.write_text(CONFIG.format(port=pager[1]))
-    (port,) = free_ports(1)
-    with open(tmp_path / "log", "ab") as log:
-        process = subprocess.Popen(
-            [ALERTMANAGER, f"--config.file={config}", f"--storage.path={tmp_path}/data", "--cluster.listen-address=",
-             f"--web.listen-address=127.0.0.1:{port}"], stdout=log, stderr=log, env=clean_env(),
-            # The copy that .ci/prometheus makes looks for its templates from there.
-            cwd=os.path.dirname(ALERTMANAGER))
-    url = f"http://127.0.0.1:{port}"
-
-    def is_ready():
-        with contextlib.suppress(OSError):
-            return call("GET", f"{url}/-/ready").status == 200
-
-    try:
-        wait_until(is_ready, "Alertmanager")
-        yield url
-    finally:
-        process.kill()
-        process.wait(30)
 
 
 def send(server, first, count, status, seconds_ago=0, tenant="single-tenant"):
@@ -139,6 +76,8 @@ def test_alerts_have_their_times_and_headers_and_a_refusal_is_logged(start, aler
         firing = wait_until(lambda: pages("firing"), "the page")[0]
         assert began <= seconds(firing["startsAt"]) <= time.time()
         assert (firing["labels"]["cluster"], firing["labels"]["tenant"]) == ("eu", "team-a")
+        # There is no healthy time to compare with.
+        assert "begins in shop POST /order" in firing["annotations"]["cause"]
         # The tenant has no SLO left, and its alerts still end.
         slos.write_text("slos: []")
         resolved = wait_until(lambda: pages("resolved"), "the end of the page")[0]

@@ -1,19 +1,39 @@
-//! Checks the headers and labels for remote write and Alertmanager.
+//! Checks the settings for remote write, Alertmanager and webhooks.
 
+use clew_config::hide_password;
 use clew_ruler::http_client::{TENANT_HEADER, parse_headers, sensitive_value};
+use http::Uri;
 
 use super::{QuerierBuildError, QuerierConfig};
 
 const HEADERS: &str = "HTTP headers such as {X-Scope-OrgID: team-a}";
+const URL: &str = "an http:// or https:// URL";
 const LABELS: &str = "label names of letters, digits and _, other than le and those that begin \
                       with a digit or __";
 
 impl QuerierConfig {
     pub(super) fn validate_receivers(&self) -> Result<(), QuerierBuildError> {
         let invalid = |key, value, allowed| QuerierBuildError::Setting { key, value, allowed };
-        let (remote, slo) = (&self.remote_write, &self.slo);
-        parse_headers(&slo.alertmanager_headers)
-            .map_err(|header| invalid("slo.alertmanager_headers", header, HEADERS))?;
+        let (remote, slo, incidents) = (&self.remote_write, &self.slo, &self.incidents);
+        for (key, headers) in [
+            ("slo.alertmanager_headers", &slo.alertmanager_headers),
+            ("incidents.alertmanager_headers", &incidents.alertmanager_headers),
+            ("incidents.webhook_headers", &incidents.webhook_headers),
+        ] {
+            parse_headers(headers).map_err(|header| invalid(key, header, HEADERS))?;
+        }
+        if let Some(url) = incidents.alertmanagers.iter().find(|url| !is_http_url(url)) {
+            return Err(invalid("incidents.alertmanagers", hide_password(url), URL));
+        }
+        for (key, url) in [
+            ("incidents.webhook_url", incidents.webhook_url.reveal()),
+            ("incidents.slack_url", incidents.slack_url.reveal()),
+        ] {
+            // A secret that was made from a file ends with a line break.
+            if !url.is_empty() && !is_http_url(url.trim()) {
+                return Err(invalid(key, "<secret>".to_owned(), URL));
+            }
+        }
         let headers = parse_headers(&remote.headers)
             .map_err(|header| invalid("remote_write.headers", header, HEADERS))?;
         let authorization = sensitive_value(&remote.authorization);
@@ -37,6 +57,10 @@ impl QuerierConfig {
         }
         Ok(())
     }
+}
+
+fn is_http_url(url: &str) -> bool {
+    url.parse::<Uri>().is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")))
 }
 
 /// Whether every Prometheus version accepts the name, and it is not reserved.
@@ -68,6 +92,10 @@ mod tests {
             (&["slo.external_labels.__name__=a"], "slo.external_labels"),
             (&["remote_write.headers.X-Scope-OrgID=a", "remote_write.tenants=a,b"], "tenant_label"),
             (&["slo.alertmanagers=htp://user:canary@host"], "slo.alertmanagers"),
+            (&["incidents.alertmanagers=htp://user:canary@host"], "incidents.alertmanagers"),
+            (&["incidents.slack_url=hooks.example/canary"], "incidents.slack_url"),
+            (&["incidents.webhook_url=https://a b/canary"], "incidents.webhook_url"),
+            (&["incidents.webhook_headers.Host=canary"], "incidents.webhook_headers"),
         ] {
             let settings: Vec<String> = settings.iter().map(|text| (*text).to_owned()).collect();
             let config: QuerierConfig = load(None, Vec::new(), &settings).unwrap().config;

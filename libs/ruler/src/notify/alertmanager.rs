@@ -1,49 +1,51 @@
 //! Sends alerts to every member of an Alertmanager cluster, as it requires.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clew_config::hide_password;
+use clew_config::{Secret, hide_password};
 use clew_model::TenantId;
 use futures::future::join_all;
-use http::{HeaderValue, header};
 
-use crate::http_client::{HttpClient, request_headers};
+use crate::http_client::{HttpClient, post_json, request_headers};
 use crate::ruler::Ruler;
 
 const PATH: &str = "/api/v2/alerts";
-
-/// How long Alertmanager may take to respond.
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An Alertmanager that keeps failing is logged once per this many rounds.
 const ROUNDS_PER_WARNING: u32 = 15;
 
 /// The alerts of a tenant as JSON. Each tenant gets a request of its own, because Mimir has an
 /// Alertmanager for each.
-pub(super) type AlertNotification = (TenantId, Bytes);
+pub(crate) type AlertNotification = (TenantId, Bytes);
 
-pub(super) struct AlertmanagerClient {
-    ruler: Arc<Ruler>,
-    http_client: Arc<dyn HttpClient>,
+pub(crate) struct AlertmanagerClient<'a> {
+    ruler: &'a Ruler,
+    http_client: &'a dyn HttpClient,
+    addresses: &'a [String],
+    headers: &'a BTreeMap<String, Secret>,
     /// For each Alertmanager, the number of consecutive rounds in which it failed.
     failures: Vec<u32>,
 }
 
-impl AlertmanagerClient {
-    pub(super) fn new(ruler: &Arc<Ruler>, http_client: Arc<dyn HttpClient>) -> AlertmanagerClient {
-        let failures = vec![0; ruler.config.slo.alertmanagers.len()];
-        AlertmanagerClient { ruler: Arc::clone(ruler), http_client, failures }
+impl<'a> AlertmanagerClient<'a> {
+    pub(crate) fn new(
+        ruler: &'a Ruler,
+        http_client: &'a dyn HttpClient,
+        addresses: &'a [String],
+        headers: &'a BTreeMap<String, Secret>,
+    ) -> Self {
+        let failures = vec![0; addresses.len()];
+        AlertmanagerClient { ruler, http_client, addresses, headers, failures }
     }
 
     /// Sends the notifications and logs failures. Returns whether some Alertmanager has all of
     /// them.
-    pub(super) async fn send(&mut self, notifications: &[AlertNotification]) -> bool {
+    pub(crate) async fn send(&mut self, notifications: &[AlertNotification]) -> bool {
         if notifications.is_empty() {
             return true;
         }
-        let addresses = &self.ruler.config.slo.alertmanagers;
+        let addresses = self.addresses;
         let sends = addresses.iter().map(|address| self.send_to(address, notifications));
         let results = join_all(sends).await;
         for ((address, result), failures) in addresses.iter().zip(&results).zip(&mut self.failures)
@@ -70,17 +72,14 @@ impl AlertmanagerClient {
         address: &str,
         notifications: &[AlertNotification],
     ) -> Result<(), String> {
-        let Ruler { config, deps, metrics, .. } = &*self.ruler;
+        let Ruler { config, deps, metrics, .. } = self.ruler;
         let url = format!("{}{PATH}", address.trim_end_matches('/').trim_end_matches(PATH));
         let mut result = Ok(());
         for (tenant, body) in notifications {
             let tenant = config.multitenancy_enabled.then_some(tenant);
-            let mut headers =
-                request_headers(&config.slo.alertmanager_headers, &config.version, tenant);
-            headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-            let post = self.http_client.post(&url, headers, body.clone());
-            let response = deps.clock.timeout(TIMEOUT, post).await;
-            let response = response.unwrap_or_else(|| Err("no response".to_owned()));
+            let headers = request_headers(self.headers, &config.version, tenant);
+            let response =
+                post_json(self.http_client, &deps.clock, &url, headers, body.clone()).await;
             let is_sent = response.as_ref().is_ok_and(|response| response.status.is_success());
             let outcome = if is_sent { "sent" } else { "failed" };
             metrics.alertmanager_requests.with_label_values(&[outcome]).inc();

@@ -1,0 +1,119 @@
+"""Incidents and the causes of SLO alerts reach a real Alertmanager, and webhooks."""
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+from urllib.parse import parse_qsl
+
+import pytest
+import yaml
+
+from chart import BUCKET, merged, named, pod_specs, refusal, render, settings
+from cluster import wait_until
+from harness import Clew, free_ports, http
+from proxy import Proxy
+from storefront import MARKUP, PRODUCTS, Storefront
+
+ACCEPT = [(200, {}, b"ok")] * 20
+
+
+def bodies(webhook: Proxy) -> list[dict]:
+    return [json.loads(body) for _, _, body in webhook.requests]
+
+
+def test_every_receiver_learns_of_an_incident_and_its_end_once(
+    start: Callable[..., Clew], alertmanager: str, pager: tuple[list[dict], int]
+) -> None:
+    alerts, _ = pager
+    with Proxy("", [(503, {}, b"no /hooks/canary now"), *ACCEPT]) as webhook, Proxy("", ACCEPT) as slack:
+        server = start(
+            f"querier.incidents.alertmanagers={alertmanager}", "querier.slo.ui_url=https://clew.example",
+            f"querier.incidents.webhook_url={webhook.url}/hooks/canary", "querier.slo.external_labels=cluster=eu",
+            "querier.incidents.webhook_headers={Authorization: Bearer canary}",
+            f"querier.incidents.slack_url={slack.url}/services/canary")
+        shop = Storefront(server)
+        shop.send(range(-25, 0), payments_fails=range(-6, 0))
+        wait_until(lambda: alerts and slack.requests and len(webhook.requests) == 2, "the notifications")
+        [incident] = server.get("/api/incidents").json()["incidents"]
+        link = f"https://clew.example/#/incidents/{incident['id']}"
+        labels = {"alertname": "ServiceIncident", "severity": "page", "incident": incident["id"], "cluster": "eu",
+                  "service": "payments", "namespace": "shop", "environment": "prod"}
+
+        assert (alerts[0]["labels"], alerts[0]["generatorURL"]) == ({**labels, "sequence": "1"}, link)
+        assert "POST /checkout" in alerts[0]["annotations"]["description"]
+        opened = bodies(webhook)[1]
+        assert (opened["labels"], opened["link"]) == (labels, link)
+        assert MARKUP in opened["verdict"] and f"{opened['requests_hit']} requests were hit" in opened["impact"]
+        [message] = bodies(slack)
+        *plain, button = (block["text"] for block in message["blocks"])
+        assert {text["type"] for text in plain} == {"plain_text"} and "&lt;!channel&gt;" in plain[0]["text"]
+        assert button["text"] == f"<{link}|Open the incident>"
+        for text in (alerts[0]["annotations"]["summary"], message["text"]):
+            assert "!channel" in text and not any(markup in text for markup in ("<", "](", "@here", "://fix")), text
+
+        rounds = server.metric("clew_querier_notification_rounds_total")
+        wait_until(lambda: server.metric("clew_querier_notification_rounds_total") > rounds, "stored deliveries")
+        assert "cannot notify a webhook" in server.log_text()
+        assert "canary" not in server.log_text() + server.get("/status/config").text
+        server.kill9()
+        server.start()
+        assert http("POST", f"{server.url}/api/incidents/{incident['id']}/accept").status == 200
+        wait_until(lambda: len(alerts) > 1 and len(slack.requests) > 1 and len(webhook.requests) > 2, "the end")
+    assert [alert["status"] for alert in alerts] == ["firing", "resolved"]
+    assert "accepted as the new normal" in bodies(slack)[1]["text"]
+    assert [body["event"] for body in bodies(webhook)] == ["opened", "opened", "accepted"]
+    keys = [headers["Idempotency-Key"] for _, headers, _ in webhook.requests]
+    assert keys == [body["key"] for body in bodies(webhook)] and keys[0] == keys[1] != keys[2]
+    assert (webhook.requests[0][1]["Authorization"], slack.requests[0][1]["Authorization"]) == ("Bearer canary", None)
+
+
+def test_an_slo_alert_has_its_own_cause_and_its_alertmanager_gets_no_incidents(
+    start: Callable[..., Clew], alertmanager: str, pager: tuple[list[dict], int], tmp_path: Path
+) -> None:
+    alerts, _ = pager
+    slos = tmp_path / "slos.yaml"
+    slos.write_text(f"slos: [{{name: a, service: web, operation: '{PRODUCTS}', faster_than: 100ms, target: 99.9}}]")
+    # A webhook that is down shows when incidents are being sent.
+    (port,) = free_ports(1)
+    server = start(f"querier.slo.path={slos}", f"querier.slo.alertmanagers={alertmanager}",
+                   "querier.slo.ui_url=https://clew.example",
+                   f"querier.incidents.slack_url=http://127.0.0.1:{port}/services/canary")
+    shop = Storefront(server)
+    shop.send(range(-24, 0), catalog_fails=range(-6, 0), payments_fails=range(-6, 0))
+    annotations = wait_until(lambda: alerts, "the alert")[0]["annotations"]
+    assert "catalog" in annotations["cause"] and annotations["summary"].endswith(annotations["cause"])
+    assert "payments" not in annotations["cause"] and "<" not in annotations["cause"]
+    assert annotations["description"].endswith("used up 100.0 times over. Of 48 recent bad requests, 42 are errors.")
+    examples = {link.split("/")[-1].split("?")[0].zfill(32) for link in annotations["traces"].split()}
+    assert len(examples) == 5 and examples <= shop.failed["catalog"]
+    page = dict(parse_qsl(annotations["diagnosis"].split("?")[1]))
+    diagnosis = server.get("/api/diagnose", start=page.pop("from"), end=page.pop("to"), **page).json()
+    assert [cause["service"] for cause in diagnosis["causes"]] == ["catalog"]
+
+    wait_until(lambda: server.metric("clew_querier_webhook_requests_total") > 1, "a retry")
+    assert {alert["labels"]["alertname"] for alert in alerts} == {"SLOErrorBudgetBurn"}
+    assert "canary" not in server.log_text()
+
+
+def test_the_chart_gives_queriers_their_receivers() -> None:
+    assert "incidents" not in settings(render(BUCKET))
+    objects = render(merged(BUCKET, {"networkPolicy": {"webhookPorts": [8443]}, "incidents": {
+        "enabled": False, "alertmanagers": ["http://alertmanager:9093"], "pinnedBytesMax": "1GiB",
+        "existingSecret": {"name": "hooks", "slackUrlKey": "slack"}}}))
+    assert yaml.safe_load(settings(objects))["querier"]["incidents"] == {
+        "enabled": False, "alertmanagers": ["http://alertmanager:9093"], "pinned_bytes_max": "1GiB"}
+    secret = {"name": "CLEW_QUERIER_INCIDENTS_SLACK_URL",
+              "valueFrom": {"secretKeyRef": {"name": "hooks", "key": "slack"}}}
+    assert [owner["metadata"]["name"] for owner, pod in pod_specs(objects)
+            if secret in (pod["containers"][0].get("env") or [])] == ["clew-querier"]
+    egress = named(objects, "NetworkPolicy", "clew-querier")["spec"]["egress"]
+    assert {8443, 9093} <= {port["port"] for rule in egress for port in rule["ports"]}
+
+
+@pytest.mark.parametrize("values", [
+    {"incidents": {"existingSecret": {"name": "hooks"}}},
+    {"incidents": {"existingSecret": {"slackUrlKey": "slack"}}},
+    {"config": {"querier": {"incidents": {"slack_url": "https://hooks.example/a"}}}},
+])
+def test_the_chart_takes_webhooks_only_from_a_secret(values: dict) -> None:
+    assert "incidents.existingSecret" in refusal(values)
