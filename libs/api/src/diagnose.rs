@@ -21,6 +21,9 @@ pub struct DiagnoseQuery {
     pub service: Option<String>,
     /// A TraceQL filter for the affected requests, instead of `service`.
     pub q: Option<String>,
+    /// The name of an SLO, to explain its bad requests. `service` then selects among SLOs of this
+    /// name.
+    pub slo: Option<String>,
     /// By default, whatever got worse.
     pub about: Option<Symptom>,
     /// The quantile of the durations in `changed`: more than 0, and less than 1.
@@ -144,6 +147,9 @@ pub struct CauseReport {
     /// This cause and its evidence in one sentence.
     #[serde(default)]
     pub summary: String,
+    /// Where to look for the reason, such as `its connection pool`, if the evidence tells.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
     /// For `wait`, the service whose calls are waited for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub callee: Option<String>,

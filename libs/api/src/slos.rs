@@ -55,6 +55,9 @@ pub struct SloReport {
     pub sli: Option<f64>,
     /// The share of the error budget that is left, or below 0.
     pub budget_left: f64,
+    /// Older servers have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health: Option<SloHealth>,
     pub page: bool,
     pub ticket: bool,
     /// Whether the requests have stopped.
@@ -79,6 +82,37 @@ pub struct SloReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(extend("nullable" = true)))]
     pub note: Option<Option<String>>,
+}
+
+/// How an SLO is doing: the first of these that applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum SloHealth {
+    /// The alert with the severity `page` fires.
+    BurnsFast,
+    /// Its requests have stopped.
+    Silent,
+    /// The alert with the severity `ticket` fires.
+    BurnsSlowly,
+    /// The error budget is used up.
+    Missed,
+    /// Some requests could not be counted.
+    Unknown,
+    /// There was no request in its window.
+    NoRequests,
+    /// There was none in the last 30 minutes, which may be a usual pause.
+    Idle,
+    Fine,
+}
+
+/// Says how much of an error budget is left, given as a share that is negative if it is overspent.
+pub fn describe_budget(left: f64, decimals: usize) -> String {
+    match left {
+        0.0.. => format!("{:.decimals$} % of the error budget is left", left * 100.0),
+        -1.0.. => "the error budget is used up".to_owned(),
+        _ => format!("the error budget is used up {:.1} times over", 1.0 - left),
+    }
 }
 
 /// What the requests of an SLO are counted from.

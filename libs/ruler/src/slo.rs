@@ -4,9 +4,9 @@
 pub(crate) mod alert_rules;
 mod alert_states;
 pub(crate) mod alerts;
+mod causes;
 mod files;
 mod histories;
-mod notifier;
 pub(crate) mod recorder;
 mod records;
 mod registry;
@@ -22,7 +22,9 @@ use clew_model::TenantId;
 use clew_promql::{Indicator, IndicatorCounts, SeriesLoader, SloObjective};
 use clew_rollup::{Minute, RollupSelection, RollupSeries, SeriesStats, ServiceSet};
 use clew_runtime::ServiceError;
-use clew_slo::{BudgetState, RecordedHistory, RollupIndicator, Slo, StepCounts, WINDOWS};
+use clew_slo::{
+    BudgetState, RecordedHistory, RollupIndicator, Slo, SloHistory, StepCounts, WINDOWS,
+};
 
 use self::state::LoadedSlos;
 use crate::ruler::Ruler;
@@ -42,6 +44,9 @@ pub struct SloStatus {
     pub effective_threshold: Option<u64>,
     /// Since when its requests have stopped. `None` if some spans could not be read.
     pub absent_since: Option<Minute>,
+    /// The same, but also once that no longer alerts.
+    pub silent_since: Option<Minute>,
+    pub(crate) history: SloHistory,
 }
 
 /// All SLOs of some tenants.
@@ -103,6 +108,8 @@ impl Ruler {
                 effective_threshold: rollups
                     .and_then(|_| slo.indicator().effective_threshold(&options)),
                 absent_since: history.absent_since().filter(|_| missing.is_empty()),
+                silent_since: history.silent_since().filter(|_| missing.is_empty()),
+                history,
                 slo,
             })
         };
@@ -137,7 +144,7 @@ impl Ruler {
         own.map(objective).collect()
     }
 
-    async fn tenant_slos(&self, tenant: &TenantId) -> Vec<Slo> {
+    pub async fn tenant_slos(&self, tenant: &TenantId) -> Vec<Slo> {
         let loaded = self.load_slos().await;
         loaded.slos.iter().filter(|slo| self.slo_belongs_to(slo, tenant)).cloned().collect()
     }

@@ -44,6 +44,13 @@ impl SloHistory {
             && silence > longest_pause + longest_pause / 2;
         is_absent.then_some(end)
     }
+
+    /// The same, but also once the silence is too old for an alert.
+    pub fn silent_since(&self) -> Option<Minute> {
+        let (start, length, _) = self.steps().max_by_key(|(start, ..)| *start)?;
+        let is_old = self.until.saturating_sub(start) > LOOKBACK;
+        self.absent_since().or(is_old.then_some(start.saturating_add(length)))
+    }
 }
 
 #[cfg(test)]
@@ -62,6 +69,8 @@ mod tests {
         let is_absent = |silence: &u32| {
             history.until = LAST + 2 + silence;
             history.merge_old(&levels(30 * DAY, history.until));
+            let has_requests = history.since().is_some();
+            assert!(*silence < LOOKBACK || history.silent_since().is_some() == has_requests);
             history.absent_since().is_some()
         };
         (0..4 * DAY).filter(is_absent).collect()

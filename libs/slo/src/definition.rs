@@ -66,4 +66,10 @@ impl Slo {
     pub fn bad_filter(&self) -> String {
         format!("{{ ({}) && !({}) }}", self.total.condition(), self.good.condition())
     }
+
+    /// A TraceQL filter for those of them that have failed.
+    pub fn failed_filter(&self) -> String {
+        let (total, good) = (self.total.condition(), self.good.condition());
+        format!("{{ ({total}) && !({good}) && status = error }}")
+    }
 }

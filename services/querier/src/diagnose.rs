@@ -1,16 +1,16 @@
 //! `GET /api/diagnose`: why requests are slow, or fail.
 
-pub(crate) mod encode;
-
 use clew_analysis::TenantReader;
-use clew_analysis::diagnose::{DiagnoseRequest, DiagnosisQuery, run_diagnosis};
+use clew_analysis::diagnose::{BadRequestSample, DiagnoseRequest, DiagnosisQuery, run_diagnosis};
 use clew_api::diagnose::{DEFAULT_QUANTILE, DiagnoseQuery, DiagnoseResponse, Symptom};
 use clew_api::params::ParamError;
 use clew_api::{PartialNotice, parse_variant};
 use clew_coordinator::{PartialResult, QueryConfig};
+use clew_diagnose::encode::build_response;
 use clew_model::{TenantId, UnixNanos};
+use clew_slo::Slo;
+use http::StatusCode;
 
-use self::encode::build_response;
 use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
@@ -27,15 +27,25 @@ impl QueryHandler for DiagnoseQuery {
             scope: parameters.scope(),
             service: parameters.get("service").map(str::to_owned),
             q: parameters.get("q").map(str::to_owned),
+            slo: parameters.get("slo").map(str::to_owned),
             about: parameters.parse_with("about", parse_symptom)?,
             quantile: parameters.parse_with("quantile", parse_quantile)?,
         })
     }
 
     async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<DiagnoseResponse> {
+        let slo = self.slo.clone();
         let request = resolve(self, &api.limits.for_tenants(tenants), api.deps.clock.now_unix())?;
         let reader = TenantReader::new(&api.coordinator, tenants);
-        let PartialResult { value, missing } = run_diagnosis(reader, &request).await?;
+        let PartialResult { value, missing } = match slo {
+            None => run_diagnosis(reader, &request).await?,
+            Some(name) => {
+                let slo = find_slo(api, tenants, &name, request.query.service.as_deref()).await?;
+                let mut sample =
+                    BadRequestSample::read(reader, &slo, &request.query.window).await?;
+                Box::pin(sample.diagnose(reader, &slo, request.query)).await?
+            }
+        };
         Ok(PartialResult {
             value: build_response(&value, PartialNotice::new(missing.message())),
             missing,
@@ -43,14 +53,36 @@ impl QueryHandler for DiagnoseQuery {
     }
 }
 
+async fn find_slo(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    name: &str,
+    service: Option<&str>,
+) -> Result<Slo, ApiError> {
+    let [tenant] = tenants else {
+        return Err(ApiError::bad_request("an SLO must belong to a single tenant"));
+    };
+    let mut slos = api.ruler.tenant_slos(tenant).await;
+    slos.retain(|slo| slo.name == name && service.is_none_or(|service| slo.service == service));
+    if slos.len() > 1 {
+        let message = format!("several services have an SLO {name:?}: select one with service");
+        return Err(ApiError::bad_request(message));
+    }
+    slos.pop()
+        .ok_or_else(|| ApiError::new(StatusCode::NOT_FOUND, format!("there is no SLO {name:?}")))
+}
+
 fn resolve(
-    DiagnoseQuery { comparison, scope, service, q, about, quantile }: DiagnoseQuery,
+    DiagnoseQuery { comparison, scope, service, q, slo, about, quantile }: DiagnoseQuery,
     limits: &QueryConfig,
     now: UnixNanos,
 ) -> Result<DiagnoseRequest, ApiError> {
     let ComparedPeriods { window, baseline } =
         ComparedPeriods::resolve_unbounded(comparison, limits, now)?;
     let filter = validate_filter(q, limits)?;
+    if slo.is_some() && filter.is_some() {
+        return Err(ApiError::bad_request("give either slo or q; an SLO has its own filter"));
+    }
     if service.is_some() && filter.is_some() {
         return Err(ApiError::bad_request(
             "give either service or q; a filter can name a service: \
@@ -114,6 +146,7 @@ mod tests {
             ("quantile=99", "between 0 and 1"),
             ("quantile=NaN", "between 0 and 1"),
             ("service=a&q={}", "either service or q"),
+            ("slo=a&q={}", "either slo or q"),
             ("q={", "invalid q"),
             ("q={}|rate()", "not a metrics query"),
         ] {

@@ -1,12 +1,15 @@
-//! `clew slo check`: tells a pipeline whether an SLO has enough error budget left.
+//! `clew slo`: lists SLOs, and tells a pipeline whether one has enough error budget left.
 
-use clew_api::slos::{SloReport, SlosQuery, SlosResponse};
-use clew_api::{ApiQuery as _, ScopeQuery, to_parameters};
+use clew_api::slos::{SloHealth, SloReport, SlosQuery, SlosResponse, describe_budget};
+use clew_api::{ApiQuery as _, ScopeQuery, to_parameters, variant_name};
+use clew_runtime::units::HumanDuration;
+use clew_status::table::format_table;
 use reqwest::Method;
+use serde_json::json;
 
 use crate::api_client::ApiClient;
-use crate::cli::{SloArgs, SloCheckArgs, SloCommand};
-use crate::terminal::escape;
+use crate::cli::{ApiArgs, SloCheckArgs, SloListArgs};
+use crate::terminal::{escape, format_pretty_json};
 
 /// The exit code if there is no verdict. An invalid command line has 2.
 pub const EXIT_UNKNOWN: u8 = 3;
@@ -22,17 +25,62 @@ pub struct BudgetCheck {
     pub message: String,
 }
 
-/// Checks the error budget. An error means that it is not known.
-pub async fn run(
-    SloArgs { command: SloCommand::Check(args) }: SloArgs,
-) -> Result<BudgetCheck, String> {
-    let client = ApiClient::new(&args.api)?;
-    let parameters = to_parameters(&SlosQuery { scope: args.scope.to_query() });
-    let response = client.fetch(client.request(Method::GET, SlosQuery::PATH, &parameters)).await?;
-    check(&response, &args).map_err(|error| escape(&error))
+/// Returns the SLOs as a table, or as JSON.
+pub async fn list(args: SloListArgs) -> Result<String, String> {
+    let mut response = fetch(&args.api, args.scope.to_query()).await?;
+    let SlosResponse { slos, partial, problem, warnings } = &mut response;
+    slos.retain(|slo| args.service.as_ref().is_none_or(|service| slo.service == *service));
+    slos.sort_by(|a, b| a.health.cmp(&b.health).then(a.budget_left.total_cmp(&b.budget_left)));
+    if args.json {
+        return Ok(format_pretty_json(&json!(response)));
+    }
+    let header =
+        ["SLO", "SERVICE", "STATE", "BUDGET LEFT", "BURN RATE 1H", "GOOD", "TARGET", "WINDOW"];
+    let table = match slos.is_empty() {
+        true => "There are no SLOs.\n".to_owned(),
+        false => format_table(header, &Vec::from_iter(slos.iter().map(table_row))),
+    };
+    let notes = (slos.iter())
+        .filter_map(|slo| Some(format!("{}: {}", slo.name, slo.note.as_ref()?.as_ref()?)))
+        .chain(partial.missing().map(|missing| format!("some spans cannot be read: {missing}")))
+        .chain(problem.iter().chain(warnings.iter()).cloned());
+    Ok(notes.fold(table, |text, note| text + "Note: " + &escape(&note) + "\n"))
 }
 
-fn check(response: &SlosResponse, args: &SloCheckArgs) -> Result<BudgetCheck, String> {
+fn table_row(slo: &SloReport) -> [String; 8] {
+    // Rounded down, so that only a perfect SLO shows 100 %.
+    let percent = |share: f64| format!("{} %", ((share + TOLERANCE) * 1e5).floor() / 1e3);
+    let budget = match slo.budget_left {
+        left @ 0.0.. => format!("{:.1} %", left * 100.0),
+        _ => "used up".to_owned(),
+    };
+    let hour = slo.windows.iter().find(|window| window.window == "1h" && window.total > 0);
+    let cells = [
+        Some(slo.name.clone()),
+        Some(slo.scope.describe(&slo.service)),
+        slo.health.map(|health| variant_name(health).replace('_', " ")),
+        (slo.total > 0).then_some(budget),
+        hour.map(|window| format!("{:.1}", window.burn_rate)),
+        slo.sli.map(percent),
+        Some(percent(slo.target)),
+        Some(HumanDuration::seconds(slo.window_seconds).to_string()),
+    ];
+    cells.map(|cell| escape(cell.as_deref().unwrap_or("-")))
+}
+
+/// Checks the error budget. An error means that it is not known.
+pub async fn check(args: SloCheckArgs) -> Result<BudgetCheck, String> {
+    let response = fetch(&args.api, args.scope.to_query()).await?;
+    check_budget(&response, &args).map_err(|error| escape(&error))
+}
+
+async fn fetch(api: &ApiArgs, scope: ScopeQuery) -> Result<SlosResponse, String> {
+    let client = ApiClient::new(api)?;
+    let parameters = to_parameters(&SlosQuery { scope });
+    client.fetch(client.request(Method::GET, SlosQuery::PATH, &parameters)).await
+}
+
+fn check_budget(response: &SlosResponse, args: &SloCheckArgs) -> Result<BudgetCheck, String> {
     let SloCheckArgs { name, service, budget_min, .. } = args;
     let is_named = |slo: &&SloReport| {
         slo.name == *name && service.as_ref().is_none_or(|service| slo.service == *service)
@@ -52,7 +100,7 @@ fn check(response: &SlosResponse, args: &SloCheckArgs) -> Result<BudgetCheck, St
     if let Some(missing) = response.partial.missing() {
         return Err(format!("some spans cannot be read: {missing}"));
     }
-    if slo.incomplete || slo.absent {
+    if slo.incomplete || slo.absent || slo.health == Some(SloHealth::Silent) {
         let note = slo.note.clone().flatten().unwrap_or_default();
         return Err(format!("the error budget of {name} is unknown: {note}"));
     }
@@ -62,9 +110,13 @@ fn check(response: &SlosResponse, args: &SloCheckArgs) -> Result<BudgetCheck, St
     let left = slo.budget_left;
     let is_enough = left + TOLERANCE >= *budget_min;
     let mut message = format!(
-        "{name}: {:.2} % of the error budget is left, {} the minimum of {:.2} %\n",
-        left * 100.0,
-        if is_enough { "which meets" } else { "less than" },
+        "{name}: {}, {} the minimum of {:.2} %\n",
+        describe_budget(left, 2),
+        match (is_enough, left < 0.0) {
+            (true, _) => "which meets",
+            (false, true) => "which misses",
+            (false, false) => "less than",
+        },
         budget_min * 100.0
     );
     // The note says if the SLO also counts requests outside the scope.

@@ -1,32 +1,15 @@
 //! Tracks when alerts started and ended, and encodes them for Alertmanager's API.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use clew_model::UnixNanos;
-use clew_model::time::format_rfc3339;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-/// Alertmanager resolves an alert that was not repeated for this long.
-const ENDS_AFTER: Duration = Duration::from_secs(300);
-
-/// Alertmanager keeps no alerts over a restart, so its API asks clients to repeat resolved ones for
-/// this long.
-const RESOLVED_RETENTION: Duration = Duration::from_secs(300);
-
-/// The labels of an alert, which identify it.
-pub(super) type AlertLabels = BTreeMap<String, String>;
+use crate::notify::alert::{AlertLabels, AlertState};
 
 /// The alerts of a tenant that are firing or were resolved lately.
 #[derive(Debug, Default)]
 pub(super) struct AlertStates(BTreeMap<AlertLabels, AlertState>);
-
-#[derive(Debug)]
-struct AlertState {
-    starts_at: UnixNanos,
-    resolved_at: Option<UnixNanos>,
-    annotations: Value,
-}
 
 impl AlertStates {
     /// Takes the result of an evaluation: the alerts that fire, with their annotations. All others
@@ -37,9 +20,8 @@ impl AlertStates {
                 // An alert that fires again after it was resolved is a new alert.
                 return state.resolved_at.is_none();
             }
-            // Alertmanager rejects an end before the start, as after a clock was set back.
-            let resolved_at = *state.resolved_at.get_or_insert(now.max(state.starts_at));
-            now.since(resolved_at) <= RESOLVED_RETENTION
+            state.resolved_at.get_or_insert(now);
+            state.is_repeated(now)
         });
         for (labels, annotations) in firing {
             let starts_at = self.0.get(&labels).map_or(now, |state| state.starts_at);
@@ -61,25 +43,14 @@ impl AlertStates {
 
     /// The body for `POST /api/v2/alerts`.
     pub(super) fn to_json(&self, now: UnixNanos) -> Value {
-        let alert = |(labels, state): (&AlertLabels, &AlertState)| {
-            let expiry = now.max(state.starts_at).as_seconds() + ENDS_AFTER.as_secs();
-            let mut alert = json!({
-                "labels": labels,
-                "annotations": state.annotations,
-                "startsAt": format_rfc3339(state.starts_at),
-                "endsAt": format_rfc3339(state.resolved_at.unwrap_or(UnixNanos::from_seconds(expiry))),
-            });
-            if let Some(link) = state.annotations.get("diagnosis") {
-                alert["generatorURL"] = link.clone();
-            }
-            alert
-        };
-        self.0.iter().map(alert).collect()
+        self.0.iter().map(|(labels, state)| state.to_json(labels, "diagnosis", now)).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

@@ -6,27 +6,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_coordinator::SearchProgress;
-use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_api::slos::describe_budget;
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_runtime::{ServiceError, StopToken};
 use clew_slo::{Slo, WINDOWS};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::alert_rules::{ABSENT_ALERT, absent_alert};
-use super::alert_states::{AlertLabels, AlertStates};
-use super::notifier::{AlertNotification, AlertmanagerClient};
+use super::alert_states::AlertStates;
+use super::causes::{BurnCause, BurnCauseCache};
 use super::{SloStatus, SloStatuses};
+use crate::config::{RulerConfig, SloConfig};
 use crate::http_client::HttpClient;
+use crate::notify::alert::{AlertLabels, complete_labels};
+use crate::notify::alertmanager::{AlertNotification, AlertmanagerClient};
+use crate::notify::rounds::LeasedRounds;
+use crate::notify::text::{neutralize_markup, ui_link};
 use crate::ruler::Ruler;
 
 /// The name of the lease. One querier at a time holds it.
 const LEASE: &str = "slo";
-
-/// A querier that does not renew its lease for this long loses it.
-const LEASE_DURATION: Duration = Duration::from_secs(45);
 
 /// How often SLOs are evaluated.
 const EVALUATION_INTERVAL: Duration = Duration::from_secs(20);
@@ -34,50 +34,42 @@ const EVALUATION_INTERVAL: Duration = Duration::from_secs(20);
 /// Number of traces in an alert.
 const TRACES: usize = 5;
 
-/// Those traces are the slowest among this many of the newest bad ones.
-const CANDIDATES: u32 = 200;
-
-/// How far back to search for traces, and the window of the diagnosis.
-const INCIDENT_WINDOW: Duration = Duration::from_secs(1_800);
-
 /// Evaluates the SLOs until `stop`, if there is an Alertmanager.
-pub(crate) async fn run(
-    ruler: &Arc<Ruler>,
-    http_client: Option<Arc<dyn HttpClient>>,
-    stop: &StopToken,
-) {
-    let is_on = !ruler.config.slo.alertmanagers.is_empty();
-    let Some(http_client) = http_client.filter(|_| is_on) else { return };
-    let notifier = AlertmanagerClient::new(ruler, http_client);
-    let mut alerts = AlertEvaluator { ruler: Arc::clone(ruler), notifier, states: BTreeMap::new() };
-    while !stop.is_stopped() {
-        match ruler.coordinator.acquire_lease(LEASE, LEASE_DURATION, 0).await {
-            Ok(Some(_)) => {
-                let result = if alerts.evaluate().await { "done" } else { "failed" };
-                ruler.metrics.slo_evaluations.with_label_values(&[result]).inc();
-            }
-            // Another querier holds the lease. It repeats the alerts that still fire, and the
-            // others expire.
-            Ok(None) => alerts.states.clear(),
-            Err(error) => {
-                tracing::info!(reason = %error.message, "cannot determine which querier evaluates the SLOs");
-            }
-        }
-        if stop.run_until_stopped(ruler.deps.clock.sleep(EVALUATION_INTERVAL)).await.is_none() {
-            break;
+pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>, stop: &StopToken) {
+    let SloConfig { alertmanagers, alertmanager_headers, .. } = &ruler.config.slo;
+    let Some(http_client) = http_client.filter(|_| !alertmanagers.is_empty()) else { return };
+    let mut alerts = AlertEvaluator {
+        ruler,
+        notifier: AlertmanagerClient::new(
+            ruler,
+            &*http_client,
+            alertmanagers,
+            alertmanager_headers,
+        ),
+        states: BTreeMap::new(),
+        causes: BurnCauseCache::default(),
+    };
+    let mut rounds = LeasedRounds::new(ruler, LEASE, EVALUATION_INTERVAL, stop);
+    while let Some(is_holder) = rounds.next().await {
+        alerts.causes.start_round();
+        if is_holder {
+            let result = if Box::pin(alerts.evaluate()).await { "done" } else { "failed" };
+            ruler.metrics.slo_evaluations.with_label_values(&[result]).inc();
+        } else {
+            // The holder repeats the alerts that still fire, and the others expire.
+            alerts.states.clear();
         }
     }
-    // Release the lease, so that another querier can continue immediately.
-    let _ = ruler.coordinator.acquire_lease(LEASE, Duration::ZERO, 0).await;
 }
 
-struct AlertEvaluator {
-    ruler: Arc<Ruler>,
-    notifier: AlertmanagerClient,
+struct AlertEvaluator<'a> {
+    ruler: &'a Ruler,
+    notifier: AlertmanagerClient<'a>,
     states: BTreeMap<TenantId, AlertStates>,
+    causes: BurnCauseCache,
 }
 
-impl AlertEvaluator {
+impl AlertEvaluator<'_> {
     /// Tells Alertmanager which alerts fire and which ones have ended, and returns whether all of
     /// that worked. A tenant that cannot be evaluated keeps its alerts, and does not hold back
     /// those of others.
@@ -111,15 +103,17 @@ impl AlertEvaluator {
 
     /// The alerts of a tenant that fire, with their annotations.
     async fn firing_alerts(
-        &self,
+        &mut self,
         tenant: &TenantId,
     ) -> Result<BTreeMap<AlertLabels, Value>, ServiceError> {
         let statuses = self.ruler.slo_statuses(std::slice::from_ref(tenant));
-        let SloStatuses { slos, missing, .. } =
+        let SloStatuses { mut slos, missing, .. } =
             Box::pin(self.ruler.deps.reads.run_root(tenant.as_str(), statuses)).await?;
         if let Some(missing) = missing.message() {
             tracing::info!(%tenant, missing, "evaluated the SLOs without some of the spans");
         }
+        // Pages get the time for diagnoses first.
+        slos.sort_by_key(|status| !status.state.burning.page);
         let mut firing = BTreeMap::new();
         for status in &slos {
             firing.extend(self.absent_alert(tenant, status, missing.is_empty()));
@@ -127,7 +121,8 @@ impl AlertEvaluator {
             if !burning.page && !burning.ticket {
                 continue;
             }
-            let annotations = self.annotations(tenant, status).await;
+            let cause = self.causes.get(self.ruler, tenant, status).await;
+            let annotations = annotations(&self.ruler.config, tenant, status, cause);
             for (severity, fires) in [("page", burning.page), ("ticket", burning.ticket)] {
                 if fires {
                     firing.insert(
@@ -159,7 +154,6 @@ impl AlertEvaluator {
         Some((labels, annotations))
     }
 
-    /// As in Prometheus, an external label does not replace one that the alert has.
     fn labels(&self, tenant: &TenantId, slo: &Slo, name: &str, severity: &str) -> AlertLabels {
         let own = [
             ("alertname", name),
@@ -167,71 +161,46 @@ impl AlertEvaluator {
             ("service", slo.service.as_str()),
             ("slo", slo.name.as_str()),
         ];
-        let tenant = self.ruler.config.multitenancy_enabled.then_some(("tenant", tenant.as_str()));
-        let own = own.into_iter().chain(tenant);
-        let mut labels = self.ruler.config.slo.external_labels.clone();
-        labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        labels
-    }
-
-    /// The annotations of an alert: a summary, the burn rates, and links to traces and a diagnosis.
-    async fn annotations(&self, tenant: &TenantId, status: &SloStatus) -> Value {
-        let SloStatus { slo, state, .. } = status;
-        let rates = state.rates.iter().zip(WINDOWS).filter(|((counts, _), _)| counts.total > 0);
-        let rates: Vec<String> =
-            rates.map(|((_, rate), window)| format!("{rate:.1} in {}", window.name)).collect();
-        let traces = self.worst_traces(tenant, slo).await;
-        let mut annotations = json!({
-            "summary": format!("{}: the error budget of {} is burning too fast", slo.service, slo.name),
-            "description": format!(
-                "{:.0} % of the error budget is left. Burn rates: {}.",
-                state.budget_left * 100.0,
-                rates.join(", ")
-            ),
-        });
-        let url = self.ruler.config.slo.ui_url.trim_end_matches('/');
-        if url.is_empty() {
-            annotations["traces"] = json!(traces.join(" "));
-            return annotations;
-        }
-        let tenant = match self.ruler.config.multitenancy_enabled {
-            true => format!("&tenant={}", percent_encode(tenant.as_str())),
-            false => String::new(),
-        };
-        let to = self.ruler.deps.clock.now_unix().as_seconds();
-        let times = format!("from={}&to={to}", to.saturating_sub(INCIDENT_WINDOW.as_secs()));
-        let service = percent_encode(&slo.service);
-        let links = traces.iter().map(|id| format!("{url}/#/trace/{id}?{times}{tenant}"));
-        annotations["traces"] = json!(links.collect::<Vec<_>>().join(" "));
-        annotations["diagnosis"] =
-            json!(format!("{url}/#/diagnose?service={service}&{times}{tenant}"));
-        annotations
-    }
-
-    /// The slowest recent traces with requests that did not meet the objective.
-    async fn worst_traces(&self, tenant: &TenantId, slo: &Slo) -> Vec<String> {
-        let now = self.ruler.deps.clock.now_unix();
-        let start =
-            UnixNanos::from_seconds(now.as_seconds().saturating_sub(INCIDENT_WINDOW.as_secs()));
-        let request = SearchRequest {
-            query: slo.bad_filter(),
-            range: Some(RequestRange { start, end: now }),
-            limit: CANDIDATES,
-            spans_per_spanset: 1,
-            ..SearchRequest::default()
-        };
-        let progress = SearchProgress::default();
-        let search =
-            self.ruler.coordinator.search(std::slice::from_ref(tenant), &request, &progress);
-        let found = Box::pin(self.ruler.deps.reads.run_root(tenant.as_str(), search)).await;
-        // An alert without traces is better than none.
-        let Ok(found) = found else { return Vec::new() };
-        let mut traces = found.value.response.traces;
-        traces.sort_by_key(|trace| std::cmp::Reverse(trace.duration_ms));
-        traces.into_iter().take(TRACES).map(|trace| trace.trace_id).collect()
+        complete_labels(&self.ruler.config, tenant, &own)
     }
 }
 
-fn percent_encode(text: &str) -> String {
-    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+/// The annotations of an alert: a summary with the cause, the burn rates, and links to traces and a
+/// diagnosis.
+fn annotations(
+    config: &RulerConfig,
+    tenant: &TenantId,
+    SloStatus { slo, state, .. }: &SloStatus,
+    BurnCause { minutes, sample, verdict, .. }: &BurnCause,
+) -> Value {
+    let rates = state.rates.iter().zip(WINDOWS).filter(|((counts, _), _)| counts.total > 0);
+    let rates =
+        Vec::from_iter(rates.map(|((_, rate), window)| format!("{rate:.1} in {}", window.name)));
+    let mut description =
+        format!("Burn rates: {}; {}.", rates.join(", "), describe_budget(state.budget_left, 0));
+    if sample.symptom.is_some() {
+        let (all, failed) = (sample.trace_ids.len(), sample.failed);
+        description += &format!(" Of {all} recent bad requests, {failed} are errors.");
+    }
+    let cause = verdict.as_deref().map(neutralize_markup);
+    let mut summary =
+        format!("{}: the error budget of {} is burning too fast", slo.service, slo.name);
+    summary.extend(cause.iter().map(|cause| format!(": {cause}")));
+    let [from, to] =
+        [minutes.start, minutes.end].map(|minute| (u64::from(minute) * 60).to_string());
+    let times = [("from", from.as_str()), ("to", to.as_str())];
+    let trace = |id: &String| {
+        ui_link(config, tenant, &format!("trace/{id}"), &times).unwrap_or_else(|| id.clone())
+    };
+    let traces = Vec::from_iter(sample.trace_ids.iter().take(TRACES).map(trace));
+    let subject =
+        [("service", slo.service.as_str()), times[0], times[1], ("slo", slo.name.as_str())];
+    let annotations = [
+        ("summary", Some(summary)),
+        ("description", Some(description)),
+        ("cause", cause),
+        ("traces", Some(traces.join(" "))),
+        ("diagnosis", ui_link(config, tenant, "diagnose", &subject)),
+    ];
+    annotations.into_iter().filter_map(|(name, text)| Some((name, text?))).collect()
 }

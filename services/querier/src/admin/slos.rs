@@ -10,16 +10,18 @@ use axum::response::Response;
 use clew_analysis::TenantReader;
 use clew_analysis::services::list_services;
 use clew_api::params::TimeRangeParams;
-use clew_api::slos::{SloFilters, SloReport, SloSource, SloWindow, SlosQuery, SlosResponse};
+use clew_api::slos::{
+    SloFilters, SloHealth, SloReport, SloSource, SloWindow, SlosQuery, SlosResponse,
+};
 use clew_api::{PartialNotice, ScopeLabels};
 use clew_coordinator::PartialResult;
+use clew_diagnose::encode::time;
 use clew_model::TenantId;
 use clew_rollup::{Minute, ServiceIdentity, ServiceScope};
 use clew_ruler::SloStatus;
 use clew_slo::{RecordedHistory, Slo, WINDOWS};
 use http::{HeaderMap, Method, StatusCode};
 
-use crate::diagnose::encode::time;
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
 use crate::http::error::ApiError;
@@ -86,7 +88,7 @@ pub(crate) async fn handle_slo(
                     return Err(ApiError::new(StatusCode::CONFLICT, message));
                 }
                 for filter in [&slo.total, &slo.good] {
-                    api.coordinator.check_text_search(filter.text())?;
+                    api.coordinator.check_query_supported(filter.text())?;
                 }
                 api.ruler.set_slo(&tenant, &name, Some(&document)).await?;
                 tracing::info!(%tenant, name, "SLO set by API");
@@ -143,6 +145,7 @@ fn build_report(status: &SloStatus, scope: &ServiceScope, notes: &[String]) -> S
     let SloStatus { slo, state, since, record, .. } = status;
     let is_uncounted =
         record.as_ref().is_some_and(|record| uncounted_before(slo, record).is_some());
+    let incomplete = status.unknown_spans > 0 || is_uncounted;
     let windows = state.rates.iter().zip(WINDOWS).map(|((counts, rate), window)| SloWindow {
         window: window.name.to_owned(),
         good: counts.good,
@@ -167,10 +170,11 @@ fn build_report(status: &SloStatus, scope: &ServiceScope, notes: &[String]) -> S
         total: state.window_counts.total,
         sli: state.window_counts.error_ratio().map(|ratio| 1.0 - ratio),
         budget_left: state.budget_left,
+        health: Some(health(status, incomplete)),
         page: state.burning.page,
         ticket: state.burning.ticket,
         absent: status.absent_since.is_some(),
-        incomplete: status.unknown_spans > 0 || is_uncounted,
+        incomplete,
         windows: windows.collect(),
         query: SloFilters {
             total: slo.total.text().to_owned(),
@@ -186,11 +190,26 @@ fn build_report(status: &SloStatus, scope: &ServiceScope, notes: &[String]) -> S
     }
 }
 
+fn health(status: &SloStatus, is_incomplete: bool) -> SloHealth {
+    let state = &status.state;
+    let [_, (half_hour, _), ..] = state.rates;
+    let conditions = [
+        (state.burning.page, SloHealth::BurnsFast),
+        (status.silent_since.is_some(), SloHealth::Silent),
+        (state.burning.ticket, SloHealth::BurnsSlowly),
+        (state.budget_left < 0.0, SloHealth::Missed),
+        (is_incomplete, SloHealth::Unknown),
+        (state.window_counts.total == 0, SloHealth::NoRequests),
+        (half_hour.total == 0, SloHealth::Idle),
+    ];
+    conditions.into_iter().find(|(holds, _)| *holds).map_or(SloHealth::Fine, |(_, health)| health)
+}
+
 fn collect_notes(status: &SloStatus) -> Vec<String> {
     let SloStatus { slo, record, .. } = status;
     let record_note = record.as_ref().and_then(|record| backfill_note(slo, record));
     let mut notes: Vec<String> = slo.notes.iter().cloned().chain(record_note).collect();
-    if let Some(minute) = status.absent_since {
+    if let Some(minute) = status.silent_since {
         notes.push(format!("there was no request since {}", time(minute)));
     }
     if let Some(threshold) = status.effective_threshold.map(Duration::from_nanos) {

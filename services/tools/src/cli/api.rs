@@ -25,7 +25,7 @@ pub struct ExplainArgs {
 
 /// The options of the commands that compare a window with a baseline.
 #[derive(Debug, Clone, Args)]
-#[command(after_help = "The default time range is the last hour, and the longest is two days.")]
+#[command(after_help = "The default time range is the last hour, and the longest is 31 days.")]
 pub struct ComparisonArgs {
     /// Only this service; for a diagnosis, its requests and what they lead to
     #[arg(long, value_name = "NAME")]
@@ -53,6 +53,9 @@ pub struct DiagnoseArgs {
     /// Only requests that match this TraceQL query
     #[arg(long, value_name = "QUERY", conflicts_with = "service")]
     pub(crate) query: Option<String>,
+    /// Only the bad requests of this SLO
+    #[arg(long, value_name = "NAME", conflicts_with = "query")]
+    pub(crate) slo: Option<String>,
     /// What to explain: latency, errors or traffic; default: whichever got worse
     #[arg(long, value_parser = ["latency", "errors", "traffic"])]
     pub(crate) about: Option<String>,
@@ -73,24 +76,62 @@ pub struct ErrorsArgs {
     pub(crate) comparison: ComparisonArgs,
 }
 
+/// Whose usage to show.
+#[derive(Debug, Clone, Args)]
+#[command(after_help = "The default time range is the last hour.")]
+pub struct UsageArgs {
+    /// Only this service
+    #[arg(long, value_name = "NAME")]
+    pub(crate) service: Option<String>,
+    #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
+    #[command(flatten)]
+    pub(crate) range: TimeRangeArgs,
+    /// Number of services, operations, attributes and findings to show
+    #[arg(long, default_value_t = 10)]
+    pub(crate) limit: usize,
+    /// Print JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
+}
+
 /// What to do with SLOs.
 #[derive(Debug, Args)]
 pub struct SloArgs {
     #[command(subcommand)]
-    pub(crate) command: SloCommand,
+    pub command: SloCommand,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum SloCommand {
+pub enum SloCommand {
     /// Check that an SLO has enough error budget left, for example before a deployment
     #[command(after_help = "Exit codes: 0 enough budget, 1 too little, 2 invalid command line, \
                             3 unknown or incomplete")]
     Check(SloCheckArgs),
+    /// List the SLOs with their error budgets and burn rates, the worst first
+    List(SloListArgs),
+}
+
+/// Which SLOs to list.
+#[derive(Debug, Args)]
+pub struct SloListArgs {
+    /// Only those of this service
+    #[arg(long, value_name = "NAME")]
+    pub(crate) service: Option<String>,
+    #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
+    /// Print JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
 }
 
 /// Which SLO to check.
 #[derive(Debug, Args)]
-pub(crate) struct SloCheckArgs {
+pub struct SloCheckArgs {
     /// The name of the SLO
     pub(crate) name: String,
     /// Its service; needed if several have an SLO with this name

@@ -1,0 +1,171 @@
+//! Diagnoses the requests that miss an SLO. Their service may have other faults at the same time, so
+//! a cause only counts if the traces of these requests have it.
+
+use std::cmp::Reverse;
+use std::ops::Range;
+
+use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_coordinator::{MissingSources, PartialResult};
+use clew_diagnose::{Cause, Diagnosis, DiagnosisQuery, Symptom, candidate_query};
+use clew_model::UnixNanos;
+use clew_proto::tempopb::TraceSearchMetadata;
+use clew_rollup::{Minute, ServiceScope, ServiceSet};
+use clew_runtime::ServiceError;
+use clew_slo::Slo;
+use futures::FutureExt;
+
+use super::{DiagnoseRequest, run_diagnosis, time_range};
+use crate::reader::TenantReader;
+
+/// Maximum number of traces in a sample.
+const TRACES_MAX: u32 = 200;
+
+/// By this age, most traces have arrived with all their spans.
+const SETTLED_NANOS: u64 = 15_000_000_000;
+
+/// While a cause lasts, at least one in this many traces of bad requests must have it.
+const TRACES_PER_MATCH_MAX: usize = 10;
+
+/// The newest traces with requests that miss an SLO.
+#[derive(Debug, Default)]
+pub struct BadRequestSample {
+    /// The best examples first.
+    pub trace_ids: Vec<String>,
+    /// In how many of them the request has failed.
+    pub failed: usize,
+    /// What most of them suffer from.
+    pub symptom: Option<Symptom>,
+    missing: MissingSources,
+}
+
+impl BadRequestSample {
+    pub async fn read(
+        reader: TenantReader<'_>,
+        slo: &Slo,
+        minutes: &Range<Minute>,
+    ) -> Result<BadRequestSample, ServiceError> {
+        let mut missing = MissingSources::default();
+        let (failed, slow) =
+            partition_bad_traces(reader, slo, slo.failed_filter(), minutes, &mut missing).await?;
+        let count = failed.len();
+        let (symptom, trace_ids) = match count >= slow.len() {
+            true => (Symptom::Errors, [failed, slow].concat()),
+            false => (Symptom::Latency, [slow, failed].concat()),
+        };
+        let symptom = (!trace_ids.is_empty()).then_some(symptom);
+        Ok(BadRequestSample { trace_ids, failed: count, symptom, missing })
+    }
+
+    /// Finds the causes, and moves the traces that have the first one to the front of the sample.
+    ///
+    /// The rollups of the SLO's service come first, because they are exact even for a rare fault. If
+    /// the fault is lost among the service's other requests, a sample of the SLO's own may show it.
+    pub async fn diagnose(
+        &mut self,
+        reader: TenantReader<'_>,
+        slo: &Slo,
+        query: DiagnosisQuery,
+    ) -> Result<PartialResult<Diagnosis>, ServiceError> {
+        let service = match slo.indicator().services() {
+            ServiceSet::Named(names) if names.len() == 1 => Some(names[0].to_string()),
+            _ => None,
+        };
+        let own = slo.total.scope();
+        let scope = ServiceScope {
+            environment: own.environment.or(query.scope.environment),
+            namespace: own.namespace.or(query.scope.namespace),
+        };
+        let query = DiagnosisQuery { about: query.about.or(self.symptom), service, scope, ..query };
+        let mut request = DiagnoseRequest { query, filter: None };
+        let from_rollups = self.find_own_causes(reader, slo, &request).await?;
+        if !from_rollups.value.causes.is_empty() {
+            return Ok(from_rollups);
+        }
+        (request.query.service, request.filter) = (None, Some(slo.total.text().to_owned()));
+        self.find_own_causes(reader, slo, &request).await
+    }
+
+    async fn find_own_causes(
+        &mut self,
+        reader: TenantReader<'_>,
+        slo: &Slo,
+        request: &DiagnoseRequest,
+    ) -> Result<PartialResult<Diagnosis>, ServiceError> {
+        let PartialResult { mut value, mut missing } =
+            run_diagnosis(reader, request).boxed().await?;
+        missing.merge(self.missing.clone());
+        let mut own = Vec::new();
+        for cause in std::mem::take(&mut value.causes) {
+            let traces = traces_with_cause(reader, slo, &cause, &mut missing).await?;
+            own.extend((!traces.is_empty()).then_some((cause, traces)));
+        }
+        own.sort_by_key(|(_, traces)| Reverse(traces.len()));
+        if let Some((_, traces)) = own.first() {
+            self.trace_ids.sort_by_key(|id| !traces.contains(id));
+        }
+        value.causes = own.into_iter().map(|(cause, _)| cause).collect();
+        let explained = value.causes.iter().fold(0.0, |sum, cause| sum + cause.exclusive_share);
+        value.explained = value.explained.min(explained);
+        Ok(PartialResult { value, missing })
+    }
+}
+
+/// Those of the newest traces of bad requests that have a cause. Empty if they are too few.
+async fn traces_with_cause(
+    reader: TenantReader<'_>,
+    slo: &Slo,
+    cause: &Cause,
+    missing: &mut MissingSources,
+) -> Result<Vec<String>, ServiceError> {
+    let affected = match cause.found.query.as_str() {
+        "" => candidate_query(cause),
+        query => query.to_owned(),
+    };
+    let both = format!("({}) && ({affected})", slo.bad_filter());
+    let (with, without) = partition_bad_traces(reader, slo, both, &cause.minutes, missing).await?;
+    let is_common = with.len() * TRACES_PER_MATCH_MAX >= with.len() + without.len();
+    Ok(if is_common { with } else { Vec::new() })
+}
+
+/// The IDs of the newest traces of bad requests, the slowest first: those that the narrower query
+/// `subset` finds, too, and the others.
+async fn partition_bad_traces(
+    reader: TenantReader<'_>,
+    slo: &Slo,
+    subset: String,
+    minutes: &Range<Minute>,
+    missing: &mut MissingSources,
+) -> Result<(Vec<String>, Vec<String>), ServiceError> {
+    let whole = time_range(minutes.start, minutes.end);
+    // Traces that arrive between the two searches would displace those of the first from the second.
+    // So the last seconds are left out if there are enough traces without them.
+    let settled = UnixNanos(reader.now().0.saturating_sub(SETTLED_NANOS));
+    let mut range = RequestRange { end: whole.end.min(settled.max(whole.start)), ..whole };
+    let mut all = search(reader, slo.bad_filter(), range, missing).await?;
+    if all.len() < TRACES_MAX as usize && range.end < whole.end {
+        range = whole;
+        all = search(reader, slo.bad_filter(), range, missing).await?;
+    }
+    let subset = search(reader, subset, range, missing).await?;
+    all.sort_by_key(|trace| Reverse(trace.duration_ms));
+    let ids = all.into_iter().map(|trace| trace.trace_id);
+    Ok(ids.partition(|id| subset.iter().any(|trace| trace.trace_id == *id)))
+}
+
+async fn search(
+    reader: TenantReader<'_>,
+    query: String,
+    range: RequestRange,
+    missing: &mut MissingSources,
+) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
+    let request = SearchRequest {
+        query,
+        range: Some(range),
+        limit: TRACES_MAX,
+        spans_per_spanset: 1,
+        ..SearchRequest::default()
+    };
+    let found = reader.search(&request).boxed().await?;
+    missing.merge(found.missing);
+    Ok(found.value.response.traces)
+}
