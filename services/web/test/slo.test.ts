@@ -2,7 +2,7 @@ import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SloReport } from '../src/generated/api.ts';
-import { byConcern, stateOf } from '../src/home/slo.ts';
+import { byConcern, stateOf } from '../src/slos/slo.ts';
 
 const fine: SloReport = {
   name: 'fine',
@@ -16,6 +16,7 @@ const fine: SloReport = {
   total: 100,
   sli: 1,
   budgetLeft: 1,
+  health: 'fine',
   page: false,
   ticket: false,
   absent: false,
@@ -24,15 +25,15 @@ const fine: SloReport = {
   query: { total: '', good: '', bad: '' },
 };
 
-test('SLOs that burn come first', () => {
-  const slos = [
-    { ...fine, name: 'fast', page: true, ticket: true, budgetLeft: 0.9 },
-    { ...fine, name: 'slow', ticket: true, budgetLeft: 0.2 },
-    { ...fine, name: 'missed', budgetLeft: -1 },
+test('SLOs with alerts come first, whatever their budget', () => {
+  const slos: SloReport[] = [
+    { ...fine, health: 'burns_fast', budgetLeft: 0.9 },
+    { ...fine, health: 'silent' },
+    { ...fine, health: 'missed', budgetLeft: -1 },
+    { ...fine, budgetLeft: 0.2 },
     fine,
-    { ...fine, name: 'new', total: 0, sli: null, budgetLeft: 1 },
   ];
-  assert.deepEqual(byConcern([...slos].reverse()).slice(0, 3), slos.slice(0, 3));
+  assert.deepEqual(byConcern([...slos].reverse()), slos);
   const states = slos.map(slo => stateOf(slo).text);
-  assert.deepEqual(states, ['burns fast', 'burns slowly', 'missed', 'fine', 'no requests']);
+  assert.deepEqual(states, ['burns fast', 'silent', 'missed', 'fine', 'fine']);
 });

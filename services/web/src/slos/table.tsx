@@ -4,8 +4,17 @@ import { href } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { Lacking } from '../shell/notices.tsx';
-import { percent, short } from '../time.ts';
-import { byConcern, stateOf } from './slo.ts';
+import { short } from '../time.ts';
+import {
+  budgetText,
+  byConcern,
+  diagnosisHref,
+  exactPercent,
+  LAST_HOUR,
+  sloHref,
+  stateOf,
+  windowText,
+} from './slo.ts';
 
 export function SloTable({ found }: { found: SlosResponse }) {
   const { slos, problem } = found;
@@ -38,48 +47,36 @@ export function SloTable({ found }: { found: SlosResponse }) {
 function Row({ slo }: { slo: SloReport }) {
   const { name, service, description, target, sli, total, budgetLeft: left, query } = slo;
   const { text, tone } = stateOf(slo);
-  const days = Math.round(slo.windowSeconds / 86_400);
   return (
     <tr>
       <td title={description}>
-        <b>{name}</b> <span class="faint">{service && serviceLabel(service, slo)}</span>
+        <a href={sloHref(slo)}>
+          <b>{name}</b>
+        </a>{' '}
+        <span class="faint">{service && serviceLabel(service, slo)}</span>
         {slo.note && <div class="faint">{slo.note}</div>}
       </td>
       <td>
         <Badge tone={tone}>{text}</Badge>
       </td>
       <td>
-        <span class="budget" title={`Of ${days} days`}>
-          <i class={left > 0.25 ? '' : 'low'} style={{ width: `${Math.max(0, Math.min(1, left)) * 100}%` }} />
+        <span class="budget" title={`Of ${windowText(slo)}`}>
+          <i
+            class={left > 0.25 ? '' : 'low'}
+            style={{ width: `${Math.max(0, Math.min(1, total, left)) * 100}%` }}
+          />
         </span>{' '}
-        {left < 0 ? 'used up' : percent(left)}
+        {budgetText(slo)}
       </td>
       <td class="number" title={`${short(total)} requests`}>
-        {sli === null ? '–' : exactly(sli)}
+        {exactPercent(sli)}
       </td>
-      <td class="number">{exactly(target)}</td>
+      <td class="number">{exactPercent(target)}</td>
       <td class="number nowrap">
-        {service && (
-          <a
-            href={href('diagnose', {
-              service,
-              environment: slo.environment,
-              namespace: slo.namespace,
-              from: 'now-1h',
-              to: 'now',
-            })}
-          >
-            Why?
-          </a>
-        )}
-        {service && ' · '}
+        <a href={diagnosisHref(slo, LAST_HOUR)}>Why?</a>
+        {' · '}
         <a href={href('search', { q: query.bad })}>Bad requests</a>
       </td>
     </tr>
   );
-}
-
-/** A share close to one, without rounding it up to one. */
-function exactly(share: number): string {
-  return `${Math.floor(share * 1e5 + 1e-6) / 1e3}%`;
 }

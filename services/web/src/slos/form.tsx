@@ -1,0 +1,139 @@
+// Creates, changes and deletes an SLO. The server checks the values, and who may do this.
+import { useSignal } from '@preact/signals';
+import { json, Refusal, request } from '../api.ts';
+import type { SloDefinition, SloReport } from '../generated/api.ts';
+import { useLoad } from '../load.ts';
+import { environment, href, NONE, namespace, refreshed } from '../route.ts';
+import { Card, Skeleton } from '../shell/components.tsx';
+import { Failure } from '../shell/notices.tsx';
+import { sloHref } from './slo.ts';
+
+type FieldName = Exclude<keyof SloDefinition, 'warnings'>;
+
+const FIELDS: Record<FieldName, [label: string, hint: string]> = {
+  name: ['Name', 'Such as checkout-latency'],
+  service: ['Service', 'Its server and consumer spans count'],
+  operation: ['Operation', 'Empty for all; * stands for any text'],
+  faster_than: ['Faster than', 'Such as 500ms; if empty, only errors are bad'],
+  target: ['Target', 'The percentage of good requests'],
+  window: ['Window', '30d if empty, and at most 90d'],
+  environment: ['Environment', 'Empty for all'],
+  namespace: ['Namespace', 'Empty for all'],
+  requests_min: ['Minimum requests', 'No alert with fewer; 100 if empty'],
+  description: ['Description', ''],
+  filter: ['Filter', 'TraceQL, instead of service, namespace and operation'],
+};
+
+const pathOf = (name: string) => `api/slos/${encodeURIComponent(name)}`;
+
+/** Undefined unless an SLO of this name was set by API. */
+function loadDefinition(name: string, signal?: AbortSignal): Promise<SloDefinition | undefined> {
+  return json<SloDefinition>(pathOf(name), {}, { signal }).catch((error: Error) => {
+    if (error instanceof Refusal && error.status === 404) return undefined;
+    throw error;
+  });
+}
+
+export function SloEditor({ slo, onClose }: { slo: SloReport; onClose: () => void }) {
+  const { value, error, loading } = useLoad(slo.name, signal => loadDefinition(slo.name, signal));
+  if (error) return <Failure error={error} />;
+  if (value && String(value.service ?? value.name) === slo.service)
+    return <SloForm stored={value} onClose={onClose} />;
+  if (loading) return <Skeleton />;
+  return (
+    <p class="notice">
+      This SLO is defined in a file (querier.slo.path, or the chart's values). Change it there.
+    </p>
+  );
+}
+
+/** Without `stored`, it creates an SLO. */
+export function SloForm({ stored, onClose }: { stored?: SloDefinition; onClose: () => void }) {
+  const chosen = (value: string) => (value === NONE ? '' : value);
+  const draft = useSignal<SloDefinition>(
+    stored ?? {
+      target: 99.9,
+      window: '30d',
+      environment: chosen(environment.value),
+      namespace: chosen(namespace.value),
+    },
+  );
+  const status = useSignal<{ isBusy?: boolean; problem?: string }>({});
+  const text = (field: FieldName) => String(draft.value[field] ?? '');
+  const fields = Object.keys(FIELDS) as FieldName[];
+  const name = stored?.name ?? text('name').trim();
+
+  const apply = async (send: () => Promise<unknown>, destination: string) => {
+    status.value = { isBusy: true };
+    try {
+      await send();
+    } catch (error) {
+      status.value = { problem: (error as Error).message };
+      return;
+    }
+    onClose();
+    location.hash = destination;
+    refreshed.value++;
+  };
+  const save = (event: Event) => {
+    event.preventDefault();
+    const filled = fields.map(field => [field, text(field).trim()]).filter(([, value]) => value);
+    const send = async () => {
+      if (!stored && (await loadDefinition(name))) throw new Error(`There already is an SLO “${name}”.`);
+      await request(
+        pathOf(name),
+        {},
+        { method: 'PUT', body: JSON.stringify({ ...Object.fromEntries(filled), name }) },
+      );
+    };
+    apply(send, sloHref({ name, service: text('service').trim() || name }));
+  };
+  const remove = () => {
+    if (confirm(`Delete the SLO “${name}”?`))
+      apply(() => request(pathOf(name), {}, { method: 'DELETE' }), href('slos'));
+  };
+
+  return (
+    <Card title={stored ? 'Edit the SLO' : 'New SLO'}>
+      <form class="slo-form" onSubmit={save}>
+        {fields.map(field => (
+          <div key={field} class="slo-field">
+            <label for={`slo-${field}`}>{FIELDS[field][0]}</label>
+            <input
+              id={`slo-${field}`}
+              aria-describedby={`slo-${field}-hint`}
+              autocomplete="off"
+              value={text(field)}
+              required={field === 'name' || field === 'target'}
+              disabled={field === 'name' && stored !== undefined}
+              onInput={event => {
+                draft.value = { ...draft.value, [field]: event.currentTarget.value };
+              }}
+            />
+            <small id={`slo-${field}-hint`} class="faint">
+              {FIELDS[field][1]}
+            </small>
+          </div>
+        ))}
+        {status.value.problem && (
+          <p class="notice bad" role="alert">
+            {status.value.problem}
+          </p>
+        )}
+        <div class="toolbar">
+          <button type="submit" class="primary" disabled={status.value.isBusy || !name}>
+            Save
+          </button>
+          <button type="button" onClick={onClose}>
+            Cancel
+          </button>
+          {stored && (
+            <button type="button" disabled={status.value.isBusy} onClick={remove}>
+              Delete
+            </button>
+          )}
+        </div>
+      </form>
+    </Card>
+  );
+}

@@ -1,0 +1,68 @@
+// All SLOs, or one of them.
+import { useSignal } from '@preact/signals';
+import type { SlosResponse } from '../generated/api.ts';
+import { useLoad } from '../load.ts';
+import { href, place } from '../route.ts';
+import { PageHeader, Skeleton } from '../shell/components.tsx';
+import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { SloDetails } from './details.tsx';
+import { SloForm } from './form.tsx';
+import { loadSlos } from './slo.ts';
+import { SloTable } from './table.tsx';
+
+export function SlosPage() {
+  const [name, service] = [place.value.rest[0], place.value.query.get('service')];
+  const { value: found, error, loading } = useLoad('slos', loadSlos);
+  const slo = found?.slos.find(slo => slo.name === name && (!service || slo.service === service));
+  const content = () => {
+    if (error) return <Failure error={error} />;
+    if (found && !name) return <SloList found={found} />;
+    if (slo) return <SloDetails key={`${slo.service}/${name}`} slo={slo} />;
+    if (loading) return <Skeleton height={240} />;
+    return (
+      <Empty title={`There is no SLO “${name}”`}>
+        <p>
+          It may belong to another tenant or environment, and a new one takes a few seconds to reach all
+          nodes. See <a href={href('slos')}>all SLOs</a>.
+        </p>
+      </Empty>
+    );
+  };
+  return (
+    <div class="page">
+      {name && <Lacking of={found} />}
+      {content()}
+    </div>
+  );
+}
+
+function SloList({ found }: { found: SlosResponse }) {
+  const isAdding = useSignal(false);
+  const toggle = () => {
+    isAdding.value = !isAdding.value;
+  };
+  return (
+    <>
+      <PageHeader
+        title="SLOs"
+        subtitle="What users can count on, and how much of each error budget is left now"
+      >
+        <button type="button" class="primary" disabled={isAdding.value} onClick={toggle}>
+          New SLO
+        </button>
+      </PageHeader>
+      {isAdding.value && <SloForm onClose={toggle} />}
+      {found.warnings?.map(warning => (
+        <p key={warning} class="notice">
+          {warning}
+        </p>
+      ))}
+      <SloTable found={found} />
+      {found.slos.length === 0 && !isAdding.value && (
+        <Empty title="No SLOs yet">
+          <p>An SLO says how many requests must succeed, and how fast. A new one also covers the past.</p>
+        </Empty>
+      )}
+    </>
+  );
+}
