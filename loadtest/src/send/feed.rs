@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_model::{SpanId, TraceId};
+use clew_model::{SpanId, TraceId, UnixNanos};
 use clew_runtime::{Clock, TaskSpawner};
 use clew_workload::{
     CollectorRequest, DataSet, GeneratedValue, PodExport, ServiceTopology, SimulatedCollector,
@@ -145,7 +145,7 @@ impl WaveGenerator {
             None => self.generate().right_stream(),
         };
         let mut waves = std::pin::pin!(waves);
-        let mut queued_spans = 0;
+        let (mut queued_spans, started_at) = (0, self.clock.now_unix());
         let mut enqueue = async |mut batch: ExportBatch| {
             let due = batch.due.or_else(|| self.pace.due(queued_spans));
             // An interrupted run does not wait minutes for traces to continue.
@@ -160,23 +160,30 @@ impl WaveGenerator {
             self.ledger_writer.lock().begin(wave.number, count);
             spans += wave.spans;
             let collected = collector.add_wave(wave.number, wave.exports).into_iter();
-            for batch in wave.batches.into_iter().chain(collected.map(|next| self.prepare(next))) {
+            for batch in
+                wave.batches.into_iter().chain(collected.map(|next| self.prepare(next, started_at)))
+            {
                 if !enqueue(batch).await {
                     return Ok(());
                 }
             }
         }
         for request in collector.finish() {
-            if !enqueue(self.prepare(request)).await {
+            if !enqueue(self.prepare(request, started_at)).await {
                 break;
             }
         }
         Ok(())
     }
 
-    fn prepare(&self, request: CollectorRequest<ExportMetadata>) -> ExportBatch {
+    /// In real time, what should have arrived before `started_at` is due at once.
+    fn prepare(
+        &self,
+        request: CollectorRequest<ExportMetadata>,
+        started_at: UnixNanos,
+    ) -> ExportBatch {
         let CollectorRequest { arrival_unix_nanos, tenant, body, spans, mut exports } = request;
-        let arrival = arrival_unix_nanos.saturating_sub(self.data_set.base_unix_nanos);
+        let arrival = arrival_unix_nanos.saturating_sub(started_at.0);
         let is_real_time = matches!(self.send_limit, SendLimit::Time(_));
         let increments = exports.iter_mut().flat_map(|export| export.increments.drain(..));
         ExportBatch {
