@@ -13,7 +13,7 @@
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
 //! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::AcquireLease`]; traces that are sampled by age; [`crate::SetTenantLimits`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
 //! | 5 | the current format of rollups, and merged rollups; sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased; phrases and wildcards in TraceQL; the text index; partitions of groups in metrics; sorted searches; trace indexes |
-//! | 6 | blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2 |
+//! | 6 | blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2; [`crate::PutIncident`] |
 
 use clew_model::semconv::CountingRules;
 
@@ -70,12 +70,18 @@ impl FeatureLevel {
     pub const TRACE_PROBES: FeatureLevel = FeatureLevel(6);
     /// Leaves count a sample of the traces that they would have to decode.
     pub const SAMPLED_METRICS: FeatureLevel = FeatureLevel(6);
+    /// The catalog stores incidents, and shards report which tenants have new spans.
+    pub const INCIDENTS: FeatureLevel = FeatureLevel(6);
     /// Queriers evaluate groups of shards for each other.
     pub const SHARD_GROUPS: FeatureLevel = FeatureLevel(6);
     /// Merges wait for checkpoints of rollups, and record the deletions that they apply.
     pub const ROLLUP_CHECKPOINTS: FeatureLevel = FeatureLevel(6);
     /// Every node understands phrases and wildcards in TraceQL.
     pub const TEXT_SEARCH: FeatureLevel = FeatureLevel(5);
+    /// Every node understands `any.name` in TraceQL.
+    pub const ANY_SPAN_FIELDS: FeatureLevel = FeatureLevel(6);
+    /// Leaves sort traces by the durations of their matching spans.
+    pub const SORTED_SPANS: FeatureLevel = FeatureLevel(6);
     /// Blocks store the size of each span. Earlier releases would subtract estimates from the exact
     /// sums in their rollups.
     pub const SPAN_SIZES: FeatureLevel = FeatureLevel(6);

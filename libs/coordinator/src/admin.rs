@@ -1,6 +1,7 @@
 //! Operations that change the catalog: deletions, sampling rules, SLOs and leases.
 
 pub(crate) mod deletion;
+mod incidents;
 mod lease;
 mod orphan_logs;
 mod sampling;

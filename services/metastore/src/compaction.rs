@@ -8,9 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_catalog::{
     AbandonJob, BeginJob, CatalogCommand, CatalogState, CompactionOptions, Deletion, DeletionScope,
-    DropBlocks, FAILURE_WEIGHT_TIMEOUT, FailureCount, InputFailure, JOB_LEASE_MAX, JobId,
-    JobOutcome, ObjectKey, ObjectLiveness, ObjectMeta, QuarantinedBlock, RequestId, Retention,
-    SamplingAges, TenantSampling, Timeline,
+    DropBlocks, EvidenceKey, FAILURE_WEIGHT_TIMEOUT, FailureCount, InputFailure, JOB_LEASE_MAX,
+    JobId, JobOutcome, ObjectKey, ObjectLiveness, ObjectMeta, QuarantinedBlock, RequestId,
+    Retention, SamplingAges, TenantSampling, Timeline,
 };
 use clew_model::{TenantId, UnixNanos, inject_bug};
 use clew_proto::metastore::v1 as proto;
@@ -65,6 +65,9 @@ impl Metastore {
         let now = &time.timeline;
         self.expire_jobs(&options, now).await?;
         let dropped = self.drop_expired(&options, &time).await?;
+        if let Err(error) = self.prune_backups_for_deletions().await {
+            tracing::warn!(%error, "a deletion waits for old backups of the catalog to be deleted");
+        }
         // Rollup jobs remove expired spans, so they need a trusted clock just like dropping does.
         let rollups = options.rollups.filter(|_| time.is_confirmed);
         let sampling = match time.is_confirmed {
@@ -136,6 +139,10 @@ impl Metastore {
         options: &CompactionOptions,
         time: &TrustedTime,
     ) -> Result<u64, MetastoreError> {
+        let evidence = self.inspect(|state| state.plan_evidence_drops(options, &time.timeline));
+        if let Some(evidence) = evidence.filter(|_| time.is_confirmed) {
+            self.propose(evidence).await?;
+        }
         let drops = self.inspect(|state| state.plan_drops(options, &time.timeline));
         inject_bug!("bug::trust_own_clock", let drops = self.inspect(|state| state.plan_drops(options, time.clocks.own)));
         self.0.time.record_held_back(self.held_back_by_clock(options, time, drops.as_ref()));
@@ -174,7 +181,7 @@ impl Metastore {
         by_clock.as_ref().map_or(0, count).saturating_sub(due)
     }
 
-    async fn propose<R: clew_catalog::CatalogRequest>(
+    pub(crate) async fn propose<R: clew_catalog::CatalogRequest>(
         &self,
         request: R,
     ) -> Result<R::Response, MetastoreError> {
@@ -199,12 +206,15 @@ impl Metastore {
                 ..proto::CheckResponse::default()
             };
             for name in message.objects {
-                let Ok(key) = ObjectKey::parse(&name) else { continue };
-                if state.is_behind(&key) {
-                    response.ahead = name;
+                let (is_behind, liveness) = if let Ok(key) = ObjectKey::parse(&name) {
+                    (state.is_behind(&key), state.liveness(&key))
+                } else if let Some(key) = EvidenceKey::parse(&name) {
+                    (key.revision > state.revision(), state.evidence_liveness(&key))
+                } else {
                     continue;
-                }
-                match state.liveness(&key) {
+                };
+                match liveness {
+                    _ if is_behind => response.ahead = name,
                     // If the restore was a mistake, another one may need the object.
                     ObjectLiveness::Dead if state.retention_pause().is_some() => {}
                     ObjectLiveness::Dead => response.dead.push(name),
@@ -224,7 +234,10 @@ impl Metastore {
         let max = usize::try_from(message.max).unwrap_or(KEYS_MAX).min(KEYS_MAX);
         let (grace, now) = (Duration::from_nanos(message.grace), self.0.trusted_time().timeline);
         let garbage = self.inspect(|state| state.garbage(grace, &now, max));
-        let objects = garbage.iter().map(ObjectKey::to_string).collect();
+        let evidence =
+            self.inspect(|state| state.evidence_garbage(grace, &now, max - garbage.len()));
+        let evidence = evidence.iter().map(EvidenceKey::to_string);
+        let objects = garbage.iter().map(ObjectKey::to_string).chain(evidence).collect();
         Ok(proto::GarbageResponse { objects })
     }
 
@@ -292,6 +305,29 @@ impl Metastore {
             state.slos().map(stored).collect()
         });
         Ok(proto::SlosResponse { slos, ..proto::SlosResponse::default() })
+    }
+
+    async fn incident_records(
+        &self,
+        proto::IncidentsRequest { tenant, id }: proto::IncidentsRequest,
+    ) -> Result<proto::IncidentsResponse, MetastoreError> {
+        let tenant = (!tenant.is_empty()).then(|| TenantId::parse(&tenant)).transpose();
+        let tenant = tenant.map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
+        self.0.read_barrier().await?;
+        Ok(self.inspect(|state| {
+            let (records, last_deletion): (Vec<_>, _) = match &tenant {
+                Some(tenant) => {
+                    (state.incidents(tenant).collect(), state.last_deletion_revision(tenant))
+                }
+                None => (state.recent_incidents().collect(), 0),
+            };
+            let wanted = records.into_iter().filter(|record| id.is_none_or(|id| id == record.id));
+            let incidents = Vec::from_iter(wanted.map(|record| proto::EncodedIncident {
+                tenant: record.tenant.to_string(),
+                record: Bytes::copy_from_slice(&record.bytes),
+            }));
+            proto::IncidentsResponse { incidents, revision: state.revision(), last_deletion }
+        }))
     }
 
     async fn slo_records(&self, tenant: &str) -> Result<proto::SlosResponse, MetastoreError> {
@@ -458,6 +494,13 @@ impl CompactionService for Metastore {
         _: Request<proto::TenantsRequest>,
     ) -> Result<Response<proto::TenantsResponse>, Status> {
         self.instrumented("tenants", Metastore::tenants(self)).await
+    }
+
+    async fn incidents(
+        &self,
+        request: Request<proto::IncidentsRequest>,
+    ) -> Result<Response<proto::IncidentsResponse>, Status> {
+        self.instrumented("incidents", self.incident_records(request.into_inner())).await
     }
 
     async fn slos(

@@ -176,6 +176,13 @@ impl CompactionService for FakeMetastore {
         Err(Status::unimplemented("sampling"))
     }
 
+    async fn incidents(
+        &self,
+        _: Call<proto::IncidentsRequest>,
+    ) -> Result<Response<proto::IncidentsResponse>, Status> {
+        Err(Status::unimplemented("incidents"))
+    }
+
     async fn slos(
         &self,
         _: Call<proto::SlosRequest>,
