@@ -6,6 +6,7 @@
 //! being written to the bucket. In each segment, every tenant has one indexed table, and knows which
 //! rows belong to the log up to an index.
 
+mod arrivals;
 mod drain;
 mod intake;
 mod leases;
@@ -20,11 +21,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_model::logs::TraceLogCap;
 use clew_model::{TenantId, UnixNanos, inject_bug};
-use clew_proto::shard::v1::CutLease;
+use clew_proto::shard::v1::{ArrivalsResponse, CutLease};
 use clew_raft::{CommittedEntry, LogId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
+use self::arrivals::ArrivalCounts;
 pub(crate) use self::drain::DrainLimits;
 use self::intake::EntryDestination;
 use self::leases::LeasedSegments;
@@ -44,6 +46,8 @@ pub(crate) struct Head {
     current_epoch: Mutex<HeadEpoch>,
     /// Locked after `segments`.
     leased: Mutex<LeasedSegments>,
+    /// Locked last.
+    arrivals: Mutex<ArrivalCounts>,
     consumed: watch::Sender<u64>,
     flushed: watch::Sender<u64>,
     budget: Arc<HeadMemory>,
@@ -113,6 +117,7 @@ impl Head {
             flushed: watch::Sender::new(0),
             current_epoch: Mutex::default(),
             leased: Mutex::default(),
+            arrivals: Mutex::default(),
             budget,
             charged: AtomicUsize::new(0),
             charged_active: AtomicUsize::new(0),
@@ -147,6 +152,11 @@ impl Head {
         self.flushed.subscribe()
     }
 
+    /// The spans that have arrived since the last call with `take`.
+    pub(crate) fn arrivals(&self, take: bool, now: UnixNanos) -> ArrivalsResponse {
+        self.arrivals.lock().report(take, now)
+    }
+
     /// Applies committed entries in order, until the active segment `is_full`, a drain is due to
     /// end, or the head has left `epoch`. Entries without data only advance the index.
     pub(crate) fn consume(
@@ -175,11 +185,18 @@ impl Head {
             let segments = self.segments.read();
             (segments.active.clone(), segments.sealed.iter().cloned().collect::<Vec<_>>())
         };
-        let (log_id, hash_seed) = (entry.log_id, self.hash_seed);
+        let (log_id, hash_seed, arrivals) = (entry.log_id, self.hash_seed, &self.arrivals);
         if let Some(data) = entry.data {
             let rows_before = active.rows();
-            EntryDestination { log_id, hash_seed, active: &active, sealed: &sealed, intake }
-                .apply(data);
+            EntryDestination {
+                log_id,
+                hash_seed,
+                active: &active,
+                sealed: &sealed,
+                intake,
+                arrivals,
+            }
+            .apply(data);
             let rows = active.rows();
             for segment in &sealed {
                 segment.close_later_entry(log_id.index, rows - rows_before);

@@ -10,12 +10,12 @@ use clew_proto::query::v1::leaf_response::{Answer, Moved};
 use clew_proto::query::v1::{Cut, LeafRequest, LeafResponse};
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_proto::shard::v1::{
-    AppendFailure, AppendOutcome, AppendRequest, AppendResponse, CutRequest, CutResponse,
-    FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch, ShardFetchRequest,
-    ShardFetchResponse, ShardSearchRequest, ShardSearchResponse, ShardTagNamesRequest,
-    ShardTagNamesResponse, ShardTagValuesRequest, ShardTagValuesResponse, TooOld, append_outcome,
-    cut_response, flush_response, shard_fetch_response, shard_search_response,
-    shard_tag_names_response, shard_tag_values_response,
+    AppendFailure, AppendOutcome, AppendRequest, AppendResponse, ArrivalsRequest, ArrivalsResponse,
+    CutRequest, CutResponse, FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch,
+    ShardFetchRequest, ShardFetchResponse, ShardSearchRequest, ShardSearchResponse,
+    ShardTagNamesRequest, ShardTagNamesResponse, ShardTagValuesRequest, ShardTagValuesResponse,
+    TooOld, append_outcome, cut_response, flush_response, shard_fetch_response,
+    shard_search_response, shard_tag_names_response, shard_tag_values_response,
 };
 use clew_query::{LeafOutcome, QueryEngine, encode_ids};
 use clew_ring::ShardId;
@@ -111,7 +111,7 @@ impl ShardServer {
             let shard = self.shard(cut.shard)?;
             Ok(match shard.head_sources(&parse_tenant(tenant)?, &cut).await? {
                 HeadSources::Tables(tables) => {
-                    let sources = shard.sources(&tables, &cut);
+                    let sources = shard.sources(&tables, &cut, Some(&question));
                     let part = async {
                         require_complete(self.0.engine.execute(&sources, question).await?)
                     };
@@ -227,7 +227,7 @@ impl ShardService for ShardServer {
             };
             let answer = match shard.open_cut(&tenant, &cut, message.lease).await? {
                 HeadSources::Tables(tables) => {
-                    let sources = shard.sources(&tables, &cut);
+                    let sources = shard.sources(&tables, &cut, None);
                     let mut split_ids = require_complete(self.0.engine.split_ids(&sources).await)?;
                     split_ids.extend(tables.iter().flat_map(|(table, _)| table.undecided_traces()));
                     split_ids.sort();
@@ -294,6 +294,17 @@ impl ShardService for ShardServer {
         let message = request.into_inner();
         let answer = legacy_response!(self, message, TagValues, shard_tag_values_response)?;
         Ok(Response::new(ShardTagValuesResponse { answer: Some(answer) }))
+    }
+
+    async fn arrivals(
+        &self,
+        request: Request<ArrivalsRequest>,
+    ) -> Result<Response<ArrivalsResponse>, Status> {
+        let ArrivalsRequest { shard, take } = request.into_inner();
+        self.handle_call("arrivals", async {
+            Ok(self.shard(shard)?.head.arrivals(take, self.0.clock.now_unix()))
+        })
+        .await
     }
 
     async fn probe(

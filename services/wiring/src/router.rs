@@ -166,6 +166,10 @@ impl clew_querier::ReadRouter for ClusterRouter {
         }
     }
 
+    fn shard_ids(&self) -> Vec<ShardId> {
+        self.topology.borrow().shards.keys().copied().collect()
+    }
+
     fn queriers(&self) -> Arc<[PeerQuerier]> {
         self.routes().queriers.clone()
     }

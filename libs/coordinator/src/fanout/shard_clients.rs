@@ -50,6 +50,11 @@ pub trait ReadRouter: Send + Sync + 'static {
         Box::pin(std::future::pending())
     }
 
+    /// The shards with an open log. Queries go by their view of the catalog instead.
+    fn shard_ids(&self) -> Vec<ShardId> {
+        Vec::new()
+    }
+
     /// The feature level that all nodes of the cluster support.
     fn feature_level(&self) -> FeatureLevel {
         FeatureRange::SUPPORTED.newest
@@ -100,6 +105,7 @@ macro_rules! calls {
 calls! {
     cut(shard::CutRequest) -> shard::CutResponse;
     ask(LeafRequest) -> LeafResponse;
+    arrivals(shard::ArrivalsRequest) -> shard::ArrivalsResponse;
     flush(shard::FlushRequest) -> shard::FlushResponse;
     search(shard::ShardSearchRequest) -> shard::ShardSearchResponse;
     fetch(shard::ShardFetchRequest) -> shard::ShardFetchResponse;

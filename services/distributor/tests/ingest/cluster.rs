@@ -17,10 +17,11 @@ use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::query::v1::{LeafRequest, LeafResponse};
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_proto::shard::v1::{
-    AppendFailure, AppendOutcome, AppendRequest, AppendResponse, CutRequest, CutResponse,
-    FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch, ShardFetchRequest,
-    ShardFetchResponse, ShardSearchRequest, ShardSearchResponse, ShardTagNamesRequest,
-    ShardTagNamesResponse, ShardTagValuesRequest, ShardTagValuesResponse, append_outcome,
+    AppendFailure, AppendOutcome, AppendRequest, AppendResponse, ArrivalsRequest, ArrivalsResponse,
+    CutRequest, CutResponse, FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch,
+    ShardFetchRequest, ShardFetchResponse, ShardSearchRequest, ShardSearchResponse,
+    ShardTagNamesRequest, ShardTagNamesResponse, ShardTagValuesRequest, ShardTagValuesResponse,
+    append_outcome,
 };
 use clew_ring::{MapGeneration, ShardId, ShardMap};
 use clew_runtime::clock::ManualTime;
@@ -237,6 +238,10 @@ impl ShardService for FakeShardService {
         &self,
         _: tonic::Request<ShardTagValuesRequest>,
     ) -> RpcResult<ShardTagValuesResponse> {
+        Err(Status::unimplemented("append only"))
+    }
+
+    async fn arrivals(&self, _: tonic::Request<ArrivalsRequest>) -> RpcResult<ArrivalsResponse> {
         Err(Status::unimplemented("append only"))
     }
 

@@ -9,9 +9,11 @@ use clew_block::{SpanBatch, SpanTable};
 use clew_model::{TenantId, TimeInterval, TraceId};
 use clew_proto::shard::v1::{Batch, LogEntry};
 use clew_raft::LogId;
+use parking_lot::Mutex;
 use prost::Message as _;
 use zstd::bulk::Decompressor;
 
+use super::arrivals::ArrivalCounts;
 use super::{HeadSegment, IntakeContext, TenantTable};
 use crate::IngesterError;
 use crate::late::LateSpanDetector;
@@ -42,6 +44,7 @@ pub(super) struct EntryDestination<'a> {
     /// Oldest first.
     pub(super) sealed: &'a [Arc<HeadSegment>],
     pub(super) intake: &'a IntakeContext,
+    pub(super) arrivals: &'a Mutex<ArrivalCounts>,
 }
 
 impl EntryDestination<'_> {
@@ -67,6 +70,11 @@ impl EntryDestination<'_> {
         let capacity = usize::try_from(batch.raw_bytes).unwrap_or(usize::MAX);
         let raw = decompress(&batch.traces, capacity).map_err(|error| decode(error.to_string()))?;
         let mut spans = SpanBatch::parse(&raw)?;
+        if let Some(sizes) = &batch.received_sizes {
+            let envelopes =
+                sizes.envelope_spans.iter().copied().zip(sizes.envelope_bytes.iter().copied());
+            spans.set_received_sizes(envelopes, &sizes.record_bytes);
+        }
         self.intake.replay_filter.remove_flushed(&batch.tenant, self.log_id.index, &mut spans);
         let push = |table: &TenantTable, rows: &SpanBatch<'_>, older: &[Arc<HeadSegment>]| {
             match batch.logs {
@@ -113,6 +121,8 @@ impl EntryDestination<'_> {
         let mut spans = table.table.write();
         let pushed = spans.push_batch(batch)?;
         metrics.consumed_spans.inc_by(pushed.rows.len() as u64);
+        let starts = pushed.rows.clone().filter_map(|row| Some(spans.row_start_end(row)?.0));
+        self.arrivals.lock().add(tenant, starts, *now_unix);
         for trace in pushed.new_traces {
             let Some(id) = spans.trace_id(trace) else { continue };
             if is_fallback || may_be_split(tenant, &id, older, recent) {

@@ -377,6 +377,13 @@ impl ShardService for FakeShard {
         Ok(Response::new(ShardTagValuesResponse { answer: Some(answer) }))
     }
 
+    async fn arrivals(
+        &self,
+        _: Request<ArrivalsRequest>,
+    ) -> Result<Response<ArrivalsResponse>, Status> {
+        Ok(Response::new(ArrivalsResponse::default()))
+    }
+
     async fn probe(&self, _: Request<ProbeRequest>) -> Result<Response<ProbeResponse>, Status> {
         Err(Status::unimplemented("a querier does not probe"))
     }

@@ -260,5 +260,6 @@ shard_service! {
     tag_names(ShardTagNamesRequest) -> ShardTagNamesResponse;
     tag_values(ShardTagValuesRequest) -> ShardTagValuesResponse;
     flush(FlushRequest) -> FlushResponse;
+    arrivals(clew_proto::shard::v1::ArrivalsRequest) -> clew_proto::shard::v1::ArrivalsResponse;
     probe(clew_proto::shard::v1::ProbeRequest) -> clew_proto::shard::v1::ProbeResponse;
 }
