@@ -1,10 +1,12 @@
 //! Reads what a diagnosis needs, in three rounds: the totals of all services, the details of the
 //! suspects, and a sample of traces for each cause. The reads of a round run concurrently.
 
+mod bad_requests;
 mod evidence;
 mod queues;
 mod rollups;
 mod sample;
+mod watch;
 
 use clew_coordinator::request::RequestRange;
 use clew_coordinator::{MissingSources, PartialResult};
@@ -15,9 +17,12 @@ use clew_rollup::{MINUTE_NANOS, Minute, ServiceSet, to_minute};
 use clew_runtime::ServiceError;
 use futures::FutureExt;
 
+pub use self::bad_requests::BadRequestSample;
 use self::queues::QueueSample;
 use self::rollups::{RollupParts, RollupReader};
+pub use self::watch::{add_lags, read_sums};
 use crate::changes::releases_near;
+use crate::expiry::StoredRange;
 use crate::reader::TenantReader;
 use crate::services::suggest;
 
@@ -32,7 +37,9 @@ pub async fn run_diagnosis(
     reader: TenantReader<'_>,
     DiagnoseRequest { query, filter }: &DiagnoseRequest,
 ) -> Result<PartialResult<Diagnosis>, ServiceError> {
-    let mut missing = MissingSources::default();
+    let StoredRange { minutes: window, mut missing, .. } =
+        reader.stored_range(&query.window).await?;
+    let query = &DiagnosisQuery { window, ..query.clone() };
     let (mut diagnosis, queues) = match filter {
         None => find_causes(reader, query, &mut missing).boxed().await?,
         Some(filter) => {
@@ -71,7 +78,7 @@ async fn find_causes(
     query: &DiagnosisQuery,
     missing: &mut MissingSources,
 ) -> Result<(Diagnosis, QueueSample), ServiceError> {
-    let rollups = RollupReader { reader, query };
+    let rollups = RollupReader::new(reader, query).await?;
     let RollupParts { parts, peers, mut reservations, missing: unread } =
         rollups.read_totals().boxed().await?;
     missing.merge(unread);

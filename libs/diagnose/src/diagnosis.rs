@@ -77,6 +77,22 @@ pub struct RequestOverview {
     pub suggestion: Option<String>,
 }
 
+/// How far a cause reaches.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct CauseExtent {
+    /// The minutes in which it shows, ascending. Its period also has pauses, and lasts until a
+    /// recovery is certain.
+    pub bad_minutes: Vec<Minute>,
+    /// An estimate of the requests that were slower, failed, late or missing.
+    pub requests: f64,
+    /// Their share of the requests in its environment.
+    pub request_share: f64,
+    /// The entry endpoints that suffer most, the worst first.
+    pub endpoints: Vec<AffectedRequests>,
+    /// Its service, and those that depend on it.
+    pub upstream: Vec<Arc<str>>,
+}
+
 /// Something that made requests slower, or fail.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cause {
@@ -129,6 +145,7 @@ pub struct Cause {
     pub each: (f64, f64),
     /// The unit of `each`.
     pub unit: CauseUnit,
+    pub extent: CauseExtent,
     pub found: SpanEvidence,
     /// The release with which this began. The caller fills it in.
     pub release: Option<crate::changes::ServiceRelease>,
@@ -165,6 +182,7 @@ impl Cause {
             each: (0.0, 0.0),
             unit: CauseUnit::Ms,
             release: None,
+            extent: CauseExtent::default(),
             found: SpanEvidence::default(),
         }
     }
@@ -177,6 +195,23 @@ impl Cause {
     /// Whether a service with the name of this one, or of its caller, is that very service.
     pub fn admits(&self, service: &ServiceIdentity) -> bool {
         self.ambiguous.contains(service) || self.ambiguous.iter().all(|of| of.name != service.name)
+    }
+
+    /// Removes what rollups would not keep: messages, statements and the values of attributes.
+    pub fn remove_texts(&mut self) {
+        let found = std::mem::take(&mut self.found);
+        self.found = SpanEvidence {
+            is_unanswered: found.is_unanswered,
+            waits_for_server: found.waits_for_server,
+            timeout_ms: found.timeout_ms,
+            retried: found.retried,
+            slow_span: found.slow_span,
+            bad_example: found.bad_example,
+            normal_example: found.normal_example,
+            slow_traces: found.slow_traces,
+            normal_traces: found.normal_traces,
+            ..SpanEvidence::default()
+        };
     }
 
     /// Makes the caller the culprit, once spans show that its calls are not at fault.

@@ -8,6 +8,7 @@ mod attribute;
 pub mod changes;
 mod detect;
 mod diagnosis;
+pub mod encode;
 pub mod errors;
 mod evidence;
 mod input;
@@ -18,12 +19,13 @@ mod stats;
 mod suspects;
 mod table;
 mod thresholds;
+mod watch;
 
 use clew_rollup::ServiceSet;
 pub use detect::backlog::{LagHistory, QueueBacklog, QueueEdge};
 pub use diagnosis::{
-    AffectedRequests, Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, RequestMetric,
-    RequestMetricSeries, RequestOverview, Symptom,
+    AffectedRequests, Cause, CauseExtent, CauseKind, CauseUnit, Diagnosis, RequestChange,
+    RequestMetric, RequestMetricSeries, RequestOverview, Symptom,
 };
 pub use evidence::{
     AttributeOwner, DistinguishingAttribute, EvidenceSample, SpanEvidence, SpanLocation,
@@ -32,6 +34,7 @@ pub use evidence::{
 pub use input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 pub use segments::TimeSegment;
 pub use suspects::{DiagnosisSuspects, LastingFailure, find_suspects};
+pub use watch::{ScreeningResult, screen};
 
 use crate::table::DiagnosisTable;
 

@@ -2,6 +2,7 @@
 
 mod affected;
 mod evidence;
+mod extent;
 mod sentences;
 mod verdict;
 
@@ -88,7 +89,7 @@ pub(crate) fn report(
     }
 }
 
-fn describe(
+pub(crate) fn describe(
     table: &DiagnosisTable<'_>,
     input: &DiagnosisInput,
     candidate: &CauseCandidate,
@@ -154,6 +155,7 @@ fn describe(
         series,
         each,
         unit,
+        extent: extent::measure_extent(table, candidate),
         ..Cause::new(kind, name(Some(culprit)))
     }
 }

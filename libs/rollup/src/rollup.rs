@@ -2,6 +2,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 
 use crate::cells::SeriesCells;
 use crate::families::SeriesFamily;
@@ -105,6 +106,36 @@ impl Rollup {
                 .any(|name| admitted.get(name, || scope.admits(split_qualifier(&names[name]))));
             (is_inside || key.service().is_none()).then_some(key)
         });
+    }
+
+    /// Removes all other minutes, and the series that only they have.
+    pub fn retain_minutes(&mut self, minutes: &Range<Minute>) {
+        self.minutes.retain(|minute, _| minutes.contains(minute));
+        self.forget_unused();
+        self.keys.shrink();
+    }
+
+    /// A copy of some minutes and series.
+    #[must_use]
+    pub fn subset(
+        &self,
+        minutes: &Range<Minute>,
+        is_wanted: impl Fn(&RollupSeries) -> bool,
+    ) -> Rollup {
+        let mut subset = Rollup { without_ids: self.without_ids, ..Rollup::default() };
+        let numbers = Vec::from_iter(
+            self.series()
+                .iter()
+                .map(|series| is_wanted(series).then(|| subset.keys.intern(series))),
+        );
+        for (minute, cells) in self.indexed().filter(|(minute, _)| minutes.contains(minute)) {
+            let copies = subset.minutes.entry(minute).or_default();
+            for (number, stats) in cells.filter_map(|(at, stats)| Some((numbers[at]?, stats))) {
+                copies.add(number, stats.clone());
+            }
+        }
+        subset.forget_unused();
+        subset
     }
 
     /// The cells of a family, by ascending minute.

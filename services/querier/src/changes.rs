@@ -3,19 +3,18 @@
 use clew_analysis::TenantReader;
 use clew_analysis::changes::{ChangeReport, ChangesRequest, RELEASE_OPERATIONS_MAX, find_changes};
 use clew_api::changes::{
-    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, PresenceEvent, Release,
-    VersionStats,
+    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, PresenceEvent, VersionStats,
 };
 use clew_api::{PartialNotice, ScopeLabels};
 use clew_coordinator::PartialResult;
 use clew_diagnose::changes::{
     OperationComparison, PresenceChange, ReleaseComparison, RequestStats, ServiceRelease,
 };
+use clew_diagnose::encode::{self, time};
 use clew_model::TenantId;
 use clew_rollup::ServiceIdentity;
 
 use crate::comparison::{ComparedPeriods, parse_comparison};
-use crate::diagnose::encode::{self, time};
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
@@ -94,19 +93,6 @@ fn build_response(report: &ChangeReport, partial: PartialNotice) -> ChangesRespo
 }
 
 /// What identifies a release, here and in a diagnosis.
-pub(crate) fn describe_release(release: &ServiceRelease) -> Release {
-    Release {
-        service: release.service.name.to_string(),
-        namespace: namespace_of(&release.service),
-        environment: release.service.environment.to_string(),
-        version: release.version.to_string(),
-        previous_version: release.previous_version.to_string(),
-        attribute: release.attribute.field(),
-        rollback: release.is_rollback,
-        since: time(release.minutes.start),
-    }
-}
-
 fn compared_release(
     (release, comparison): &(ServiceRelease, ReleaseComparison),
 ) -> ComparedRelease {
@@ -124,7 +110,7 @@ fn compared_release(
     };
     let operations = &comparison.operations;
     ComparedRelease {
-        release: describe_release(release),
+        release: encode::describe_release(release),
         share: rounded(release.share),
         series: release.shares.iter().map(|share| share.map(rounded)).collect(),
         verdict: comparison.verdict,

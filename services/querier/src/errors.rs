@@ -12,13 +12,13 @@ use clew_api::errors::{
 };
 use clew_api::{PartialNotice, ScopeLabels, SpanReference};
 use clew_coordinator::PartialResult;
+use clew_diagnose::encode::time;
 use clew_diagnose::errors::ErrorGroup;
 use clew_model::time::format_rfc3339_with;
 use clew_model::{TenantId, UnixNanos};
 use clew_rollup::ServiceIdentity;
 
 use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
-use crate::diagnose::encode::time;
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
@@ -46,7 +46,7 @@ impl QueryHandler for ErrorsQuery {
         let limits = api.limits.for_tenants(tenants);
         let ComparedPeriods { window, baseline } =
             ComparedPeriods::resolve(self.comparison, &limits, api.deps.clock.now_unix())?;
-        let request = ErrorsRequest {
+        let mut request = ErrorsRequest {
             window,
             baseline,
             scope: resolve_scope(&self.scope)?,
@@ -57,6 +57,8 @@ impl QueryHandler for ErrorsQuery {
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
         let PartialResult { value, missing } = group_errors(reader, &request).await?;
+        // It may have been widened to whole hours.
+        request.window = value.window.clone();
         let mut response = build_response(&request, &value, PartialNotice::new(missing.message()));
         if response.groups.is_empty() {
             let ErrorsRequest { window, service, scope, .. } = request;

@@ -74,6 +74,23 @@ fn lag_history(messages: &[EdgeMessage], edge: usize) -> LagHistory {
     history
 }
 
+/// The linked edges of which a few messages in some minutes look late.
+pub(super) async fn find_late_edges(
+    reader: TenantReader<'_>,
+    edges: &[QueueEdge],
+    minutes: &Range<Minute>,
+    missing: &mut MissingSources,
+) -> Result<Vec<QueueEdge>, ServiceError> {
+    let mut probes = Vec::new();
+    for (at, edge) in edges.iter().enumerate() {
+        let spread = spread_minutes(edge, minutes, EXTRA_PROBES).into_iter();
+        probes.extend(spread.map(|minute| MessageProbe::new(at, minute, TRACES.0)));
+    }
+    let messages = EdgeSampler::new(reader, edges).sample(probes, missing).await?;
+    let late = (0..edges.len()).filter(|at| lag_history(&messages, *at).may_be_late());
+    Ok(late.map(|at| edges[at].clone()).collect())
+}
+
 impl QueueSample {
     /// `edges` are sorted by priority.
     pub(super) async fn read(

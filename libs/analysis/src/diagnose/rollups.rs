@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 
 use clew_coordinator::MissingSources;
 use clew_diagnose::{
@@ -14,9 +15,8 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::FutureExt;
 use futures::future::try_join_all;
 
+use crate::expiry::HOUR;
 use crate::reader::TenantReader;
-
-const HOUR: u32 = 60;
 
 /// The lengths of the default baseline, which are tried in turn while it has too few requests.
 pub(super) const BASELINE_MINUTES: [u32; 3] = [HOUR, 6 * HOUR, 24 * HOUR];
@@ -70,6 +70,11 @@ fn select(families: &[SeriesFamily], services: ServiceSet) -> RollupSelection {
     RollupSelection { families, histograms: families, services, ..RollupSelection::ALL }
 }
 
+pub(super) fn select_totals() -> RollupSelection {
+    let all = select(&FAMILIES, ServiceSet::All);
+    RollupSelection { names: false, histograms: all.families.without(Calls), ..all }
+}
+
 fn without_histograms(selection: RollupSelection) -> RollupSelection {
     RollupSelection { histograms: FamilySet::NONE, ..selection }
 }
@@ -78,9 +83,22 @@ fn without_histograms(selection: RollupSelection) -> RollupSelection {
 pub(super) struct RollupReader<'a> {
     pub(super) reader: TenantReader<'a>,
     pub(super) query: &'a DiagnosisQuery,
+    /// Before this minute, spans have expired and left only hourly sums.
+    hourly_until: Minute,
 }
 
-impl RollupReader<'_> {
+impl<'a> RollupReader<'a> {
+    pub(super) async fn new(
+        reader: TenantReader<'a>,
+        query: &'a DiagnosisQuery,
+    ) -> Result<Self, ServiceError> {
+        let [.., longest] = BASELINE_MINUTES;
+        let start = query.window.start.saturating_sub(longest);
+        let start = query.baseline.as_ref().map_or(start, |baseline| baseline.start.min(start));
+        let hourly_until = reader.stored_range(&(start..query.window.end)).await?.hourly_until();
+        Ok(RollupReader { reader, query, hourly_until })
+    }
+
     /// Adds each selection for each segment.
     async fn read(
         self,
@@ -90,6 +108,9 @@ impl RollupReader<'_> {
     ) -> Result<RollupParts, ServiceError> {
         // Requests to a namespace may begin in another.
         let scope = ServiceScope { namespace: None, ..self.query.scope.clone() };
+        let segments = Vec::from_iter(
+            segments.iter().flat_map(|of| of.clone().with_hours_before(self.hourly_until)),
+        );
         let mut reads = Vec::new();
         for segment in segments.iter().filter(|segment| !segment.minutes.is_empty()) {
             for selection in
@@ -151,9 +172,7 @@ impl RollupReader<'_> {
     }
 
     async fn read_totals_in(self, steps_max: u32) -> Result<RollupParts, ServiceError> {
-        let all = select(&FAMILIES, ServiceSet::All);
-        let selection =
-            &[RollupSelection { names: false, histograms: all.families.without(Calls), ..all }];
+        let selection = &[select_totals()];
         let cover = |minutes| TimeSegment::covering(minutes, steps_max);
         let divide = |segment: TimeSegment| segment.with_fine_end(FINE_MINUTES, steps_max);
         let TimeSegment { minutes: window, step } = cover(self.query.window.clone());
@@ -194,6 +213,16 @@ impl RollupReader<'_> {
         };
         selections.push(select(&[Calls], ServiceSet::Named(suspects.clients.clone())));
         self.read_if_it_fits("operations and endpoints", segments, &selections).await
+    }
+
+    /// The whole calls and messages of some clients, with their histograms.
+    pub(super) async fn read_calls(
+        self,
+        segments: &[TimeSegment],
+        clients: Vec<Arc<str>>,
+    ) -> Result<RollupParts, ServiceError> {
+        self.read_if_it_fits("queues", segments, &[select(&[Calls], ServiceSet::Named(clients))])
+            .await
     }
 
     pub(super) async fn read_failures(

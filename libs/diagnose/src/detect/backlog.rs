@@ -209,6 +209,11 @@ impl LagHistory {
         self.lags.entry(consumed).or_default().count(lag_nanos);
     }
 
+    /// Whether any message has waited long enough to be late in a queue that is usually empty.
+    pub fn may_be_late(&self) -> bool {
+        self.lags.values().any(|lags| count_late(lags, late_threshold(0.0)) > 0.0)
+    }
+
     /// The last minute before `minute` that has messages.
     pub fn minute_before(&self, minute: Minute) -> Option<Minute> {
         self.lags.range(..minute).next_back().map(|(minute, _)| *minute)

@@ -16,6 +16,9 @@ use crate::thresholds::{CLEAR_GROWTH, NEGLIGIBLE_SHARE};
 /// Maximum number of values in a series.
 const POINTS_MAX: u32 = 120;
 
+/// Maximum number of endpoints that are listed for a cause.
+const ENDPOINTS_MAX: usize = 10;
+
 /// A series begins at least this many minutes before the onset, so that the change is visible.
 const LEAD_MINUTES: u32 = 15;
 
@@ -62,6 +65,25 @@ impl<'a> RequestGroup<'a> {
 
     fn totals(&self, period: &FaultPeriod) -> [SeriesTotals; 2] {
         period.totals(self.by_step.iter().flatten().copied())
+    }
+
+    fn describe(
+        &self,
+        service: usize,
+        operation: &str,
+        (figure, (before, now)): FigureChange,
+        period: &FaultPeriod,
+    ) -> AffectedRequests {
+        let [_, totals] = self.totals(period);
+        AffectedRequests {
+            service: Arc::clone(&self.table.identity(service).name),
+            operation: if operation == OVERFLOW_NAME { "" } else { operation }.into(),
+            figure,
+            before,
+            now,
+            requests: to_count(totals.count),
+            failed: (figure == RequestMetric::ErrorRate).then(|| to_count(totals.errors)),
+        }
     }
 
     fn value_in(&self, figure: RequestMetric, minutes: &Range<Minute>) -> Option<f64> {
@@ -154,16 +176,7 @@ pub(super) fn find_affected(
                     group: RequestGroup<'_>,
                     change: Option<FigureChange>| {
         let (figure, (before, now)) = change.or_else(|| group.moved_figure(cause))?;
-        let [_, totals] = group.totals(&cause.period);
-        let affected = AffectedRequests {
-            service: Arc::clone(&table.identity(service).name),
-            operation: if operation == OVERFLOW_NAME { "" } else { operation }.into(),
-            figure,
-            before,
-            now,
-            requests: to_count(totals.count),
-            failed: (figure == RequestMetric::ErrorRate).then(|| to_count(totals.errors)),
-        };
+        let affected = group.describe(service, operation, (figure, (before, now)), &cause.period);
         let series = match &cause.backlog {
             Some(backlog) => chart(table, (figure, before), onset, backlog.history.step, |of| {
                 backlog.lag_ms_in(of)
@@ -197,7 +210,7 @@ pub(super) fn find_affected(
             more => describe(cause.culprit, &cause.operation, class, more),
         };
     }
-    let of_endpoint = worst_endpoint(table, cause).and_then(|of| {
+    let of_endpoint = harmed_endpoints(table, cause).pop().and_then(|of| {
         describe(of.service, &of.operation, RequestGroup::new(table, &of.requests), None)
     });
     // Callers may tolerate the failures, or not wait for the service at all.
@@ -207,11 +220,24 @@ pub(super) fn find_affected(
     })
 }
 
-/// The entry endpoint to which a cause adds most time or failures.
-fn worst_endpoint<'a>(
+/// The entry endpoints whose figures show a cause, the worst first.
+pub(super) fn affected_endpoints(
+    table: &DiagnosisTable<'_>,
+    cause: &CauseCandidate,
+) -> Vec<AffectedRequests> {
+    let worst = harmed_endpoints(table, cause).into_iter().rev().take(ENDPOINTS_MAX);
+    let moved = worst.filter_map(|of| {
+        let group = RequestGroup::new(table, &of.requests);
+        Some(group.describe(of.service, &of.operation, group.moved_figure(cause)?, &cause.period))
+    });
+    moved.collect()
+}
+
+/// The entry endpoints to which a cause adds time or failures, the worst last.
+fn harmed_endpoints<'a>(
     table: &'a DiagnosisTable<'a>,
     cause: &CauseCandidate,
-) -> Option<&'a EntryEndpoint<'a>> {
+) -> Vec<&'a EntryEndpoint<'a>> {
     let amount = |of: SeriesTotals| if cause.kind == CauseKind::Error { of.errors } else { of.ms };
     let harmed = table.cells_by_class(cause.site).into_iter().filter_map(|(class, cells)| {
         let endpoint = &table.classes[class? as usize];
@@ -224,5 +250,7 @@ fn worst_endpoint<'a>(
         (scale > 0.0 && part > 0.0 && whole >= NEGLIGIBLE_SHARE * part)
             .then(|| (endpoint, whole.min(part)))
     });
-    Some(largest(harmed, |(_, harm)| *harm)?.0)
+    let mut harmed = Vec::from_iter(harmed);
+    harmed.sort_by(|a, b| a.1.total_cmp(&b.1));
+    harmed.into_iter().map(|(endpoint, _)| endpoint).collect()
 }

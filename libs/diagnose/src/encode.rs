@@ -1,21 +1,21 @@
 //! A diagnosis as a response.
 
+use clew_api::changes::Release;
 use clew_api::diagnose::{
     CauseExamples, CauseImpact, CauseKind, CauseReport, CauseUnit, DiagnoseResponse,
     DistinctiveValue, FigureSeries, RequestChange, Symptom,
 };
 use clew_api::{PartialNotice, ScopeLabels, SpanReference};
-use clew_diagnose::{
-    AffectedRequests, Cause, Diagnosis, DistinguishingAttribute, RequestMetricSeries, SpanLocation,
-};
 use clew_model::time::format_rfc3339;
 use clew_model::{TraceId, UnixNanos};
 use clew_rollup::Minute;
 
-use crate::changes::describe_release;
+use crate::changes::ServiceRelease;
+use crate::diagnosis::{AffectedRequests, Cause, Diagnosis, RequestMetricSeries};
+use crate::evidence::{DistinguishingAttribute, SpanLocation};
 
 /// Rounds a number for humans. More digits would not be significant.
-pub(crate) fn rounded(number: f64, digits: i32) -> f64 {
+pub fn rounded(number: f64, digits: i32) -> f64 {
     let factor = 10f64.powi(digits);
     (number * factor).round() / factor
 }
@@ -29,11 +29,11 @@ fn rounded_in(unit: CauseUnit, number: f64) -> f64 {
     rounded(number, digits)
 }
 
-pub(crate) fn time(minute: Minute) -> String {
+pub fn time(minute: Minute) -> String {
     format_rfc3339(UnixNanos::from_seconds(u64::from(minute) * 60))
 }
 
-pub(super) fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> DiagnoseResponse {
+pub fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> DiagnoseResponse {
     let Diagnosis { overview, changed, causes, .. } = diagnosis;
     let changed_unit = match changed.about {
         Symptom::Latency => CauseUnit::Ms,
@@ -73,7 +73,7 @@ pub(super) fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> D
     }
 }
 
-fn cause_report(cause: &Cause) -> CauseReport {
+pub fn cause_report(cause: &Cause) -> CauseReport {
     let (found, (before, now)) = (&cause.found, cause.each);
     let value = |unit, value| (unit == cause.unit).then(|| rounded_in(unit, value));
     let added_ms = |ms| (cause.kind != CauseKind::Error).then(|| rounded(ms, 2));
@@ -90,6 +90,7 @@ fn cause_report(cause: &Cause) -> CauseReport {
         until: time(cause.minutes.end),
         ended: cause.is_over.then_some(true),
         summary: cause.sentence(),
+        advice: cause.advice().map(str::to_owned),
         callee: (cause.kind == CauseKind::Wait).then(|| cause.callee.to_string()),
         queue: (cause.kind == CauseKind::Queue).then(|| cause.queue.to_string()),
         ms_per_request: added_ms(cause.ms_per_request),
@@ -131,6 +132,19 @@ fn cause_report(cause: &Cause) -> CauseReport {
     }
 }
 
+pub fn describe_release(release: &ServiceRelease) -> Release {
+    Release {
+        service: release.service.name.to_string(),
+        namespace: Some(release.service.namespace.to_string()).filter(|name| !name.is_empty()),
+        environment: release.service.environment.to_string(),
+        version: release.version.to_string(),
+        previous_version: release.previous_version.to_string(),
+        attribute: release.attribute.field(),
+        rollback: release.is_rollback,
+        since: time(release.minutes.start),
+    }
+}
+
 fn reference(span: SpanLocation) -> SpanReference {
     SpanReference { trace_id: span.trace_id.to_short_hex(), span_id: span.span_id.to_string() }
 }
@@ -147,7 +161,7 @@ fn distinctive_value(only: &DistinguishingAttribute) -> DistinctiveValue {
     }
 }
 
-fn impact(affected: &AffectedRequests) -> CauseImpact {
+pub fn impact(affected: &AffectedRequests) -> CauseImpact {
     let unit = affected.figure.unit();
     CauseImpact {
         service: affected.service.to_string(),
