@@ -2,14 +2,17 @@
 //! runs inside of queriers, and one of them at a time holds the lease for each task.
 
 mod config;
+mod evidence;
 pub mod http_client;
+mod incidents;
 mod metrics;
+mod notify;
 mod remote_write;
 mod ruler;
 mod slo;
 mod tasks;
 
-pub use config::{RemoteWriteConfig, RulerConfig, SloConfig};
+pub use config::{IncidentsConfig, RemoteWriteConfig, RulerConfig, SloConfig};
 pub use ruler::Ruler;
 pub use slo::alert_rules::{SEVERITIES, absent_alert, alert_labels};
 pub use slo::{SloStatus, SloStatuses};

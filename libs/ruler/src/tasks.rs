@@ -5,14 +5,24 @@ use std::sync::Arc;
 use clew_runtime::StopToken;
 
 use crate::http_client::HttpClient;
+use crate::incidents::watcher;
+use crate::notify;
 use crate::remote_write;
 use crate::ruler::Ruler;
 use crate::slo::{alerts, recorder};
 
 impl Ruler {
-    /// Records SLOs until `stop`. With a `client`, it also sends alerts and metrics.
+    /// Watches for incidents and records SLOs until `stop`. With a `client`, it also sends alerts and metrics.
     pub async fn run(self: &Arc<Self>, client: Option<Arc<dyn HttpClient>>, stop: &StopToken) {
         let remote_write = remote_write::run(self, client.clone(), stop);
-        futures::join!(remote_write, alerts::run(self, client, stop), recorder::run(self, stop));
+        let notifications = Box::pin(notify::incidents::run(self, client.clone(), stop));
+        let watcher = Box::pin(watcher::run(self, stop));
+        futures::join!(
+            watcher,
+            notifications,
+            remote_write,
+            alerts::run(self, client, stop),
+            recorder::run(self, stop)
+        );
     }
 }

@@ -10,7 +10,7 @@ use std::process::Command;
 use serde_json::Value;
 
 /// From the bottom up: a crate may depend on those in layers before its own.
-const LAYERS: [&[&str]; 12] = [
+const LAYERS: [&[&str]; 13] = [
     &["clew-model", "librocksdb-sys"],
     &[
         "clew-access",
@@ -26,7 +26,7 @@ const LAYERS: [&[&str]; 12] = [
         "clew-logs",
         FEATURES,
     ],
-    &["clew-config", "clew-rollup"],
+    &["clew-config", "clew-rollup", "clew-search-syntax"],
     &[
         "clew-block",
         "clew-catalog",
@@ -38,11 +38,13 @@ const LAYERS: [&[&str]; 12] = [
         "clew-sampling",
         "clew-slo",
         "clew-storage",
+        "clew-usage",
     ],
-    &["clew-client", "clew-metastore-client", "clew-raft", "clew-shard-client"],
+    &["clew-client", "clew-incident", "clew-metastore-client", "clew-raft", "clew-shard-client"],
     &["clew-query", "clew-status"],
     &["clew-coordinator"],
-    &["clew-analysis", "clew-ruler"],
+    &["clew-analysis"],
+    &["clew-ruler"],
     &[
         "clew-compactor",
         "clew-distributor",
@@ -60,13 +62,16 @@ const LAYERS: [&[&str]; 12] = [
 const FEATURES: &str = "clew-test-features";
 
 /// Crates without clock, I/O or async runtime, and what they must not touch.
-const PURE: [&str; 18] = [
+const PURE: [&str; 20] = [
+    "clew-usage",
     "clew-access",
+    "clew-incident",
     "clew-api",
     "clew-export",
     "clew-jaeger",
     "clew-model",
     "clew-traceql",
+    "clew-search-syntax",
     "clew-catalog",
     "clew-redaction",
     "clew-ring",

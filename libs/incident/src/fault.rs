@@ -1,0 +1,120 @@
+//! A cause as the sums show it, and the rules by which causes belong to one incident.
+
+use std::ops::Range;
+
+use clew_diagnose::{Cause, CauseKind, Symptom};
+use clew_rollup::Minute;
+use serde::{Deserialize, Serialize};
+
+use crate::incident::Incident;
+
+/// A fault that comes back within this many minutes reopens its incident.
+pub(crate) const FLAP_MINUTES: u32 = 30;
+
+/// Faults are one incident if their onsets are at most this many minutes apart.
+const COINCIDENCE_MINUTES: u32 = 1;
+
+/// The same for faults at the two ends of a call.
+const CASCADE_MINUTES: u32 = 5;
+
+/// What the watcher looks for in each new minute of an incident.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrackedFault {
+    pub service: String,
+    pub namespace: String,
+    /// Empty unless the fault is in calls.
+    pub caller: String,
+    pub symptom: Symptom,
+    /// From its first to its last bad minute.
+    pub minutes: Range<Minute>,
+    pub requests_hit: u64,
+}
+
+/// The number of bad minutes from `first` on.
+pub(crate) fn count_bad_minutes(cause: &Cause, first: Minute) -> usize {
+    cause.extent.bad_minutes.iter().filter(|minute| **minute >= first).count()
+}
+
+/// The other end of the calls that a cause is about. A producer does not wait for its consumer.
+fn caller_of(cause: &Cause) -> &str {
+    if cause.kind == CauseKind::Queue { "" } else { &cause.caller }
+}
+
+impl TrackedFault {
+    pub(crate) fn new(cause: &Cause) -> TrackedFault {
+        let mut fault = TrackedFault {
+            service: cause.service.to_string(),
+            namespace: cause.namespace.to_string(),
+            caller: caller_of(cause).to_owned(),
+            symptom: cause.about(),
+            minutes: cause.minutes.start..cause.minutes.start,
+            requests_hit: 0,
+        };
+        fault.extend(cause);
+        fault
+    }
+
+    /// Adds the bad minutes that are new, so a minute that is judged again counts once.
+    #[allow(clippy::cast_possible_truncation, reason = "the conversion saturates")]
+    pub(crate) fn extend(&mut self, cause: &Cause) {
+        let Some(last) = cause.extent.bad_minutes.last() else { return };
+        let share = count_bad_minutes(cause, self.minutes.end) as f64
+            / cause.extent.bad_minutes.len() as f64;
+        let added = (share * cause.extent.requests).round() as u64;
+        self.requests_hit = self.requests_hit.saturating_add(added);
+        self.minutes.end = self.minutes.end.max(last + 1);
+    }
+
+    fn has_service_of(&self, cause: &Cause) -> bool {
+        *self.service == *cause.service && *self.namespace == *cause.namespace
+    }
+
+    pub(crate) fn is_same(&self, cause: &Cause) -> bool {
+        self.has_service_of(cause) && self.symptom == cause.about()
+    }
+
+    /// Whether a cause may be this fault. More data can move the blame to the other end of a call.
+    pub(crate) fn is_related(&self, cause: &Cause) -> bool {
+        let is_neighbour = *self.caller == *cause.service
+            || [caller_of(cause), &*cause.callee].contains(&&*self.service);
+        self.has_service_of(cause)
+            || (is_neighbour && self.onset_distance(cause) <= CASCADE_MINUTES)
+    }
+
+    pub(crate) fn is_explained_by(&self, cause: &Cause) -> bool {
+        self.is_related(cause)
+            && cause.minutes.start < self.minutes.end
+            && self.minutes.start < cause.minutes.end
+    }
+
+    /// What begins together probably has a reason that spans do not show, such as a host. But each
+    /// namespace may have its own people on call.
+    fn coincides_with(&self, cause: &Cause) -> bool {
+        let namespaces = [&*self.namespace, &*cause.namespace];
+        self.onset_distance(cause) <= COINCIDENCE_MINUTES
+            && (namespaces[0] == namespaces[1] || namespaces.contains(&""))
+    }
+
+    pub(crate) const fn onset_distance(&self, cause: &Cause) -> u32 {
+        self.minutes.start.abs_diff(cause.minutes.start)
+    }
+}
+
+impl Incident {
+    /// Whether a cause is a part of this incident, or its return.
+    pub(crate) fn includes(&self, cause: &Cause) -> bool {
+        let grace = if self.is_accepted() { 0 } else { FLAP_MINUTES };
+        *self.environment == *cause.environment
+            && self.onset < cause.minutes.end
+            && self.end.is_none_or(|end| cause.minutes.start < end + grace)
+            && self
+                .faults
+                .iter()
+                .any(|fault| fault.is_related(cause) || fault.coincides_with(cause))
+    }
+
+    pub(crate) fn tracks(&self, cause: &Cause) -> bool {
+        *self.environment == *cause.environment
+            && self.faults.iter().any(|fault| fault.is_same(cause))
+    }
+}

@@ -1,0 +1,24 @@
+//! Incidents, and the watcher that opens and ends them. `docs/design/incidents.md` explains the
+//! design.
+//!
+//! A [`WatchSchedule`] tells when a tenant has new minutes, and a [`TenantWatcher`] judges them.
+//! It reads through a [`WatchSource`], and returns the [`Incident`]s that have changed.
+
+mod codec;
+mod description;
+mod fault;
+mod incident;
+mod schedule;
+mod source;
+mod sums;
+mod watcher;
+
+pub use description::IncidentTexts;
+pub use fault::TrackedFault;
+pub use incident::{Incident, IncidentEvent, IncidentEventKind, IncidentId, IncidentIdError};
+pub use schedule::WatchSchedule;
+pub use source::WatchSource;
+pub use watcher::{IncidentUpdate, TenantWatcher};
+
+#[cfg(test)]
+mod tests;

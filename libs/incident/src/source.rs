@@ -1,0 +1,45 @@
+//! All that the watcher of a tenant needs from outside.
+
+use std::ops::Range;
+
+use async_trait::async_trait;
+use clew_diagnose::{Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge};
+use clew_model::UnixNanos;
+use clew_rollup::{Minute, Rollup, ServiceSet};
+
+use crate::incident::IncidentId;
+
+#[async_trait]
+pub trait WatchSource: Sync {
+    type Error: Send;
+
+    fn now(&self) -> UnixNanos;
+
+    fn new_id(&self) -> IncidentId;
+
+    /// The sums of each minute by service and edge and, with `names`, by operation and endpoint.
+    async fn sums(
+        &self,
+        minutes: Range<Minute>,
+        services: &ServiceSet,
+        names: bool,
+    ) -> Result<Rollup, Self::Error>;
+
+    /// Adds the lags of those `queues` that may be late in the `recent` minutes.
+    async fn add_lags(
+        &self,
+        input: &mut DiagnosisInput,
+        query: &DiagnosisQuery,
+        queues: Vec<QueueEdge>,
+        recent: Range<Minute>,
+    ) -> Result<(), Self::Error>;
+
+    /// A full diagnosis with evidence, and whether it is partial.
+    async fn diagnose(&self, query: DiagnosisQuery) -> Result<(Diagnosis, bool), Self::Error>;
+
+    /// Runs CPU-heavy work.
+    async fn compute<T, F>(&self, work: F) -> Result<T, Self::Error>
+    where
+        T: Send + 'static,
+        F: FnOnce() -> T + Send + 'static;
+}

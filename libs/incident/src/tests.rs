@@ -1,0 +1,271 @@
+//! The watcher on a [simulated system](system).
+
+mod system;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::pin::pin;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, Waker};
+
+use clew_rollup::Minute;
+
+use self::system::FaultEffect::{self, Failing, Gone, SlowDatabase, SlowerByMs};
+use self::system::{DAY, InjectedFault, MESSAGE, SimulatedSystem};
+use crate::IncidentEventKind::{Accepted, CauseChanged, Ended, Opened, Reopened};
+use crate::*;
+
+/// Tests count their minutes from here.
+const START: Minute = 20_000 * DAY + 120;
+
+const SLOW: FaultEffect = SlowerByMs(300.0);
+
+struct WatchedSystem {
+    system: SimulatedSystem,
+    watcher: TenantWatcher,
+    records: BTreeMap<IncidentId, Vec<u8>>,
+    texts: IncidentTexts,
+}
+
+impl WatchedSystem {
+    fn new(services: u32, faults: &[(Range<u32>, FaultEffect, Range<Minute>)]) -> WatchedSystem {
+        let faults = faults.iter().cloned().map(|(services, effect, minutes)| InjectedFault {
+            services,
+            effect,
+            minutes: START + minutes.start..START + minutes.end,
+        });
+        let (environments, faults) = (vec!["production"], faults.collect());
+        WatchedSystem {
+            system: SimulatedSystem {
+                services,
+                visits: 60.0,
+                environments,
+                faults,
+                now: START,
+                ..Default::default()
+            },
+            watcher: TenantWatcher::new(0, usize::MAX),
+            records: BTreeMap::new(),
+            texts: IncidentTexts::default(),
+        }
+    }
+
+    fn judge(&mut self, from: Minute) -> usize {
+        let stored = self.incidents();
+        let judging = pin!(self.watcher.judge(&self.system, &stored, from..self.system.now));
+        let Poll::Ready(Ok(updates)) = judging.poll(&mut Context::from_waker(Waker::noop())) else {
+            panic!("the simulated system never waits");
+        };
+        for IncidentUpdate { incident, texts, .. } in &updates {
+            self.records.insert(incident.id, incident.encode(usize::MAX));
+            texts.iter().for_each(|texts| self.texts = texts.clone());
+        }
+        updates.len()
+    }
+
+    fn run_until(&mut self, minute: Minute) -> &mut Self {
+        while self.system.now < START + minute {
+            self.system.tick();
+            self.judge(self.system.now - 1);
+        }
+        self
+    }
+
+    fn incidents(&self) -> Vec<Incident> {
+        self.records.values().map(|bytes| Incident::decode(bytes).unwrap()).collect()
+    }
+
+    /// The culprit and the minutes of each incident.
+    fn summary(&self) -> Vec<String> {
+        let line = |of: &Incident| {
+            let end = of.end.map(|end| (end - START).to_string()).unwrap_or_default();
+            format!("{} {}..{end}", of.causes[0].service, i64::from(of.onset) - i64::from(START))
+        };
+        self.incidents().iter().map(line).collect()
+    }
+
+    /// What happened to the first incident, and in which minute.
+    fn events(&self) -> Vec<(IncidentEventKind, u64)> {
+        self.incidents()[0]
+            .timeline
+            .iter()
+            .map(|of| (of.kind, of.at / 60 - u64::from(START)))
+            .collect()
+    }
+}
+
+#[test]
+fn a_fault_opens_after_two_minutes_and_ends_five_after_it_is_over() {
+    for effect in [SLOW, Failing(0.8)] {
+        let mut watched = WatchedSystem::new(4, &[(1..2, effect, 5..15)]);
+        assert_eq!(watched.run_until(40).summary(), ["service-1 5..15"], "{effect:?}");
+        assert_eq!(watched.events(), [(Opened, 7), (Ended, 20)], "{effect:?}");
+        let incident = &watched.incidents()[0];
+        assert_eq!(incident.endpoints[0].service, "gateway-0");
+        assert!(!incident.is_historical && incident.causes[0].ended == Some(true));
+    }
+}
+
+#[test]
+fn the_requests_that_were_hit_count_once() {
+    let incident =
+        &WatchedSystem::new(4, &[(1..2, Failing(0.5), 5..55)]).run_until(65).incidents()[0];
+    let failed = incident.endpoints[0].failed.unwrap();
+    assert!(
+        incident.requests_hit.abs_diff(failed) < failed / 10,
+        "{} of {failed}",
+        incident.requests_hit
+    );
+}
+
+#[test]
+fn the_baseline_stays_frozen_also_for_the_next_watcher() {
+    for effect in [SLOW, Failing(0.3), Gone] {
+        let mut watched = WatchedSystem::new(4, &[(1..2, effect, 5..100)]);
+        for minute in [6, 10, 90] {
+            watched.run_until(minute).watcher = TenantWatcher::new(0, usize::MAX);
+        }
+        assert_eq!(watched.run_until(110).summary(), ["service-1 5..100"], "{effect:?}");
+        assert_eq!(watched.events().len(), 2, "{effect:?}");
+    }
+}
+
+#[test]
+fn twenty_victims_are_one_incident() {
+    assert_eq!(
+        WatchedSystem::new(20, &[(0..20, SlowDatabase, 2..9)]).run_until(15).summary(),
+        ["database-0 2..9"]
+    );
+    // As if they shared a host.
+    let found = WatchedSystem::new(20, &[(0..20, SLOW, 2..40)]).run_until(46).summary();
+    assert_eq!(found.len(), 1, "{found:?}");
+}
+
+#[test]
+fn independent_faults_are_apart_and_stay_in_their_environment() {
+    let mut watched = WatchedSystem::new(4, &[(1..2, SLOW, 2..12), (2..3, Failing(0.5), 6..30)]);
+    watched.system.environments.push("staging");
+    assert_eq!(watched.run_until(20).summary(), ["service-1 2..12", "service-2 6.."]);
+    assert!(
+        watched.incidents().iter().all(|of| of.environment == "production" && of.causes.len() == 1)
+    );
+}
+
+#[test]
+fn a_fault_that_flaps_is_one_incident() {
+    for (bad, period) in [(1, 2), (2, 4), (3, 6), (4, 8)] {
+        let faults =
+            Vec::from_iter((0..48).step_by(period).map(|at| (1..2, Failing(0.5), at..at + bad)));
+        let mut watched = WatchedSystem::new(4, &faults);
+        let found = watched.run_until(60).summary();
+        assert_eq!(found.len(), 1, "{bad} of {period}: {found:?}");
+        let events = watched.events();
+        assert!(
+            matches!(events[..], [(Opened, ..=10), (Ended, 49..)]),
+            "{bad} of {period}: {events:?}"
+        );
+    }
+    let mut watched =
+        WatchedSystem::new(4, &[2..8, 20..26, 70..76].map(|minutes| (1..2, SLOW, minutes)));
+    assert_eq!(watched.run_until(85).summary(), ["service-1 2..26", "service-1 70..76"]);
+    assert_eq!(watched.events(), [(Opened, 4), (Ended, 13), (Reopened, 22), (Ended, 36)]);
+}
+
+#[test]
+fn a_slow_service_that_starts_to_fail_changes_the_cause() {
+    let mut watched = WatchedSystem::new(4, &[(1..2, SLOW, 2..20), (1..2, Failing(0.9), 10..20)]);
+    assert_eq!(watched.run_until(30).summary(), ["service-1 2..20"]);
+    assert_eq!(watched.events(), [(Opened, 4), (CauseChanged, 12), (Ended, 25)]);
+}
+
+#[test]
+fn an_accepted_change_is_the_new_normal() {
+    let mut watched =
+        WatchedSystem::new(4, &[(1..2, SLOW, 2..200), (1..2, SlowerByMs(2_000.0), 40..50)]);
+    let mut incident = watched.run_until(6).incidents().remove(0);
+    assert!(
+        incident.accept("jo", watched.system.now()) && !incident.accept("jo", watched.system.now())
+    );
+    watched.records.insert(incident.id, incident.encode(usize::MAX));
+    assert_eq!(watched.run_until(70).summary(), ["service-1 2..6", "service-1 40..50"]);
+    assert_eq!(watched.events(), [(Opened, 4), (Accepted, 6)]);
+}
+
+#[test]
+fn history_pages_only_for_what_goes_on_and_can_be_judged_again() {
+    let mut watched = WatchedSystem::new(4, &[(1..2, SLOW, 18..26), (2..3, Failing(0.5), 48..99)]);
+    (0..60).for_each(|_| watched.system.tick());
+    assert_eq!([watched.judge(START), watched.judge(START + 3)], [2, 0]);
+    assert_eq!(watched.summary(), ["service-1 18..26", "service-2 48.."]);
+    assert_eq!(
+        Vec::from_iter(watched.incidents().iter().map(|of| of.is_historical)),
+        [true, false]
+    );
+}
+
+#[test]
+fn silence_is_no_recovery() {
+    let mut watched = WatchedSystem::new(4, &[(1..2, SLOW, 2..10), (0..4, Gone, 10..200)]);
+    assert_eq!(watched.run_until(129).summary(), ["service-1 2.."]);
+    assert_eq!(watched.run_until(130).summary(), ["service-1 2..10"]);
+}
+
+#[test]
+fn an_hourly_delay_is_routine_until_it_lasts_longer() {
+    let mut watched =
+        WatchedSystem::new(4, &[0..5, 60..65, 120..140].map(|minutes| (1..2, SLOW, minutes)));
+    watched.system.now += 55;
+    assert_eq!(watched.run_until(130).summary(), ["service-1 120.."]);
+}
+
+#[test]
+fn a_quiet_minute_is_read_once_and_memory_is_bounded() {
+    let mut watched = WatchedSystem::new(4, &[]);
+    let bytes = watched.run_until(1).watcher.bytes();
+    watched.watcher = TenantWatcher::new(0, bytes * 2 / 3);
+    watched.run_until(2).system.minutes_read.store(0, Ordering::Relaxed);
+    assert!(watched.run_until(22).watcher.bytes() <= bytes * 2 / 3);
+    assert_eq!(
+        (watched.system.minutes_read.into_inner(), watched.system.diagnoses.into_inner()),
+        (20, 0)
+    );
+}
+
+#[test]
+fn a_record_has_no_texts_and_is_bounded() {
+    let mut watched = WatchedSystem::new(4, &[(1..2, Failing(0.5), 1..9)]);
+    let mut incident = watched.run_until(5).incidents().remove(0);
+    assert!(!format!("{incident:?}").contains(MESSAGE));
+    assert!(incident.with_texts(&watched.texts).verdict.contains(MESSAGE));
+    assert_eq!(Vec::from_iter(incident.names()), ["GET /", "gateway-0", "production", "service-1"]);
+    (0..100).for_each(|_| incident.record(CauseChanged, "", watched.system.now()));
+    let bytes = incident.encode(3_000);
+    let small = Incident::decode(&bytes).unwrap();
+    assert!(bytes.len() <= 3_000 && incident.timeline.len() == 20);
+    assert_eq!((small.timeline[0].kind, small.sequence()), (Opened, 101));
+}
+
+fn false_alarms(seed: u32, services: u32, minutes: u32) -> Vec<String> {
+    let mut watched = WatchedSystem::new(services, &[]);
+    watched.system.seed = seed;
+    let incidents = watched.run_until(minutes).incidents();
+    let SimulatedSystem { diagnoses, minutes_read, .. } = &watched.system;
+    println!(
+        "{} incidents, {diagnoses:?} diagnoses, {minutes_read:?} minutes read",
+        incidents.len()
+    );
+    incidents.iter().map(|of| format!("{} ({} requests)", of.verdict, of.requests_hit)).collect()
+}
+
+#[test]
+fn two_healthy_hours_of_fifty_services_open_nothing() {
+    assert_eq!(false_alarms(1, 50, 120), [""; 0]);
+}
+
+mod long {
+    #[test]
+    fn a_healthy_day_of_a_thousand_services_opens_at_most_one() {
+        let found = super::false_alarms(2, 1_000, super::DAY);
+        assert!(found.len() <= 1, "{found:#?}");
+    }
+}

@@ -1,0 +1,333 @@
+//! A system of services, simulated as sums. Each has one caller and a database. Its traffic has a
+//! daily cycle; its services restart, get harmless releases, and serve hourly jobs.
+
+#![allow(clippy::cast_possible_truncation, reason = "made-up numbers are small")]
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::f64::consts::TAU;
+use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use async_trait::async_trait;
+use clew_diagnose::{
+    Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge, SegmentRollup, TimeSegment, diagnose,
+};
+use clew_model::UnixNanos;
+use clew_rollup::{
+    CallSide, ConnectionType, Dimensions, Minute, OVERFLOW_NAME, RequestClass, RequestKind, Rollup,
+    RollupSeries, SeriesDetail, SeriesStats, ServiceIdentity, ServiceSet,
+};
+
+use crate::{IncidentId, WatchSource};
+
+pub(super) const DAY: u32 = 1_440;
+
+/// What a diagnosis finds in spans.
+pub(super) const MESSAGE: &str = "no card for jo@example.org";
+
+/// The longest that a watcher looks back, unless it has an open incident.
+const KEPT_MINUTES: u32 = 150;
+
+/// Random numbers (SplitMix64).
+struct TestRng(u64);
+
+impl TestRng {
+    fn new(keys: [u32; 3]) -> TestRng {
+        keys.into_iter()
+            .fold(TestRng(0), |mut rng, key| TestRng(rng.uniform().to_bits() ^ u64::from(key)))
+    }
+
+    fn uniform(&mut self) -> f64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let bits = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        ((bits ^ (bits >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
+    }
+
+    fn log_normal(&mut self, sigma: f64) -> f64 {
+        (sigma * (-2.0 * (1.0 - self.uniform()).ln()).sqrt() * (TAU * self.uniform()).cos()).exp()
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum FaultEffect {
+    SlowerByMs(f64),
+    Failing(f64),
+    /// All of these services use the same one.
+    SlowDatabase,
+    Gone,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct InjectedFault {
+    pub(super) services: Range<u32>,
+    pub(super) effect: FaultEffect,
+    pub(super) minutes: Range<Minute>,
+}
+
+#[derive(Default)]
+pub(super) struct SimulatedSystem {
+    pub(super) seed: u32,
+    pub(super) services: u32,
+    /// The mean number of visits to a service in a minute.
+    pub(super) visits: f64,
+    /// Faults are in the first.
+    pub(super) environments: Vec<&'static str>,
+    pub(super) faults: Vec<InjectedFault>,
+    pub(super) now: Minute,
+    pub(super) sums: BTreeMap<Minute, Rollup>,
+    pub(super) minutes_read: AtomicUsize,
+    pub(super) diagnoses: AtomicUsize,
+    pub(super) ids: AtomicUsize,
+}
+
+/// What one service does in one minute.
+#[derive(Default)]
+struct ServiceStats {
+    own: SeriesStats,
+    network: SeriesStats,
+    database: SeriesStats,
+    whole: SeriesStats,
+}
+
+impl SimulatedSystem {
+    /// Lets a minute pass.
+    pub(super) fn tick(&mut self) {
+        self.sums.insert(self.now, self.simulate(self.now, 1.0));
+        self.sums.remove(&(self.now - KEPT_MINUTES));
+        self.now += 1;
+    }
+
+    /// The first `part` of a minute.
+    fn simulate(&self, minute: Minute, part: f64) -> Rollup {
+        let mut rollup = Rollup::default();
+        for environment in &self.environments {
+            let named = |name: String| ServiceIdentity::new(name, "", *environment);
+            for number in 0..self.services {
+                let faults = self.faults.iter().filter(|of| {
+                    of.services.contains(&number)
+                        && of.minutes.contains(&minute)
+                        && *environment == self.environments[0]
+                });
+                let effects = Vec::from_iter(faults.map(|fault| fault.effect));
+                let stats = self.simulate_service(number, minute, part, &effects);
+                let names = [
+                    format!("gateway-{}", number / 50),
+                    format!("service-{number}"),
+                    format!("database-{}", number / 20),
+                ];
+                stats.add_to(&mut rollup, minute, names.map(named));
+            }
+        }
+        rollup
+    }
+
+    fn simulate_service(
+        &self,
+        number: u32,
+        minute: Minute,
+        part: f64,
+        effects: &[FaultEffect],
+    ) -> ServiceStats {
+        let mut traits = TestRng::new([self.seed, number, 0]);
+        let (popularity, usual_ms) = (traits.log_normal(1.0) / 1.65, 15.0 * traits.log_normal(0.8));
+        let failure_rate = 0.001 * traits.log_normal(1.2);
+        let [restart, release] = [(); 2].map(|()| traits.uniform() * f64::from(DAY));
+        let (release_factor, job_start) =
+            (traits.log_normal(0.05), (traits.uniform() * 60.0) as u32);
+        let (mut rng, of_day) =
+            (TestRng::new([self.seed, number, minute]), f64::from(minute % DAY));
+        let load = 1.0 + 0.7 * (TAU * of_day / f64::from(DAY)).sin();
+        // Every hour, a job triples the traffic of some services, and makes them much slower.
+        let has_job = number % 25 == 24 && (minute + job_start) % 60 < 5;
+        let rate =
+            self.visits * popularity * load * rng.log_normal(0.1) * if has_job { 3.0 } else { 1.0 };
+        let typical_ms = usual_ms * (0.9 + 0.1 * load) * rng.log_normal(0.04)
+            + if has_job { 150.0 } else { 0.0 };
+        let (mut stats, mut time) = (ServiceStats::default(), of_day);
+        loop {
+            time -= (1.0 - rng.uniform()).ln() / rate;
+            if time >= of_day + part || effects.contains(&FaultEffect::Gone) {
+                return stats;
+            }
+            let mut own = typical_ms
+                * rng.log_normal(0.6)
+                * if time > release { release_factor } else { 1.0 };
+            let (mut database, mut failing) = (3.0 * rng.log_normal(0.7), failure_rate);
+            // A new process drops requests for ten seconds, and takes a minute or two to warm up.
+            for age in
+                [time - restart, time - release].into_iter().filter(|age| (0.0..3.0).contains(age))
+            {
+                own *= 1.0 + 10.0 * (-2.5 * age).exp();
+                failing += if age < 0.17 { 0.5 } else { 0.0 };
+            }
+            for effect in effects {
+                match effect {
+                    FaultEffect::SlowerByMs(ms) => own += ms,
+                    FaultEffect::Failing(share) => failing += share,
+                    FaultEffect::SlowDatabase => database += 200.0,
+                    FaultEffect::Gone => {}
+                }
+            }
+            let (network, fails) = (0.5 + rng.uniform(), rng.uniform() < failing);
+            let nanos = |ms: f64| (ms * 1e6) as u64;
+            stats.own.count(nanos(own), fails, 0);
+            stats.network.count(nanos(network), false, 0);
+            stats.database.count(nanos(database), false, 0);
+            stats.whole.count(nanos(own + network + database), fails, 0);
+        }
+    }
+
+    fn read(&self, minutes: &Range<Minute>, services: &ServiceSet) -> Rollup {
+        let select = |all: &Rollup| match services {
+            ServiceSet::All => all.clone(),
+            _ => all.subset(minutes, |series| match series {
+                RollupSeries::Own { service, .. }
+                | RollupSeries::Gap { client: service, .. }
+                | RollupSeries::Call { client: service, .. } => services.contains(&service.name),
+                _ => false,
+            }),
+        };
+        let mut sum = Rollup::default();
+        for minute in minutes.start..minutes.end.min(self.now + 1) {
+            let part = if minute == self.now { 0.2 } else { 1.0 };
+            sum.merge(
+                self.sums.get(&minute).map_or_else(|| select(&self.simulate(minute, part)), select),
+            );
+        }
+        sum
+    }
+}
+
+impl ServiceStats {
+    fn add_to(
+        &self,
+        rollup: &mut Rollup,
+        minute: Minute,
+        [gateway, service, database]: [ServiceIdentity; 3],
+    ) {
+        if self.own.count == 0 {
+            return;
+        }
+        let class = || RequestClass {
+            service: gateway.clone(),
+            operation: "GET /".into(),
+            kind: RequestKind::User,
+        };
+        let mut add = |series, stats| rollup.stats_mut(minute, &series).merge(stats);
+        add(
+            RollupSeries::Request { class: class(), dimensions: Dimensions::default() },
+            &self.whole,
+        );
+        for (client, server, connection, [own, gap, call]) in [
+            (
+                &gateway,
+                &service,
+                ConnectionType::Direct,
+                [&self.network, &self.network, &self.whole],
+            ),
+            (
+                &service,
+                &database,
+                ConnectionType::Database,
+                [&self.own, &self.database, &self.database],
+            ),
+        ] {
+            let (client, server) = (|| client.clone(), || server.clone());
+            let (operation, dimensions) = (|| OVERFLOW_NAME.into(), Dimensions::default);
+            add(
+                RollupSeries::Own {
+                    class: class(),
+                    service: client(),
+                    operation: operation(),
+                    dimensions: dimensions(),
+                },
+                own,
+            );
+            add(
+                RollupSeries::Gap {
+                    class: class(),
+                    client: client(),
+                    server: server(),
+                    operation: operation(),
+                    dimensions: dimensions(),
+                },
+                gap,
+            );
+            for side in [CallSide::Client, CallSide::Server] {
+                let detail = SeriesDetail::default();
+                add(
+                    RollupSeries::Call {
+                        client: client(),
+                        server: server(),
+                        connection,
+                        side,
+                        detail,
+                    },
+                    call,
+                );
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl WatchSource for SimulatedSystem {
+    type Error = Infallible;
+
+    fn now(&self) -> UnixNanos {
+        UnixNanos::from_seconds(u64::from(self.now) * 60 + 15)
+    }
+
+    fn new_id(&self) -> IncidentId {
+        IncidentId(self.ids.fetch_add(1, Ordering::Relaxed) as u64)
+    }
+
+    async fn sums(
+        &self,
+        minutes: Range<Minute>,
+        services: &ServiceSet,
+        _: bool,
+    ) -> Result<Rollup, Infallible> {
+        self.minutes_read.fetch_add(minutes.len(), Ordering::Relaxed);
+        Ok(self.read(&minutes, services))
+    }
+
+    async fn add_lags(
+        &self,
+        _: &mut DiagnosisInput,
+        _: &DiagnosisQuery,
+        _: Vec<QueueEdge>,
+        _: Range<Minute>,
+    ) -> Result<(), Infallible> {
+        Ok(())
+    }
+
+    async fn diagnose(&self, query: DiagnosisQuery) -> Result<(Diagnosis, bool), Infallible> {
+        self.diagnoses.fetch_add(1, Ordering::Relaxed);
+        let baseline =
+            query.baseline.clone().unwrap_or(query.window.start - 60..query.window.start);
+        let totals = [baseline, query.window.clone()].map(|minutes| {
+            let mut rollup = self.read(&minutes, &ServiceSet::All);
+            rollup.retain_scope(&query.scope);
+            SegmentRollup { rollup, segment: TimeSegment { minutes, step: 1 } }
+        });
+        let input = DiagnosisInput {
+            totals: totals.into(),
+            now: Some(self.now),
+            ..DiagnosisInput::default()
+        };
+        let mut diagnosis = diagnose(&input, &query, &ServiceSet::All);
+        diagnosis.causes.iter_mut().for_each(|cause| cause.found.message = MESSAGE.to_owned());
+        Ok((diagnosis, false))
+    }
+
+    async fn compute<T, F>(&self, work: F) -> Result<T, Infallible>
+    where
+        T: Send + 'static,
+        F: FnOnce() -> T + Send + 'static,
+    {
+        Ok(work())
+    }
+}

@@ -1,0 +1,7 @@
+//! Watches tenants for incidents, and stores these. See `docs/design/incidents.md`.
+
+mod evaluation;
+pub(crate) mod metrics;
+mod source;
+mod store;
+pub(crate) mod watcher;

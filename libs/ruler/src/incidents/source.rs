@@ -1,0 +1,112 @@
+//! Reads for the watcher of a tenant. Each read has the time and the memory of a query, but is not
+//! admitted, limited, counted or logged as one of the tenant's.
+
+use std::ops::Range;
+
+use async_trait::async_trait;
+use clew_analysis::TenantReader;
+use clew_analysis::diagnose::{DiagnoseRequest, add_lags, read_sums, run_diagnosis};
+use clew_coordinator::{MissingSources, PartialResult};
+use clew_diagnose::{CauseUnit, Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge};
+use clew_incident::{IncidentId, WatchSource};
+use clew_model::{ErrorKind, TenantId, UnixNanos};
+use clew_rollup::{Minute, Rollup, ServiceSet};
+use clew_runtime::ServiceError;
+use futures::future::BoxFuture;
+
+use crate::ruler::Ruler;
+
+pub(super) struct ClusterSource<'a> {
+    pub(super) ruler: &'a Ruler,
+    pub(super) tenant: &'a TenantId,
+    /// Whether to go on without the shards and blocks that cannot be read at the moment.
+    pub(super) allows_partial: bool,
+}
+
+impl ClusterSource<'_> {
+    fn reader(&self) -> TenantReader<'_> {
+        TenantReader::new(&self.ruler.coordinator, std::slice::from_ref(self.tenant))
+    }
+
+    pub(super) async fn run<T>(
+        &self,
+        read: BoxFuture<'_, Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
+        let Ruler { deps, coordinator, .. } = self.ruler;
+        let read = deps.reads.run_root(self.tenant.as_str(), read);
+        deps.clock.timeout(coordinator.query_timeout(), read).await.unwrap_or_else(|| {
+            Err(ServiceError::new(
+                ErrorKind::Unavailable,
+                "timeout",
+                "a read took longer than querier.query_timeout",
+            ))
+        })
+    }
+
+    fn check(&self, missing: &MissingSources) -> Result<(), ServiceError> {
+        match missing.message().filter(|_| lacks_sums(missing) && !self.allows_partial) {
+            Some(message) => Err(ServiceError::new(ErrorKind::Unavailable, "partial", message)),
+            None => Ok(()),
+        }
+    }
+}
+
+fn lacks_sums(missing: &MissingSources) -> bool {
+    missing.temporary_reasons().any(|reason| ["shard", "block"].contains(&reason))
+}
+
+#[async_trait]
+impl WatchSource for ClusterSource<'_> {
+    type Error = ServiceError;
+
+    fn now(&self) -> UnixNanos {
+        self.ruler.deps.clock.now_unix()
+    }
+
+    fn new_id(&self) -> IncidentId {
+        IncidentId(self.ruler.deps.rng.next_u64())
+    }
+
+    async fn sums(
+        &self,
+        minutes: Range<Minute>,
+        services: &ServiceSet,
+        names: bool,
+    ) -> Result<Rollup, ServiceError> {
+        let sums = self.run(Box::pin(read_sums(self.reader(), minutes, services, names))).await?;
+        self.check(&sums.missing)?;
+        Ok(sums.value)
+    }
+
+    async fn add_lags(
+        &self,
+        input: &mut DiagnosisInput,
+        query: &DiagnosisQuery,
+        queues: Vec<QueueEdge>,
+        recent: Range<Minute>,
+    ) -> Result<(), ServiceError> {
+        self.check(
+            &self.run(Box::pin(add_lags(self.reader(), input, query, queues, recent))).await?,
+        )
+    }
+
+    async fn diagnose(&self, query: DiagnosisQuery) -> Result<(Diagnosis, bool), ServiceError> {
+        self.ruler.metrics.watch.diagnoses.inc();
+        let request = DiagnoseRequest { query, filter: None };
+        let PartialResult { mut value, missing } =
+            self.run(Box::pin(run_diagnosis(self.reader(), &request))).await?;
+        if lacks_sums(&missing) {
+            // The other shards are a fair sample of the traces, but their counts are too low.
+            value.causes.retain(|cause| cause.unit != CauseUnit::PerMinute);
+        }
+        Ok((value, !missing.is_empty()))
+    }
+
+    async fn compute<T, F>(&self, work: F) -> Result<T, ServiceError>
+    where
+        T: Send + 'static,
+        F: FnOnce() -> T + Send + 'static,
+    {
+        self.ruler.coordinator.compute(work).await
+    }
+}

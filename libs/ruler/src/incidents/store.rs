@@ -1,0 +1,128 @@
+//! Reads and changes the incidents in the catalog.
+
+use std::cmp::Reverse;
+
+use clew_catalog::{INCIDENT_BYTES_MAX, IncidentRecord, PutIncident};
+use clew_incident::{Incident, IncidentId};
+use clew_model::{ErrorKind, TenantId};
+use clew_proto::metastore::v1::IncidentsRequest;
+use clew_query::DeletedNames;
+use clew_runtime::ServiceError;
+
+use crate::ruler::Ruler;
+
+/// How often a write is tried while others are first.
+pub(super) const WRITE_ATTEMPTS: usize = 5;
+
+/// Some incidents of a tenant at one revision of the catalog.
+pub(super) struct IncidentSnapshot {
+    pub(super) incidents: Vec<Incident>,
+    pub(super) revision: u64,
+    /// The revision of the tenant's latest deletion.
+    pub(super) last_deletion: u64,
+}
+
+pub(super) fn conflict_error() -> ServiceError {
+    ServiceError::new(
+        ErrorKind::Unavailable,
+        "incident_changed",
+        "the incident was changed at the same time: try again",
+    )
+}
+
+fn decode(record: &[u8]) -> Result<Incident, ServiceError> {
+    Incident::decode(record).ok_or_else(|| {
+        ServiceError::new(
+            ErrorKind::Internal,
+            "incident",
+            "this release cannot read the record of an incident",
+        )
+    })
+}
+
+/// All of these fail if the metastore is unavailable.
+impl Ruler {
+    /// The incidents of a tenant, the latest first.
+    pub async fn incidents(&self, tenant: &TenantId) -> Result<Vec<Incident>, ServiceError> {
+        let mut incidents = self.incident_snapshot(tenant, None).await?.incidents;
+        incidents.sort_by_key(|incident| Reverse(incident.onset));
+        Ok(incidents)
+    }
+
+    pub async fn incident(
+        &self,
+        tenant: &TenantId,
+        id: IncidentId,
+    ) -> Result<Option<Incident>, ServiceError> {
+        Ok(self.incident_snapshot(tenant, Some(id)).await?.incidents.pop())
+    }
+
+    /// The incidents of all tenants that are open, or were written in the last hour.
+    pub(crate) async fn recent_incidents(&self) -> Result<Vec<(TenantId, Incident)>, ServiceError> {
+        let stored =
+            self.coordinator.stored_incidents(IncidentsRequest::default()).await?.incidents;
+        // A record that cannot be read fails only the requests of its own tenant.
+        Ok(stored
+            .iter()
+            .filter_map(|of| TenantId::parse(&of.tenant).ok().zip(Incident::decode(&of.record)))
+            .collect())
+    }
+
+    /// Changes an incident by compare-and-set, and returns the result. `change` may run repeatedly.
+    pub async fn update_incident(
+        &self,
+        tenant: &TenantId,
+        id: IncidentId,
+        change: impl Fn(&mut Incident) + Send + Sync,
+    ) -> Result<Option<Incident>, ServiceError> {
+        for _ in 0..WRITE_ATTEMPTS {
+            let snapshot = self.incident_snapshot(tenant, Some(id)).await?;
+            let Some(stored) = snapshot.incidents.first() else { return Ok(None) };
+            let mut incident = stored.clone();
+            change(&mut incident);
+            if incident == *stored
+                || self.put_incident(tenant, &incident, snapshot.revision).await?
+            {
+                return Ok(Some(incident));
+            }
+        }
+        Err(conflict_error())
+    }
+
+    pub(super) async fn incident_snapshot(
+        &self,
+        tenant: &TenantId,
+        id: Option<IncidentId>,
+    ) -> Result<IncidentSnapshot, ServiceError> {
+        let request = IncidentsRequest { tenant: tenant.to_string(), id: id.map(|id| id.0) };
+        let response = self.coordinator.stored_incidents(request).await?;
+        Ok(IncidentSnapshot {
+            incidents: response
+                .incidents
+                .iter()
+                .map(|of| decode(&of.record))
+                .collect::<Result<_, _>>()?,
+            revision: response.revision,
+            last_deletion: response.last_deletion,
+        })
+    }
+
+    /// Returns `false` if it conflicts with a change since `revision`.
+    pub(super) async fn put_incident(
+        &self,
+        tenant: &TenantId,
+        incident: &Incident,
+        revision: u64,
+    ) -> Result<bool, ServiceError> {
+        let name_hashes =
+            Vec::from_iter(incident.names().into_iter().map(|name| DeletedNames::hash_name(name)));
+        let bytes =
+            incident.encode(INCIDENT_BYTES_MAX.saturating_sub(size_of_val(name_hashes.as_slice())));
+        // JSON has no infinite numbers, and such a record would stay for months.
+        decode(&bytes)?;
+        let (tenant, is_open, sequence) = (tenant.clone(), incident.is_open(), incident.sequence());
+        let record =
+            IncidentRecord { tenant, id: incident.id.0, bytes, is_open, sequence, name_hashes };
+        self.coordinator.put_incident(PutIncident { record, revision }).await
+    }
+}
