@@ -6,6 +6,7 @@ use std::sync::Arc;
 use clew_model::TenantId;
 
 use crate::deletion::Deletion;
+use crate::evidence::{EvidenceKey, EvidenceObject};
 use crate::gap::DataGap;
 use crate::generation::Generation;
 use crate::key::ObjectKey;
@@ -47,6 +48,10 @@ pub enum ChangeKind {
     DeletionChanged(Arc<Deletion>),
     /// The new list of all data gaps.
     GapsChanged(Vec<DataGap>),
+    /// An object of evidence became live.
+    EvidenceAdded(EvidenceObject),
+    /// An object of evidence is no longer read.
+    EvidenceRemoved(EvidenceKey),
 }
 
 /// A bounded list of changes, ascending by revision.

@@ -6,10 +6,15 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_ring::{NodeId, ShardId};
 
 use crate::compaction::TenantSettings;
+use crate::evidence::{
+    BeginEvidence, CommitEvidence, ConfirmBackupsPruned, DropEvidence, EvidenceOutcome,
+    ForgetEvidence,
+};
 use crate::feature::{FeatureLevel, FeatureRange};
 use crate::ids::{
     ClusterId, DeletionId, DiskId, Incarnation, JobId, LogPosition, ReplicaId, RequestId,
 };
+use crate::incident::PutIncident;
 use crate::key::ObjectKey;
 use crate::limits::TenantLimits;
 use crate::member::{NodeState, RoleSet};
@@ -288,7 +293,7 @@ pub struct ConfirmDeleted {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteTraces {
     pub tenant: TenantId,
-    /// At most [`crate::DELETION_TRACES_MAX`].
+    /// At most [`crate::DELETION_TRACES_MAX`]. Without any, only the texts of incidents are deleted.
     pub ids: Vec<TraceId>,
     /// How they were chosen, for the record. It ends up in logs and backups, so it must not contain
     /// the values that were searched for.
@@ -425,6 +430,12 @@ pub enum CatalogCommand {
     RecordSlo(RecordSlo),
     ResumeRetention(ResumeRetention),
     DeleteSeries(DeleteSeries),
+    PutIncident(PutIncident),
+    BeginEvidence(BeginEvidence),
+    CommitEvidence(CommitEvidence),
+    DropEvidence(DropEvidence),
+    ForgetEvidence(ForgetEvidence),
+    ConfirmBackupsPruned(ConfirmBackupsPruned),
 }
 
 impl CatalogCommand {
@@ -465,7 +476,13 @@ impl CatalogCommand {
             CatalogCommand::RecordSlo(_) => FeatureLevel::SLO_RECORDS,
             CatalogCommand::SetSampling(_) => FeatureLevel::SAMPLING_API,
             CatalogCommand::ResumeRetention(_) => FeatureLevel::RETENTION_PAUSE,
+            CatalogCommand::BeginEvidence(_)
+            | CatalogCommand::CommitEvidence(_)
+            | CatalogCommand::DropEvidence(_)
+            | CatalogCommand::ForgetEvidence(_)
+            | CatalogCommand::ConfirmBackupsPruned(_) => FeatureLevel::INCIDENTS,
             CatalogCommand::DeleteSeries(_) => FeatureLevel::SERIES_DELETION,
+            CatalogCommand::PutIncident(_) => FeatureLevel::INCIDENTS,
             CatalogCommand::CommitJob(commit) if commit.orphan_check.is_some() => {
                 FeatureLevel::LOGS
             }
@@ -530,6 +547,12 @@ requests! {
     SetSlo => (), CommandOutcome::TenantSet => ();
     RecordSlo => (), CommandOutcome::TenantSet => ();
     SetSampling => (), CommandOutcome::TenantSet => ();
+    BeginEvidence => EvidenceOutcome, CommandOutcome::Evidence(outcome) => outcome;
+    CommitEvidence => EvidenceOutcome, CommandOutcome::Evidence(outcome) => outcome;
+    DropEvidence => (), CommandOutcome::Dropped => ();
+    ForgetEvidence => (), CommandOutcome::Dropped => ();
+    ConfirmBackupsPruned => (), CommandOutcome::Dropped => ();
     ResumeRetention => (), CommandOutcome::RetentionResumed => ();
+    PutIncident => bool, CommandOutcome::IncidentPut(is_stored) => is_stored;
     DeleteSeries => DeletionOutcome, CommandOutcome::Deletion(outcome) => outcome;
 }

@@ -35,10 +35,12 @@ mod command;
 mod compaction;
 mod deletion;
 mod error;
+mod evidence;
 mod feature;
 mod gap;
 mod generation;
 mod ids;
+mod incident;
 mod invariants;
 mod key;
 mod lease;
@@ -83,12 +85,18 @@ pub use deletion::{
     DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,
 };
 pub use error::CatalogDecodeError;
+pub use evidence::{
+    BeginEvidence, CommitEvidence, ConfirmBackupsPruned, DropEvidence, EVIDENCE_UPLOAD_LEASE,
+    EvidenceIndex, EvidenceKey, EvidenceObject, EvidenceOutcome, EvidenceSubject, ForgetEvidence,
+    TenantEvidence,
+};
 pub use feature::{FeatureLevel, FeatureRange};
 pub use gap::{DataGap, GAPS_MAX};
 pub use generation::Generation;
 pub use ids::{
     ClusterId, DeletionId, DiskId, Incarnation, JobId, LogPosition, ReplicaId, RequestId,
 };
+pub use incident::{INCIDENT_BYTES_MAX, IncidentRecord, PutIncident};
 pub use invariants::InvariantViolation;
 pub use key::{CompactedKey, FlushKey, ObjectKey, ObjectKeyError};
 pub use lease::{LEASE_DURATION_MAX, LEASE_NAME_BYTES_MAX, LEASES_MAX, Lease};

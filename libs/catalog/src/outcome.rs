@@ -2,6 +2,7 @@
 
 use clew_model::ErrorKind;
 
+use crate::evidence::EvidenceOutcome;
 use crate::feature::FeatureLevel;
 use crate::ids::{ClusterId, DeletionId, Incarnation, JobId, LogPosition, ReplicaId};
 
@@ -302,6 +303,10 @@ pub enum CommandOutcome {
     Lease(LeaseOutcome),
     /// Retention and sampling run.
     RetentionResumed,
+    /// For [`crate::BeginEvidence`] and [`crate::CommitEvidence`].
+    Evidence(EvidenceOutcome),
+    /// For [`crate::PutIncident`]: whether the record was stored.
+    IncidentPut(bool),
     /// For any command: nothing changed.
     Refused(CommandError),
 }

@@ -12,6 +12,7 @@
 //! - Leaders are spread evenly, and do not move as long as they are.
 
 mod compaction;
+mod evidence;
 mod levels;
 mod neighbours;
 mod options;

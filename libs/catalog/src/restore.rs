@@ -178,7 +178,8 @@ impl<'a> CatalogRestorer<'a> {
         let jobs = self.listing.present.iter().map(job).max().unwrap_or(0);
         // A catalog refuses to back itself up while the bucket has a backup of a later revision.
         let known = state.revision.max(jobs).max(self.listing.newest_backup);
-        state.revision = known.saturating_add(REVISION_JUMP);
+        let evidence = self.listing.evidence.iter().map(|object| object.key.revision);
+        state.revision = evidence.fold(known, u64::max).saturating_add(REVISION_JUMP);
         state.incarnation = state.incarnation.saturating_add(1);
         let replicas = state.replica_disks.last_key_value().map_or(0, |(replica, _)| replica.0);
         state.replica_floor = state.replica_floor.max(replicas).saturating_add(ID_JUMP);
@@ -368,6 +369,7 @@ impl<'a> CatalogRestorer<'a> {
         let open = state.shards.values().map(|log| log.incarnation);
         let last = seen.chain(open).map(|incarnation| incarnation.0).max().unwrap_or(0);
         state.last_incarnation = state.last_incarnation.max(last).saturating_add(ID_JUMP);
+        state.restore_evidence(&self.listing.evidence);
         state.complete_deletions();
         state.add_gaps(self.gaps);
         let pause = RetentionPause { revision: state.revision, since: self.at };

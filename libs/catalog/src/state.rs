@@ -5,8 +5,10 @@
 
 mod compaction;
 mod deletions;
+mod evidence;
 mod features;
 mod gaps;
+mod incidents;
 mod leases;
 mod limits;
 mod logs;
@@ -28,10 +30,12 @@ use crate::changes::{CatalogChange, ChangeKind, ChangeLog};
 use crate::command::CatalogCommand;
 use crate::compaction::{CompactionJob, DeadObject, FailureCount, TenantSettings};
 use crate::deletion::Deletion;
+use crate::evidence::{EvidenceIndex, EvidenceKey, PendingEvidence};
 use crate::feature::FeatureLevel;
 use crate::gap::DataGap;
 use crate::generation::{Generation, build_shard_map};
 use crate::ids::{ClusterId, DeletionId, DiskId, Incarnation, JobId, ReplicaId};
+use crate::incident::StoredIncident;
 use crate::key::ObjectKey;
 use crate::lease::Lease;
 use crate::limits::TenantLimits;
@@ -127,12 +131,20 @@ pub struct CatalogState {
     pub(crate) slos: BTreeMap<(TenantId, String), String>,
     /// The request counts of SLOs, by tenant and key.
     pub(crate) slo_records: BTreeMap<(TenantId, u64), SloRecord>,
+    /// By tenant and ID.
+    pub(crate) incidents: BTreeMap<(TenantId, u64), StoredIncident>,
     /// Per-tenant sampling rules.
     pub(crate) sampling: BTreeMap<TenantId, VersionedSampling>,
     /// Set by a restore, and cleared by an operator.
     pub(crate) retention_pause: Option<RetentionPause>,
     /// When the last pause ended.
     pub(crate) retention_resumed_at: Option<UnixNanos>,
+    /// The live copies of traces and texts of incidents.
+    pub(crate) evidence: EvidenceIndex,
+    /// Evidence that is being uploaded, or whose bytes still have to be deleted.
+    pub(crate) pending_evidence: BTreeMap<EvidenceKey, PendingEvidence>,
+    /// Deletions of names that earlier backups may have in their incidents, ascending.
+    pub(crate) deletions_in_backups: Vec<DeletionId>,
     /// Derived: the job that holds an object.
     pub(crate) busy: BTreeMap<ObjectKey, JobId>,
     /// Derived: what queries of a tenant read, without its quarantined blocks.
@@ -207,6 +219,18 @@ impl CatalogState {
             CatalogCommand::SetSampling(command) => self.set_sampling(command),
             CatalogCommand::ResumeRetention(_) => Ok(self.resume_retention()),
             CatalogCommand::DeleteSeries(command) => self.delete_series(command),
+            CatalogCommand::PutIncident(command) => self.put_incident(command),
+            CatalogCommand::BeginEvidence(command) => {
+                self.begin_evidence(command).map(CommandOutcome::Evidence)
+            }
+            CatalogCommand::CommitEvidence(command) => {
+                Ok(CommandOutcome::Evidence(self.commit_evidence(command)))
+            }
+            CatalogCommand::DropEvidence(command) => Ok(self.drop_evidence(command)),
+            CatalogCommand::ForgetEvidence(command) => Ok(self.forget_evidence(&command)),
+            CatalogCommand::ConfirmBackupsPruned(command) => {
+                Ok(self.confirm_backups_pruned(command.before))
+            }
         };
         // Reports from a deposed leader must not wake every watcher of the topology.
         let is_stale_report = matches!(

@@ -8,6 +8,7 @@ use clew_ring::{NodeId, ShardId, ShardMap};
 
 use crate::changes::{CatalogChange, ChangeKind};
 use crate::deletion::Deletion;
+use crate::evidence::{EvidenceIndex, EvidenceObject};
 use crate::gap::DataGap;
 use crate::generation::{Generation, build_shard_map};
 use crate::ids::{ClusterId, DeletionId, ReplicaId};
@@ -41,6 +42,8 @@ pub struct CatalogView {
     /// A restored catalog does not know the history of the shard map, so a trace may be in any
     /// shard, whatever the generations say.
     pub map_guessed: bool,
+    /// The live copies of traces and texts of incidents.
+    pub evidence: EvidenceIndex,
 }
 
 /// The nodes and the replicas on their disks, at one revision.
@@ -99,6 +102,7 @@ impl CatalogState {
                 .collect(),
             gaps: self.gaps.clone(),
             map_guessed: self.map_guessed,
+            evidence: self.evidence.filtered(covered),
             scope,
             objects: TenantObjects::new(),
         }
@@ -245,6 +249,12 @@ impl CatalogView {
                 ChangeKind::ObjectsReplaced { gone, added } => self.replace_objects(gone, added),
                 ChangeKind::DeletionChanged(deletion) => self.add_deletion(deletion),
                 ChangeKind::GapsChanged(gaps) => self.gaps.clone_from(gaps),
+                ChangeKind::EvidenceAdded(EvidenceObject { key, .. })
+                | ChangeKind::EvidenceRemoved(key) => {
+                    if self.covers(&key.tenant) {
+                        self.evidence.apply(&change.kind);
+                    }
+                }
             }
         }
         self.revision = self.revision.max(revision);

@@ -11,6 +11,7 @@ use clew_model::TenantId;
 use clew_ring::ShardId;
 
 use crate::changes::ChangeKind;
+use crate::evidence::{EvidenceIndex, EvidenceObject};
 use crate::key::ObjectKey;
 use crate::object::ObjectMeta;
 use crate::state::CatalogState;
@@ -21,8 +22,10 @@ use crate::view::CatalogView;
 pub struct ViewDelta {
     /// The objects that were added, changed or removed, in any tenant.
     pub(crate) changed: Vec<ObjectKey>,
-    /// The present view, without the objects that have not changed.
+    /// The present view, without the objects that have not changed, and without evidence.
     pub(crate) view: CatalogView,
+    /// The changes of its evidence, oldest first.
+    pub(crate) evidence: Vec<ChangeKind>,
 }
 
 impl CatalogState {
@@ -65,7 +68,9 @@ impl CatalogState {
         revision: u64,
         count: usize,
     ) -> Option<ViewDelta> {
-        let mut changed = BTreeSet::new();
+        let mut view = self.view_without_objects(tenants);
+        view.evidence = EvidenceIndex::default();
+        let (mut changed, mut evidence) = (BTreeSet::new(), Vec::new());
         for change in self.changes_since(revision)? {
             match change.kind {
                 ChangeKind::ObjectAdded(object) | ChangeKind::QuarantineLifted { object, .. } => {
@@ -77,6 +82,12 @@ impl CatalogState {
                 ChangeKind::ObjectsReplaced { gone, added } => {
                     changed.extend(gone.into_iter().chain(added.iter().map(|object| object.key)));
                 }
+                ChangeKind::EvidenceAdded(EvidenceObject { ref key, .. })
+                | ChangeKind::EvidenceRemoved(ref key) => {
+                    if view.covers(&key.tenant) {
+                        evidence.push(change.kind);
+                    }
+                }
                 ChangeKind::ShardOpened(_)
                 | ChangeKind::GenerationAdded(_)
                 | ChangeKind::DeletionChanged(_)
@@ -84,10 +95,9 @@ impl CatalogState {
             }
         }
         changed.retain(|key| shard.is_none_or(|shard| key.shard() == shard));
-        let mut view = self.view_without_objects(tenants);
         changed.iter().filter_map(|key| self.objects.get(key)).for_each(|o| view.list_object(o));
         let is_small = view.block_count().max(changed.len()) <= count;
-        is_small.then(|| ViewDelta { changed: changed.into_iter().collect(), view })
+        is_small.then(|| ViewDelta { changed: changed.into_iter().collect(), view, evidence })
     }
 }
 
@@ -112,7 +122,9 @@ impl CatalogView {
             }
             !objects.is_empty()
         });
-        let mut view = CatalogView { objects, ..delta.view.clone() };
+        let mut evidence = self.evidence.clone();
+        delta.evidence.iter().for_each(|change| evidence.apply(change));
+        let mut view = CatalogView { objects, evidence, ..delta.view.clone() };
         view.add_page(delta.view);
         view
     }
@@ -129,6 +141,7 @@ impl CatalogView {
             quarantined: self.quarantined.clone(),
             deletions: self.deletions.clone(),
             gaps: self.gaps.clone(),
+            evidence: self.evidence.filtered(|owner| owner == tenant),
             ..*self
         };
         view.quarantined.retain(|(owner, _), _| owner == tenant);

@@ -11,6 +11,8 @@ pub(crate) mod adapters;
 mod codec;
 mod command;
 mod compaction;
+mod evidence;
+mod incident;
 mod object;
 mod outcome;
 mod scalars;

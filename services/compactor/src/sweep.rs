@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use clew_catalog::{ConfirmDeleted, ObjectKey};
+use clew_catalog::{ConfirmDeleted, EvidenceKey, ForgetEvidence, ObjectKey};
 use clew_runtime::StopToken;
 use futures::{StreamExt, TryStreamExt, stream};
 
@@ -50,11 +50,16 @@ impl CompactionWorker {
     /// Deletes a batch of dead objects, and returns their number.
     async fn delete_dead(&self) -> Result<usize, CompactorError> {
         let names = self.metastore.garbage(self.config.grace.0, DELETE_BATCH_SIZE).await?;
-        let objects = self.delete(names, "dead").await;
-        let count = objects.len();
+        let gone = self.delete(names, "dead").await;
+        let count = gone.len();
         if count > 0 {
             crash_point("sweep::deleted");
+            let objects = gone.iter().filter_map(|name| ObjectKey::parse(name).ok()).collect();
             self.metastore.apply(ConfirmDeleted { objects }).await?;
+            let keys = Vec::from_iter(gone.iter().filter_map(|name| EvidenceKey::parse(name)));
+            if !keys.is_empty() {
+                self.metastore.apply(ForgetEvidence { keys }).await?;
+            }
             crash_point("sweep::confirmed");
             tracing::info!(count, "deleted replaced and expired objects");
         }
@@ -62,13 +67,12 @@ impl CompactionWorker {
     }
 
     /// Deletes objects, and returns those for which it succeeded.
-    async fn delete(&self, names: Vec<String>, reason: &'static str) -> Vec<ObjectKey> {
-        let keys: Vec<ObjectKey> =
-            names.iter().filter_map(|name| ObjectKey::parse(name).ok()).collect();
+    async fn delete(&self, mut keys: Vec<String>, reason: &'static str) -> Vec<String> {
+        keys.retain(|key| ObjectKey::parse(key).is_ok() || EvidenceKey::parse(key).is_some());
         let mut deletes = Vec::new();
         for key in keys {
             deletes.push(async move {
-                match self.bucket.delete(&key.to_string()).await {
+                match self.bucket.delete(&key).await {
                     Ok(()) => Some(key),
                     Err(error) => {
                         self.metrics.delete_failures.inc();
@@ -79,7 +83,7 @@ impl CompactionWorker {
             });
         }
         let done = stream::iter(deletes).buffer_unordered(DELETES_AT_ONCE);
-        let gone: Vec<ObjectKey> = done.filter_map(std::future::ready).collect().await;
+        let gone: Vec<String> = done.filter_map(std::future::ready).collect().await;
         self.metrics.deleted_objects.with_label_values(&[reason]).inc_by(gone.len() as u64);
         gone
     }
@@ -90,6 +94,12 @@ impl CompactionWorker {
         for prefix in [ObjectKey::FLUSH_PREFIX, ObjectKey::COMPACTED_PREFIX] {
             let listed = self.bucket.list(prefix).map_ok(|object| object.key);
             names.extend(listed.try_collect::<Vec<String>>().await?);
+        }
+        // Credentials from before there was evidence may not reach it, which must not stop the rest.
+        let evidence = self.bucket.list(EvidenceKey::PREFIX).map_ok(|object| object.key);
+        match evidence.try_collect::<Vec<String>>().await {
+            Ok(evidence) => names.extend(evidence),
+            Err(error) => tracing::warn!(%error, "cannot search for orphans among the evidence"),
         }
         // The catalog is asked only now: an object that it does not know by now was already dead
         // when it was listed.

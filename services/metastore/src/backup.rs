@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{BackupKey, CatalogBackup};
+use clew_catalog::{BackupKey, CatalogBackup, CatalogState, ConfirmBackupsPruned};
 use clew_proto::metastore::v1::BackupResponse;
 use clew_runtime::Backoff;
 use clew_storage::Bucket;
@@ -139,6 +139,24 @@ impl Metastore {
         tracing::info!(%key, bytes, "backed up the catalog");
         self.prune_backups(oldest..=revision).await;
         Ok(BackupResponse { key: key.to_string(), revision, bytes })
+    }
+
+    /// Deletes the backups whose incidents may have deleted names, but never the only one.
+    pub(crate) async fn prune_backups_for_deletions(&self) -> Result<(), MetastoreError> {
+        let Some(before) = self.inspect(CatalogState::deletion_awaiting_backups) else {
+            return Ok(());
+        };
+        let backups = list(&self.0.bucket).await?;
+        let (earlier, later) =
+            backups.split_at(backups.partition_point(|(key, _)| key.revision < before.0));
+        if !earlier.is_empty() && later.is_empty() {
+            self.back_up().await?;
+        }
+        for (key, _) in earlier {
+            self.0.bucket.delete(&key.to_string()).await?;
+            tracing::info!(%key, deletion = before.0, "deleted a backup that may have deleted names");
+        }
+        self.propose(ConfirmBackupsPruned { before }).await
     }
 
     /// Deletes all but the newest of the backups of these revisions.

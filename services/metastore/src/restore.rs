@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use clew_catalog::{
-    BackupKey, BucketListing, BucketMarker, CatalogBackup, CatalogState, ClusterId, ObjectKey,
-    RebuildOptions, RestoredCatalog, restore,
+    BackupKey, BucketListing, BucketMarker, CatalogBackup, CatalogState, ClusterId, EvidenceKey,
+    EvidenceObject, ObjectKey, RebuildOptions, RestoredCatalog, restore,
 };
 use clew_proto::metastore::v1::restore_request::Source;
 use clew_proto::metastore::v1::{RestoreRequest, RestoreResponse};
@@ -118,7 +118,9 @@ impl RestoreSource {
             async move { (key, blocks::read(&bucket, key, &listed).await) }
         });
         let newest_backup = backup::newest_revision(&self.bucket).await?;
-        let mut listing = BucketListing { present, newest_backup, ..BucketListing::default() };
+        let evidence = evidence(&self.bucket).await?;
+        let mut listing =
+            BucketListing { present, newest_backup, evidence, ..BucketListing::default() };
         let mut reads = stream::iter(reads.collect::<Vec<_>>()).buffer_unordered(READS_AT_ONCE);
         while let Some((key, read)) = reads.next().await {
             match read {
@@ -144,6 +146,14 @@ async fn objects(bucket: &Bucket) -> Result<Vec<(ObjectKey, ListedObject)>, Meta
         }
     }
     Ok(objects)
+}
+
+async fn evidence(bucket: &Bucket) -> Result<Vec<EvidenceObject>, MetastoreError> {
+    let listed: Vec<ListedObject> = bucket.list(EvidenceKey::PREFIX).try_collect().await?;
+    let object = |ListedObject { key, size, modified }| {
+        Some(EvidenceObject { key: EvidenceKey::parse(&key)?, size, kept_at: modified })
+    };
+    Ok(listed.into_iter().filter_map(object).collect())
 }
 
 /// Reads the marker that names the owner of the bucket, if there is one.

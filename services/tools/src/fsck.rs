@@ -5,12 +5,14 @@
 //! A block counts as damaged if reading it twice gave wrong data. If a block cannot be read at all,
 //! nothing is known about it, and nothing is repaired.
 
+mod evidence;
 mod findings;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::sync::Arc;
 
-use clew_catalog::{BackupKey, BucketMarker, ObjectKey, ObjectMeta, QuarantineBlock};
+use clew_catalog::{BackupKey, BucketMarker, EvidenceKey, ObjectKey, ObjectMeta, QuarantineBlock};
 use clew_model::ErrorKind;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::CheckRequest;
@@ -61,6 +63,7 @@ pub async fn run(fsck: FsckArgs, print: &mut dyn FnMut(&str)) -> Result<(), Stri
     report.suspects = suspects.into_iter().map(QuarantineFinding::new).collect();
     check_live_objects(&bucket, &objects, &listed, deep, &mut report).await?;
     check_quarantined(&bucket, &listed, deep, &mut report).await?;
+    evidence::check(&bucket, &seen.evidence, &mut listed, deep, &mut report).await?;
     let unknown = classify_unlisted(&objects, listed.into_keys(), &mut report);
     find_orphans(&metastore, unknown, &mut report).await?;
     // Compactions may have replaced objects in the meantime, and their deletion is not an error.
@@ -68,6 +71,7 @@ pub async fn run(fsck: FsckArgs, print: &mut dyn FnMut(&str)) -> Result<(), Stri
     let suspects: BTreeSet<_> =
         quarantined(&metastore).await?.iter().map(|q| (q.object, q.block.tenant.clone())).collect();
     report.drop_stale_findings(&all_objects(&now), &suspects);
+    report.broken_evidence.retain(|(key, _)| now.evidence.contains(key));
     report.report(print);
     if repairs {
         report.check_repairable()?;
@@ -164,7 +168,7 @@ async fn check_quarantined(
 /// Checks the existence and size of an object.
 async fn check_object(
     bucket: &Bucket,
-    key: ObjectKey,
+    key: impl Display,
     registered: u64,
     listed: &BTreeMap<String, u64>,
 ) -> Result<Option<ObjectDamage>, String> {
@@ -186,7 +190,7 @@ async fn check_object(
 ///
 /// # Errors
 /// The block cannot be checked, so nothing is known about it.
-fn classify_damage(key: ObjectKey, error: &BlockReadError) -> Result<ObjectDamage, String> {
+fn classify_damage(key: impl Display, error: &BlockReadError) -> Result<ObjectDamage, String> {
     match error.kind() {
         ErrorKind::Corrupt => Ok(ObjectDamage::Damaged(error.to_string())),
         ErrorKind::NotFound => Ok(ObjectDamage::Missing),
@@ -205,6 +209,7 @@ fn classify_unlisted(
         match ObjectKey::parse(&name) {
             Ok(key) if objects.contains_key(&key) || report.has_suspect_in(key) => {}
             Ok(_) => unknown.push(name),
+            Err(_) if EvidenceKey::parse(&name).is_some() => unknown.push(name),
             // Backups are not in the catalog, but they are not orphans either.
             Err(_) if BackupKey::parse(&name).is_some() => report.backups += 1,
             Err(_) => report.foreign.push(name),

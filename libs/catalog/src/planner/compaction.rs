@@ -231,7 +231,10 @@ impl CatalogState {
     }
 
     /// The oldest blocks of tenants that exceed their size quota.
-    fn blocks_over_quota(&self, options: &CompactionOptions) -> BTreeSet<(ObjectKey, TenantId)> {
+    pub(super) fn blocks_over_quota(
+        &self,
+        options: &CompactionOptions,
+    ) -> BTreeSet<(ObjectKey, TenantId)> {
         let mut over = BTreeSet::new();
         for (tenant, objects) in &self.by_tenant {
             let Some(limit) = self.settings(tenant).retention(options.retention).bytes else {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::evidence::EvidenceObject;
 use crate::ids::{Incarnation, JobId};
 use crate::key::ObjectKey;
 use crate::object::ObjectMeta;
@@ -41,6 +42,8 @@ pub struct BucketListing {
     pub unreadable: Vec<(ObjectKey, String)>,
     /// The revision of the newest backup; 0 if there is none.
     pub newest_backup: u64,
+    /// All evidence, with the times at which it was written.
+    pub evidence: Vec<EvidenceObject>,
 }
 
 /// The job that made an object, if one did.

@@ -31,7 +31,8 @@ impl CatalogState {
         command: DeleteTraces,
     ) -> Result<CommandOutcome, CommandError> {
         let DeleteTraces { tenant, mut ids, query, request } = command;
-        if ids.is_empty() || ids.len() > DELETION_TRACES_MAX {
+        let needs_ids = self.feature_level < crate::FeatureLevel::INCIDENTS;
+        if needs_ids && ids.is_empty() || ids.len() > DELETION_TRACES_MAX {
             let reason = format!("a deletion must have 1 to {DELETION_TRACES_MAX} traces");
             return Err(CommandError::Invalid { reason });
         }
@@ -62,7 +63,10 @@ impl CatalogState {
         }
         name_hashes.sort_unstable();
         name_hashes.dedup();
-        self.add_deletion(tenant, DeletionScope::Series(name_hashes.into()), String::new(), request)
+        let scope = DeletionScope::Series(name_hashes.as_slice().into());
+        let accepted = self.add_deletion(tenant.clone(), scope, String::new(), request)?;
+        self.remove_incidents_naming(&tenant, &name_hashes);
+        Ok(accepted)
     }
 
     /// Earlier releases recorded queries with their values, which are often the very data that was
@@ -111,6 +115,7 @@ impl CatalogState {
         self.limits.remove(&tenant);
         self.slos.retain(|(of, _), _| *of != tenant);
         self.slo_records.retain(|(of, _), _| *of != tenant);
+        self.incidents.retain(|(of, _), _| *of != tenant);
         self.sampling.remove(&tenant);
         self.complete_deletions();
         Ok(accepted)
@@ -150,6 +155,11 @@ impl CatalogState {
             traces: 0,
             spans: 0,
         };
+        self.delete_evidence(&deletion);
+        let deletes_names = !matches!(deletion.scope, DeletionScope::Traces(_));
+        if deletes_names && self.incidents(&deletion.tenant).next().is_some() {
+            self.deletions_in_backups.push(id);
+        }
         let deletion = Arc::new(deletion);
         self.deletions.insert(id, Arc::clone(&deletion));
         self.record_change(ChangeKind::DeletionChanged(deletion));
@@ -175,7 +185,9 @@ impl CatalogState {
 
     /// Marks deletions as done once none of their data is left in the bucket.
     pub(crate) fn complete_deletions(&mut self) {
-        let is_complete = |deletion: &&Arc<Deletion>| self.is_complete(deletion);
+        let is_complete = |deletion: &&Arc<Deletion>| {
+            self.is_gone_from_objects(deletion) && !self.deletions_in_backups.contains(&deletion.id)
+        };
         let pending = self.deletions.values().filter(|record| record.done_at.is_none());
         let gone: Vec<DeletionId> = pending.filter(is_complete).map(|record| record.id).collect();
         for id in gone {
@@ -193,7 +205,21 @@ impl CatalogState {
         }
     }
 
-    fn is_complete(&self, deletion: &Deletion) -> bool {
+    /// The latest deletion that only waits for earlier backups to be pruned. They stay as long as they
+    /// could undo it, and while they may be needed to correct a restore.
+    pub fn deletion_awaiting_backups(&self) -> Option<DeletionId> {
+        let waiting = self.deletions_in_backups.iter().filter(|_| self.retention_pause.is_none());
+        let mut waiting = waiting.filter_map(|id| self.deletions.get(id));
+        waiting.rfind(|deletion| self.is_gone_from_objects(deletion)).map(|deletion| deletion.id)
+    }
+
+    pub(super) fn confirm_backups_pruned(&mut self, before: DeletionId) -> CommandOutcome {
+        self.deletions_in_backups.retain(|id| *id > before);
+        self.complete_deletions();
+        CommandOutcome::Dropped
+    }
+
+    fn is_gone_from_objects(&self, deletion: &Deletion) -> bool {
         let tenant = &deletion.tenant;
         let readable = self.by_tenant.get(tenant).into_iter().flat_map(|objects| objects.values());
         let damaged = self.quarantined_keys(tenant);
@@ -208,6 +234,7 @@ impl CatalogState {
                 deletion.applies_to(dead.object.revision)
                     && (dead.object.block(tenant).is_some() || dead.object.dead_bytes() > 0)
             })
+            && !self.has_deleted_evidence(deletion)
     }
 
     fn quarantined_keys(&self, tenant: &TenantId) -> impl Iterator<Item = ObjectKey> + '_ {

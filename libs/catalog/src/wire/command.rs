@@ -75,6 +75,12 @@ commands! {
     40: RecordSlo,
     41: ResumeRetention,
     42: DeleteSeries,
+    50: BeginEvidence,
+    51: CommitEvidence,
+    52: DropEvidence,
+    53: ForgetEvidence,
+    54: ConfirmBackupsPruned,
+    60: PutIncident,
 }
 
 messages! {

@@ -2,6 +2,7 @@
 
 use super::{MessageFields, MessageWriter, Result, WireField, WireMessage, get};
 use crate::error::CatalogDecodeError;
+use crate::evidence::EvidenceOutcome;
 use crate::outcome::{
     ClaimLogOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, FlushOutcome,
     ForgetNodeOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadershipOutcome, LeaseOutcome,
@@ -96,6 +97,10 @@ outcomes! {
     210 => Lease(LeaseOutcome::Held { progress }), 2: progress;
     211 => Lease(LeaseOutcome::Taken);
     220 => RetentionResumed;
+    240 => Evidence(EvidenceOutcome::Accepted);
+    241 => Evidence(EvidenceOutcome::Cancelled);
+    242 => Evidence(EvidenceOutcome::OverQuota { needed }), 2: needed;
+    260 => IncidentPut(is_stored), 2: is_stored;
 }
 
 impl CommandOutcome {

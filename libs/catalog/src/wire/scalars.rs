@@ -7,6 +7,7 @@ use clew_ring::{NodeId, SHARDS_MAX, ShardId};
 
 use super::{MessageFields, MessageWriter, Result, WireField, ensure};
 use crate::error::CatalogDecodeError;
+use crate::evidence::EvidenceKey;
 use crate::feature::FeatureLevel;
 use crate::ids::{
     ClusterId, DeletionId, DiskId, Incarnation, JobId, LogPosition, ReplicaId, RequestId,
@@ -157,6 +158,7 @@ stored! {
     RequestId as [u8; 16], "request", |id| id.0, |bytes| Some(RequestId(bytes));
     TenantId as String, "tenant", |id| id.as_str().to_owned(), |name| TenantId::parse(&name).ok();
     NodeId as String, "node", |id| id.as_str().to_owned(), |name| NodeId::parse(&name).ok();
+    EvidenceKey as String, "evidence", ToString::to_string, |key| EvidenceKey::parse(&key);
     // Releases before feature levels wrote none.
     FeatureLevel as u32, "feature level",
         |level| level.0,

@@ -19,7 +19,7 @@ const VIEW_VERSION: u32 = 1;
 
 messages! {
     ClusterMembers { 2: revision, 3: now, 4: nodes, 5: replicas }
-    ViewDelta { 2: changed, 3: view }
+    ViewDelta { 2: changed, 3: view, 4: evidence }
     CatalogChange { 1: revision, 2: kind with inline }
 }
 
@@ -47,6 +47,7 @@ impl WireMessage for CatalogView {
         values::put(out, 11, &self.deletions);
         put(out, 12, &self.gaps);
         put(out, 13, &self.map_guessed);
+        put(out, 14, &self.evidence);
     }
 
     fn read(fields: MessageFields<'_>) -> Result<Self> {
@@ -63,6 +64,7 @@ impl WireMessage for CatalogView {
             deletions: values::get(fields, 11)?,
             gaps: get(fields, 12)?,
             map_guessed: get(fields, 13)?,
+            evidence: get(fields, 14)?,
         };
         for object in get::<Vec<Arc<ObjectMeta>>>(fields, 9)? {
             view.list_object(&object);
@@ -84,6 +86,8 @@ impl WireMessage for ChangeKind {
             Self::QuarantineLifted { object, tenant } => {
                 put(out, 9, &(object.clone(), tenant.clone()))
             }
+            Self::EvidenceAdded(object) => put(out, 10, object),
+            Self::EvidenceRemoved(key) => put(out, 11, key),
         }
     }
 
@@ -99,6 +103,8 @@ impl WireMessage for ChangeKind {
             Some(9) => {
                 get(fields, 9).map(|(object, tenant)| Self::QuarantineLifted { object, tenant })
             }
+            Some(10) => get(fields, 10).map(Self::EvidenceAdded),
+            Some(11) => get(fields, 11).map(Self::EvidenceRemoved),
             // A reader that skipped an unknown change would show incomplete results silently.
             _ => Err(CatalogDecodeError::Unsupported { version: VIEW_VERSION }),
         }

@@ -9,18 +9,18 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// When the only object is flushed.
-const FLUSHED: UnixNanos = hours(1_000);
+pub(crate) const FLUSHED: UnixNanos = hours(1_000);
 
 const fn hours(count: u64) -> UnixNanos {
     UnixNanos(count * 3_600_000_000_000)
 }
 
-fn tenant() -> TenantId {
+pub(crate) fn tenant() -> TenantId {
     TenantId::parse("anvil").unwrap()
 }
 
 /// Options under which nothing is ever removed.
-fn keep_all() -> CompactionOptions {
+pub(crate) fn keep_all() -> CompactionOptions {
     CompactionOptions {
         fan_in: 3,
         input_bytes_max: 10_000,
@@ -38,7 +38,7 @@ fn keep_all() -> CompactionOptions {
     }
 }
 
-fn expire_after(age: Duration) -> CompactionOptions {
+pub(crate) fn expire_after(age: Duration) -> CompactionOptions {
     CompactionOptions { retention: Retention { age: Some(age), bytes: None }, ..keep_all() }
 }
 
@@ -47,7 +47,7 @@ fn sample_after(age: Duration) -> CompactionOptions {
     CompactionOptions { sampling, ..keep_all() }
 }
 
-fn apply<R: CatalogRequest>(
+pub(crate) fn apply<R: CatalogRequest>(
     state: &mut CatalogState,
     at: UnixNanos,
     request: R,
@@ -60,7 +60,7 @@ fn apply<R: CatalogRequest>(
     R::response(outcome)
 }
 
-fn object() -> ObjectMeta {
+pub(crate) fn object() -> ObjectMeta {
     ObjectMeta {
         key: ObjectKey::flush(ShardId(0), Incarnation(1), 5, 1),
         size: 100,
@@ -87,7 +87,7 @@ fn object() -> ObjectMeta {
 }
 
 /// A catalog of that level with one object.
-fn catalog(level: u32) -> CatalogState {
+pub(crate) fn catalog(level: u32) -> CatalogState {
     let (mut state, node) = (CatalogState::new(), NodeId::parse("node-0").unwrap());
     let register = RegisterNode {
         node: node.clone(),
@@ -113,7 +113,7 @@ fn catalog(level: u32) -> CatalogState {
     state
 }
 
-fn listing() -> BucketListing {
+pub(crate) fn listing() -> BucketListing {
     BucketListing { present: [object().key].into(), ..BucketListing::default() }
 }
 

@@ -4,6 +4,7 @@
 
 mod compaction;
 mod data_safety;
+mod evidence;
 mod features;
 mod golden;
 mod laws;

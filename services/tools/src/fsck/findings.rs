@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_catalog::{InvariantViolation, ObjectKey, ObjectMeta};
+use clew_catalog::{EvidenceKey, InvariantViolation, ObjectKey, ObjectMeta};
 use clew_model::TenantId;
 use clew_model::time::format_rfc3339;
 
@@ -63,6 +63,7 @@ pub(super) struct FsckReport {
     pub(super) foreign: Vec<String>,
     pub(super) backups: usize,
     pub(super) broken: Vec<BrokenObject>,
+    pub(super) broken_evidence: Vec<(EvidenceKey, ObjectDamage)>,
     /// The blocks that are quarantined.
     pub(super) suspects: Vec<QuarantineFinding>,
     pub(super) ahead: Option<String>,
@@ -145,7 +146,7 @@ impl FsckReport {
         if self.is_wrong_bucket() {
             return Err(self.describe_foreign());
         }
-        if !self.broken.is_empty() || self.ahead.is_some() {
+        if !self.broken.is_empty() || !self.broken_evidence.is_empty() || self.ahead.is_some() {
             return Err("the catalog and the bucket differ".to_owned());
         }
         if self.suspects.iter().any(|suspect| suspect.is_intact) {
@@ -160,6 +161,10 @@ impl FsckReport {
     /// A message for users.
     pub(super) fn verdict_after_repair(&self) -> Result<(), String> {
         match self.missing() {
+            0 if !self.broken_evidence.is_empty() => {
+                Err("some evidence is broken: restore its objects, or unpin or delete its traces"
+                    .to_owned())
+            }
             0 => Ok(()),
             missing => Err(format!(
                 "{missing} objects are missing from the bucket: once restored, queries read them again"
@@ -174,6 +179,9 @@ impl FsckReport {
         for BrokenObject { key, tenant, damage } in &self.broken {
             let whose = tenant.as_ref().map_or(String::new(), |tenant| format!(" of {tenant}"));
             print(&format!("broken {key}{whose}: {damage}\n"));
+        }
+        for (key, damage) in &self.broken_evidence {
+            print(&format!("broken {key} of {}: {damage}\n", key.tenant));
         }
         for QuarantineFinding { row, is_intact } in &self.suspects {
             let (key, tenant, since) = (row.object, &row.block.tenant, format_rfc3339(row.at));
@@ -200,7 +208,7 @@ impl FsckReport {
             self.waiting,
             self.orphans.len(),
             self.foreign.len(),
-            self.broken.len(),
+            self.broken.len() + self.broken_evidence.len(),
             self.backups,
             self.suspects.len(),
         ));
