@@ -25,6 +25,7 @@ pub struct CoordinatorConfig {
     pub log_cap: TraceLogCap,
     pub merge_rollups_above: ByteSize,
     pub split_set_max: u64,
+    pub pinned_bytes_max: ByteSize,
     pub rollups: RollupOptions,
     /// The bounds of the Prometheus histograms of spans and of calls. Empty for the defaults.
     pub span_buckets: Vec<Duration>,

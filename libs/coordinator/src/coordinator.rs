@@ -42,6 +42,7 @@ pub struct QueryCoordinator {
     pub(crate) shards: ShardClients,
     pub(crate) open_cuts: OpenCuts,
     pub(crate) blocks: BlockExecutor,
+    pub(crate) bucket: Bucket,
     pub(crate) merged_rollups: MergedRollupStore,
     pub(crate) checkpoints: CheckpointStore,
     /// The catalog of all tenants, if this querier sums their rollups.
@@ -99,7 +100,8 @@ impl QueryCoordinator {
             ),
             cluster_view: Default::default(),
             trace_indexes: TraceIndexReader::new(bucket.clone(), deps),
-            blocks: BlockExecutor::new(bucket, disk, deps, &config),
+            blocks: BlockExecutor::new(bucket.clone(), disk, deps, &config),
+            bucket,
             placer: BlockPlacer::new(deps.clock.clone(), config.hedge_after.0),
             rings: GenerationRings::default(),
             reports,

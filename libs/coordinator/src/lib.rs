@@ -11,6 +11,7 @@
 //! - `shard_groups`: divides a query with many such traces by shard and by time.
 //! - `checkpoints`: keeps running sums of the rollups of the last hours.
 //! - `merged_rollups`: keeps the sums of the rollups of all blocks, by hour and by day.
+//! - `evidence`: keeps copies of traces, for incidents and pins.
 //! - [`queries`]: one module per kind of query, which puts these steps together.
 //! - `partial`: records what could not be read, in [`MissingSources`]. So a response is either
 //!   complete, or says what is missing.
@@ -21,6 +22,7 @@ mod config;
 mod coordinator;
 mod cost;
 mod error;
+mod evidence;
 mod fanout;
 mod merged_rollups;
 mod metrics;

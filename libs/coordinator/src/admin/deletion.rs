@@ -57,6 +57,12 @@ impl QueryCoordinator {
                     let mut ids = self.find_all(tenant, search).await?;
                     if ids.len() < BATCH_TRACES {
                         ids.extend(self.find_orphan_logs(tenant, search, &ids).await?);
+                        let (searches, found) =
+                            (std::slice::from_ref(search), ids.iter().copied().collect());
+                        ids.extend(
+                            self.find_kept_traces(tenant, searches, &found, request.dry_run)
+                                .await?,
+                        );
                     }
                     ids
                 }
@@ -69,11 +75,14 @@ impl QueryCoordinator {
                 deleted.more = request.search.is_some() && found >= BATCH_TRACES;
                 return Ok(deleted);
             }
-            if found > 0 {
+            // An incident may still quote a matching trace that has expired, or was sampled away.
+            if found > 0 || request.search.is_some() && self.has_incident_texts(tenant).await? {
                 self.flush_heads(tenant).await?;
                 let query =
                     request.search.as_ref().map(|s| mask_values(&s.query)).unwrap_or_default();
-                for part in ids.chunks(DELETION_TRACES_MAX) {
+                for part in
+                    ids.chunks(DELETION_TRACES_MAX).chain(ids.is_empty().then_some(&ids[..]))
+                {
                     let command = DeleteTraces {
                         tenant: tenant.clone(),
                         ids: part.to_vec(),

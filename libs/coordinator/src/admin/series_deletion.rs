@@ -67,7 +67,7 @@ impl QueryCoordinator {
         }
         let mut deleted = DeletionResult::default();
         loop {
-            let ids = self.find_traces_with_names(tenant, &request.names).await?;
+            let ids = self.find_traces_with_names(tenant, request).await?;
             let has_more = ids.len() >= BATCH_TRACES;
             deleted.traces += ids.len() as u64;
             deleted.ids.extend(ids.iter().take(RESPONSE_IDS_MAX.saturating_sub(deleted.ids.len())));
@@ -125,18 +125,19 @@ impl QueryCoordinator {
     async fn find_traces_with_names(
         &self,
         tenant: &TenantId,
-        names: &[String],
+        request: &SeriesDeletionRequest,
     ) -> Result<Vec<TraceId>, ServiceError> {
-        let mut ids = BTreeSet::new();
-        for name in names {
+        let (mut ids, mut searches) = (BTreeSet::new(), Vec::new());
+        for name in &request.names {
             let query = query_for_name(name, &self.config.rollups);
-            ids.extend(
-                self.find_all(tenant, &SearchRequest { query, ..SearchRequest::default() }).await?,
-            );
+            let search = SearchRequest { query, ..SearchRequest::default() };
+            ids.extend(self.find_all(tenant, &search).await?);
+            searches.push(search);
             if ids.len() >= BATCH_TRACES {
                 break;
             }
         }
+        ids.extend(self.find_kept_traces(tenant, &searches, &ids, request.dry_run).await?);
         Ok(ids.into_iter().collect())
     }
 }

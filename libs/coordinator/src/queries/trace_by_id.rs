@@ -69,7 +69,9 @@ impl SnapshotRead for TraceLookup {
             of_logs.fetch(coordinator, &logs, last, &mut logs_missing),
         );
         missing.merge(logs_missing);
-        Ok(ReadStep::Done((done!(spans?), done!(records?))))
+        let mut found = (done!(spans?), done!(records?));
+        Box::pin(coordinator.add_trace_copies(snapshot, self.id, &mut found, missing)).await?;
+        Ok(ReadStep::Done(found))
     }
 }
 
@@ -105,6 +107,23 @@ impl TraceLookup {
 }
 
 impl QueryCoordinator {
+    /// The fragments of a trace and of its log records, as they are stored.
+    pub(crate) async fn trace_fragments(
+        &self,
+        tenants: &[TenantId],
+        id: TraceId,
+        range: RequestRange,
+    ) -> Result<PartialResult<(FetchedFragments, FetchedFragments)>, ServiceError> {
+        let (found, missing) = self.run(tenants, &TraceLookup { id, range }).await?;
+        let mut fragments = FetchedFragments::default();
+        let mut logs = FetchedFragments::default();
+        for (spans, records) in found {
+            fragments.add(spans);
+            logs.add(records);
+        }
+        Ok(PartialResult { value: (fragments, logs), missing })
+    }
+
     /// Looks up a trace of `tenants`. If `prune` is set, only some of its spans are kept. `range`
     /// limits the blocks to search.
     ///
@@ -118,13 +137,8 @@ impl QueryCoordinator {
         prune: Option<SpanPruner>,
     ) -> Result<PartialResult<TraceLookupResult>, ServiceError> {
         let range = range.unwrap_or(RequestRange::ALL);
-        let (found, missing) = self.run(tenants, &TraceLookup { id, range }).await?;
-        let mut fragments = FetchedFragments::default();
-        let mut logs = FetchedFragments::default();
-        for (spans, records) in found {
-            fragments.add(spans);
-            logs.add(records);
-        }
+        let PartialResult { value: (fragments, logs), missing } =
+            self.trace_fragments(tenants, id, range).await?;
         let cap = self.config.log_cap;
         let limit = self.config.query.trace_bytes_max.0;
         let weight_source = SampleWeightSource::with_attribute(&self.config.query.weight_attribute);

@@ -1,0 +1,93 @@
+//! Finds the kept traces that match a deletion. No search returns them once their originals are gone.
+
+use std::collections::BTreeSet;
+
+use clew_catalog::{DropEvidence, EvidenceObject, FeatureLevel};
+use clew_model::{TenantId, TraceId};
+use clew_query::{SearchPlan, search_traces};
+use clew_runtime::ServiceError;
+use futures::{StreamExt, TryStreamExt, stream};
+
+use super::REFUSED;
+use crate::coordinator::QueryCoordinator;
+use crate::error::to_service_error;
+use crate::request::{SearchRequest, to_leaf_request};
+
+/// Maximum number of copies that are read at the same time, and their size.
+const READS_AT_ONCE: u64 = 32;
+const BYTES_AT_ONCE: u64 = 32 << 20;
+
+impl QueryCoordinator {
+    /// The kept traces that match any of the searches, other than the originals that were `found`.
+    pub(crate) async fn find_kept_traces(
+        &self,
+        tenant: &TenantId,
+        searches: &[SearchRequest],
+        found: &BTreeSet<TraceId>,
+        dry_run: bool,
+    ) -> Result<BTreeSet<TraceId>, ServiceError> {
+        if !dry_run && self.router.feature_level() >= FeatureLevel::INCIDENTS {
+            // The original of a copy that is still being uploaded may have expired before the search.
+            let cancel = DropEvidence { keys: Vec::new(), uploads_of: Some(tenant.clone()) };
+            self.propose(cancel, REFUSED).await?;
+        }
+        let mut plans = Vec::new();
+        for search in searches {
+            let search = SearchRequest { limit: 1, spans_per_spanset: 1, ..search.clone() };
+            let plan = SearchPlan::from_request(&to_leaf_request(&search, &self.config.query));
+            plans.push(plan.map_err(to_service_error)?);
+        }
+        plans.retain(|plan| !plan.is_empty());
+        let evidence = self.evidence(tenant).await?;
+        let (mut checks, mut largest) = (Vec::new(), 1);
+        for object in evidence.objects() {
+            if let Some(id) = object.key.subject.trace().filter(|id| !found.contains(id)) {
+                checks.push(self.match_trace_copy(id, object, &plans));
+                largest = object.size.max(largest);
+            }
+        }
+        let at_once =
+            usize::try_from((BYTES_AT_ONCE / largest).clamp(1, READS_AT_ONCE)).unwrap_or(1);
+        let matches: Vec<_> = stream::iter(checks).buffered(at_once).try_collect().await?;
+        Ok(matches.into_iter().flatten().collect())
+    }
+
+    async fn match_trace_copy(
+        &self,
+        id: TraceId,
+        object: &EvidenceObject,
+        plans: &[SearchPlan],
+    ) -> Result<Option<TraceId>, ServiceError> {
+        let mut copy = self.read_trace_copy(object).await.map_err(|error| ServiceError {
+            message: format!(
+                "cannot read the kept copy of trace {id}: {}. Try again, or delete it by its ID",
+                error.message
+            ),
+            ..error
+        })?;
+        let (spans, carriers, plans) = (copy.spans.take(), copy.carriers.take(), plans.to_vec());
+        let evaluate = move || {
+            let mut with_logs = spans.clone();
+            match (&mut with_logs, carriers) {
+                (Some(trace), Some(carriers)) => trace.append_logs(&carriers),
+                (Some(_), None) => {}
+                // As for other records without spans, each is judged as its carrier.
+                (None, carriers) => with_logs = carriers,
+            }
+            for plan in &plans {
+                let needs_logs = plan.log_plan().is_some() || spans.is_none();
+                let trace = if needs_logs { &with_logs } else { &spans };
+                if !search_traces(trace.as_slice(), plan)?.traces.is_empty() {
+                    return Ok(Some(id));
+                }
+            }
+            Ok(None)
+        };
+        self.compute(evaluate).await?.map_err(to_service_error)
+    }
+
+    /// Whether any incident still quotes spans.
+    pub(crate) async fn has_incident_texts(&self, tenant: &TenantId) -> Result<bool, ServiceError> {
+        Ok(self.evidence(tenant).await?.objects().any(|object| object.key.subject.is_texts()))
+    }
+}
