@@ -1,12 +1,14 @@
-//! The API for deletions, sampling rules and SLOs.
+//! The API for deletions, pins, sampling rules and SLOs.
 
 mod deletions;
+mod pins;
 mod sampling;
 mod slos;
 
 use axum::routing::any;
 use clew_access::{DELETE, OPERATE, READ, Route};
 use clew_api::ApiQuery as _;
+use clew_api::pins::PINS_PATH;
 use clew_api::slos::SlosQuery;
 
 use crate::http::query::handle;
@@ -17,6 +19,8 @@ pub(crate) fn routes() -> Vec<ApiRoute> {
     vec![
         Route::new("/api/deletions", DELETE, any(deletions::handle_deletions)).readable(),
         Route::new("/api/tenant", DELETE, any(deletions::remove_tenant)),
+        Route::new(PINS_PATH, READ, any(pins::list_pins)),
+        Route::new("/api/pins/{kind}/{id}", OPERATE, any(pins::handle_pin)).readable(),
         Route::new("/api/sampling", OPERATE, any(sampling::handle_sampling)).readable(),
         Route::new(SlosQuery::PATH, READ, any(handle::<SlosQuery>)),
         Route::new("/api/slos/{name}", OPERATE, any(slos::handle_slo)).readable(),

@@ -1,0 +1,83 @@
+// The pinned traces and incidents of the tenant, and its quota.
+import { useSignal } from '@preact/signals';
+import { json } from '../api.ts';
+import type { PinList, PinSummary } from '../generated/api.ts';
+import { useLoad } from '../load.ts';
+import { href, refreshed, tenant } from '../route.ts';
+import { Badge, Card, PageHeader, Skeleton } from '../shell/components.tsx';
+import { Empty, Failure } from '../shell/notices.tsx';
+import { bytes } from '../time.ts';
+import { When } from '../when.tsx';
+import { NO_QUOTA, unpin } from './pins.ts';
+
+export function PinsPage() {
+  const { value: list, error } = useLoad(tenant.value, signal => json<PinList>('api/pins', {}, { signal }));
+  if (error) return <Failure error={error} />;
+  if (!list) return <Skeleton lines={6} />;
+  const { pins, usedBytes, quotaBytes } = list;
+  const usage = `Kept beyond retention: ${bytes(usedBytes)} of ${bytes(quotaBytes)}`;
+  return (
+    <>
+      <PageHeader title="Pins" subtitle={quotaBytes > 0 ? usage : NO_QUOTA} />
+      <Card flush>
+        {pins.length === 0 ? (
+          <Empty title="Nothing is pinned">
+            <p>Pin a trace or an incident on its page.</p>
+          </Empty>
+        ) : (
+          <table>
+            <thead>
+              <tr>
+                <th>Trace or incident</th>
+                <th>Pinned</th>
+                <th>Traces</th>
+                <th>Size</th>
+                <th>Action</th>
+              </tr>
+            </thead>
+            <tbody>
+              {pins.map(pin => (
+                <PinRow key={pin.id} pin={pin} />
+              ))}
+            </tbody>
+          </table>
+        )}
+      </Card>
+    </>
+  );
+}
+
+function PinRow({ pin }: { pin: PinSummary }) {
+  const { kind, id } = pin;
+  const failure = useSignal('');
+  const remove = () =>
+    unpin(kind, id).then(
+      () => refreshed.value++,
+      (error: Error) => {
+        failure.value = error.message;
+      },
+    );
+  return (
+    <tr>
+      <td>
+        <Badge>{kind}</Badge>{' '}
+        <a href={href(`${kind === 'trace' ? 'trace' : 'incidents'}/${id}`)}>{pin.title || id}</a>
+        {failure.value && (
+          <p class="notice bad" role="alert">
+            {failure.value}
+          </p>
+        )}
+      </td>
+      <td>
+        <When at={Number(pin.pinnedUnixNano) / 1e6} />
+      </td>
+      <td>{pin.traces}</td>
+      <td class="nowrap">{bytes(pin.bytes)}</td>
+      <td>
+        <button type="button" onClick={remove}>
+          Unpin
+        </button>
+      </td>
+    </tr>
+  );
+}
