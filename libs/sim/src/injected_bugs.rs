@@ -14,7 +14,7 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 44] = [
+pub const INJECTED_BUGS: [(&str, &str); 46] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -39,6 +39,7 @@ pub const INJECTED_BUGS: [(&str, &str); 44] = [
     ("bug::read_without_index", "a read does not confirm leadership"),
     ("bug::commit_without_lease", "a compaction is committed after its lease was given to another"),
     ("bug::trust_own_clock", "retention goes by the clock of the metastore's leader"),
+    ("bug::deletion_spares_evidence", "a deletion leaves the copies of its traces"),
     ("bug::restore_without_pause", "retention and sampling run at once after a restore"),
     ("bug::any_bucket", "whatever is where the bucket should be is written to"),
     ("bug::no_grace", "replaced objects are deleted at once"),
@@ -50,6 +51,7 @@ pub const INJECTED_BUGS: [(&str, &str); 44] = [
     ("bug::traces_stay_home", "shards are evaluated as if no trace were in several"),
     ("bug::skeletons_overlap", "rollups count a span in each source that has it"),
     ("bug::slo_forgets", "an SLO only counts the spans that are still stored"),
+    ("bug::watcher_forgets", "a new watcher ignores the incidents of the one before"),
     ("bug::sample_parts", "a rule evaluates the fragments of a trace one by one"),
     (
         "bug::parts_within_horizon",

@@ -88,7 +88,7 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
     ingester.flush.spans_min = 8;
     ingester.flush.zstd_level = 1;
     ingester.raft_heartbeat = heartbeat;
-    let querier = clew_querier::QuerierConfig {
+    let mut querier = clew_querier::QuerierConfig {
         view_age_max: HumanDuration::seconds(10),
         query_timeout: HumanDuration::seconds(20),
         concurrent_queries_max: crate::noisy_tenant::CONCURRENT_QUERIES,
@@ -100,6 +100,7 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
         split_set_max: 8,
         ..clew_querier::QuerierConfig::default()
     };
+    querier.incidents.pinned_bytes_max = ByteSize::mebi(1);
     let compactor = clew_compactor::CompactorConfig {
         poll_interval: HumanDuration::seconds(2),
         lease: HumanDuration::seconds(10),
@@ -113,6 +114,7 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
             rules: crate::sampling::RULES
                 .into_iter()
                 .chain(crate::log_records::RULES)
+                .chain([crate::pins::RULE])
                 .map(str::to_owned)
                 .collect(),
             traces_per_hour_min: 0,

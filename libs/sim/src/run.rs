@@ -19,6 +19,7 @@ use crate::chaos::FaultInjector;
 use crate::cluster::SimCluster;
 use crate::counts::CountQuery;
 use crate::http_client::SimHttpClient;
+use crate::incidents::has_incident;
 use crate::injected_bugs::triggering_fault;
 use crate::invariants::InvariantChecker;
 use crate::journal::{EventJournal, PollCounter};
@@ -27,6 +28,7 @@ use crate::ledger::{SAMPLED_TENANT, SPANS_PER_TRACE, SimLedger};
 use crate::log_records::{self, LogLedger, has_logs};
 use crate::network::{HostName, SimNetwork};
 use crate::node::{NodeEnvironment, SimNode, client_clock};
+use crate::pins::{PinLedger, has_pins};
 use crate::restore::{RestoreScenario, has_restore};
 use crate::slo::has_slo;
 use crate::trace_indexes::find_unused_index;
@@ -274,6 +276,10 @@ impl Simulation {
         if let Some(logs) = &logs {
             clients.spawn(with(fork()).write_logs(logs.clone(), options.chaos, stop.clone()));
         }
+        let pins = PinLedger::default();
+        if has_pins(options) {
+            clients.spawn(with(fork()).pin_traces(pins.clone(), options.chaos));
+        }
         self.advance(options.chaos, |_| false).await;
         chaos.heal().await;
         chaos.end_drains().await;
@@ -297,6 +303,7 @@ impl Simulation {
         if self.journal.is_clean() {
             self.actors.check_sampled_traces(&continued).await;
             self.actors.check_sampled_counts().await;
+            self.actors.check_pins(&pins, &self.cluster).await;
         }
         if let Some(panic) = clients.panicked() {
             self.journal.violation("harness", format_args!("a client panicked: {panic}"));
@@ -358,6 +365,9 @@ impl Simulation {
         }
         Box::pin(self.actors.check_span_parts(&self.cluster)).await;
         Box::pin(self.actors.check_long_outage(&self.cluster)).await;
+        if has_incident(options.seed) {
+            Box::pin(self.actors.check_incident(&self.cluster)).await;
+        }
     }
 
     /// A new span counts at once, although the rollups of its hour have been merged. Those of the

@@ -30,11 +30,12 @@ impl Invariant for ListedObjectsExist {
             return Ok(());
         }
         let store = &cluster.env.store;
-        for object in state.objects() {
-            let size = store.object_size(&object.key.to_string());
-            if size != Some(object.size) {
-                let wanted = object.size;
-                return Err(format!("{} has {wanted} bytes, in the bucket {size:?}", object.key));
+        let blocks = state.objects().map(|object| (object.key.to_string(), object.size));
+        let evidence = state.evidence().objects().map(|kept| (kept.key.to_string(), kept.size));
+        for (key, wanted) in blocks.chain(evidence) {
+            let size = store.object_size(&key);
+            if size != Some(wanted) {
+                return Err(format!("{key} has {wanted} bytes, in the bucket {size:?}"));
             }
         }
         Ok(())
