@@ -3,6 +3,7 @@
 pub mod budgeted;
 pub mod exemplars;
 pub mod export;
+mod language;
 pub mod messages;
 pub(crate) mod metrics;
 pub mod promql;
@@ -10,6 +11,5 @@ mod queue_waits;
 pub(crate) mod rollups;
 pub(crate) mod search;
 pub(crate) mod tags;
-mod text_search;
 pub(crate) mod trace_by_id;
 mod trace_scan;

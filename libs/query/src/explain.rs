@@ -67,6 +67,7 @@ impl SearchPlan {
         let (order, limit) = (self.page().order, self.limit());
         let how = match order {
             crate::SortOrder::NEWEST_FIRST => "reading the newest blocks first",
+            _ if order.sorts_spans() => "ranking candidates by the durations of their spans",
             _ => "ranking candidates by the trace tables",
         };
         lines.push(format!("return the {} {limit} traces, {how}", order.superlative()));

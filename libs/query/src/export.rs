@@ -161,7 +161,7 @@ impl ExportPlan {
                 }
             }
             TraceMatcher::Pipeline(pipeline) => {
-                let spansets = pipeline.run(&DecodedTraceSpans { pipeline, view })?;
+                let spansets = pipeline.run(&DecodedTraceSpans::new(pipeline, view))?;
                 for at in spansets.iter().flat_map(|spanset| &spanset.spans) {
                     matches[*at as usize] = true;
                 }
@@ -233,6 +233,7 @@ fn field_value(
         }
         FieldRef::Attribute { scope, name, .. } => return attribute(span, *scope, name, cursor),
         FieldRef::Intrinsic { intrinsic, .. } => *intrinsic,
+        FieldRef::AnySpan(name) => return attribute(&span.nearest_with(name)?, None, name, cursor),
         FieldRef::Parent => return None,
     };
     let value = span

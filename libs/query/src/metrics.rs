@@ -8,6 +8,7 @@
 //! end.
 
 mod accumulator;
+mod any_span;
 mod bucket;
 mod cells;
 mod columns;

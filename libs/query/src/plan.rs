@@ -94,17 +94,27 @@ impl SearchPlan {
         }
         let page = request.page.as_ref().map(SearchPage::from_message).transpose()?;
         let compiled = CompiledSearch::from_request(request)?;
+        let sorts_spans = page.is_some_and(|page| page.order.sorts_spans());
+        if sorts_spans
+            && (matches!(compiled.matcher, TraceMatcher::Tags(_)) || request.spans_per_spanset == 0)
+        {
+            return Err(QueryError::bad_request(
+                "sort",
+                "span_duration needs a query in q that shows spans",
+            ));
+        }
         let selection = TraceSelection {
             conditions: compiled.conditions,
             fragment: compiled.fragment,
             range,
             min_duration: min,
             split,
-            decisive: compiled.decisive,
+            // Results from an index show the earliest spans.
+            decisive: compiled.decisive && !sorts_spans,
             matches_all: matches!(&compiled.matcher, TraceMatcher::Filter(filter) if filter.is_always()),
             // Only the whole trace shows whether it exceeds the maximum duration, so candidates
             // must not be limited.
-            limit: if max == 0 { limit } else { usize::MAX },
+            limit: if max == 0 && !sorts_spans { limit } else { usize::MAX },
             page: page.unwrap_or_default(),
             pipeline: compiled.pipeline,
             logs: compiled.logs,
@@ -380,7 +390,7 @@ fn is_span_level(field: &FieldRef) -> bool {
                 | Intrinsic::NestedSetRight
                 | Intrinsic::NestedSetParent
         ),
-        FieldRef::Parent => false,
+        FieldRef::AnySpan(_) | FieldRef::Parent => false,
     }
 }
 
@@ -389,7 +399,16 @@ fn shown_fields(query: &Query, pipeline: &ast::Pipeline) -> Vec<ProjectedField> 
     for filter in collect_filters(pipeline) {
         nil_compared_fields(filter, &mut absent);
     }
-    let fields = referenced_fields(query).into_iter();
+    let is_selected = |field: &FieldRef| {
+        pipeline
+            .stages
+            .iter()
+            .any(|stage| matches!(stage, PipelineStage::Select(all) if all.contains(field)))
+    };
+    // To show a value of another span, the whole trace has to be decoded.
+    let fields = referenced_fields(query)
+        .into_iter()
+        .filter(|field| !field.is_any_span() || is_selected(field));
     fields.map(|field| ProjectedField { absence: absent.contains(&&field), field }).collect()
 }
 
@@ -416,8 +435,9 @@ pub(crate) fn as_single_filter(pipeline: &ast::Pipeline) -> Option<&FieldExpr> {
         pipeline.stages.iter().filter(|stage| !matches!(stage, PipelineStage::Select(_)));
     match (stages.next(), stages.next()) {
         (Some(PipelineStage::Spanset(SpansetExpr::Filter(filter))), None) => {
-            let of_parent = filter.fields().iter().any(FieldRef::is_parent);
-            (!of_parent).then_some(filter)
+            let of_others =
+                filter.fields().iter().any(|field| field.is_parent() || field.is_any_span());
+            (!of_others).then_some(filter)
         }
         _ => None,
     }

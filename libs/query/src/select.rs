@@ -9,6 +9,7 @@ mod partial_match;
 mod pipeline;
 mod row_list;
 mod rows;
+mod span_keys;
 
 use std::sync::Arc;
 
@@ -33,13 +34,16 @@ pub(crate) fn select(
     index: &impl RowIndex,
     selection: &TraceSelection,
 ) -> Result<SelectedTraces, BlockError> {
-    let selected = select_with_rows(index, selection)?;
+    let mut selected = select_with_rows(index, selection)?;
+    if selection.page.order.sorts_spans() {
+        selected.span_keys = span_keys::best_span_keys(index, selection, &selected.whole)?;
+    }
     if index.logs().is_none_or(|logs| logs.traces.is_empty()) {
         return Ok(selected);
     }
     // Results show what the records say, and these are only appended to whole traces.
-    let SelectedTraces { whole, split, cut, .. } = selected;
-    Ok(SelectedTraces { whole, split, cut, ..SelectedTraces::default() })
+    let SelectedTraces { whole, split, cut, span_keys, .. } = selected;
+    Ok(SelectedTraces { whole, split, cut, span_keys, ..SelectedTraces::default() })
 }
 
 pub(crate) fn select_with_rows(

@@ -146,7 +146,7 @@ fn always_present(field: &FieldRef) -> bool {
         FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {
             &**name == SERVICE_NAME
         }
-        FieldRef::Attribute { .. } | FieldRef::Parent => false,
+        FieldRef::Attribute { .. } | FieldRef::AnySpan(_) | FieldRef::Parent => false,
     }
 }
 

@@ -16,7 +16,7 @@ pub struct ParseError {
 
 impl ParseError {
     /// The error at byte `offset` of `text`.
-    pub(crate) fn at(text: &str, offset: usize, message: String) -> ParseError {
+    pub fn at(text: &str, offset: usize, message: String) -> ParseError {
         let before = text.get(..offset).unwrap_or(text);
         let line_start = before.rfind('\n').map_or(0, |at| at + 1);
         let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;

@@ -8,6 +8,9 @@ use smallvec::{SmallVec, smallvec};
 /// The name that stands for all attributes of a scope, as in `span.*`.
 pub const WILDCARD: &str = "*";
 
+/// The word before the name of a [`FieldRef::AnySpan`].
+pub(crate) const ANY_SPAN: &str = "any";
+
 /// The scope of an attribute; unscoped names are expanded into `Span` or `Resource`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum AttributeScope {
@@ -278,6 +281,8 @@ pub enum FieldRef {
         /// Written without its scope, as in `name`.
         short: bool,
     },
+    /// `any.name`: an attribute of any span of the trace, or of its resource.
+    AnySpan(Arc<str>),
     /// The word `parent` alone.
     Parent,
 }
@@ -294,10 +299,12 @@ impl FieldRef {
     }
 
     /// The scoped fields to try, in order: span and resource for an unscoped attribute, and none
-    /// for fields of the parent.
+    /// for fields of other spans.
     pub fn fields(&self) -> SmallVec<[ScopedField; 2]> {
         match self {
-            FieldRef::Attribute { parent: true, .. } | FieldRef::Parent => smallvec![],
+            FieldRef::Attribute { parent: true, .. } | FieldRef::AnySpan(_) | FieldRef::Parent => {
+                smallvec![]
+            }
             FieldRef::Attribute { scope: Some(scope), name, .. } => {
                 smallvec![ScopedField::Attribute(*scope, Arc::clone(name))]
             }
@@ -313,7 +320,7 @@ impl FieldRef {
     /// intrinsic's shortest spelling.
     pub fn key(&self) -> &str {
         match self {
-            FieldRef::Attribute { name, .. } => name,
+            FieldRef::Attribute { name, .. } | FieldRef::AnySpan(name) => name,
             FieldRef::Intrinsic { intrinsic, .. } => {
                 intrinsic.short_name().or_else(|| intrinsic.scoped_name()).unwrap_or_default()
             }
@@ -325,8 +332,12 @@ impl FieldRef {
     pub fn value_type(&self) -> ValueType {
         match self {
             FieldRef::Intrinsic { intrinsic, .. } => intrinsic.value_type(),
-            FieldRef::Attribute { .. } | FieldRef::Parent => ValueType::Any,
+            FieldRef::Attribute { .. } | FieldRef::AnySpan(_) | FieldRef::Parent => ValueType::Any,
         }
+    }
+
+    pub const fn is_any_span(&self) -> bool {
+        matches!(self, FieldRef::AnySpan(_))
     }
 
     /// Whether the field is of the parent span.
@@ -349,6 +360,10 @@ impl Display for FieldRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             FieldRef::Parent => f.write_str("parent"),
+            FieldRef::AnySpan(name) => {
+                write!(f, "{ANY_SPAN}.")?;
+                write_name(f, name, false)
+            }
             FieldRef::Intrinsic { intrinsic, short } => {
                 let spelled = if *short { intrinsic.short_name() } else { intrinsic.scoped_name() };
                 f.write_str(spelled.unwrap_or_else(|| self.key()))

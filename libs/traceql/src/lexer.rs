@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::error::ErrorAtOffset;
-use crate::field::{WILDCARD, ends_name};
+use crate::field::{ANY_SPAN, WILDCARD, ends_name};
 use crate::lexer::number::NumberLiteral;
 use crate::plan::AttributeScope;
 
@@ -28,6 +28,8 @@ pub(crate) enum Token {
         scope: Option<AttributeScope>,
         name: Arc<str>,
     },
+    /// The name after `any.`.
+    AnySpan(Arc<str>),
     /// The attribute name `*` without quotes, and not of the parent.
     Wildcard(Option<AttributeScope>),
     /// The magnitude of an integer. It may only fit an `i64` if a minus precedes it.
@@ -193,6 +195,10 @@ impl<'a> Lexer<'a> {
                 }
                 return self.lex_attribute(true, scope);
             }
+            if word == ANY_SPAN {
+                self.bump();
+                return self.lex_name().map(|name| Token::AnySpan(Arc::from(name)));
+            }
             if let Some(scope) = AttributeScope::from_word(word) {
                 self.bump();
                 return self.lex_attribute(false, Some(scope));
@@ -206,12 +212,22 @@ impl<'a> Lexer<'a> {
         Ok(Token::Word(Arc::from(word)))
     }
 
-    /// After the dot: the name, with parts of it in quotes or not.
     fn lex_attribute(
         &mut self,
         parent: bool,
         scope: Option<AttributeScope>,
     ) -> Result<Token, ErrorAtOffset> {
+        let start = self.at;
+        let name = self.lex_name()?;
+        let is_quoted = self.at - start > name.len();
+        if name == WILDCARD && !is_quoted && !parent {
+            return Ok(Token::Wildcard(scope));
+        }
+        Ok(Token::Attribute { parent, scope, name: Arc::from(name) })
+    }
+
+    /// After the dot: the name, with parts of it in quotes or not.
+    fn lex_name(&mut self) -> Result<String, ErrorAtOffset> {
         let start = self.at;
         let mut name = String::new();
         while let Some(character) = self.peek() {
@@ -228,11 +244,7 @@ impl<'a> Lexer<'a> {
         if name.is_empty() {
             return Err(ErrorAtOffset::new(start, "attribute has no name"));
         }
-        let is_quoted = self.at - start > name.len();
-        if name == WILDCARD && !is_quoted && !parent {
-            return Ok(Token::Wildcard(scope));
-        }
-        Ok(Token::Attribute { parent, scope, name: Arc::from(name) })
+        Ok(name)
     }
 
     fn lex_quoted_part(&mut self, name: &mut String) -> Result<(), ErrorAtOffset> {
@@ -361,7 +373,7 @@ impl Token {
     pub(crate) fn describe(&self) -> String {
         match self {
             Token::Word(word) | Token::Scoped(word) => format!("`{word}`"),
-            Token::Attribute { name, .. } => format!("attribute `{name}`"),
+            Token::Attribute { name, .. } | Token::AnySpan(name) => format!("attribute `{name}`"),
             Token::Wildcard(_) => format!("attribute `{WILDCARD}`"),
             Token::Int(value) => format!("`{value}`"),
             Token::Float(value) => format!("`{value:?}`"),

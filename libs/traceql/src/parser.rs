@@ -229,6 +229,7 @@ impl Parser {
             Token::Attribute { parent, scope, name } => {
                 Some(FieldRef::Attribute { parent: *parent, scope: *scope, name: Arc::clone(name) })
             }
+            Token::AnySpan(name) => Some(FieldRef::AnySpan(Arc::clone(name))),
             Token::Wildcard(scope) => Some(FieldRef::attribute(*scope, WILDCARD)),
             Token::Scoped(text) => match crate::plan::Intrinsic::from_scoped(text) {
                 Some(intrinsic) => Some(FieldRef::Intrinsic { intrinsic, short: false }),

@@ -34,6 +34,11 @@ impl FieldRef {
 }
 
 impl FieldExpr {
+    /// Whether the expression has a field such as `any.name`.
+    pub fn reads_any_span(&self) -> bool {
+        self.fields().iter().any(FieldRef::is_any_span)
+    }
+
     /// The fields the expression reads, each once, in the order of their first mention. The
     /// attributes that a wildcard or a phrase reads appear as the name `*` in their scope.
     pub fn fields(&self) -> Vec<FieldRef> {

@@ -117,7 +117,7 @@ impl QueryCoordinator {
         whole_traces: bool,
     ) -> Result<ExportCursor, ServiceError> {
         let request = to_leaf_request(search, &self.config.query);
-        self.check_text_search(&search.query)?;
+        self.check_query_supported(&search.query)?;
         Ok(ExportCursor {
             plan: ExportPlan::new(&request, whole_traces).map_err(to_service_error)?,
             request,

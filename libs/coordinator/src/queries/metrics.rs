@@ -83,7 +83,7 @@ impl SnapshotRead for MetricsRead<'_> {
         missing: &mut MissingSources,
     ) -> Result<ReadStep<TenantPartials>, ServiceError> {
         for part in self.parts {
-            coordinator.check_text_search(&part.request.query)?;
+            coordinator.check_query_supported(&part.request.query)?;
         }
         let range = self.range;
         snapshot.report_known_missing(range, missing);

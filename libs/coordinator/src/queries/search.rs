@@ -115,12 +115,12 @@ impl QueryCoordinator {
         search: &SearchRequest,
         progress: &SearchProgress,
     ) -> Result<PartialResult<SearchResult>, ServiceError> {
-        if search.page.is_some() {
-            self.check_sorting_supported()?;
+        if let Some(page) = search.page {
+            self.check_sorting_supported(page.order)?;
         }
         let request = to_leaf_request(search, &self.config.query);
         let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
-        self.check_text_search(&search.query)?;
+        self.check_query_supported(&search.query)?;
         if plan.is_empty() {
             let response = tempopb::SearchResponse {
                 metrics: Some(tempopb::SearchMetrics::default()),
@@ -164,14 +164,17 @@ impl QueryCoordinator {
     }
 
     /// Leaves of earlier releases would ignore the page, and return their newest traces.
-    fn check_sorting_supported(&self) -> Result<(), ServiceError> {
-        let (level, needs) = (self.router.feature_level(), FeatureLevel::SORTED_SEARCH);
+    fn check_sorting_supported(&self, order: SortOrder) -> Result<(), ServiceError> {
+        let level = self.router.feature_level();
+        let (what, needs) = match order.sorts_spans() {
+            true => ("sorting by the duration of spans needs", FeatureLevel::SORTED_SPANS),
+            false => ("sorting and paging a search need", FeatureLevel::SORTED_SEARCH),
+        };
         if level >= needs {
             return Ok(());
         }
         let message = format!(
-            "sorting and paging a search need feature level {needs}, but the cluster is at \
-             {level}: see `clew cluster status`"
+            "{what} feature level {needs}, but the cluster is at {level}: see `clew cluster status`"
         );
         Err(ServiceError::new(ErrorKind::Conflict, "feature_level", message))
     }

@@ -110,7 +110,7 @@ impl QueryCoordinator {
         tenants: &[TenantId],
         tags_query: &TagNamesQuery,
     ) -> Result<PartialResult<TagNamesResult>, ServiceError> {
-        self.check_text_search(&tags_query.query)?;
+        self.check_query_supported(&tags_query.query)?;
         let (found, mut missing) = self.run(tenants, &TagNamesRead(tags_query)).await?;
         let merged = merge_tag_names(found, tags_query.limit);
         let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
@@ -131,7 +131,8 @@ impl QueryCoordinator {
         tenants: &[TenantId],
         tags_query: &TagValuesQuery,
     ) -> Result<PartialResult<TagValuesResult>, ServiceError> {
-        self.check_text_search(&tags_query.query)?;
+        self.check_query_supported(&tags_query.query)?;
+        self.check_query_supported(&format!("{{}} | select({})", tags_query.tag))?;
         let (found, mut missing) = self.run(tenants, &TagValuesRead(tags_query)).await?;
         let merged =
             merge_tag_values(found, tags_query.limit, self.config.query.tag_values_bytes_max.0);

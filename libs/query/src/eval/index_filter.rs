@@ -66,7 +66,7 @@ fn count_field_lookups(field: &FieldRef) -> Option<usize> {
                 | Intrinsic::NestedSetParent
         )
         .then_some(1),
-        FieldRef::Attribute { .. } | FieldRef::Parent => None,
+        FieldRef::Attribute { .. } | FieldRef::AnySpan(_) | FieldRef::Parent => None,
     }
 }
 

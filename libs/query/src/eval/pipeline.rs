@@ -75,9 +75,17 @@ enum CompiledStage {
 #[derive(Debug)]
 enum SpansetPlan {
     Filter(usize),
+    /// All spans of the spanset, if any span of the whole trace passes the filter.
+    AnySpan(usize),
+    /// The spans of the spanset that the expression does not return.
+    Except(Box<SpansetPlan>),
     Both(Box<SpansetPlan>, Box<SpansetPlan>),
     Either(Box<SpansetPlan>, Box<SpansetPlan>),
-    Related { operator: StructuralOp, left: Box<SpansetPlan>, right: Box<SpansetPlan> },
+    Related {
+        operator: StructuralOp,
+        left: Box<SpansetPlan>,
+        right: Box<SpansetPlan>,
+    },
     Pipeline(Vec<CompiledStage>),
 }
 
@@ -140,6 +148,11 @@ pub(crate) trait TraceSpans {
     /// The spans that match the filter with this index, in ascending order. Only `spans` are
     /// considered, if given.
     fn matching_spans(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError>;
+
+    /// Whether any span matches the filter with this index.
+    fn has_match(&self, filter: usize) -> Result<bool, EvalError> {
+        Ok(!self.matching_spans(filter, None)?.is_empty())
+    }
 
     /// Evaluates the expression with this index on a span.
     fn value(&self, value: usize, span: u32) -> Result<Static, EvalError>;

@@ -1,9 +1,11 @@
 //! A trace as filters see it. Spans are parsed once, attributes are read from the bytes on demand,
 //! and properties of the whole trace are computed when first needed.
 
+mod nearest;
 mod value;
 
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
 
 use clew_model::otlp::view::{ScopeView, resource_attributes};
 use clew_model::otlp::{EventView, KeyValueView, LinkView, SpanView};
@@ -23,6 +25,8 @@ pub struct TraceView<'a> {
     spans: Vec<SpanView<'a>>,
     summary: OnceCell<TraceSummary>,
     structure: OnceCell<TraceStructure>,
+    /// For an attribute, the position of the nearest span with it, for each span. Empty if none has it.
+    nearest: RefCell<BTreeMap<String, Vec<usize>>>,
     damage: Cell<Option<WireError>>,
 }
 
@@ -38,6 +42,7 @@ impl<'a> TraceView<'a> {
             spans: spans.collect::<Result<_, _>>()?,
             summary: OnceCell::new(),
             structure: OnceCell::new(),
+            nearest: RefCell::default(),
             damage: Cell::new(None),
         })
     }
@@ -345,6 +350,10 @@ impl SpanValues for SpanRef<'_, '_> {
 
     fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
         self.parent()?.attribute(scope, name)
+    }
+
+    fn nearest_attribute(&self, name: &str) -> Option<Static> {
+        self.nearest_with(name)?.unscoped_attribute(name)
     }
 
     fn visit_attributes(

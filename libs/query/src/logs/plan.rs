@@ -118,8 +118,17 @@ impl LogPlan {
     }
 
     fn add_filter(&mut self, filter: &FieldExpr) {
-        self.add_lookups(&prefilter(filter));
-        self.add_relevant(relevant_records(filter));
+        match filter {
+            // Such a filter is compiled to several, which are looked up one by one.
+            FieldExpr::And(terms) | FieldExpr::Or(terms) if filter.reads_any_span() => {
+                terms.iter().for_each(|term| self.add_filter(term));
+            }
+            FieldExpr::Not(inner) if filter.reads_any_span() => self.add_filter(inner),
+            _ => {
+                self.add_lookups(&prefilter(filter));
+                self.add_relevant(relevant_records(filter));
+            }
+        }
     }
 
     fn add_value(&mut self, value: &FieldExpr) {

@@ -39,7 +39,7 @@ impl MetricsField {
             FieldRef::Intrinsic { intrinsic, .. } => {
                 matches!(intrinsic, Intrinsic::Duration | Intrinsic::Kind | Intrinsic::Status)
             }
-            FieldRef::Parent => false,
+            FieldRef::AnySpan(_) | FieldRef::Parent => false,
         }
     }
 
@@ -336,6 +336,7 @@ impl MetricsPlan {
             matches!(
                 of.field,
                 FieldRef::Attribute { scope: None | Some(AttributeScope::Resource), .. }
+                    | FieldRef::AnySpan(_)
             )
         })
     }
@@ -503,7 +504,7 @@ fn is_span_level(field: &FieldRef) -> bool {
     match field {
         FieldRef::Attribute { parent, .. } => !parent,
         FieldRef::Intrinsic { intrinsic, .. } => !intrinsic.is_trace_level(),
-        FieldRef::Parent => false,
+        FieldRef::AnySpan(_) | FieldRef::Parent => false,
     }
 }
 

@@ -9,6 +9,7 @@ use clew_traceql::value::Static;
 use rustc_hash::FxHashMap;
 
 use super::accumulator::{FoldOp, SeriesAccumulator};
+use super::any_span::any_span_column;
 use super::bucket::{EXPONENTS, bucket_exponent, histogram_bucket};
 use super::cells::{GroupStepCells, step_extent};
 use super::columns::{DictionaryColumn, SelectedRows, ValueInterner};
@@ -152,9 +153,8 @@ pub(crate) fn aggregate_source(
 fn prefetch_postings(index: &impl RowIndex, plan: &MetricsPlan) -> Result<(), BlockError> {
     for of in plan.by().iter().chain(plan.value_field()) {
         let field = match &of.field {
-            FieldRef::Attribute { scope: None | Some(AttributeScope::Span), name, .. } => {
-                ScopedField::Attribute(AttributeScope::Span, name.clone())
-            }
+            FieldRef::Attribute { scope: None | Some(AttributeScope::Span), name, .. }
+            | FieldRef::AnySpan(name) => ScopedField::Attribute(AttributeScope::Span, name.clone()),
             FieldRef::Attribute { scope: Some(AttributeScope::Event), name, .. } => {
                 ScopedField::Attribute(AttributeScope::Event, name.clone())
             }
@@ -285,7 +285,11 @@ impl MetricsBatch {
         }
         let mut groups = RowGroups::default();
         for by in plan.by() {
-            let Some(mut column) = rows.dictionary_column(&by.field)? else { return Ok(None) };
+            let column = match &by.field {
+                FieldRef::AnySpan(name) => any_span_column(index, rows, name)?,
+                field => rows.dictionary_column(field)?,
+            };
+            let Some(mut column) = column else { return Ok(None) };
             unknown.union_with(&std::mem::take(&mut column.unknown));
             groups.split_by(column);
         }

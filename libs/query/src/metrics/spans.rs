@@ -25,7 +25,7 @@ pub(super) fn aggregate_trace(
 ) -> Result<(), MetricsEvalError> {
     let view = TraceView::new(trace)?;
     let pipeline = plan.pipeline();
-    let spans = union_spans(&pipeline.run(&DecodedTraceSpans { pipeline, view: &view })?);
+    let spans = union_spans(&pipeline.run(&DecodedTraceSpans::new(pipeline, &view))?);
     let mut group = Vec::new();
     for at in spans {
         let Some(span) = span_values(&view, at as usize) else { continue };

@@ -146,6 +146,11 @@ impl<'a> StoredValues<'a> {
         StoredValues { columns, uses_first_event, missing: RefCell::default() }
     }
 
+    /// Has no values and asks for none, so that unknown values stay unknown.
+    pub(super) fn none() -> Self {
+        StoredValues { columns: Some(&[]), uses_first_event: false, missing: RefCell::default() }
+    }
+
     fn columns(&self) -> &'a [StoredColumn] {
         self.columns.unwrap_or_default()
     }

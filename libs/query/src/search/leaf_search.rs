@@ -278,10 +278,10 @@ impl<'a> LeafSearch<'a> {
         for (source, result) in responses {
             match result {
                 Ok((selected, fragments)) => {
-                    self.add_candidates(source, selected);
                     for fragment in &fragments {
-                        self.split_extents.add_fragment(fragment);
+                        self.split_extents.add_fragment(fragment, selected.span_key_min(fragment));
                     }
+                    self.add_candidates(source, selected);
                 }
                 Err(error) => self.record_failure(source, error.into_source_error()?),
             }
@@ -294,9 +294,9 @@ impl<'a> LeafSearch<'a> {
     fn add_candidates(&mut self, source: usize, selected: SelectedTraces) {
         self.meter.record_candidates(selected.whole.len() + selected.split.len());
         let order = self.plan.page().order;
-        let waiting = selected.whole.into_iter().map(|candidate| {
+        let waiting = selected.whole.iter().map(|&candidate| {
             let (key, _) = order.candidate_bounds(&candidate).best;
-            PendingCandidate { candidate, key, source }
+            PendingCandidate { candidate, key: key.max(selected.span_key_min(&candidate)), source }
         });
         self.waiting.extend(waiting);
         if let Some(matches) = selected.matches {

@@ -18,6 +18,9 @@ pub enum SortField {
     Duration,
     /// The number of distinct spans.
     Spans,
+    /// The duration of the longest matching span or, in ascending order, of the shortest. The spans
+    /// of each spanset are shown in that order, too.
+    SpanDuration,
 }
 
 /// How results are sorted. The default is newest first.
@@ -57,6 +60,10 @@ pub(crate) struct RankBounds {
 impl SortOrder {
     pub const NEWEST_FIRST: SortOrder = SortOrder { field: SortField::Start, ascending: false };
 
+    pub const fn sorts_spans(self) -> bool {
+        matches!(self.field, SortField::SpanDuration)
+    }
+
     /// Maps a value of the field to a number that is smaller for earlier results.
     pub(crate) const fn key(self, value: u64) -> u64 {
         if self.ascending { value } else { !value }
@@ -72,6 +79,11 @@ impl SortOrder {
             SortField::Start => found.start_unix_nanos,
             SortField::Duration => found.duration_nanos,
             SortField::Spans => u64::from(found.span_count),
+            SortField::SpanDuration => {
+                let sets = found.metadata.iter().flat_map(|metadata| &metadata.span_sets);
+                let firsts = sets.filter_map(|set| Some(set.spans.first()?.duration_nanos));
+                firsts.min_by_key(|nanos| self.key(*nanos)).unwrap_or(0)
+            }
         }
     }
 
@@ -104,6 +116,7 @@ impl SortOrder {
             SortField::Duration => end.0.saturating_sub(start.0),
             SortField::Spans if has_duplicates => return self.bounds(id, 1, u64::from(spans)),
             SortField::Spans => u64::from(spans),
+            SortField::SpanDuration => return self.bounds(id, 0, end.0.saturating_sub(start.0)),
         };
         self.bounds(id, value, value)
     }
@@ -112,7 +125,7 @@ impl SortOrder {
     pub(crate) fn source_key_min(self, source: &SourceInfo) -> u64 {
         match self.field {
             SortField::Start => self.key(source.min_time.0).min(self.key(source.max_time.0)),
-            SortField::Duration | SortField::Spans => 0,
+            SortField::Duration | SortField::Spans | SortField::SpanDuration => 0,
         }
     }
 
@@ -121,8 +134,8 @@ impl SortOrder {
         match (self.field, self.ascending) {
             (SortField::Start, false) => "newest",
             (SortField::Start, true) => "oldest",
-            (SortField::Duration, false) => "slowest",
-            (SortField::Duration, true) => "fastest",
+            (SortField::Duration | SortField::SpanDuration, false) => "slowest",
+            (SortField::Duration | SortField::SpanDuration, true) => "fastest",
             (SortField::Spans, false) => "largest",
             (SortField::Spans, true) => "smallest",
         }
@@ -146,6 +159,7 @@ impl SearchPage {
             SortField::Start => search_page::SortField::Start,
             SortField::Duration => search_page::SortField::Duration,
             SortField::Spans => search_page::SortField::Spans,
+            SortField::SpanDuration => search_page::SortField::SpanDuration,
         };
         query::SearchPage {
             field: field.into(),
@@ -160,6 +174,7 @@ impl SearchPage {
             Ok(search_page::SortField::Start) => SortField::Start,
             Ok(search_page::SortField::Duration) => SortField::Duration,
             Ok(search_page::SortField::Spans) => SortField::Spans,
+            Ok(search_page::SortField::SpanDuration) => SortField::SpanDuration,
             Err(error) => return Err(QueryError::bad_request("sort", error.to_string())),
         };
         let after = match <[u8; 16]>::try_from(&*page.after_trace_id) {

@@ -33,12 +33,6 @@ pub(crate) enum TraceEvalError {
     Damaged(#[from] clew_model::wire::WireError),
 }
 
-/// Spans that matched, of which only some are shown.
-struct MatchedSpans {
-    count: u32,
-    shown: Vec<Span>,
-}
-
 /// Evaluates a search on a whole, merged trace.
 pub(crate) fn evaluate_trace(
     trace: &Trace,
@@ -78,25 +72,25 @@ fn evaluate_view(
     }
     let span_sets = match plan.matcher() {
         TraceMatcher::Filter(filter) => {
-            let mut matched = MatchedSpans { count: 0, shown: Vec::new() };
-            for span in span_refs(view) {
+            let mut spans = Vec::new();
+            for (at, span) in (0..).zip(span_refs(view)) {
                 if filter.matches(&span)? {
-                    matched.add(&span, plan);
+                    spans.push(at);
                 }
             }
-            if matched.count == 0 {
+            if spans.is_empty() {
                 view.check()?;
                 return Ok(None);
             }
-            vec![SpanSet { spans: matched.shown, matched: matched.count, attributes: Vec::new() }]
+            vec![shown_spanset(Spanset { spans, attributes: Vec::new() }, view, plan)]
         }
         TraceMatcher::Pipeline(pipeline) => {
-            let found = pipeline.run(&DecodedTraceSpans { pipeline, view })?;
+            let found = pipeline.run(&DecodedTraceSpans::new(pipeline, view))?;
             if found.is_empty() {
                 view.check()?;
                 return Ok(None);
             }
-            found.iter().map(|set| shown_spanset(set, view, plan)).collect()
+            found.into_iter().map(|set| shown_spanset(set, view, plan)).collect()
         }
         TraceMatcher::Tags(rules) => {
             let all_match =
@@ -113,7 +107,11 @@ fn evaluate_view(
 }
 
 /// The message for a spanset.
-fn shown_spanset(set: &Spanset, view: &TraceView<'_>, plan: &SearchPlan) -> SpanSet {
+fn shown_spanset(mut set: Spanset, view: &TraceView<'_>, plan: &SearchPlan) -> SpanSet {
+    let order = plan.page().order;
+    if order.sorts_spans() {
+        set.spans.sort_by_key(|at| order.key(view.spans()[*at as usize].duration_nanos()));
+    }
     let shown = set.spans.iter().take(plan.spans_per_spanset());
     let shown = shown.filter_map(|span| span_values(view, *span as usize));
     SpanSet {
@@ -186,16 +184,6 @@ pub(crate) fn span_refs<'v, 'a>(
     (0..view.spans().len()).filter_map(|at| span_values(view, at))
 }
 
-impl MatchedSpans {
-    /// Spans are sorted by start and ID, so the first ones are shown.
-    fn add(&mut self, span: &SpanRef<'_, '_>, plan: &SearchPlan) {
-        self.count = self.count.saturating_add(1);
-        if self.shown.len() < plan.spans_per_spanset() {
-            self.shown.push(shown_span(span, plan));
-        }
-    }
-}
-
 fn metadata(summary: TraceSummary, span_sets: Vec<SpanSet>) -> TraceSearchMetadata {
     let duration_ms = u32::try_from(summary.duration_nanos() / 1_000_000).unwrap_or(u32::MAX);
     let service_stats = summary.services.into_iter().map(|service| ServiceStatsEntry {
@@ -240,7 +228,7 @@ pub(crate) fn shown_span(values: &SpanRef<'_, '_>, plan: &SearchPlan) -> Span {
 pub(crate) fn as_intrinsic(field: &FieldRef) -> Option<Intrinsic> {
     match field {
         FieldRef::Intrinsic { intrinsic, .. } => Some(*intrinsic),
-        FieldRef::Attribute { .. } | FieldRef::Parent => None,
+        FieldRef::Attribute { .. } | FieldRef::AnySpan(_) | FieldRef::Parent => None,
     }
 }
 
@@ -253,6 +241,7 @@ fn shown_attribute(
 ) -> Option<KeyValue> {
     let value = match &shown.field {
         FieldRef::Parent => return None,
+        FieldRef::AnySpan(name) => attribute(&values.nearest_with(name)?, None, name, cursor),
         FieldRef::Attribute { parent: true, scope, name } => {
             attribute(&values.parent()?, *scope, name, cursor)
         }
@@ -269,6 +258,7 @@ pub(crate) fn shown_value(shown: &ProjectedField, value: Option<AnyValue>) -> Op
     let key = match &shown.field {
         // Distinguishes it from the span's own attribute of the same name.
         FieldRef::Attribute { parent: true, name, .. } => format!("parent.{name}"),
+        FieldRef::AnySpan(name) => format!("any.{name}"),
         field => field.key().to_owned(),
     };
     Some(KeyValue { key, value: Some(value) })

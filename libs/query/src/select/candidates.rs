@@ -133,4 +133,14 @@ pub struct SelectedTraces {
     pub attributes: BTreeMap<TraceId, Vec<KeyValue>>,
     /// Whether traces were left out because of [`TraceSelection::limit`].
     pub cut: bool,
+    /// If the search sorts by spans: for each ordinal, the smallest sort key that a matching span of
+    /// the trace can have here.
+    pub span_keys: Vec<u64>,
+}
+
+impl SelectedTraces {
+    /// The entry of a trace in `span_keys`, or 0 if nothing is known.
+    pub(crate) fn span_key_min(&self, trace: &CandidateTrace) -> u64 {
+        self.span_keys.get(trace.ordinal as usize).copied().unwrap_or(0)
+    }
 }

@@ -61,6 +61,7 @@ pub(super) fn select(
         candidate_rows: None,
         attributes: decided.attributes,
         cut: candidates.next().is_some(),
+        span_keys: Vec::new(),
     })
 }
 

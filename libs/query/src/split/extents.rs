@@ -43,7 +43,7 @@ impl QueryEngine {
         let mut reservation = memory_budget::new_reservation();
         while let Some((at, list)) = lists.next().await {
             match list {
-                Ok(list) => list.iter().for_each(|fragment| extents.add_fragment(fragment)),
+                Ok(list) => list.iter().for_each(|fragment| extents.add_fragment(fragment, 0)),
                 Err(error) => drop(failed.insert(at, error.into_source_error()?)),
             }
             reservation.set(extents.memory_bytes() as u64).await?;

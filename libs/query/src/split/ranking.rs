@@ -22,6 +22,8 @@ struct JoinedExtent {
     period: TimeInterval,
     spans_min: u32,
     spans_max: u32,
+    /// The smallest sort key of the spans that may match, if the search sorts by spans.
+    span_key_min: u64,
 }
 
 /// The extents of split traces.
@@ -29,14 +31,21 @@ struct JoinedExtent {
 pub(crate) struct SplitExtents(BTreeMap<TraceId, JoinedExtent>);
 
 impl SplitExtents {
-    pub(crate) fn add_fragment(&mut self, fragment: &CandidateTrace) {
+    pub(crate) fn add_fragment(&mut self, fragment: &CandidateTrace, span_key_min: u64) {
         let period = TimeInterval { start: fragment.start.0, end: fragment.end.0 };
         let spans_min = if fragment.has_duplicates { 1 } else { fragment.spans };
-        self.add(fragment.id, JoinedExtent { period, spans_min, spans_max: fragment.spans });
+        self.add(
+            fragment.id,
+            JoinedExtent { period, spans_min, spans_max: fragment.spans, span_key_min },
+        );
     }
 
     fn add(&mut self, id: TraceId, part: JoinedExtent) {
-        let whole = self.0.entry(id).or_default();
+        let whole = self
+            .0
+            .entry(id)
+            .or_insert(JoinedExtent { span_key_min: u64::MAX, ..JoinedExtent::default() });
+        whole.span_key_min = whole.span_key_min.min(part.span_key_min);
         whole.period = whole.period.covering(part.period);
         // After a retry, several sources have the same spans.
         whole.spans_min = whole.spans_min.max(part.spans_min);
@@ -54,6 +63,7 @@ impl SplitExtents {
             end_unix_nanos: extent.period.end,
             spans_min: extent.spans_min,
             spans_max: extent.spans_max,
+            span_key_min: extent.span_key_min,
         };
         self.0.into_iter().map(message).collect()
     }
@@ -64,8 +74,8 @@ impl SplitExtents {
             let Some(id) = TraceId::from_wire(&message.trace_id) else { continue };
             let period =
                 TimeInterval::from_span_times(message.start_unix_nanos, message.end_unix_nanos);
-            let SplitTraceExtent { spans_min, spans_max, .. } = message;
-            extents.add(id, JoinedExtent { period, spans_min, spans_max });
+            let SplitTraceExtent { spans_min, spans_max, span_key_min, .. } = message;
+            extents.add(id, JoinedExtent { period, spans_min, spans_max, span_key_min });
         }
         extents
     }
@@ -90,7 +100,14 @@ impl JoinedExtent {
             (SortField::Start, true) => (start.0, latest_start),
             (SortField::Start, false) => (0, latest_start),
             (SortField::Duration, true) => (end.0 - latest_start, self.period.nanos()),
-            (SortField::Duration, false) => (0, u64::MAX),
+            (SortField::Duration | SortField::SpanDuration, false) => (0, u64::MAX),
+            (SortField::SpanDuration, true) => {
+                let bounds = order.bounds(id, 0, self.period.nanos());
+                return Some(RankBounds {
+                    best: bounds.best.max((self.span_key_min, id)),
+                    ..bounds
+                });
+            }
             (SortField::Spans, true) => (self.spans_min.into(), self.spans_max.into()),
             (SortField::Spans, false) => (self.spans_min.into(), u64::MAX),
         };

@@ -33,6 +33,7 @@ impl TagField {
                 let own = FieldRef::Attribute { parent: false, scope: *scope, name: name.clone() };
                 own.fields().into_vec()
             }
+            FieldRef::AnySpan(name) => FieldRef::attribute(None, name).fields().into_vec(),
             other => other.fields().into_vec(),
         }
     }
@@ -41,13 +42,10 @@ impl TagField {
         self.0.is_event()
     }
 
-    pub(crate) fn is_parent_field(&self) -> bool {
-        self.0.is_parent()
-    }
-
     /// Whether the value depends on other spans of the trace.
     pub(crate) fn is_trace_level(&self) -> bool {
-        self.is_parent_field()
+        self.0.is_parent()
+            || self.0.is_any_span()
             || matches!(&self.0, FieldRef::Intrinsic { intrinsic, .. } if intrinsic.is_trace_level())
     }
 
@@ -55,7 +53,7 @@ impl TagField {
     /// tree.
     pub fn has_values(&self) -> bool {
         match &self.0 {
-            FieldRef::Attribute { .. } => true,
+            FieldRef::Attribute { .. } | FieldRef::AnySpan(_) => true,
             FieldRef::Parent => false,
             FieldRef::Intrinsic { intrinsic, .. } => matches!(
                 intrinsic,

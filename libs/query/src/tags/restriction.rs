@@ -129,7 +129,7 @@ fn needs_whole_trace(field: &FieldRef) -> bool {
     match field {
         FieldRef::Intrinsic { intrinsic, .. } => intrinsic.is_trace_level(),
         FieldRef::Attribute { parent, .. } => *parent,
-        FieldRef::Parent => true,
+        FieldRef::AnySpan(_) | FieldRef::Parent => true,
     }
 }
 
@@ -222,7 +222,7 @@ impl TagSpanSelector {
                 }
             }
             TagSpanSelector::Pipeline(pipeline) => {
-                let sets = pipeline.run(&DecodedTraceSpans { pipeline, view })?;
+                let sets = pipeline.run(&DecodedTraceSpans::new(pipeline, view))?;
                 found.extend(sets.into_iter().flat_map(|set| set.spans).map(|at| at as usize));
             }
         }

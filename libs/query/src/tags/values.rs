@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use clew_proto::query::v1::tag_values_response::Value as ValueMessage;
 use clew_proto::query::v1::{Inspected, TagValuesResponse};
+use clew_traceql::FieldRef;
 use clew_traceql::plan::ScopedField;
 use clew_traceql::value::Static;
 
@@ -178,15 +179,19 @@ impl TagCollector for TagValueSet {
 
     fn add_span(&mut self, span: &SpanRef<'_, '_>) {
         let scoped_fields = Arc::clone(&self.scoped_fields);
-        let of_parent = self.field.as_ref().is_some_and(TagField::is_parent_field);
+        let other_span = match self.field.as_ref().map(|field| &field.0) {
+            Some(FieldRef::AnySpan(name)) => Some(span.nearest_with(name)),
+            Some(field) if field.is_parent() => Some(span.parent()),
+            _ => None,
+        };
         let mut collect = |span: &SpanRef<'_, '_>| {
             scoped_fields
                 .iter()
                 .for_each(|field| visit_values(span, field, &mut |value| self.insert(&value)));
         };
-        match of_parent {
-            true => span.parent().iter().for_each(collect),
-            false => collect(span),
+        match other_span {
+            Some(other) => other.iter().for_each(collect),
+            None => collect(span),
         }
     }
 

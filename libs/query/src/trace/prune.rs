@@ -142,7 +142,7 @@ fn add_descendants(
 fn is_trace_level(field: &FieldRef) -> bool {
     match field {
         FieldRef::Intrinsic { intrinsic: Intrinsic::ChildCount, .. } => false,
-        FieldRef::Intrinsic { intrinsic: Intrinsic::TraceId, .. } => true,
+        FieldRef::AnySpan(_) | FieldRef::Intrinsic { intrinsic: Intrinsic::TraceId, .. } => true,
         FieldRef::Intrinsic { intrinsic, .. } => intrinsic.is_trace_level(),
         FieldRef::Attribute { .. } | FieldRef::Parent => false,
     }

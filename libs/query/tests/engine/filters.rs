@@ -67,6 +67,12 @@ impl FilterModel {
 
     fn holds(&self, trace: &TraceModel, span: &SpanModel, event: Option<&Event>) -> bool {
         match self {
+            FilterModel::Test(field @ ("any.a" | "any.b"), op, wanted) => {
+                let values =
+                    || trace.spans.iter().filter_map(|of| field_value(&field[3..], trace, of));
+                let any = |op: &str| values().any(|value| passes(op, &value, wanted));
+                any(op) && !(*op == "!=" && any("="))
+            }
             FilterModel::Test(field, op, wanted) => {
                 field_value(field, trace, span).is_some_and(|value| passes(op, &value, wanted))
             }
@@ -110,6 +116,11 @@ pub fn field_value(field: &str, trace: &TraceModel, span: &SpanModel) -> Option<
         ".b" => span.b.clone(),
         "resource.service.name" => span.resource.service.clone().map(AttributeValue::Text),
         "name" => Some(AttributeValue::Text(span.name.clone())),
+        "any.a" | "any.b" => {
+            let lineage = std::iter::successors(Some(span), |of| find_parent(trace, of));
+            let mut nearest = lineage.take(trace.spans.len()).chain(&trace.spans);
+            nearest.find_map(|of| field_value(&field[3..], trace, of))
+        }
         "parent.a" => find_parent(trace, span)
             .and_then(|parent| parent.a.clone().or_else(|| parent.resource.a.clone())),
         "parent.span.b" => find_parent(trace, span).and_then(|parent| parent.b.clone()),
@@ -211,9 +222,28 @@ fn trace_level_filters() -> impl Strategy<Value = FilterModel> {
     ]
 }
 
+pub fn filters() -> impl Strategy<Value = FilterModel> {
+    prop_oneof![5 => span_filters().boxed(), 1 => any_span_filters().boxed()]
+}
+
+fn any_span_filters() -> impl Strategy<Value = FilterModel> {
+    let field = || prop::sample::select(vec!["any.a", "any.b"]);
+    let test = (field(), prop::sample::select(vec!["=", "=", "!=", ">="]), 0i64..4)
+        .prop_map(|(field, op, value)| FilterModel::Test(field, op, AttributeValue::Int(value)));
+    let nil =
+        (field(), any::<bool>()).prop_map(|(field, present)| FilterModel::Nil(field, present));
+    prop_oneof![3 => test, 1 => nil, 2 => leaf()].prop_recursive(2, 6, 3, |inner| {
+        prop_oneof![
+            inner.clone().prop_map(|inner| FilterModel::Not(Box::new(inner))),
+            prop::collection::vec(inner.clone(), 2..4).prop_map(FilterModel::And),
+            prop::collection::vec(inner, 2..4).prop_map(FilterModel::Or),
+        ]
+    })
+}
+
 /// Event conditions are not negated, because it is a separate question what that means for spans
 /// without events.
-pub fn filters() -> impl Strategy<Value = FilterModel> {
+fn span_filters() -> impl Strategy<Value = FilterModel> {
     let word = prop::sample::select(vec!["x", "y", ""]).prop_map(str::to_owned);
     let event = (
         prop::sample::select(vec!["event:name", "event.e"]),

@@ -61,7 +61,7 @@ fn functions() -> impl Strategy<Value = FunctionModel> {
     ]
 }
 
-const GROUPS: [&str; 11] = [
+const GROUPS: [&str; 13] = [
     "resource.service.name",
     "span.a",
     ".a",
@@ -73,6 +73,8 @@ const GROUPS: [&str; 11] = [
     "rootName",
     "rootServiceName",
     "parent.a",
+    "any.a",
+    "any.b",
 ];
 
 fn span_status(span: &SpanModel) -> Static {

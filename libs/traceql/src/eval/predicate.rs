@@ -36,6 +36,16 @@ pub trait SpanValues {
     fn link_intrinsic(&self, link: usize, intrinsic: Intrinsic) -> Option<Static>;
     /// An attribute of the parent span, or of its resource; absent if there is no parent.
     fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static>;
+    /// The value of `any.name`: that of the span, or else of its nearest ancestor that has one, or
+    /// else the first in the trace. The default is for a span that is known without its trace.
+    fn nearest_attribute(&self, name: &str) -> Option<Static> {
+        self.unscoped_attribute(name)
+    }
+    /// The attribute of the span or, if that counts as absent, of its resource.
+    fn unscoped_attribute(&self, name: &str) -> Option<Static> {
+        unless_absent(self.attribute(AttributeScope::Span, name))
+            .or_else(|| unless_absent(self.attribute(AttributeScope::Resource, name)))
+    }
     /// Visits the names and values of all attributes of a scope, including repeated names. `index`
     /// selects the event or the link, and means nothing in other scopes.
     fn visit_attributes(
@@ -125,6 +135,8 @@ pub(crate) enum FieldSlot {
     Wildcard(Option<AttributeScope>),
     /// On the parent span: in the given scope, or else on the span and then on its resource.
     OfParent(Option<AttributeScope>, Arc<str>),
+    /// On the nearest span of the trace that has it.
+    Nearest(Arc<str>),
     /// Nowhere: the parent span as a whole, which is not a value.
     Nowhere,
 }
@@ -306,6 +318,7 @@ impl FieldSlot {
     pub(crate) fn from_field(field: &FieldRef) -> FieldSlot {
         match field {
             FieldRef::Parent => FieldSlot::Nowhere,
+            FieldRef::AnySpan(name) => FieldSlot::Nearest(Arc::clone(name)),
             FieldRef::Attribute { parent: true, scope, name } => {
                 FieldSlot::OfParent(*scope, Arc::clone(name))
             }
@@ -339,8 +352,8 @@ impl FieldSlot {
     fn look_up(&self, span: &dyn SpanValues, cursor: EventLinkCursor) -> FieldLookup {
         let value = match self {
             FieldSlot::Nowhere => return FieldLookup::NoEventOrLink,
-            FieldSlot::Unscoped(name) => unless_absent(span.attribute(AttributeScope::Span, name))
-                .or_else(|| span.attribute(AttributeScope::Resource, name)),
+            FieldSlot::Unscoped(name) => span.unscoped_attribute(name),
+            FieldSlot::Nearest(name) => span.nearest_attribute(name),
             FieldSlot::Wildcard(scope) => Some(wildcard_value(*scope, span, cursor)),
             FieldSlot::OfParent(Some(scope), name) => span.parent_attribute(*scope, name),
             FieldSlot::OfParent(None, name) => {

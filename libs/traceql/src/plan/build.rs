@@ -63,7 +63,7 @@ fn may_fail(node: &Predicate) -> Prefilter {
 fn is_multivalued(slot: &FieldSlot) -> bool {
     match slot {
         FieldSlot::At(field) => field.is_event() || field.is_link(),
-        FieldSlot::Unscoped(_) => false,
+        FieldSlot::Unscoped(_) | FieldSlot::Nearest(_) => false,
         FieldSlot::Wildcard(_) | FieldSlot::OfParent(..) | FieldSlot::Nowhere => true,
     }
 }
@@ -89,8 +89,8 @@ fn require_field(slot: &FieldSlot) -> Prefilter {
 fn test_on_slot(slot: &FieldSlot, test: &ValuePredicate) -> Prefilter {
     match slot {
         FieldSlot::Nowhere => Prefilter::None,
-        // Indexes know the attributes of a span, not those of its parent.
-        FieldSlot::OfParent(..) => Prefilter::All,
+        // Indexes know the attributes of a span, not those of others.
+        FieldSlot::OfParent(..) | FieldSlot::Nearest(_) => Prefilter::All,
         // Nearly every span has some attribute.
         FieldSlot::Wildcard(_) if matches!(test, ValuePredicate::Exists) => Prefilter::All,
         FieldSlot::Wildcard(scope) => {

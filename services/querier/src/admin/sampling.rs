@@ -59,7 +59,7 @@ pub(crate) async fn handle_sampling(
             let document = build_response(rules, budget);
             let rules = document.rules.iter().filter_map(|rule| SamplingRule::parse(rule).ok());
             for query in rules.filter_map(|rule| rule.when) {
-                api.coordinator.check_text_search(&query.to_string())?;
+                api.coordinator.check_query_supported(&query.to_string())?;
             }
             if !sampling.ages.is_empty() {
                 check_deletions_enabled(&api, "these rules remove traces")?;

@@ -17,8 +17,12 @@ use crate::http::query_string::QueryParams;
 const CURSOR_PREFIX: &str = "c1_";
 
 /// The values of `sort`. The position of a field is its code in cursors.
-const SORT_FIELDS: [(&str, SortField); 3] =
-    [("start", SortField::Start), ("duration", SortField::Duration), ("spans", SortField::Spans)];
+const SORT_FIELDS: [(&str, SortField); 4] = [
+    ("start", SortField::Start),
+    ("duration", SortField::Duration),
+    ("spans", SortField::Spans),
+    ("span_duration", SortField::SpanDuration),
+];
 
 /// Where a search continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,7 +118,9 @@ fn parse_field(text: &str) -> Result<SortField, ApiError> {
     let known = SORT_FIELDS.iter().find(|(name, _)| text.trim().eq_ignore_ascii_case(name));
     known.map(|(_, field)| *field).ok_or_else(|| {
         let text = text.escape_debug();
-        ApiError::bad_request(format!("invalid sort: \"{text}\"; use start, duration or spans"))
+        ApiError::bad_request(format!(
+            "invalid sort: \"{text}\"; use start, duration or spans for traces, or span_duration"
+        ))
     })
 }
 

@@ -1,6 +1,8 @@
 //! Compiles the syntax tree: numbers all filters and expressions, so that an index has to look up
 //! each of them only once.
 
+mod any_span;
+
 use std::sync::Arc;
 
 use clew_traceql::ast::{self, SpansetExpr, SpansetOp};
@@ -71,6 +73,7 @@ impl PipelineCompiler {
 
     fn spansets(&mut self, spansets: &SpansetExpr) -> SpansetPlan {
         match spansets {
+            SpansetExpr::Filter(filter) if filter.reads_any_span() => self.across_spans(filter),
             SpansetExpr::Filter(filter) => SpansetPlan::Filter(self.filter(filter)),
             SpansetExpr::Pipeline(pipeline) => SpansetPlan::Pipeline(self.stages(pipeline)),
             SpansetExpr::Binary { op, left, right } => {

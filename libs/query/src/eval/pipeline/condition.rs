@@ -159,7 +159,8 @@ pub(super) fn stages_condition(
 
 fn spansets_condition(spansets: &SpansetPlan, filters: &[PipelineFilter]) -> TraceCondition {
     match spansets {
-        SpansetPlan::Filter(filter) => match filters.get(*filter) {
+        SpansetPlan::Except(_) => TraceCondition::All,
+        SpansetPlan::Filter(filter) | SpansetPlan::AnySpan(filter) => match filters.get(*filter) {
             Some(leaf) if leaf.prefilter.is_none() => TraceCondition::None,
             Some(leaf) if leaf.prefilter.is_all() && leaf.other_span_conditions.is_empty() => {
                 TraceCondition::All

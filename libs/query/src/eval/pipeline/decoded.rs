@@ -1,5 +1,8 @@
 //! Runs pipelines on a decoded trace.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use clew_traceql::EvalError;
 use clew_traceql::value::Static;
 
@@ -8,8 +11,16 @@ use crate::eval::structure::{SpanParent, TraceStructure};
 use crate::eval::trace_view::{TraceView, span_values};
 
 pub(crate) struct DecodedTraceSpans<'p, 'v, 'a> {
-    pub(crate) pipeline: &'p CompiledPipeline,
-    pub(crate) view: &'v TraceView<'a>,
+    pipeline: &'p CompiledPipeline,
+    view: &'v TraceView<'a>,
+    /// The results of [`TraceSpans::has_match`], which every group of the trace may ask for.
+    has_match: RefCell<BTreeMap<usize, bool>>,
+}
+
+impl<'p, 'v, 'a> DecodedTraceSpans<'p, 'v, 'a> {
+    pub(crate) fn new(pipeline: &'p CompiledPipeline, view: &'v TraceView<'a>) -> Self {
+        DecodedTraceSpans { pipeline, view, has_match: RefCell::default() }
+    }
 }
 
 impl TraceSpans for DecodedTraceSpans<'_, '_, '_> {
@@ -38,6 +49,15 @@ impl TraceSpans for DecodedTraceSpans<'_, '_, '_> {
             }
         }
         Ok(passing)
+    }
+
+    fn has_match(&self, filter: usize) -> Result<bool, EvalError> {
+        if let Some(known) = self.has_match.borrow().get(&filter) {
+            return Ok(*known);
+        }
+        let found = !self.matching_spans(filter, None)?.is_empty();
+        self.has_match.borrow_mut().insert(filter, found);
+        Ok(found)
     }
 
     fn value(&self, value: usize, span: u32) -> Result<Static, EvalError> {

@@ -13,13 +13,14 @@ impl ResultFilters {
 /// `None` if it is unknown, or if no stage removes spans.
 fn stages_filters(stages: &[CompiledStage]) -> Option<ResultFilters> {
     let mut result: Option<ResultFilters> = None;
+    let mut is_first = true;
     for stage in stages {
         match stage {
             CompiledStage::Spansets(spansets) => {
-                let mut next = spansets_filters(spansets)?;
                 // Earlier stages may already have removed spans.
-                next.all &= result.is_none();
-                result = Some(next);
+                result = spansets_filters(spansets)
+                    .map(|next| ResultFilters { all: next.all && is_first, ..next });
+                is_first = false;
             }
             CompiledStage::Scalar(CompiledScalarFilter { left, right, .. }) => {
                 if finds_spans(left) || finds_spans(right) {
@@ -35,6 +36,7 @@ fn stages_filters(stages: &[CompiledStage]) -> Option<ResultFilters> {
 fn spansets_filters(spansets: &SpansetPlan) -> Option<ResultFilters> {
     match spansets {
         SpansetPlan::Filter(filter) => Some(ResultFilters { filters: vec![*filter], all: true }),
+        SpansetPlan::AnySpan(_) | SpansetPlan::Except(_) => None,
         SpansetPlan::Both(left, right) | SpansetPlan::Either(left, right) => {
             let (left, right) = (spansets_filters(left)?, spansets_filters(right)?);
             let filters = [left.filters, right.filters].concat();

@@ -88,6 +88,17 @@ fn apply(
             let attributes = within.map(|set| set.attributes).unwrap_or_default();
             return Ok(non_empty(Spanset { spans, attributes }));
         }
+        SpansetPlan::AnySpan(filter) => {
+            let kept =
+                trace.has_match(*filter)?.then(|| within.unwrap_or_else(|| all_spans(trace)));
+            return Ok(Vec::from_iter(kept));
+        }
+        SpansetPlan::Except(inner) => {
+            let removed = union_spans(&apply(inner, within.clone(), trace)?);
+            let mut rest = within.unwrap_or_else(|| all_spans(trace));
+            rest.spans.retain(|span| removed.binary_search(span).is_err());
+            return Ok(non_empty(rest));
+        }
         SpansetPlan::Pipeline(inner) => {
             let within = within.unwrap_or_else(|| all_spans(trace));
             return run_stages(inner, vec![within], trace);

@@ -130,6 +130,11 @@ fn candidate_trace_rows(
     for trace in selected.whole.iter().chain(&selected.split) {
         index.add_rows(trace.ordinal, &mut rows);
     }
+    if selection.page.order.sorts_spans() {
+        // Every fragment is ranked, since another source may make its trace a candidate.
+        let fragments = selection.split.ids().iter().filter_map(|id| index.find(id));
+        fragments.for_each(|ordinal| index.add_rows(ordinal, &mut rows));
+    }
     Ok(selected.matches.is_none().then_some(rows))
 }
 

@@ -168,7 +168,7 @@ impl ShownFieldValues {
         unknown: &mut RowSet,
     ) -> Result<ShownFieldValues, BlockError> {
         let (name, on_span, on_resource) = match &shown.field {
-            FieldRef::Attribute { parent: true, .. } | FieldRef::Parent => {
+            FieldRef::Attribute { parent: true, .. } | FieldRef::AnySpan(_) | FieldRef::Parent => {
                 return Ok(ShownFieldValues::Nothing);
             }
             FieldRef::Attribute { scope: None, name, .. } => (name, true, true),

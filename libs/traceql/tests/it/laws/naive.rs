@@ -51,6 +51,7 @@ fn is_present(value: &&Static) -> bool {
 fn look_up(field: &FieldRef, view: EvalContext<'_>) -> Option<Static> {
     let value = match field {
         FieldRef::Parent => return None,
+        FieldRef::AnySpan(name) => return look_up(&FieldRef::attribute(None, name), view),
         FieldRef::Attribute { parent: true, scope, name } => {
             let (span, resource) =
                 view.span.parent.as_ref().map_or((None, None), |(span, resource)| {

@@ -77,6 +77,7 @@ pub(crate) fn wide_leaves() -> LeafStrategies {
         });
     let field = prop_oneof![
         4 => (scope, name.clone()).prop_map(|(scope, name)| FieldRef::attribute(scope, &name)),
+        1 => name.clone().prop_map(|name| FieldRef::AnySpan(name.into())),
         2 => intrinsic,
         1 => (parent_scope, name).prop_map(|(scope, name)| FieldRef::Attribute {
             parent: true,

@@ -1,0 +1,58 @@
+//! Ranks traces by the durations of the spans that may match, so that a search for the slowest spans
+//! decodes little more than the traces that it returns.
+
+use clew_block::{BlockError, RowSet};
+use clew_traceql::plan::Prefilter;
+
+use super::candidates::{CandidateTrace, TraceSelection};
+use super::index::RowIndex;
+use super::rows::{OrdinalSet, condition_rows};
+use crate::eval::pipeline::fragment_prefilter;
+
+/// The [span keys](super::candidates::SelectedTraces::span_keys) of `whole`, and of split traces.
+pub(super) fn best_span_keys(
+    index: &impl RowIndex,
+    selection: &TraceSelection,
+    whole: &[CandidateTrace],
+) -> Result<Vec<u64>, BlockError> {
+    // Another source may have the log record or the part that makes a span of a fragment match.
+    let can_rank_fragments = selection.logs.is_none() && !index.has_zipkin_spans();
+    let split = if can_rank_fragments { selection.split.ids() } else { &[] };
+    let fragments = split.iter().filter_map(|id| index.candidate(index.find(id)?));
+    let (mut keys, mut rows) = (vec![0; index.trace_count() as usize], RowSet::new());
+    for trace in whole.iter().copied().chain(fragments).filter(|trace| !trace.has_duplicates) {
+        if let Some(key) = keys.get_mut(trace.ordinal as usize) {
+            *key = u64::MAX;
+            index.add_rows(trace.ordinal, &mut rows);
+        }
+    }
+    if rows.is_empty() {
+        return Ok(Vec::new());
+    }
+    if let OrdinalSet::Some(passing) = condition_rows(index, &result_prefilter(selection))?.set {
+        rows.intersect(&passing);
+    }
+    let rows = rows.to_vec();
+    index.require(&rows);
+    if index.is_missing_index_parts() {
+        return Ok(Vec::new());
+    }
+    let columns = index.columns();
+    for (trace, nanos) in columns.traces(&rows).into_iter().zip(columns.durations(&rows)) {
+        if let Some(key) = keys.get_mut(trace as usize) {
+            *key = selection.page.order.key(nanos).min(*key);
+        }
+    }
+    Ok(keys)
+}
+
+/// A prefilter that every resulting span passes, even in a fragment.
+fn result_prefilter(selection: &TraceSelection) -> Prefilter {
+    let Some(pipeline) = &selection.pipeline else { return selection.fragment.clone() };
+    match pipeline.result_filters().0 {
+        [] => Prefilter::All,
+        filters => Prefilter::or(
+            filters.iter().map(|at| fragment_prefilter(&pipeline.filters()[*at].prefilter)),
+        ),
+    }
+}
