@@ -15,6 +15,7 @@ mod otlp;
 mod promql;
 mod rollup;
 mod rules;
+mod search_syntax;
 mod seeds;
 mod traceql;
 mod units;
@@ -44,6 +45,11 @@ pub static TARGETS: &[FuzzTarget] = &[
     target("import", import::check, import::seeds),
     target("log_entry", ingester::log_entry, seeds::log_entries),
     target("traceql", |data| traceql::check_text(&String::from_utf8_lossy(data)), seeds::traceql),
+    target(
+        "search_syntax",
+        |data| search_syntax::check_text(&String::from_utf8_lossy(data)),
+        || seeds::from_texts(&search_syntax::SEEDS),
+    ),
     target("promql", promql::check, promql::seeds),
     target("otlp_logs", logs::check, logs::seeds),
     target("zipkin_json", zipkin::check_json, zipkin::json_seeds),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::stats::{ExplainedQuery, QueryStats};
-use crate::{KeyValue, PartialNotice, Uint64};
+use crate::{ApiQuery, KeyValue, PartialNotice, Uint64};
 
 /// The traces that match a query.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -99,8 +99,63 @@ pub struct SearchErrorEvent {
     pub message: String,
 }
 
+/// Translate the search syntax to TraceQL
+///
+/// No spans are read. TraceQL is returned as it is, unchecked.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct TranslateQuery {
+    /// Words, phrases and conditions, such as `timeout service=cart -status=4xx`.
+    pub q: Option<String>,
+}
+
+impl ApiQuery for TranslateQuery {
+    const PATH: &str = "/api/search/translate";
+    type Response = TranslateResponse;
+}
+
+/// What a text in the search syntax means.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct TranslateResponse {
+    /// The whole text in TraceQL.
+    pub query: String,
+    /// The parts of the text that must all hold. Empty for TraceQL.
+    pub clauses: Vec<SearchClause>,
+    /// The stages after the clauses, from the `|` on, in TraceQL.
+    pub stages: String,
+    /// If the text is a single key, such as `service`: the field to group by or to select.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
+    /// Says what was left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct SearchClause {
+    /// As it was written.
+    pub text: String,
+    /// In TraceQL, as an operand of `&&`.
+    pub expression: String,
+    /// For `key=value`: its most likely reading.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub condition: Option<SearchCondition>,
+}
+
+/// The parts of a comparison in TraceQL.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct SearchCondition {
+    pub field: String,
+    pub operator: String,
+    pub value: String,
+}
+
 #[cfg(test)]
 pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
     api.body::<SearchResponse>();
     api.body::<SearchErrorEvent>();
+    api.query::<TranslateQuery>("translateSearch", "Search");
 }

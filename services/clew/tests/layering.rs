@@ -62,7 +62,7 @@ const LAYERS: [&[&str]; 13] = [
 const FEATURES: &str = "clew-test-features";
 
 /// Crates without clock, I/O or async runtime, and what they must not touch.
-const PURE: [&str; 20] = [
+const PURE: [&str; 21] = [
     "clew-usage",
     "clew-access",
     "clew-incident",

@@ -11,7 +11,9 @@ use clew_api::ApiQuery as _;
 use clew_api::changes::ChangesQuery;
 use clew_api::diagnose::DiagnoseQuery;
 use clew_api::errors::ErrorsQuery;
+use clew_api::search::TranslateQuery;
 use clew_api::services::{ScopesQuery, ServiceGraphQuery, ServiceHealthQuery, ServiceHistoryQuery};
+use clew_api::usage::UsageQuery;
 use tower::ServiceExt as _;
 use tower_http::compression::CompressionLayer;
 
@@ -19,7 +21,7 @@ use crate::http::body::receive_body;
 use crate::http::query::handle;
 use crate::state::QuerierState;
 use crate::tempo::grpc::StreamingService;
-use crate::{admin, export, mcp, prometheus, tempo, ui};
+use crate::{admin, export, incidents, mcp, prometheus, tempo, ui};
 
 pub(crate) type ApiRoute = Route<MethodRouter<Arc<QuerierState>>>;
 
@@ -34,10 +36,14 @@ fn http_routes() -> impl Iterator<Item = ApiRoute> {
         Route::new(ServiceHealthQuery::PATH, READ, any(handle::<ServiceHealthQuery>)),
         Route::new(ServiceHistoryQuery::PATH, READ, any(handle::<ServiceHistoryQuery>)),
         Route::new(ScopesQuery::PATH, READ, any(handle::<ScopesQuery>)),
+        Route::new(TranslateQuery::PATH, READ, any(handle::<TranslateQuery>)),
+        Route::new(UsageQuery::PATH, READ, any(handle::<UsageQuery>)),
         // Its tools only read.
         Route::new("/api/mcp", READ, any(mcp::respond)),
     ];
-    [own, admin::routes(), tempo::routes(), prometheus::routes()].into_iter().flatten()
+    [own, admin::routes(), incidents::routes(), tempo::routes(), prometheus::routes()]
+        .into_iter()
+        .flatten()
 }
 
 /// Paths of gRPC have no prefix, and its messages have their own compression.

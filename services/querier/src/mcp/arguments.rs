@@ -12,6 +12,8 @@ use serde_json::{Map, Value, json};
 use super::tokens::shorten_text;
 use super::tools::{ParameterType, ToolDefinition};
 use crate::http::error::ApiError;
+use crate::search_syntax::translate;
+use crate::state::QuerierState;
 
 /// Names that the HTTP API or other servers use, in lower case and without separators.
 const ALIASES: [(&str, &str); 10] = [
@@ -139,12 +141,21 @@ impl ToolArguments {
         ScopeQuery { environment, namespace }
     }
 
-    /// The TraceQL in `query`. A bare condition gets its braces.
+    /// Turns `query` into TraceQL: a bare condition gets its braces, and the search syntax is
+    /// translated.
+    pub(super) fn translate_query(mut self, api: &QuerierState) -> Result<Self, ApiError> {
+        if let Some(query) = self.values.get_mut("query") {
+            let text = query.trim();
+            let wrapped = format!("{{ {text} }}");
+            // A minus is a sign in TraceQL, but excludes in the search syntax.
+            let is_bare = !text.starts_with('-') && clew_traceql::parse(&wrapped).is_ok();
+            *query = if is_bare { wrapped } else { translate(api, text)?.query };
+        }
+        Ok(self)
+    }
+
     pub(super) fn query(&self) -> Option<String> {
-        let query = self.text("query")?.trim();
-        let wrapped = format!("{{ {query} }}");
-        let is_bare = !query.starts_with('{') && clew_traceql::parse(&wrapped).is_ok();
-        Some(if is_bare { wrapped } else { query.to_owned() })
+        self.text("query").map(str::to_owned)
     }
 
     pub(super) fn duration_nanos(&self, name: &str) -> Result<Option<u64>, ApiError> {

@@ -43,7 +43,8 @@ impl ToolCall {
         Ok(ToolCall {
             api: Arc::clone(api),
             tenants: request_tenants(&head.headers, &api.config)?,
-            arguments: ToolArguments::parse(tool, arguments, api.deps.clock.now_unix())?,
+            arguments: ToolArguments::parse(tool, arguments, api.deps.clock.now_unix())?
+                .translate_query(api)?,
             partial: PartialResponsePolicy::from_headers(&head.headers, &api.config)?,
             ui_url: ui_base_url(head, &api.config.slo.ui_url, &api.config.http_api_prefix),
         })
@@ -127,7 +128,7 @@ pub(super) fn incomplete_note(missing: &str) -> String {
     format!("The result is incomplete: {missing}")
 }
 
-pub(super) fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 

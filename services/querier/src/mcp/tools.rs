@@ -9,7 +9,9 @@ use serde_json::{Map, Value, json};
 use self::ParameterType::{Choice, Count, Flag, Text};
 use super::call::ToolCall;
 use super::report::ToolReport;
-use super::{attributes, incidents, metrics, outline, search, services, span, trace, trace_diff};
+use super::{
+    attributes, comparison, incidents, metrics, outline, search, services, span, trace, trace_diff,
+};
 use crate::http::error::ApiError;
 
 pub(super) struct ToolDefinition {
@@ -123,7 +125,28 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             BASELINE_END,
             OFFSET,
         ],
-        run: |call| incidents::diagnose(call).boxed(),
+        run: |call| comparison::diagnose(call).boxed(),
+    },
+    ToolDefinition {
+        name: "incidents",
+        description: "What is wrong now, and what went wrong earlier? Lists the incidents that \
+            Clew has noticed, open ones first. With an id, shows one with its causes, example \
+            spans, affected endpoints and timeline.",
+        parameters: &[
+            optional("id", Text, "The ID of an incident."),
+            optional("state", Choice(&["open", "ended", "accepted"]), "Default: all."),
+            SERVICE,
+            ENVIRONMENT,
+            NAMESPACE,
+            optional(
+                "start",
+                Text,
+                "A duration before now (2h), RFC 3339 or Unix time. Default: any age.",
+            ),
+            END,
+            OFFSET,
+        ],
+        run: |call| incidents::report_incidents(call).boxed(),
     },
     ToolDefinition {
         name: "error_groups",
@@ -141,7 +164,7 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             BASELINE_END,
             OFFSET,
         ],
-        run: |call| incidents::list_error_groups(call).boxed(),
+        run: |call| comparison::list_error_groups(call).boxed(),
     },
     ToolDefinition {
         name: "changes",
@@ -157,7 +180,7 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             BASELINE_END,
             OFFSET,
         ],
-        run: |call| incidents::list_changes(call).boxed(),
+        run: |call| comparison::list_changes(call).boxed(),
     },
     ToolDefinition {
         name: "service_health",
@@ -197,7 +220,7 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
         name: "search_traces",
         description: "Finds example traces, each with its first matching spans. Give either \
             service, operation, text, errors_only and min_duration, which one span must all \
-            match, or a TraceQL query. Do not count its results: use metrics for that.",
+            match, or a query. Do not count its results: use metrics for that.",
         parameters: &[
             SERVICE,
             optional("operation", Text, "The name of the span."),
@@ -211,7 +234,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             optional(
                 "query",
                 Text,
-                "TraceQL, such as { resource.service.name = \"cart\" && \
+                "Words and key=value, such as: timeout user.id=7 -service=web. Or \
+                 TraceQL, such as { resource.service.name = \"cart\" && \
                  span.http.response.status_code >= 500 } | select(span.url.path). Conditions use \
                  = != > < =~ && ||, on attributes and on name, status, kind and duration. \
                  { a } >> { b } finds b below a.",
@@ -311,5 +335,12 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             OFFSET,
         ],
         run: |call| trace_diff::compare_traces(call).boxed(),
+    },
+    ToolDefinition {
+        name: "usage",
+        description: "Who sends the most bytes, and whose instrumentation is broken? With the rule \
+            or remedy for each.",
+        parameters: &[SERVICE, ENVIRONMENT, NAMESPACE, START, END, OFFSET],
+        run: |call| super::usage::report_usage(call).boxed(),
     },
 ];

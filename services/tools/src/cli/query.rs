@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::{Args, value_parser};
-use clew_model::TraceId;
 
+use super::trace_reference::TraceReference;
 use super::{ApiArgs, ScopeArgs, TimeRangeArgs, duration, limit};
 
 const EXIT_CODES: &str = "Exit codes: 0 complete result, 1 failure, 2 invalid command line or \
@@ -14,15 +14,15 @@ const EXIT_CODES: &str = "Exit codes: 0 complete result, 1 failure, 2 invalid co
 #[derive(Debug, Args)]
 #[command(after_help = format!("Without a time range, all data is searched.\n\n{EXIT_CODES}"))]
 pub struct SearchArgs {
-    /// The TraceQL query, such as '{ status = error }'
-    #[arg(default_value = "{}")]
+    /// Words and conditions, such as 'timeout service=cart', or TraceQL, such as '{ status = error }'
+    #[arg(default_value = "{}", allow_hyphen_values = true, value_parser = search_text)]
     pub(crate) query: String,
     #[command(flatten)]
     pub(crate) scope: ScopeArgs,
     #[command(flatten)]
     pub(crate) range: TimeRangeArgs,
     /// What to sort traces by; default: start
-    #[arg(long, value_name = "FIELD", ignore_case = true, value_parser = ["start", "duration", "spans"])]
+    #[arg(long, value_name = "FIELD", ignore_case = true, value_parser = ["start", "duration", "spans", "span_duration"])]
     pub(crate) sort: Option<String>,
     /// The direction; default: desc
     #[arg(long, ignore_case = true, value_parser = ["asc", "desc"])]
@@ -49,13 +49,21 @@ pub struct SearchArgs {
     pub(crate) api: ApiArgs,
 }
 
+/// A query may start with a minus, but a mistyped option is no query.
+fn search_text(text: &str) -> Result<String, String> {
+    if text.starts_with("--") || text.starts_with('-') && text.len() <= 2 {
+        return Err("unexpected argument: there is no such option".to_owned());
+    }
+    Ok(text.to_owned())
+}
+
 /// Which trace to show.
 #[derive(Debug, Args)]
 #[command(after_help = EXIT_CODES)]
 pub struct TraceArgs {
-    /// The trace ID, in hexadecimal
-    #[arg(value_parser = trace_id)]
-    pub(crate) id: TraceId,
+    /// The trace ID in hexadecimal, or a link to the trace in the web UI
+    #[arg(value_name = "ID", value_parser = TraceReference::parse)]
+    pub(crate) reference: TraceReference,
     /// Maximum number of spans; those nearest to the root are shown
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = value_parser!(u32).range(1..=1_000_000))]
     pub(crate) limit: u32,
@@ -90,10 +98,4 @@ pub struct MetricsArgs {
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) api: ApiArgs,
-}
-
-/// Some systems print trace IDs as UUIDs, or with `0x`.
-fn trace_id(text: &str) -> Result<TraceId, String> {
-    let digits = text.trim().trim_start_matches("0x").replace('-', "");
-    TraceId::parse_padded(&digits).map_err(|error| error.to_string())
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use clew_api::ApiQuery;
+use clew_api::search::{TranslateQuery, TranslateResponse};
 use clew_runtime::Clock;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use reqwest::Method;
@@ -11,7 +13,7 @@ use serde_json::Value;
 use super::QueryCommandError;
 use crate::api_client::{ApiClient, unexpected_response};
 use crate::cli::ApiArgs;
-use crate::terminal::escape_lines;
+use crate::terminal::{escape_lines, print_note};
 
 /// Quick commands show no spinner, which would only flicker.
 const SPINNER_DELAY: Duration = Duration::from_millis(500);
@@ -49,6 +51,20 @@ impl<'a> QueryClient<'a> {
             409 => Err(QueryCommandError::Unsupported(escape_lines(&response.text()))),
             _ => Ok(self.client.decode(&response)?),
         }
+    }
+
+    /// A query in TraceQL. The server translates the search syntax, as it does for the web UI.
+    pub(super) async fn translate(&self, text: &str) -> Result<String, QueryCommandError> {
+        if text.trim().is_empty() || clew_search_syntax::is_traceql(text) {
+            return Ok(text.to_owned());
+        }
+        let parameters = [("q", Some(text.to_owned()))];
+        let TranslateResponse { query, note, .. } =
+            self.get(TranslateQuery::PATH, &parameters, "translating").await?;
+        if let Some(note) = note {
+            print_note(&escape_lines(&note));
+        }
+        Ok(query)
     }
 
     /// Runs until it is dropped, which clears the spinner. Draws only on a terminal.

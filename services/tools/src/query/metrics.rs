@@ -30,20 +30,20 @@ pub async fn run(
     metrics: MetricsArgs,
     out: &mut dyn Write,
 ) -> Result<ResultStatus, QueryCommandError> {
-    if is_metrics_query(&metrics.query) == Some(false) {
+    let clock = Clock::system();
+    let client = QueryClient::new(&metrics.api, clock.clone())?;
+    let query = client.translate(&metrics.query).await?;
+    if is_metrics_query(&query) == Some(false) {
         let message = "the query has no metrics function: add one, such as `| rate()`, or use \
                        `clew search`";
         return Err(QueryCommandError::Invalid(message.to_owned()));
     }
     let is_range = metrics.step.is_some();
-    let clock = Clock::system();
     let range = metrics.range.resolve(clock.now_unix(), QueryCommandError::Invalid)?.parameters();
-    let mut parameters =
-        vec![("q", Some(metrics.query.clone())), ("step", metrics.step.map(format_duration))];
+    let mut parameters = vec![("q", Some(query)), ("step", metrics.step.map(format_duration))];
     parameters.extend(range.iter().map(|(name, time)| (name.as_str(), Some(time.clone()))));
     parameters.extend(metrics.scope.parameters());
     let path = if is_range { "/api/metrics/query_range" } else { "/api/metrics/query" };
-    let client = QueryClient::new(&metrics.api, clock)?;
     let response: Value = client.get(path, &parameters, "computing").await?;
     let (table, partial) = if is_range {
         let MetricsRangeResponse { series, partial, .. } = read_as(&response)?;

@@ -23,17 +23,15 @@ pub async fn run(
     search: SearchArgs,
     out: &mut dyn Write,
 ) -> Result<ResultStatus, QueryCommandError> {
-    if is_metrics_query(&search.query) == Some(true) {
+    let clock = Clock::system();
+    let range = search.range.resolve(clock.now_unix(), QueryCommandError::Invalid)?.closed()?;
+    let client = QueryClient::new(&search.api, clock)?;
+    let query = client.translate(&search.query).await?;
+    if is_metrics_query(&query) == Some(true) {
         let message = "this is a metrics query, which returns series: use `clew metrics`";
         return Err(QueryCommandError::Invalid(message.to_owned()));
     }
-    let clock = Clock::system();
-    let range = search.range.resolve(clock.now_unix(), QueryCommandError::Invalid)?.closed()?;
-    let pages = SearchPages {
-        client: QueryClient::new(&search.api, clock)?,
-        search: &search,
-        range: range.parameters(),
-    };
+    let pages = SearchPages { client, query, search: &search, range: range.parameters() };
     let limit = if search.all { u64::MAX } else { search.limit };
     let mut printer = TracePrinter { out, json: search.json, count: 0 };
     let (mut cursor, mut missing) = (search.cursor.clone(), BTreeSet::new());
@@ -66,6 +64,8 @@ pub async fn run(
 /// Requests the pages of a search.
 struct SearchPages<'a> {
     client: QueryClient<'a>,
+    /// In TraceQL.
+    query: String,
     search: &'a SearchArgs,
     /// The parameters of the time range, which are the same for every page.
     range: Vec<(String, String)>,
@@ -106,7 +106,7 @@ impl SearchPages<'_> {
 
     fn common_parameters(&self) -> Vec<(&str, Option<String>)> {
         let search = self.search;
-        let query = if search.query.trim().is_empty() { "{}" } else { &search.query };
+        let query = if self.query.trim().is_empty() { "{}" } else { &self.query };
         let own =
             [("q", Some(query.to_owned())), ("spss", search.spss.map(|spans| spans.to_string()))];
         self.range

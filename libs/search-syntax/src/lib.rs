@@ -1,0 +1,96 @@
+//! The search syntax for those who do not write TraceQL: words, "phrases" and `key=value`, with `OR`,
+//! `NOT` and parentheses. `docs/reference/search-syntax.md` has the grammar.
+//!
+//! Pure: a text always has the same translation, whatever spans there are.
+
+mod comparison;
+mod keys;
+mod lexer;
+mod parser;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+// The fuzz target, which the tests include, uses this name.
+#[cfg(test)]
+extern crate self as clew_search_syntax;
+
+use clew_traceql::{ParseError, QUERY_BYTES_MAX};
+
+pub use self::comparison::Condition;
+pub use self::keys::{AttributeReach, field_of_key};
+use self::writer::FilterWriter;
+
+/// What a text means in TraceQL.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Translation {
+    pub query: String,
+    /// The parts that must all hold. Empty if the text is TraceQL.
+    pub clauses: Vec<Clause>,
+    /// The end of `query`, from the `|` after the clauses on.
+    pub stages: String,
+    /// Says what was left out.
+    pub note: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Clause {
+    /// As it was written.
+    pub text: String,
+    /// In TraceQL, as an operand of `&&`.
+    pub expression: String,
+    /// For `key=value`: its most likely reading.
+    pub condition: Option<Condition>,
+}
+
+/// Whether a text is meant as TraceQL, though it may be invalid. Pasted JSON is not.
+pub fn is_traceql(text: &str) -> bool {
+    let (before, start) = lexer::split_while(text, |c| {
+        c.is_whitespace() || c.is_ascii_digit() || "(.*/+-".contains(c)
+    });
+    let is_operand = before.trim_end().chars().next_back().is_none_or(|last| last == '(');
+    let is_json = |inside: &str| {
+        lexer::split_quoted(inside.trim_start())
+            .is_some_and(|(_, rest)| rest.trim_start().starts_with(':'))
+    };
+    match start.strip_prefix('{').filter(|_| is_operand) {
+        Some(inside) => !is_json(inside),
+        None => clew_traceql::parse(text).is_ok(),
+    }
+}
+
+/// Translates a text to a valid query. [TraceQL](is_traceql) is returned as it is, unchecked.
+///
+/// # Errors
+/// [`ParseError`] with a position in `text`, if it is malformed or exceeds a limit.
+pub fn translate(text: &str, reach: AttributeReach) -> Result<Translation, ParseError> {
+    if is_traceql(text) {
+        return Ok(Translation { query: text.to_owned(), ..Translation::default() });
+    }
+    if text.len() > QUERY_BYTES_MAX {
+        let message = format!("query is longer than {QUERY_BYTES_MAX} bytes: {}", text.len());
+        return Err(ParseError::at(text, 0, message));
+    }
+    let (tokens, stages_start) = lexer::tokenize(text);
+    let nodes = parser::parse(text, &tokens)?;
+    let writer = FilterWriter::new(text, &tokens, reach);
+    let (starts, clauses): (Vec<usize>, Vec<Clause>) = writer.clauses(&nodes).into_iter().unzip();
+    let stages = keys::resolve_stage_keys(text[stages_start..].trim_end(), reach);
+    // Where each part starts in the query, in characters, and in the text.
+    let (mut query, mut length, mut origins) = (String::new(), 0, Vec::new());
+    let mut append = |part: String, origin: usize| {
+        origins.push((length, origin));
+        length += part.chars().count();
+        query.push_str(&part);
+    };
+    append("{".to_owned(), 0);
+    for (at, (clause, start)) in clauses.iter().zip(starts).enumerate() {
+        append(format!("{} {} ", if at == 0 { "" } else { "&&" }, clause.expression), start);
+    }
+    append(format!("}} {stages}").trim_end().to_owned(), stages_start);
+    if let Err(ParseError { line, col, message }) = clew_traceql::parse(&query) {
+        let part = origins.iter().rfind(|(start, _)| line > 1 || *start < col);
+        return Err(ParseError::at(text, part.map_or(0, |(_, origin)| *origin), message));
+    }
+    Ok(Translation { query, clauses, stages, note: writer.note() })
+}

@@ -1,0 +1,138 @@
+//! From tokens to a tree. `NOT` binds most tightly, then `OR`, then `AND`.
+
+use std::ops::Range;
+
+use clew_traceql::ParseError;
+
+use crate::lexer::{Term, Token, TokenKind};
+
+/// The deepest nesting of parentheses and negations. Each level takes up to three in TraceQL.
+const DEPTH_MAX: usize = 32;
+
+/// The most values in all comparisons.
+const VALUES_MAX: usize = 1024;
+
+pub(crate) struct Node<'a> {
+    pub(crate) kind: NodeKind<'a>,
+    pub(crate) range: Range<usize>,
+}
+
+pub(crate) enum NodeKind<'a> {
+    Term(&'a Term<'a>),
+    Not(Box<Node<'a>>),
+    All(Vec<Node<'a>>),
+    Any(Vec<Node<'a>>),
+}
+
+/// The clauses of the text.
+pub(crate) fn parse<'a>(
+    text: &'a str,
+    tokens: &'a [Token<'a>],
+) -> Result<Vec<Node<'a>>, ParseError> {
+    let mut values = 0;
+    for Token { kind, range } in tokens {
+        let TokenKind::Term(Term::Comparison(comparison)) = kind else { continue };
+        values += comparison.values.len();
+        if values > VALUES_MAX {
+            return Err(ParseError::at(
+                text,
+                range.start,
+                format!("more than {VALUES_MAX} conditions"),
+            ));
+        }
+    }
+    let may_be_message =
+        tokens.iter().any(|token| matches!(token.kind, TokenKind::Term(Term::Word(_))));
+    Parser { text, tokens, may_be_message }.parse_all(0)
+}
+
+struct Parser<'a> {
+    text: &'a str,
+    /// Those that have not been read.
+    tokens: &'a [Token<'a>],
+    /// A pasted message may have stray operators and parentheses.
+    may_be_message: bool,
+}
+
+impl<'a> Parser<'a> {
+    fn eat(&mut self, kind: &TokenKind<'a>) -> Option<&'a Token<'a>> {
+        let (first, rest) = self.tokens.split_first().filter(|(first, _)| first.kind == *kind)?;
+        self.tokens = rest;
+        Some(first)
+    }
+
+    /// Refuses a stray token, unless it may be a part of a message.
+    fn check_stray(&self, token: &Token<'_>, problem: &str) -> Result<(), ParseError> {
+        if self.may_be_message {
+            return Ok(());
+        }
+        let message = format!("`{}` {problem}", &self.text[token.range.clone()]);
+        Err(ParseError::at(self.text, token.range.start, message))
+    }
+
+    fn parse_all(&mut self, depth: usize) -> Result<Vec<Node<'a>>, ParseError> {
+        let mut nodes = Vec::new();
+        while let Some((token, rest)) = self.tokens.split_first() {
+            let has_right_side = rest.first().is_some_and(|next| next.kind != TokenKind::Close);
+            match token.kind {
+                TokenKind::Close if depth > 0 => break,
+                TokenKind::Close => self.check_stray(token, "has no `(`")?,
+                TokenKind::And if !nodes.is_empty() && has_right_side => {}
+                TokenKind::And | TokenKind::Or => {
+                    self.check_stray(token, "needs a condition on each side")?
+                }
+                TokenKind::Open | TokenKind::Not | TokenKind::Term(_) => {
+                    nodes.extend(self.parse_any(depth)?);
+                    continue;
+                }
+            }
+            self.tokens = rest;
+        }
+        Ok(nodes)
+    }
+
+    fn parse_any(&mut self, depth: usize) -> Result<Option<Node<'a>>, ParseError> {
+        let mut nodes = Vec::from_iter(self.parse_operand(depth)?);
+        while let Some(operator) = self.eat(&TokenKind::Or) {
+            match self.parse_operand(depth)? {
+                Some(node) => nodes.push(node),
+                None => self.check_stray(operator, "needs a condition on each side")?,
+            }
+        }
+        let [first, .., last] = &nodes[..] else { return Ok(nodes.pop()) };
+        let range = first.range.start..last.range.end;
+        Ok(Some(Node { kind: NodeKind::Any(nodes), range }))
+    }
+
+    fn parse_operand(&mut self, depth: usize) -> Result<Option<Node<'a>>, ParseError> {
+        let Some((token, rest)) = self.tokens.split_first() else { return Ok(None) };
+        let start = token.range.start;
+        if depth > DEPTH_MAX {
+            let message = format!("query is nested deeper than {DEPTH_MAX} levels");
+            return Err(ParseError::at(self.text, start, message));
+        }
+        if matches!(token.kind, TokenKind::Close | TokenKind::And | TokenKind::Or) {
+            return Ok(None);
+        }
+        self.tokens = rest;
+        let found = match &token.kind {
+            TokenKind::Term(term) => Some((token.range.end, NodeKind::Term(term))),
+            TokenKind::Not => self
+                .parse_operand(depth + 1)?
+                .map(|inner| (inner.range.end, NodeKind::Not(Box::new(inner)))),
+            _ => {
+                let (nodes, close) = (self.parse_all(depth + 1)?, self.eat(&TokenKind::Close));
+                if close.is_none() {
+                    self.check_stray(token, "is not closed")?;
+                }
+                let end =
+                    nodes.last().map(|last| close.map_or(last.range.end, |close| close.range.end));
+                end.map(|end| (end, NodeKind::All(nodes)))
+            }
+        };
+        if found.is_none() {
+            self.check_stray(token, "needs a condition after it")?;
+        }
+        Ok(found.map(|(end, kind)| Node { kind, range: start..end }))
+    }
+}

@@ -1,0 +1,166 @@
+//! Writes the tree as conditions of a TraceQL filter.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use clew_traceql::conditions::{all_of, any_of};
+use clew_traceql::{PATTERNS_MAX, Static};
+
+use crate::Clause;
+use crate::comparison::{Condition, is_number, write_reading};
+use crate::keys::AttributeReach;
+use crate::lexer::{Term, Token, TokenKind, trim_punctuation};
+use crate::parser::{Node, NodeKind};
+
+/// Of a long message, only this many words are searched for. That leaves room for other patterns.
+const WORDS_MAX: usize = PATTERNS_MAX / 2;
+
+/// This many characters always fit into a phrase of TraceQL.
+const PHRASE_CHARACTERS_MAX: usize = 500;
+
+pub(crate) struct FilterWriter<'a> {
+    text: &'a str,
+    reach: AttributeReach,
+    has_words: bool,
+    /// The distinct words, the longest first.
+    words: Vec<&'a str>,
+    has_long_phrase: bool,
+}
+
+impl<'a> FilterWriter<'a> {
+    pub(crate) fn new(text: &'a str, tokens: &'a [Token<'a>], reach: AttributeReach) -> Self {
+        let has_words =
+            tokens.iter().any(|token| matches!(token.kind, TokenKind::Term(Term::Word(_))));
+        let mut writer =
+            FilterWriter { text, reach, has_words, words: Vec::new(), has_long_phrase: false };
+        for token in tokens {
+            let TokenKind::Term(term) = &token.kind else { continue };
+            let word = writer.as_word(term, &token.range);
+            let phrase = if let Term::Phrase(phrase) = term { Some(phrase.as_str()) } else { word };
+            writer.has_long_phrase |=
+                phrase.is_some_and(|text| text.chars().count() > PHRASE_CHARACTERS_MAX);
+            writer.words.extend(word);
+        }
+        writer.words.sort_unstable_by_key(|word| (Reverse(word.len()), *word));
+        writer.words.dedup();
+        writer
+    }
+
+    pub(crate) fn note(&self) -> Option<String> {
+        if self.words.len() > WORDS_MAX {
+            return Some(format!(
+                "Searched for the {WORDS_MAX} longest of {} words.",
+                self.words.len()
+            ));
+        }
+        self.has_long_phrase.then(|| {
+            format!("Searched for the first {PHRASE_CHARACTERS_MAX} characters of a phrase.")
+        })
+    }
+
+    /// The distinct clauses, each with its offset in the text.
+    pub(crate) fn clauses(&self, nodes: &[Node<'a>]) -> Vec<(usize, Clause)> {
+        // A condition on its own selects the spans that have the attribute.
+        let reach = if nodes.len() > 1 { self.reach } else { AttributeReach::Span };
+        let mut seen = BTreeSet::new();
+        let clause = |node: &Node<'a>| {
+            let expression = self.write(node, reach).filter(|new| seen.insert(new.clone()))?;
+            let text = self.text[node.range.clone()].to_owned();
+            Some((
+                node.range.start,
+                Clause { text, expression, condition: self.condition(node, reach) },
+            ))
+        };
+        nodes.iter().filter_map(clause).collect()
+    }
+
+    /// The text of a term that is, or may be, a word of a message.
+    fn as_word(&self, term: &Term<'a>, range: &Range<usize>) -> Option<&'a str> {
+        match term {
+            Term::Word(word) => Some(word),
+            Term::Comparison(comparison) if comparison.may_be_text(self.has_words) => {
+                Some(trim_punctuation(&self.text[range.clone()])).filter(|word| !word.is_empty())
+            }
+            Term::Comparison(_) | Term::Phrase(_) => None,
+        }
+    }
+
+    fn condition(&self, node: &Node<'a>, reach: AttributeReach) -> Option<Condition> {
+        match &node.kind {
+            NodeKind::Term(Term::Comparison(comparison)) if comparison.values.len() == 1 => {
+                let [only] =
+                    <[_; 1]>::try_from(comparison.readings(reach).into_iter().next()?).ok()?;
+                Some(only)
+            }
+            NodeKind::Not(inner) => {
+                let excluded =
+                    self.condition(inner, self.reach).filter(|inner| inner.operator == "=")?;
+                Some(Condition { operator: "!=", ..excluded })
+            }
+            _ => None,
+        }
+    }
+
+    /// An operand of `&&`, or `None` if all words of the node are left out.
+    fn write(&self, node: &Node<'a>, reach: AttributeReach) -> Option<String> {
+        let write_each = |nodes: &[Node<'a>], reach| {
+            Some(Vec::from_iter(nodes.iter().filter_map(|node| self.write(node, reach))))
+                .filter(|all| !all.is_empty())
+        };
+        match &node.kind {
+            NodeKind::Term(term) => self.alternatives(term, &node.range, reach).map(any_of),
+            NodeKind::Any(nodes) => write_each(nodes, reach).map(any_of),
+            NodeKind::All(nodes) => {
+                write_each(nodes, if nodes.len() > 1 { self.reach } else { reach }).map(all_of)
+            }
+            NodeKind::Not(inner) => {
+                let operand = self.write(inner, self.reach)?;
+                // The alternatives of these are in parentheses already.
+                let is_text = matches!(inner.kind, NodeKind::Term(Term::Word(_) | Term::Phrase(_)));
+                Some(if is_text { format!("!{operand}") } else { format!("!({operand})") })
+            }
+        }
+    }
+
+    fn alternatives(
+        &self,
+        term: &Term<'a>,
+        range: &Range<usize>,
+        reach: AttributeReach,
+    ) -> Option<Vec<String>> {
+        let word = self.as_word(term, range);
+        if word.is_some_and(|word| self.words.iter().take(WORDS_MAX).all(|kept| *kept != word)) {
+            return None;
+        }
+        Some(match term {
+            Term::Phrase(text) => vec![phrase(text)],
+            Term::Word(word) => self.word_alternatives(word),
+            Term::Comparison(comparison) => comparison
+                .readings(reach)
+                .iter()
+                .map(write_reading)
+                .chain(word.map(phrase))
+                .collect(),
+        })
+    }
+
+    /// A word may also be an ID or a number.
+    fn word_alternatives(&self, word: &str) -> Vec<String> {
+        let text = phrase(word);
+        let is_id = |digits| {
+            (14..=digits).contains(&word.len()) && word.bytes().all(|byte| byte.is_ascii_hexdigit())
+        };
+        let mut all = Vec::from_iter(is_id(16).then(|| format!("span:id = {text}")));
+        all.extend(is_id(32).then(|| format!("trace:id = {text}")));
+        all.extend(is_number(word).then(|| format!(".* = {word}")));
+        // As a substring, a short number is in nearly every address and name of a pod.
+        let is_whole_value = is_number(word) && word.len() < 4 && self.words.len() == 1;
+        all.push(if is_whole_value { format!(".* = {text}") } else { text });
+        all
+    }
+}
+
+fn phrase(text: &str) -> String {
+    Static::string(&String::from_iter(text.chars().take(PHRASE_CHARACTERS_MAX))).to_string()
+}
