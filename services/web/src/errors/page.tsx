@@ -1,7 +1,7 @@
 // Failures, grouped by where they began; new and rising groups first.
-import { useMemo } from 'preact/hooks';
-import { Chart } from '../chart/chart.tsx';
+import { ChartOptions } from '../chart/options.tsx';
 import { Spark } from '../chart/spark.tsx';
+import { completeValues } from '../chart/steps.ts';
 import type { ErrorGroupSummary, ErrorsResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, href, place } from '../route.ts';
@@ -9,26 +9,20 @@ import { environmentOf, scopeOf } from '../scope.ts';
 import { Badge, Card, Fact, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
-import { duration, short } from '../time.ts';
+import { short } from '../time.ts';
 import { LogsButton } from '../trace/logs-button.tsx';
 import { Since } from '../when.tsx';
-import { isGrowing, loadErrorGroups, TREND_TONES, titleOf } from './groups.ts';
-
-const GROUPS_MAX = 200;
+import { Affected } from './affected.tsx';
+import { FailureChart } from './chart.tsx';
+import { filterInAddress, isGrowing, loadErrorGroups, TREND_TONES, titleOf } from './groups.ts';
 
 const count = (value: number) => value.toLocaleString('en');
 
 export function ErrorsPage() {
-  const { query } = place.value;
   const range = useRange();
-  const [service, peer, q] = ['service', 'peer', 'q'].map(name => query.get(name));
-  const load = useLoad(JSON.stringify([service, peer, q, range]), signal =>
-    loadErrorGroups(
-      { ...(service && { service }), ...(peer && { peer }), ...(q && { q }), limit: GROUPS_MAX },
-      range,
-      signal,
-    ),
-  );
+  const filter = filterInAddress();
+  const { service, peer, q } = filter;
+  const load = useLoad(JSON.stringify([filter, range]), signal => loadErrorGroups(filter, range, signal));
   const subtitle = (
     <>
       Failures {service && <>of {<b>{service}</b>} </>}
@@ -44,6 +38,7 @@ export function ErrorsPage() {
             Show all errors
           </button>
         )}
+        <ChartOptions />
       </PageHeader>
       {load.error && <Failure error={load.error} />}
       <Lacking of={load.value} />
@@ -55,7 +50,15 @@ export function ErrorsPage() {
       )}
       {load.value?.groups.length === 0 && (
         <Card>
-          <Empty title={load.value.suggestion ? 'No spans' : 'No errors in this time range'}>
+          <Empty
+            title={
+              load.value.suggestion
+                ? 'No spans'
+                : load.value.status
+                  ? 'No errors in the data that is left'
+                  : 'No errors in this time range'
+            }
+          >
             <p class="faint">{load.value.suggestion ?? 'Spans count here if their status is error.'}</p>
           </Empty>
         </Card>
@@ -75,11 +78,6 @@ function Groups({ found }: { found: ErrorsResponse }) {
     return words.every(word => text.includes(word));
   });
   const withTrend = (trend: string) => groups.filter(group => group.trend === trend).length;
-  const sums = useMemo(
-    () =>
-      groups[0]?.series.map((_, at) => groups.reduce((sum, { series }) => sum + (series[at] ?? 0), 0)) ?? [],
-    [groups],
-  );
   const search = (
     <input
       type="search"
@@ -98,7 +96,7 @@ function Groups({ found }: { found: ErrorsResponse }) {
           <Stat label="New" value={withTrend('new')} tone={withTrend('new') ? 'bad' : 'neutral'} />
           <Stat label="Rising" value={withTrend('rising')} tone={withTrend('rising') ? 'warn' : 'neutral'} />
         </div>
-        <FailureChart found={found} series={sums} height={130} />
+        <FailureChart found={found} height={130} />
       </Card>
       <Card
         title="Error groups"
@@ -110,7 +108,7 @@ function Groups({ found }: { found: ErrorsResponse }) {
         <ul class="item-list">
           {shown.map(group => (
             <li key={group.id}>
-              <GroupSummary group={group} isOpen={query.get('group') === group.id} />
+              <GroupSummary group={group} found={found} isOpen={query.get('group') === group.id} />
               {query.get('group') === group.id && <GroupDetails group={group} found={found} />}
             </li>
           ))}
@@ -120,7 +118,8 @@ function Groups({ found }: { found: ErrorsResponse }) {
   );
 }
 
-export function GroupSummary({ group, isOpen }: { group: ErrorGroupSummary; isOpen: boolean }) {
+export function GroupSummary(props: { group: ErrorGroupSummary; found: ErrorsResponse; isOpen: boolean }) {
+  const { group, found, isOpen } = props;
   const { id, service, operation, peer, exception_type: type, message, trend, series } = group;
   return (
     <button
@@ -146,7 +145,7 @@ export function GroupSummary({ group, isOpen }: { group: ErrorGroupSummary; isOp
         </span>
       </span>
       <span class={isGrowing(group) ? 'item-spark wide bad' : 'item-spark wide'}>
-        <Spark values={series} title="Failures over time" />
+        <Spark values={completeValues(series, found.start, found.step_seconds)} title="Failures over time" />
       </span>
       <b class="item-figure" title={`${count(group.count)} failures`}>
         {short(group.count)}
@@ -156,7 +155,7 @@ export function GroupSummary({ group, isOpen }: { group: ErrorGroupSummary; isOp
 }
 
 export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found: ErrorsResponse }) {
-  const { service, peer, series, versions, entry_points: entryPoints, examples } = group;
+  const { service, peer, versions, entry_points: entryPoints, examples } = group;
   const [example, ...others] = examples.map(({ trace_id: id, span_id: span }) => ({
     id,
     link: href(`trace/${id}`, { span }),
@@ -185,7 +184,7 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
         />
       </div>
       {text && <pre>{[text, ...group.frames].join('\n  at ')}</pre>}
-      <FailureChart found={found} series={series} height={170} />
+      <FailureChart found={found} group={group} height={170} />
       <dl class="fact-list">
         <Fact label="Where">
           <ServiceName name={service} scope={group} /> {group.operation}
@@ -235,34 +234,7 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
           </Fact>
         )}
       </dl>
+      <Affected query={group.query} range={{ from: Date.parse(found.start), to: Date.parse(found.end) }} />
     </div>
-  );
-}
-
-function FailureChart({
-  found,
-  series,
-  height,
-}: {
-  found: ErrorsResponse;
-  series: number[];
-  height: number;
-}) {
-  const { times, lines } = useMemo(
-    () => ({
-      times: series.map((_, at) => Date.parse(found.start) / 1e3 + at * found.step_seconds),
-      lines: [{ name: 'Failures', colour: 'var(--bad)', values: series, filled: true }],
-    }),
-    [series],
-  );
-  return (
-    <Chart
-      title={`Failures per ${found.step_seconds === 60 ? 'minute' : duration(found.step_seconds * 1e9)}`}
-      times={times}
-      lines={lines}
-      show={short}
-      least={4}
-      height={height}
-    />
   );
 }

@@ -1,11 +1,14 @@
 // The result of a metrics query: a chart with exemplars, and a table with the values of the whole range.
 import { useMemo } from 'preact/hooks';
 import { Chart } from '../chart/chart.tsx';
+import { ChartOptions, useEarlier } from '../chart/options.tsx';
+import { countComplete } from '../chart/steps.ts';
 import { place, setRange } from '../route.ts';
 import { dark } from '../settings.ts';
 import { Card, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { onAnySpan } from '../traceql/keys.ts';
 import type { Cached } from './cache.ts';
 import { type Drawing, drawingOf } from './drawing.ts';
 import { FieldPicker, useFields } from './field-picker.tsx';
@@ -13,7 +16,7 @@ import { commonFields, titleOf } from './fields.ts';
 import { timeRangeOf } from './heat.ts';
 import { Heatmap } from './heatmap.tsx';
 import { exactCount } from './metrics.ts';
-import { type MetricsResult, TOP_SERIES, VALUE } from './series.ts';
+import { loadSteps, type MetricsResult, TOP_SERIES, VALUE } from './series.ts';
 import { SeriesTable, type TracesLink } from './series-table.tsx';
 
 const HEIGHT = 260;
@@ -36,21 +39,39 @@ export function Charts({ title, emptyTitle, metrics, by, onGroup, tracesLink }: 
   const column =
     result?.columns.find(each => each === parameters.get('column')) ?? result?.columns.at(-1) ?? VALUE;
   const only = parameters.get('series');
+  const earlier = useEarlier(result?.series.length ? result : undefined, ({ range }) => range, loadSteps);
   const drawing = useMemo(
-    () => result && drawingOf(result, column, only, dark.value),
-    [result, column, only, dark.value],
+    () => result && drawingOf(result, column, only, dark.value, earlier.value?.groups),
+    [result, column, only, dark.value, earlier.value],
   );
   const isTableOnly = result !== undefined && result.groups.length > 0 && result.series.length === 0;
+  const lacksValues = result?.groups.some(
+    ({ labels }) => labels.length < by.length || labels[0]?.value?.stringValue === 'nil',
+  );
   const stale = isStale ? 'search-stale' : '';
   return (
     <>
       {isTableOnly ? (
         <Lacking of={result} />
       ) : (
-        <Card title={title} hint={result && drawing && hintOf(result, drawing, column)}>
+        <Card
+          title={title}
+          hint={result && drawing && hintOf(result, drawing, column)}
+          actions={drawing && 'lines' in drawing && <ChartOptions />}
+        >
           <Grouping by={by} onGroup={onGroup} />
+          {lacksValues && by.some(field => onAnySpan(field) !== field) && (
+            <p class="toolbar faint">
+              Some spans do not have this attribute.
+              <button type="button" class="small" onClick={() => onGroup(by.map(onAnySpan))}>
+                Take it from their traces
+              </button>
+            </p>
+          )}
           {error && <Failure error={error} />}
           <Lacking of={result} />
+          {earlier.error && <Failure error={earlier.error} />}
+          <Lacking of={earlier.value} />
           {result?.isTruncated && (
             <output class="notice">
               There are too many series, so these are only the {TOP_SERIES} highest.
@@ -72,6 +93,7 @@ export function Charts({ title, emptyTitle, metrics, by, onGroup, tracesLink }: 
                 <Chart
                   times={drawing.times}
                   lines={drawing.lines}
+                  complete={countComplete(drawing.times, 0, result.now)}
                   exemplars={drawing.exemplars}
                   show={drawing.show}
                   height={HEIGHT}

@@ -1,19 +1,18 @@
 // The most frequent values of fields among the matching spans, with their counts, to filter and group by.
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { textOf } from '../api.ts';
 import { change } from '../route.ts';
 import { Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import type { Span } from '../time.ts';
-import { type Condition, isSameCondition, labelCondition, narrow } from '../traceql/conditions.ts';
+import { type Condition, isSameCondition, narrow } from '../traceql/conditions.ts';
 import { quote } from '../traceql/syntax.ts';
 import { useCached } from './cache.ts';
 import { FieldPicker, useFields } from './field-picker.tsx';
 import { commonFields, fieldsParameter, titleOf } from './fields.ts';
 import { type Box, durationsOf } from './heat.ts';
-import { addConditions, conditionsIn, parseInput, removeCondition } from './input.ts';
-import { exactCount, incompleteOf, queryInstant, unweighted } from './metrics.ts';
+import { addConditions, conditionsIn, removeCondition, type SpanSelection, selectionQuery } from './input.ts';
+import { exactCount, incompleteOf, queryInstant, unweighted, valueCounts } from './metrics.ts';
 
 const PHONE = matchMedia('(max-width: 800px)');
 const DURATIONS = ['10ms', '100ms', '1s', '5s'];
@@ -22,10 +21,10 @@ const VALUES_SHOWN = 7;
 const VALUES_MAX = 50;
 
 interface Props {
-  selection: string;
+  selection: SpanSelection;
   range: Span;
   box: Box | undefined;
-  onChange: (selection: string) => void;
+  onChange: (selection: SpanSelection) => void;
   onGroup: (field: string) => void;
 }
 
@@ -120,14 +119,7 @@ async function countValues(query: string, field: string, range: Span, abort: Abo
   // One more for the spans without the field, and one to see whether there are more.
   const stages = `count_over_time() by (${field}) | topk(${VALUES_MAX + 2})`;
   const response = await queryInstant(unweighted(query, stages), range, abort);
-  const values = response.series
-    .map(({ labels: [label], value }) => ({
-      text: textOf(label?.value),
-      condition: labelCondition(field, label?.value),
-      count: Number(value ?? 0),
-    }))
-    .filter(({ condition, count }) => condition.value !== 'nil' && count > 0)
-    .sort((a, b) => b.count - a.count || a.text.localeCompare(b.text));
+  const values = valueCounts(response, field);
   return {
     values: values.slice(0, VALUES_MAX),
     hasMore: values.length > VALUES_MAX,
@@ -141,7 +133,7 @@ function Values({ field, selection, range, box, onChange }: Props & { field: str
   const own = conditionsIn(selection).filter(each => each.field === field && /^!?=$/.test(each.operator));
   // Without the conditions on this field, so that its other values can still be chosen.
   const query = narrow(
-    parseInput(own.reduce(removeCondition, selection)).query,
+    selectionQuery(own.reduce(removeCondition, selection)),
     ...(box ? durationsOf(box) : []),
     ...(part.value
       ? [`${field} =~ ${quote(`(?i).*${part.value.replace(/[\\^$.|?*+()[\]{}]/g, '\\$&')}.*`)}`]

@@ -3,7 +3,7 @@ import { useId } from 'preact/hooks';
 import { useLoad } from '../load.ts';
 import { tenant } from '../route.ts';
 import { fields } from '../traceql/complete.ts';
-import { fieldsOfKey } from '../traceql/keys.ts';
+import { fieldOfKey } from '../traceql/keys.ts';
 
 /** The fields of the tenant's spans, once they are known. */
 export function useFields(): string[] | undefined {
@@ -13,19 +13,23 @@ export function useFields(): string[] | undefined {
 export function FieldPicker({ label, onPick }: { label: string; onPick: (field: string) => void }) {
   const known = useFields() ?? [];
   const list = useId();
-  const pick = ({ currentTarget: input }: { currentTarget: HTMLInputElement }) => {
+  const pick = async ({ currentTarget: input }: { currentTarget: HTMLInputElement }) => {
     const typed = input.value.trim();
     input.value = '';
     if (!typed) return;
     const candidates = [typed, `span.${typed}`, `resource.${typed}`, `event.${typed}`];
-    onPick(candidates.find(field => known.includes(field)) ?? fieldsOfKey(typed)[0] ?? typed);
+    const found = candidates.find(field => known.includes(field));
+    if (found && found !== `span.${typed}`) return onPick(found);
+    // The server knows which attributes describe a whole request, and so may be on another span.
+    const meant = await fieldOfKey(typed);
+    onPick(meant.startsWith('any.') ? meant : (found ?? meant));
   };
   return (
     <>
       <input class="field-picker" list={list} aria-label={label} placeholder={`${label}…`} onChange={pick} />
       <datalist id={list}>
         {known.map(field => (
-          <option key={field} value={field} />
+          <option key={field} value={field.replace(/^span\.(?=\w+[._][\w.]+$)/, '')} />
         ))}
       </datalist>
     </>

@@ -31,8 +31,8 @@ export function commonFields(known: string[] | undefined): string[] {
 }
 
 /** The fields in a parameter of the address, which separates them by commas. */
-export function fieldsParameter(name: string): string[] {
-  return nestedTokens(place.value.query.get(name) ?? '')
+export function fieldsParameter(name: string, fallback: string[] = []): string[] {
+  return nestedTokens(place.value.query.get(name) ?? fallback.join())
     .filter(({ kind }) => kind === 'name')
     .map(({ text }) => text);
 }

@@ -1,9 +1,10 @@
 // Requests for metrics, and the text of their values.
 
-import { type Incomplete, json, type KeyValue, seconds } from '../api.ts';
+import { type Incomplete, json, type KeyValue, seconds, textOf } from '../api.ts';
 import type { MetricsInstantResponse, MetricsRangeResponse } from '../generated/api.ts';
 import { scopeQuery } from '../scope.ts';
 import { bytes, duration, percent, type Span, short } from '../time.ts';
+import { type Condition, labelCondition } from '../traceql/conditions.ts';
 import type { Unit } from '../traceql/metrics.ts';
 import { pipe, splitHints } from '../traceql/syntax.ts';
 
@@ -35,6 +36,24 @@ export function incompleteOf(...responses: Incomplete[]): Incomplete {
 }
 
 export const labelOf = (labels: KeyValue[], key: string) => labels.find(label => label.key === key)?.value;
+
+export interface ValueCount {
+  text: string;
+  condition: Condition;
+  count: number;
+}
+
+/** The values in a count by one field, the most frequent first. */
+export function valueCounts(response: MetricsInstantResponse, field: string): ValueCount[] {
+  return response.series
+    .map(({ labels: [label], value }) => ({
+      text: textOf(label?.value),
+      condition: labelCondition(field, label?.value),
+      count: Number(value ?? 0),
+    }))
+    .filter(({ condition, count }) => condition.value !== 'nil' && count > 0)
+    .sort((a, b) => b.count - a.count || a.text.localeCompare(b.text));
+}
 
 /** A count with all of its digits. */
 export const exactCount = (count: number) => Math.round(count).toLocaleString('en-US');

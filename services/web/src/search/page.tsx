@@ -2,8 +2,9 @@
 import { useRef } from 'preact/hooks';
 import { Refusal } from '../api.ts';
 import { change, href, place, type Query } from '../route.ts';
-import { Tabs } from '../shell/components.tsx';
+import { Skeleton, Tabs } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
+import { Failure } from '../shell/notices.tsx';
 import { type Condition, groupConditions } from '../traceql/conditions.ts';
 import { Coloured, Editor } from '../traceql/editor.tsx';
 import { metricsCalls, withGrouping } from '../traceql/metrics.ts';
@@ -12,69 +13,84 @@ import { Charts } from './charts.tsx';
 import { Facets } from './facets.tsx';
 import { fieldsParameter } from './fields.ts';
 import { type Box, readBox, timeRangeOf } from './heat.ts';
-import { addConditions, isTraceQL, parseInput } from './input.ts';
+import { addConditions, EMPTY_INPUT, type SpanSelection, selectionText, useInput } from './input.ts';
 import { open } from './open.ts';
 import { loadMetrics } from './series.ts';
 import type { TracesLink } from './series-table.tsx';
+import { SpanTable } from './span-table.tsx';
 import { Traces, useTraceSearch } from './traces.tsx';
 import { chartQuery, VIEWS, type View, viewOf } from './views.ts';
 import { Welcome } from './welcome.tsx';
 
 const EXAMPLES = ['error=true', 'duration>1s kind=server', '"connection refused"', '{} | rate() by (name)'];
 /** Without a query, a box is drawn around root spans. */
-const ROOT_TERM = 'nestedSetParent<0';
+const ROOTS = addConditions([], { field: 'nestedSetParent', operator: '<', value: '0' });
 const FAILED: Condition = { field: 'status', operator: '=', value: 'error' };
 /** Parameters that lose their meaning with another query or view. */
 const RESET: Query = { limit: undefined, series: undefined };
 
 export function SearchPage() {
   const parameters = place.value.query;
-  const text = parameters.get('q') ?? '';
-  const { selection, stages, query, isMetrics, note } = parseInput(text);
+  const typed = parameters.get('q') ?? '';
+  const { input, error: inputError } = useInput(typed);
+  const { text, selection, stages, query, note } = input ?? { ...EMPTY_INPUT, text: typed };
+  const isMetrics = metricsCalls(query).length > 0;
   const view = isMetrics ? undefined : viewOf(parameters.get('view'));
   const by = isMetrics ? (metricsCalls(query)[0]?.by ?? []) : fieldsParameter('by');
   const box = view === 'traces' ? readBox(parameters.get('box')) : undefined;
   const range = usePinnedRange(text);
-  const metricsQuery = view === 'traces' ? undefined : view ? chartQuery(query, view, by) : query;
+  const isList = view === 'traces' || view === 'spans';
+  const metricsQuery = isList || !input ? undefined : view ? chartQuery(query, view, by) : query;
   const only = parameters.get('series');
-  const found = useTraceSearch(query, range, box, view === 'traces');
+  const found = useTraceSearch(query, range, box, view === 'traces' && input !== undefined);
   const metrics = useCached(metricsQuery ? ['metrics', metricsQuery, range, only] : undefined, abort =>
     loadMetrics(metricsQuery ?? '', range, only, abort),
   );
   const ran = metricsQuery ? (!metrics.isStale && metrics.value?.query) || metricsQuery : found.request.query;
-  const error = found.error ?? metrics.error;
+  const error = inputError ?? found.error ?? metrics.error;
   // The position of an error is only that in the field if the field has what was sent.
-  const refusal = error instanceof Refusal && error.position && ran === text ? error : undefined;
+  const refusal =
+    error instanceof Refusal && error.position && (inputError || ran === typed) ? error : undefined;
 
   // Kept during a refresh, which would otherwise take the command away while somebody copies it.
   const isEmpty = useRef(false);
   if (!found.loading) isEmpty.current = found.value?.traces.length === 0;
-  if (isEmpty.current && text === '' && view === 'traces' && !box) return <Welcome />;
+  if (isEmpty.current && typed === '' && view === 'traces' && !box) return <Welcome />;
 
-  const select = (next: string, others: Query = {}) =>
-    change({ ...RESET, ...others, q: `${next || (stages && '{}')} ${stages}`.trim() });
-  const show = (next: View) => change({ ...RESET, q: selection, view: next, by: by.join(), box: undefined });
+  const select = (next: SpanSelection, others: Query = {}) =>
+    change({ ...RESET, ...others, q: `${selectionText(next) || (stages && '{}')} ${stages}`.trim() });
+  const show = (next: View) =>
+    change({
+      ...RESET,
+      q: isMetrics ? selectionText(selection ?? []) : text,
+      view: next,
+      by: by.join(),
+      box: undefined,
+    });
   const group = (fields: string[]) =>
     isMetrics
       ? change({ ...RESET, q: withGrouping(text, fields) })
-      : change({ ...RESET, view: view === 'traces' ? 'rate' : view, by: fields.join(), box: undefined });
+      : change({ ...RESET, view: isList ? 'rate' : view, by: fields.join(), box: undefined });
   const isPlain = selection !== undefined && !/^\|\s*(compare|histogram)/.test(stages);
   const tracesLink: TracesLink = labels => {
     const conditions = groupConditions(by, labels);
-    const q = addConditions(selection ?? '', ...conditions, ...(view === 'errors' ? [FAILED] : []));
+    const q = selectionText(
+      addConditions(selection ?? [], ...conditions, ...(view === 'errors' ? [FAILED] : [])),
+    );
     return href('search', { q, sort: view === 'latency' ? 'duration' : undefined });
   };
   return (
     <div class="page search">
       <div>
-        <Editor value={text} error={refusal} onSubmit={open} />
-        {!refusal && <Translation {...{ text, ran, note, box }} />}
+        <Editor value={typed} error={refusal} onSubmit={open} />
+        {input && !refusal && <Translation {...{ text, ran, note, box }} />}
       </div>
-      {!refusal && (
-        <div class={selection === undefined ? 'search-main' : 'search-columns'}>
+      {!input && !refusal && (inputError ? <Failure error={inputError} /> : <Skeleton lines={6} />)}
+      {input && !refusal && (
+        <div class={selection === undefined ? 'search-main' : 'search-columns'} aria-busy={text !== typed}>
           {selection !== undefined && (
             <Facets
-              selection={selection || (box ? ROOT_TERM : '')}
+              selection={selection.length === 0 && box ? ROOTS : selection}
               {...{ range, box }}
               onChange={select}
               onGroup={field => group([field])}
@@ -93,14 +109,16 @@ export function SearchPage() {
             )}
             {view === 'traces' ? (
               <Traces
-                {...{ text, query, range, box, found }}
+                {...{ input, range, box, found }}
                 onFilter={(conditions, isNarrower) =>
-                  select(addConditions(isNarrower ? text : '', ...conditions), {
+                  select(addConditions((isNarrower && selection) || [], ...conditions), {
                     about: undefined,
                     box: undefined,
                   })
                 }
               />
+            ) : view === 'spans' ? (
+              <SpanTable {...{ query, range }} />
             ) : (
               <Charts
                 title={view ? VIEWS[view] : 'Chart'}
@@ -138,7 +156,7 @@ function Translation({ text, ran, note, box }: TranslationProps) {
       </p>
     );
   }
-  if (ran === text && isTraceQL(text)) return null;
+  if (ran === text) return null;
   return (
     <section class="search-translation" aria-label="TraceQL that ran">
       <span class="faint">TraceQL</span>

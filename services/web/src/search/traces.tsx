@@ -16,7 +16,7 @@ import { Export } from './export.tsx';
 import { type SearchRequest, SORTS, search } from './found.ts';
 import { type Box, durationsOf, heatOf, ROOT_SPANS, timeRangeOf, written } from './heat.ts';
 import { HEATMAP_HEIGHT, Heatmap } from './heatmap.tsx';
-import { isTraceQL } from './input.ts';
+import { acrossSpans, type Input } from './input.ts';
 import { countOf, FORMATS, queryInstant, unweighted } from './metrics.ts';
 import type { Selection } from './operations.ts';
 import { Results } from './results.tsx';
@@ -63,20 +63,20 @@ export function useTraceSearch(
 }
 
 interface Props {
-  text: string;
-  query: string;
+  input: Input;
   range: Span;
   box: Box | undefined;
   found: TraceSearch;
   onFilter: (conditions: Condition[], isNarrower: boolean) => void;
 }
 
-export function Traces({ text, query, range, box, found, onFilter }: Props) {
+export function Traces({ input, range, box, found, onFilter }: Props) {
+  const { query } = input;
   const parameter = place.value.query.get('about');
   const about = parameter === 'slow' || parameter === 'errors' ? parameter : undefined;
   if (found.error && !found.value) return <Failure error={found.error} />;
   if (!found.loading && found.value?.traces.length === 0 && !box) {
-    return <NoTraces text={text} range={range} response={found.value} />;
+    return <NoTraces input={input} range={range} response={found.value} />;
   }
   const actions = box ? (
     <a href={href('diagnose', { q: query || undefined, ...timeRangeOf(box) })}>What changed at that time?</a>
@@ -108,7 +108,7 @@ function Durations({
   range,
   box,
   about,
-}: Pick<Props, 'query' | 'range' | 'box'> & { about: string | undefined }) {
+}: Pick<Props, 'range' | 'box'> & { query: string; about: string | undefined }) {
   const heat = useCached(['heat', query, range], abort => heatOf(query || ROOT_SPANS, range, abort));
   const onBox = (next: Box | undefined) =>
     change({ box: next && written(next), about: undefined, limit: undefined });
@@ -198,17 +198,27 @@ function List({ found }: { found: TraceSearch }) {
   );
 }
 
-function NoTraces({ text, range, response }: { text: string; range: Span; response: SearchResponse }) {
-  const mayBeMessage = !isTraceQL(text) && !text.startsWith('"') && /\s-|[=<>]/.test(text);
+function NoTraces({ input, range, response }: { input: Input; range: Span; response: SearchResponse }) {
+  const { text, query, selection } = input;
+  const wider = acrossSpans(selection);
+  const mayBeMessage = query !== text && !text.startsWith('"') && /\s-|[=<>]|\bNOT\b/.test(text);
   return (
     <Card>
       <Lacking of={response} />
       <Empty title="No traces match">
-        <p class="faint">All words and conditions must hold for the same span, within the time range.</p>
+        <p class="faint">
+          All words and conditions must hold for the same span, within the time range. Only attributes with{' '}
+          <code>any.</code> may be on another one.
+        </p>
         <div class="toolbar">
           {range.to - range.from < WEEK && writtenRange.value.to === 'now' && (
             <button type="button" onClick={() => setRange({ from: 'now-7d', to: 'now' })}>
               Search the last 7 days
+            </button>
+          )}
+          {wider && (
+            <button type="button" onClick={() => change({ q: wider })}>
+              Look on all spans of each trace
             </button>
           )}
           {mayBeMessage && (

@@ -1,9 +1,15 @@
-// The ways to look at a search: as traces, or as one of three charts.
+// The ways to look at a search: as traces, as spans, or as one of three charts.
 import { narrow } from '../traceql/conditions.ts';
 import { withGrouping } from '../traceql/metrics.ts';
 import { pipe, splitHints } from '../traceql/syntax.ts';
 
-export const VIEWS = { traces: 'Traces', rate: 'Rate', errors: 'Error rate', latency: 'Latency' };
+export const VIEWS = {
+  traces: 'Traces',
+  spans: 'Spans',
+  rate: 'Rate',
+  errors: 'Error rate',
+  latency: 'Latency',
+};
 export type View = keyof typeof VIEWS;
 
 export function viewOf(parameter: string | null): View {
@@ -11,7 +17,7 @@ export function viewOf(parameter: string | null): View {
 }
 
 /** The metrics query for a chart of a search. */
-export function chartQuery(search: string, view: Exclude<View, 'traces'>, by: string[]): string {
+export function chartQuery(search: string, view: Exclude<View, 'traces' | 'spans'>, by: string[]): string {
   const [body, hints] = splitHints(search);
   const queries = {
     rate: pipe(body, 'rate()'),

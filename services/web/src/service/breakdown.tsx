@@ -88,11 +88,11 @@ export function BreakdownCard(props: Props) {
           </thead>
           <tbody>
             {rows.map(group => {
-              const search = (condition = '', sort?: string) =>
-                href('search', { q: `{ ${allOf(group.condition, condition, filter)} }`, sort });
+              const search = (condition = '', view?: string) =>
+                href('search', { q: `{ ${allOf(group.condition, condition, filter)} }`, view });
               return (
                 <tr key={group.key}>
-                  <td>{nameOf(group, search('', rankBy === 'p99' ? 'duration' : undefined))}</td>
+                  <td>{nameOf(group, search('', rankBy === 'p99' ? 'spans' : undefined))}</td>
                   <td class="number">
                     <a href={search()} title={`${exactCount(group.requests)} in all. Show their traces`}>
                       {formatRate(group.requests / seconds)}

@@ -7,7 +7,7 @@ import { tenant } from '../route.ts';
 import { scopeQuery } from '../scope.ts';
 import { SERVICE_FIELD } from './compose.ts';
 import { type Context, contextAt } from './context.ts';
-import { fieldName, fieldsOfKey } from './keys.ts';
+import { fieldName, fieldOfKey } from './keys.ts';
 
 export { fieldName };
 
@@ -71,7 +71,7 @@ export async function complete(query: string, cursor: number, abort: AbortSignal
 
 /** Outside of TraceQL: the name of an attribute once it has a dot, and the value after `key=`. */
 async function completeTerm(before: string, abort: AbortSignal): Promise<Completions> {
-  const [, key = '', partial] = /(?:^|\s)([\p{L}\d_.]+)(?:!?=(\S*))?$/u.exec(before) ?? [];
+  const [, key = '', partial] = /(?:^|[\s(])-?([\p{L}\d_.]+)(?:!?=(\S*))?$/u.exec(before) ?? [];
   const from = before.length - (partial ?? key).length;
   if (partial === undefined) {
     const known = key.includes('.') ? await fields(abort) : [];
@@ -82,7 +82,7 @@ async function completeTerm(before: string, abort: AbortSignal): Promise<Complet
     const distinct = [...new Map(options.map(option => [option.text, option])).values()];
     return { from, options: ranked(distinct, key).slice(0, SHOWN_MAX) };
   }
-  const field = fieldsOfKey(key)[0] ?? key;
+  const field = (await fieldOfKey(key, abort)).replace(/^any\./, '.');
   return { from, options: ranked(await values(field, '', abort), partial).slice(0, SHOWN_MAX) };
 }
 

@@ -1,6 +1,6 @@
 // The names of fields: as TraceQL writes them, and as people type them in `key=value`.
-import { ENVIRONMENT, SERVICE_NAME, SERVICE_VERSION } from '../generated/attributes.ts';
-import { inScope, SERVICE_FIELD } from './compose.ts';
+import { json } from '../api.ts';
+import type { TranslateResponse } from '../generated/api.ts';
 
 /** An attribute as TraceQL writes it. */
 export function fieldName(scope: string, tag: string): string {
@@ -9,30 +9,15 @@ export function fieldName(scope: string, tag: string): string {
   return `${scope}.${plain ? tag : JSON.stringify(tag)}`;
 }
 
-/** Short keys, and the fields that they stand for. Conditions are written with the first key of a field. */
-export const ALIASES = new Map<string, string[]>([
-  ['service', [SERVICE_FIELD]],
-  [SERVICE_NAME, [SERVICE_FIELD]],
-  ['operation', ['name']],
-  ['status', ['status']],
-  ['kind', ['kind']],
-  ['env', [...inScope('resource', ENVIRONMENT), '.env']],
-  ['environment', [...inScope('resource', ENVIRONMENT), '.environment']],
-  ['version', [`resource.${SERVICE_VERSION}`, '.version']],
-  ['region', ['resource.cloud.region', '.region']],
-  ['pod', ['resource.k8s.pod.name', '.pod']],
-  ['host', ['resource.host.name', '.host']],
-  ['trace_id', ['trace:id']],
-  ['span_id', ['span:id']],
-]);
-export const STRING_INTRINSIC =
-  /^(name|statusMessage|rootName|rootServiceName|(span|trace|event|link|instrumentation):(id|name|parentID|statusMessage|rootName|rootService|version|spanID|traceID))$/;
-const SCOPED = /^(\.|(span|resource|event|link|instrumentation|parent)[.:]|nestedSet(Left|Right|Parent)$)/;
-
-/** The fields that a key may mean, the most likely first. */
-export function fieldsOfKey(key: string): string[] {
-  const aliased = ALIASES.get(key.toLowerCase());
-  if (aliased) return aliased;
-  if (SCOPED.test(key) || STRING_INTRINSIC.test(key) || key.includes('"')) return [key];
-  return key.startsWith('exception.') ? [`event.${key}`, `.${key}`] : [fieldName('', key)];
+export function translate(q: string, signal?: AbortSignal): Promise<TranslateResponse> {
+  return json('api/search/translate', { q }, { signal });
 }
+
+/** The field that a key such as `service` or `customer.id` most likely means. */
+export async function fieldOfKey(key: string, signal?: AbortSignal): Promise<string> {
+  // If this fails, so will the query with the field, which then shows why.
+  return (await translate(key, signal).catch(() => undefined))?.field ?? fieldName('', key);
+}
+
+/** An attribute of the span as one of any span of the trace. Other fields stay as they are. */
+export const onAnySpan = (field: string) => field.replace(/^(span)?\.(?!\*$)/, 'any.');
