@@ -11,6 +11,7 @@ mod batch_layout;
 mod logs;
 mod read;
 mod span_batch;
+mod usage;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,7 @@ use self::logs::LogAdmission;
 pub use self::read::RowSummary;
 pub(crate) use self::read::TableView;
 pub use self::span_batch::SpanBatch;
+use self::usage::ReceivedRowSizes;
 use crate::columns::quantized_duration::QuantizedDuration;
 use crate::columns::start_seconds::to_second;
 use crate::encoding::codec::to_u32;
@@ -157,6 +159,7 @@ pub struct SpanTable {
     scopes: RecordInterner<ScopeRecord>,
     terms: TermStore,
     interner: SpanInterner,
+    received: ReceivedRowSizes,
     /// The earliest start and the latest end of all rows.
     bounds: Option<(u64, u64)>,
 }
@@ -185,6 +188,7 @@ impl SpanTable {
             scopes: RecordInterner::new(seed),
             terms: TermStore::new(seed),
             interner: SpanInterner::new(seed),
+            received: ReceivedRowSizes::default(),
             bounds: None,
         }
     }
@@ -248,6 +252,7 @@ impl SpanTable {
             let (first, last) = self.bounds.unwrap_or((start, end));
             self.bounds = Some((first.min(start), last.max(end)));
             self.mark_if_duplicate(trace, row, id.0, view.kind, scope);
+            self.received.add(row, span, logs.is_some());
             self.row_traces.push(trace);
             self.next_rows.push(NO_ROW);
             self.metrics_columns.push(period, resource, view.kind, view.status_code);
@@ -263,6 +268,9 @@ impl SpanTable {
                 offset,
                 length: to_u32(raw.len()),
             });
+        }
+        if !batch.has_received_sizes {
+            self.received.restart_at(self.row_count());
         }
         let pushed = TablePushStats {
             rows: first_row..self.row_count(),
@@ -452,6 +460,7 @@ impl SpanTable {
             + self.scopes.memory_bytes()
             + self.terms.memory_bytes()
             + self.interner.memory_bytes()
+            + self.received.memory_bytes()
     }
 
     pub(crate) const fn seed(&self) -> u64 {

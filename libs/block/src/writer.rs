@@ -150,6 +150,11 @@ impl BlockWriter {
         self.assembler.keep_rollup(rollup, &rollup::STEPS, (period.start, period.end))
     }
 
+    /// Adds the usage of the blocks that this one replaces to the rollup of its spans.
+    pub fn add_usage(&mut self, usage: Rollup) {
+        self.assembler.usage.add_usage(usage);
+    }
+
     /// Records the traces that sampling removed from the blocks that this one replaces.
     pub fn set_removed_traces(&mut self, removed: RemovedTraces) {
         self.assembler.set_removed_traces(removed);

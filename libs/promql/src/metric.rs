@@ -192,6 +192,7 @@ pub(crate) const fn metrics_for_series(series: &RollupSeries) -> &'static [Metri
         | RollupSeries::Request { .. }
         | RollupSeries::Failure(_)
         | RollupSeries::Peer { .. }
+        | RollupSeries::Usage { .. }
         | RollupSeries::Own { .. }
         | RollupSeries::Gap { .. }
         | RollupSeries::Other(_) => &[],

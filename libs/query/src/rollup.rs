@@ -118,9 +118,13 @@ impl QueryEngine {
         let mut meter = QueryMeter::new(&self.limits, sources);
         let (mut rolled_up, mut failed) = (PartialRollup::default(), BTreeMap::new());
         let (mut reservation, sum) = (memory_budget::new_reservation(), RollupSum::default());
-        let is_asked = |at: &usize| {
-            let info = sources[*at].info();
+        let overlaps = |source: &Arc<dyn SpanSource>| {
+            let info = source.info();
             plan.overlaps(info.min_time, info.max_time, info.spans)
+        };
+        let is_asked = |at: &usize| {
+            overlaps(&sources[*at])
+                || plan.counts_usage() && sources[*at].logs().as_ref().is_some_and(overlaps)
         };
         let asked: Vec<usize> = (0..sources.len()).filter(is_asked).collect();
         let shared = &sum;

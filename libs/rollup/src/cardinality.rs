@@ -11,7 +11,7 @@ use hashbrown::{HashMap, HashSet};
 
 use crate::dimensions;
 use crate::families::SeriesFamily::{
-    self, Calls, Failures, Gaps, Operations, OwnTimes, Peers, Requests,
+    self, Calls, Failures, Gaps, Operations, OwnTimes, Peers, Requests, Usage,
 };
 use crate::ids::replace_ids_in;
 use crate::keys::{NAMES_MAX, SeriesKey, SeriesNames, SeriesShape};
@@ -197,7 +197,7 @@ impl Rollup {
                 );
             }
             let (limit, positions): (usize, &[usize]) = match family {
-                Operations => (limits.services, &[0, 1]),
+                Operations | Usage => (limits.services, &[0, 1]),
                 Requests => (limits.services, &[0]),
                 OwnTimes | Failures => (limits.services, &[2, 3]),
                 Calls | Peers => (limits.edges, &[0, 1, 2, 3]),
@@ -388,6 +388,8 @@ fn without_server(mut key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
 fn to_family_sum(key: SeriesKey) -> Option<SeriesKey> {
     match key.shape {
         SeriesShape::Call { side, .. } if side.is_by_queue() => None,
+        // Its items have different units.
+        SeriesShape::Usage(_) => None,
         SeriesShape::Call { side: CallSide::Queue, .. }
         | SeriesShape::Call { timing: SeriesTiming::AtEnd, .. }
         | SeriesShape::Operation { timing: SeriesTiming::AtEnd, .. } => None,

@@ -17,10 +17,12 @@ pub enum SeriesFamily {
     Peers,
     /// [`crate::RollupSeries::Failure`].
     Failures,
+    /// [`crate::RollupSeries::Usage`].
+    Usage,
 }
 
 impl SeriesFamily {
-    pub const ALL: [SeriesFamily; 7] = [
+    pub const ALL: [SeriesFamily; 8] = [
         SeriesFamily::Operations,
         SeriesFamily::Calls,
         SeriesFamily::Requests,
@@ -28,6 +30,7 @@ impl SeriesFamily {
         SeriesFamily::Gaps,
         SeriesFamily::Peers,
         SeriesFamily::Failures,
+        SeriesFamily::Usage,
     ];
 
     /// Whether its series are added up if [names](crate::RollupSelection::names) are not selected.
@@ -41,6 +44,11 @@ impl SeriesFamily {
         )
     }
 
+    /// Whether its stats have [bytes](crate::SeriesStats::bytes).
+    pub(crate) const fn has_bytes(self) -> bool {
+        matches!(self, SeriesFamily::Operations | SeriesFamily::Usage)
+    }
+
     /// The family's number in storage and messages.
     pub(crate) const fn number(self) -> u8 {
         match self {
@@ -51,6 +59,7 @@ impl SeriesFamily {
             SeriesFamily::Gaps => 4,
             SeriesFamily::Peers => 5,
             SeriesFamily::Failures => 6,
+            SeriesFamily::Usage => 7,
         }
     }
 }
@@ -61,6 +70,9 @@ pub struct FamilySet(u32);
 
 impl FamilySet {
     pub const ALL: FamilySet = FamilySet((1 << SeriesFamily::ALL.len()) - 1);
+
+    /// The families that can be counted again from the spans of traces.
+    pub const OF_TRACES: FamilySet = FamilySet::ALL.without(SeriesFamily::Usage);
 
     pub const NONE: FamilySet = FamilySet(0);
 

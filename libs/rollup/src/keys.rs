@@ -14,6 +14,7 @@ use crate::interner::Interner;
 use crate::series::{
     CallSide, ConnectionType, NamePrecision, RollupSeries, SeriesDetail, SeriesTiming,
 };
+use crate::usage::UsageItem;
 
 /// The most names that a series has.
 pub(crate) const NAMES_MAX: usize = 9;
@@ -31,6 +32,7 @@ pub(crate) enum SeriesShape {
     Gap(RequestKind),
     Peer,
     Failure(RequestKind),
+    Usage(UsageItem),
     Other(SeriesFamily),
 }
 
@@ -44,6 +46,7 @@ impl SeriesShape {
             SeriesShape::Gap(_) => SeriesFamily::Gaps,
             SeriesShape::Peer => SeriesFamily::Peers,
             SeriesShape::Failure(_) => SeriesFamily::Failures,
+            SeriesShape::Usage(_) => SeriesFamily::Usage,
             SeriesShape::Other(family) => family,
         }
     }
@@ -73,6 +76,7 @@ impl SeriesShape {
             SeriesShape::Request(_) => 4,
             SeriesShape::Own(_) => 7,
             SeriesShape::Gap(_) | SeriesShape::Failure(_) => 9,
+            SeriesShape::Usage(_) => 3,
             SeriesShape::Other(_) => 0,
         }
     }
@@ -85,7 +89,10 @@ impl SeriesShape {
             SeriesShape::Request(_) => &[(1, 0)],
             SeriesShape::Own(_) | SeriesShape::Failure(_) => &[(1, 0), (4, 2)],
             SeriesShape::Gap(_) => &[(1, 0), (6, 2), (6, 4)],
-            SeriesShape::Call { .. } | SeriesShape::Peer | SeriesShape::Other(_) => &[],
+            SeriesShape::Call { .. }
+            | SeriesShape::Usage(_)
+            | SeriesShape::Peer
+            | SeriesShape::Other(_) => &[],
         }
     }
 
@@ -93,7 +100,7 @@ impl SeriesShape {
     #[inline]
     pub(crate) const fn dimensions(self) -> Option<usize> {
         match self {
-            SeriesShape::Peer | SeriesShape::Other(_) => None,
+            SeriesShape::Usage(_) | SeriesShape::Peer | SeriesShape::Other(_) => None,
             _ => Some(self.count_names() - 1),
         }
     }
@@ -103,7 +110,7 @@ impl SeriesShape {
     #[inline]
     pub(crate) const fn qualifiers(self) -> &'static [usize] {
         match self {
-            SeriesShape::Operation { .. } => &[1],
+            SeriesShape::Operation { .. } | SeriesShape::Usage(_) => &[1],
             SeriesShape::Call { .. } | SeriesShape::Peer => &[1, 3],
             SeriesShape::Request(_) => &[2],
             SeriesShape::Own(_) | SeriesShape::Failure(_) => &[3],
@@ -291,6 +298,9 @@ impl SeriesKey {
                     &series.dimensions.0,
                 ],
             ),
+            RollupSeries::Usage { service, item, key: name } => {
+                key(SeriesShape::Usage(*item), &[&service.name, &service.qualifier(), name])
+            }
             RollupSeries::Other(family) => key(SeriesShape::Other(*family), &[]),
         }
     }
@@ -343,6 +353,9 @@ impl SeriesKey {
                 RollupSeries::Peer { client: service(0), server: service(2), address: name(4) }
             }
             SeriesShape::Failure(_) => RollupSeries::Failure(Box::new(self.failure_series(names))),
+            SeriesShape::Usage(item) => {
+                RollupSeries::Usage { service: service(0), item, key: name(2) }
+            }
             SeriesShape::Other(family) => RollupSeries::Other(family),
         }
     }

@@ -41,6 +41,7 @@ mod span_trees;
 mod stats;
 mod store;
 mod subtract;
+mod usage;
 
 pub use buckets::effective_threshold;
 pub use builder::attributes::{AttributeColumns, RollupField, RollupResource};
@@ -74,3 +75,4 @@ pub use stats::SeriesStats;
 pub use store::chunk::{decode_chunks, verify_chunks};
 pub use store::directory::{DIRECTORY_READ_BYTES, RollupDirectory};
 pub use store::writer::RollupWriter;
+pub use usage::{AttributeOwner, UsageItem};

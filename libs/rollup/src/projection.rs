@@ -8,6 +8,7 @@ use crate::identity::split_qualifier;
 use crate::keys::{SeriesKey, SeriesNames, SeriesShape};
 use crate::selection::{RollupSelection, SpanClock};
 use crate::series::{NamePrecision, OVERFLOW_NAME, SeriesTiming};
+use crate::usage::UsageItem;
 
 pub(crate) struct Projection<'a> {
     selection: &'a RollupSelection,
@@ -120,6 +121,7 @@ fn replace_names(mut key: SeriesKey, (overflow, empty): (u32, u32)) -> SeriesKey
             key.names[5..8].fill(empty);
         }
         SeriesShape::Peer => key.names[4] = overflow,
+        SeriesShape::Usage(UsageItem::Attribute(_)) => key.names[2] = overflow,
         _ => {}
     }
     key

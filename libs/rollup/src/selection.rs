@@ -151,7 +151,7 @@ impl RollupSelection {
         RollupSelection {
             minutes: 0..Minute::MAX,
             step: 1,
-            families: FamilySet::ALL,
+            families: if is_stored { FamilySet::ALL } else { FamilySet::OF_TRACES },
             histograms: FamilySet::ALL,
             services: ServiceSet::All,
             servers: ServiceSet::All,
@@ -183,6 +183,20 @@ impl RollupSelection {
     /// Whether failures are counted. Then a trace with a failed span must be read with its log records.
     pub fn counts_failures(&self, options: &crate::RollupOptions) -> bool {
         self.families.contains(crate::SeriesFamily::Failures) && options.rules >= CountingRules::V2
+    }
+
+    /// Whether usage is counted. Then log records count, even in a source without spans.
+    pub fn counts_usage(&self, options: &crate::RollupOptions) -> bool {
+        self.families.contains(crate::SeriesFamily::Usage) && options.rules >= CountingRules::V2
+    }
+
+    /// The same selection, of no other family than usage.
+    #[must_use]
+    pub fn only_usage(&self) -> RollupSelection {
+        RollupSelection {
+            families: FamilySet::NONE.with(crate::SeriesFamily::Usage),
+            ..self.clone()
+        }
     }
 
     /// Whether a span counts the same whatever else its trace contains.

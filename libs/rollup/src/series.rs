@@ -8,6 +8,7 @@ use crate::dimensions::Dimensions;
 use crate::failures::FailureSeries;
 use crate::families::SeriesFamily;
 use crate::identity::{RequestClass, ServiceIdentity};
+use crate::usage::UsageItem;
 
 /// Names are truncated to this many bytes, as in indexes.
 pub const TEXT_BYTES_MAX: usize = 256;
@@ -204,6 +205,13 @@ pub enum RollupSeries {
     },
     /// Failures, in the span where they began. They have exemplars, but no durations.
     Failure(Box<FailureSeries>),
+    /// What a service has sent. It is measured on arrival, and cannot be counted again from spans.
+    Usage {
+        service: ServiceIdentity,
+        item: UsageItem,
+        /// The key of an attribute, and otherwise empty.
+        key: Arc<str>,
+    },
     /// The sum of all series of a family whose services or edges exceeded the
     /// [limits](crate::CardinalityLimits).
     Other(SeriesFamily),
@@ -221,7 +229,7 @@ impl RollupSeries {
             | RollupSeries::Own { dimensions, .. }
             | RollupSeries::Gap { dimensions, .. } => dimensions.weight(),
             RollupSeries::Failure(series) => series.dimensions.weight(),
-            RollupSeries::Peer { .. } | RollupSeries::Other(_) => None,
+            RollupSeries::Peer { .. } | RollupSeries::Usage { .. } | RollupSeries::Other(_) => None,
         }
     }
 
@@ -230,6 +238,7 @@ impl RollupSeries {
             RollupSeries::Operation { .. } => SeriesFamily::Operations,
             RollupSeries::Call { .. } => SeriesFamily::Calls,
             RollupSeries::Peer { .. } => SeriesFamily::Peers,
+            RollupSeries::Usage { .. } => SeriesFamily::Usage,
             RollupSeries::Failure(_) => SeriesFamily::Failures,
             RollupSeries::Request { .. } => SeriesFamily::Requests,
             RollupSeries::Own { .. } => SeriesFamily::OwnTimes,

@@ -7,8 +7,8 @@ use crate::histogram::DurationHistogram;
 pub struct SeriesStats {
     pub count: u64,
     pub errors: u64,
-    /// Size of the spans encoded as OTLP. Only for operations. In older blocks, this is based on
-    /// the mean of many spans.
+    /// Size of the spans encoded as OTLP. Only for operations and usage. In older blocks, this is
+    /// based on the mean of many spans.
     pub bytes: u64,
     /// How many belong to a trace that was already counted here. Only for visits and gaps. The
     /// spans of one trace are often slow together.

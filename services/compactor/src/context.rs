@@ -2,6 +2,7 @@
 
 use clew_block::CompactionMeta;
 use clew_catalog::{FeatureLevel, Generation};
+use clew_model::semconv::CountingRules;
 use clew_rollup::{Rollup, RollupOptions, RollupSelection};
 use clew_runtime::Deps;
 use clew_shard_client::ShardClient;
@@ -44,6 +45,21 @@ impl MergeContext<'_> {
         self.config
             .rollups
             .with_rules(of_inputs.fold(self.feature_level.counting_rules(), Ord::max))
+    }
+
+    /// The usage of some inputs, which their spans do not tell.
+    pub(crate) async fn read_usage(&self, inputs: &[InputBlock]) -> Result<Rollup, CompactorError> {
+        let mut sum = Rollup::default();
+        for input in inputs.iter().filter(|input| input.rules >= Some(CountingRules::V2)) {
+            let usage = input.read_usage(self.bucket, &self.deps.tasks, self.throttle).await?;
+            let add = move || {
+                sum.add_usage(usage);
+                sum.limit_cardinality();
+                sum
+            };
+            sum = compute(self, add).await?;
+        }
+        Ok(sum)
     }
 
     pub(crate) async fn read_rollup(

@@ -1,7 +1,7 @@
 //! Carries out deletions of series.
 //!
-//! Only rollups that outlive spans need this: those of sampled blocks, and those that are all that
-//! is left of a block. Any other rollup is computed from the spans of its block, and a deletion of
+//! Only what outlives spans needs this: usage, the rollups of sampled blocks, and those that are all
+//! that is left of a block. The rest is computed from the spans of its block, and a deletion of
 //! series is refused as long as spans have the name.
 
 use clew_catalog::{JobSpec, ObjectMeta};
@@ -40,12 +40,13 @@ impl CompactionWorker {
                 continue;
             }
             let opened = InputBlock::open(&self.bucket, input.key, entry.clone()).await?;
-            if entry.spans > 0 && !opened.is_sampled() {
-                continue;
-            }
             let (tasks, throttle) = (&self.deps.tasks, &self.throttle);
-            let stored = opened.read_rollup(&self.bucket, tasks, throttle, ALL_SERIES).await?;
-            let Some((rollup, _)) = stored else { continue };
+            let rollup = if entry.spans > 0 && !opened.is_sampled() {
+                opened.read_usage(&self.bucket, tasks, throttle).await?
+            } else {
+                let stored = opened.read_rollup(&self.bucket, tasks, throttle, ALL_SERIES).await?;
+                stored.map(|(rollup, _)| rollup).unwrap_or_default()
+            };
             let replaces_ids = self.config.rollups.replace_ids;
             let search =
                 move || rollup.series().iter().any(|series| names.matches(series, replaces_ids));

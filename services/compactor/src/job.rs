@@ -326,8 +326,10 @@ async fn merge_tenant(
     let sampling =
         Box::pin(TenantSampler::prepare(context, spec, topology, tenant_spec, &opened)).await?;
     let logs = InputBlock::open_logs(context.bucket, &opened).await?;
+    let usage = context.read_usage(&opened).await?;
     let mut merge =
-        TenantMerge::new(context, spec, tenant_spec, opened, logs, split_detector, sampling)?;
+        TenantMerge::new(context, spec, tenant_spec, opened, logs, split_detector, sampling)?
+            .with_usage(usage);
     while let Some(block) = Box::pin(merge.next(context, removed)).await? {
         output.put(tenant_spec, block).await?;
     }

@@ -13,6 +13,7 @@ use clew_block::{
 use clew_catalog::{DeletionCounts, DeletionId, FeatureLevel, JobSpec, ObjectKey, TenantJobSpec};
 use clew_model::{ErrorKind, TraceId};
 use clew_query::DeletedNames;
+use clew_rollup::Rollup;
 use clew_storage::Bucket;
 use futures::future::try_join_all;
 
@@ -41,6 +42,8 @@ pub(crate) struct TenantMerge {
     options: BlockOptions,
     meta: BlockMeta,
     deleted_names: DeletedNames,
+    /// That of the inputs, until the first block takes it.
+    usage: Rollup,
     /// The number of blocks finished so far.
     parts: usize,
 }
@@ -139,7 +142,19 @@ impl TenantMerge {
         };
         let (work, deleted_names) = (Some(Box::new(work)), deleted_names(spec, &tenant));
         inputs.extend(logs);
-        Ok(TenantMerge { inputs, work, options, meta, deleted_names, parts: 0 })
+        Ok(TenantMerge {
+            inputs,
+            work,
+            options,
+            meta,
+            deleted_names,
+            usage: Rollup::default(),
+            parts: 0,
+        })
+    }
+
+    pub(crate) fn with_usage(self, usage: Rollup) -> TenantMerge {
+        TenantMerge { usage, ..self }
     }
 
     /// The next finished block; `None` at the end.
@@ -162,8 +177,9 @@ impl TenantMerge {
                     let full = std::mem::replace(&mut work.writer, fresh);
                     let (ids, sampling) = (work.ids.take(), work.sampling.take());
                     let names = self.deleted_names.clone();
+                    let usage = std::mem::take(&mut self.usage);
                     let (bytes, sampling) =
-                        finish_block(context, full, sampling, names, false).await?;
+                        finish_block(context, full, sampling, usage, names, false).await?;
                     work.sampling = sampling;
                     self.work = Some(work);
                     self.parts += 1;
@@ -177,7 +193,9 @@ impl TenantMerge {
                         sampling.record_metrics(context.metrics);
                     }
                     let names = self.deleted_names.clone();
-                    let (bytes, _) = finish_block(context, writer, sampling, names, true).await?;
+                    let usage = std::mem::take(&mut self.usage);
+                    let (bytes, _) =
+                        finish_block(context, writer, sampling, usage, names, true).await?;
                     let ids = ids.filter(|_| self.parts > 0);
                     return Ok(bytes.map(|bytes| OutputBlock { bytes, ids }));
                 }
@@ -213,19 +231,25 @@ async fn finish_block(
     context: &MergeContext<'_>,
     mut writer: BlockWriter,
     mut sampling: Option<Box<TenantSampler>>,
+    usage: Rollup,
     deleted_names: DeletedNames,
     is_last: bool,
 ) -> Result<(Option<Vec<u8>>, Option<Box<TenantSampler>>), CompactorError> {
     let replaces_ids = context.config.rollups.replace_ids;
     let finish = move || {
         let mut is_empty = writer.spans() == 0 && writer.logs().is_none();
+        let usage = deleted_names.erase(usage, false);
         if let Some(sampling) = &mut sampling {
-            let rollup = deleted_names.erase(sampling.rollups.finish_block(is_last), replaces_ids);
+            let mut rollup =
+                deleted_names.erase(sampling.rollups.finish_block(is_last), replaces_ids);
             is_empty &= rollup.is_empty() && sampling.removed.is_empty();
+            rollup.add_usage(usage);
             writer.keep_rollup(&rollup, sampling.rollups.period())?;
             if is_last {
                 writer.set_removed_traces(std::mem::take(&mut sampling.removed));
             }
+        } else {
+            writer.add_usage(usage);
         }
         let bytes = (!is_empty).then(|| writer.finish()).transpose()?;
         Ok::<_, BlockError>((bytes, sampling))

@@ -157,6 +157,20 @@ impl InputBlock {
         decoded.map(Some).map_err(|error| damaged(self.object, &error.to_string()))
     }
 
+    /// The usage in the block's rollup. If that is damaged, there is none, so that a merge can repair it.
+    pub(crate) async fn read_usage(
+        &self,
+        bucket: &Bucket,
+        tasks: &TaskSpawner,
+        throttle: &CpuThrottle,
+    ) -> Result<Rollup, CompactorError> {
+        let Some(range) = self.block.rollup_range() else { return Ok(Rollup::default()) };
+        let (block, section) = (self.block.clone(), self.section(bucket, range).await?);
+        let decode = move || block.read_rollup(&section, &RollupSelection::STORED.only_usage());
+        let decoded = throttle.paced(async { tasks.compute(decode).await }).await?;
+        Ok(decoded.map(|(usage, _)| usage).unwrap_or_default())
+    }
+
     /// The traces that sampling has dropped from the block.
     pub(crate) async fn removed(&self, bucket: &Bucket) -> Result<RemovedTraces, CompactorError> {
         let Some(range) = self.block.removed_range() else { return Ok(RemovedTraces::default()) };

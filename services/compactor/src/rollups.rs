@@ -5,7 +5,7 @@ use std::sync::Arc;
 use clew_block::{BlockError, BlockMeta, BlockOrigin, write_rollup};
 use clew_catalog::{JobSpec, ObjectMeta, TenantJobSpec};
 use clew_model::{TimeInterval, Trace};
-use clew_rollup::RollupSelection;
+use clew_rollup::{RollupSelection, SeriesFamily};
 
 use crate::CompactorError;
 use crate::context::{MergeContext, compute};
@@ -61,7 +61,9 @@ pub(crate) async fn keep_rollups(
         let mut rollup = names.erase(sum.take(), options.replace_ids);
         rollup.remove_exemplars();
         let TimeInterval { start, end } = period;
-        (!rollup.is_empty()).then(|| write_rollup(&rollup, options, (start, end), meta))
+        // The usage of log records alone would give a block without times.
+        (rollup.count(SeriesFamily::Operations) > 0)
+            .then(|| write_rollup(&rollup, options, (start, end), meta))
     };
     match compute(context, write).await?.transpose()? {
         Some(bytes) => output.put(tenant_spec, OutputBlock { bytes, ids: None }).await,

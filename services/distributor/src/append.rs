@@ -19,6 +19,7 @@ use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::pack::{PackedBatch, pack_requests};
 use crate::plan::RequestPart;
+use crate::request_sizes::RequestSizes;
 
 /// The append timeout is divided into this many attempts, so that there is time to try another
 /// shard if a leader hangs.
@@ -37,6 +38,7 @@ pub(crate) struct AcceptedRequest {
     pub(crate) received: UnixNanos,
     /// The body, resources and scopes. Its spans are in the parts.
     pub(crate) scan: ScannedRequest,
+    pub(crate) sizes: RequestSizes,
     /// The generation of the shard map that it is routed by.
     pub(crate) generation: u64,
     /// Whether the shard map changed recently, so that its traces may have spans in other shards.

@@ -41,6 +41,7 @@ mod push;
 mod rate;
 mod rate_unit;
 mod redaction;
+mod request_sizes;
 mod response;
 mod ring_cache;
 mod router;

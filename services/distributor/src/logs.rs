@@ -26,26 +26,27 @@ impl IngestContext {
         Ok(&self.pipeline(signal).admission)
     }
 
-    /// Replaces `body`, which `permit` covers, with the redacted carriers of its records.
+    /// Replaces `body`, which `permit` covers, with the redacted carriers of its records. Also
+    /// returns their [growth](TranslatedLogs::growth).
     pub(crate) fn translate_logs(
         &self,
         tenant: &TenantId,
         body: Bytes,
         received: UnixNanos,
         permit: &mut AdmissionPermit,
-    ) -> Result<(Bytes, Rejections), PushError> {
+    ) -> Result<(Bytes, Vec<isize>, Rejections), PushError> {
         let limits = &self.logs.scan_limits;
         let bytes_max = limits.request_bytes_max;
         let reserved = translated_len_max(&body).min(bytes_max + body.len());
         permit.grow(reserved)?;
         let options = TranslationOptions { severity_min: self.severity_min, received, bytes_max };
-        let TranslatedLogs { carriers, keys, rejected } = translate(&body, options)
+        let TranslatedLogs { carriers, keys, growth, rejected } = translate(&body, options)
             .map_err(ModelError::Request)?
             .ok_or(PushError::TooLarge { form: "as it would be stored", bytes_max })?;
         permit.shrink((body.len() + reserved).saturating_sub(carriers.len()));
         drop(body);
         let mut carriers = Vec::from(self.redact(tenant, carriers.into(), limits, permit)?);
         keys.assign_ids(&mut carriers);
-        Ok((carriers.into(), rejected))
+        Ok((carriers.into(), growth, rejected))
     }
 }

@@ -23,6 +23,7 @@ use crate::deliver::Delivery;
 use crate::error::PushError;
 use crate::plan::NoWritableShard;
 use crate::rate::TenantRates;
+use crate::request_sizes::RequestSizes;
 use crate::translate::SpanTranslator;
 
 /// Larger bodies are checked and divided off the async threads; this much takes about a fifth of a
@@ -169,12 +170,13 @@ impl IngestContext {
         let (rates, received_bytes) = (self.router.rates(&tenant), body.len() as u64);
         let now = self.deps.clock.monotonic();
         byte_rates.take(&tenant, rates.bytes(signal, &self.config), received_bytes, now)?;
+        let mut growth = Vec::new();
         let body = match signal {
             Signal::Traces => self.redact(&tenant, body, limits, &mut permit)?,
             Signal::Logs => {
-                let (carriers, rejected) =
+                let carriers;
+                (carriers, growth, untranslated) =
                     self.translate_logs(&tenant, body, received, &mut permit)?;
-                untranslated = rejected;
                 carriers
             }
         };
@@ -205,7 +207,17 @@ impl IngestContext {
         }
         let delivery = match outcome.accepted {
             0 => None,
-            _ => Some(self.plan_delivery(tenant, signal, received, deadline, scan, permit)?),
+            _ => {
+                let sizes = RequestSizes::measure(&scan, &growth);
+                Some(self.plan_delivery(
+                    tenant,
+                    signal,
+                    received,
+                    deadline,
+                    (scan, sizes),
+                    permit,
+                )?)
+            }
         };
         Ok(PreparedPush { outcome, delivery })
     }
@@ -273,7 +285,7 @@ impl IngestContext {
         signal: Signal,
         received: UnixNanos,
         deadline: Option<Duration>,
-        mut scan: ScannedRequest,
+        (mut scan, sizes): (ScannedRequest, RequestSizes),
         mut permit: AdmissionPermit,
     ) -> Result<Delivery, PushError> {
         let map = self.router.map();
@@ -284,7 +296,7 @@ impl IngestContext {
         let shards = usize::try_from(shards).unwrap_or(usize::MAX);
         let candidates = self.rings.tenant(newest, &tenant, shards);
         let spans = std::mem::take(&mut scan.spans);
-        permit.grow(size_of_val(spans.as_slice()))?;
+        permit.grow(size_of_val(spans.as_slice()) + sizes.memory_bytes())?;
         let parts = self.partition_by_shard(&scan, &spans, &candidates, &BTreeSet::new());
         let parts = parts.map_err(|NoWritableShard { home }| {
             self.metrics.append_failures.with_label_values(&["no_leader"]).inc();
@@ -294,8 +306,16 @@ impl IngestContext {
         self.check_size(&parts)?;
         let generation = candidates.generation();
         let (is_settling, permit) = (self.router.is_settling(generation), Mutex::new(permit));
-        let request =
-            AcceptedRequest { tenant, signal, received, scan, generation, is_settling, permit };
+        let request = AcceptedRequest {
+            tenant,
+            signal,
+            received,
+            scan,
+            sizes,
+            generation,
+            is_settling,
+            permit,
+        };
         Ok(Delivery { request: Arc::new(request), deadline, candidates, parts })
     }
 }

@@ -6,8 +6,10 @@ use bytes::Bytes;
 use clew_catalog::Incarnation;
 use clew_model::{TenantId, inject_bug};
 use clew_proto::query::v1::Cut;
+use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::shard::v1::{Behind, CutLease, TooOld};
 use clew_query::{SpanSource, TableSource};
+use clew_rollup::{FamilySet, SeriesFamily};
 
 use crate::IngesterError;
 use crate::head::{HeadSlice, TableRows, TenantTable};
@@ -90,7 +92,11 @@ impl Shard {
         &self,
         tables: &[(Arc<TenantTable>, TableRows)],
         cut: &Cut,
+        question: Option<&Question>,
     ) -> Vec<Arc<dyn SpanSource>> {
+        // Usage also counts the log records of a table without spans.
+        let counts_usage = matches!(question, Some(Question::Rollup(request))
+            if FamilySet::from_bits(request.families).contains(SeriesFamily::Usage));
         let name = format!("head of shard {}", self.shard.0);
         let source = |(table, rows): &(Arc<TenantTable>, TableRows)| {
             let prefix =
@@ -101,7 +107,8 @@ impl Shard {
             }
             match cut.reads_logs {
                 true => source.logs(),
-                false => (rows.spans > 0).then(|| Arc::new(source) as Arc<dyn SpanSource>),
+                false => (rows.spans > 0 || counts_usage && rows.logs > 0)
+                    .then(|| Arc::new(source) as Arc<dyn SpanSource>),
             }
         };
         tables.iter().filter_map(source).collect()

@@ -8,7 +8,8 @@
 //! written to a file.
 
 use clew_model::otlp::SpanView;
-use clew_model::wire::{ProtobufReader, put_varint};
+use clew_model::wire::{ProtobufReader, bytes_field_len, put_varint, varint_len};
+use clew_rollup::AttributeOwner;
 
 use super::assemble::{ByteString, FieldValueSource, assemble_span, missing_value_error};
 use super::shapes::{ColumnType, FieldEncoding, ShapeField, SpanShapes};
@@ -110,6 +111,44 @@ impl<'a> StoredSpan<'a> {
                 .and_then(|(_, value)| str::from_utf8(span.bytes(value)).ok()),
         };
         name.unwrap_or_default()
+    }
+
+    /// As [`AttributeOwner::visit_sizes`], without encoding the span. `events` says what its events are.
+    pub(crate) fn visit_attribute_sizes(
+        &self,
+        events: AttributeOwner,
+        visit: &mut impl FnMut(AttributeOwner, &'a [u8], usize),
+    ) {
+        let span = match *self {
+            StoredSpan::Encoded(bytes) => return AttributeOwner::Span.visit_sizes(bytes, visit),
+            StoredSpan::Interned(span) => span,
+        };
+        // Every field of an attribute has a tag of one byte.
+        let field_len = |length| bytes_field_len(1, length);
+        for (field, value) in span.fields() {
+            let owner = if field.in_event { events } else { AttributeOwner::Span };
+            let value_len = match (field.encoding, value) {
+                (FieldEncoding::Text, _) => field_len(span.bytes(value).len()),
+                (FieldEncoding::Other, _) => span.bytes(value).len(),
+                (FieldEncoding::Int, InternedValue::Int(int)) => {
+                    1 + varint_len(int.cast_unsigned())
+                }
+                (FieldEncoding::Double, _) => 9,
+                (FieldEncoding::True | FieldEncoding::False, _) => 2,
+                (FieldEncoding::Raw, _) => {
+                    owner.visit_sizes(span.bytes(value), visit);
+                    continue;
+                }
+                _ => continue,
+            };
+            if owner.is_sent(&field.name) {
+                visit(
+                    owner,
+                    &field.name,
+                    field_len(field_len(field.name.len()) + field_len(value_len)),
+                );
+            }
+        }
     }
 
     /// See [`SpanView::is_linked_child`].

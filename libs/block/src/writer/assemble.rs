@@ -44,6 +44,8 @@ pub(super) struct BlockAssembler {
     has_nesting: bool,
     /// A rollup that also has spans that are not in the block.
     kept_rollup: Option<EncodedRollup>,
+    /// Is added to the rollup that is counted from the spans.
+    pub(super) usage: Rollup,
     removed: RemovedTraces,
     pub(super) errors: BlockErrors,
     /// The block with the log records.
@@ -79,6 +81,7 @@ impl BlockAssembler {
             has_nesting: options.nesting,
             errors: BlockErrors::new(options.rollup.as_ref()),
             kept_rollup: None,
+            usage: Rollup::default(),
             removed: RemovedTraces::default(),
             logs: None,
             open: Vec::new(),
@@ -353,6 +356,7 @@ impl BlockAssembler {
             traces,
             pages: &entries,
             errors: &self.errors,
+            usage: &self.usage,
             columns: &columns,
         };
         let rollup = match (self.kept_rollup, &self.rollup_options) {

@@ -67,6 +67,7 @@ pub(super) struct BlockRollupInput<'a> {
     pub(super) traces: &'a [TraceTableInput],
     pub(super) pages: &'a [PageEntry],
     pub(super) errors: &'a BlockErrors,
+    pub(super) usage: &'a Rollup,
     /// The section of columns.
     pub(super) columns: &'a Bytes,
 }
@@ -90,7 +91,7 @@ struct UnpackedPage {
 }
 
 impl BlockRollupInput<'_> {
-    /// `None` if there are no spans, or too many cells.
+    /// `None` if there are no cells, or too many cells.
     pub(super) fn rollup(
         &self,
         options: &RollupOptions,
@@ -150,6 +151,10 @@ impl BlockRollupInput<'_> {
         services: ServiceSet,
     ) -> Result<Result<Rollup, usize>, BlockError> {
         let selection = RollupSelection { services, ..RollupSelection::STORED };
+        let mut usage = self.usage.clone();
+        if selection.services != ServiceSet::All {
+            usage.project(&selection);
+        }
         let mut builder = RollupBuilder::new(selection).with_options(options.clone());
         let rows = self.read_rows(&mut builder);
         let (mut sum, mut traces, mut fits) = (Rollup::default(), 0, true);
@@ -179,6 +184,7 @@ impl BlockRollupInput<'_> {
             return Ok(Err(traces));
         }
         sum.merge(builder.take());
+        sum.add_usage(usage);
         sum.limit_cardinality();
         Ok(Ok(sum))
     }

@@ -163,8 +163,8 @@ impl QueryCoordinator {
         });
         let probe = probe.with_options(plan.options().clone());
         let mut heads = self.query_heads(snapshot, &RollupLeafQuery(&probe)).await;
-        // Late log records may name failures.
-        if plan.counts_failures() {
+        // Late log records may name failures, and are usage.
+        if plan.counts_failures() || plan.counts_usage() {
             heads.extend(self.query_heads(&snapshot.logs(), &RollupLeafQuery(&probe)).await);
         }
         !heads

@@ -125,6 +125,9 @@ impl DeletedNames {
                 server: service(server),
                 address: text(address),
             },
+            RollupSeries::Usage { service: of, item, key } => {
+                RollupSeries::Usage { service: service(of), item: *item, key: text(key) }
+            }
             RollupSeries::Request { class: of, dimensions } => {
                 RollupSeries::Request { class: class(of), dimensions: dimensions.clone() }
             }
@@ -190,6 +193,11 @@ mod tests {
                     ..Default::default()
                 })),
                 RollupSeries::Peer { client: service(), server: service(), address: name.clone() },
+                RollupSeries::Usage {
+                    service: service(),
+                    item: clew_rollup::UsageItem::Logs,
+                    key: name.clone(),
+                },
                 RollupSeries::Request { class: class(), dimensions: Default::default() },
                 RollupSeries::Own {
                     class: class(),

@@ -127,6 +127,11 @@ impl RollupPlan {
         self.selection.counts_failures(&self.options)
     }
 
+    /// See [`RollupSelection::counts_usage`].
+    pub fn counts_usage(&self) -> bool {
+        self.selection.counts_usage(&self.options)
+    }
+
     /// The log records that may name a failure, if failures are counted.
     pub fn log_plan(&self) -> Option<&'static LogPlan> {
         static PLAN: LazyLock<Option<Arc<LogPlan>>> =
@@ -137,7 +142,9 @@ impl RollupPlan {
     /// About how much memory reading a source takes, for each of its spans.
     pub(super) fn bytes_per_span(&self) -> u64 {
         // With many services, nearly every span of a flush has a cell of its own.
-        let cells = self.selection.families.iter().count() * size_of::<SeriesStats>();
+        let cells =
+            self.selection.families.without(clew_rollup::SeriesFamily::Usage).iter().count()
+                * size_of::<SeriesStats>();
         if self.selection.names { cells as u64 } else { COLUMN_BYTES_PER_SPAN }
     }
 

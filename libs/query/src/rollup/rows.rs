@@ -49,9 +49,11 @@ pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<IndexR
     if plan.selection().families == FamilySet::NONE {
         return Ok(IndexRollup { split, spans: traces.len(), ..IndexRollup::default() });
     }
-    let counted = match plan.selection().is_span_local() {
+    // The caller adds usage.
+    let families = plan.selection().families.without(SeriesFamily::Usage);
+    let counted = match families == FamilySet::NONE.with(SeriesFamily::Operations) {
         true => count_operations(index, plan, &traces)?,
-        false if plan.selection().families.without(SeriesFamily::Failures) == FamilySet::NONE => {
+        false if families.without(SeriesFamily::Failures) == FamilySet::NONE => {
             find_failed_traces(index, plan, &traces)?
         }
         false => count(index, plan, &traces)?,

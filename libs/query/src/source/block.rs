@@ -183,10 +183,16 @@ impl SpanSource for BlockSource {
         if let Some(stored) = self.add_stored_rollup(plan, sum).await? {
             return Ok(stored);
         }
+        let usage = Box::pin(self.stored_usage(plan)).await?;
         let index = self.borrow_index().await?;
         let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
         let counted = move |index: &BlockSearcher| {
-            roll_up(&VerifiedIndex::new(index, &VerifiedRowsCache::default(), &deleted), &plan)
+            let mut counted = roll_up(
+                &VerifiedIndex::new(index, &VerifiedRowsCache::default(), &deleted),
+                &plan,
+            )?;
+            counted.rollup.add_usage(usage.clone());
+            Ok(counted)
         };
         self.look_up(&index, counted).await
     }

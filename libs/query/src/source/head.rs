@@ -417,9 +417,21 @@ impl SpanSource for TableSource {
     }
 
     async fn roll_up(&self, plan: &RollupPlan, _: &RollupSum) -> Result<IndexRollup, QueryError> {
-        let plan = plan.clone();
-        self.compute(move |table, rows_max| roll_up(&TableSnapshot::new(table, rows_max), &plan))
-            .await
+        let own = plan.clone();
+        let count =
+            move |table: &SpanTable, rows_max| roll_up(&TableSnapshot::new(table, rows_max), &own);
+        let mut counted = self.compute(count).await?;
+        if plan.counts_usage() {
+            for source in [self].into_iter().chain(self.logs.as_deref()) {
+                let selection = plan.selection().clone();
+                let add = move |table: &SpanTable, rows_max| {
+                    counted.rollup.add_usage(table.usage(rows_max, &selection));
+                    Ok(counted)
+                };
+                counted = source.compute(add).await?;
+            }
+        }
+        Ok(counted)
     }
 
     async fn span_trees(

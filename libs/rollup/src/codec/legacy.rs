@@ -72,8 +72,11 @@ impl Rollup {
                 SeriesShape::Call { side, .. } if side.is_by_queue() => return None,
                 SeriesShape::Call { side: CallSide::Queue, .. }
                 | SeriesShape::Peer
+                | SeriesShape::Usage(_)
                 | SeriesShape::Failure(_)
-                | SeriesShape::Other(SeriesFamily::Peers | SeriesFamily::Failures) => return None,
+                | SeriesShape::Other(
+                    SeriesFamily::Peers | SeriesFamily::Failures | SeriesFamily::Usage,
+                ) => return None,
                 SeriesShape::Request(kind) | SeriesShape::Own(kind) | SeriesShape::Gap(kind) => {
                     *kind = RequestKind::Unclassified
                 }

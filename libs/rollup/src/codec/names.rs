@@ -14,6 +14,7 @@ use crate::identity::RequestKind;
 use crate::keys::{NAMES_MAX, SeriesKey, SeriesShape};
 use crate::options::RollupFormat;
 use crate::series::{CallSide, ConnectionType, NamePrecision, SeriesTiming};
+use crate::usage::UsageItem;
 
 /// Written instead of the number of a family for [`RollupSeries::Other`](crate::RollupSeries::Other).
 const OTHER: u64 = 255;
@@ -96,6 +97,7 @@ fn encode_key(
         SeriesShape::Gap(kind) => (CLASSIFIED_GAP, &[kind as u64]),
         SeriesShape::Failure(kind) => (family, &[kind as u64]),
         SeriesShape::Peer => (family, &[]),
+        SeriesShape::Usage(item) => (family, &[item.number()]),
         SeriesShape::Other(_) => (OTHER, &[family]),
     };
     let details =
@@ -170,6 +172,7 @@ const fn count_fields(kind: u64, is_legacy: bool) -> Result<usize, RollupDecodeE
         (1 | CLASSIFIED_OWN, false) => 9,
         (6 | CLASSIFIED_GAP, false) => 11,
         (2, _) => 3,
+        (7, false) => 5,
         (OTHER, _) => 2,
         _ => return Err(UNKNOWN),
     })
@@ -202,6 +205,7 @@ fn decode_shape(fields: &[u64], is_legacy: bool) -> Result<SeriesShape, RollupDe
         [4, ..] => SeriesShape::Gap(RequestKind::Unclassified),
         [5, ..] => SeriesShape::Peer,
         [6, .., kind] => SeriesShape::Failure(pick(&RequestKind::CLASSIFIED, kind)?),
+        [7, .., item] => SeriesShape::Usage(pick(&UsageItem::ALL, item)?),
         [CLASSIFIED_REQUEST, .., kind] => {
             SeriesShape::Request(pick(&RequestKind::CLASSIFIED, kind)?)
         }

@@ -50,7 +50,10 @@ impl PartEncoding {
             family,
             step,
             has_plain_sums: step > 1
-                || matches!(family, SeriesFamily::Calls | SeriesFamily::Failures),
+                || matches!(
+                    family,
+                    SeriesFamily::Calls | SeriesFamily::Failures | SeriesFamily::Usage
+                ),
         }
     }
 }
@@ -139,7 +142,7 @@ impl<'a> StatsColumns<'a> {
         put_varint(&mut self.counts, total);
         put_varint(&mut self.errors, stats.errors);
         match encoding.family {
-            SeriesFamily::Operations => put_varint(&mut self.more, stats.bytes),
+            family if family.has_bytes() => put_varint(&mut self.more, stats.bytes),
             SeriesFamily::OwnTimes | SeriesFamily::Gaps => {
                 put_varint(&mut self.more, stats.repeated)
             }
@@ -323,10 +326,7 @@ impl<'a> UnpackedPart<'a> {
             series: read_column(&mut input, count)?,
             counts: read_column(&mut input, count)?,
             errors: read_column(&mut input, count)?,
-            bytes: read_column(
-                &mut input,
-                if family == SeriesFamily::Operations { count } else { 0 },
-            )?,
+            bytes: read_column(&mut input, if family.has_bytes() { count } else { 0 })?,
             repeated: read_column(&mut input, if has_repeated { count } else { 0 })?,
             exemplars: (0..if family == SeriesFamily::Failures { count } else { 0 })
                 .map(|_| FailureExemplars::read(&mut input))

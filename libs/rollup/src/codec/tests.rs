@@ -82,6 +82,8 @@ fn series() -> impl Strategy<Value = RollupSeries> {
                 RollupSeries::Gap { class, client, server, operation, dimensions }
             }
         ),
+        (service(), prop::sample::select(crate::UsageItem::ALL.to_vec()), text())
+            .prop_map(|(service, item, key)| RollupSeries::Usage { service, item, key }),
         prop::sample::select(SeriesFamily::ALL.to_vec()).prop_map(RollupSeries::Other),
     ]
 }
@@ -94,7 +96,7 @@ prop_compose! {
     ) -> Rollup {
         let mut rollup = Rollup::default();
         for (series, minute, nanos, shift, failed, bytes) in counted {
-            let bytes = if series.family() == SeriesFamily::Operations { bytes } else { 0 };
+            let bytes = if series.family().has_bytes() { bytes } else { 0 };
             let has_traces = matches!(series.family(), SeriesFamily::OwnTimes | SeriesFamily::Gaps);
             let stats = rollup.stats_mut(minute, &series);
             stats.count(nanos >> shift, failed, bytes);

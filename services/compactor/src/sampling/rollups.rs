@@ -15,7 +15,7 @@
 use clew_block::{BlockError, MergedTrace};
 use clew_model::{TimeInterval, Trace};
 use clew_query::{count_trace, count_trace_with_logs};
-use clew_rollup::{Rollup, RollupBuilder, RollupOptions, RollupSelection};
+use clew_rollup::{FamilySet, Rollup, RollupBuilder, RollupOptions, RollupSelection};
 
 use crate::context::{MergeContext, compute};
 use crate::pages::InputBlock;
@@ -68,8 +68,10 @@ impl SampledRollups {
             let is_reusable =
                 |options: &RollupOptions| is_single_block && *options == output_options;
             // The spans of a block that was never sampled have all that its rollup has.
+            let counted =
+                RollupSelection { families: FamilySet::OF_TRACES, ..RollupSelection::STORED };
             let stored = match is_single_block || input.is_sampled() {
-                true => context.read_rollup(input, RollupSelection::STORED).await?,
+                true => context.read_rollup(input, counted).await?,
                 false => None,
             };
             let stored = stored.filter(|(_, options)| input.is_sampled() || is_reusable(options));

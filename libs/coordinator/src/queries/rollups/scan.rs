@@ -4,6 +4,8 @@
 //! Blocks that a checkpoint has summed are only read for the traces that continue in other sources.
 //! These are counted as a whole, and what the sums have of them is retracted.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 use clew_model::inject_bug;
 use clew_proto::query::v1::Inspected;
@@ -75,6 +77,14 @@ impl ShardQuery for RollupPlan {
         blocks.extend(scope.snapshot.select_blocks(scope.range.widened(HOUR_NANOS), |kept| {
             kept.spans == 0 && plan.overlaps(kept.min_time, kept.max_time, 0)
         }));
+        if plan.counts_usage() {
+            let known = BTreeSet::from_iter(blocks.iter().map(|block| block.object));
+            let mut with_logs = scope.snapshot.blocks_with_spans_or_logs(scope.range);
+            with_logs.retain(|block| {
+                !known.contains(&block.object) && !missing.contains(&block.display_name())
+            });
+            blocks.extend(with_logs);
+        }
         blocks.retain(|block| !block.is_summed);
         let parts = done!(scope.query_leaves(&blocks, &RollupLeafQuery(plan), missing).await?);
         let mut reservation = memory_budget::new_reservation();

@@ -51,6 +51,16 @@ impl BlockSource {
         Ok(Some(IndexRollup { split, spans, ..IndexRollup::default() }))
     }
 
+    /// The selected usage, for a plan whose other families are counted from spans.
+    pub(super) async fn stored_usage(&self, plan: &RollupPlan) -> Result<Rollup, QueryError> {
+        let block = self.open_block().await?;
+        if !plan.counts_usage() || block.partitioned_rollup_range().is_none() {
+            return Ok(Rollup::default());
+        }
+        let plan = plan.with_selection(plan.selection().only_usage());
+        self.rollup_without(&block, &BlockSpanTrees::default(), &plan, |usage| usage).await
+    }
+
     /// Answers a metrics query from the block's rollup, or returns `None` if that is not exact.
     pub(super) async fn metrics_from_rollup(
         &self,
