@@ -6,7 +6,9 @@
 pub mod changes;
 pub mod diagnose;
 pub mod error_groups;
+mod expiry;
 mod reader;
 pub mod services;
+pub mod usage;
 
 pub use reader::TenantReader;

@@ -21,7 +21,9 @@ pub mod diagnose;
 pub mod diff;
 pub mod errors;
 pub mod import;
+pub mod incidents;
 pub mod metrics;
+pub mod pins;
 pub mod sampling;
 pub mod search;
 pub mod services;
@@ -29,7 +31,9 @@ pub mod slos;
 pub mod stats;
 pub mod status;
 pub mod tags;
+pub mod text;
 pub mod trace;
+pub mod usage;
 
 pub use self::common::{
     AnyValue, ArrayValue, ESTIMATE_NOTE, KeyValue, KeyValueList, PartialNotice, PartialStatus,
@@ -51,7 +55,9 @@ const MODULES: &[fn(&mut generate::ApiDescription)] = &[
     diff::describe,
     errors::describe,
     import::describe,
+    incidents::describe,
     metrics::describe,
+    pins::describe,
     sampling::describe,
     search::describe,
     services::describe,
@@ -60,4 +66,5 @@ const MODULES: &[fn(&mut generate::ApiDescription)] = &[
     status::describe,
     tags::describe,
     trace::describe,
+    usage::describe,
 ];

@@ -24,6 +24,6 @@ pub use self::classes::TraceClass;
 pub use self::facts::{WholeTraceFacts, evaluate};
 pub use self::floor::{FloorCandidate, SamplingFloor};
 pub use self::order::RuleWarning;
-pub use self::rule::{SamplingRule, SamplingRuleError};
+pub use self::rule::{SamplingRule, SamplingRuleError, format_age};
 pub use self::rules::{RULES_MAX, SamplingRuleSet, TenantSamplingRules};
 pub use keep_ratio::{KeepRatio, TraceHash};

@@ -159,7 +159,7 @@ fn parse_age(text: &str) -> Result<Duration, String> {
 }
 
 /// Formats an age in the syntax of [`SamplingRule::parse`].
-pub(crate) fn format_age(age: Duration) -> String {
+pub fn format_age(age: Duration) -> String {
     match age.as_secs() {
         seconds if seconds % 3_600 == 0 => format!("{}h", seconds / 3_600),
         seconds if seconds % 60 == 0 => format!("{}m", seconds / 60),

@@ -6,8 +6,8 @@ use clap::builder::StyledStr;
 use clap::{Args, Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clew_tools::cli::{
     AnalyseArgs, BlockArgs, CatalogArgs, CheckRollbackArgs, ClusterArgs, ConfigArgs, DeleteArgs,
-    DiagnoseArgs, ExplainArgs, FsckArgs, HealthArgs, MetricsArgs, MigrateConfigArgs, ProbeArgs,
-    SamplingArgs, SearchArgs, SloArgs, TenantArgs, TokenArgs, TraceArgs,
+    DiagnoseArgs, ExplainArgs, FsckArgs, HealthArgs, MetricsArgs, MigrateConfigArgs, PinArgs,
+    ProbeArgs, SamplingArgs, SearchArgs, SloArgs, TenantArgs, TokenArgs, TraceArgs,
 };
 
 /// A horizontally scaled trace store and query cluster: OTLP in, the Tempo API out.
@@ -22,8 +22,8 @@ pub(crate) struct Cli {
 const COMMAND_GROUPS: [(&str, &[&str]); 7] = [
     ("Run a server", &["serve", "config", "migrate-config", "token"]),
     ("Query traces", &["search", "trace", "metrics", "explain"]),
-    ("Investigate", &["diagnose", "errors", "changes", "slo"]),
-    ("Manage data", &["import", "export", "delete", "tenant", "sampling"]),
+    ("Investigate", &["incidents", "diagnose", "errors", "changes", "slo"]),
+    ("Manage data", &["usage", "import", "export", "pin", "delete", "tenant", "sampling"]),
     ("Operate a cluster", &["cluster", "health", "probe", "check-rollback"]),
     ("Inspect and repair storage", &["block", "analyse", "fsck", "catalog", "log"]),
     ("Other", &["completion", "version", "help"]),
@@ -80,18 +80,24 @@ pub(crate) enum ClewCommand {
     Explain(ExplainArgs),
     /// List releases, and the services, dependencies and operations that appeared or vanished
     Changes(clew_tools::cli::ComparisonArgs),
+    /// List the incidents that Clew has noticed, show one, or accept it as the new normal
+    Incidents(clew_tools::cli::IncidentsArgs),
     /// Find out why requests are slow, or fail
     Diagnose(DiagnoseArgs),
     /// Show what is failing, and which failures are new
     Errors(clew_tools::cli::ErrorsArgs),
+    /// Show who sends the most bytes, and whose instrumentation is broken
+    Usage(clew_tools::cli::UsageArgs),
     /// Write the spans that match a query as Parquet, JSON lines, CSV or OTLP
     Export(clew_tools::cli::ExportArgs),
     /// Load files of traces: OTLP, or downloads from Tempo, Grafana, Jaeger and Zipkin
     Import(clew_tools::cli::ImportArgs),
-    /// Check the error budget of an SLO
+    /// List SLOs, or check the error budget of one
     Slo(SloArgs),
     /// Back up the catalog, or restore it after the metastore has lost most or all of its disks
     Catalog(CatalogArgs),
+    /// Keep traces and incidents beyond retention
+    Pin(PinArgs),
     /// Delete traces by ID or by a TraceQL query, or series of metrics by name
     Delete(DeleteArgs),
     /// List tenants, change their retention and limits, or delete all their data

@@ -21,10 +21,10 @@ use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 use clew_config::LoadedConfig;
-use clew_tools::cli::{MigrateConfigArgs, ProbeArgs, SloArgs};
+use clew_tools::cli::{MigrateConfigArgs, ProbeArgs, SloCheckArgs, SloCommand};
 use clew_tools::query::{self, QueryCommandError, ResultStatus};
 use clew_tools::{
-    blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, probe, rollback, slo,
+    blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, pin, probe, rollback, slo,
     tenant, token,
 };
 use clew_wiring::Config;
@@ -77,14 +77,22 @@ fn main() -> ExitCode {
             run_and_print(async |_| clew_tools::changes::run(changes).await)
         }
         ClewCommand::Diagnose(diagnose) => run_and_print(async |_| diagnose::run(diagnose).await),
+        ClewCommand::Incidents(args) => {
+            run_and_print(async |_| clew_tools::incidents::run(args).await)
+        }
         ClewCommand::Errors(args) => run_and_print(async |_| clew_tools::errors::run(args).await),
+        ClewCommand::Usage(args) => run_and_print(async |_| clew_tools::usage::run(args).await),
         ClewCommand::Export(command) => {
             run_writing(async |out| clew_tools::export::run(command, out).await)
         }
         ClewCommand::Import(args) => {
             run_query(async |out| clew_tools::import::run(args, out).await)
         }
-        ClewCommand::Slo(command) => check_slo(command),
+        ClewCommand::Slo(args) => match args.command {
+            SloCommand::Check(command) => check_slo(command),
+            SloCommand::List(command) => run_and_print(async |_| slo::list(command).await),
+        },
+        ClewCommand::Pin(command) => run_and_print(async |_| pin::run(command).await),
         ClewCommand::Delete(command) => run_and_print(async |_| delete::run(command).await),
         ClewCommand::Tenant(command) => run_and_print(async |_| tenant::run(command).await),
         ClewCommand::Token(command) => run_and_print(async |_| token::run(command)),
@@ -192,10 +200,10 @@ fn run_query(
     }
 }
 
-fn check_slo(command: SloArgs) -> ExitCode {
+fn check_slo(command: SloCheckArgs) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string());
-    match runtime.and_then(|runtime| runtime.block_on(slo::run(command))) {
+    match runtime.and_then(|runtime| runtime.block_on(slo::check(command))) {
         Ok(check) => {
             print(&check.message);
             if check.is_enough { ExitCode::SUCCESS } else { ExitCode::FAILURE }

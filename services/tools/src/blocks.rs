@@ -1,5 +1,6 @@
 //! `clew block` and `clew analyse`: inspect the blocks in the bucket.
 
+mod analyse;
 mod export;
 mod listing;
 mod parked;
@@ -17,13 +18,13 @@ use clew_runtime::Deps;
 use clew_storage::Bucket;
 use clew_wiring::Config;
 
+pub use self::analyse::analyse;
 use self::listing::all_blocks;
 pub(crate) use self::quarantined::{QuarantineRow, lift_one, quarantined};
 pub(crate) use self::read::{BlockReadError, verify};
 use self::read::{object_error, open};
-use crate::cli::{AnalyseArgs, BlockArgs, BlockCommand};
+use crate::cli::{BlockArgs, BlockCommand};
 use crate::metastore::{MetastoreArgs, MetastoreConnection, catalog};
-use crate::terminal::escape;
 
 /// Number of threads for decoding.
 const COMPUTE_THREADS: usize = 2;
@@ -113,60 +114,6 @@ fn is_block_damage(error: &BlockReadError) -> bool {
 
 fn parse_tenant(tenant: &str) -> Result<TenantId, String> {
     TenantId::parse(tenant).map_err(|error| format!("--tenant {tenant}: {error}"))
-}
-
-/// Runs `clew analyse`.
-pub async fn analyse(analyse: AnalyseArgs, print: &mut dyn FnMut(&str)) -> Result<(), String> {
-    let AnalyseArgs { member, tenant, top, options } = analyse;
-    let (bucket, metastore) = bucket_and_metastore(options, member)?;
-    if let Some(tenant) = &tenant {
-        parse_tenant(tenant)?;
-    }
-    let view = fetch_view(&metastore, tenant.as_deref()).await?;
-    if let Some(tenant) = tenant.filter(|_| view.tenants().next().is_none()) {
-        return Err(format!("tenant {tenant} has no blocks"));
-    }
-    let mut sections: BTreeMap<String, u64> = BTreeMap::new();
-    let mut keys: BTreeMap<(String, String), [u64; 3]> = BTreeMap::new();
-    let (mut bytes, mut spans, mut blocks) = (0u64, 0u64, 0u64);
-    for (tenant, object) in all_blocks(&view) {
-        let Some(block_meta) = object.block(&tenant) else { continue };
-        let block = open(&bucket, object.key, block_meta).await;
-        let block = block.map_err(|error| object_error(object.key, &error))?;
-        blocks += 1;
-        bytes += block_meta.length;
-        spans += block_meta.spans;
-        for section in &block.footer().sections {
-            let name = clew_block::SectionKind::name_from_code(section.kind).unwrap_or("other");
-            *sections.entry(name.to_owned()).or_default() +=
-                section.bytes.end - section.bytes.start;
-        }
-        for key in block.key_costs() {
-            let sum = keys.entry((key.scope.to_owned(), key.name)).or_default();
-            for (sum, more) in sum.iter_mut().zip([key.bytes, key.rows, key.values]) {
-                *sum += more;
-            }
-        }
-    }
-    print(&format!("{blocks} blocks, {spans} spans, {bytes} bytes\n\nSECTION\tBYTES\tPER SPAN\n"));
-    let mut sections: Vec<(String, u64)> = sections.into_iter().collect();
-    sections.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
-    for (name, bytes) in sections {
-        print(&format!("{name}\t{bytes}\t{:.2}\n", ratio(bytes, spans)));
-    }
-    print("\nATTRIBUTE\tINDEX BYTES\tROWS\tVALUES\n");
-    let mut keys: Vec<_> = keys.into_iter().collect();
-    keys.sort_by_key(|(_, [bytes, ..])| std::cmp::Reverse(*bytes));
-    for ((scope, name), [bytes, rows, values]) in keys.into_iter().take(top) {
-        let name = escape(&name);
-        print(&format!("{scope}:{name}\t{bytes}\t{rows}\t{values}\n"));
-    }
-    Ok(())
-}
-
-#[allow(clippy::cast_precision_loss, reason = "for people")]
-fn ratio(bytes: u64, spans: u64) -> f64 {
-    if spans == 0 { 0.0 } else { bytes as f64 / spans as f64 }
 }
 
 /// The blocks of one tenant, or of all.

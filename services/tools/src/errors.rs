@@ -28,7 +28,8 @@ pub async fn run(args: ErrorsArgs) -> Result<String, QueryCommandError> {
         q: args.query.clone(),
         limit: Some(args.limit),
     };
-    fetch_report(&args.comparison, &query, |response| format_report(response, &args)).await
+    let (api, is_json) = (&args.comparison.api, args.comparison.json);
+    fetch_report(api, is_json, &query, |response| format_report(response, &args)).await
 }
 
 fn format_report(response: &ErrorsResponse, args: &ErrorsArgs) -> String {
@@ -106,7 +107,7 @@ fn format_group(group: &ErrorGroupSummary, args: &ComparisonArgs) -> Vec<String>
     std::iter::once(title).chain(details.iter().map(|line| format!("{:8} {line}", ""))).collect()
 }
 
-fn pluralize(count: u64, noun: &str) -> String {
+pub(crate) fn pluralize(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
@@ -122,7 +123,7 @@ fn format_breakdown(label: &str, mut parts: Vec<String>) -> Option<String> {
     (!parts.is_empty()).then(|| format!("{label} {}", parts.join(", ")))
 }
 
-fn format_sparkline(series: &[u64]) -> String {
+pub(crate) fn format_sparkline(series: &[u64]) -> String {
     // From the end, so that only the oldest bar may have fewer steps.
     let chunks = series.rchunks(series.len().div_ceil(SPARKLINE_WIDTH).max(1)).rev();
     let sums: Vec<u128> = chunks.map(|chunk| chunk.iter().map(|n| u128::from(*n)).sum()).collect();

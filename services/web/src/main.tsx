@@ -1,4 +1,5 @@
 // Starts the page.
+import { effect } from '@preact/signals';
 import { render } from 'preact';
 import 'uplot/dist/uPlot.min.css';
 import './style/tokens.css';
@@ -11,13 +12,16 @@ import './style/diagnose.css';
 import './style/errors.css';
 import './style/home.css';
 import './style/import.css';
+import './style/incidents.css';
 import './style/map.css';
 import './style/search.css';
 import './style/service.css';
+import './style/slos.css';
 import './style/span.css';
 import './style/trace.css';
+import './style/usage.css';
 import { HomePage } from './home/page.tsx';
-import { go, place, refreshed } from './route.ts';
+import { go, place, refreshed, stampAddress } from './route.ts';
 import { loadSession } from './session.ts';
 import { lazy } from './shell/lazy.tsx';
 import { restoreScrollOnNavigation } from './shell/scroll.ts';
@@ -28,20 +32,28 @@ const ComparePage = lazy(async () => (await import('./compare/page.tsx')).Compar
 const DiagnosePage = lazy(async () => (await import('./diagnose/page.tsx')).DiagnosePage);
 const ErrorsPage = lazy(async () => (await import('./errors/page.tsx')).ErrorsPage);
 const ImportPage = lazy(async () => (await import('./import/page.tsx')).ImportPage);
+const IncidentsPage = lazy(async () => (await import('./incidents/page.tsx')).IncidentsPage);
 const ServicePage = lazy(async () => (await import('./service/page.tsx')).ServicePage);
 const MapPage = lazy(async () => (await import('./map/page.tsx')).MapPage);
+const PinsPage = lazy(async () => (await import('./pins/page.tsx')).PinsPage);
 const SearchPage = lazy(async () => (await import('./search/page.tsx')).SearchPage);
+const SlosPage = lazy(async () => (await import('./slos/page.tsx')).SlosPage);
 const TracePage = lazy(async () => (await import('./trace/page.tsx')).TracePage);
+const UsagePage = lazy(async () => (await import('./usage/page.tsx')).UsagePage);
 
 const PAGES: Page[] = [
   { path: '', title: 'Home', view: HomePage, listed: true, ranged: true },
+  { path: 'incidents', title: 'Incidents', view: IncidentsPage, listed: true, ranged: false },
   { path: 'diagnose', title: 'Diagnose', view: DiagnosePage, listed: true, ranged: true },
   { path: 'errors', title: 'Errors', view: ErrorsPage, listed: true, ranged: true },
   { path: 'search', title: 'Search', view: SearchPage, listed: true, ranged: true },
   { path: 'map', title: 'Map', view: MapPage, listed: true, ranged: true },
+  { path: 'slos', title: 'SLOs', view: SlosPage, listed: true, ranged: true },
+  { path: 'usage', title: 'Usage', view: UsagePage, listed: true, ranged: true },
   { path: 'cluster', title: 'Cluster', view: ClusterPage, listed: true, ranged: false },
   { path: 'compare', title: 'Compare', view: ComparePage, listed: false, ranged: false },
   { path: 'import', title: 'Import', view: ImportPage, listed: false, ranged: false },
+  { path: 'pins', title: 'Pins', view: PinsPage, listed: false, ranged: false },
   { path: 'trace', title: 'Trace', view: TracePage, listed: false, ranged: false },
   { path: 'service', title: 'Service', view: ServicePage, listed: false, ranged: true },
 ];
@@ -60,9 +72,14 @@ addEventListener('keydown', event => {
 
 const title = (page: string) => PAGES.find(({ path }) => path === page)?.title;
 place.subscribe(({ page, rest }) => {
-  document.title = [page === 'service' ? rest[0] : rest[0]?.slice(0, 8), title(page), 'Clew']
+  document.title = [['service', 'slos'].includes(page) ? rest[0] : rest[0]?.slice(0, 8), title(page), 'Clew']
     .filter(Boolean)
     .join(' · ');
+});
+
+// Home is about the present, and so is a bookmark of it.
+effect(() => {
+  if (PAGES.some(({ path, ranged }) => ranged && path !== '' && path === place.value.page)) stampAddress();
 });
 
 loadSession();

@@ -21,13 +21,13 @@ ROUTES: dict[str, dict[str, Any]] = {
     "/api/service-health": {"service": "api"}, "/api/export": {"q": "{ status = error }"},
     "/api/search": {"q": "{} > {}", "limit": 100}, "/api/metrics/query": {"q": BY_NAME},
     "/api/metrics/query_range": {"q": BY_NAME}, "/api/search/tags": {}, "/api/v2/search/tags": {},
-    "/api/search/tag/{*rest}": {}, "/api/v2/search/tag/{*rest}": {},
+    "/api/search/tag/{*rest}": {}, "/api/v2/search/tag/{*rest}": {}, "/api/usage": {},
 }
-TESTED_APART = {"/api/deletions", "/api/mcp", "/api/scopes", "/api/service-history"}
+TESTED_APART = {"/api/deletions", "/api/mcp", "/api/scopes", "/api/search/translate", "/api/service-history"}
 # These are about one trace, one SLO, a whole tenant or the server.
-UNSCOPED_ROUTES = r"/api/(echo|import|openapi.yaml|sampling|session|slos/.*|status/.*|tenant|(v2/)?traces/.*)"
+UNSCOPED_ROUTES = r"/api/(echo|import|openapi.yaml|pins.*|sampling|session|slos/.*|status/.*|tenant|(v2/)?traces/.*)"
 COMMANDS = {"search": ["--limit=100"], "metrics": [BY_NAME], "diagnose": [], "errors": [], "changes": [],
-            "export": ["{ status = error }"]}
+            "export": ["{ status = error }"], "usage": []}
 TOOL_ARGUMENTS = {"service_health": {"service": "api"}, "metrics": {"query": BY_NAME},
                   "attribute_values": {"attribute": "name"}, "search_traces": {"errors_only": True, "limit": 15}}
 

@@ -1,0 +1,134 @@
+//! Writes the sampling and redaction rules that shrink an item.
+
+use clew_api::usage::SuggestedRule;
+use clew_model::TenantId;
+use clew_model::logs::MESSAGE;
+use clew_model::semconv::{ENVIRONMENT_ATTRIBUTES, ErrorRole, peer_attribute_position};
+use clew_redaction::{SecretKind, find_secret};
+use clew_rollup::{AttributeOwner, OVERFLOW_NAME, TEXT_BYTES_MAX, id_pattern};
+use clew_traceql::conditions::{SERVICE_FIELD, any_of, equals, service_equals};
+use clew_traceql::{AttributeScope, FieldRef, Static};
+
+use crate::totals::AttributeKey;
+
+/// Texts are cut to about a quarter, within these lengths.
+const CUT_LENGTH_MIN: u64 = 128;
+const CUT_LENGTH_MAX: u64 = 1_024;
+
+/// Writes rules that a cluster accepts.
+#[derive(Debug, Clone)]
+pub struct RuleWriter {
+    /// The tenant that rules are limited to, if the cluster has several.
+    pub tenant: Option<TenantId>,
+    /// The lowest age at which sampling may remove traces, as rules write it.
+    pub age_min: String,
+}
+
+impl RuleWriter {
+    fn tenant_clause(&self) -> String {
+        self.tenant.as_ref().map(|tenant| format!(" for {tenant}")).unwrap_or_default()
+    }
+
+    /// Thins out the traces with a span that meets a condition, as early as rules may.
+    pub(crate) fn thin_out(&self, condition: &str) -> SuggestedRule {
+        let age = &self.age_min;
+        let text = format!("keep 10% after {age}{} when {{ {condition} }}", self.tenant_clause());
+        let effect = format!(
+            "After {age}, nine in ten of these traces leave the bucket, with the spans of other services \
+             in them. Counts stay exact. To keep failures, put `keep all{} when {{ status = error }}` first.",
+            self.tenant_clause()
+        );
+        suggest(["compactor", "sampling"], text, effect)
+    }
+
+    fn redact(&self, rule: &str, effect: &str) -> SuggestedRule {
+        let effect = format!("{effect} on arrival, in all services. Stored spans do not change.");
+        suggest(["distributor", "redaction"], format!("{rule}{}", self.tenant_clause()), effect)
+    }
+
+    /// `None` if the syntax of rules cannot name just this attribute.
+    fn drop_attribute(&self, key: &str) -> Option<SuggestedRule> {
+        let is_word = !key.is_empty() && !key.contains(|it: char| it.is_whitespace() || it == '*');
+        (is_word && is_quotable(key))
+            .then(|| self.redact(&format!("drop {key}"), "Removes the attribute"))
+    }
+
+    pub(crate) fn shrink_attribute(
+        &self,
+        attribute: &AttributeKey,
+        mean_bytes: u64,
+        is_text: bool,
+    ) -> Option<SuggestedRule> {
+        let (key, is_needed) = (&attribute.1, is_needed(&attribute.1));
+        match self.drop_attribute(key) {
+            Some(_) if is_text && mean_bytes >= 2 * CUT_LENGTH_MIN => {
+                let length = 1u64 << (mean_bytes / 4).clamp(CUT_LENGTH_MIN, CUT_LENGTH_MAX).ilog2();
+                let effect = format!("Keeps the first {length} characters");
+                Some(self.redact(&format!("cut {key} to {length}"), &effect))
+            }
+            Some(rule) if !is_needed => Some(rule),
+            _ => attribute_condition(attribute).map(|condition| self.thin_out(&condition)),
+        }
+    }
+
+    pub(crate) fn hide_secret(&self, key: &str, kind: SecretKind) -> Option<SuggestedRule> {
+        match kind.preset() {
+            Some(preset) => {
+                Some(self.redact(&format!("mask {preset}"), "Replaces such values with ***"))
+            }
+            None => self.drop_attribute(key),
+        }
+    }
+}
+
+fn suggest([role, section]: [&str; 2], text: String, effect: String) -> SuggestedRule {
+    let quoted = match text.contains(|it: char| it.is_control() || it == '\'') {
+        true => serde_json::Value::from(text.as_str()).to_string(),
+        false => format!("'{text}'"),
+    };
+    let yaml = format!("{role}:\n  {section}:\n    rules:\n      - {quoted}\n");
+    SuggestedRule { setting: format!("{role}.{section}.rules"), text, yaml, effect }
+}
+
+/// Whether services, the map or error groups depend on an attribute.
+fn is_needed(key: &str) -> bool {
+    use ErrorRole::{GrpcCode, HttpCode, Message, Stacktrace, StatusCode, Type};
+    let of_errors = [Type, Message, Stacktrace, HttpCode, GrpcCode, StatusCode];
+    key == MESSAGE
+        || key.starts_with("service.")
+        || ENVIRONMENT_ATTRIBUTES.contains(&key)
+        || peer_attribute_position(key.as_bytes()).is_some()
+        || of_errors.into_iter().flat_map(ErrorRole::attributes).any(|name| name == key)
+}
+
+/// Whether a name from rollups is surely whole, and may be shown.
+fn is_quotable(name: &str) -> bool {
+    name != OVERFLOW_NAME
+        && name.len() + size_of::<char>() <= TEXT_BYTES_MAX
+        && find_secret("", name).is_none()
+}
+
+pub(crate) fn service_condition(name: &str) -> Option<String> {
+    let absent = name.is_empty().then(|| format!("{SERVICE_FIELD} = nil"));
+    is_quotable(name).then(|| any_of(absent.into_iter().chain([service_equals(name)])))
+}
+
+/// Each `*` stands for one word.
+pub(crate) fn operation_condition(name: &str) -> Option<String> {
+    is_quotable(name).then(|| match id_pattern(name) {
+        Some(pattern) => format!("name =~ {}", Static::string(&pattern.replace(".+", "[^/ ]+"))),
+        None => equals("name", name),
+    })
+}
+
+pub(crate) fn attribute_condition((owner, key): &AttributeKey) -> Option<String> {
+    let scope = match owner {
+        AttributeOwner::Resource => AttributeScope::Resource,
+        AttributeOwner::Span => AttributeScope::Span,
+        AttributeOwner::Event | AttributeOwner::Log => AttributeScope::Event,
+        AttributeOwner::Link => AttributeScope::Link,
+    };
+    let condition = format!("{} != nil", FieldRef::attribute(Some(scope), key));
+    (is_quotable(key) && clew_traceql::parse(&format!("{{ {condition} }}")).is_ok())
+        .then_some(condition)
+}

@@ -1,0 +1,44 @@
+//! The tool `usage`.
+
+use clew_api::usage::UsageQuery;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::call::ToolCall;
+use super::report::{ReportList, ToolReport, without};
+use crate::http::error::ApiError;
+
+pub(super) async fn report_usage(call: &ToolCall) -> Result<ToolReport, ApiError> {
+    let (window, offset) = (call.arguments.window()?, call.arguments.offset());
+    let query = UsageQuery {
+        range: window.range(),
+        scope: call.arguments.scope(),
+        service: call.arguments.text("service").map(str::to_owned),
+        limit: None,
+    };
+    let (found, note) = call.query(query).await?;
+    let window = window.whole_minutes();
+    let summary = format!(
+        "{} bytes of uncompressed OTLP from {} services. {} findings in {} of {} spans.",
+        found.volume.bytes,
+        found.services_total,
+        found.findings_total,
+        found.inspected_spans,
+        found.spans
+    );
+    Ok(ToolReport::new(window.to_json(), call.link("usage", Some(window), &[]))
+        .with_list(ReportList::page("services", &found.services, offset, row))
+        .with_list(ReportList::page("operations", &found.operations, offset, row))
+        .with_list(ReportList::page("attributes", &found.attributes, offset, row))
+        .with_list(ReportList::page("findings", &found.findings, offset, row))
+        .with_notes(note)
+        .with_notes(found.suggestion)
+        .with_notes([summary])
+        .with_notes(["`keep` rules go into compactor.sampling.rules, others into distributor.redaction.rules."]))
+}
+
+fn row<T: Serialize>(item: &T) -> Value {
+    let mut row = json!(item);
+    row["rule"] = row["rule"]["text"].take();
+    without(&row, &["series"])
+}

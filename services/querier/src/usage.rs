@@ -1,0 +1,49 @@
+//! `GET /api/usage`: who sends how much, and whose instrumentation is broken.
+
+use std::time::Duration;
+
+use clew_analysis::TenantReader;
+use clew_analysis::usage::{RuleWriter, UsageRequest, report_usage};
+use clew_api::usage::{USAGE_LIMIT, UsageQuery};
+use clew_model::TenantId;
+use clew_rollup::truncate_text;
+use clew_sampling::format_age;
+
+use crate::http::error::ApiError;
+use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::query_string::QueryParams;
+use crate::scope::resolve_scope;
+use crate::services::resolve_minutes;
+use crate::state::QuerierState;
+
+impl QueryHandler for UsageQuery {
+    const ROUTE: &str = "usage";
+
+    fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
+        Ok(UsageQuery {
+            range: parameters.time_range()?,
+            scope: parameters.scope(),
+            service: parameters.get("service").map(str::to_owned),
+            limit: Some(parameters.limit(USAGE_LIMIT)?),
+        })
+    }
+
+    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<Self::Response> {
+        // Ages are whole seconds, and are rounded down.
+        let age_min =
+            api.config.trace_horizon.0.saturating_mul(2).saturating_add(Duration::from_millis(999));
+        // A rule is for one tenant or for all, so there is none for a query of several.
+        let rules = (tenants.len() == 1).then(|| RuleWriter {
+            tenant: tenants.first().filter(|_| api.config.multitenancy_enabled).cloned(),
+            age_min: format_age(age_min),
+        });
+        let request = UsageRequest {
+            minutes: resolve_minutes(self.range, api, tenants)?,
+            scope: resolve_scope(&self.scope)?,
+            service: self.service.map(|name| truncate_text(&name).to_owned()),
+            limit: self.limit.unwrap_or(USAGE_LIMIT.default).min(USAGE_LIMIT.max),
+            rules,
+        };
+        Ok(report_usage(TenantReader::new(&api.coordinator, tenants), &request).await?)
+    }
+}

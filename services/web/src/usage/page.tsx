@@ -1,0 +1,193 @@
+// Who sends how much, and whose instrumentation is broken.
+import { useMemo } from 'preact/hooks';
+import { analysis } from '../api.ts';
+import { Chart } from '../chart/chart.tsx';
+import { countComplete } from '../chart/steps.ts';
+import { distinctColours } from '../colours.ts';
+import type { UsageResponse } from '../generated/api.ts';
+import { useLoad, useRange } from '../load.ts';
+import { change, href, place, scopeKey } from '../route.ts';
+import { scopeOf, serviceLabel } from '../scope.ts';
+import { dark } from '../settings.ts';
+import { Card, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
+import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { bytes, short } from '../time.ts';
+import { Findings } from './findings.tsx';
+import { UsageTable } from './table.tsx';
+import { bordersOf, changeOf, count, ratesOf, sizeOf } from './volume.ts';
+
+const LINES_MAX = 5;
+
+export function UsagePage() {
+  const [range, service] = [useRange(), place.value.query.get('service') ?? ''];
+  const {
+    value: found,
+    error,
+    loading,
+  } = useLoad(JSON.stringify([service, range]), signal =>
+    analysis<UsageResponse>('api/usage', service ? { service } : {}, range, signal),
+  );
+  return (
+    <div class="page">
+      <PageHeader
+        title={service ? `Usage of ${service}` : 'Usage'}
+        subtitle="Received bytes, as uncompressed OTLP. ~ marks estimates."
+      >
+        <input
+          type="search"
+          aria-label="Only this service"
+          placeholder="Only this service"
+          list="usage-services"
+          key={service}
+          defaultValue={service}
+          onChange={event => change({ service: event.currentTarget.value })}
+        />
+        <datalist id="usage-services">
+          {[...new Set(found?.services.map(each => each.service))].map(name => (
+            <option key={name} value={name} />
+          ))}
+        </datalist>
+        {service && (
+          <button type="button" onClick={() => change({ service: undefined })}>
+            All services
+          </button>
+        )}
+      </PageHeader>
+      {error && <Failure error={error} />}
+      <Lacking of={found} />
+      {loading && !found && (
+        <Card>
+          <Skeleton lines={6} />
+        </Card>
+      )}
+      {found?.services_total === 0 && (
+        <Card>
+          <Empty title="Nothing in this time range">
+            <p class="faint">{found.suggestion}</p>
+          </Empty>
+        </Card>
+      )}
+      {found && found.services_total > 0 && (
+        <>
+          <Overview found={found} />
+          <Tables found={found} />
+          <Findings found={found} />
+        </>
+      )}
+    </div>
+  );
+}
+
+function Overview({ found }: { found: UsageResponse }) {
+  const chart = useMemo(() => {
+    const [borders, largest] = [bordersOf(found), found.services.slice(0, LINES_MAX)];
+    const colours = distinctColours(
+      largest.map(each => each.service),
+      dark.value,
+    );
+    const lines = largest.map((each, at) => ({
+      name: serviceLabel(each.service, each),
+      colour: colours[at] ?? '',
+      values: ratesOf(each, borders),
+    }));
+    const all = { name: 'All', colour: 'var(--faint)', values: ratesOf(found, borders), filled: true };
+    return {
+      times: borders.slice(0, -1),
+      lines: lines.length > 1 ? [all, ...lines] : lines,
+      complete: countComplete(borders.slice(1), 0),
+    };
+  }, [found, dark.value]);
+  const [trend, faults] = [changeOf(found), found.findings_total];
+  const show = (
+    <button
+      type="button"
+      class="small"
+      onClick={() => document.querySelector('.usage-findings')?.scrollIntoView()}
+    >
+      Show
+    </button>
+  );
+  return (
+    <Card class="usage-overview">
+      <div class="stats">
+        <Stat label="Received" value={sizeOf(found)} hint={trend && `${trend} on the range before`} />
+        <Stat label="Spans" value={count(found.spans)} />
+        <Stat label="Log records" value={count(found.logs)} />
+        <Stat label="Services" value={count(found.services_total)} />
+        <Stat
+          label="Broken instrumentation"
+          value={
+            <span class="row">
+              {count(faults)} {faults > 0 && show}
+            </span>
+          }
+          tone={faults ? 'warn' : 'neutral'}
+        />
+      </div>
+      <Chart title="Bytes per second" {...chart} show={value => bytes(Math.round(value))} least={10} />
+    </Card>
+  );
+}
+
+function Tables({ found }: { found: UsageResponse }) {
+  const services = found.services.map(item => ({
+    key: scopeKey(item) + item.service,
+    name: (
+      <a class="cut" href={href('usage', { service: item.service, ...scopeOf(item) })}>
+        <ServiceName name={item.service} scope={item} plain />
+      </a>
+    ),
+    counts: [count(item.spans), count(item.logs)],
+    item,
+  }));
+  const operations = found.operations.map(item => ({
+    key: JSON.stringify([scopeKey(item), item.service, item.operation]),
+    name: <Name name={item.operation} senders={serviceLabel(item.service, item)} />,
+    counts: [count(item.spans), bytes(Math.round(item.bytes / item.spans))],
+    item,
+  }));
+  const attributes = found.attributes.map(item => ({
+    key: `${item.scope}.${item.key}`,
+    name: <Name name={`${item.scope}.${item.key}`} senders={item.services.join(', ')} />,
+    counts: [`~${short(item.count)}`, `~${bytes(Math.round(item.bytes / item.count))}`],
+    item,
+  }));
+  return (
+    <>
+      <UsageTable
+        title="Services"
+        hint="spans and logs, with their resources"
+        columns={['Spans', 'Logs']}
+        rows={services}
+        found={found}
+      />
+      <UsageTable
+        title="Operations"
+        hint="only their spans"
+        columns={['Spans', 'Each']}
+        rows={operations}
+        found={found}
+      />
+      <UsageTable
+        title="Attributes"
+        hint="keys and values"
+        columns={['Count', 'Each']}
+        rows={attributes}
+        found={found}
+      />
+    </>
+  );
+}
+
+function Name({ name, senders }: { name: string; senders: string }) {
+  return (
+    <>
+      <span class="cut" title={name}>
+        {name}
+      </span>
+      <small class="cut" title={senders}>
+        {senders}
+      </small>
+    </>
+  );
+}

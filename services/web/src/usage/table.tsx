@@ -1,0 +1,126 @@
+// The largest services, operations or attributes, each with the rule that would shrink it.
+import { useSignal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
+import { Spark } from '../chart/spark.tsx';
+import { countComplete } from '../chart/steps.ts';
+import type { SuggestedRule, UsageResponse } from '../generated/api.ts';
+import { Card } from '../shell/components.tsx';
+import { percent } from '../time.ts';
+import { Rule } from './rule.tsx';
+import { bordersOf, changeOf, ratesOf, sizeOf, type Volume } from './volume.ts';
+
+const ROWS_AT_FIRST = 8;
+
+interface UsageRow {
+  key: string;
+  name: ComponentChildren;
+  /** One for each of `columns`. */
+  counts: string[];
+  item: Volume & { rule?: SuggestedRule };
+}
+
+interface Props {
+  title: string;
+  hint: string;
+  columns: string[];
+  rows: UsageRow[];
+  found: UsageResponse;
+}
+
+export function UsageTable({ title, hint, columns, rows, found }: Props) {
+  const isExpanded = useSignal(false);
+  if (rows.length === 0) return null;
+  const expand = rows.length > ROWS_AT_FIRST && (
+    <button
+      type="button"
+      onClick={() => {
+        isExpanded.value = !isExpanded.value;
+      }}
+    >
+      Show {isExpanded.value ? 'fewer' : rows.length}
+    </button>
+  );
+  return (
+    <Card title={title} hint={<span class="wide">{hint}</span>} actions={expand} flush>
+      <table class="usage-table">
+        <thead>
+          <tr>
+            <th>Name</th>
+            {columns.map(column => (
+              <th key={column} class="number wide">
+                {column}
+              </th>
+            ))}
+            <th class="number">Bytes</th>
+            <th class="usage-graphic wide">Share</th>
+            <th class="usage-graphic wide">Trend</th>
+            <th class="number wide" title="Compared with the range before">
+              Change
+            </th>
+            <th class="number">
+              <span class="unseen">Rule</span>
+            </th>
+          </tr>
+        </thead>
+        <tbody>
+          {rows.slice(0, isExpanded.value ? undefined : ROWS_AT_FIRST).map(row => (
+            <Row key={row.key} row={row} found={found} />
+          ))}
+        </tbody>
+      </table>
+    </Card>
+  );
+}
+
+function Row({ row: { name, counts, item }, found }: { row: UsageRow; found: UsageResponse }) {
+  const isOpen = useSignal(false);
+  const [share, borders] = [Math.min(1, item.bytes / found.bytes), bordersOf(found)];
+  const rates = ratesOf(item, borders).slice(0, countComplete(borders.slice(1), 0));
+  return (
+    <>
+      <tr>
+        <td>
+          <div class="usage-name">{name}</div>
+        </td>
+        {counts.map((text, at) => (
+          <td key={at} class="number wide">
+            {text}
+          </td>
+        ))}
+        <td class="number">
+          <b>{sizeOf(item)}</b>
+        </td>
+        <td class="wide">
+          <span class="usage-share" style={{ '--share': `${100 * share}%` }}>
+            {percent(share)}
+          </span>
+        </td>
+        <td class="wide">
+          <Spark values={rates} title="Bytes over time" />
+        </td>
+        <td class="number wide">{changeOf(item) ?? '–'}</td>
+        <td class="number">
+          {item.rule && (
+            <button
+              type="button"
+              class="small"
+              aria-expanded={isOpen.value}
+              onClick={() => {
+                isOpen.value = !isOpen.value;
+              }}
+            >
+              Shrink
+            </button>
+          )}
+        </td>
+      </tr>
+      {isOpen.value && item.rule && (
+        <tr>
+          <td colSpan={counts.length + 6}>
+            <Rule rule={item.rule} />
+          </td>
+        </tr>
+      )}
+    </>
+  );
+}
