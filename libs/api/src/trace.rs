@@ -40,6 +40,9 @@ pub struct OutlineResponse {
     /// Only with `logs=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logs: Option<TraceLogs>,
+    /// Only with `errors=true`: the first 1,000 spans that have an exception or say why they failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub errors: Option<Vec<OutlineError>>,
     /// Only for sampled traces: how many traces this one stands for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u64>,
@@ -84,6 +87,19 @@ pub struct OutlineEvents {
     /// The severity number of a log record, or -1 for another event. Only if there are records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub severity: Option<Vec<i32>>,
+}
+
+/// What went wrong in a span, with long texts cut.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "camelCase")]
+pub struct OutlineError {
+    pub span: HexSpanId,
+    /// The class of the exception, a status such as `HTTP 503`, or empty.
+    pub error_type: String,
+    pub message: String,
+    /// The top frames of the application, the innermost first.
+    pub frames: Vec<String>,
 }
 
 /// The log records of a trace, in the order of time.

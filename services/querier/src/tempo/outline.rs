@@ -5,11 +5,16 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use clew_api::params::LimitBounds;
-use clew_api::trace::{OutlineEvents, OutlineResponse, OutlineSpans, TraceLogRecord, TraceLogs};
+use clew_api::trace::{
+    OutlineError, OutlineEvents, OutlineResponse, OutlineSpans, TraceLogRecord, TraceLogs,
+};
 use clew_api::{HexSpanId, PartialNotice, Uint64};
 use clew_coordinator::PartialResult;
 use clew_model::id::from_hex;
-use clew_model::{SpanId, TraceId};
+use clew_model::otlp::SpanView;
+use clew_model::otlp::view::status;
+use clew_model::semconv::{ErrorDescription, SpanError};
+use clew_model::{SpanId, Trace, TraceId};
 use clew_query::{LoggedEvent, TraceOutline, list_logs};
 use http::{HeaderMap, StatusCode, Uri};
 
@@ -24,6 +29,7 @@ use crate::state::QuerierState;
 const SPANS_LIMIT: LimitBounds = LimitBounds { default: 200_000, max: 1_000_000 };
 
 const LOG_RECORDS_MAX: usize = 10_000;
+const ERRORS_MAX: usize = 1_000;
 
 /// Approximate size of a span in an outline, including its events.
 const SPAN_BYTES: u64 = 192;
@@ -40,6 +46,7 @@ pub(crate) async fn trace_outline(
         let (limit, below) =
             (context.parameters.limit(SPANS_LIMIT)?, parse_subtree_root(&context.parameters)?);
         let has_logs = context.parameters.flag("logs")?;
+        let has_errors = context.parameters.flag("errors")?;
         let PartialResult { value, mut missing } = find_trace(&api, &context, &id, None).await?;
         if value.too_large {
             let max = api.config.query.trace_bytes_max;
@@ -61,9 +68,10 @@ pub(crate) async fn trace_outline(
             let logs =
                 has_logs.then(|| list_logs(&trace, below.map(|_| &*outline.id))).transpose()?;
             let logs = logs.map(|logs| build_logs(&logs, outline.start));
+            let errors = has_errors.then(|| list_errors(&trace, &outline));
             Ok(serde_json::to_writer(
                 out,
-                &build_response(trace.id, outline, logs, weight, message.clone()),
+                &build_response(trace.id, outline, logs, errors, weight, message.clone()),
             )?)
         });
         let response = response.await?;
@@ -77,6 +85,7 @@ fn build_response(
     id: TraceId,
     outline: TraceOutline,
     logs: Option<TraceLogs>,
+    errors: Option<Vec<OutlineError>>,
     weight: u64,
     missing: Option<String>,
 ) -> OutlineResponse {
@@ -109,9 +118,28 @@ fn build_response(
         },
         links: outline.link_span,
         logs,
+        errors,
         weight: (weight > 1).then_some(weight),
         partial: PartialNotice::new(missing),
     }
+}
+
+fn list_errors(trace: &Trace, outline: &TraceOutline) -> Vec<OutlineError> {
+    let errors = outline.place.iter().zip(&outline.id).filter_map(|(place, id)| {
+        let span = SpanView::parse(&trace.spans.get(*place)?.bytes).ok()?;
+        let error = SpanError::read(&span);
+        if span.status_code != status::ERROR && error.exception().is_none() {
+            return None;
+        }
+        let ErrorDescription { error_type, message, frames, .. } = error.describe();
+        (error_type.is_some() || !message.is_empty()).then(|| OutlineError {
+            span: HexSpanId(*id),
+            error_type: error_type.unwrap_or_default(),
+            message,
+            frames,
+        })
+    });
+    errors.take(ERRORS_MAX).collect()
 }
 
 fn build_logs(logs: &[LoggedEvent<'_>], start: u64) -> TraceLogs {

@@ -9,6 +9,8 @@ use reqwest::Url;
 use crate::api_client::{url, without_credentials};
 use crate::terminal::{escape, print_note};
 
+pub(super) const DEFAULT_URL: &str = "http://127.0.0.1:3200";
+
 const URL_VARIABLE: &str = "CLEW_URL";
 pub(super) const TENANT_VARIABLE: &str = "CLEW_TENANT";
 const TOKEN_VARIABLE: &str = "CLEW_TOKEN";
@@ -23,7 +25,7 @@ pub(super) fn unless_empty(variable: &'static str) -> Option<&'static str> {
     (!has_value(variable, "")).then_some(variable)
 }
 
-fn has_value(variable: &str, value: &str) -> bool {
+pub(super) fn has_value(variable: &str, value: &str) -> bool {
     std::env::var_os(variable).is_some_and(|found| found == value)
 }
 
@@ -35,10 +37,10 @@ pub(crate) struct ServerArgs {
         long,
         visible_alias = "api",
         value_name = "URL",
-        default_value = "http://127.0.0.1:3200"
+        default_value = DEFAULT_URL
     )]
     #[arg(env = unless_empty(URL_VARIABLE), hide_env_values = true)]
-    url: String,
+    pub(super) url: String,
 }
 
 impl ServerArgs {

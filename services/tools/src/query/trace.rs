@@ -1,13 +1,13 @@
-//! `clew trace`: prints a trace as a waterfall, and its log records.
+//! `clew trace`: prints a trace as a waterfall, then its errors and its log records.
 //!
 //! The server's outline lists the spans depth first. It makes roots of spans whose parent is
 //! missing, breaks cycles, and leaves out the deepest spans of a large trace.
 
 use std::io::{self, Write};
 
-use clew_api::trace::{OutlineResponse, TraceLogRecord, TraceResponse};
+use clew_api::trace::{OutlineError, OutlineResponse, TraceLogRecord, TraceResponse};
 use clew_model::UnixNanos;
-use clew_model::otlp::view::status;
+use clew_model::otlp::view::{kind, status};
 use clew_model::time::format_rfc3339;
 use clew_runtime::Clock;
 use console::{Term, measure_text_width, truncate_str};
@@ -37,8 +37,9 @@ const PARENT_ELSEWHERE: i64 = -2;
 /// # Errors
 /// [`QueryCommandError`] if the request fails, or the trace is not found.
 pub async fn run(trace: TraceArgs, out: &mut dyn Write) -> Result<ResultStatus, QueryCommandError> {
-    let client = QueryClient::new(&trace.api, Clock::system())?;
-    let (path, activity) = (format!("/api/v2/traces/{}", trace.id), "reading the trace");
+    let api = trace.reference.complete(trace.api);
+    let client = QueryClient::new(&api, Clock::system())?;
+    let (path, activity) = (format!("/api/v2/traces/{}", trace.reference.id), "reading the trace");
     if trace.json {
         let response = client.get(&path, &[], activity).await?;
         let TraceResponse { trace: otlp, partial, .. } = read_as(&response)?;
@@ -54,6 +55,7 @@ pub async fn run(trace: TraceArgs, out: &mut dyn Write) -> Result<ResultStatus, 
     let parameters = [
         ("limit", Some(trace.limit.to_string())),
         ("below", trace.below.clone()),
+        ("errors", Some("true".to_owned())),
         ("logs", (!trace.no_logs).then(|| "true".to_owned())),
     ];
     let outline: OutlineResponse =
@@ -62,12 +64,16 @@ pub async fn run(trace: TraceArgs, out: &mut dyn Write) -> Result<ResultStatus, 
     if let (0, Some(span)) = (shown, &trace.below) {
         return Err(QueryCommandError::Failed(format!("the trace has no span {}", escape(span))));
     }
-    let rows = read_rows(&outline, trace.below.is_some())
+    let mut rows = read_rows(&outline, trace.below.is_some())
         .ok_or_else(|| unexpected_response(&"the columns of the outline do not match"))?;
+    for row in &mut rows {
+        row.is_selected = trace.reference.span.as_ref() == Some(&row.id);
+    }
     let total = outline.span_count;
     print_summary(&outline, out)?;
     let terminal_width = Term::stdout().size_checked().map(|(_, columns)| usize::from(columns));
     print_waterfall(&rows, terminal_width, out)?;
+    print_errors(outline.errors.as_deref().unwrap_or_default(), out)?;
     let (records, logged) =
         outline.logs.as_ref().map_or((&[][..], 0), |logs| (&logs.records, logs.total));
     print_logs(records, out)?;
@@ -90,10 +96,14 @@ struct WaterfallRow {
     depth: usize,
     /// The service and the name of the span.
     name: String,
+    /// What it talks to, with an arrow, or empty.
+    peer: String,
     start: u64,
     duration: u64,
     is_error: bool,
     is_orphan: bool,
+    /// Whether the link that named the trace selects this span.
+    is_selected: bool,
     /// Number of spans below it that are not shown.
     hidden: u32,
 }
@@ -106,10 +116,23 @@ fn read_rows(outline: &OutlineResponse, is_subtree: bool) -> Option<Vec<Waterfal
         let service = escape(outline.services.get(*spans.service.get(at)? as usize)?);
         let name = escape(outline.names.get(*spans.name.get(at)? as usize)?);
         let parent = *spans.parent.get(at)?;
-        let above = usize::try_from(parent).ok().and_then(|parent| rows.get(parent));
+        let span_kind = *spans.kind.get(at)?;
+        let above = usize::try_from(parent).ok().filter(|above| *above < at);
+        // The service that answered says more than the address in the attributes of the call.
+        if let Some(call) = above
+            && (spans.kind[call], span_kind) == (kind::CLIENT, kind::SERVER)
+            && !service.is_empty()
+        {
+            rows[call].peer = format!(" -> {service}");
+        }
+        let peer =
+            spans.peer.get(at).and_then(|peer| outline.names.get(usize::try_from(*peer).ok()?));
+        let arrow = if span_kind == kind::CONSUMER { "<-" } else { "->" };
         rows.push(WaterfallRow {
             id: id.0.to_string(),
-            depth: above.map_or(0, |above| above.depth + 1),
+            depth: above.map_or(0, |above| rows[above].depth + 1),
+            peer: peer.map(|peer| format!(" {arrow} {}", escape(peer))).unwrap_or_default(),
+            is_selected: false,
             name: if service.is_empty() { name } else { format!("{service}: {name}") },
             start: *spans.start.get(at)?,
             duration: *spans.duration.get(at)?,
@@ -160,6 +183,20 @@ fn print_waterfall(
     Ok(())
 }
 
+fn print_errors(errors: &[OutlineError], out: &mut dyn Write) -> io::Result<()> {
+    if !errors.is_empty() {
+        writeln!(out, "\n{:<16}  ERROR", "SPAN ID")?;
+    }
+    for OutlineError { span, error_type, message, frames } in errors {
+        let parts = [error_type, message].into_iter().filter(|part| !part.is_empty());
+        writeln!(out, "{}  {}", span.0, Vec::from_iter(parts.map(|part| escape(part))).join(": "))?;
+        for frame in frames {
+            writeln!(out, "{:<20}at {}", "", escape(frame))?;
+        }
+    }
+    Ok(())
+}
+
 /// One line for each record, so that `grep` finds it with its span.
 fn print_logs(records: &[TraceLogRecord], out: &mut dyn Write) -> io::Result<()> {
     if records.is_empty() {
@@ -196,13 +233,15 @@ impl WaterfallRow {
         let marks = [
             self.is_error.then(|| " [error]".to_owned()),
             self.is_orphan.then(|| " [orphan]".to_owned()),
+            self.is_selected.then(|| " [selected]".to_owned()),
             (self.hidden > 0).then(|| format!(" [+{}]", self.hidden)),
         ];
         let marks: String = marks.into_iter().flatten().collect();
         let room = width.saturating_sub(indent.len() + marks.len()).max(1);
-        match is_shortened && measure_text_width(&self.name) > room {
-            true => format!("{indent}{}{marks}", truncate_str(&self.name, room, "…")),
-            false => format!("{indent}{}{marks}", self.name),
+        let name = format!("{}{}", self.name, self.peer);
+        match is_shortened && measure_text_width(&name) > room {
+            true => format!("{indent}{}{marks}", truncate_str(&name, room, "…")),
+            false => format!("{indent}{name}{marks}"),
         }
     }
 
