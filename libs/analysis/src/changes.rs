@@ -90,8 +90,15 @@ pub async fn find_changes(
     reader: TenantReader<'_>,
     request: &ChangesRequest,
 ) -> Result<PartialResult<ChangeReport>, ServiceError> {
-    let timeline = ChangeTimeline::new(request.window.clone(), request.baseline.clone());
+    let window = reader.stored_range(&request.window).await?;
+    let mut timeline = ChangeTimeline::new(window.minutes.clone(), request.baseline.clone());
+    let baseline = reader.stored_range(&timeline.baseline).await?;
+    let resolution = window.resolution().max(baseline.resolution());
+    if timeline.step < resolution {
+        timeline = ChangeTimeline::with_step(window.minutes, baseline.minutes, resolution);
+    }
     let mut changes = ChangeReader::new(reader, &timeline, &request.scope);
+    changes.missing.merge(window.missing);
     let only: Option<Arc<str>> = request.service.as_deref().map(Arc::from);
     let is_named =
         |service: &ServiceIdentity| only.as_ref().is_none_or(|only| *only == service.name);

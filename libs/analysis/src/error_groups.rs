@@ -28,6 +28,7 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use self::filters::{group_filter, within_traces};
 use self::sample::SamplingStratum;
+use crate::expiry::HOUR;
 use crate::reader::TenantReader;
 
 /// The default baseline is as long as the window, but at least this many minutes.
@@ -35,6 +36,9 @@ const BASELINE_MINUTES_MIN: u32 = 60;
 
 /// A longer window has steps of several minutes.
 const STEPS_MAX: u32 = 150;
+
+/// A longer period is read from hourly sums, whose cost does not depend on the number of blocks.
+const BY_MINUTE_MAX: usize = 49 * HOUR as usize;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ErrorsRequest {
@@ -146,20 +150,35 @@ pub async fn group_errors(
     reader: TenantReader<'_>,
     request: &ErrorsRequest,
 ) -> Result<PartialResult<ErrorsReport>, ServiceError> {
-    let window = request.window.clone();
+    let (window, resolution) = readable_period(reader, &request.window).await?;
+    let request = &ErrorsRequest { window: window.clone(), ..request.clone() };
     let baseline = request.baseline.clone().unwrap_or_else(|| {
         let minutes = (window.end - window.start).max(BASELINE_MINUTES_MIN);
         window.start.saturating_sub(minutes)..window.start
     });
-    let step = (window.end - window.start).div_ceil(STEPS_MAX).max(1);
-    let counting_step = if request.service.is_some() { 1 } else { step };
+    let (mut baseline, baseline_resolution) = readable_period(reader, &baseline).await?;
+    // Whole hours must not make the two overlap.
+    match baseline.start <= window.start {
+        true => baseline.end = baseline.end.min(window.start),
+        false => baseline.start = baseline.start.max(window.end).min(baseline.end),
+    }
+    let step = (window.end - window.start).div_ceil(STEPS_MAX).max(1).next_multiple_of(resolution);
+    let counting_step = if request.service.is_some() { resolution } else { step };
     let mut scan = ErrorScan::new(reader, request);
     let grouper = ErrorGrouper::new(window.start, counting_step);
     let (grouper, active) =
-        Box::pin(scan.count_period(grouper, ErrorPeriod::Window, &window)).await?;
+        Box::pin(scan.count_period(grouper, ErrorPeriod::Window, &window, resolution)).await?;
     let (grouper, active_before) = match grouper.is_empty() {
         true => (grouper, Vec::new()),
-        false => Box::pin(scan.count_period(grouper, ErrorPeriod::Baseline, &baseline)).await?,
+        false => {
+            Box::pin(scan.count_period(
+                grouper,
+                ErrorPeriod::Baseline,
+                &baseline,
+                baseline_resolution,
+            ))
+            .await?
+        }
     };
     let (grouper, history) = Box::pin(scan.read_history(grouper, &baseline)).await?;
     let timeline = ErrorTimeline {
@@ -200,6 +219,16 @@ pub async fn group_errors(
         reservation,
     };
     Ok(PartialResult { value, missing })
+}
+
+/// The minutes to read for a period, and the length of the steps in which they can be read.
+async fn readable_period(
+    reader: TenantReader<'_>,
+    minutes: &Range<Minute>,
+) -> Result<(Range<Minute>, u32), ServiceError> {
+    let stored = reader.stored_range(minutes).await?;
+    let resolution = if minutes.len() > BY_MINUTE_MAX { HOUR } else { stored.resolution() };
+    Ok((stored.minutes.start / resolution * resolution..stored.minutes.end, resolution))
 }
 
 impl<'a> ErrorScan<'a> {

@@ -4,7 +4,7 @@
 //! - `totals` reads the traffic of services and calls from rollups.
 //! - `filters` has the TraceQL conditions for the spans that were counted.
 //! - `directory` knows which services there are, and `suggestion` which one a wrong name may mean.
-//! - `edges` connects the nodes. `queues` adds what only spans know.
+//! - `edges` connects the nodes. `queues` and `not_found` add what only spans know.
 //! - `list`, `graph` and `history` make the responses.
 
 mod directory;
@@ -14,6 +14,7 @@ mod graph;
 mod health;
 mod history;
 mod list;
+mod not_found;
 mod queues;
 mod suggestion;
 mod totals;

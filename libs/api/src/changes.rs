@@ -6,7 +6,7 @@ use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery};
 
 /// List releases, and what appeared or vanished
 ///
-/// The time range and the baseline can each be up to two days long.
+/// The time range and the baseline can each be up to 31 days long.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct ChangesQuery {

@@ -10,7 +10,7 @@ pub const GROUPS_LIMIT: LimitBounds = LimitBounds { default: 100, max: 1_000 };
 
 /// List failures, grouped by where they began
 ///
-/// The time range and the baseline can each be up to two days long.
+/// The time range and the baseline can each be up to 31 days long.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct ErrorsQuery {

@@ -227,7 +227,7 @@ pub struct ServiceEdge {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, ts(optional))]
     pub percentiles: Option<LatencyPercentiles>,
-    /// `failing` or `healthy`.
+    /// `failing` or `healthy`. Occasional 404s count as failures, but leave it healthy.
     pub health: Health,
     /// Whether all of the calls are messages.
     pub messaging: bool,
@@ -330,6 +330,10 @@ impl ApiQuery for ScopesQuery {
 pub struct ScopesResponse {
     /// Each combination once.
     pub scopes: Vec<ScopeLabels>,
+    /// Up to when spans of the range have expired, and left only their hourly sums.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional), schemars(extend("format" = "date-time")))]
+    pub expired_until: Option<String>,
     #[serde(flatten)]
     pub partial: PartialNotice,
 }

@@ -35,6 +35,20 @@ impl TimeSegment {
         vec![TimeSegment { minutes: start..border, step }, fine]
     }
 
+    /// Divides off the minutes before `border`, the start of an hour, as whole hours. Both ends are
+    /// rounded down, so segments that touch still do.
+    pub fn with_hours_before(self, border: Minute) -> Vec<TimeSegment> {
+        let TimeSegment { minutes: Range { start, end }, step } = self;
+        if start >= border {
+            return vec![self];
+        }
+        let hours = start / 60 * 60..end.min(border) / 60 * 60;
+        vec![
+            TimeSegment { minutes: hours, step: step.max(60) },
+            TimeSegment { minutes: border.min(end)..end, step },
+        ]
+    }
+
     /// The minutes of the step that a rollup lists under `minute`.
     pub fn step_at(&self, minute: Minute) -> Range<Minute> {
         minute.max(self.minutes.start)..minute.saturating_add(self.step).min(self.minutes.end)

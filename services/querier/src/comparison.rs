@@ -14,7 +14,7 @@ use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 
 /// Maximum length of the window and of the baseline, before they are rounded to minutes.
-const LENGTH_MAX: Duration = Duration::from_secs(48 * 3_600);
+const LENGTH_MAX: Duration = Duration::from_secs(31 * 86_400);
 
 /// What a request compares, in whole minutes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,9 +114,9 @@ fn minutes(
     let minutes = overlapped_minutes(start, end)?;
     let ((start_name, start), (end_name, end)) = (start, end);
     if Duration::from_nanos(end - start) > length_max {
-        let hours = length_max.as_secs() / 3_600;
+        let days = length_max.as_secs() / 86_400;
         return Err(ApiError::bad_request(format!(
-            "{start_name} and {end_name} are more than {hours} hours apart; choose the time around the \
+            "{start_name} and {end_name} are more than {days} days apart; choose the time around the \
              change"
         )));
     }

@@ -26,9 +26,11 @@ impl ErrorScan<'_> {
     pub(super) async fn read_activity(
         &mut self,
         period: &Range<Minute>,
+        resolution: u32,
     ) -> Result<PeriodActivity, ServiceError> {
-        let step_of =
-            |minutes: &Range<Minute>| (minutes.end - minutes.start).div_ceil(STEPS_MAX).max(1);
+        let step_of = |minutes: &Range<Minute>| {
+            (minutes.end - minutes.start).div_ceil(STEPS_MAX).max(1).next_multiple_of(resolution)
+        };
         let mut minutes = period.clone();
         loop {
             let step = step_of(&minutes);

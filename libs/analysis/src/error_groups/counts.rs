@@ -28,13 +28,14 @@ impl ErrorScan<'_> {
         mut grouper: ErrorGrouper,
         period: ErrorPeriod,
         minutes: &Range<Minute>,
+        resolution: u32,
     ) -> Result<(ErrorGrouper, Vec<Minute>), ServiceError> {
         if minutes.is_empty() {
             return Ok((grouper, Vec::new()));
         }
         let expired = self.reader.expired_spans(time_range(minutes), &mut self.missing).await?;
         expired.report(&mut self.expired);
-        let activity = self.read_activity(minutes).await?;
+        let activity = self.read_activity(minutes, resolution).await?;
         let scanned = match self.request.query {
             Some(_) => minutes.clone(),
             None => activity.uncounted.unwrap_or(minutes.end..minutes.end),
@@ -42,7 +43,8 @@ impl ErrorScan<'_> {
         let service = self.request.service.as_deref().map(truncate_text);
         let services = service.map_or(ServiceSet::All, |name| ServiceSet::Named(vec![name.into()]));
         for stored in [minutes.start..scanned.start, scanned.end..minutes.end] {
-            grouper = self.count_stored(grouper, period, stored, services.clone()).await?;
+            grouper =
+                self.count_stored(grouper, period, stored, resolution, services.clone()).await?;
         }
         let mut active = activity.minutes;
         if !scanned.is_empty() {
@@ -62,6 +64,7 @@ impl ErrorScan<'_> {
         mut grouper: ErrorGrouper,
         period: ErrorPeriod,
         minutes: Range<Minute>,
+        resolution: u32,
         services: ServiceSet,
     ) -> Result<ErrorGrouper, ServiceError> {
         if minutes.is_empty() {
@@ -69,7 +72,11 @@ impl ErrorScan<'_> {
         }
         let selection = RollupSelection {
             minutes,
-            step: if period == ErrorPeriod::Window { 1 } else { RollupSelection::WHOLE_RANGE },
+            step: if period == ErrorPeriod::Window {
+                resolution
+            } else {
+                RollupSelection::WHOLE_RANGE
+            },
             families: FamilySet::from_slice(&[SeriesFamily::Failures]),
             histograms: FamilySet::NONE,
             services,

@@ -12,8 +12,7 @@ use clew_runtime::ServiceError;
 use super::activity::PeriodActivity;
 use super::filters::{wide_group_filter, within_traces};
 use super::{ErrorScan, ReportedGroup, time_range};
-
-const HOUR: u32 = 60;
+use crate::expiry::HOUR;
 
 const HISTORY_MINUTES: u32 = 7 * 24 * HOUR;
 
@@ -47,7 +46,8 @@ impl ErrorScan<'_> {
         };
         let mut activity = self.read_activity_by_step(&minutes, HOUR, services.clone()).await?;
         if !activity.minutes.is_empty() {
-            grouper = self.count_stored(grouper, ErrorPeriod::History, minutes, services).await?;
+            grouper =
+                self.count_stored(grouper, ErrorPeriod::History, minutes, HOUR, services).await?;
         }
         // The last hour may have had its spans in the baseline.
         activity.minutes.retain(|minute| *minute < baseline.start / HOUR * HOUR);

@@ -6,6 +6,7 @@ use std::ops::Range;
 use clew_api::services::{NodeKind, ScopesResponse, ServiceNodeId};
 use clew_api::{PartialNotice, ScopeLabels};
 use clew_coordinator::PartialResult;
+use clew_model::time::format_rfc3339;
 use clew_rollup::{
     ConnectionType, FamilySet, Minute, PeerDirectory, RollupSelection, SeriesFamily,
     ServiceIdentity, ServiceScope,
@@ -153,12 +154,14 @@ pub async fn list_scopes(
     minutes: Range<Minute>,
     scope: &ServiceScope,
 ) -> Result<PartialResult<ScopesResponse>, ServiceError> {
-    let PartialResult { value: services, missing } = list_services(reader, minutes).await?;
+    let stored = reader.stored_range(&minutes).await?;
+    let PartialResult { value: services, missing } = list_services(reader, stored.minutes).await?;
     let scopes = BTreeSet::from_iter(
         services.iter().filter(|service| scope.contains(service)).map(labels_of),
     );
     let value = ScopesResponse {
         scopes: Vec::from_iter(scopes),
+        expired_until: stored.expired_until.map(format_rfc3339),
         partial: PartialNotice::new(missing.message()),
     };
     Ok(PartialResult { value, missing })

@@ -44,6 +44,8 @@ pub(super) struct NodeTraffic {
     pub(super) unanswered: RequestCounts,
     /// The calls that rollups have, if it is a peer.
     pub(super) at_clients: RangeTraffic,
+    /// The ordinary 404s among the failed calls, if it is a host.
+    pub(super) not_found: f64,
 }
 
 #[derive(Debug, Default)]
@@ -53,6 +55,8 @@ pub(super) struct EdgeTraffic {
     pub(super) has_requests: bool,
     /// Whether some calls have no span of the server.
     pub(super) has_unanswered: bool,
+    /// The ordinary 404s among its failures, if they decide its health.
+    pub(super) not_found: f64,
 }
 
 /// The selected nodes, and their edges.

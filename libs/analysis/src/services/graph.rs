@@ -21,6 +21,7 @@ use super::edges::{NodeSelector, TrafficGraph};
 use super::filters::PeerFilters;
 use super::health::HealthAssessment;
 use super::list::{assess, assess_operations};
+use super::not_found::NotFoundCounter;
 use super::queues::{MessageCounter, QueueTraffic, add_linked_waits};
 use super::suggestion::suggest;
 use super::totals::{TrafficTotals, elapsed_seconds, named, select};
@@ -29,6 +30,7 @@ use crate::TenantReader;
 
 /// Reading spans must not hold back for long what rollups have.
 const SPAN_READ_TIMEOUT: Duration = Duration::from_secs(10);
+const NOT_FOUND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum size of the filters of all nodes, and of all edges. They are most of a response.
 const FILTER_BYTES_MAX: usize = 16 << 20;
@@ -64,7 +66,10 @@ pub async fn service_graph(
     limits: &QueryConfig,
     clock: &Clock,
 ) -> Result<PartialResult<ServiceGraphResponse>, ServiceError> {
+    let stored = reader.stored_range(&request.minutes).await?;
+    let request = ServiceGraphRequest { minutes: stored.minutes, ..request };
     let (mut totals, directory) = Box::pin(read_rollups(reader, &request)).await?;
+    totals.missing.merge(stored.missing);
     let lacks_queues =
         totals.has_earlier_rules || reader.rollup_options().rules < CountingRules::V2;
     let mut from_spans = lacks_queues.then(QueueTraffic::default);
@@ -82,11 +87,7 @@ pub async fn service_graph(
         }
         add_linked_waits(reader, &named(request.name.as_deref()), &mut totals).await
     };
-    let failure = match clock.timeout(SPAN_READ_TIMEOUT, Box::pin(read_spans)).await {
-        Some(read) => read.err().map(|error| error.to_string()),
-        None => Some("reading their spans took too long; choose a shorter time range".to_owned()),
-    };
-    if let Some(why) = failure {
+    if let Some(why) = failure_of(clock.timeout(SPAN_READ_TIMEOUT, Box::pin(read_spans)).await) {
         totals.missing.add("cut", "the queues and waits of some messages".to_owned(), why);
     }
 
@@ -96,15 +97,29 @@ pub async fn service_graph(
     let filters = PeerFilters(reader.rollup_options());
     let seconds = elapsed_seconds(&request.minutes, reader.now());
     let ServiceGraphRequest { minutes, name, scope, .. } = request.clone();
-    let respond = move || {
+    let connect = move || {
         let graph = TrafficGraph::new(&totals, &directory, from_spans, request.selector());
-        GraphReport { request, totals, directory, filters, graph }.into_response(seconds)
+        GraphReport { request, totals, directory, filters, graph }
     };
-    let mut response = reader.compute(respond).await?;
+    let mut report = reader.compute(connect).await?;
+    let counter = NotFoundCounter { reader, limits, minutes: minutes.clone() };
+    let marked = clock.timeout(NOT_FOUND_TIMEOUT, Box::pin(counter.mark(&mut report.graph))).await;
+    if let Some(why) = failure_of(marked) {
+        report.totals.missing.add("cut", "which failures are ordinary 404s".to_owned(), why);
+    }
+    let mut response = reader.compute(move || report.into_response(seconds)).await?;
     if response.value.nodes.is_empty() {
         response.value.suggestion = suggest(reader, minutes, name.as_deref(), &scope).await?;
     }
     Ok(response)
+}
+
+/// Why spans were not read. `outcome` is `None` after a timeout.
+fn failure_of(outcome: Option<Result<(), ServiceError>>) -> Option<String> {
+    match outcome {
+        Some(read) => read.err().map(|error| error.to_string()),
+        None => Some("reading their spans took too long; choose a shorter time range".to_owned()),
+    }
 }
 
 /// Reads only what the selected kind of node can have.
@@ -225,7 +240,7 @@ impl GraphReport {
                 (None, NodeKind::Queue) => (TrafficUnit::MessagesConsumed, node.outgoing.clone()),
             };
             // A service that hangs has no failed spans of its own.
-            let mut judged = traffic.counts;
+            let mut judged = traffic.counts.without_failures(node.not_found);
             judged.add(&node.unanswered);
             let latency = own.map_or(&node.at_clients, |(_, traffic)| traffic);
             let waits = totals.waits.get(&identity_of(id)).filter(|_| id.kind == NodeKind::Service);
@@ -288,7 +303,8 @@ impl GraphReport {
         let is_cut = |id: &ServiceNodeId| graph.nodes.contains_key(id) && !listed.contains(id);
         let edges = graph.edges.iter().filter(|((from, to), _)| !is_cut(from) && !is_cut(to));
         let mut assessed = Vec::from_iter(edges.map(|(ends, edge)| {
-            (HealthAssessment::new(&edge.traffic.counts, None, None), ends, edge)
+            let judged = edge.traffic.counts.without_failures(edge.not_found);
+            (HealthAssessment::new(&judged, None, None), ends, edge)
         }));
         assessed.sort_by(|(a, ..), (b, ..)| a.by_concern(b));
         let edges = assessed.into_iter().map(|(assessment, (from, to), edge)| {

@@ -57,7 +57,7 @@ impl HealthAssessment {
     }
 }
 
-fn is_failing(counts: &RequestCounts) -> bool {
+pub(super) fn is_failing(counts: &RequestCounts) -> bool {
     counts.failed_spans >= FAILED_SPANS_MIN && proven_error_rate(counts) >= ERROR_RATE_MIN
 }
 

@@ -19,6 +19,7 @@ use super::queues::millis;
 use super::totals::{is_request, select, weight_of};
 use super::traffic::{PeriodTraffic, RequestCounts};
 use crate::TenantReader;
+use crate::expiry::StoredRange;
 
 /// The lengths of steps in minutes. Rollups have sums of hours and days, so longer ones are whole days.
 const STEP_MINUTES: [u32; 11] = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720];
@@ -71,8 +72,9 @@ pub async fn service_history(
     reader: TenantReader<'_>,
     request: ServiceHistoryRequest,
 ) -> Result<PartialResult<ServiceHistoryResponse>, ServiceError> {
+    let stored = reader.stored_range(&request.minutes).await?;
     let (mut history, mut reservation) =
-        (HistoryBuilder::new(request), memory_budget::new_reservation());
+        (HistoryBuilder::new(request, stored), memory_budget::new_reservation());
     for selection in history.selections() {
         let read = reader.rollups(&selection).await?;
         let add = move || {
@@ -104,20 +106,22 @@ pub async fn service_history(
 }
 
 impl HistoryBuilder {
-    fn new(request: ServiceHistoryRequest) -> HistoryBuilder {
+    fn new(request: ServiceHistoryRequest, stored: StoredRange) -> HistoryBuilder {
+        let resolution = stored.resolution();
+        let request = ServiceHistoryRequest { minutes: stored.minutes, ..request };
         // Widening has added up to a minute.
         let length = request.minutes.len().saturating_sub(1);
         let least = u32::try_from(length.div_ceil(request.steps_max)).unwrap_or(DAY_MINUTES);
         let step = STEP_MINUTES
             .into_iter()
-            .find(|step| *step >= least)
+            .find(|step| *step >= least.max(resolution))
             .unwrap_or_else(|| least.next_multiple_of(DAY_MINUTES));
         HistoryBuilder {
             request,
             step,
             nodes: BTreeMap::new(),
             linked: Vec::new(),
-            missing: MissingSources::default(),
+            missing: stored.missing,
         }
     }
 

@@ -20,6 +20,7 @@ use super::suggestion::suggest;
 use super::totals::{CallKey, TrafficTotals, elapsed_seconds, select};
 use super::traffic::RangeTraffic;
 use crate::TenantReader;
+use crate::expiry::StoredRange;
 
 #[derive(Debug, Clone)]
 pub struct ServiceHealthRequest {
@@ -38,10 +39,12 @@ pub async fn service_health(
     request: ServiceHealthRequest,
 ) -> Result<PartialResult<ServiceHealthResponse>, ServiceError> {
     let ServiceHealthRequest { minutes, service, scope } = request;
+    let StoredRange { minutes, missing, .. } = reader.stored_range(&minutes).await?;
     let operations = select(&[SeriesFamily::Operations], service.as_deref());
     let selection = RollupSelection { names: service.is_some(), ..operations };
     let seconds = elapsed_seconds(&minutes, reader.now());
-    let totals = TrafficTotals::new(minutes.clone(), &scope).read(reader, selection).await?;
+    let mut totals = TrafficTotals::new(minutes.clone(), &scope).read(reader, selection).await?;
+    totals.missing.merge(missing);
     let directory = match scope.environment {
         Some(_) => ServiceDirectory::new(
             &read_counts(reader, minutes.clone(), &[SeriesFamily::Operations]).await?,
@@ -132,12 +135,14 @@ pub async fn list_calls(
     name: Option<&str>,
     scope: &ServiceScope,
 ) -> Result<PartialResult<Vec<CallSummary>>, ServiceError> {
+    let StoredRange { minutes, missing, .. } = reader.stored_range(&minutes).await?;
     let directory = ServiceDirectory::new(
         &read_counts(reader, minutes.clone(), &[SeriesFamily::Operations]).await?,
     );
     let calls =
         RollupSelection { histograms: FamilySet::NONE, ..select(&[SeriesFamily::Calls], name) };
     let mut totals = TrafficTotals::new(minutes, scope).read(reader, calls).await?;
+    totals.missing.merge(missing);
     if let Some(name) = name {
         totals = totals.read_calls_to(reader, name, FamilySet::NONE).await?;
     }

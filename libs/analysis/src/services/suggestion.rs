@@ -25,6 +25,7 @@ pub async fn suggest(
     service: Option<&str>,
     scope: &ServiceScope,
 ) -> Result<Option<String>, ServiceError> {
+    let minutes = reader.stored_range(&minutes).await?.minutes;
     let totals =
         Box::pin(read_counts(reader, minutes.clone(), &[SeriesFamily::Operations])).await?;
     // What could not be read may have the name.

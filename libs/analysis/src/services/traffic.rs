@@ -80,6 +80,16 @@ impl RequestCounts {
         }
     }
 
+    /// The same requests, as if `count` of the failed ones had succeeded.
+    pub(super) fn without_failures(&self, count: f64) -> RequestCounts {
+        let left = (1.0 - count / self.failures.max(f64::MIN_POSITIVE)).max(0.0);
+        RequestCounts {
+            failures: self.failures * left,
+            failed_spans: self.failed_spans * left,
+            ..*self
+        }
+    }
+
     pub(super) fn is_estimated(&self) -> bool {
         self.requests != self.spans
     }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use clew_rollup::{Minute, Rollup, RollupSeries};
 
 /// The lengths of steps in minutes. The shortest one is used that does not make too many.
-const STEP_MINUTES: [u32; 7] = [1, 2, 5, 10, 15, 30, 60];
+const STEP_MINUTES: [u32; 9] = [1, 2, 5, 10, 15, 30, 60, 120, 240];
 
 const WINDOW_STEPS_MAX: usize = 200;
 const BASELINE_STEPS_MAX: usize = 720;
@@ -36,7 +36,12 @@ impl ChangeTimeline {
             window.len() <= WINDOW_STEPS_MAX * *step as usize
                 && baseline.len() <= BASELINE_STEPS_MAX * *step as usize
         };
-        let step = STEP_MINUTES.into_iter().find(fits).unwrap_or(60);
+        let [.., longest] = STEP_MINUTES;
+        let step = STEP_MINUTES.into_iter().find(fits).unwrap_or(longest);
+        ChangeTimeline::with_step(window, baseline, step)
+    }
+
+    pub fn with_step(window: Range<Minute>, baseline: Range<Minute>, step: u32) -> ChangeTimeline {
         let align = |minute: Minute| minute - minute % step;
         let baseline = if baseline.start < window.start {
             let end = baseline.end.min(align(window.start));

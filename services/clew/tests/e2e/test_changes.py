@@ -146,7 +146,7 @@ def test_the_service_the_window_and_the_baseline_can_be_chosen(shop):
 
 def test_bad_parameters_are_refused_with_the_cause(shop):
     for parameters, cause in [({"start": "soon"}, "invalid start"), ({"baseline_start": 1}, "baseline_end"),
-                              ({"since": "72h"}, "48 hours")]:
+                              ({"since": "32d"}, "31 days")]:
         answer = shop.server.get("/api/changes", **parameters)
         assert answer.status == 400 and cause in answer.text, answer
 

@@ -215,7 +215,7 @@ def test_parameters_select_failures(tenants, shops):
 @pytest.mark.parametrize(("parameters", "part"), [
     ({"limit": "0"}, "from 1 to 1000"), ({"limit": "many"}, "invalid limit"), ({"q": "{"}, "invalid q"),
     ({"q": "{} | rate()"}, "not a metrics query"), ({"start": "soon"}, "invalid start"),
-    ({"start": 1}, "48 hours"), ({"baseline_start": START - 60}, "baseline_end"),
+    ({"start": 1}, "31 days"), ({"baseline_start": START - 60}, "baseline_end"),
 ])
 def test_bad_parameters_are_refused_with_the_cause(shops, parameters, part):
     answer = shops["old"].get(**parameters)

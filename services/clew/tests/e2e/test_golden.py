@@ -236,5 +236,5 @@ def test_commands(server):
 
 
 def test_a_tool_accepts_a_range_as_long_as_the_limit(server):
-    assert json.loads(call_tool(server, "error_groups", {"start": "2d"})[0])["total"] == 75
-    assert "more than 48 hours" in call_tool(server, "error_groups", {"start": "48h1s"})[0]
+    assert json.loads(call_tool(server, "error_groups", {"start": "31d"})[0])["total"] == 75
+    assert "more than 31 days" in call_tool(server, "error_groups", {"start": "31d1s"})[0]

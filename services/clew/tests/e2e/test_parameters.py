@@ -103,13 +103,13 @@ def test_commands_name_what_is_wrong_with_a_range(server, command):
 
 
 @pytest.mark.parametrize("command", REPORTS, ids=lambda command: command[0])
-def test_a_report_may_cover_exactly_two_days(server, now, command):
-    run(server, *command, "--since", "2d")
+def test_a_report_may_cover_exactly_31_days(server, now, command):
+    run(server, *command, "--since", "31d")
     run(server, *command, "--start", "now-2d", "--baseline-start", "now-4d", "--baseline-end", "now-2d")
     if command[0] == "diagnose":
         run(server, *command, "--since", "90d")
     else:
-        assert "48 hours" in run(server, *command, "--since", "2d1s", code=1).stderr
+        assert "31 days" in run(server, *command, "--since", "31d1s", code=1).stderr
 
 
 def test_a_range_may_be_as_long_as_the_limit_of_its_tenant(server, now):
