@@ -3,10 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { changesOf, verdict } from '../src/compare/changes.ts';
 import type { OutlineResponse } from '../src/generated/api.ts';
+import { positionOf, shortenedAxis } from '../src/trace/axis.ts';
 import { criticalPath } from '../src/trace/critical.ts';
 import { logsLink } from '../src/trace/logs.ts';
 import { traceOf } from '../src/trace/outline.ts';
 import { ticksOf } from '../src/trace/paint.ts';
+import { findRepeats } from '../src/trace/repeats.ts';
 import { foldedFrom, openLevel, revealed, rowOf, rowsOf, withAncestors } from '../src/trace/rows.ts';
 import { groupsOf } from '../src/trace/statistics.tsx';
 
@@ -143,4 +145,40 @@ test('a comparison begins with what explains the difference', () => {
     ],
   );
   assert.deepEqual(changes.map(verdict), ['fewer calls', '']);
+});
+
+test('repeats fold although they alternate with others, but a failure keeps its row', () => {
+  const loop = trace([
+    [-1, 0, 200],
+    ...Array.from({ length: 12 }, (_, at): [number, number, number] => [0, at * 10, at + 1]),
+  ]);
+  loop.status[5] = 2;
+  const repeats = findRepeats(loop);
+  assert.deepEqual(repeats.get(11), { spans: [1, 3, 7, 9, 11], end: 111, total: 31, longest: 11 });
+  assert.deepEqual([...rowsOf(loop, new Uint8Array(13), undefined, repeats)], [0, 1, 2, 5]);
+});
+
+test('only long gaps without any span are shortened, and spans keep their lengths', () => {
+  const axis = shortenedAxis(
+    trace([
+      [-1, 0, 40e6],
+      [0, 50e6, 10e6],
+      [0, 60e9, 40e6],
+    ]),
+  );
+  assert.deepEqual(
+    [50e6, 60e6, 60e9, 60.04e9].map(time => positionOf(axis, time)),
+    [50e6, 60e6, 72e6, 112e6],
+  );
+  assert.equal(axis.length, 112e6);
+  assert.deepEqual(
+    shortenedAxis(
+      trace([
+        [-1, 0, 61e9],
+        [0, 0, 1e6],
+        [0, 60e9, 1e6],
+      ]),
+    ).gaps,
+    [],
+  );
 });

@@ -53,14 +53,15 @@ const ACTIONS: Record<string, (view: View) => void> = {
   ArrowRight: view => {
     const at = view.selected.value;
     if (at < 0) return;
-    if (view.folded.value[at]) toggle(view, at);
+    if (view.folded.value[at] || view.foldedRepeats.value.has(at)) toggle(view, at);
     else move(view, 1);
   },
   ArrowLeft: view => {
     const { trace, folded, selected } = view;
     const at = selected.value;
     if (at < 0) return;
-    if ((trace.after[at] ?? 0) > at + 1 && !folded.value[at]) toggle(view, at);
+    if ((trace.after[at] ?? 0) > at + 1 && !folded.value[at] && !view.foldedRepeats.value.has(at))
+      toggle(view, at);
     else if ((trace.parent[at] ?? -1) >= 0) select(view, trace.parent[at] ?? -1);
   },
   ']': view => fold(view, -Infinity),

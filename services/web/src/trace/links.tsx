@@ -8,6 +8,7 @@ import { Failure, Lacking } from '../shell/notices.tsx';
 import { duration } from '../time.ts';
 import { quote } from '../traceql/syntax.ts';
 import { Limited } from './limited.tsx';
+import { PRODUCER } from './otlp.ts';
 import { loadTrace, nameOf, serviceOf, type Trace } from './outline.ts';
 import { Attributes } from './span/attributes.tsx';
 import { hexOf, loadSpans, type SentLink } from './whole.ts';
@@ -74,6 +75,7 @@ export function LinkList({ trace, links }: { trace: Trace; links: SentLink[] }) 
             traceId={hexOf(link.traceId ?? '')}
             spanId={hexOf(link.spanId ?? '')}
             isNamed={at < 5}
+            linkedAt={trace.startedAt}
           />
           <Attributes scope="link" pairs={link.attributes ?? []} at={trace.startedAt} />
         </div>
@@ -83,9 +85,14 @@ export function LinkList({ trace, links }: { trace: Trace; links: SentLink[] }) 
 }
 
 /** A linked span. Naming it takes a request, and it may never have been stored; then its IDs are shown. */
-function LinkTarget({ traceId, spanId, isNamed }: { traceId: string; spanId: string; isNamed: boolean }) {
+function LinkTarget(props: { traceId: string; spanId: string; isNamed: boolean; linkedAt: number }) {
+  const { traceId, spanId, isNamed, linkedAt } = props;
   const key = isNamed ? `${tenant.value}|${traceId}/${spanId}` : undefined;
   const { value: target } = useLoad(key, abort => loadTrace(traceId, abort, { below: spanId, limit: 1 }));
+  const wait =
+    target?.kind[0] === PRODUCER
+      ? (linkedAt - target.startedAt) * 1e6 - (target.start[0] ?? 0) - (target.length[0] ?? 0)
+      : 0;
   return (
     <a class="trace-link" href={href(`trace/${encodeURIComponent(traceId)}`, { span: spanId })}>
       {target?.count ? (
@@ -96,7 +103,9 @@ function LinkTarget({ traceId, spanId, isNamed }: { traceId: string; spanId: str
       ) : (
         <span class="cut">Span {spanId}</span>
       )}
-      <small>trace {traceId.slice(0, 8)}</small>
+      <small>
+        {wait > 0 && `sent ${duration(wait)} earlier, in `}trace {traceId.slice(0, 8)}
+      </small>
     </a>
   );
 }

@@ -2,7 +2,7 @@
 // milliseconds.
 import { type Incomplete, json } from '../api.ts';
 import type { OutlineResponse, TraceLogs } from '../generated/api.ts';
-import { CLIENT, ERROR, SERVER } from './otlp.ts';
+import { CLIENT, CONSUMER, ERROR, PRODUCER, SERVER } from './otlp.ts';
 import { applyOffsets, type ClockSkew, estimateOffsets, listSkews } from './skew.ts';
 
 /** How the times of a trace were adjusted for clock skew. */
@@ -162,3 +162,10 @@ export const serviceOf = (trace: Trace, at: number) =>
 export const nameOf = (trace: Trace, at: number) => trace.names[trace.name[at] ?? 0] || '(no name)';
 export const peerOf = (trace: Trace, at: number) => trace.peers.get(at);
 export const isError = (trace: Trace, at: number) => trace.status[at] === ERROR;
+
+/** How long the message of a consumer span waited after its parent had sent it, or 0. */
+export function queueWaitOf({ parent, kind, start, length }: Trace, at: number): number {
+  const sender = parent[at] ?? -1;
+  if (kind[at] !== CONSUMER || (kind[sender] !== PRODUCER && kind[sender] !== CLIENT)) return 0;
+  return Math.max(0, (start[at] ?? 0) - (start[sender] ?? 0) - (length[sender] ?? 0));
+}

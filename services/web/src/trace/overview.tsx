@@ -2,6 +2,7 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { useWidth } from '../chart/width.ts';
+import { positionOf, type TimeAxis } from './axis.ts';
 import { useServiceColours } from './colours.ts';
 import type { Part } from './critical.ts';
 import type { Trace } from './outline.ts';
@@ -15,7 +16,7 @@ export function Overview({ view }: { view: View }) {
   const [holder, width] = useWidth();
   const drawn = useSignal<[number, number] | undefined>(undefined);
   const { trace, window: shown } = view;
-  const whole = Math.max(1, trace.duration);
+  const whole = view.axis.value.length;
   const at = (event: PointerEvent) =>
     ((event.clientX - (holder.current?.getBoundingClientRect().left ?? 0)) / Math.max(1, width)) * whole;
   const end = () => {
@@ -41,7 +42,7 @@ export function Overview({ view }: { view: View }) {
       }}
       onPointerUp={end}
     >
-      <Strip trace={trace} whole={whole} critical={view.critical} />
+      <Strip trace={trace} axis={view.axis.value} critical={view.critical} />
       <div class="trace-shade" style={{ left: 0, width: `${(from / whole) * 100}%` }} />
       <div class="trace-shade" style={{ right: 0, width: `${(1 - to / whole) * 100}%` }} />
     </div>
@@ -50,19 +51,18 @@ export function Overview({ view }: { view: View }) {
 
 interface StripProps {
   trace: Trace;
-  /** The time that the width stands for. */
-  whole: number;
+  axis: TimeAxis;
   critical: Part[];
 }
 
 /** All spans of a trace in a strip, by level. */
-function Strip({ trace, whole, critical }: StripProps) {
+function Strip({ trace, axis, critical }: StripProps) {
   const colours = useServiceColours(trace);
   const [holder, width] = useWidth();
   const canvas = useRef<HTMLCanvasElement>(null);
   useEffect(() => {
-    if (canvas.current && width > 0) draw(canvas.current, { trace, whole, critical }, colours, width);
-  }, [trace, whole, critical, colours, width]);
+    if (canvas.current && width > 0) draw(canvas.current, { trace, axis, critical }, colours, width);
+  }, [trace, axis, critical, colours, width]);
   return (
     <div ref={holder} class="trace-strip" style={{ height: `${HEIGHT}px` }}>
       <canvas ref={canvas} />
@@ -72,7 +72,8 @@ function Strip({ trace, whole, critical }: StripProps) {
 
 /** For each column and level one span: what lies below a pixel cannot be seen anyway. */
 function draw(canvas: HTMLCanvasElement, strip: StripProps, colours: string[], width: number): void {
-  const { trace, whole, critical } = strip;
+  const { trace, axis, critical } = strip;
+  const place = (time: number) => (positionOf(axis, time) / axis.length) * width;
   const scale = devicePixelRatio || 1;
   canvas.width = Math.round(width * scale);
   canvas.height = Math.round(HEIGHT * scale);
@@ -85,8 +86,8 @@ function draw(canvas: HTMLCanvasElement, strip: StripProps, colours: string[], w
   for (let span = 0; span < trace.count; span++) {
     const level = trace.depth[span] ?? 0;
     if (level >= LEVELS) continue;
-    const left = ((trace.start[span] ?? 0) / whole) * width;
-    const right = Math.max(left + 1, left + ((trace.length[span] ?? 0) / whole) * width);
+    const left = place(trace.start[span] ?? 0);
+    const right = Math.max(left + 1, left + ((trace.length[span] ?? 0) / axis.length) * width);
     if (right <= (reached[level] ?? 0)) continue;
     reached[level] = right;
     pen.fillStyle = colours[trace.service[span] ?? 0] ?? '';
@@ -94,6 +95,6 @@ function draw(canvas: HTMLCanvasElement, strip: StripProps, colours: string[], w
   }
   pen.fillStyle = inkOf(canvas).text;
   for (const { from, to } of critical) {
-    pen.fillRect((from / whole) * width, HEIGHT - 1.5, ((to - from) / whole) * width, 1.5);
+    pen.fillRect(place(from), HEIGHT - 1.5, place(to) - place(from), 1.5);
   }
 }

@@ -1,9 +1,11 @@
 // Paints the rows that are in view, and nothing else.
 import { EXCEPTION_EVENTS } from '../generated/attributes.ts';
 import { duration } from '../time.ts';
+import { positionOf, type TimeAxis } from './axis.ts';
 import type { Part } from './critical.ts';
 import { CONSUMER } from './otlp.ts';
-import { isError, nameOf, peerOf, serviceOf, type Trace } from './outline.ts';
+import { isError, nameOf, peerOf, queueWaitOf, serviceOf, type Trace } from './outline.ts';
+import { describeDurations, type Repeats, repeatedName } from './repeats.ts';
 import { severityTone } from './severity.ts';
 import { beginningOf } from './span/values.ts';
 
@@ -30,6 +32,8 @@ export interface Scene {
   trace: Trace;
   rows: Int32Array;
   folded: Uint8Array;
+  /** Those that are folded. */
+  repeats: Repeats;
   /** Spans that a search found; all others are dimmed. */
   found: Uint8Array | undefined;
   /** Parts of the critical path, by span. */
@@ -37,7 +41,8 @@ export interface Scene {
   colours: string[];
   selected: number;
   hovered: number;
-  /** The part of the trace that the width shows. */
+  axis: TimeAxis;
+  /** The part of the axis that the width shows. */
   from: number;
   to: number;
   /** Width of the names. */
@@ -122,17 +127,39 @@ export function ticksOf(from: number, to: number, count: number): number[] {
   return ticks;
 }
 
+/** The x of a time. */
+function placeOf({ axis, from, to, split, width }: Scene, time: number): number {
+  return split + 1 + ((positionOf(axis, time) - from) / (to - from)) * (width - split - 1);
+}
+
+const clampX = ({ split, width }: Scene, x: number) => Math.min(width, Math.max(split + 1, x));
+
 function paintTicks(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink): void {
-  const { from, to, split, width, height } = scene;
+  const { axis, from, to, split, width, height } = scene;
   pen.font = '11px system-ui, sans-serif';
   pen.textBaseline = 'middle';
-  for (const tick of ticksOf(from, to, Math.max(2, (width - split) / 70))) {
-    const x = split + ((tick - from) / (to - from)) * (width - split);
-    pen.fillStyle = ink.line;
-    pen.fillRect(Math.round(x), RULER - 5, 1, height);
+  const label = (text: string, x: number, limit: number) => {
     pen.fillStyle = ink.faint;
-    const text = duration(tick);
-    if (x + 4 + pen.measureText(text).width < width) pen.fillText(text, x + 4, RULER / 2 - 1);
+    if (x + 4 + pen.measureText(text).width < limit) pen.fillText(text, x + 4, RULER / 2 - 1);
+  };
+  // Ticks count from the end of the last gap: milliseconds would vanish in a label of minutes.
+  let origin = 0;
+  for (const gap of [...axis.gaps, undefined]) {
+    const [start, shift] = [clampX(scene, placeOf(scene, origin)), positionOf(axis, origin)];
+    const end = gap ? clampX(scene, placeOf(scene, gap.from)) : width;
+    const ticks = end - start < 8 ? [] : ticksOf(from - shift, to - shift, Math.max(2, (width - split) / 70));
+    for (const tick of ticks.filter(each => each >= 0 && origin + each < (gap?.from ?? Infinity))) {
+      const x = placeOf(scene, origin + tick) - 1;
+      pen.fillStyle = ink.line;
+      pen.fillRect(Math.round(x), RULER - 5, 1, height);
+      label(origin > 0 && tick > 0 ? `+${duration(tick)}` : duration(origin + tick), x, end);
+    }
+    if (!gap) break;
+    origin = gap.to;
+    const resumed = clampX(scene, placeOf(scene, origin));
+    pen.fillStyle = ink.line;
+    pen.fillRect(end, 0, resumed - end, height);
+    if (resumed - end > 8) label(`${duration(gap.to - gap.from)} idle`, end, resumed);
   }
   pen.fillStyle = ink.faint;
   pen.fillText('Service and operation', 10, RULER / 2 - 1, split - 14);
@@ -145,11 +172,12 @@ function paintName(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: 
   const middle = y + ROW / 2 + 0.5;
   let x = indentOf(trace.depth[span] ?? 0, split);
   const hasChildren = (trace.after[span] ?? 0) > span + 1;
-  if (hasChildren) {
+  const repeat = scene.repeats.get(span);
+  if (hasChildren || repeat) {
     pen.strokeStyle = ink.faint;
     pen.lineWidth = 1.3;
     pen.beginPath();
-    if (folded[span]) {
+    if (folded[span] || repeat) {
       pen.moveTo(x, middle - 3.5);
       pen.lineTo(x + 3.5, middle);
       pen.lineTo(x, middle + 3.5);
@@ -172,7 +200,7 @@ function paintName(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: 
     x += 12;
   }
   const end = split - 6;
-  const name = nameOf(trace, span);
+  const name = repeatedName(nameOf(trace, span), repeat);
   const peer = peerOf(trace, span);
   // The service is said once, where it changes.
   const above = trace.parent[span] ?? -1;
@@ -205,37 +233,53 @@ function paintText(pen: CanvasRenderingContext2D, text: string, x: number, y: nu
   return width;
 }
 
-function paintBar(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: number, y: number): void {
-  const { trace, from, to, split, width, folded, colours, critical } = scene;
-  const area = width - split - 1;
-  const place = (time: number) => split + 1 + ((time - from) / (to - from)) * area;
+/** The bar of one span, with its part of the critical path and its events. */
+function paintSpan(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: number, top: number): void {
+  const { trace, colours, critical } = scene;
+  const place = (time: number) => clampX(scene, placeOf(scene, time));
   const begin = trace.start[span] ?? 0;
-  const end = begin + (trace.length[span] ?? 0);
-  const clampX = (x: number) => Math.min(width, Math.max(split + 1, x));
-  const [left, right] = [clampX(place(begin)), clampX(place(end))];
+  const [left, right] = [place(begin), place(begin + (trace.length[span] ?? 0))];
+  pen.fillStyle = colours[trace.service[span] ?? 0] ?? ink.faint;
+  pen.beginPath();
+  pen.roundRect(left, top, Math.max(2, right - left), BAR, 2);
+  pen.fill();
+  if (isError(trace, span)) {
+    pen.fillStyle = ink.bad;
+    pen.fillRect(left, top + BAR, Math.max(1.5, right - left), 2);
+  }
+  pen.fillStyle = ink.text;
+  for (const part of critical.get(span) ?? []) {
+    const [a, b] = [place(part.from), place(part.to)];
+    if (b > a) pen.fillRect(a, top + BAR / 2 - 1, b - a, 2);
+  }
+  paintEvents(pen, scene, ink, span, time => placeOf(scene, time), top);
+}
+
+function paintBar(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: number, y: number): void {
+  const { trace, split, width, folded } = scene;
+  const place = (time: number) => clampX(scene, placeOf(scene, time));
+  const endOf = (at: number) => (trace.start[at] ?? 0) + (trace.length[at] ?? 0);
+  const [repeat, wait, begin] = [scene.repeats.get(span), queueWaitOf(trace, span), trace.start[span] ?? 0];
+  const [left, right] = [place(begin - wait), place(repeat?.end ?? endOf(span))];
   const top = y + (ROW - BAR) / 2;
-  const isVisible = end >= from && begin <= to;
-  if (isVisible) {
-    pen.fillStyle = colours[trace.service[span] ?? 0] ?? ink.faint;
-    pen.beginPath();
-    pen.roundRect(left, top, Math.max(2, right - left), BAR, 2);
-    pen.fill();
-    if (isError(trace, span)) {
-      pen.fillStyle = ink.bad;
-      pen.fillRect(left, top + BAR, Math.max(1.5, right - left), 2);
-    }
-    pen.fillStyle = ink.text;
-    for (const part of critical.get(span) ?? []) {
-      const [a, b] = [clampX(place(part.from)), clampX(place(part.to))];
-      if (b > a) pen.fillRect(a, top + BAR / 2 - 1, b - a, 2);
-    }
-    paintEvents(pen, scene, ink, span, place, top);
+  pen.fillStyle = ink.warn;
+  for (let x = left, end = place(begin); x < end; x += 6)
+    pen.fillRect(x, top + BAR / 2 - 1, Math.min(4, end - x), 2);
+  // Of thousands of repeats, most add no pixel.
+  let painted = split;
+  for (const each of repeat?.spans ?? [span]) {
+    const end = placeOf(scene, endOf(each));
+    if (end < painted + 1 || placeOf(scene, trace.start[each] ?? 0) > width) continue;
+    painted = end;
+    paintSpan(pen, scene, ink, each, top);
   }
   const below = (trace.after[span] ?? 0) - span - 1;
-  const leftOut = trace.hidden[span] ?? 0;
-  const count = (folded[span] ? below : 0) + leftOut;
-  const text =
-    duration(trace.length[span] ?? 0) + (count > 0 ? `  +${count.toLocaleString('en')} spans` : '');
+  const count = (folded[span] ? below : 0) + (trace.hidden[span] ?? 0);
+  const text = repeat
+    ? describeDurations(repeat)
+    : duration(trace.length[span] ?? 0) +
+      (wait > 0 ? `, queued ${duration(wait)}` : '') +
+      (count > 0 ? `  +${count.toLocaleString('en')} spans` : '');
   pen.font = '11px system-ui, sans-serif';
   const room = pen.measureText(text).width + 6;
   pen.fillStyle = ink.faint;

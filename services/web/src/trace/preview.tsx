@@ -8,7 +8,7 @@ import { Skeleton } from '../shell/components.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
 import { loadTrace, type Trace } from './outline.ts';
 import { ROW, RULER } from './paint.ts';
-import { viewOf } from './view.ts';
+import { shortenGaps, viewOf } from './view.ts';
 import { Waterfall } from './waterfall.tsx';
 
 const ROWS_MAX = 14;
@@ -50,12 +50,14 @@ export function CompactWaterfall({ trace, spanId, scale }: PreviewProps & { trac
   }, [trace, scale]);
   const longest = Math.max(1, trace.duration, ...Object.values(scale?.value ?? {}));
   useEffect(() => {
+    // Previews are compared by the lengths of their bars.
+    shortenGaps(view, false);
     view.window.value = [0, longest];
   }, [view, longest]);
   return (
     <Waterfall
       view={view}
-      height={RULER + Math.min(ROWS_MAX, trace.count) * ROW}
+      height={RULER + Math.min(ROWS_MAX, view.rows.value.length) * ROW}
       onOpen={span =>
         go(`trace/${trace.id}`, { span: trace.ids[span], skew: place.value.query.get('skew') ?? undefined })
       }

@@ -1,8 +1,14 @@
 // Which spans are shown as rows: folding, and hiding what a search does not find.
 import type { Trace } from './outline.ts';
+import type { Repeats } from './repeats.ts';
 
 /** The spans that have a row. */
-export function rowsOf(trace: Trace, folded: Uint8Array, only?: Uint8Array): Int32Array {
+export function rowsOf(
+  trace: Trace,
+  folded: Uint8Array,
+  only?: Uint8Array,
+  foldedRepeats?: Repeats,
+): Int32Array {
   const rows = new Int32Array(trace.count);
   let length = 0;
   for (let at = 0; at < trace.count; ) {
@@ -10,8 +16,9 @@ export function rowsOf(trace: Trace, folded: Uint8Array, only?: Uint8Array): Int
       at++;
       continue;
     }
-    rows[length++] = at;
-    at = folded[at] ? (trace.after[at] ?? trace.count) : at + 1;
+    const repeat = foldedRepeats?.get(at);
+    if (!repeat || repeat.spans[0] === at) rows[length++] = at;
+    at = repeat || folded[at] ? (trace.after[at] ?? trace.count) : at + 1;
   }
   return rows.subarray(0, length);
 }

@@ -8,7 +8,7 @@ import { KEYS, keys } from './keys.ts';
 import { Overview } from './overview.tsx';
 import { SpanPanel } from './span/panel.tsx';
 import { PanelResizer, panelShare } from './span/resizer.tsx';
-import { fold, type View } from './view.ts';
+import { fold, foldRepeats, shortenGaps, type View } from './view.ts';
 import { Waterfall } from './waterfall.tsx';
 
 export function Timeline({ view, hasBacklinks }: { view: View; hasBacklinks: boolean }) {
@@ -35,9 +35,21 @@ export function Timeline({ view, hasBacklinks }: { view: View; hasBacklinks: boo
 }
 
 export function TimelineControls({ view }: { view: View }) {
+  const areFolded = view.openRepeats.value.size === 0;
+  const areShortened = view.axis.value === view.shortened;
   return (
     <div class="toolbar">
       <Finder view={view} />
+      {view.repeats.size > 0 && (
+        <button type="button" aria-pressed={areFolded} onClick={() => foldRepeats(view, !areFolded)}>
+          Fold repeats
+        </button>
+      )}
+      {view.shortened.gaps.length > 0 && (
+        <button type="button" aria-pressed={areShortened} onClick={() => shortenGaps(view, !areShortened)}>
+          Shorten gaps
+        </button>
+      )}
       <span class="segmented">
         <button
           type="button"
@@ -71,7 +83,7 @@ export function TimelineControls({ view }: { view: View }) {
             </dl>
             <small>
               The line within the bars is the critical path. Ticks are events, and those with a dot are log
-              records.
+              records. A dashed line is the wait in a queue.
             </small>
           </>
         )}

@@ -4,10 +4,11 @@ import { useEffect, useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { duration } from '../time.ts';
 import { useServiceColours } from './colours.ts';
 import { KINDS } from './otlp.ts';
-import { isError, nameOf, peerOf, serviceOf } from './outline.ts';
+import { isError, nameOf, peerOf, queueWaitOf, serviceOf } from './outline.ts';
 import { indentOf, inkOf, paint, ROW, RULER, type Scene } from './paint.ts';
+import { describeDurations, repeatedName } from './repeats.ts';
 import { rowOf } from './rows.ts';
-import { pan, select, toggle, type View, zoom } from './view.ts';
+import { pan, reveal, select, toggle, type View, zoom } from './view.ts';
 
 const PHONE_WIDTH = 800;
 
@@ -38,6 +39,8 @@ export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps)
     trace,
     rows: rows.value,
     folded: folded.value,
+    repeats: view.foldedRepeats.value,
+    axis: view.axis.value,
     found: found.value,
     critical: view.criticalOf,
     colours: useServiceColours(trace),
@@ -54,6 +57,7 @@ export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps)
 
   // The chosen span comes into view, be it chosen here, by a key or by the link.
   useEffect(() => {
+    reveal(view, at);
     const row = rowOf(rows.peek(), at);
     const box = scroller.current;
     if (row < 0 || !box || height === 0) return;
@@ -63,7 +67,7 @@ export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps)
     // On a phone, the span panel covers the lower part of the window.
     const y = box.getBoundingClientRect().top + RULER + row * ROW - box.scrollTop;
     if (!onOpen && innerWidth <= PHONE_WIDTH && y > innerHeight * 0.37) scrollBy(0, y - innerHeight * 0.3);
-  }, [view, at, width]);
+  }, [view, at, width, !found.value]);
 
   const spanAt = (event: MouseEvent) => {
     const box = canvas.current?.getBoundingClientRect();
@@ -92,7 +96,8 @@ export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps)
     const { x, span } = spanAt(event);
     if (span < 0) return;
     const indent = indentOf(trace.depth[span] ?? 0, split);
-    if (x > indent - 6 && x < indent + 10 && (trace.after[span] ?? 0) > span + 1) toggle(view, span);
+    const isOnArrow = x > indent - 6 && x < indent + 10 && (trace.after[span] ?? 0) > span + 1;
+    if (isOnArrow || scene.repeats.has(span)) toggle(view, span);
     else if (onOpen) onOpen(span);
     else select(view, span);
   };
@@ -153,7 +158,9 @@ export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps)
             tabIndex={-1}
             aria-selected="true"
             aria-level={(trace.depth[at] ?? 0) + 1}
-            aria-expanded={(trace.after[at] ?? 0) > at + 1 ? !folded.value[at] : undefined}
+            aria-expanded={
+              scene.repeats.has(at) ? false : (trace.after[at] ?? 0) > at + 1 ? !folded.value[at] : undefined
+            }
           >
             {describe(view, at)}
           </div>
@@ -181,11 +188,15 @@ function useSize() {
   return [element, size.value] as const;
 }
 
-function describe({ trace }: View, at: number): string {
+function describe({ trace, foldedRepeats }: View, at: number): string {
   const kind = KINDS[trace.kind[at] ?? 0];
   const failed = isError(trace, at) ? ', failed' : '';
   const peer = peerOf(trace, at) ? `, peer ${peerOf(trace, at)}` : '';
-  return `${serviceOf(trace, at)}, ${nameOf(trace, at)}${peer}, ${kind} span, ${duration(trace.length[at] ?? 0)}${failed}`;
+  const repeat = foldedRepeats.value.get(at);
+  const length = repeat ? describeDurations(repeat) : duration(trace.length[at] ?? 0);
+  const wait =
+    !repeat && queueWaitOf(trace, at) ? `, after ${duration(queueWaitOf(trace, at))} in the queue` : '';
+  return `${serviceOf(trace, at)}, ${repeatedName(nameOf(trace, at), repeat)}${peer}, ${kind} span, ${length}${wait}${failed}`;
 }
 
 function draw(canvas: HTMLCanvasElement | null, scene: Scene): void {
