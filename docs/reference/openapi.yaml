@@ -32,6 +32,7 @@ tags:
   - {name: Search, description: "TraceQL searches, and tag names and values."}
   - {name: Metrics, description: TraceQL metrics and diagnoses.}
   - {name: Prometheus, description: Span metrics and SLOs through the HTTP API of Prometheus.}
+  - {name: Incidents, description: The faults that Clew has noticed.}
   - {name: SLOs, description: Service level objectives.}
   - {name: Data, description: Sampling and deletion.}
   - {name: Status, description: The process and the cluster.}
@@ -224,6 +225,10 @@ paths:
           in: query
           description: Also list the log records of the trace or, with `below`, those of the returned spans.
           schema: {type: boolean, default: false}
+        - name: errors
+          in: query
+          description: Also list the exceptions and error messages of the returned spans.
+          schema: {type: boolean, default: false}
       responses:
         "200":
           description: The outline.
@@ -311,8 +316,8 @@ paths:
           schema: {type: integer, minimum: 0}
         - name: sort
           in: query
-          description: What to sort whole traces by. Ties go to the smaller trace ID.
-          schema: {type: string, enum: [start, duration, spans], default: start}
+          description: What to sort whole traces by. `span_duration` is that of the matching spans, and needs feature level 6. Ties go to the smaller trace ID.
+          schema: {type: string, enum: [start, duration, spans, span_duration], default: start}
         - name: order
           in: query
           description: The direction of `sort`.
@@ -876,6 +881,52 @@ paths:
             application/json: {schema: {type: object}}
             text/plain: {schema: {type: string}}
 
+  /api/incidents/{id}:
+    parameters:
+      - {name: id, in: path, required: true, schema: {type: string}}
+      - $ref: "#/components/parameters/Tenant"
+    get:
+      operationId: getIncident
+      summary: Get an incident with its texts from spans
+      tags: [Incidents]
+      x-permission: read
+      parameters:
+        - {name: format, in: query, description: Markdown is for post-mortems., schema: {type: string, enum: [json, markdown], default: json}}
+      responses:
+        "200":
+          description: The incident.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/IncidentReport"}}
+            text/markdown: {schema: {type: string}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such incident.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /api/incidents/{id}/accept:
+    parameters:
+      - {name: id, in: path, required: true, schema: {type: string}}
+      - $ref: "#/components/parameters/Tenant"
+    post:
+      operationId: acceptIncident
+      summary: Accept a change as the new normal
+      tags: [Incidents]
+      x-permission: operate
+      description: This ends an open incident. It is safe to repeat the request.
+      responses:
+        "204": {description: The incident is accepted.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such incident.}
+        "409": {$ref: "#/components/responses/Error", description: The incident has ended by itself.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/slos/{name}:
     parameters:
       - {name: name, in: path, required: true, schema: {type: string}}
@@ -941,6 +992,80 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/pins:
+    parameters:
+      - $ref: "#/components/parameters/Tenant"
+    get:
+      operationId: listPins
+      summary: List the traces and incidents that are kept beyond retention
+      tags: [Data]
+      x-permission: read
+      responses:
+        "200":
+          description: All pins, and the quota.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/PinList"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+  /api/pins/{kind}/{id}:
+    parameters:
+      - $ref: "#/components/parameters/Tenant"
+      - {name: kind, in: path, required: true, description: What the ID stands for., schema: {type: string, enum: [traces, incidents]}}
+      - {name: id, in: path, required: true, description: The ID in hexadecimal digits., schema: {type: string}}
+    get:
+      operationId: getPin
+      summary: Get the pin of a trace or an incident
+      tags: [Data]
+      x-permission: read
+      responses:
+        "200":
+          description: This pin or none, and the quota.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/PinList"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: putPin
+      summary: Keep a trace or an incident beyond retention
+      tags: [Data]
+      x-permission: operate
+      responses:
+        "200":
+          description: This pin or none, and the quota.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/PinList"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: There is no such trace or incident.}
+        "409": {$ref: "#/components/responses/Error", description: The quota has too little left.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deletePin
+      summary: Remove a pin
+      tags: [Data]
+      x-permission: operate
+      responses:
+        "200":
+          description: This pin or none, and the quota.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/PinList"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
   /api/sampling:
     parameters:
       - $ref: "#/components/parameters/Tenant"

@@ -6,11 +6,14 @@ mod cluster;
 mod connection;
 mod export;
 mod import;
+mod incidents;
+mod pin;
 mod query;
 mod scope;
 mod settings;
 mod tenants;
 mod time_range;
+mod trace_reference;
 
 use std::time::Duration;
 
@@ -22,6 +25,8 @@ pub use self::cluster::*;
 pub(crate) use self::connection::*;
 pub use self::export::*;
 pub use self::import::*;
+pub use self::incidents::*;
+pub use self::pin::*;
 pub use self::query::*;
 pub(crate) use self::scope::*;
 pub use self::settings::*;

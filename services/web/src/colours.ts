@@ -36,3 +36,16 @@ export function serviceColour(service: string, dark: boolean): string {
 export function seriesColour(index: number, dark: boolean): string {
   return paletteColour(2 + index * 4, 1 + index + Math.floor(index / HUES.length), dark);
 }
+
+/** Colours for the lines of one chart. A service keeps its own, unless an earlier line has a similar hue. */
+export function distinctColours(services: string[], dark: boolean): string[] {
+  const taken = new Set<number>();
+  return services.map((service, at) => {
+    if (at >= HUES.length) return `oklch(${dark ? 0.92 : 0.3} 0.05 ${(at * 137) % 360})`;
+    const slot = hash(service);
+    const hues = HUES.map((_, step) => (slot + step * 4) % HUES.length).filter(hue => !taken.has(hue));
+    const hue = hues.find(each => !taken.has(each - 1) && !taken.has(each + 1)) ?? hues[0] ?? 0;
+    taken.add(hue);
+    return paletteColour(hue, hue === slot % HUES.length ? Math.floor(slot / HUES.length) : hue, dark);
+  });
+}

@@ -35,9 +35,31 @@ function decoded(part: string): string {
   }
 }
 
-export const place = signal(read(location.hash));
+const hashOf = ({ page, rest, query }: Place) =>
+  `#/${[page, ...rest].map(encodeURIComponent).join('/')}?${query}`;
+
+/** The same place, with its time range as it was at `now`. */
+function fixedAt(now: number, { page, rest, query }: Place, range: Written): Place {
+  const fixed = new URLSearchParams(query);
+  for (const [end, time] of Object.entries(resolve(range, now))) fixed.set(end, new Date(time).toISOString());
+  return { page, rest, query: fixed };
+}
+
+/** Reads the address. If it was copied from another tab, its `now` is the time in `at`. */
+function arrive(): Place {
+  const found = read(location.hash);
+  const [at, from, to] = ['at', 'from', 'to'].map(name => found.query.get(name));
+  found.query.delete('at');
+  const copiedAt = moment(at ?? '', Date.now(), true);
+  if (!copiedAt || !from || !to || history.state?.isLive) return found;
+  const fixed = fixedAt(copiedAt, found, { from, to });
+  history.replaceState(history.state, '', hashOf(fixed));
+  return fixed;
+}
+
+export const place = signal(arrive());
 addEventListener('hashchange', () => {
-  place.value = read(location.hash);
+  place.value = arrive();
 });
 
 /** The tenant whose data is shown: the link's, or the viewer's own. */
@@ -57,11 +79,18 @@ export function scopeKey({ namespace = '', environment = '' }: ScopeLabels): str
   return (namespace || environment) && [namespace, environment].map(encodeURIComponent).join('@');
 }
 
-/** The time range in the link, or the one used last. */
+export const isLive = ({ from, to }: Written) => from.startsWith('now') && to === 'now';
+
+/** The last range that moved with the clock. Earlier releases also stored fixed ones. */
+export const liveRange = computed<Written>(() => {
+  const [from = '', to = ''] = lastRange.value.split('|');
+  return isLive({ from, to }) ? { from, to } : { from: 'now-1h', to: 'now' };
+});
+
+/** The time range of the page. */
 export const written = computed<Written>(() => {
   const { query } = place.value;
-  const [from = 'now-1h', to = 'now'] = lastRange.value.split('|');
-  return { from: query.get('from') ?? from, to: query.get('to') ?? to };
+  return { from: query.get('from') ?? liveRange.value.from, to: query.get('to') ?? liveRange.value.to };
 });
 
 /** The address of a page, with the tenant, scope and time range that are in use. */
@@ -92,8 +121,12 @@ export function serviceHref(name: string, labels?: ScopeLabels, kind?: string): 
   });
 }
 
+function navigate(hash: string): void {
+  if (hash !== hashOf(place.value)) location.hash = hash;
+}
+
 export function go(path: string, query: Query = {}): void {
-  location.hash = href(path, query);
+  navigate(href(path, query));
 }
 
 /** Changes parameters of the page that is shown. `replace` leaves no step to go back to. */
@@ -102,7 +135,7 @@ export function change(query: Query, replace = false): void {
   const path = [page, ...rest].map(encodeURIComponent).join('/');
   const next = href(path, { ...Object.fromEntries(old), ...query });
   if (!replace) {
-    location.hash = next;
+    navigate(next);
     return;
   }
   history.replaceState(history.state, '', next);
@@ -110,17 +143,46 @@ export function change(query: Query, replace = false): void {
 }
 
 export function setRange(range: Written): void {
-  lastRange.value = `${range.from}|${range.to}`;
+  if (isLive(range)) lastRange.value = `${range.from}|${range.to}`;
   change({ ...range });
 }
 
 /** Rises when the viewer or a timer asks for fresh data. */
 export const refreshed = signal(0);
 
+function resolve({ from, to }: Written, now: number): Span {
+  const utc = zone.value === 'utc';
+  return { from: moment(from, now, utc) ?? now - 36e5, to: moment(to, now, utc) ?? now };
+}
+
+/** Requests have whole seconds. With a fraction here, 7 days would become a second longer than the limit. */
+const currentSecond = () => Math.ceil(Date.now() / 1e3) * 1e3;
+
+/** What `now` means in the data that is shown. */
+const resolvedAt = signal(currentSecond());
+
 /** The range in milliseconds, as of now. */
 export function span(): Span {
-  const now = Date.now();
-  const utc = zone.value === 'utc';
-  const { from, to } = written.value;
-  return { from: moment(from, now, utc) ?? now - 36e5, to: moment(to, now, utc) ?? now };
+  resolvedAt.value = currentSecond();
+  return resolve(written.value, resolvedAt.peek());
+}
+
+/** A link that shows the same data tomorrow, and to a colleague with other settings. */
+export function permalink(): string {
+  const fixed = fixedAt(resolvedAt.value, place.value, written.value);
+  if (tenant.value) fixed.query.set('tenant', tenant.value);
+  return `${location.origin}${location.pathname}${hashOf(fixed)}`;
+}
+
+/** Makes the address itself such a link. Only this entry of the history keeps moving with the clock. */
+export function stampAddress(): void {
+  const { query } = place.value;
+  const at = resolvedAt.value / 1e3;
+  // The address changes a moment before `place` does.
+  const shown = read(location.hash);
+  shown.query.delete('at');
+  if (!query.has('from') || !query.get('to')?.startsWith('now') || hashOf(shown) !== hashOf(place.value))
+    return;
+  shown.query = new URLSearchParams([['at', String(at)], ...query]);
+  history.replaceState({ ...history.state, isLive: true }, '', hashOf(shown));
 }

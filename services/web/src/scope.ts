@@ -6,6 +6,9 @@ import { environment, NONE, namespace } from './route.ts';
 /** The combinations that have spans in the time range. */
 export const knownScopes = signal<ScopeLabels[]>([]);
 
+/** Up to when the spans of the time range have expired, if any have. */
+export const expiredUntil = signal<string | undefined>(undefined);
+
 const valuesOf = (label: keyof ScopeLabels) =>
   computed(() => [...new Set(knownScopes.value.map(scope => scope[label] || NONE))].sort());
 export const environments = valuesOf('environment');

@@ -31,7 +31,7 @@ export const recentTenants = kept<string>('tenants', '');
 export const logsPattern = kept<string>('logs', '');
 /** The width of the span panel, in percent of the page. */
 export const spanPanelShare = kept<string>('panel', '');
-/** The time range that was used last, as `from|to`. */
+/** The last time range that ended now, as `from|to`. */
 export const lastRange = kept<string>('range', 'now-1h|now');
 
 const darkSystem = matchMedia('(prefers-color-scheme: dark)');

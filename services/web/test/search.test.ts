@@ -5,7 +5,7 @@ import { differencesOf } from '../src/search/difference.ts';
 import { boxBetween, cornersOf, durationsOf, gridOf, readBox, stepOf, written } from '../src/search/heat.ts';
 import { excerptsOf } from '../src/search/highlight.ts';
 import { slowThreshold } from '../src/search/operations.ts';
-import { drawnQuery, groupSeries, type MetricsResult, timesOf } from '../src/search/series.ts';
+import { drawnQuery, groupSeries } from '../src/search/series.ts';
 
 const RANGE = { from: 0, to: 600_000 };
 const bucket = (bound: number, counts: [number, number][]) => ({
@@ -130,20 +130,4 @@ test('of many series, only those that can be drawn are fetched step by step', ()
   assert.equal(names('({ .a } | rate() by (name)) / ({} | rate() by (name))', null).length, 20);
   assert.deepEqual(names('{} | rate() by (name) | topk(200)', null), []);
   assert.deepEqual(names('({} | rate() by (name)) / ({} | rate())', null), []);
-});
-
-test('a rate is not drawn for a step that is not over, unless there is nothing else', () => {
-  const last = (query: string, second: number) => {
-    const series = [bucket(1, [[second, 1]])];
-    return timesOf({
-      query,
-      range: { from: 0, to: 130_000 },
-      step: 60,
-      now: 130_000,
-      series,
-    } as MetricsResult).at(-1);
-  };
-  assert.equal(last('{} | rate()', 60), 120);
-  assert.equal(last('{} | rate()', 180), 180);
-  assert.equal(last('{} | max_over_time(duration)', 60), 180);
 });

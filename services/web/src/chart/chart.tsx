@@ -1,11 +1,12 @@
 // A time series chart. Dragging across it sets the time range.
 import { type ReadonlySignal, useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { setRange } from '../route.ts';
 import { dark, zone } from '../settings.ts';
 import { partsOf } from '../time.ts';
 import { axisLabel } from './axis.ts';
+import { isLogarithmic, offset } from './options.tsx';
 import { type Annotations, MARKER_ROW_HEIGHT, MARKER_ROWS, Overlay } from './overlay.tsx';
 import type { Cursor, Layout, Line } from './plot.ts';
 import { useWidth } from './width.ts';
@@ -18,6 +19,8 @@ interface Props extends Annotations {
   /** In seconds since 1970. The chart is drawn again whenever `times` or `lines` is another array. */
   times: number[];
   lines: Line[];
+  /** How many steps are over; by default, all. */
+  complete?: number | undefined;
   show: (value: number) => string;
   /** The least top of the scale, so that noise does not look like a mountain. */
   least?: number;
@@ -32,21 +35,33 @@ export function Chart(props: Props) {
   const {
     title,
     times,
-    lines,
+    lines: current,
+    complete = times.length,
     show,
     least = 0,
     height = 170,
-    legend = lines.length > 1,
+    legend = current.length > 1,
     ...annotations
   } = props;
   const { baseline, markers = [] } = annotations;
+  const period = offset.value?.label.toLowerCase();
+  const lines = useMemo(
+    () => [
+      ...current,
+      ...current.flatMap(({ name, colour, earlier }): Line[] =>
+        earlier ? [{ name: `${name}, ${period}`, colour, values: earlier, dashed: true }] : [],
+      ),
+    ],
+    [current],
+  );
+  const compared = lines.slice(current.length);
   const [holder, width] = useWidth();
   const canvas = useRef<HTMLDivElement>(null);
   const layout = useSignal<Layout | undefined>(undefined);
   const cursor = useSignal<Cursor | undefined>(undefined);
   const failed = useSignal(false);
   const top = Math.max(8, Math.min(markers.length, MARKER_ROWS) * MARKER_ROW_HEIGHT);
-  const include = [least, baseline?.value ?? 0];
+  const include = [isLogarithmic.value ? 0 : least, baseline?.value ?? 0];
   useEffect(() => {
     if (width === 0) return;
     let [remove, isGone] = [() => {}, false];
@@ -55,7 +70,8 @@ export function Chart(props: Props) {
       ({ plot }) => {
         if (isGone || !canvas.current) return;
         remove = plot(canvas.current, {
-          ...{ times, lines, show, include, utc, width, height, top },
+          ...{ times, lines, complete, show, include, utc, width, height, top },
+          isLogarithmic: isLogarithmic.value,
           tick: (time, interval) => axisLabel(time, interval, utc),
           onLayout: drawn => {
             layout.value = drawn;
@@ -75,7 +91,18 @@ export function Chart(props: Props) {
       isGone = true;
       remove();
     };
-  }, [width, height, top, times, lines, include.join(), dark.value, zone.value]);
+  }, [
+    width,
+    height,
+    top,
+    times,
+    lines,
+    complete,
+    isLogarithmic.value,
+    include.join(),
+    dark.value,
+    zone.value,
+  ]);
   return (
     <figure class="chart">
       {title && <figcaption>{title}</figcaption>}
@@ -83,29 +110,63 @@ export function Chart(props: Props) {
         <div class="chart-canvas" ref={canvas} />
         {failed.value && <p class="faint">The chart could not be loaded. Reload the page.</p>}
         {layout.value && <Overlay layout={layout.value} show={show} {...annotations} />}
-        {layout.value && <Tooltip {...{ times, lines, show, cursor }} layout={layout.value} />}
+        {layout.value && complete < times.length && (
+          <Incomplete layout={layout.value} from={times[complete - 1]} />
+        )}
+        {layout.value && <Tooltip {...{ times, lines, complete, show, cursor }} layout={layout.value} />}
       </div>
-      {legend && (
+      {(legend || compared.length > 0) && (
         <ul class="chart-legend">
-          {lines.map(({ name, colour }) => (
+          {current.map(({ name, colour }) => (
             <li key={name} title={name}>
               <i class="chart-key" style={{ background: colour }} />
               <span class="cut">{name}</span>
             </li>
           ))}
+          {compared.length > 0 && (
+            <li>
+              <i class="chart-key chart-earlier" />
+              {compared.some(({ values }) => Array.from(values).some(Number.isFinite))
+                ? period
+                : `no data ${period}`}
+            </li>
+          )}
         </ul>
       )}
     </figure>
   );
 }
 
+/** Hatches the steps after the time `from`, or all. */
+function Incomplete({
+  layout: { left, top, width, height, x },
+  from,
+}: {
+  layout: Layout;
+  from: number | undefined;
+}) {
+  const start = from === undefined ? 0 : x(from);
+  return (
+    <div
+      class="chart-incomplete"
+      style={{
+        left: `${left + start}px`,
+        top: `${top}px`,
+        width: `${width - start + 4}px`,
+        height: `${height}px`,
+      }}
+    />
+  );
+}
+
 interface TooltipProps extends Pick<Props, 'times' | 'lines' | 'show'> {
+  complete: number;
   layout: Layout;
   cursor: ReadonlySignal<Cursor | undefined>;
 }
 
 /** The values under the pointer. Of many lines, it shows the nearest. */
-function Tooltip({ times, lines, show, layout, cursor }: TooltipProps) {
+function Tooltip({ times, lines, complete, show, layout, cursor }: TooltipProps) {
   const { index = -1, top = 0 } = cursor.value ?? {};
   const time = times[index];
   if (time === undefined) return null;
@@ -125,6 +186,7 @@ function Tooltip({ times, lines, show, layout, cursor }: TooltipProps) {
     >
       <span class="faint">
         {parts.date} {parts.time}
+        {index >= complete && ', incomplete'}
       </span>
       {shown.map(({ line, value }) => (
         <div key={line.name} class={line === present[0]?.line ? 'chart-nearest' : ''}>

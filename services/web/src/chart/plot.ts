@@ -7,6 +7,8 @@ export interface Line {
   colour: string;
   /** One for each time. NaN and null are gaps. */
   values: ArrayLike<number | null>;
+  /** The values of the period that the viewer compares with. */
+  earlier?: ArrayLike<number | null> | undefined;
   dashed?: boolean;
   /** Whether the area below the line is tinted. */
   filled?: boolean;
@@ -15,6 +17,9 @@ export interface Line {
 export interface PlotOptions {
   times: number[];
   lines: Line[];
+  /** Lines end after this many times. Later values are dots. */
+  complete: number;
+  isLogarithmic: boolean;
   show: (value: number) => string;
   /** Values that the scale must include, besides those of the lines. */
   include: number[];
@@ -51,14 +56,22 @@ const CHARACTER_WIDTH = 6.4;
 
 /** Draws a chart into an element, and returns the function that removes it. */
 export function plot(into: HTMLElement, options: PlotOptions): () => void {
-  const { times, lines, show, include, tick, utc, width, height, top } = options;
+  const { times, lines, complete, isLogarithmic, show, include, tick, utc, width, height, top } = options;
   const style = getComputedStyle(into);
   const resolve = (colour: string) =>
     colour.replace(/^var\((--[\w-]+)\)$/, (_, name: string) => style.getPropertyValue(name));
   const axis = { stroke: resolve('var(--faint)'), ticks: { show: false }, font: FONT };
-  const columns = lines.map(({ values }) =>
-    Array.from(values, value => (Number.isFinite(value) ? value : null)),
+  const all = [...lines.flatMap(({ values }) => Array.from(values, Number)), ...include].filter(
+    Number.isFinite,
   );
+  const scale = isLogarithmic ? logScaleOf(all) : scaleOf(all);
+  // A logarithmic scale has no zero, which is drawn at its bottom.
+  const onScale = (value: number) => Math.max(value, scale[0]);
+  const columnOf = ({ values }: Line, isComplete: boolean) =>
+    Array.from(values, (value, at) =>
+      Number.isFinite(value) && at < complete === isComplete ? onScale(Number(value)) : null,
+    );
+  const columns = lines.map(line => columnOf(line, true));
   const chart = new uPlot(
     {
       width,
@@ -70,7 +83,7 @@ export function plot(into: HTMLElement, options: PlotOptions): () => void {
       scales: {
         // uPlot would stretch a single time over years.
         x: { range: (_, from, to) => (times.length === 1 ? [from - 60, from + 60] : [from, to]) },
-        y: { range: (_, low, high) => scaleOf([low ?? 0, high ?? 0, ...include]) },
+        y: { range: () => scale, ...(isLogarithmic && { distr: 3 }) },
       },
       axes: [
         {
@@ -84,6 +97,10 @@ export function plot(into: HTMLElement, options: PlotOptions): () => void {
           ...axis,
           grid: { stroke: resolve('var(--line)'), width: 1 },
           space: 32,
+          ...(isLogarithmic && {
+            splits: powersOfTen(scale, height / 32),
+            filter: (_: uPlot, ticks: number[]) => ticks,
+          }),
           size: (_, labels) =>
             14 + CHARACTER_WIDTH * Math.max(5, ...(labels ?? []).map(label => label.length)),
           values: (_, ticks) => ticks.map(value => withoutZeros(show(value))),
@@ -96,15 +113,22 @@ export function plot(into: HTMLElement, options: PlotOptions): () => void {
           const isolated = isolatedPoints(columns[at] ?? []);
           return {
             stroke,
-            width: 1.6,
+            width: dashed ? 1.1 : 1.6,
             ...(dashed && { dash: [5, 4] }),
             ...(filled && { fill: `color-mix(in srgb, ${stroke} 10%, transparent)` }),
             points: { show: false, size: 4, fill: stroke, filter: () => (isolated.length ? isolated : null) },
           };
         }),
+        ...lines.map(
+          ({ colour }): uPlot.Series => ({
+            stroke: resolve(colour),
+            paths: () => null,
+            points: { show: true, size: 5, fill: resolve('var(--ground)') },
+          }),
+        ),
       ],
       hooks: {
-        ready: [drawn => options.onLayout(layoutOf(drawn))],
+        ready: [drawn => options.onLayout(layoutOf(drawn, onScale))],
         setCursor: [
           ({ cursor: { idx, top = -1 }, over }) => {
             const isUnderPointer = typeof idx === 'number' && over.matches(':hover');
@@ -123,13 +147,13 @@ export function plot(into: HTMLElement, options: PlotOptions): () => void {
         ],
       },
     },
-    [times, ...columns],
+    [times, ...columns, ...lines.map(line => columnOf(line, false))],
     into,
   );
   return () => chart.destroy();
 }
 
-function layoutOf(chart: uPlot): Layout {
+function layoutOf(chart: uPlot, onScale: (value: number) => number): Layout {
   const { left, top, width, height } = chart.bbox;
   const ratio = uPlot.pxRatio;
   return {
@@ -138,15 +162,28 @@ function layoutOf(chart: uPlot): Layout {
     width: width / ratio,
     height: height / ratio,
     x: time => chart.valToPos(time, 'x'),
-    y: value => chart.valToPos(value, 'y'),
+    y: value => chart.valToPos(onScale(value), 'y'),
   };
 }
 
 /** A scale that includes zero, and has some room beyond the values. */
 function scaleOf(values: number[]): [number, number] {
-  const finite = values.filter(Number.isFinite);
-  const [low, high] = [Math.min(0, ...finite), Math.max(0, ...finite)];
+  const [low, high] = [Math.min(0, ...values), Math.max(0, ...values)];
   return low === high ? [0, 1] : [low * 1.08, high * 1.08];
+}
+
+/** From a power of ten below the least positive value to one above the greatest. */
+function logScaleOf(values: number[]): [number, number] {
+  const powers = values.filter(value => value > 0).map(Math.log10);
+  if (powers.length === 0) return [0.1, 1];
+  return [10 ** (Math.ceil(Math.min(...powers)) - 1), 10 ** Math.ceil(Math.max(...powers))];
+}
+
+/** About `count` of those on a logarithmic scale, at most. */
+function powersOfTen([low, high]: [number, number], count: number): number[] {
+  const decades = Math.round(Math.log10(high / low));
+  const stride = Math.ceil(decades / count);
+  return Array.from({ length: Math.floor(decades / stride) + 1 }, (_, at) => low * 10 ** (at * stride));
 }
 
 /** The values between two gaps, which no line would show. */

@@ -1,12 +1,21 @@
 // A figure over time, with its baseline, the onset of the change and the release that brought it.
 import { useMemo } from 'preact/hooks';
 import { Chart, type Marker } from '../chart/chart.tsx';
+import { ChartOptions } from '../chart/options.tsx';
+import { countComplete } from '../chart/steps.ts';
 import type { CauseReport, FigureSeries } from '../generated/api.ts';
 import { figureLabel, formatFigure } from './diagnosis.ts';
 
 const unixSeconds = (time: string) => Date.parse(time) / 1e3;
 
-export function FigureChart({ series, release }: { series: FigureSeries; release?: CauseReport['release'] }) {
+interface FigureChartProps {
+  series: FigureSeries;
+  release?: CauseReport['release'];
+  /** When the change was over. */
+  end?: string | undefined;
+}
+
+export function FigureChart({ series, release, end }: FigureChartProps) {
   const { figure, unit, start, step_seconds: step, values, baseline, onset } = series;
   const { times, lines } = useMemo(
     () => ({
@@ -27,14 +36,16 @@ export function FigureChart({ series, release }: { series: FigureSeries; release
   if (release) markers.push({ time: unixSeconds(release.since), label: release.version, kind: 'release' });
   return (
     <Chart
+      title={<ChartOptions compares={false} />}
       times={times}
       lines={lines}
+      complete={countComplete(times, step)}
       show={value => formatFigure(value, unit)}
       least={unit === 'rate' ? 0.01 : 0}
       height={170}
       markers={markers}
       {...(baseline !== null && { baseline: { value: baseline } })}
-      {...(onset && { period: { from: unixSeconds(onset) } })}
+      {...(onset && { period: { from: unixSeconds(onset), ...(end && { to: unixSeconds(end) }) } })}
     />
   );
 }

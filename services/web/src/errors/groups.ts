@@ -1,8 +1,16 @@
 // What `/api/errors` answers: failures grouped by where they began.
 import { analysis } from '../api.ts';
 import type { ErrorGroupSummary, ErrorsQuery, ErrorsResponse } from '../generated/api.ts';
+import { place } from '../route.ts';
 import type { Tone } from '../shell/components.tsx';
 import type { Span } from '../time.ts';
+
+const GROUPS_MAX = 200;
+
+export function filterInAddress(): ErrorsQuery {
+  const [service, peer, q] = ['service', 'peer', 'q'].map(name => place.value.query.get(name));
+  return { ...(service && { service }), ...(peer && { peer }), ...(q && { q }), limit: GROUPS_MAX };
+}
 
 export function loadErrorGroups(
   filter: ErrorsQuery,

@@ -1,6 +1,7 @@
 // What is wrong now. Each card loads on its own, so one slow or failing request does not hold back the others.
 import type { ComponentChildren } from 'preact';
 import { Spark } from '../chart/spark.tsx';
+import { completeValues } from '../chart/steps.ts';
 import {
   causeKey,
   figureLabel,
@@ -20,9 +21,9 @@ import { badgeOf, loadReleases } from '../service/releases.ts';
 import { Badge, Card, ServiceName, Skeleton, type Tone } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Failure, isAccessProblem, Lacking } from '../shell/notices.tsx';
+import { byConcern, diagnosisHref, LAST_HOUR, sloHref, stateOf } from '../slos/slo.ts';
 import { percent, type Span, short } from '../time.ts';
 import { Since } from '../when.tsx';
-import { byConcern, stateOf } from './slo.ts';
 
 const CAUSES_MAX = 5;
 const ITEMS_MAX = 3;
@@ -74,7 +75,12 @@ function CauseItem({ cause }: { cause: CauseReport }) {
         </span>
         {series && (
           <span class={`item-spark wide ${toneOf(cause)}`}>
-            <Spark values={series.values.map(value => value ?? NaN)} title={figureLabel(series.figure)} />
+            <Spark
+              values={completeValues(series.values, series.start, series.step_seconds).map(
+                value => value ?? NaN,
+              )}
+              title={figureLabel(series.figure)}
+            />
           </span>
         )}
         {affected && (
@@ -138,17 +144,11 @@ export function BurningSlos({ load }: { load: Loaded<SlosResponse> }) {
   const slos = load.value?.slos ?? [];
   if (slos.length === 0 && !load.error) return null;
   const items = byConcern(slos)
-    .filter(({ page, ticket }) => page || ticket)
+    .filter(({ page, ticket, absent }) => page || ticket || absent)
     .map(slo => (
       <Item
         key={`${slo.service}/${slo.name}`}
-        link={href('diagnose', {
-          service: slo.service,
-          environment: slo.environment,
-          namespace: slo.namespace,
-          from: 'now-1h',
-          to: 'now',
-        })}
+        link={slo.health === 'silent' ? sloHref(slo) : diagnosisHref(slo, LAST_HOUR)}
         title={slo.name}
         badge={[stateOf(slo).tone, stateOf(slo).text]}
       >

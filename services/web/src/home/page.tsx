@@ -1,20 +1,19 @@
 // The first page: what is wrong now, then all services.
 
-import { json } from '../api.ts';
 import { diagnose } from '../diagnose/diagnosis.ts';
-import { maxAge, refreshInBackground } from '../freshness.ts';
-import type { SlosResponse } from '../generated/api.ts';
+import { refreshInBackground } from '../freshness.ts';
+import { RecentIncidents } from '../incidents/recent.tsx';
 import { useLoad, useRange, useRefresh } from '../load.ts';
 import { serviceIdOf } from '../map/graph.ts';
-import { environment, namespace, written } from '../route.ts';
-import { scopeQuery } from '../scope.ts';
+import { environment, liveRange, namespace, setRange, written } from '../route.ts';
 import { Welcome } from '../search/welcome.tsx';
 import { Failure, isAccessProblem } from '../shell/notices.tsx';
+import { loadSlos } from '../slos/slo.ts';
+import { SloTable } from '../slos/table.tsx';
 import { Editor } from '../traceql/editor.tsx';
 import { BurningSlos, DiagnosisCard, NewErrors, RecentReleases } from './attention.tsx';
 import { ServiceList } from './service-list.tsx';
 import { loadServices } from './services.ts';
-import { SloTable } from './slos.tsx';
 
 const REFRESH_EVERY = 60_000;
 
@@ -28,16 +27,30 @@ export function HomePage() {
   const isEmpty =
     health.value?.services.length === 0 && !health.value.status && !environment.value && !namespace.value;
   const diagnosis = useLoad(isEmpty ? undefined : range, signal => diagnose({}, range, signal));
-  const slos = useLoad('slos', signal =>
-    json<SlosResponse>('api/slos', { ...scopeQuery(), max_age: maxAge() }, { signal }),
-  );
+  const slos = useLoad('slos', loadSlos);
   useRefresh(written.value.to === 'now' ? REFRESH_EVERY : undefined, refreshInBackground);
   if (health.error && isAccessProblem(health.error)) return <Failure error={health.error} />;
-  if (isEmpty) return <Welcome />;
+  if (isEmpty) {
+    return (
+      <div class="page">
+        <RecentIncidents range={range} />
+        <Welcome />
+      </div>
+    );
+  }
   return (
     <div class="page">
       <h1 class="unseen">Home</h1>
+      {written.value.to !== 'now' && (
+        <div class="notice">
+          This is a time range in the past.
+          <button type="button" onClick={() => setRange(liveRange.value)}>
+            Back to now
+          </button>
+        </div>
+      )}
       <Editor value="" onSubmit={search} />
+      <RecentIncidents range={range} />
       <DiagnosisCard load={diagnosis} />
       <div class="card-grid">
         <BurningSlos load={slos} />

@@ -171,6 +171,7 @@ function rateFormatter(seconds: number, services: ServiceHealth[]): (requests: n
 function Row(props: { row: ServiceRow; history: History | undefined; rate: string }) {
   const { row, history, rate } = props;
   const { name, requests, failures, slowdown, causeRank } = row;
+  const complete = (values: number[]) => values.slice(0, history?.complete || values.length);
   const failing = row.health === 'failing';
   const total = `${exactCount(requests)} ${row.unit}`;
   return (
@@ -191,7 +192,7 @@ function Row(props: { row: ServiceRow; history: History | undefined; rate: strin
         </div>
       </td>
       <Figure value={rate} title={total}>
-        {history && <Spark values={history.rate} title="Requests over time" />}
+        {history && <Spark values={complete(history.rate)} title="Requests over time" />}
       </Figure>
       <Figure
         value={percent(failures / requests)}
@@ -200,7 +201,7 @@ function Row(props: { row: ServiceRow; history: History | undefined; rate: strin
       >
         {history && (
           <Spark
-            values={history.errorRate.map(rate => rate || 0)}
+            values={complete(history.errorRate).map(rate => rate || 0)}
             title="Error rate over time"
             least={0.05}
           />
@@ -208,7 +209,7 @@ function Row(props: { row: ServiceRow; history: History | undefined; rate: strin
       </Figure>
       <td class="wide">{formatMillis(row.p50_ms)}</td>
       <Figure value={formatMillis(row.p99_ms)} title="Of the whole range" class={slowdown ? 'warn' : ''}>
-        {history && <Spark values={history.p99} title="p99 over time" />}
+        {history && <Spark values={complete(history.p99)} title="p99 over time" />}
       </Figure>
     </tr>
   );

@@ -211,11 +211,11 @@ function NodeBox({ node, centre, seconds, hidden, isSelected, isDimmed, onSelect
   return (
     // biome-ignore lint/a11y/useSemanticElements: SVG has no button element
     <g
-      class={`map-node ${kind} ${health}${isDimmed ? ' dimmed' : ''}`}
+      class={`map-node ${kind} ${health}${node.cause ? ' cause' : ''}${isDimmed ? ' dimmed' : ''}`}
       transform={`translate(${centre.x - NODE_WIDTH / 2} ${centre.y - NODE_HEIGHT / 2})`}
       role="button"
       tabindex={0}
-      aria-label={`${KIND_LABELS[kind]} ${name}${health === 'healthy' ? '' : `, ${health}`}`}
+      aria-label={`${KIND_LABELS[kind]} ${name}${health === 'healthy' ? '' : `, ${health}`}${node.cause ? ', likely cause' : ''}`}
       aria-pressed={isSelected}
       onClick={() => onSelect(node)}
       onKeyDown={event => {
@@ -245,6 +245,11 @@ function NodeBox({ node, centre, seconds, hidden, isSelected, isDimmed, onSelect
       {name !== qualified && (
         <text class="map-environment" x={TEXT_LEFT} y={NODE_HEIGHT + 4}>
           {shorten(node.environment ?? '')}
+        </text>
+      )}
+      {node.cause && (
+        <text class="map-cause" x="4" y="-7">
+          likely cause
         </text>
       )}
       {hidden > 0 && (

@@ -1,5 +1,6 @@
 // The selected node, beside the map.
 
+import { causeKey, sentence } from '../diagnose/diagnosis.ts';
 import { href } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Stat } from '../shell/components.tsx';
@@ -33,6 +34,12 @@ export function NodeDetails({ node, seconds, hiddenNeighbours, onExpand, onClose
           <Icon name="close" />
         </button>
       </header>
+      {node.cause && (
+        <p class="wrap">
+          {sentence(node.cause.summary)}{' '}
+          <a href={href('diagnose', { cause: causeKey(node.cause) })}>Evidence</a>
+        </p>
+      )}
       <div class="stats">
         <Stat label="Rate" value={formatRate(node.requests / seconds)} />
         <Stat label="Errors" value={percent(errorRateOf(node))} tone={isFailing(node) ? 'bad' : 'neutral'} />

@@ -1,6 +1,7 @@
 // The service graph: services, the databases, queues and hosts that they use, and the calls between them.
 import { analysis, type Incomplete } from '../api.ts';
 import type {
+  CauseReport,
   Health,
   NodeKind,
   ScopeLabels,
@@ -25,6 +26,8 @@ export type GraphNode = ServiceNode & {
   id: string;
   /** Its place in the server's list, where those that need attention come first. */
   rank: number;
+  /** What the diagnosis blames it for. */
+  cause?: CauseReport;
   incoming: ServiceEdge[];
   outgoing: ServiceEdge[];
 };
@@ -94,6 +97,21 @@ export function buildGraph(found: Pick<ServiceGraphResponse, 'nodes' | 'edges' |
   }
   return { nodes, edges: found.edges, seconds: found.seconds };
 }
+
+/** The same graph with the causes that still last at their nodes, which then come first. */
+export function withCauses(graph: Graph, causes: CauseReport[]): Graph {
+  const nodes = new Map(graph.nodes);
+  for (const [at, cause] of causes.entries()) {
+    const named = [...nodes.values()].filter(
+      node => node.name === cause.service && scopeKey(node) === scopeKey(cause),
+    );
+    const node = named.find(({ kind }) => kind === 'service') ?? named[0];
+    if (node && !node.cause && !cause.ended) nodes.set(node.id, { ...node, cause, rank: at - causes.length });
+  }
+  return { ...graph, nodes };
+}
+
+export const needsAttention = ({ health, cause }: GraphNode) => health !== 'healthy' || cause !== undefined;
 
 /** The whole graph or, with a `name` and perhaps a `kind`, those nodes and their edges. */
 export async function loadGraph(

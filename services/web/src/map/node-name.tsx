@@ -43,7 +43,8 @@ export function KindIcon({ kind }: { kind: NodeKind }) {
   );
 }
 
-export function HealthBadge({ node: { health } }: { node: GraphNode }) {
+export function HealthBadge({ node: { health, cause } }: { node: GraphNode }) {
+  if (cause) return <Badge tone="bad">likely cause</Badge>;
   return health === 'healthy' ? null : <Badge tone={health === 'failing' ? 'bad' : 'warn'}>{health}</Badge>;
 }
 

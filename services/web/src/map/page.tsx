@@ -1,6 +1,7 @@
 // The map: who calls whom, how often, how long it takes and how much of it fails.
 
 import { useMemo } from 'preact/hooks';
+import { diagnose } from '../diagnose/diagnosis.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, go, href, place } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
@@ -19,9 +20,11 @@ import {
   KIND_LABELS,
   KINDS,
   loadGraph,
+  needsAttention,
   neighboursOf,
   nodesNamed,
   parseKind,
+  withCauses,
 } from './graph.ts';
 import { KindIcon } from './node-name.tsx';
 import { type Subgraph, selectSubgraph } from './subgraph.ts';
@@ -34,6 +37,12 @@ const EXPANSIONS_MAX = 40;
 export function MapPage() {
   const range = useRange();
   const { value: graph, error } = useLoad(range, signal => loadGraph({}, range, signal));
+  // The map does not wait for the diagnosis, and does without one that fails.
+  const causes = useLoad(range, signal => diagnose({}, range, signal)).value?.causes;
+  const diagnosed = useMemo(
+    () => (graph && causes?.length ? withCauses(graph, causes) : graph),
+    [graph, causes],
+  );
   const { query } = place.value;
   return (
     <div class="page">
@@ -62,7 +71,7 @@ export function MapPage() {
           </Empty>
         </Card>
       )}
-      {graph && graph.nodes.size > 0 && <Explorer graph={graph} />}
+      {diagnosed && diagnosed.nodes.size > 0 && <Explorer graph={diagnosed} />}
     </div>
   );
 }
@@ -146,7 +155,7 @@ function Summary({
 }) {
   const hidden = graph.nodes.size - subgraph.nodes.length;
   if (hidden === 0 && subgraph.hiddenEdges === 0) return null;
-  const countUnhealthy = (nodes: GraphNode[]) => nodes.filter(({ health }) => health !== 'healthy').length;
+  const countUnhealthy = (nodes: GraphNode[]) => nodes.filter(needsAttention).length;
   const hiddenUnhealthy = countUnhealthy([...graph.nodes.values()]) - countUnhealthy(subgraph.nodes);
   return (
     <output class="map-summary">
@@ -175,6 +184,7 @@ function Legend() {
           <KindIcon kind={kind} /> {KIND_LABELS[kind]}
         </li>
       ))}
+      <li class="map-cause-key">Likely cause</li>
       <li class="bad">Failing</li>
       <li class="warn">Slower or lagging</li>
       <li>Latencies are means</li>

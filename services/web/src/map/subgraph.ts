@@ -1,6 +1,14 @@
 // Which part of the graph the map shows. The limits keep it readable, and bound the time that the layout takes.
 import type { ServiceEdge } from '../generated/api.ts';
-import { compareEdges, compareNodes, type Graph, type GraphNode, idOf, neighboursOf } from './graph.ts';
+import {
+  compareEdges,
+  compareNodes,
+  type Graph,
+  type GraphNode,
+  idOf,
+  needsAttention,
+  neighboursOf,
+} from './graph.ts';
 
 /** Up to this size, a graph is shown whole. */
 const WHOLE_NODES_MAX = 40;
@@ -44,7 +52,7 @@ function overviewOf(graph: Graph): Set<GraphNode> {
   if (ranked.length <= WHOLE_NODES_MAX) return new Set(ranked);
   const entryPoints = entryPointsOf(graph);
   const callers = callersOnShortestPaths(graph, entryPoints);
-  const unhealthy = ranked.filter(({ health }) => health !== 'healthy').slice(0, OVERVIEW_UNHEALTHY_MAX);
+  const unhealthy = ranked.filter(needsAttention).slice(0, OVERVIEW_UNHEALTHY_MAX);
   const shown = new Set([...unhealthy, ...entryPoints.slice(0, OVERVIEW_ENTRY_POINTS_MAX)]);
   for (const node of unhealthy) {
     const path: GraphNode[] = [];

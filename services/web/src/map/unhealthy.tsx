@@ -3,11 +3,11 @@ import { href } from '../route.ts';
 import { useRowLimit } from '../service/table.tsx';
 import { Card } from '../shell/components.tsx';
 import { describeTraffic } from './format.ts';
-import { compareNodes, focusQuery, type Graph } from './graph.ts';
+import { compareNodes, focusQuery, type Graph, needsAttention } from './graph.ts';
 import { HealthBadge, NodeName } from './node-name.tsx';
 
 export function UnhealthyNodes({ graph }: { graph: Graph }) {
-  const nodes = [...graph.nodes.values()].filter(({ health }) => health !== 'healthy').sort(compareNodes);
+  const nodes = [...graph.nodes.values()].filter(needsAttention).sort(compareNodes);
   const [rows, more] = useRowLimit(nodes);
   if (nodes.length === 0) return null;
   return (

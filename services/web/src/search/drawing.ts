@@ -1,7 +1,8 @@
 // What to draw for the result of a metrics query: lines or a heatmap, and exemplars.
 import { textOf } from '../api.ts';
 import type { Exemplar, Line } from '../chart/chart.tsx';
-import { seriesColour, serviceColour } from '../colours.ts';
+import { offset } from '../chart/options.tsx';
+import { distinctColours, seriesColour } from '../colours.ts';
 import type { SeriesExemplar } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { SERVICE_FIELD } from '../traceql/compose.ts';
@@ -25,6 +26,7 @@ export function drawingOf(
   column: string,
   only: string | null,
   isDark: boolean,
+  earlier?: Group[],
 ): Drawing {
   const calls = metricsCalls(result.query);
   const histogram = calls.find(({ name }) => name === 'histogram_over_time');
@@ -42,17 +44,21 @@ export function drawingOf(
 
   const lines: Line[] = [];
   const colours = new Map<string, string>();
+  const isByService =
+    columns.length === 1 &&
+    drawn.every(({ labels }) => labels.length === 1 && labelOf(labels, SERVICE_FIELD));
+  const serviceColours = isByService ? distinctColours(drawn.map(nameOf), isDark) : [];
+  const shift = offset.value?.seconds ?? 0;
   const exemplars = drawn.flatMap(group => {
+    const before = earlier?.find(({ key }) => key === group.key);
     for (const each of columns) {
-      const service =
-        columns.length === 1 && group.labels.length === 1 && labelOf(group.labels, SERVICE_FIELD);
-      const colour = service ? serviceColour(textOf(service), isDark) : seriesColour(lines.length, isDark);
+      const colour = serviceColours[lines.length] ?? seriesColour(lines.length, isDark);
       colours.set(group.key, colour);
       lines.push({
         name: drawn.length === 1 && each !== VALUE ? each : nameOf(group),
         colour,
         values: times.map(time => group.samples.get(each)?.get(time) ?? null),
-        dashed: lines.some(line => line.colour === colour),
+        earlier: earlier && times.map(time => before?.samples.get(each)?.get(time - shift) ?? null),
         filled: drawn.length === 1 && columns.length === 1,
       });
     }

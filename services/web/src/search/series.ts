@@ -20,6 +20,8 @@ export interface Group {
 export interface MetricsResult extends Incomplete {
   /** The query that ran, which has a `topk` if there were too many series. */
   query: string;
+  /** The query for the steps. */
+  drawn: string;
   isTruncated: boolean;
   unit: Unit;
   range: Span;
@@ -58,12 +60,11 @@ export async function loadMetrics(
   const ran = all ? query : withTopk(query, TOP_SERIES);
   const instant = all ?? (await queryInstant(ran, range, abort));
   const hasSteps = metricsCalls(query).every(({ name }) => name !== 'compare');
-  const ranged = hasSteps
-    ? await queryRange(drawnQuery(ran, instant.series, only), range, step, abort)
-    : undefined;
+  const drawn = drawnQuery(ran, instant.series, only);
+  const ranged = hasSteps ? await queryRange(drawn, range, step, abort) : undefined;
   const series = ranged?.series ?? [];
   return {
-    ...{ query: ran, isTruncated: !all, unit: unitOf(query), range, step, now, series },
+    ...{ query: ran, drawn, isTruncated: !all, unit: unitOf(query), range, step, now, series },
     // The totals that `compare()` has for each attribute are no values of it.
     ...groupSeries(
       instant.series.filter(({ labels }) => hasSteps || columnOf(labels) !== VALUE),
@@ -148,19 +149,15 @@ export function groupSeries(
   };
 }
 
-/**
- * The ends of the steps to draw, in seconds. A sum over a step that is not over yet would look like a drop,
- * so that step is left out unless nothing else has a value.
- */
-export function timesOf({ query, range, step, now, series }: MetricsResult): number[] {
+/** The ends of the steps, in seconds. */
+export function timesOf({ range, step }: MetricsResult): number[] {
   const first = (Math.floor(range.from / 1e3 / step) + 1) * step;
   const count = Math.max(1, Math.ceil((range.to / 1e3 - first) / step) + 1);
-  const times = Array.from({ length: count }, (_, at) => first + at * step);
-  const isSum =
-    !['ratio', 'percent'].includes(unitOf(query)) &&
-    metricsCalls(query).some(({ name }) => /^(rate|count|sum)/.test(name));
-  const hasFinished = series.some(({ samples = [] }) =>
-    samples.some(({ timestampMs, value }) => Number(timestampMs) <= now && Number(value) > 0),
-  );
-  return isSum && hasFinished ? times.filter(time => time * 1e3 <= now) : times;
+  return Array.from({ length: count }, (_, at) => first + at * step);
+}
+
+/** The groups of a result in another range, with the same steps. */
+export async function loadSteps(range: Span, abort: AbortSignal, { drawn, step }: MetricsResult) {
+  const found = await queryRange(drawn, range, step, abort);
+  return { ...groupSeries([], found.series), ...incompleteOf(found) };
 }

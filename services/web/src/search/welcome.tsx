@@ -3,9 +3,11 @@ import { useMemo, useRef } from 'preact/hooks';
 import { json } from '../api.ts';
 import type { ProcessInfo, SearchResponse } from '../generated/api.ts';
 import { useLoad, useRefresh } from '../load.ts';
-import { change, tenant, written } from '../route.ts';
+import { change, span, tenant, written } from '../route.ts';
+import { expiredUntil } from '../scope.ts';
 import { Copy } from '../shell/copy.tsx';
-import { Failure } from '../shell/notices.tsx';
+import { Empty, Failure } from '../shell/notices.tsx';
+import { Since } from '../when.tsx';
 
 const LOOK_EVERY = 2_000;
 
@@ -16,27 +18,39 @@ export function Welcome() {
   const any = useLoad(key, abort => json<SearchResponse>('api/search', { limit: 1 }, { signal: abort }));
   // A viewer who may not read the status is shown the default port.
   const status = useLoad('status', abort =>
-    json<ProcessInfo>('status', {}, { signal: abort }).catch(() => undefined),
+    json<ProcessInfo>('status', {}, { signal: abort }).catch((): Partial<ProcessInfo> => ({})),
   );
   // Once it waits for the first span, this stays until the page has something to show.
   const isWaiting = useRef(false);
   if (any.value?.traces.length === 0) isWaiting.current = true;
   useRefresh(LOOK_EVERY);
   if (any.error) return <Failure error={any.error} />;
+  if (expiredUntil.value) return <Empty title="The traces of this time range have expired" />;
   if (!any.value || !status.value) return null;
-  if (!isWaiting.current) {
-    return (
-      <div class="empty">
-        <h2>No traces in this time range</h2>
-        <p>There are older or newer ones.</p>
-        <button type="button" class="primary" onClick={() => change({ from: 'now-7d', to: 'now' })}>
-          Look at the last 7 days
-        </button>
-      </div>
-    );
-  }
+  const [newest] = any.value.traces;
+  if (newest && !isWaiting.current) return <NoTraces newestAt={Number(newest.startTimeUnixNano) / 1e6} />;
   const host = location.hostname || 'localhost';
   return <First endpoint={`http://${host}:${portOf(status.value.addresses?.otlp_http)}`} />;
+}
+
+function NoTraces({ newestAt }: { newestAt: number }) {
+  const hasStopped = written.value.to === 'now' && newestAt < span().from;
+  const iso = (time: number) => new Date(Math.max(0, time)).toISOString();
+  return (
+    <Empty title={hasStopped ? 'All traffic has stopped' : 'No traces in this time range'}>
+      <p>
+        The newest trace is from <Since time={iso(newestAt)} />.
+        {hasStopped && ' Either the services are down, or their spans do not reach Clew.'}
+      </p>
+      <button
+        type="button"
+        class="primary"
+        onClick={() => change({ from: iso(newestAt - 36e5), to: iso(newestAt + 6e5) })}
+      >
+        Show the last hour with traces
+      </button>
+    </Empty>
+  );
 }
 
 function First({ endpoint }: { endpoint: string }) {

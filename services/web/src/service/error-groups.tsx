@@ -29,7 +29,7 @@ export function ErrorGroupsCard({ subject }: { subject: Subject }) {
         <ul class="item-list">
           {shown.map(group => (
             <li key={group.id}>
-              <GroupSummary group={group} isOpen={group.id === open} />
+              <GroupSummary group={group} found={found} isOpen={group.id === open} />
               {group.id === open && <GroupDetails group={group} found={found} />}
             </li>
           ))}

@@ -1,30 +1,38 @@
 // How long the messages of a queue wait, from the end of the producer's span to the start of the consumer's.
 import { useMemo } from 'preact/hooks';
 import { Chart } from '../chart/chart.tsx';
+import { alignEarlier } from '../chart/options.tsx';
 import { seriesColour } from '../colours.ts';
-import type { Loaded } from '../load.ts';
 import { formatLatency, formatMillis } from '../map/format.ts';
 import { idOf } from '../map/graph.ts';
 import { serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
 import { Card, Stat } from '../shell/components.tsx';
-import type { Histories } from './history.ts';
+import type { ComparedHistories } from './history.ts';
 import type { Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
 
 const CONSUMERS_MAX = 8;
 
-export function LagCard({ subject, histories }: { subject: Subject; histories: Loaded<Histories> }) {
-  const { times = [], consumers: all = [] } = histories.value?.byId.get(subject.id) ?? {};
+export function LagCard({ subject, histories }: { subject: Subject; histories: ComparedHistories }) {
+  const { times = [], complete, consumers: all = [] } = histories.value?.byId.get(subject.id) ?? {};
   const consumers = all.slice(0, CONSUMERS_MAX);
+  const before = histories.earlier?.byId.get(subject.id);
   const lines = useMemo(
     () =>
       consumers.map((consumer, at) => ({
         name: serviceLabel(consumer.name, consumer),
         colour: seriesColour(at, dark.value),
         values: consumer.lag,
+        earlier:
+          histories.earlier &&
+          alignEarlier(
+            times,
+            before?.times,
+            before?.consumers.find(each => idOf(each) === idOf(consumer))?.lag,
+          ),
       })),
-    [histories.value, dark.value],
+    [histories.value, histories.earlier, dark.value],
   );
   const hint = `the mean wait of messages per consumer${all.length > CONSUMERS_MAX ? ', for the busiest' : ''}`;
   return (
@@ -48,7 +56,7 @@ export function LagCard({ subject, histories }: { subject: Subject; histories: L
               />
             ))}
           </div>
-          <Chart times={times} lines={lines} show={formatLatency} least={0.01} />
+          <Chart times={times} complete={complete} lines={lines} show={formatLatency} least={0.01} />
           {consumers.some(({ sampled }) => sampled) && (
             <small>Where the producer is in another trace, this is an estimate from a sample.</small>
           )}

@@ -1,21 +1,21 @@
 // Rate, errors and latency: each as one figure for the whole range, above its chart.
 import { useMemo } from 'preact/hooks';
 import { Chart, type Marker } from '../chart/chart.tsx';
-import type { Loaded } from '../load.ts';
+import { alignEarlier } from '../chart/options.tsx';
 import { formatLatency, formatMillis, formatRate } from '../map/format.ts';
 import { errorRateOf, isFailing } from '../map/graph.ts';
 import { exactCount, FORMATS } from '../search/metrics.ts';
 import { Card, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
 import { percent } from '../time.ts';
-import type { Histories } from './history.ts';
+import type { ComparedHistories } from './history.ts';
 import { countInUnit, type Subject } from './subject.ts';
 
 const CHART_HEIGHT = 150;
 
 interface Props {
   subject: Subject;
-  histories: Loaded<Histories>;
+  histories: ComparedHistories;
   markers?: Marker[];
 }
 
@@ -23,21 +23,31 @@ export function Overview({ subject, histories, markers = [] }: Props) {
   const { requests, failures, percentiles, seconds, unit } = subject;
   const history = histories.value?.byId.get(subject.id);
   const errorColour = isFailing(subject) ? 'var(--bad)' : 'var(--faint)';
-  const lines = useMemo(
-    () =>
-      history && {
-        rate: [{ name: 'Rate', colour: 'var(--accent)', values: history.rate, filled: true }],
-        errors: [{ name: 'Errors', colour: errorColour, values: history.errorRate, filled: true }],
-        latency: [
-          { name: 'p99', colour: 'var(--accent)', values: history.p99 },
-          { name: 'p50', colour: 'var(--rest)', values: history.p50 },
-        ],
-      },
-    [history, errorColour],
-  );
+  const lines = useMemo(() => {
+    if (!history) return undefined;
+    const before = histories.earlier?.byId.get(subject.id);
+    const series = (figure: 'rate' | 'errorRate' | 'p50' | 'p99') => ({
+      values: history[figure],
+      earlier: histories.earlier && alignEarlier(history.times, before?.times, before?.[figure]),
+    });
+    return {
+      rate: [{ name: 'Rate', colour: 'var(--accent)', ...series('rate'), filled: true }],
+      errors: [{ name: 'Errors', colour: errorColour, ...series('errorRate'), filled: true }],
+      latency: [
+        { name: 'p99', colour: 'var(--accent)', ...series('p99') },
+        { name: 'p50', colour: 'var(--rest)', ...series('p50') },
+      ],
+    };
+  }, [history, histories.earlier, errorColour]);
   const chart = (name: 'rate' | 'errors' | 'latency', show: (value: number) => string, least: number) =>
     history && lines ? (
-      <Chart times={history.times} lines={lines[name]} height={CHART_HEIGHT} {...{ show, least, markers }} />
+      <Chart
+        times={history.times}
+        complete={history.complete}
+        lines={lines[name]}
+        height={CHART_HEIGHT}
+        {...{ show, least, markers }}
+      />
     ) : (
       !histories.value && !histories.error && <Skeleton height={CHART_HEIGHT} />
     );

@@ -1,7 +1,8 @@
 // The page of a service, or of a database, queue or host as its callers see it.
 import { useMemo } from 'preact/hooks';
+import { ChartOptions, useEarlier } from '../chart/options.tsx';
 import type { NodeKind, ServiceEdge } from '../generated/api.ts';
-import { type Loaded, useLoad, useRange } from '../load.ts';
+import { useLoad, useRange } from '../load.ts';
 import {
   chooseNode,
   focusQuery,
@@ -17,12 +18,13 @@ import { change, href, place, scopeKey, setRange } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Card, PageHeader, Skeleton, Tabs } from '../shell/components.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
+import type { Span } from '../time.ts';
 import { LogsButton } from '../trace/logs-button.tsx';
 import { allOf, equals, SERVICE_FIELD } from '../traceql/compose.ts';
 import { BreakdownCard } from './breakdown.tsx';
 import { ErrorGroupsCard } from './error-groups.tsx';
 import { Examples } from './examples.tsx';
-import { type Histories, loadHistories } from './history.ts';
+import { type ComparedHistories, loadHistories } from './history.ts';
 import { LagCard } from './lag.tsx';
 import { Neighbours } from './neighbours.tsx';
 import { Overview } from './overview.tsx';
@@ -139,14 +141,15 @@ function Links({ subject }: { subject: Subject }) {
 
 interface SectionProps {
   subject: Subject;
-  histories: Loaded<Histories>;
+  histories: ComparedHistories;
 }
 
 function Sections({ subject }: { subject: Subject }) {
   const { kind, name, range } = subject;
-  const histories = useLoad(subject, signal => loadHistories({ kind, name: [name] }, range, signal), {
-    refresh: false,
-  });
+  const load = (period: Span, signal: AbortSignal) => loadHistories({ kind, name: [name] }, period, signal);
+  const current = useLoad(subject, signal => load(range, signal), { refresh: false });
+  const earlier = useEarlier(subject, () => range, load);
+  const histories = { ...current, earlier: earlier.value };
   const Specific = {
     service: ServiceSections,
     queue: QueueSections,
@@ -155,6 +158,9 @@ function Sections({ subject }: { subject: Subject }) {
   }[kind];
   return (
     <>
+      <ChartOptions />
+      {earlier.error && <Failure error={earlier.error} />}
+      <Lacking of={earlier.value} />
       <Specific subject={subject} histories={histories} />
       <ErrorGroupsCard subject={subject} />
       <Examples subject={subject} />

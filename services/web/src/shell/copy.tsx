@@ -1,6 +1,6 @@
 // A button that copies a text.
 import { useSignal } from '@preact/signals';
-import { Icon } from './icon.tsx';
+import { Icon, type IconName } from './icon.tsx';
 
 /** Copies a text, also on a page without TLS, where browsers lack the newer way. */
 export async function copy(text: string): Promise<boolean> {
@@ -18,17 +18,27 @@ export async function copy(text: string): Promise<boolean> {
   }
 }
 
-export function Copy({ text, title = 'Copy', label }: { text: string; title?: string; label?: string }) {
+interface Props {
+  /** A function is called at the click. */
+  text: string | (() => string);
+  title?: string;
+  label?: string;
+  icon?: IconName;
+}
+
+export function Copy({ text, title = 'Copy', label, icon = 'copy' }: Props) {
   const state = useSignal('');
   const press = async () => {
-    state.value = (await copy(text)) ? 'Copied' : 'Select and copy the text yourself';
+    state.value = (await copy(typeof text === 'string' ? text : text()))
+      ? 'Copied'
+      : 'Select and copy the text yourself';
     setTimeout(() => {
       state.value = '';
     }, 1500);
   };
   return (
     <button type="button" class={label ? '' : 'icon small'} title={title} onClick={press}>
-      <Icon name="copy" />
+      <Icon name={icon} />
       {label && <span>{label}</span>}
       <span class="said" role="status">
         {state.value}

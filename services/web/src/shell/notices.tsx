@@ -2,7 +2,9 @@
 import type { ComponentChildren } from 'preact';
 import { type Incomplete, Refusal } from '../api.ts';
 import { refreshed, tenant } from '../route.ts';
+import { expiredUntil } from '../scope.ts';
 import { session } from '../session.ts';
+import { Since } from '../when.tsx';
 import { TenantForm } from './tenant.tsx';
 
 const lacksTenant = (error: Error) =>
@@ -44,9 +46,28 @@ export function Failure({ error }: { error: Error }) {
 /** Says that an answer lacks something, in the server's words. */
 export function Lacking({ of }: { of: Incomplete | undefined }) {
   if (of?.status !== 'PARTIAL') return null;
+  // `ExpiryNotice` says this once for the whole page.
+  const isSaid = (part: string) => expiredUntil.value && part.includes('expired (retention)');
+  const parts = (of.message ?? '').split('; ').filter(part => !isSaid(part));
+  if (parts.length === 0) return null;
   return (
     <output class="notice">
-      <b>Incomplete</b> <span>{of.message}</span>
+      <b>Incomplete</b> <span>{parts.join('; ')}</span>
+    </output>
+  );
+}
+
+export function ExpiryNotice() {
+  if (!expiredUntil.value) return null;
+  return (
+    <output class="notice" aria-label="Expired spans">
+      <span>
+        <b>
+          Spans until <Since time={expiredUntil.value} /> have expired.
+        </b>{' '}
+        Services, calls and errors are still counted, by whole hours. Traces, attributes and error messages
+        are gone.
+      </span>
     </output>
   );
 }

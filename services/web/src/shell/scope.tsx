@@ -1,18 +1,26 @@
 // The environment and the namespace in the header. Each is shown only if there is a choice.
-import { useMemo } from 'preact/hooks';
+import { useEffect, useMemo } from 'preact/hooks';
 import { analysis } from '../api.ts';
 import type { ScopesResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, environment, namespace, tenant } from '../route.ts';
-import { environments, knownScopes, namespaces } from '../scope.ts';
+import { environments, expiredUntil, knownScopes, namespaces } from '../scope.ts';
 
 export function ScopePicker() {
   const range = useRange();
   const key = useMemo(() => ({}), [range, tenant.value]);
   useLoad(key, async signal => {
     const all = { environment: undefined, namespace: undefined };
-    knownScopes.value = (await analysis<ScopesResponse>('api/scopes', all, range, signal)).scopes;
+    const found = await analysis<ScopesResponse>('api/scopes', all, range, signal);
+    knownScopes.value = found.scopes;
+    expiredUntil.value = found.expired_until;
   });
+  useEffect(
+    () => () => {
+      expiredUntil.value = undefined;
+    },
+    [],
+  );
   return (
     <>
       <ScopeSelect title="Environment" chosen={environment.value} known={environments.value} />

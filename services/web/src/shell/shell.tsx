@@ -2,8 +2,11 @@
 import { Component, type ComponentChildren, type FunctionComponent } from 'preact';
 import { DropZone } from '../import/drop-zone.tsx';
 import { running } from '../load.ts';
-import { environment, href, namespace, place, refreshed, tenant } from '../route.ts';
+import { environment, href, liveRange, namespace, permalink, place, refreshed, tenant } from '../route.ts';
+import { Copy } from './copy.tsx';
 import { Icon } from './icon.tsx';
+import { ExpiryNotice } from './notices.tsx';
+import { Popover } from './popover.tsx';
 import { RangePicker } from './range.tsx';
 import { ScopePicker } from './scope.tsx';
 import { Settings } from './settings.tsx';
@@ -28,19 +31,11 @@ export function Shell({ pages }: { pages: Page[] }) {
         Skip to content
       </button>
       <header class="bar">
-        <a class="brand" href={href('')} aria-label="Clew, home">
+        <a class="brand" href={pageHref('')} aria-label="Clew, home">
           <Icon name="clew" />
           <span>Clew</span>
         </a>
-        <nav aria-label="Pages">
-          {pages
-            .filter(({ listed }) => listed)
-            .map(({ path, title }) => (
-              <a key={path} href={href(path)} aria-current={path === page?.path ? 'page' : undefined}>
-                {title}
-              </a>
-            ))}
-        </nav>
+        <Navigation pages={pages.filter(({ listed }) => listed)} />
         <div class="tools">
           <TenantPicker />
           {page?.ranged && <ScopePicker />}
@@ -50,6 +45,7 @@ export function Shell({ pages }: { pages: Page[] }) {
               <Icon name="refresh" />
             </button>
           )}
+          {page?.ranged && <Copy text={permalink} title="Copy link to this time range" icon="chain" />}
           <Settings />
         </div>
         <div class={running.value > 0 ? 'progress on' : 'progress'} />
@@ -57,10 +53,46 @@ export function Shell({ pages }: { pages: Page[] }) {
       {/* The key keeps the data of one tenant or scope from being shown while another's is loading. */}
       <main id="main" tabIndex={-1} key={JSON.stringify([tenant.value, environment.value, namespace.value])}>
         <EmptyTenantNotice />
+        <ExpiryNotice />
         <Guard key={place.value.page}>{page ? <page.view /> : <Nowhere />}</Guard>
       </main>
       <DropZone />
     </>
+  );
+}
+
+/** Other pages keep a fixed range, but Home returns to the present. */
+const pageHref = (path: string) => href(path, path === '' ? { ...liveRange.value } : {});
+
+/** In a narrow window, the other pages are in a menu. */
+const MAIN_PAGES = 6;
+
+function Navigation({ pages }: { pages: Page[] }) {
+  const isCurrent = ({ path }: Page) => path === place.value.page;
+  const links = (some: Page[], onClick?: () => void) =>
+    some.map(page => (
+      <a
+        key={page.path}
+        href={pageHref(page.path)}
+        aria-current={isCurrent(page) ? 'page' : undefined}
+        onClick={onClick}
+      >
+        {page.title}
+      </a>
+    ));
+  const others = pages.slice(MAIN_PAGES);
+  return (
+    <nav aria-label="Pages">
+      {links(pages.slice(0, MAIN_PAGES))}
+      <div class="nav-others">{links(others)}</div>
+      <Popover
+        class={others.some(isCurrent) ? 'nav-more current' : 'nav-more'}
+        title="More pages"
+        label="More"
+      >
+        {close => links(others, close)}
+      </Popover>
+    </nav>
   );
 }
 

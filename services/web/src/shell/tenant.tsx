@@ -4,6 +4,7 @@ import { json } from '../api.ts';
 import type { SearchResponse } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { tenant } from '../route.ts';
+import { expiredUntil } from '../scope.ts';
 import { session } from '../session.ts';
 import { Icon } from './icon.tsx';
 import { Popover } from './popover.tsx';
@@ -108,7 +109,7 @@ export function EmptyTenantNotice() {
   const names = tenant.value;
   const isChosenHere = session.value?.multitenancy_enabled && !session.value.tenant;
   const empty = useLoad(isChosenHere ? names : undefined, signal => findEmptyTenant(names, signal)).value;
-  if (!empty) return null;
+  if (!empty || expiredUntil.value) return null;
   const { name, closest } = empty;
   const replace = (meant: string) =>
     chooseTenant(

@@ -13,8 +13,20 @@ export const address = base;
 export const data = JSON.parse(given);
 export const here = (page, hash) => page.goto(`${address}/${hash}`);
 
+/** Waits until nothing has been loading for some frames, in which a response would start the next request. */
+export async function settle(page) {
+  await page.evaluate(() => {
+    window.idleFrames = 0;
+  });
+  await page.waitForFunction(() => {
+    const isIdle = document.querySelector('main > *') && !document.querySelector('.skeleton, .progress.on');
+    window.idleFrames = isIdle ? window.idleFrames + 1 : 0;
+    return window.idleFrames > 4;
+  });
+}
+
 /** Runs in the page: what sticks out of the window or of its card, unless something scrolls or clips it. */
-function findOverflow() {
+export function findOverflow() {
   const root = document.documentElement;
   const found = root.scrollWidth > root.clientWidth ? [`the page is ${root.scrollWidth} pixels wide`] : [];
   for (const element of document.querySelectorAll('#app *')) {

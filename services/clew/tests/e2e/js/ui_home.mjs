@@ -73,7 +73,7 @@ await run({
     await here(page, '#/errors?tenant=billing&from=now-3h&to=now');
     await page.getByText('No errors in this time range').waitFor();
     await page.keyboard.press('/');
-    await page.waitForURL(/#\/search\?from=now-3h&to=now&tenant=billing$/);
+    await page.waitForURL(/#\/search\?at=\d+&from=now-3h&to=now&tenant=billing$/);
 
     await page.getByTitle('Time range').click();
     await page.getByLabel('From', { exact: true }).fill('18:20');
