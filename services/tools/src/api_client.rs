@@ -67,6 +67,17 @@ impl<'a> ApiClient<'a> {
         self.decode(&self.send(request).await?)
     }
 
+    /// The body of a successful response, which may be empty.
+    pub(crate) async fn fetch_text(&self, request: RequestBuilder) -> Result<String, String> {
+        let response = self.send(request).await?;
+        match response.status {
+            200 | 204 => Ok(String::from_utf8_lossy(&response.body).into_owned()),
+            status => {
+                Err(self.with_address(&describe_error(status, &response.text(), &self.args.caller)))
+            }
+        }
+    }
+
     pub(crate) fn with_address(&self, error: &str) -> String {
         format!("{}: {error}", without_credentials(&self.base).as_str().trim_end_matches('/'))
     }

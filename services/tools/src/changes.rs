@@ -37,7 +37,7 @@ pub async fn run(args: ComparisonArgs) -> Result<String, QueryCommandError> {
         };
         format_changes(response, &link)
     };
-    fetch_report(&args, &query, format).await
+    fetch_report(&args.api, args.json, &query, format).await
 }
 
 /// The page of a service in the web UI, with its name as one segment of the path.

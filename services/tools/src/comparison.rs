@@ -7,7 +7,7 @@ use clew_runtime::Clock;
 use reqwest::Method;
 
 use crate::api_client::ApiClient;
-use crate::cli::{ComparisonArgs, absolute_range, parse_time};
+use crate::cli::{ApiArgs, ComparisonArgs, absolute_range, parse_time};
 use crate::query::QueryCommandError;
 use crate::terminal::format_pretty_json;
 
@@ -26,19 +26,20 @@ pub(crate) fn resolve_periods(args: &ComparisonArgs) -> Result<ComparisonQuery, 
 
 /// Returns all of the server's JSON, or the text that `format` makes of it.
 pub(crate) async fn fetch_report<Q: ApiQuery>(
-    args: &ComparisonArgs,
+    api: &ApiArgs,
+    is_json: bool,
     query: &Q,
     format: impl FnOnce(&Q::Response) -> String,
 ) -> Result<String, QueryCommandError> {
     let (path, parameters) = (Q::PATH, to_parameters(query));
-    let client = ApiClient::new(&args.api)?;
+    let client = ApiClient::new(api)?;
     let response = client.send(client.request(Method::GET, path, &parameters)).await?;
     if response.status == 404 {
         let advice = RequiredPort::API.advice();
         let message = format!("this server has no {path}; it needs a newer version, or {advice}");
         return Err(client.with_address(&message).into());
     }
-    Ok(match args.json {
+    Ok(match is_json {
         true => format_pretty_json(&client.decode(&response)?),
         false => format(&client.decode(&response)?),
     })

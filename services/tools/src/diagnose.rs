@@ -3,10 +3,11 @@
 use clew_api::changes::Release;
 use clew_api::diagnose::{
     AttributeOwner, CauseImpact, CauseKind, CauseReport, CauseUnit, DiagnoseQuery,
-    DiagnoseResponse, DistinctiveValue, FigureSeries, RequestChange, RequestMetric, Symptom,
+    DiagnoseResponse, DistinctiveValue, FigureSeries, RequestChange, Symptom,
 };
 use clew_api::params::TimeRangeParams;
-use clew_api::{parse_variant, to_parameters, variant_name};
+use clew_api::text::{format_value, join_parts};
+use clew_api::{parse_variant, to_parameters};
 
 use crate::api_client::ui_link;
 use crate::cli::DiagnoseArgs;
@@ -27,12 +28,13 @@ type LinkBuilder<'a> = &'a dyn Fn(&str, &[(&str, &str)]) -> String;
 
 /// Returns the diagnosis as text, or as the server's JSON.
 pub async fn run(diagnose: DiagnoseArgs) -> Result<String, QueryCommandError> {
-    let DiagnoseArgs { query, about, comparison: args } = diagnose;
+    let DiagnoseArgs { query, slo, about, comparison: args } = diagnose;
     let query = DiagnoseQuery {
         comparison: resolve_periods(&args)?,
         scope: args.scope.to_query(),
         service: args.service.clone(),
         q: query,
+        slo,
         about: about.as_deref().and_then(parse_variant),
         quantile: None,
     };
@@ -41,7 +43,8 @@ pub async fn run(diagnose: DiagnoseArgs) -> Result<String, QueryCommandError> {
     let scope = to_parameters(&scope);
     let scope = Vec::from_iter(scope.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     let link = |page: &str, parameters: &[(&str, &str)]| ui_link(&args.api, page, parameters);
-    fetch_report(&args, &query, |response| format_diagnosis(response, &scope, &link)).await
+    fetch_report(&args.api, args.json, &query, |response| format_diagnosis(response, &scope, &link))
+        .await
 }
 
 /// `scope` has the parameters of the request, apart from its time range.
@@ -56,13 +59,7 @@ fn format_diagnosis(
     // Older servers do not return the window.
     let (start, end) = if start.is_empty() { (since, until) } else { (start, end) };
     let range = [("from", start.as_str()), ("to", end.as_str())];
-    for (number, cause) in (1..).zip(causes) {
-        let (service, kind) = (cause.scope.describe(&cause.service), kind_label(cause));
-        lines.extend([String::new(), format!("{number}. {service}: {kind}")]);
-        let rows = cause_rows(cause).into_iter().chain(link_rows(cause, &range, link));
-        let rows = rows.filter(|(_, text)| !text.is_empty());
-        lines.extend(rows.map(|(label, text)| format!("   {label:<10}{text}")));
-    }
+    lines.extend(format_causes(causes, &range, link));
     if causes.is_empty() && *requests > 0 {
         lines.extend([String::new(), format!("{requests} requests from {since} to {until}")]);
     }
@@ -79,8 +76,29 @@ fn format_diagnosis(
     lines.iter().map(|line| escape(line) + "\n").collect()
 }
 
+/// The lines about each cause, after an empty one. `range` has parameters for the links to traces.
+pub(crate) fn format_causes(
+    causes: &[CauseReport],
+    range: &[(&str, &str)],
+    link: LinkBuilder<'_>,
+) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (number, cause) in (1..).zip(causes) {
+        let (service, kind) = (cause.scope.describe(&cause.service), kind_label(cause));
+        lines.extend([String::new(), format!("{number}. {service}: {kind}")]);
+        lines.extend(format_rows([cause_rows(cause), link_rows(cause, range, link)].concat()));
+    }
+    lines
+}
+
+/// A line for each label that has a text.
+pub(crate) fn format_rows(rows: Vec<(&str, String)>) -> impl Iterator<Item = String> {
+    let given = rows.into_iter().filter(|(_, text)| !text.is_empty());
+    given.map(|(label, text)| format!("   {label:<10}{text}"))
+}
+
 /// The verdict as a sentence. A name at its beginning keeps its case.
-fn headline(verdict: &str, causes: &[CauseReport]) -> String {
+pub(crate) fn headline(verdict: &str, causes: &[CauseReport]) -> String {
     let mut names = causes.iter().flat_map(|cause| {
         [&*cause.service, &*cause.scope.namespace, &*cause.caller, &*cause.operation]
     });
@@ -111,24 +129,6 @@ fn kind_label(cause: &CauseReport) -> &'static str {
     }
 }
 
-fn format_value(value: f64, unit: CauseUnit) -> String {
-    match unit {
-        CauseUnit::Rate if value >= 0.1 || value == 0.0 => format!("{:.0} %", value * 100.0),
-        CauseUnit::Rate => format!("{:.1} %", value * 100.0),
-        CauseUnit::Ms if value >= 10_000.0 => format!("{:.0} s", value / 1000.0),
-        CauseUnit::Ms if value >= 1_000.0 => format!("{:.2} s", value / 1000.0),
-        CauseUnit::Ms if value >= 10.0 => format!("{value:.0} ms"),
-        CauseUnit::Ms => format!("{value:.1} ms"),
-        _ => format!("{:.0}", value.round()),
-    }
-}
-
-/// Joins the parts that are not empty, each after its prefix.
-fn join_parts(parts: &[(&str, &str)], separator: &str) -> String {
-    let given = parts.iter().filter(|(_, text)| !text.is_empty());
-    Vec::from_iter(given.map(|(prefix, text)| format!("{prefix}{text}"))).join(separator)
-}
-
 /// The labelled lines about a cause. Those without text are not shown.
 fn cause_rows(cause: &CauseReport) -> Vec<(&'static str, String)> {
     let [queue, callee, slow_span, exception, message, status] = [
@@ -155,10 +155,11 @@ fn cause_rows(cause: &CauseReport) -> Vec<(&'static str, String)> {
         ("since", cause.since.clone()),
         ("ended", if cause.ended == Some(true) { cause.until.clone() } else { String::new() }),
         ("share", format_share(cause).unwrap_or_default()),
-        ("affects", cause.affected.as_ref().map(format_affected).unwrap_or_default()),
+        ("affects", cause.affected.as_ref().map(CauseImpact::to_string).unwrap_or_default()),
         ("", cause.series.as_ref().and_then(format_chart).unwrap_or_default()),
         ("exception", join_parts(&[("", exception), ("", message)], ": ")),
         ("status", status.to_owned()),
+        ("look at", cause.advice.clone().unwrap_or_default()),
         ("release", cause.release.as_ref().map(format_release).unwrap_or_default()),
     ];
     let only = cause.only.iter().take(ONLY_MAX);
@@ -169,8 +170,7 @@ fn cause_rows(cause: &CauseReport) -> Vec<(&'static str, String)> {
 }
 
 fn format_release(release: &Release) -> String {
-    let versions = join_parts(&[("", &release.previous_version), ("", &release.version)], " -> ");
-    join_parts(&[("", &release.service), ("", &versions), ("at ", &release.since)], " ")
+    format!("{release} at {}", release.since)
 }
 
 fn format_share(cause: &CauseReport) -> Option<String> {
@@ -185,19 +185,6 @@ fn format_share(cause: &CauseReport) -> Option<String> {
     let ms = cause.exclusive_ms_per_request.filter(|ms| *ms > 0.0);
     let each = ms.map(|ms| format!(", {} per request", format_value(ms, CauseUnit::Ms)));
     Some(format!("{:.0} % of the {whole}{}", share * 100.0, each.unwrap_or_default()))
-}
-
-fn format_affected(affected: &CauseImpact) -> String {
-    let figure = match affected.figure {
-        RequestMetric::ErrorRate => "failures".to_owned(),
-        RequestMetric::PerMinute => "requests a minute".to_owned(),
-        other => variant_name(other),
-    };
-    let counted = if affected.figure == RequestMetric::Lag { "messages" } else { "requests" };
-    let name = join_parts(&[("", &affected.service), ("", &affected.operation)], " ");
-    let [from, to] = [affected.from, affected.to].map(|value| format_value(value, affected.unit));
-    let part = affected.failed.map_or_else(|| "over".to_owned(), |failed| format!("{failed} of"));
-    format!("{name}: {figure} {from} -> {to} ({part} {} {counted})", affected.requests)
 }
 
 /// The last values of a series as bars.

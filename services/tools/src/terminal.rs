@@ -4,25 +4,9 @@
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
 
+pub(crate) use clew_api::text::escape_controls as escape;
+use clew_api::text::is_control;
 use serde_json::Value;
-
-/// Control characters, line separators, and the characters that reorder bidirectional text.
-fn is_unsafe(character: char) -> bool {
-    character.is_control()
-        || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
-
-/// The text on one line, with unsafe characters written as `\n` or `\u{1b}`.
-pub(crate) fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
-        match is_unsafe(character) {
-            true => escaped.extend(character.escape_default()),
-            false => escaped.push(character),
-        }
-    }
-    escaped
-}
 
 /// Like [`escape`], but keeps the lines, as for an error that points into a query.
 pub(crate) fn escape_lines(text: &str) -> String {
@@ -43,7 +27,7 @@ pub(crate) fn format_pretty_json(value: &Value) -> String {
 fn escape_json(json: &str) -> String {
     let mut escaped = String::with_capacity(json.len());
     for character in json.chars() {
-        match is_unsafe(character) {
+        match is_control(character) {
             true => drop(write!(escaped, "\\u{:04x}", u32::from(character))),
             false => escaped.push(character),
         }

@@ -1,183 +1,63 @@
-//! The tools that compare a time range with a baseline: `diagnose`, `error_groups` and `changes`.
+//! The tool `incidents`: the list of incidents, or one with its evidence.
 
-use clew_api::changes::{ChangesQuery, ComparedRelease, PresenceEvent};
-use clew_api::diagnose::{CauseReport, DiagnoseQuery, DiagnoseResponse};
-use clew_api::errors::{ErrorGroupSummary, ErrorsQuery};
-use clew_api::{ComparisonQuery, ESTIMATE_NOTE, PartialNotice, parse_variant};
-use serde::Serialize;
+use clew_api::incidents::{INCIDENTS_LIMIT, IncidentReport, IncidentsQuery};
+use clew_api::params::TimeRangeParams;
+use clew_api::parse_variant;
+use clew_coordinator::{MissingSources, PartialResult};
 use serde_json::{Value, json};
 
 use super::call::ToolCall;
+use super::comparison::{cause_row, compact};
 use super::report::{ReportList, ToolReport, without};
-use super::services::service_page;
 use crate::http::error::ApiError;
+use crate::incidents::find_report;
 
-/// More groups than this never fit into a report.
-const GROUPS_PER_PAGE: usize = 100;
-
-/// Number of versions or entry points of an error group, and of operations of a release.
-const BREAKDOWN_MAX: usize = 3;
-
-const NARROW: &str = "Or narrow it with service, or a shorter time range.";
-
-pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
-    let scope = call.forward(&["service", "query", "about"]);
-    let query = DiagnoseQuery {
-        comparison: comparison(call)?,
-        scope: call.arguments.scope(),
-        service: service(call),
-        q: call.arguments.query(),
-        about: call.arguments.text("about").and_then(parse_variant),
-        quantile: None,
-    };
-    let (mut found, incomplete) = call.query(query).await?;
-    let causes = std::mem::take(&mut found.causes);
-    let suggestion = found.suggestion.take();
-    let estimated = found.estimated.map(|_| clew_api::ESTIMATE_NOTE);
-    let cause = |cause: &CauseReport| {
-        compact(&CauseReport {
-            series: None,
-            slow_traces: Vec::new(),
-            normal_traces: Vec::new(),
-            ..cause.clone()
-        })
-    };
-    let partial = PartialNotice::default();
-    let fields = compact(&DiagnoseResponse { series: None, affected: None, partial, ..found });
-    let sampled = call.arguments.query().map(|_| "With a query, all counts are those of a sample.");
-    let hints = match causes[..] {
-        [] => Vec::from_iter(suggestion),
-        _ => vec![
-            "Durations, rates and shares are rounded estimates. Attributes, exceptions and \
-             examples come from a sample of traces."
-                .to_owned(),
-            "Next: span_details with examples.bad, or compare_traces with both examples."
-                .to_owned(),
-        ],
-    };
-    Ok(ToolReport::new(fields, call.link("diagnose", Some(call.arguments.window()?), &scope))
-        .with_list(ReportList::page("causes", &causes, call.arguments.offset(), cause))
-        .with_notes(incomplete)
-        .with_notes(sampled)
-        .with_notes(estimated)
-        .with_notes(hints))
+pub(super) async fn report_incidents(call: &ToolCall) -> Result<ToolReport, ApiError> {
+    match call.arguments.text("id") {
+        Some(id) => show(call, id).await,
+        None => list(call).await,
+    }
 }
 
-pub(super) async fn list_error_groups(call: &ToolCall) -> Result<ToolReport, ApiError> {
-    let (scope, offset) = (call.forward(&["service", "query"]), call.arguments.offset());
-    let query = ErrorsQuery {
-        comparison: comparison(call)?,
-        service: service(call),
-        q: call.arguments.query(),
-        scope: call.arguments.scope(),
-        peer: None,
-        limit: Some(offset.saturating_add(GROUPS_PER_PAGE)),
+async fn list(call: &ToolCall) -> Result<ToolReport, ApiError> {
+    let (arguments, offset) = (&call.arguments, call.arguments.offset());
+    let (start, end) = (arguments.time("start")?, arguments.time("end")?);
+    let query = IncidentsQuery {
+        range: TimeRangeParams { start, end, since: None },
+        scope: arguments.scope(),
+        service: arguments.text("service").map(str::to_owned),
+        slo: None,
+        state: arguments.text("state").and_then(parse_variant),
+        limit: Some(INCIDENTS_LIMIT.max),
     };
-    let (found, incomplete) = call.query(query).await?;
-    let list = ReportList::page("groups", &found.groups, offset, group_row);
-    let sampled = found
-        .sampled
-        .then_some("The total, and the counts of groups with sampled=true, are estimates.");
-    let fields = json!({
-        "start": found.start,
-        "end": found.end,
-        "baseline_start": found.baseline_start,
-        "baseline_end": found.baseline_end,
-        "total": found.total,
-        "groups_total": found.groups_total,
-        "sampled": found.sampled,
-    });
-    Ok(ToolReport::new(fields, call.link("errors", Some(call.arguments.window()?), &scope))
-        .with_list(list.with_total(Some(found.groups_total)).with_advice(NARROW))
-        .with_notes(incomplete)
-        .with_notes(sampled)
-        .with_notes(found.estimated.then_some(clew_api::ESTIMATE_NOTE))
-        .with_notes(found.suggestion))
-}
-
-fn group_row(group: &ErrorGroupSummary) -> Value {
-    compact(&json!({
-        "service": group.service,
-        "namespace": group.scope.namespace,
-        "environment": group.scope.environment,
-        "operation": group.operation,
-        "exception_type": group.exception_type,
-        "message": group.message,
-        "example_message": Some(&group.example_message).filter(|text| **text != group.message),
-        "frames": group.frames,
-        "spans_unavailable": group.unavailable.then_some(true),
-        "count": group.count,
-        "baseline_count": group.baseline_count,
-        "sampled": group.sampled,
-        "trend": group.trend,
-        "first_seen": group.first_seen,
-        "last_seen": group.last_seen,
-        "versions": first_entries(&group.versions),
-        "entry_points": first_entries(&group.entry_points),
-        "peer": group.peer,
-        "example": group.examples.first(),
-    }))
-}
-
-pub(super) async fn list_changes(call: &ToolCall) -> Result<ToolReport, ApiError> {
-    let query = ChangesQuery {
-        comparison: comparison(call)?,
-        scope: call.arguments.scope(),
-        service: service(call),
+    let (found, _) = call.query(query).await?;
+    let hint = match found.total {
+        0 => "No incident matches. diagnose also finds smaller and more recent changes.",
+        _ => "requests_hit is an estimate. Next: this tool with an id, for causes and examples.",
     };
-    let (is_overview, offset) = (query.service.is_none(), call.arguments.offset());
-    let (found, incomplete) = call.query(query).await?;
-    let fields = json!({
-        "start": found.start,
-        "end": found.end,
-        "baseline_start": found.baseline_start,
-        "baseline_end": found.baseline_end,
-    });
-    let release = |release: &ComparedRelease| {
-        let mut row = json!(ComparedRelease { series: Vec::new(), ..release.clone() });
-        // With a service, there is room for all operations of its releases.
-        if is_overview {
-            row["operations"] = first_entries(&release.operations);
-        }
-        compact(&row)
+    let list = ReportList::page("incidents", &found.incidents, offset, summary);
+    let link = call.link("incidents", None, &call.forward(&["state"]));
+    Ok(ToolReport::new(json!({ "total": found.total }), link)
+        .with_list(list.with_total(Some(found.total)))
+        .with_notes(found.warning)
+        .with_notes([hint]))
+}
+
+async fn show(call: &ToolCall, id: &str) -> Result<ToolReport, ApiError> {
+    let query = async {
+        let found = find_report(&call.api, &call.tenants, id).await;
+        found.map(|value| PartialResult { value, missing: MissingSources::default() })
     };
-    let events = |name, events: &[PresenceEvent]| ReportList::page(name, events, offset, compact);
-    let lists = [
-        (ReportList::page("releases", &found.releases, offset, release), found.releases_total),
-        (events("services", &found.services), found.services_total),
-        (events("dependencies", &found.dependencies), found.dependencies_total),
-        (events("operations", &found.operations), found.operations_total),
-    ];
-    let link = call.link(&service_page(call, ""), Some(call.arguments.window()?), &[]);
-    let report = ToolReport::new(fields, link)
-        .with_notes(incomplete)
-        .with_notes(found.estimated.then_some(ESTIMATE_NOTE));
-    let report = match lists.iter().all(|(_, total)| *total == 0) {
-        true => report.with_notes(found.suggestion),
-        false => report.with_notes(["Percentiles, shares and rates are rounded estimates."]),
-    };
-    Ok(lists.into_iter().fold(report, |report, (list, total)| {
-        report.with_list(list.with_total(Some(total)).with_advice(NARROW))
-    }))
+    let ((found, _), offset) = (call.run("incident", query).await?, call.arguments.offset());
+    let link = call.link(&format!("incidents/{}", found.id), None, &[]);
+    Ok(ToolReport::new(without(&summary(&found), &["notes"]), link)
+        .with_list(ReportList::page("causes", &found.causes, offset, cause_row))
+        .with_list(ReportList::page("endpoints", &found.endpoints, offset, compact))
+        .with_list(ReportList::page("timeline", &found.timeline, offset, compact))
+        .with_notes(found.notes)
+        .with_notes(["Figures are rounded estimates. Next: span_details with examples.bad."]))
 }
 
-fn comparison(call: &ToolCall) -> Result<ComparisonQuery, ApiError> {
-    Ok(ComparisonQuery {
-        range: call.arguments.window()?.range(),
-        baseline_start: call.arguments.time("baseline_start")?,
-        baseline_end: call.arguments.time("baseline_end")?,
-    })
-}
-
-fn service(call: &ToolCall) -> Option<String> {
-    call.arguments.text("service").map(str::to_owned)
-}
-
-fn compact(object: &impl Serialize) -> Value {
-    without(&json!(object), &[])
-}
-
-fn first_entries(list: &[impl Serialize]) -> Value {
-    let more = (list.len() > BREAKDOWN_MAX).then(|| json!("…[more entries]"));
-    list.iter().take(BREAKDOWN_MAX).map(|entry| json!(entry)).chain(more).collect()
+fn summary(incident: &IncidentReport) -> Value {
+    without(&json!(incident), &["causes", "endpoints", "timeline"])
 }

@@ -45,7 +45,7 @@ fn is_fixed_address(authority: &Authority) -> bool {
 }
 
 /// The URL of the web UI, without a slash at the end.
-pub(super) fn ui_base_url(head: &Parts, ui_url: &str, api_prefix: &str) -> String {
+pub(crate) fn ui_base_url(head: &Parts, ui_url: &str, api_prefix: &str) -> String {
     match ui_url {
         "" => requested_base_url(head, api_prefix),
         _ => ui_url.trim_end_matches('/').to_owned(),

@@ -1,0 +1,121 @@
+//! `/api/incidents`: the faults that Clew has noticed by itself.
+
+use serde::{Deserialize, Serialize};
+
+use crate::changes::Release;
+use crate::diagnose::{CauseImpact, CauseReport};
+use crate::params::{LimitBounds, TimeRangeParams};
+use crate::{ApiQuery, ScopeQuery};
+
+pub const INCIDENTS_LIMIT: LimitBounds = LimitBounds { default: 50, max: 1_000 };
+
+/// List incidents
+///
+/// With a time range, only those that overlap it. Unlike in other routes, the range has no default.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct IncidentsQuery {
+    #[serde(flatten)]
+    pub range: TimeRangeParams,
+    #[serde(flatten)]
+    pub scope: ScopeQuery,
+    /// Only those with this service as a cause, as its caller, or among the affected endpoints.
+    pub service: Option<String>,
+    /// Only those that involve this SLO: `NAME`, or `SERVICE/NAME`.
+    pub slo: Option<String>,
+    /// Only those in this state.
+    pub state: Option<IncidentState>,
+    /// The number of incidents to return.
+    #[cfg_attr(test, schemars(range(min = 1, max = INCIDENTS_LIMIT.max)))]
+    #[cfg_attr(test, schemars(extend("default" = INCIDENTS_LIMIT.default)))]
+    pub limit: Option<usize>,
+}
+
+impl ApiQuery for IncidentsQuery {
+    const PATH: &str = "/api/incidents";
+    type Response = IncidentsResponse;
+}
+
+/// The incidents that match. Those after the first 20 come without texts from spans.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct IncidentsResponse {
+    /// The open ones by their onset, then the others by their end; the latest first.
+    pub incidents: Vec<IncidentReport>,
+    /// How many match, including those beyond the limit.
+    pub total: usize,
+    /// Why incidents are neither opened nor ended at present.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum IncidentState {
+    Open,
+    Ended,
+    /// Somebody has ended it by accepting the change as the new normal.
+    Accepted,
+}
+
+/// A fault, with its causes and its impact.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct IncidentReport {
+    /// 16 hexadecimal digits.
+    pub id: String,
+    /// Only with multitenancy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// Empty if the spans name none.
+    pub environment: String,
+    pub state: IncidentState,
+    /// What happened, in one sentence.
+    pub verdict: String,
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub onset: String,
+    /// Absent while it is open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub end: Option<String>,
+    /// From the onset to the end, or to the current minute.
+    pub duration_seconds: u64,
+    /// The normal time that it is compared with for as long as it lasts.
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub baseline_start: String,
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub baseline_end: String,
+    /// The most harmful first. Its `series` is the chart of the incident.
+    pub causes: Vec<CauseReport>,
+    /// The endpoints that are affected most.
+    pub endpoints: Vec<CauseImpact>,
+    /// An estimate of the requests that were slower, failed, late or missing.
+    pub requests_hit: u64,
+    /// The release with which it began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<Release>,
+    /// The SLOs that are involved, each as `SERVICE/NAME`.
+    pub slos: Vec<String>,
+    /// The earliest first.
+    pub timeline: Vec<IncidentTimelineEntry>,
+    /// What is missing from this report, as sentences.
+    pub notes: Vec<String>,
+}
+
+/// Something that happened in an incident.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct IncidentTimelineEntry {
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub at: String,
+    /// What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as
+    /// `opened`, `cause_changed`, `ended`, `reopened` or `accepted`.
+    pub kind: String,
+    pub text: String,
+}
+
+#[cfg(test)]
+pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
+    api.query::<IncidentsQuery>("listIncidents", "Incidents");
+}

@@ -1,0 +1,249 @@
+//! `/api/incidents`: lists incidents, shows one, and accepts one as the new normal.
+
+mod markdown;
+mod report;
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Path, State};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::any;
+use clew_access::{Credential, OPERATE, READ, Route};
+use clew_api::incidents::{INCIDENTS_LIMIT, IncidentReport, IncidentsQuery, IncidentsResponse};
+use clew_api::params::{ParamError, TimeBounds, TimeRange};
+use clew_api::{ApiQuery as _, parse_variant};
+use clew_coordinator::{MissingSources, PartialResult};
+use clew_incident::{Incident, IncidentId};
+use clew_model::{TenantId, UnixNanos};
+use clew_rollup::{MINUTE_NANOS, Minute, ServiceScope};
+use futures::future::join_all;
+use http::request::Parts;
+use http::{Method, StatusCode, header};
+
+use self::markdown::format_markdown;
+use self::report::{build_report, state_of};
+use crate::http::admission::run_limited;
+use crate::http::error::ApiError;
+use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::query_string::QueryParams;
+use crate::http::response::serialize_json;
+use crate::http::tenant::request_tenants;
+use crate::mcp::origin::ui_base_url;
+use crate::routes::ApiRoute;
+use crate::scope::resolve_scope;
+use crate::state::QuerierState;
+
+/// The texts of each incident take a read from the bucket, so only the first of a list have them.
+const LISTED_WITH_TEXTS: usize = 20;
+
+/// Incidents are shown even if the bucket does not respond.
+const TEXTS_TIMEOUT: Duration = Duration::from_secs(10);
+
+const TEXTS_OMITTED_NOTE: &str = "Only names and figures are listed: ask for it by its ID.";
+const TEXTS_GONE_NOTE: &str = "Only names and figures are shown: messages, statements and attribute \
+    values have expired, were deleted, or cannot be read.";
+
+pub(crate) fn routes() -> Vec<ApiRoute> {
+    vec![
+        Route::new(IncidentsQuery::PATH, READ, any(list)),
+        Route::new("/api/incidents/{id}", READ, any(show)),
+        Route::new("/api/incidents/{id}/accept", OPERATE, any(accept)),
+    ]
+}
+
+impl QueryHandler for IncidentsQuery {
+    const ROUTE: &str = "incidents";
+
+    fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
+        Ok(IncidentsQuery {
+            range: parameters.time_range()?,
+            scope: parameters.scope(),
+            service: parameters.get("service").map(str::to_owned),
+            slo: parameters.get("slo").map(str::to_owned),
+            state: parameters.parse_with("state", |name, text| {
+                parse_variant(text)
+                    .ok_or_else(|| ParamError::invalid(name, text, "use open, ended or accepted"))
+            })?,
+            limit: Some(parameters.limit(INCIDENTS_LIMIT)?),
+        })
+    }
+
+    async fn run(
+        self,
+        api: &QuerierState,
+        tenants: &[TenantId],
+    ) -> QueryOutcome<IncidentsResponse> {
+        let scope = resolve_scope(&self.scope)?;
+        let bounds = self.range.bounds(api.deps.clock.now_unix());
+        if let TimeBounds { start: Some(start), end: Some(end) } = bounds {
+            TimeRange { start, end }.non_empty()?;
+        }
+        let limit = self.limit.unwrap_or(INCIDENTS_LIMIT.default).min(INCIDENTS_LIMIT.max);
+        let (mut found, mut total) = (Vec::new(), 0);
+        for tenant in tenants {
+            let mut incidents = api.ruler.incidents(tenant).await?;
+            incidents.retain(|incident| {
+                overlaps(incident, bounds) && is_selected(incident, &self, &scope)
+            });
+            api.ruler.hide_lost_examples(tenant, &mut incidents).await?;
+            total += incidents.len();
+            found.extend(incidents.into_iter().map(|incident| (tenant, incident)));
+            found.sort_by_key(|(_, each)| Reverse((each.is_open(), each.end, each.onset)));
+            found.truncate(limit);
+        }
+        let others = found.split_off(found.len().min(LISTED_WITH_TEXTS));
+        let mut reports = Vec::new();
+        for (tenant, incident) in found {
+            reports.push(report_with_texts(api, tenant, incident));
+        }
+        let mut incidents = join_all(reports).await;
+        for (tenant, incident) in others {
+            incidents.push(build_report(api, tenant, incident, Some(TEXTS_OMITTED_NOTE)));
+        }
+        let value = IncidentsResponse { incidents, total, warning: watch_warning(api) };
+        Ok(PartialResult { value, missing: MissingSources::default() })
+    }
+}
+
+fn overlaps(incident: &Incident, TimeBounds { start, end }: TimeBounds) -> bool {
+    let time = |minute: Minute| UnixNanos(u64::from(minute).saturating_mul(MINUTE_NANOS));
+    end.is_none_or(|end| time(incident.onset) < end)
+        && start.zip(incident.end).is_none_or(|(start, ended)| start < time(ended))
+}
+
+fn is_selected(incident: &Incident, query: &IncidentsQuery, scope: &ServiceScope) -> bool {
+    let Incident { causes, endpoints, environment, slos, .. } = incident;
+    let involves = |name: &String| {
+        causes.iter().any(|cause| cause.service == *name || cause.caller == *name)
+            || endpoints.iter().any(|endpoint| endpoint.service == *name)
+    };
+    let spends =
+        |name: &String| slos.iter().any(|slo| slo == name || slo.ends_with(&format!("/{name}")));
+    // Databases, queues and external hosts have no namespace, and may serve any.
+    let concerns = |namespace: &str| {
+        causes.iter().any(|cause| [namespace, ""].contains(&cause.scope.namespace.as_str()))
+    };
+    query.state.is_none_or(|state| state == state_of(incident))
+        && query.service.as_ref().is_none_or(involves)
+        && query.slo.as_ref().is_none_or(spends)
+        && scope.environment.as_deref().is_none_or(|wanted| wanted == environment.as_str())
+        && scope.namespace.as_deref().is_none_or(concerns)
+}
+
+/// Without this, an empty list would say that all is well.
+fn watch_warning(api: &QuerierState) -> Option<String> {
+    let reason = match (api.config.incidents.enabled, api.coordinator.supports_incidents()) {
+        (true, true) => return None,
+        (false, _) => "querier.incidents.enabled is false",
+        (true, false) => "the upgrade of the cluster is not complete",
+    };
+    Some(format!("Clew is not watching for incidents: {reason}."))
+}
+
+/// An incident of any of the tenants, with its texts from spans.
+pub(crate) async fn find_report(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    id: &str,
+) -> Result<IncidentReport, ApiError> {
+    let id = parse_id(id)?;
+    for tenant in tenants {
+        if let Some(mut stored) = api.ruler.incident(tenant, id).await? {
+            api.ruler.hide_lost_examples(tenant, std::slice::from_mut(&mut stored)).await?;
+            let mut report = report_with_texts(api, tenant, stored).await;
+            report.notes.extend(watch_warning(api).filter(|_| report.end.is_none()));
+            return Ok(report);
+        }
+    }
+    Err(not_found(id))
+}
+
+pub(crate) async fn report_with_texts(
+    api: &QuerierState,
+    tenant: &TenantId,
+    stored: Incident,
+) -> IncidentReport {
+    let read = Box::pin(api.ruler.with_texts(tenant, stored.clone()));
+    match api.deps.clock.timeout(TEXTS_TIMEOUT, read).await {
+        Some(incident) if incident.causes != stored.causes => {
+            build_report(api, tenant, incident, None)
+        }
+        _ => build_report(api, tenant, stored, Some(TEXTS_GONE_NOTE)),
+    }
+}
+
+pub(crate) fn parse_id(text: &str) -> Result<IncidentId, ParamError> {
+    text.parse().map_err(|_| ParamError::invalid("incident ID", text, "use 16 hexadecimal digits"))
+}
+
+pub(crate) fn not_found(id: IncidentId) -> ApiError {
+    let message = format!("there is no incident {id}; it may have expired, or be another tenant's");
+    ApiError::new(StatusCode::NOT_FOUND, message)
+}
+
+/// The results cache is bypassed, because it takes a missing time range for the last hour.
+async fn list(State(api): State<Arc<QuerierState>>, head: Parts) -> Response {
+    run_limited(&api, IncidentsQuery::ROUTE, &head.headers, async {
+        let tenants = request_tenants(&head.headers, &api.config)?;
+        let query = IncidentsQuery::parse(&QueryParams::parse(head.uri.query().unwrap_or(""))?)?;
+        serialize_json(&query.run(&api, &tenants).await?.value)
+    })
+    .await
+}
+
+async fn show(
+    State(api): State<Arc<QuerierState>>,
+    Path(id): Path<String>,
+    head: Parts,
+) -> Response {
+    run_limited(&api, "incident", &head.headers, async {
+        if ![Method::GET, Method::HEAD].contains(&head.method) {
+            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET"));
+        }
+        let tenants = request_tenants(&head.headers, &api.config)?;
+        let parameters = QueryParams::parse(head.uri.query().unwrap_or(""))?;
+        let report = find_report(&api, &tenants, &id).await?;
+        match parameters.get("format") {
+            None | Some("json") => serialize_json(&report),
+            Some("markdown") => {
+                let ui_url =
+                    ui_base_url(&head, &api.config.slo.ui_url, &api.config.http_api_prefix);
+                let content_type = [(header::CONTENT_TYPE, "text/markdown; charset=utf-8")];
+                Ok((content_type, format_markdown(&report, &ui_url)).into_response())
+            }
+            Some(other) => Err(ParamError::invalid("format", other, "use json or markdown").into()),
+        }
+    })
+    .await
+}
+
+async fn accept(
+    State(api): State<Arc<QuerierState>>,
+    Path(id): Path<String>,
+    head: Parts,
+) -> Response {
+    run_limited(&api, "accept_incident", &head.headers, async {
+        if head.method != Method::POST {
+            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use POST"));
+        }
+        let tenants = request_tenants(&head.headers, &api.config)?;
+        let [tenant] = &tenants[..] else {
+            return Err(ApiError::bad_request("an incident belongs to a single tenant"));
+        };
+        let who = head.extensions.get::<Arc<Credential>>().map_or("", |who| who.name.as_str());
+        let (id, now) = (parse_id(&id)?, api.deps.clock.now_unix());
+        let update = api.ruler.update_incident(tenant, id, |incident| {
+            incident.accept(who, now);
+        });
+        if !update.await?.ok_or_else(|| not_found(id))?.is_accepted() {
+            let message = format!("incident {id} has ended, so there is no change to accept");
+            return Err(ApiError::new(StatusCode::CONFLICT, message));
+        }
+        tracing::info!(%tenant, incident = %id, who, "incident accepted as the new normal");
+        // The caller may lack the permission to read it.
+        Ok(StatusCode::NO_CONTENT.into_response())
+    })
+    .await
+}

@@ -1,0 +1,71 @@
+//! An incident as Markdown, for a post-mortem.
+
+use clew_api::diagnose::CauseReport;
+use clew_api::incidents::IncidentReport;
+use clew_api::text::{escape_markdown, format_minutes, join_parts, markdown_code};
+use clew_api::variant_name;
+
+use crate::mcp::call::escape as escape_parameter;
+
+/// Makes a link from its label, a page of the web UI, and the ID of a span, which may be empty.
+type LinkBuilder<'a> = &'a dyn Fn(&str, &str, &str) -> String;
+
+pub(super) fn format_markdown(report: &IncidentReport, ui_url: &str) -> String {
+    let IncidentReport { id, verdict, causes, endpoints, timeline, .. } = report;
+    let tenant = escape_parameter(report.tenant.as_deref().unwrap_or_default());
+    let link = |label: &str, page: &str, span: &str| {
+        let query = join_parts(&[("span=", span), ("tenant=", &tenant)], "&");
+        format!("[{label}]({ui_url}/#/{})", join_parts(&[("", page), ("?", &query)], ""))
+    };
+    let release = report.release.as_ref().map(ToString::to_string).unwrap_or_default();
+    let facts = format_facts([
+        ("Incident", link(id, &format!("incidents/{id}"), "")),
+        ("State", variant_name(report.state)),
+        ("Environment", escape_markdown(&report.environment)),
+        ("Onset", report.onset.clone()),
+        ("End", report.end.clone().unwrap_or_default()),
+        ("Duration", format_minutes(report.duration_seconds)),
+        ("Requests hit", format!("about {}", report.requests_hit)),
+        ("Release", escape_markdown(&release)),
+        ("SLOs", escape_markdown(&report.slos.join(", "))),
+        ("Baseline", format!("{} to {}", report.baseline_start, report.baseline_end)),
+    ]);
+    let mut blocks = vec![format!("# {}", escape_markdown(verdict)), facts];
+    blocks.extend(report.notes.iter().cloned());
+    for (number, cause) in (1..).zip(causes) {
+        let service = escape_markdown(&cause.scope.qualify(&cause.service));
+        blocks.extend([format!("## Cause {number}: {service}"), format_cause(cause, &link)]);
+    }
+    if !endpoints.is_empty() {
+        let items = endpoints.iter().map(|each| format!("- {}", markdown_code(&each.to_string())));
+        blocks.extend(["## Affected endpoints".to_owned(), Vec::from_iter(items).join("\n")]);
+    }
+    let entries = timeline.iter().map(|entry| (entry.at.as_str(), escape_markdown(&entry.text)));
+    blocks.extend(["## Timeline".to_owned(), format_facts(entries)]);
+    blocks.join("\n\n") + "\n"
+}
+
+fn format_cause(cause: &CauseReport, link: LinkBuilder<'_>) -> String {
+    let code = |text: &str| if text.is_empty() { String::new() } else { markdown_code(text) };
+    let [exception, message, statement] = [&cause.exception, &cause.message, &cause.statement]
+        .map(|text| text.as_deref().unwrap_or_default());
+    let examples = [("affected", &cause.examples.bad), ("normal", &cause.examples.normal)];
+    let examples = examples.into_iter().filter_map(|(label, example)| {
+        example.as_ref().map(|span| link(label, &format!("trace/{}", span.trace_id), &span.span_id))
+    });
+    format_facts([
+        ("Summary", escape_markdown(&cause.summary)),
+        ("Operation", code(&cause.operation)),
+        ("Change", escape_markdown(&cause.change)),
+        ("Exception", code(&join_parts(&[("", exception), ("", message)], ": "))),
+        ("Statement", code(statement)),
+        ("Query", code(&cause.query)),
+        ("Example traces", Vec::from_iter(examples).join(", ")),
+    ])
+}
+
+/// A list of the labels that have a value.
+fn format_facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> String {
+    let given = facts.into_iter().filter(|(_, value)| !value.is_empty());
+    Vec::from_iter(given.map(|(label, value)| format!("- **{label}:** {value}"))).join("\n")
+}

@@ -1,0 +1,86 @@
+//! An incident as a response.
+
+use clew_api::incidents::{IncidentReport, IncidentState, IncidentTimelineEntry};
+use clew_api::text::join_parts;
+use clew_incident::{Incident, IncidentEvent, IncidentEventKind};
+use clew_model::time::format_rfc3339;
+use clew_model::{TenantId, UnixNanos};
+use clew_rollup::to_minute;
+
+use crate::state::QuerierState;
+use clew_diagnose::encode::time;
+
+const PARTIAL_NOTE: &str = "Not all data was available, so figures and evidence may be incomplete.";
+
+pub(super) fn state_of(incident: &Incident) -> IncidentState {
+    match (incident.is_open(), incident.is_accepted()) {
+        (true, _) => IncidentState::Open,
+        (false, true) => IncidentState::Accepted,
+        (false, false) => IncidentState::Ended,
+    }
+}
+
+pub(super) fn build_report(
+    api: &QuerierState,
+    tenant: &TenantId,
+    incident: Incident,
+    note: Option<&str>,
+) -> IncidentReport {
+    let until = incident.end.unwrap_or_else(|| to_minute(api.deps.clock.now_unix().0));
+    IncidentReport {
+        id: incident.id.to_string(),
+        tenant: api.config.multitenancy_enabled.then(|| tenant.to_string()),
+        state: state_of(&incident),
+        onset: time(incident.onset),
+        end: incident.end.map(time),
+        duration_seconds: u64::from(until.saturating_sub(incident.onset)) * 60,
+        baseline_start: time(incident.baseline.start),
+        baseline_end: time(incident.baseline.end),
+        release: incident.release().cloned(),
+        timeline: build_timeline(&incident),
+        notes: note
+            .into_iter()
+            .chain(incident.partial.then_some(PARTIAL_NOTE))
+            .map(str::to_owned)
+            .collect(),
+        environment: incident.environment,
+        verdict: incident.verdict,
+        causes: incident.causes,
+        endpoints: incident.endpoints,
+        requests_hit: incident.requests_hit,
+        slos: incident.slos,
+    }
+}
+
+/// What the spans show, merged with what Clew and its users did about it.
+fn build_timeline(incident: &Incident) -> Vec<IncidentTimelineEntry> {
+    let release = incident.release().map(|release| {
+        let what = if release.rollback { "Rollback" } else { "Release" };
+        entry(release.since.clone(), "release", &format!("{what} of {release}"))
+    });
+    let onset = Some(entry(time(incident.onset), "onset", "The first requests are hit"));
+    let end = incident.end.filter(|_| !incident.is_accepted());
+    let recovery = end.map(|end| entry(time(end), "recovery", "Back to normal"));
+    let mut timeline = Vec::from_iter([release, onset, recovery].into_iter().flatten());
+    timeline.extend(incident.timeline.iter().map(describe_event));
+    // All are whole seconds in UTC, so they sort as texts.
+    timeline.sort_by(|a, b| a.at.cmp(&b.at));
+    timeline
+}
+
+fn describe_event(event: &IncidentEvent) -> IncidentTimelineEntry {
+    let verdict = event.verdict.as_str();
+    let (kind, what, verdict) = match event.kind {
+        IncidentEventKind::Opened => ("opened", "Incident opened", verdict),
+        IncidentEventKind::CauseChanged => ("cause_changed", "Cause changed", verdict),
+        IncidentEventKind::Reopened => ("reopened", "Incident reopened", verdict),
+        IncidentEventKind::Ended => ("ended", "Incident ended", ""),
+        IncidentEventKind::Accepted => ("accepted", "Accepted as the new normal", ""),
+    };
+    let text = join_parts(&[("", what), (" by ", &event.caller), (": ", verdict)], "");
+    entry(format_rfc3339(UnixNanos::from_seconds(event.at)), kind, &text)
+}
+
+fn entry(at: String, kind: &str, text: &str) -> IncidentTimelineEntry {
+    IncidentTimelineEntry { at, kind: kind.to_owned(), text: text.to_owned() }
+}

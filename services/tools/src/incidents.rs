@@ -1,0 +1,94 @@
+//! `clew incidents`: lists incidents, shows one, or accepts one as the new normal.
+
+use clew_api::incidents::{IncidentReport, IncidentsQuery, IncidentsResponse};
+use clew_api::text::format_minutes;
+use clew_api::{ApiQuery as _, parse_variant, variant_name};
+use clew_runtime::Clock;
+use clew_status::table::format_table;
+use reqwest::Method;
+
+use crate::api_client::{ApiClient, NO_PARAMETERS, ui_link};
+use crate::cli::{ApiArgs, IncidentsArgs};
+use crate::comparison::fetch_report;
+use crate::diagnose::{format_causes, format_rows, headline};
+use crate::query::QueryCommandError;
+use crate::terminal::{escape, escape_lines, format_pretty_json};
+
+/// Returns the text to print.
+pub async fn run(args: IncidentsArgs) -> Result<String, QueryCommandError> {
+    let Some(id) = args.id else { return list(args).await };
+    let (client, path) = (ApiClient::new(&args.api)?, format!("{}/{id}", IncidentsQuery::PATH));
+    if args.accept {
+        let request = client.request(Method::POST, &format!("{path}/accept"), NO_PARAMETERS);
+        client.fetch_text(request).await?;
+        return Ok(format!("Incident {id} is accepted as the new normal.\n"));
+    }
+    let request = |format: &str| client.request(Method::GET, &path, &[("format", format)]);
+    Ok(match (args.markdown, args.json) {
+        (true, _) => escape_lines(&client.fetch_text(request("markdown")).await?) + "\n",
+        (_, true) => format_pretty_json(&client.fetch(request("json")).await?),
+        _ => format_incident(&client.fetch(request("json")).await?, &args.api),
+    })
+}
+
+async fn list(args: IncidentsArgs) -> Result<String, QueryCommandError> {
+    let range = args.range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?;
+    let query = IncidentsQuery {
+        range: range.to_request(),
+        scope: args.scope.to_query(),
+        service: args.service,
+        slo: args.slo,
+        state: args.state.as_deref().and_then(parse_variant),
+        limit: Some(args.limit),
+    };
+    fetch_report(&args.api, args.json, &query, format_list).await
+}
+
+fn format_list(IncidentsResponse { incidents, total, warning }: &IncidentsResponse) -> String {
+    let header = ["ID", "STATE", "ONSET", "DURATION", "REQUESTS", "ENVIRONMENT", "VERDICT"];
+    let row = |incident: &IncidentReport| {
+        let environment = Some(incident.environment.as_str()).filter(|name| !name.is_empty());
+        let cells: [&str; 7] = [
+            &incident.id,
+            &variant_name(incident.state),
+            &incident.onset,
+            &format_minutes(incident.duration_seconds),
+            &format!("~{}", incident.requests_hit),
+            environment.unwrap_or("-"),
+            &incident.verdict,
+        ];
+        cells.map(escape)
+    };
+    let table = match incidents.is_empty() {
+        true => "No incidents.\n".to_owned(),
+        false => format_table(header, &Vec::from_iter(incidents.iter().map(row))),
+    };
+    let shown = incidents.len();
+    let more =
+        (shown < *total).then(|| format!("{shown} of {total} incidents; --limit shows more."));
+    more.iter().chain(warning).fold(table, |text, note| text + "\n" + &escape(note) + "\n")
+}
+
+fn format_incident(incident: &IncidentReport, api: &ApiArgs) -> String {
+    let IncidentReport { id, verdict, causes, endpoints, timeline, .. } = incident;
+    let link = |page: &str, parameters: &[(&str, &str)]| ui_link(api, page, parameters);
+    let mut rows = vec![
+        ("state", variant_name(incident.state)),
+        ("onset", incident.onset.clone()),
+        ("end", incident.end.clone().unwrap_or_default()),
+        ("duration", format_minutes(incident.duration_seconds)),
+        ("baseline", format!("{} to {}", incident.baseline_start, incident.baseline_end)),
+        ("SLOs", incident.slos.join(", ")),
+        ("hit", format!("about {} requests", incident.requests_hit)),
+    ];
+    rows.extend(endpoints.iter().map(|endpoint| ("", endpoint.to_string())));
+    let mut lines = vec![headline(verdict, causes), String::new(), format!("Incident {id}")];
+    lines.extend(format_rows(rows));
+    lines.extend(format_causes(causes, &[], &link));
+    lines.extend([String::new(), "Timeline".to_owned()]);
+    lines.extend(timeline.iter().map(|entry| format!("   {}  {}", entry.at, entry.text)));
+    lines.push(String::new());
+    lines.extend(incident.notes.iter().cloned());
+    lines.push(format!("In the browser: {}", link(&format!("incidents/{id}"), &[])));
+    lines.iter().map(|line| escape(line) + "\n").collect()
+}
