@@ -11,7 +11,9 @@ import type {
 import { duration, percent, type Span, short } from '../time.ts';
 
 /** The requests that the question is about. */
-export type Subject = { [Name in keyof Pick<DiagnoseQuery, 'service' | 'q' | 'about'>]: string | undefined };
+export type Subject = {
+  [Name in keyof Pick<DiagnoseQuery, 'service' | 'q' | 'slo' | 'about'>]: string | undefined;
+};
 
 export function diagnose(subject: Subject, range: Span, signal: AbortSignal): Promise<DiagnoseResponse> {
   return analysis('api/diagnose', subject, range, signal);
@@ -37,7 +39,11 @@ const KIND_LABELS: Record<string, string> = {
 export const kindLabel = ({ kind, ended }: CauseReport) => (ended ? 'Over' : (KIND_LABELS[kind] ?? kind));
 
 /** The verdict as a sentence. A name at its beginning keeps its case. */
-export function headline({ causes: [first], verdict, suggestion }: DiagnoseResponse): string {
+export function headline({
+  causes: [first],
+  verdict,
+  suggestion,
+}: Pick<DiagnoseResponse, 'causes' | 'verdict' | 'suggestion'>): string {
   if (suggestion) return suggestion;
   const names = [first?.service, first?.namespace, first?.caller, first?.operation];
   const startsWithName = names.some(name => name && verdict.startsWith(name));

@@ -1,6 +1,6 @@
 // What speaks for a cause.
 import type { CauseReport, DistinctiveValue } from '../generated/api.ts';
-import { href, serviceHref } from '../route.ts';
+import { href, type Query, serviceHref } from '../route.ts';
 import { environmentOf } from '../scope.ts';
 import { Fact, ServiceName } from '../shell/components.tsx';
 import { duration, percent, short } from '../time.ts';
@@ -10,7 +10,7 @@ import { formatOwnChange, formatShare } from './diagnosis.ts';
 /** The API lists the strongest first; later ones mostly follow from those. */
 const VALUES_MAX = 3;
 
-export function Evidence({ cause }: { cause: CauseReport }) {
+export function Evidence({ cause, within }: { cause: CauseReport; within: Query }) {
   const { service, operation, caller, callee, queue, release, affected, only } = cause;
   const failure = [...new Set([cause.exception, cause.status, cause.message])].filter(Boolean).join(': ');
   const addedMs = cause.exclusive_ms_per_request;
@@ -61,13 +61,14 @@ export function Evidence({ cause }: { cause: CauseReport }) {
           <code class="bad">{failure}</code>
         </Fact>
       )}
+      {cause.advice && <Fact label="Look at">{cause.advice}</Fact>}
       {cause.slow_span && <Fact label="Slow span">{cause.slow_span}</Fact>}
       {cause.timeout_ms && <Fact label="Timeout">after {duration(cause.timeout_ms * 1e6)}</Fact>}
       {cause.retried && <Fact label="Retries">Failed calls are retried</Fact>}
       {only.length > 0 && (
         <Fact label={cause.combination ? 'Only with both' : 'Mostly where'}>
           {only.slice(0, VALUES_MAX).map(common => (
-            <Value key={`${common.attribute}=${common.value}`} common={common} />
+            <Value key={`${common.attribute}=${common.value}`} common={common} within={within} />
           ))}
         </Fact>
       )}
@@ -88,12 +89,12 @@ export function Evidence({ cause }: { cause: CauseReport }) {
   );
 }
 
-function Value({ common }: { common: DistinctiveValue }) {
+function Value({ common, within }: { common: DistinctiveValue; within: Query }) {
   const { attribute, value, lift, on, service, from_share: from, to_share: to } = common;
   const isShift = from !== undefined && to !== undefined;
   return (
     <div>
-      <a href={href('search', { q: `{ ${conditionOf(common)} }` })}>
+      <a href={href('search', { ...within, q: `{ ${conditionOf(common)} }` })}>
         {attribute.replace(/^(resource|span)\./, '')} = <b>{value}</b>
       </a>{' '}
       <small>

@@ -1,27 +1,13 @@
 // Why requests are slow, or fail: the verdict, its causes, and the evidence for the selected one.
-import type { CauseReport, DiagnoseResponse } from '../generated/api.ts';
+import type { DiagnoseResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, href, place } from '../route.ts';
-import { scopeOf } from '../scope.ts';
-import { Badge, Card, PageHeader, ServiceName, Skeleton } from '../shell/components.tsx';
+import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import { short } from '../time.ts';
+import { CauseDetails, CauseTiles } from './cause.tsx';
 import { FigureChart } from './chart.tsx';
-import {
-  causeKey,
-  diagnose,
-  examplesOf,
-  figureLabel,
-  formatChange,
-  formatOwnChange,
-  formatShare,
-  impactLabel,
-  kindLabel,
-  type Subject,
-  sentence,
-  toneOf,
-} from './diagnosis.ts';
-import { Evidence } from './evidence.tsx';
+import { causeKey, diagnose, figureLabel, type Subject } from './diagnosis.ts';
 import { Examples } from './examples.tsx';
 import { Verdict } from './verdict.tsx';
 
@@ -33,14 +19,15 @@ export function DiagnosePage() {
   const subject: Subject = {
     service: query.get('service') ?? undefined,
     q: query.get('q') ?? undefined,
+    slo: query.get('slo') ?? undefined,
     about: query.get('about') ?? undefined,
   };
   const load = useLoad(JSON.stringify([subject, range]), signal => diagnose(subject, range, signal));
   return (
     <div class="page">
       <PageHeader title="Diagnose" subtitle={<Question {...subject} />}>
-        {(subject.service || subject.q) && (
-          <button type="button" onClick={() => change({ service: undefined, q: undefined })}>
+        {(subject.service || subject.q || subject.slo) && (
+          <button type="button" onClick={() => change({ service: undefined, q: undefined, slo: undefined })}>
             Look at all requests
           </button>
         )}
@@ -68,7 +55,8 @@ export function DiagnosePage() {
   );
 }
 
-function Question({ service, q }: Subject) {
+function Question({ service, q, slo }: Subject) {
+  if (slo) return <>Why do requests miss the SLO {<b>{slo}</b>}?</>;
   return (
     <>
       Why are requests {service && <>to {<b>{service}</b>} </>}
@@ -98,90 +86,15 @@ function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; sel
             </>
           )}
         </Verdict>
-        {causes.length > 1 && (
-          <nav class="cause-tiles" aria-label="Causes">
-            {causes.map(cause => (
-              <CauseTile key={causeKey(cause)} cause={cause} isSelected={cause === selected} />
-            ))}
-          </nav>
-        )}
+        <CauseTiles causes={causes} selected={selected} />
       </Card>
-      {selected && <CauseDetails key={causeKey(selected)} cause={selected} />}
+      {selected && <CauseDetails cause={selected} isOnly={causes.length === 1} />}
+      {selected && <Examples key={causeKey(selected)} cause={selected} />}
       {!selected && series && (
         <Card title="All requests" hint={figureLabel(series.figure)}>
           <FigureChart series={series} />
         </Card>
       )}
-    </>
-  );
-}
-
-function CauseTile({ cause, isSelected }: { cause: CauseReport; isSelected: boolean }) {
-  const { service, operation } = cause;
-  return (
-    <button
-      type="button"
-      class={`cause-tile tone-${toneOf(cause)}`}
-      aria-pressed={isSelected}
-      onClick={() => change({ cause: causeKey(cause) }, true)}
-    >
-      <span class="row">
-        <ServiceName name={service} scope={cause} plain />
-        <Badge tone={toneOf(cause)}>{kindLabel(cause)}</Badge>
-      </span>
-      <span class="cut">{formatOwnChange(cause)}</span>
-      <small class="cut">{[formatShare(cause), operation].filter(Boolean).join(' · ')}</small>
-    </button>
-  );
-}
-
-function CauseDetails({ cause }: { cause: CauseReport }) {
-  const { summary, series, affected, query, release, kind, service } = cause;
-  const { bad, normal } = examplesOf(cause);
-  return (
-    <>
-      <section class="card cause-details" aria-label="Evidence">
-        <header>
-          <h3>{summary ? sentence(summary) : `${service}: ${kindLabel(cause)}`}</h3>
-          <div class="toolbar">
-            {query && (
-              <a class="button small" href={href('search', { q: query })}>
-                Affected spans
-              </a>
-            )}
-            {kind === 'error' && (
-              <a
-                class="button small"
-                href={href(
-                  'errors',
-                  cause.caller
-                    ? { service: cause.caller, environment: cause.environment }
-                    : { service, ...scopeOf(cause) },
-                )}
-              >
-                Error groups
-              </a>
-            )}
-            {bad && normal && (
-              <a class="button small" href={href(`compare/${normal.trace_id}/${bad.trace_id}`)}>
-                Compare traces
-              </a>
-            )}
-          </div>
-        </header>
-        {series && (
-          <div>
-            {affected && (
-              <p class="cause-change">
-                <b>{formatChange(affected)}</b> <span class="faint">{impactLabel(affected)}</span>
-              </p>
-            )}
-            <FigureChart series={series} release={release} />
-          </div>
-        )}
-        <Evidence cause={cause} />
-      </section>
-      <Examples cause={cause} />
     </>
   );
 }

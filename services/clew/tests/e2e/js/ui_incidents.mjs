@@ -1,0 +1,49 @@
+// Scenarios of test_ui_incidents.py.
+import assert from 'node:assert/strict';
+import { address, assertNoOverflow, data, here, run } from './browser.mjs';
+
+await run({
+  async incident(page) {
+    const card = name => page.getByRole('region', { name, exact: true });
+    const press = name => page.getByRole('button', { name }).click();
+    const copy = async name => {
+      await page.evaluate(() => navigator.clipboard.writeText(''));
+      await press(name);
+      return page.evaluate(() => navigator.clipboard.readText());
+    };
+    await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
+
+    await here(page, '#/');
+    const items = card('Incidents').getByRole('listitem');
+    await items.nth(1).waitFor();
+    assert.equal(await page.locator('main .card').first().getAttribute('aria-label'), 'Incidents');
+    const listed = (await items.allInnerTexts()).join(' ');
+    assert.match(listed, /^orders fails.*Declined.*Open.*about 150.*search itself was slower.*Ended.*after 6 min/s);
+    await items.first().click();
+    await page.getByRole('heading', { level: 1, name: /^orders fails/ }).waitFor();
+    await card('Evidence').getByText('onset').waitFor();
+    await card('Affected endpoints').getByText('0% → 50%').waitFor();
+    await card('Failed trace').getByRole('treeitem', { selected: true }).waitFor();
+    await card('Who was hit').filter({ hasText: /acme\D*100.*globex\D*50/ }).waitFor();
+    const spans = await page.getByRole('link', { name: 'Affected spans' }).getAttribute('href');
+    assert.equal(new URLSearchParams(spans).get('from'), data.onset);
+    await assertNoOverflow(page);
+
+    assert.match(await copy('Copy as Markdown'), /^# orders fails.*about 150.*## Timeline/s);
+    assert.equal(await copy('Copy link'), `${address}/#/incidents/${data.id}`);
+    await press('Accept as normal');
+    await press('Accept and end the incident');
+    await card('Timeline').getByText('Accepted as the new normal').waitFor();
+
+    await here(page, '#/incidents?state=ended');
+    await card('1 incident').getByText('search itself was slower').waitFor();
+    await here(page, `#/incidents/${'0'.repeat(16)}`);
+    await page.getByText('No such incident').waitFor();
+
+    // With one cause, the diagnose page says the verdict once.
+    await here(page, '#/diagnose?service=search');
+    await card('Evidence').waitFor();
+    assert.equal(await page.getByText('search itself was slower').count(), 1);
+    assert.equal(await page.evaluate(() => globalThis.harmed), undefined);
+  },
+});

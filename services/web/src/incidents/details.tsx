@@ -1,0 +1,160 @@
+// One incident: its verdict, impact, evidence and timeline. Nothing here depends on the viewer's time range.
+import { useMemo } from 'preact/hooks';
+import { address, json, Refusal, request } from '../api.ts';
+import { CauseDetails, CauseTiles } from '../diagnose/cause.tsx';
+import { causeKey, figureLabel, formatChange, headline, sentence } from '../diagnose/diagnosis.ts';
+import { Examples } from '../diagnose/examples.tsx';
+import { Affected } from '../errors/affected.tsx';
+import type { IncidentReport } from '../generated/api.ts';
+import { useLoad } from '../load.ts';
+import { PinButton } from '../pins/button.tsx';
+import { href, NONE, place } from '../route.ts';
+import { Badge, Card, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
+import { Copy } from '../shell/copy.tsx';
+import { Empty, Failure } from '../shell/notices.tsx';
+import { short } from '../time.ts';
+import { Since } from '../when.tsx';
+import { AcceptButton } from './accept.tsx';
+import { formatLength, STATE_LABELS, toneOfIncident } from './incident.ts';
+
+export function IncidentDetails({ id }: { id: string }) {
+  const path = `api/incidents/${encodeURIComponent(id)}`;
+  // The Markdown is loaded ahead, because some browsers only copy during a click.
+  const { value, error } = useLoad(id, signal =>
+    Promise.all([
+      json<IncidentReport>(path, {}, { signal }),
+      request(path, { format: 'markdown' }, { signal }).then(response => response.text()),
+    ]),
+  );
+  if (error instanceof Refusal && error.status === 404) {
+    return (
+      <Empty title="No such incident">
+        <p>
+          It may have expired, or be another tenant’s. See <a href={href('incidents')}>all incidents</a>.
+        </p>
+      </Empty>
+    );
+  }
+  if (error) return <Failure error={error} />;
+  return value ? <Report incident={value[0]} markdown={value[1]} /> : <Skeleton height={320} />;
+}
+
+function Report({ incident, markdown }: { incident: IncidentReport; markdown: string }) {
+  const { id, tenant, state, causes, onset, end, environment } = incident;
+  const cause = causes.find(each => causeKey(each) === place.value.query.get('cause')) ?? causes[0];
+  const range = useMemo(
+    () => ({ from: Date.parse(onset), to: end ? Date.parse(end) : Date.now() }),
+    [onset, end, incident.duration_seconds],
+  );
+  const scope = { environment: environment || NONE, namespace: '' };
+  const permalink = `${address('')}#/incidents/${id}${tenant ? `?${new URLSearchParams({ tenant })}` : ''}`;
+  return (
+    <div class="page">
+      <Card class="incident-summary">
+        <header class="page-header">
+          <p class="faint">
+            <Badge tone={toneOfIncident(incident)}>{STATE_LABELS[state]}</Badge> Incident <code>{id}</code>
+            {environment && ` in ${environment}`}
+          </p>
+          <div class="toolbar">
+            <Copy text={permalink} label="Copy link" title="Copy the permanent link" />
+            <Copy text={markdown} label="Copy as Markdown" title="Copy the incident for a post-mortem" />
+            <PinButton kind="incident" id={id} />
+            {state === 'open' && <AcceptButton incident={incident} />}
+          </div>
+        </header>
+        <h1>{headline(incident)}</h1>
+        <Figures incident={incident} />
+        <CauseTiles causes={causes} selected={cause} />
+      </Card>
+      {incident.notes.map(note => (
+        <p class="notice" key={note}>
+          {note}
+        </p>
+      ))}
+      {cause && (
+        <CauseDetails
+          cause={cause}
+          isOnly={causes.length === 1}
+          within={{ ...scope, from: onset, to: end ?? 'now' }}
+        />
+      )}
+      <div class="card-grid">
+        <Timeline incident={incident} />
+        {incident.endpoints.length > 0 && <Endpoints incident={incident} />}
+      </div>
+      {cause && <Examples key={causeKey(cause)} cause={cause} />}
+      {cause?.query && cause.kind !== 'traffic' && (
+        <Card>
+          <Affected query={cause.query} range={range} scope={scope} />
+        </Card>
+      )}
+    </div>
+  );
+}
+
+function Figures({ incident }: { incident: IncidentReport }) {
+  const { onset, end, release, slos } = incident;
+  const sloLinks = slos.map(slo => {
+    const [, service, name = slo] = /^(.*)\/(.*)$/.exec(slo) ?? [];
+    return (
+      <a key={slo} href={href(`slos/${encodeURIComponent(name)}`, { service })}>
+        {service ? slo : name}
+      </a>
+    );
+  });
+  return (
+    <div class="stats">
+      <Stat label="Onset" value={<Since time={onset} />} />
+      {end && <Stat label="End" value={<Since time={end} />} />}
+      {end && <Stat label="Duration" value={formatLength(incident)} />}
+      <Stat label="Requests hit" value={`about ${short(incident.requests_hit)}`} />
+      {release && <Stat label="Release" value={`${release.service} ${release.version}`} />}
+      {slos.length > 0 && <Stat label="SLOs" value={<span class="toolbar">{sloLinks}</span>} />}
+    </div>
+  );
+}
+
+function Timeline({ incident }: { incident: IncidentReport }) {
+  return (
+    <Card title="Timeline">
+      <ol class="incident-timeline">
+        {incident.timeline.map(({ at, kind, text }) => (
+          <li key={`${at}/${text}`} data-kind={kind}>
+            <Since time={at} />
+            <span>{sentence(text)}</span>
+          </li>
+        ))}
+      </ol>
+    </Card>
+  );
+}
+
+function Endpoints({ incident: { endpoints, environment } }: { incident: IncidentReport }) {
+  return (
+    <Card title="Affected endpoints" flush>
+      <table class="incident-endpoints">
+        <thead>
+          <tr>
+            <th>Endpoint</th>
+            <th class="number">Change</th>
+            <th class="number wide">Measured on</th>
+          </tr>
+        </thead>
+        <tbody>
+          {endpoints.map(endpoint => (
+            <tr key={[endpoint.service, endpoint.operation, endpoint.figure].join('|')}>
+              <td>
+                <ServiceName name={endpoint.service} scope={{ environment }} /> {endpoint.operation}
+              </td>
+              <td class="number">
+                <small>{figureLabel(endpoint.figure)}</small> {formatChange(endpoint)}
+              </td>
+              <td class="number wide">{short(endpoint.requests)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </Card>
+  );
+}

@@ -1,0 +1,23 @@
+// What `/api/incidents` answers, and how it is worded.
+import { json, seconds } from '../api.ts';
+import type { IncidentReport, IncidentsQuery, IncidentsResponse } from '../generated/api.ts';
+import { scopeQuery } from '../scope.ts';
+import type { Tone } from '../shell/components.tsx';
+import type { Span } from '../time.ts';
+
+type Filter = { [Name in keyof IncidentsQuery]: IncidentsQuery[Name] | undefined };
+
+/** The incidents that overlap a range, within the chosen scope. */
+export function loadIncidents(filter: Filter, range: Span, signal: AbortSignal): Promise<IncidentsResponse> {
+  return json('api/incidents', { ...scopeQuery(), ...filter, ...seconds(range) }, { signal });
+}
+
+export const STATE_LABELS = { open: 'Open', ended: 'Ended', accepted: 'Accepted' };
+
+export const toneOfIncident = ({ state }: IncidentReport): Tone => (state === 'open' ? 'bad' : 'neutral');
+
+/** `2 h 5 min` */
+export function formatLength({ duration_seconds: length }: IncidentReport): string {
+  const [hours, minutes] = [Math.floor(length / 3600), Math.floor(length / 60) % 60];
+  return hours > 0 ? `${hours} h ${minutes} min` : `${minutes} min`;
+}

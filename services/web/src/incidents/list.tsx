@@ -1,0 +1,50 @@
+// Incidents as the rows of a card.
+import { Spark } from '../chart/spark.tsx';
+import { figureLabel, headline } from '../diagnose/diagnosis.ts';
+import type { IncidentReport } from '../generated/api.ts';
+import { href } from '../route.ts';
+import { Badge } from '../shell/components.tsx';
+import { Icon } from '../shell/icon.tsx';
+import { short } from '../time.ts';
+import { Since } from '../when.tsx';
+import { formatLength, STATE_LABELS, toneOfIncident } from './incident.ts';
+
+export function IncidentList({ incidents }: { incidents: IncidentReport[] }) {
+  return (
+    <ul class="item-list">
+      {incidents.map(incident => (
+        <IncidentItem key={`${incident.tenant}/${incident.id}`} incident={incident} />
+      ))}
+    </ul>
+  );
+}
+
+function IncidentItem({ incident }: { incident: IncidentReport }) {
+  const { id, tenant, state, onset, end, environment } = incident;
+  const [series, tone] = [incident.causes[0]?.series, toneOfIncident(incident)];
+  return (
+    <li>
+      <a class="item" href={href(`incidents/${id}`, { tenant })}>
+        <span class="item-text">
+          <b class="item-sentence">{headline(incident)}</b>
+          <small class="cut">
+            <Badge tone={tone}>{STATE_LABELS[state]}</Badge> {end ? 'at' : 'since'}{' '}
+            <Since time={end ?? onset} />
+            {end && `, after ${formatLength(incident)}`}
+            {environment && ` · ${environment}`}
+          </small>
+        </span>
+        {series && (
+          <span class={`item-spark wide ${tone}`}>
+            <Spark values={series.values.map(value => value ?? NaN)} title={figureLabel(series.figure)} />
+          </span>
+        )}
+        <span class="item-figure incident-hit wide">
+          <b>about {short(incident.requests_hit)}</b>
+          <small>requests hit</small>
+        </span>
+        <Icon name="right" />
+      </a>
+    </li>
+  );
+}

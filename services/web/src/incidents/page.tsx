@@ -1,0 +1,68 @@
+// All incidents that are kept, or the one that the address names.
+import { json } from '../api.ts';
+import type { IncidentsResponse } from '../generated/api.ts';
+import { useLoad, useRefresh } from '../load.ts';
+import { change, href, place } from '../route.ts';
+import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
+import { Empty, Failure } from '../shell/notices.tsx';
+import { IncidentDetails } from './details.tsx';
+import { STATE_LABELS } from './incident.ts';
+import { IncidentList } from './list.tsx';
+
+const REFRESH_EVERY = 60_000;
+const INCIDENTS_MAX = 1_000;
+
+export function IncidentsPage() {
+  const [id] = place.value.rest;
+  useRefresh(REFRESH_EVERY);
+  return id ? <IncidentDetails key={id} id={id} /> : <AllIncidents />;
+}
+
+function AllIncidents() {
+  const selected = place.value.query.get('state') ?? '';
+  const { value, error } = useLoad(selected, signal =>
+    json<IncidentsResponse>(
+      'api/incidents',
+      { state: selected || undefined, limit: INCIDENTS_MAX },
+      { signal },
+    ),
+  );
+  return (
+    <div class="page">
+      <PageHeader title="Incidents" subtitle="What Clew has noticed, in all environments.">
+        <div class="segmented">
+          {Object.entries({ '': 'All', ...STATE_LABELS }).map(([state, label]) => (
+            <button
+              type="button"
+              key={state}
+              aria-pressed={state === selected}
+              onClick={() => change({ state })}
+            >
+              {label}
+            </button>
+          ))}
+        </div>
+      </PageHeader>
+      {error && <Failure error={error} />}
+      {!error && !value && <Skeleton />}
+      {value?.warning && <p class="notice">{value.warning}</p>}
+      {value?.total === 0 && (
+        <Empty title={`No ${selected} incidents`}>
+          <p>
+            An incident opens when requests get slow, fail or go missing, or when a queue lags.{' '}
+            <a href={href('diagnose')}>Diagnose</a> also finds smaller changes.
+          </p>
+        </Empty>
+      )}
+      {value && value.total > 0 && (
+        <Card
+          title={value.total === 1 ? '1 incident' : `${value.total} incidents`}
+          hint={value.total > INCIDENTS_MAX && `the latest ${INCIDENTS_MAX}`}
+          flush
+        >
+          <IncidentList incidents={value.incidents} />
+        </Card>
+      )}
+    </div>
+  );
+}
