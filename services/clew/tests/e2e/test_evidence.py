@@ -181,15 +181,17 @@ class WatchedShop:
     def __init__(self, process: Clew) -> None:
         self.tenant = new_tenant(process)
         shop = Storefront(self.tenant)
-        shop.send(range(-35, 0), payments_fails=range(-14, -10))
+        shop.send(range(-14, 0), payments_fails=range(-14, -10))
         for trace in shop.failed["payments"]:
             log(self.tenant, int(trace, 16), "declined")
+        # Without a baseline, no incident opens before the records are there.
+        shop.send(range(-35, -14))
         self.id = ""
         self.examples: list[str] = []
 
     def wait_for_incident(self) -> None:
         [incident] = wait_until(lambda: self.tenant.get("/api/incidents", state="ended").json()["incidents"], "its end")
-        self.id, self.examples = incident["id"], incident["causes"][0]["slowTraces"]
+        self.id, self.examples = incident["id"], incident["causes"][0]["slow_traces"]
 
     def evidence(self) -> tuple[bool, list[str]]:
         """Whether the incident has its texts, and the examples that open whole. It always has its chart."""
@@ -198,7 +200,7 @@ class WatchedShop:
         assert cause["service"] == "payments" and cause["series"]
         whole = [trace for trace in self.examples if len(self.tenant.trace_spans(trace)) == 3
                  and self.tenant.get(f"/api/traces/{trace}").text.count("declined") == 1]
-        assert cause.get("slowTraces", []) == whole
+        assert cause["slow_traces"] == whole
         return "fix.example" in incident.text, whole
 
 
@@ -233,7 +235,7 @@ def test_an_incident_keeps_its_evidence_until_it_expires_or_is_deleted(process: 
     # Backups of the catalog have the names in incidents.
     assert is_in_bucket(process, CHECKOUT)
     for shop in shops:
-        delete(shop.tenant, series=CHECKOUT)
+        delete(shop.tenant, series=CHECKOUT, withTraces="true")
     for shop in shops:
         wait_for_deletions(shop.tenant)
     assert not is_in_bucket(process, CHECKOUT) and any((process.data / "bucket/catalog").iterdir())
@@ -266,7 +268,7 @@ def test_fsck_and_the_sweeper_know_evidence(process: Clew) -> None:
 
 def test_changes_need_a_permission_and_are_logged(clew: Start, tmp_path: Path) -> None:
     file = tmp_path / "access.yaml"
-    ann = bearer(new_token(file, "ann", "--rights", "read,write,delete", "--tenants", "*"))
+    ann = bearer(new_token(file, "ann", "--rights", "read,write,delete"))
     otto = bearer(new_token(file, "otto", "--rights", "operate"))
     server = clew(QUOTA, f"access.file={file}")
     server.headers = ann

@@ -26,7 +26,7 @@ export function PinButton({ kind, id }: { kind: PinKind; id: string }) {
   return (
     <>
       {failure.value && (
-        <span class="notice bad" role="alert">
+        <span class="notice bad narrow" role="alert">
           {failure.value}
         </span>
       )}

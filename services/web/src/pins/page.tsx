@@ -17,7 +17,7 @@ export function PinsPage() {
   const { pins, usedBytes, quotaBytes } = list;
   const usage = `Kept beyond retention: ${bytes(usedBytes)} of ${bytes(quotaBytes)}`;
   return (
-    <>
+    <div class="page">
       <PageHeader title="Pins" subtitle={quotaBytes > 0 ? usage : NO_QUOTA} />
       <Card flush>
         {pins.length === 0 ? (
@@ -30,7 +30,6 @@ export function PinsPage() {
               <tr>
                 <th>Trace or incident</th>
                 <th>Pinned</th>
-                <th>Traces</th>
                 <th>Size</th>
                 <th>Action</th>
               </tr>
@@ -43,7 +42,7 @@ export function PinsPage() {
           </table>
         )}
       </Card>
-    </>
+    </div>
   );
 }
 
@@ -71,7 +70,6 @@ function PinRow({ pin }: { pin: PinSummary }) {
       <td>
         <When at={Number(pin.pinnedUnixNano) / 1e6} />
       </td>
-      <td>{pin.traces}</td>
       <td class="nowrap">{bytes(pin.bytes)}</td>
       <td>
         <button type="button" onClick={remove}>

@@ -47,6 +47,9 @@ export function Settings() {
               }}
             />
           </Field>
+          <a href={href('pins')} onClick={close}>
+            Pinned traces and incidents
+          </a>
           <a href={href('import')} onClick={close}>
             Import files of traces
           </a>

@@ -3,6 +3,7 @@ import { useMemo } from 'preact/hooks';
 import { Refusal } from '../api.ts';
 import { CompareWith } from '../compare/choose.tsx';
 import { useLoad } from '../load.ts';
+import { PinButton } from '../pins/button.tsx';
 import { change, href, place, refreshed, tenant } from '../route.ts';
 import { Badge, Card, PageHeader, ServiceName, Skeleton, Tabs } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
@@ -94,6 +95,7 @@ function LoadedTrace({ loaded, isPart }: { loaded: Trace; isPart: boolean }) {
           </span>
         }
       >
+        <PinButton kind="trace" id={trace.id} />
         <LogsButton
           label="External logs"
           traceId={trace.id}
