@@ -60,6 +60,11 @@ impl Incident {
             causes[..=lead].rotate_right(1);
         }
         causes.truncate(CAUSES_MAX);
+        // A fault begins within a minute, which one diagnosis includes and the next does not.
+        for cause in causes.iter_mut().filter(|of| of.minutes.start.abs_diff(self.onset) == 1) {
+            cause.minutes.start = self.onset;
+            cause.series.iter_mut().for_each(|series| series.onset = Some(self.onset));
+        }
         if let Some(end) = self.end {
             for cause in &mut causes {
                 (cause.is_over, cause.minutes.end) = (true, cause.minutes.end.min(end));

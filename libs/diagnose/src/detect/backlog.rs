@@ -224,8 +224,10 @@ impl LagHistory {
     pub fn suspicion(&self, query: &DiagnosisQuery) -> f64 {
         let highest = self.by_minute(1.0);
         let in_window = highest.iter().filter(|(minute, _)| query.window.contains(minute));
+        // If the whole window lags, only the first of these minutes is normal.
+        let first = highest.first().map_or(0.0, |(_, ms)| *ms);
         in_window.map(|(_, ms)| *ms).fold(0.0, f64::max)
-            / late_threshold(usual_value(&highest, query))
+            / late_threshold(usual_value(&highest, query).min(first))
     }
 
     fn by_minute(&self, quantile: f64) -> Vec<(Minute, f64)> {
@@ -290,7 +292,11 @@ impl LagHistory {
             // With Jeffreys' prior, because a sample has few messages.
             let usual_share =
                 (count_late(&before, threshold_ms) + 0.5) / (to_f64(before.total()) + 1.0);
-            let expected = usual_share * backlog.messages;
+            // Their share also grows if the punctual ones stay away.
+            let [steps_before, steps] = [&baseline, &backlog.minutes]
+                .map(|of| self.lags.keys().filter(|at| of.contains(at)).count() as f64);
+            let usual_count = count_late(&before, threshold_ms) * ratio(steps, steps_before);
+            let expected = usual_count.max(usual_share * backlog.messages);
             if backlog.late < TRACES_MIN.max(2.0 * expected)
                 || poisson_deviance(backlog.late, expected) / 2.0
                     < score_needed(self.lags.len(), SIGNIFICANCE)

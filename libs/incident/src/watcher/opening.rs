@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_diagnose::{Cause, CauseKind, Diagnosis, DiagnosisQuery, Symptom};
+use clew_diagnose::{Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisQuery, Symptom};
 use clew_rollup::{Minute, ServiceSet};
 
 use super::screening::{ServiceFocus, by_minute};
@@ -27,6 +27,9 @@ const BASELINE_MINUTES: u32 = 20;
 
 /// The window of the diagnosis that confirms a cause. Its baseline is the hour before.
 const DIAGNOSIS_MINUTES: u32 = 15;
+
+/// A baseline of twice this length is enough to judge any lag.
+const USUAL_LAG_MINUTES_MAX: f64 = 7.0;
 
 const HOUR: u32 = 60;
 
@@ -64,6 +67,13 @@ impl DismissedFault {
             && self.fault.is_same(cause)
             && count_bad_minutes(cause, self.until) == 0
     }
+}
+
+/// If messages have always waited for minutes, the first minutes of a tenant do not show it yet.
+fn is_baseline_too_short(cause: &Cause) -> bool {
+    let is_lag = (cause.kind, cause.unit) == (CauseKind::Queue, CauseUnit::Ms);
+    let lag_minutes = (cause.each.1 / 60_000.0).min(USUAL_LAG_MINUTES_MAX);
+    is_lag && (cause.normal_minutes.len() as f64) < 2.0 * lag_minutes
 }
 
 impl<S: WatchSource> WatchStep<'_, S> {
@@ -183,11 +193,21 @@ impl<S: WatchSource> WatchStep<'_, S> {
             .filter(|end| fault.minutes.end <= *end))
     }
 
+    /// The position of an incident whose recovery coincides with the onset of a cause.
+    fn incident_before(&self, cause: &Cause) -> Option<usize> {
+        self.incidents.iter().position(|IncidentUpdate { incident, .. }| {
+            *incident.environment == *cause.environment
+                && !incident.is_accepted()
+                && incident.bad_until() < self.minutes.end
+                && incident.bad_until().abs_diff(cause.minutes.start) <= 1
+        })
+    }
+
     fn confirming_query(&self, cause: &Cause) -> DiagnosisQuery {
         let (onset, end) = (cause.minutes.start, self.minutes.end + u32::from(self.is_live));
         let start = end.saturating_sub(DIAGNOSIS_MINUTES);
         // Compared with an outage, its end would look like a fault.
-        if let Some(at) = self.incident_of(cause) {
+        if let Some(at) = self.incident_of(cause).or_else(|| self.incident_before(cause)) {
             let baseline = self.incidents[at].incident.baseline.clone();
             return environment_query(
                 &cause.environment,
@@ -226,7 +246,9 @@ impl<S: WatchSource> WatchStep<'_, S> {
             .filter(|of| of.kind != CauseKind::Mix && fault.is_explained_by(of));
         let confirmed = explaining.min_by_key(|of| !fault.is_same(of))?;
         let at = self.incident_of(cause).or_else(|| self.incident_of(confirmed));
-        if self.count_new_minutes(confirmed, at) < BAD_MINUTES_MIN {
+        if self.count_new_minutes(confirmed, at) < BAD_MINUTES_MIN
+            || is_baseline_too_short(confirmed)
+        {
             return None;
         }
         let has_room =
