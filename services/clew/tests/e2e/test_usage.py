@@ -107,7 +107,7 @@ def test_rules_work_when_they_are_pasted(clew: Starter, tmp_path: Path) -> None:
         add_faults(ledger)
         return ledger
 
-    settings = [*FAST, "multitenancy_enabled=true", "ingester.trace_horizon=1s"]
+    settings = [*FAST, "multitenancy_enabled=true", "ingester.trace_horizon=1s", "compactor.window=1s"]
     usage = send(clew(*settings)).usage()
     thinning = [usage["operations"][0], usage["services"][1]]
     redacting = [usage["attributes"][0], *(finding for finding in usage["findings"] if "rule" in finding)]
@@ -152,9 +152,9 @@ def test_data_of_an_earlier_release_gets_marked_estimates(clew: Starter) -> None
     server = clew("multitenancy_enabled=true", "compactor.retention.rollups=36500d", run=False)
     unpack("d964a46", "one", server.dir)
     server.start()
-    released = json.loads((RELEASES / "d964a46" / "one" / "answers.json").read_text())
-    for tenant, answers in released["tenants"].items():
+    released = json.loads((RELEASES / "d964a46" / "one" / "counts.json").read_text())
+    for tenant, counts in released["tenants"].items():
         usage = server.as_tenant(tenant).get("/api/usage", start=released["start"], end=released["end"]).json()
-        assert usage["spans"] == sum(spans for spans, *_ in answers["traces"].values())
+        assert usage["spans"] == sum(counts["spans"].values())
         for rows in (usage["services"], usage["operations"], usage["attributes"]):
             assert rows and all(row["estimated"] and row["bytes"] > 0 for row in rows)

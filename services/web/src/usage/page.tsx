@@ -90,7 +90,7 @@ function Overview({ found }: { found: UsageResponse }) {
       colour: colours[at] ?? '',
       values: ratesOf(each, borders),
     }));
-    const all = { name: 'All', colour: 'var(--faint)', values: ratesOf(found, borders), filled: true };
+    const all = { name: 'All', colour: 'var(--text)', values: ratesOf(found, borders), filled: true };
     return {
       times: borders.slice(0, -1),
       lines: lines.length > 1 ? [all, ...lines] : lines,
@@ -124,7 +124,7 @@ function Overview({ found }: { found: UsageResponse }) {
           tone={faults ? 'warn' : 'neutral'}
         />
       </div>
-      <Chart title="Bytes per second" {...chart} show={value => bytes(Math.round(value))} least={10} />
+      <Chart title="Bytes per second" {...chart} show={short} least={10} />
     </Card>
   );
 }
