@@ -1,3 +1,5 @@
+//! The plan of samples, and the choice of rules. End-to-end tests plant the faults.
+
 use clew_model::UnixNanos;
 use clew_rollup::{
     AttributeOwner, MINUTE_NANOS, Rollup, RollupOptions, RollupSeries, ServiceIdentity,

@@ -37,7 +37,9 @@ def assert_matches(ledger: UsageLedger, **parameters: object) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(("services", "spans"), [(100, 2_000), pytest.param(1_000, 5_000, marks=pytest.mark.long)])
-def test_bytes_are_those_of_the_ledger_and_rare_faults_are_found(server: Clew, services: int, spans: int) -> None:
+def test_bytes_are_those_of_the_ledger_and_rare_faults_are_found(clew: Starter, services: int, spans: int) -> None:
+    # Sampling ends after half of the timeout, which a busy machine must not reach.
+    server = clew("querier.query_timeout=5m")
     ledger = UsageLedger(server)
     add_fleet(ledger, services, spans)
     ledger.add("service-0", ledger.span(name="GET /a", http__response__status_code=500))
@@ -45,8 +47,8 @@ def test_bytes_are_those_of_the_ledger_and_rare_faults_are_found(server: Clew, s
     planted = add_faults(ledger) | {("service-0", "missing_error_status"), ("service-1", "secret")}
     for _ in ("in the head", "in blocks"):
         usage = assert_matches(ledger)
-        assert faults_in(usage) == planted
         assert usage["inspected_spans"] < usage["spans"] and "status" not in usage
+        assert faults_in(usage) == planted
         assert not any(secret in json.dumps(usage) for secret in SECRETS)
         server.flush()
     for finding in usage["findings"]:

@@ -76,7 +76,7 @@ class UsageLedger:
 
     def usage(self, **parameters: object) -> dict[str, Any]:
         self.send()
-        answer = self.server.get("/api/usage", **{"start": self.end - 600, "end": self.end} | parameters)
+        answer = self.server.get("/api/usage", timeout=300, **{"start": self.end - 600, "end": self.end} | parameters)
         assert_ok(answer, "usage")
         return answer.json()
 

@@ -1,3 +1,5 @@
+//! The usage of a table, compared with the bytes that went into it.
+
 use std::collections::BTreeMap;
 
 use clew_model::otlp::AnyValueView;
