@@ -205,13 +205,22 @@ impl SpanEnvelope<'_> {
 
 /// Numbers distinct envelopes in the order of their first use. A scope is distinct for each
 /// resource, its parent.
-#[derive(Default)]
 struct EnvelopeTable<'a> {
     numbers: HashMap<(usize, SpanEnvelope<'a>), usize>,
     envelopes: Vec<SpanEnvelope<'a>>,
 }
 
 impl<'a> EnvelopeTable<'a> {
+    /// Has room for the largest of these counts, because growing hashes every envelope again.
+    fn for_counts(counts: impl Iterator<Item = usize>) -> EnvelopeTable<'a> {
+        const RESERVED_MAX: usize = 1_024;
+        let count = counts.max().unwrap_or(0).min(RESERVED_MAX);
+        EnvelopeTable {
+            numbers: HashMap::with_capacity(count),
+            envelopes: Vec::with_capacity(count),
+        }
+    }
+
     fn intern(&mut self, parent: usize, message: &'a [u8], schema_url: &'a [u8]) -> usize {
         let envelope = SpanEnvelope { message, schema_url };
         *self.numbers.entry((parent, envelope)).or_insert_with(|| {
@@ -256,13 +265,15 @@ struct BatchEncoder<'a> {
 
 impl<'a> BatchEncoder<'a> {
     fn new(requests: &'a [Arc<AcceptedRequest>]) -> BatchEncoder<'a> {
+        let scans = || requests.iter().map(|request| &request.scan);
+        let resources = EnvelopeTable::for_counts(scans().map(|scan| scan.resources.len()));
+        let scopes = EnvelopeTable::for_counts(scans().map(|scan| scan.scopes.len()));
         let requests = requests.iter().map(|request| NumberedRequest {
             scan: &request.scan,
             sizes: &request.sizes,
             resources: vec![None; request.scan.resources.len()],
             scopes: vec![None; request.scan.scopes.len()],
         });
-        let (resources, scopes) = Default::default();
         BatchEncoder { requests: requests.collect(), resources, scopes }
     }
 

@@ -48,6 +48,8 @@ pub(crate) fn partition_by_shard(
     let mut leaders = LeaderCache { find_leader: leader, leaders: HashMap::new(), avoid };
     let mut open: Vec<OpenPart> = Vec::new();
     let mut open_at: HashMap<(ShardId, bool), usize> = HashMap::new();
+    // By the number of a shard, the part of the traces that are at home there. Nearly all are.
+    let mut home_parts: Vec<Option<usize>> = Vec::new();
     let mut parts = Vec::new();
     let mut last: Option<(TraceId, usize)> = None;
     for span in spans {
@@ -55,11 +57,26 @@ pub(crate) fn partition_by_shard(
             // The spans of a trace are usually adjacent.
             Some((trace_id, at)) if trace_id == span.trace_id => at,
             _ => {
-                let (shard, fallback, leader) = leaders.choose(&candidates(span.trace_id))?;
-                *open_at.entry((shard, fallback)).or_insert_with(|| {
-                    open.push(OpenPart { part: empty_part(shard, leader, fallback), last: None });
-                    open.len() - 1
-                })
+                let candidates = candidates(span.trace_id);
+                let home = candidates.home.0 as usize;
+                if home_parts.len() <= home {
+                    home_parts.resize(home + 1, None);
+                }
+                match home_parts[home] {
+                    Some(at) => at,
+                    None => {
+                        let (shard, fallback, leader) = leaders.choose(&candidates)?;
+                        let at = *open_at.entry((shard, fallback)).or_insert_with(|| {
+                            open.push(OpenPart {
+                                part: empty_part(shard, leader, fallback),
+                                last: None,
+                            });
+                            open.len() - 1
+                        });
+                        home_parts[home] = (!fallback).then_some(at);
+                        at
+                    }
+                }
             }
         };
         last = Some((span.trace_id, at));
