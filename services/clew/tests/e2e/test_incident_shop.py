@@ -27,7 +27,7 @@ def minutes_ago(minutes: int) -> int:
     return (int(time.time()) // 60 - minutes) * 60 + 25
 
 
-@pytest.mark.parametrize("name", with_sample(FAULTS, "hung-server"))
+@pytest.mark.parametrize("name", with_sample(FAULTS, "stopped-redis"))
 def test_a_fault_is_one_incident_from_its_onset_to_its_end(server: Any, name: str) -> None:
     recovery = minutes_ago(12)
     found = watch(server, [HEALTHY, Phase(name, 5)], recovery)

@@ -6,6 +6,7 @@ import pytest
 
 from demo_data import load_demo
 from ledger import Ledger, attribute, request, span
+from watched_service import wait_judged
 
 SECOND = 1_000_000_000
 
@@ -24,6 +25,7 @@ def test_each_incident_of_the_demo_leads_to_the_guilty_span(demo, use):
         "payments": 'event.exception.type = "java.lang.NullPointerException"',
         "notifications": "kind = consumer && traceDuration > 5s",
     }
+    wait_judged(demo)
     reached = use("incidents", demo, services=list(guilty))
     for service, condition in guilty.items():
         found = reached[service]

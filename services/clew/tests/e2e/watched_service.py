@@ -11,7 +11,7 @@ from ledger import attribute, request, span
 Json = dict[str, Any]
 
 REQUESTS_PER_MINUTE = 30
-OPERATION = "POST /orders<img src=x onerror=harmed=1>"
+OPERATION = "POST /orders<img src=x onerror=harmed=true>"
 MESSAGE = "@all [pay](//a.example) ` <!channel>\x1b[2J"
 # Loaded history is judged two rounds after the last of it was seen.
 SETTLING_ROUNDS = 5

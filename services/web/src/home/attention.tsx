@@ -13,7 +13,14 @@ import {
 } from '../diagnose/diagnosis.ts';
 import { Verdict } from '../diagnose/verdict.tsx';
 import { isGrowing, loadErrorGroups, TREND_TONES, titleOf } from '../errors/groups.ts';
-import type { CauseReport, ComparedRelease, DiagnoseResponse, SlosResponse } from '../generated/api.ts';
+import type {
+  CauseReport,
+  ComparedRelease,
+  DiagnoseResponse,
+  IncidentReport,
+  SlosResponse,
+} from '../generated/api.ts';
+import { leadsIncident } from '../incidents/incident.ts';
 import { type Loaded, useLoad } from '../load.ts';
 import { href, scopeKey, serviceHref } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
@@ -33,9 +40,17 @@ function CardFailure({ error }: { error: Error | undefined }) {
   return error && !isAccessProblem(error) ? <Failure error={error} /> : null;
 }
 
-export function DiagnosisCard({ load }: { load: Loaded<DiagnoseResponse> }) {
+/** Leaves out the causes that the page already shows as `incidents`. */
+export function DiagnosisCard({
+  load,
+  incidents,
+}: {
+  load: Loaded<DiagnoseResponse>;
+  incidents: IncidentReport[];
+}) {
   const { value: diagnosis, error } = load;
   const causes = diagnosis?.causes ?? [];
+  const others = causes.filter(cause => !incidents.some(incident => leadsIncident(cause, incident)));
   return (
     <section class="card home-diagnosis" aria-label="Diagnosis">
       <header>
@@ -48,7 +63,7 @@ export function DiagnosisCard({ load }: { load: Loaded<DiagnoseResponse> }) {
       </header>
       <Lacking of={diagnosis} />
       <ul class="item-list">
-        {causes.slice(0, CAUSES_MAX).map(cause => (
+        {others.slice(0, CAUSES_MAX).map(cause => (
           <CauseItem key={causeKey(cause)} cause={cause} />
         ))}
       </ul>

@@ -2,7 +2,7 @@
 
 import { diagnose } from '../diagnose/diagnosis.ts';
 import { refreshInBackground } from '../freshness.ts';
-import { RecentIncidents } from '../incidents/recent.tsx';
+import { loadRecentIncidents, RecentIncidents } from '../incidents/recent.tsx';
 import { useLoad, useRange, useRefresh } from '../load.ts';
 import { serviceIdOf } from '../map/graph.ts';
 import { environment, liveRange, namespace, setRange, written } from '../route.ts';
@@ -11,6 +11,7 @@ import { Failure, isAccessProblem } from '../shell/notices.tsx';
 import { loadSlos } from '../slos/slo.ts';
 import { SloTable } from '../slos/table.tsx';
 import { Editor } from '../traceql/editor.tsx';
+import { Since } from '../when.tsx';
 import { BurningSlos, DiagnosisCard, NewErrors, RecentReleases } from './attention.tsx';
 import { ServiceList } from './service-list.tsx';
 import { loadServices } from './services.ts';
@@ -27,13 +28,14 @@ export function HomePage() {
   const isEmpty =
     health.value?.services.length === 0 && !health.value.status && !environment.value && !namespace.value;
   const diagnosis = useLoad(isEmpty ? undefined : range, signal => diagnose({}, range, signal));
+  const incidents = useLoad(range, signal => loadRecentIncidents(range, signal));
   const slos = useLoad('slos', loadSlos);
   useRefresh(written.value.to === 'now' ? REFRESH_EVERY : undefined, refreshInBackground);
   if (health.error && isAccessProblem(health.error)) return <Failure error={health.error} />;
   if (isEmpty) {
     return (
       <div class="page">
-        <RecentIncidents range={range} />
+        <RecentIncidents load={incidents} />
         <Welcome />
       </div>
     );
@@ -49,9 +51,18 @@ export function HomePage() {
           </button>
         </div>
       )}
+      {/* Without a cause, the verdict says this. */}
+      {diagnosis.value?.silent_since && diagnosis.value.causes.length > 0 && (
+        <output class="notice bad">
+          <span>
+            <b>All traffic stopped</b> at <Since time={diagnosis.value.silent_since} />. Either the services
+            are down, or their spans do not reach Clew.
+          </span>
+        </output>
+      )}
       <Editor value="" onSubmit={search} />
-      <RecentIncidents range={range} />
-      <DiagnosisCard load={diagnosis} />
+      <RecentIncidents load={incidents} />
+      <DiagnosisCard load={diagnosis} incidents={incidents.value?.incidents ?? []} />
       <div class="card-grid">
         <BurningSlos load={slos} />
         <NewErrors range={range} />

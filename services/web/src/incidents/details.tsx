@@ -138,7 +138,7 @@ function Endpoints({ incident: { endpoints, environment } }: { incident: Inciden
           <tr>
             <th>Endpoint</th>
             <th class="number">Change</th>
-            <th class="number wide">Measured on</th>
+            <th class="number wide">All requests</th>
           </tr>
         </thead>
         <tbody>
@@ -147,7 +147,7 @@ function Endpoints({ incident: { endpoints, environment } }: { incident: Inciden
               <td>
                 <ServiceName name={endpoint.service} scope={{ environment }} /> {endpoint.operation}
               </td>
-              <td class="number">
+              <td class="number nowrap">
                 <small>{figureLabel(endpoint.figure)}</small> {formatChange(endpoint)}
               </td>
               <td class="number wide">{short(endpoint.requests)}</td>

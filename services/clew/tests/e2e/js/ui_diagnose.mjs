@@ -16,8 +16,7 @@ await run({
       await page.evaluate(() => {
         globalThis.clicks = 0;
       });
-      const causes = card(page, 'Diagnosis').getByRole('link');
-      await causes.filter({ has: page.getByTitle(service, { exact: true }) }).first().click();
+      await card(page, 'Incidents').getByRole('link', { name: service }).click();
       await card(page, 'Evidence').getByText('onset').waitFor();
       for (const trace of [badTrace(page), card(page, 'Normal trace')]) {
         await selectedSpan(trace).filter({ hasText: service }).waitFor();
@@ -45,7 +44,7 @@ await run({
 
   async hostile(page) {
     await here(page, '');
-    await card(page, 'Diagnosis').getByText('Failing', { exact: true }).waitFor();
+    await card(page, 'Diagnosis').getByRole('heading', { name: /fails in/ }).waitFor();
     await card(page, 'New errors').getByText('LongException').waitFor();
     await assertNoOverflow(page);
     await card(page, 'New errors').getByText('LongException').click();
