@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Loads an hour of traces of a web shop into Clew, with a release and three incidents."""
+"""Loads an hour of traces of a web shop into Clew, with a release, a past incident and three open ones."""
 
 from __future__ import annotations
 
@@ -11,11 +11,17 @@ import sys
 import time
 import urllib.error
 import urllib.parse
+import urllib.request
+from typing import Any
 
 import otlp
 from faults import NEW_VERSION, NULL_POINTER, Effect, Fault
 from simulation import MINUTE, Simulation
 from topology import AUTH, LIST_ORDERS, Call, Endpoint, ExternalCall, Operation, Work, build_shop
+
+DEFAULT_URL = "http://localhost:3200"
+INCIDENTS = 4
+WAIT_SECONDS = 90
 
 MODEL = "chat-large-2"
 INSTRUCTIONS = "You are the assistant of a web shop. Answer briefly, and only from the orders that you look up."
@@ -68,6 +74,7 @@ def load(otlp_url: str, tenant: str | None, seed: int, end: float) -> int:
     """Returns the number of spans. `end` is in Unix milliseconds."""
     release = end - 18 * MINUTE
     faults = [
+        Fault(Effect.SLOW_CALL, "cart", "cartstore", amount=400, onset=end - 40 * MINUTE, until=end - 33 * MINUTE),
         Fault(Effect.RELEASE, "catalog", amount=1, onset=release),
         Fault(Effect.SLOW, "catalog", amount=140, where={"service.version": NEW_VERSION}, onset=release),
         Fault(Effect.FAIL, "payments", probability=0.2, exception=NULL_POINTER, onset=end - 12 * MINUTE),
@@ -79,10 +86,33 @@ def load(otlp_url: str, tenant: str | None, seed: int, end: float) -> int:
     return otlp.send(otlp_url, tenant, itertools.chain(production.generate(), staging.generate()))
 
 
+def wait_for_incidents(url: str, tenant: str | None) -> list[dict[str, Any]]:
+    """Clew goes through loaded history once no more of it arrives. Returns what it has found in time."""
+    request = urllib.request.Request(f"{url}/api/incidents?since=1h", headers=otlp.tenant_header(tenant))
+    deadline = time.monotonic() + WAIT_SECONDS
+    while True:
+        with urllib.request.urlopen(request, timeout=WAIT_SECONDS) as response:
+            found = json.load(response)
+        if "warning" in found:
+            raise OSError(found["warning"])
+        if found["total"] >= INCIDENTS or time.monotonic() > deadline:
+            return list(found["incidents"])
+        time.sleep(1)
+
+
+def print_incidents(url: str, tenant: str | None) -> None:
+    print("Waiting for Clew to notice:\n", flush=True)
+    try:
+        lines = [f"{each['state']:6} {each['verdict']}" for each in wait_for_incidents(url, tenant)]
+    except (OSError, ValueError) as error:
+        lines = [f"cannot list the incidents of {url}: {error}"]
+    print(*(f"  {line}\n" for line in lines or ["nothing yet"]), sep="")
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--http", default="http://localhost:4318", help="where Clew accepts OTLP over HTTP")
-    parser.add_argument("--url", default="http://localhost:3200", help="the web UI, for the links that are printed")
+    parser.add_argument("--url", help=f"the API and the web UI; default: {DEFAULT_URL}")
     parser.add_argument("--tenant", help="for a server with `multitenancy_enabled`")
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
@@ -95,16 +125,22 @@ def main() -> int:
     except OSError as error:
         sys.exit(f"cannot send to {options.http}: {error}\nStart Clew with `make run` in another terminal.")
     query = f"?{urllib.parse.urlencode({'tenant': options.tenant})}" if options.tenant else ""
-    flags = f" --url {options.url}" if options.url != parser.get_default("url") else ""
+    url = (options.url or DEFAULT_URL).rstrip("/")
+    flags = f" --url {url}" if options.url else ""
     flags += f" --tenant {options.tenant}" if options.tenant else ""
     print(f"""Loaded {spans:,} spans: the last hour of a web shop.
 
+  40 minutes ago  the Redis of cart was slow for seven minutes
   18 minutes ago  catalog {NEW_VERSION} was released, and is slow
   12 minutes ago  payments began to throw a new exception
    9 minutes ago  notifications fell behind its queue
+""")
+    # With only --http, the default URL may be that of another server.
+    if options.url or options.http == parser.get_default("http"):
+        print_incidents(url, options.tenant)
+    print(f"""Open {url}/#/{query}, or run (`make install` provides the command):
 
-Open {options.url}/#/diagnose{query}, or run (`make install` provides the command):
-
+  clew incidents{flags}
   clew diagnose{flags}
   clew errors{flags}
   clew changes{flags}""")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import math
 import random
 
 from otlp import Attributes
@@ -65,6 +66,8 @@ class Fault:
     where: Attributes = dataclasses.field(default_factory=dict)
     exception: ExceptionTemplate | None = None
     onset: float = 0.0
+    # Ends a fault of single requests. Releases and changes of traffic last.
+    until: float = math.inf
 
 
 FRAMEWORK_FRAMES = (

@@ -147,7 +147,7 @@ class Simulation:
         """The fault that strikes here, if any."""
         for fault in self.faults[pod.service]:
             if (
-                fault.effect is effect and fault.peer == peer and request.start >= fault.onset
+                fault.effect is effect and fault.peer == peer and fault.onset <= request.start < fault.until
                 and fault.where.items() <= {**pod.attributes, **request.attributes}.items()
                 and self.rng.random() < fault.probability
             ):

@@ -11,6 +11,7 @@ import yaml
 from jsonschema import Draft202012Validator
 
 from chart import ROOT
+from cluster import wait_until
 from harness import http, run_clew
 
 TEXT = (ROOT / "docs" / "reference" / "openapi.yaml").read_text()
@@ -196,6 +197,13 @@ def test_differences_of_traces_match_their_schema(server):
     for base, compare, field in [(FAST, SLOW, "added"), (SLOW, FAST, "removed")]:
         patch = check(server, "diffTraces", body={"base": {"traceId": base}, "compare": {"traceId": compare}})
         assert patch[field] and patch["modified"]
+
+
+def test_incidents_match_their_schemas(server):
+    values = {"id": wait_until(lambda: check(server, "listIncidents")["incidents"], "an incident")[0]["id"]}
+    check(server, "acceptIncident", values, status=204)
+    assert check(server, "getIncident", values)["end"]
+    check(server, "getIncident", {**values, "format": "markdown"})
 
 
 def test_errors_are_described(server):

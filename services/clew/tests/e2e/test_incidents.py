@@ -12,6 +12,7 @@ import pytest
 from cluster import wait_until
 from harness import clean_env, http, run_clew
 from matrix import with_sample
+from watched_service import list_incidents, wait_judged
 
 SIMULATOR = pathlib.Path(__file__).parents[4] / "loadtest/diagnose"
 sys.path.append(str(SIMULATOR))
@@ -25,7 +26,7 @@ README = (SIMULATOR.parents[1] / "README.md").read_text()
 SECOND_OF_MINUTE = 25
 # These need more traffic: one for ten failures, the other to tell its version from chance.
 FEW_FAILURES = {"rare-exception", "failing-rollout"}
-DEMO_CAUSES = {("own_time", "catalog"), ("error", "payments"), ("queue", "notifications")}
+DEMO_CAUSES = {("own_time", "catalog"), ("error", "payments"), ("queue", "notifications"), ("call", "cartstore")}
 
 
 @pytest.fixture(scope="module")
@@ -116,15 +117,25 @@ def test_the_demo_shows_its_incidents_errors_and_release(tenants, end):
     assert (release["service"], release["version"], release["verdict"]) == ("catalog", "2.3.0", "slower")
 
 
-def run_demo(url):
-    return subprocess.run([sys.executable, str(SIMULATOR / "demo.py"), "--http", url], env=clean_env(),
+def test_the_demo_has_open_and_past_incidents(tenants, end):
+    wait_judged(tenants)
+    found = list_incidents(tenants.as_tenant("demo"))
+    assert [(each["state"], each["causes"][0]["service"]) for each in found] == [
+        ("open", "notifications"), ("open", "payments"), ("open", "catalog"), ("ended", "cartstore")]
+    assert found[2]["release"]["version"] == "2.3.0"
+    assert f"*{found[2]['verdict']}*" in README
+
+
+def run_demo(url, *options):
+    return subprocess.run([sys.executable, str(SIMULATOR / "demo.py"), "--http", url, *options], env=clean_env(),
                           capture_output=True, text=True, timeout=300, check=False)
 
 
 @pytest.mark.own_server
 @pytest.mark.long
 def test_the_demo_loads_into_a_server_with_default_settings(server):
-    done = run_demo(otlp_url(server))
+    done = run_demo(otlp_url(server), "--url", server.url)
+    assert re.findall(r"(?m)^  (open|ended) ", done.stdout) == ["open", "open", "open", "ended"], done
     assert done.returncode == 0 and "clew diagnose" in done.stdout, done.stderr
     assert server.found_ids("{ span.gen_ai.usage.input_tokens > 0 }")
 

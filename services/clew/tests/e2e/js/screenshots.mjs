@@ -1,23 +1,29 @@
 // The scenario of screenshots.py.
-import { data, here, run } from './browser.mjs';
+import { data, here, run, settle } from './browser.mjs';
 
 await run({
   async readme(page) {
     const save = async name => {
-      await page.locator('.skeleton, .progress.on').first().waitFor({ state: 'detached' });
+      await settle(page);
       await page.mouse.move(0, 0);
       await page.screenshot({ path: `${data.directory}/${name}.png`, animations: 'disabled' });
     };
-    const openCause = async service => {
-      await page.getByRole('navigation', { name: 'Causes' }).getByTitle(service, { exact: true }).first().click();
+    const openIncident = async verdict => {
+      await here(page, '#/incidents');
+      await page.getByRole('link', { name: verdict }).click();
       await page.getByRole('region', { name: 'Evidence' }).getByText('onset').waitFor();
     };
-    await page.setViewportSize({ width: 1280, height: 1000 });
-    await here(page, '#/diagnose');
-    await openCause('catalog');
+    await page.setViewportSize({ width: 1280, height: 732 });
+    await openIncident(/^catalog/);
+    await save('incident');
+
+    await page.setViewportSize({ width: 1280, height: 912 });
+    await here(page, '#/diagnose?service=catalog');
+    await page.getByRole('heading', { name: 'Diagnose' }).waitFor();
+    await page.getByRole('region', { name: 'Evidence' }).getByText('onset').waitFor();
     await save('diagnosis');
 
-    await openCause('payments');
+    await openIncident(/^payments/);
     await page.setViewportSize({ width: 1280, height: 760 });
     await page.getByRole('region', { name: 'Failed trace' }).getByRole('link', { name: 'Open trace' }).click();
     await page.getByRole('region', { name: 'Evidence' }).waitFor({ state: 'detached' });
