@@ -17,7 +17,7 @@ use clew_rollup::{MINUTE_NANOS, Minute, ServiceSet, to_minute};
 use clew_runtime::ServiceError;
 use futures::FutureExt;
 
-pub use self::bad_requests::BadRequestSample;
+pub use self::bad_requests::{BadRequestSample, are_unrelated};
 use self::queues::QueueSample;
 use self::rollups::{RollupParts, RollupReader};
 pub use self::watch::{add_lags, read_sums};

@@ -4,9 +4,10 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
+use clew_api::diagnose::CauseReport;
 use clew_coordinator::request::{RequestRange, SearchRequest};
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_diagnose::{Cause, Diagnosis, DiagnosisQuery, Symptom, candidate_query};
+use clew_diagnose::{Diagnosis, DiagnosisQuery, Symptom, candidate_query};
 use clew_model::UnixNanos;
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_rollup::{Minute, ServiceScope, ServiceSet};
@@ -96,7 +97,12 @@ impl BadRequestSample {
         missing.merge(self.missing.clone());
         let mut own = Vec::new();
         for cause in std::mem::take(&mut value.causes) {
-            let traces = traces_with_cause(reader, slo, &cause, &mut missing).await?;
+            let affected = match cause.found.query.as_str() {
+                "" => candidate_query(&cause),
+                query => query.to_owned(),
+            };
+            let traces = traces_with_cause(reader, slo, &affected, &cause.minutes, &mut missing);
+            let traces = traces.await?.unwrap_or_default();
             own.extend((!traces.is_empty()).then_some((cause, traces)));
         }
         own.sort_by_key(|(_, traces)| Reverse(traces.len()));
@@ -110,21 +116,38 @@ impl BadRequestSample {
     }
 }
 
-/// Those of the newest traces of bad requests that have a cause. Empty if they are too few.
+/// Whether traces show that the bad requests of an SLO have nothing to do with these causes.
+pub async fn are_unrelated(
+    reader: TenantReader<'_>,
+    slo: &Slo,
+    causes: &[CauseReport],
+    minutes: &Range<Minute>,
+) -> Result<bool, ServiceError> {
+    let missing = &mut MissingSources::default();
+    for CauseReport { kind, query, .. } in causes {
+        // Calls that are missing leave no spans to find.
+        if query.is_empty()
+            || kind.symptom() == Symptom::Traffic
+            || traces_with_cause(reader, slo, query, minutes, missing).await?.is_some()
+        {
+            return Ok(false);
+        }
+    }
+    Ok(!causes.is_empty() && missing.is_empty())
+}
+
+/// Those of the newest traces of bad requests that have the `affected` spans of a cause. `None` if
+/// too many lack them.
 async fn traces_with_cause(
     reader: TenantReader<'_>,
     slo: &Slo,
-    cause: &Cause,
+    affected: &str,
+    minutes: &Range<Minute>,
     missing: &mut MissingSources,
-) -> Result<Vec<String>, ServiceError> {
-    let affected = match cause.found.query.as_str() {
-        "" => candidate_query(cause),
-        query => query.to_owned(),
-    };
+) -> Result<Option<Vec<String>>, ServiceError> {
     let both = format!("({}) && ({affected})", slo.bad_filter());
-    let (with, without) = partition_bad_traces(reader, slo, both, &cause.minutes, missing).await?;
-    let is_common = with.len() * TRACES_PER_MATCH_MAX >= with.len() + without.len();
-    Ok(if is_common { with } else { Vec::new() })
+    let (with, without) = partition_bad_traces(reader, slo, both, minutes, missing).await?;
+    Ok((with.len() * TRACES_PER_MATCH_MAX >= with.len() + without.len()).then_some(with))
 }
 
 /// The IDs of the newest traces of bad requests, the slowest first: those that the narrower query

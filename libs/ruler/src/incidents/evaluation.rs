@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use clew_analysis::diagnose::are_unrelated;
+use clew_api::diagnose::CauseReport;
 use clew_incident::{Incident, IncidentUpdate, TenantWatcher};
 use clew_rollup::Minute;
 use clew_runtime::ServiceError;
@@ -46,7 +48,7 @@ impl TenantEvaluator {
                     )))
                     .await;
                 // People are told even so, and the next diagnosis tries again.
-                if let Err(error) = kept.and(add_slos(source, &mut update).await) {
+                if let Err(error) = kept.and(add_slos(source, &mut update, &texts.causes).await) {
                     tracing::warn!(%tenant, incident = %update.incident.id, reason = error.message, "an incident lacks its evidence or its SLOs");
                     update.incident.partial = true;
                 }
@@ -92,13 +94,19 @@ async fn store(
 async fn add_slos(
     source: &ClusterSource<'_>,
     update: &mut IncidentUpdate,
+    causes: &[CauseReport],
 ) -> Result<(), ServiceError> {
     let tenants = std::slice::from_ref(source.tenant);
+    let reader = source.reader();
+    let minutes = update.incident.onset..update.incident.bad_until();
     for status in source.run(Box::pin(source.ruler.slo_statuses(tenants))).await?.slos {
         let (slos, name) =
             (&update.incident.slos, format!("{}/{}", status.slo.service, status.slo.name));
         if slos.len() < SLOS_MAX && !slos.contains(&name) && is_involved(&status, update) {
-            update.incident.slos.push(name);
+            // Another fault may burn its budget at the same time.
+            if !source.run(Box::pin(are_unrelated(reader, &status.slo, causes, &minutes))).await? {
+                update.incident.slos.push(name);
+            }
         }
     }
     Ok(())

@@ -24,7 +24,7 @@ pub(super) struct ClusterSource<'a> {
 }
 
 impl ClusterSource<'_> {
-    fn reader(&self) -> TenantReader<'_> {
+    pub(super) fn reader(&self) -> TenantReader<'_> {
         TenantReader::new(&self.ruler.coordinator, std::slice::from_ref(self.tenant))
     }
 

@@ -37,7 +37,7 @@ class Storefront:
                     (CHECKOUT, "payments", minute in payments_fails and number > 1, False),
                 ):
                     trace, root, call, visit = (draw.randbytes(size) for size in (16, 8, 8, 8))
-                    common = {"start": self.now + minute * MINUTE + number * MINUTE // PER_MINUTE,
+                    common = {"start": self.now + minute * MINUTE + number * MINUTE // PER_MINUTE + MILLISECOND,
                               "duration": (120 if is_slow else draw.randint(40, 90)) * MILLISECOND,
                               "status": ERROR if fails else 0}
                     spans["web"] += [span(trace, root, name=route, **common),

@@ -12,7 +12,7 @@ await run({
     await here(page, '#/slos?from=now-4m&to=now');
     await page.getByRole('link', { name: 'products' }).click();
     assert.match(await budget.textContent(), /30%42 of 600 requests were bad/);
-    for (const [title, value] of [['Error budget left', /left30%/], ['Burn rate over 5m', /rate3\.5×/]]) {
+    for (const [title, value] of [['Error budget left', /left30%/], ['Burn rate over 5m', /rate3\.50×/]]) {
       const chart = page.locator('.chart', { hasText: title });
       const { width } = await chart.locator('.u-over').boundingBox();
       await chart.locator('.u-over').hover({ position: { x: width - 3, y: 20 } });
