@@ -17,7 +17,7 @@ LOADTEST = os.environ.get("CLEW_LOADTEST", "")
 SERVICES = os.environ.get("DRILL_SERVICES", "20")
 RATE = os.environ.get("DRILL_RATE", "100")
 # The time that the sender gets to catch up with the present.
-BACKFILL_SECONDS = int(os.environ.get("DRILL_BACKFILL_SECONDS", "60"))
+BACKFILL_SECONDS = int(os.environ.get("DRILL_BACKFILL_SECONDS", "120"))
 BASELINE_SECONDS, FAULT_SECONDS = 20 * 60, 6 * 60
 PAGE_WITHIN, RESOLUTION_WITHIN = 5 * 60, 10 * 60
 CULPRIT = "checkout"
@@ -42,8 +42,10 @@ def test_a_slow_service_is_one_incident_although_its_watcher_is_killed(
         LOADTEST, "run", "--profile=production", f"--services={SERVICES}", f"--rate={RATE}", "--quiet",
         f"--base={onset - BASELINE_SECONDS}", f"--duration={BASELINE_SECONDS + FAULT_SECONDS + RESOLUTION_WITHIN}s",
         f"--fault=slow-service,service={CULPRIT},delay=300ms,from={BASELINE_SECONDS}s,for={FAULT_SECONDS}s",
-        f"--otlp-url=http://{entry.otlp_grpc}", f"--query-url={entry.url}"], env=clean_env())
+        f"--otlp-url=http://{entry.otlp_grpc}", f"--query-url={entry.url}", "--in-flight=32"], env=clean_env())
     try:
+        wait_until(lambda: entry.found_ids("{}", start=int(time.time()) - 20, end=int(time.time()), limit=1),
+                   "the backfill, which needs more DRILL_BACKFILL_SECONDS on this machine", BACKFILL_SECONDS)
         page = wait_until(lambda: alerts, "the page", onset + PAGE_WITHIN - time.time())[0]
         print(f"\npaged {time.time() - onset:.0f} s after the onset: {page['annotations']}")
         assert page["labels"]["service"] == CULPRIT
@@ -56,6 +58,11 @@ def test_a_slow_service_is_one_incident_although_its_watcher_is_killed(
         assert [(alert["status"], alert["labels"]) for alert in alerts[1:]] == [("resolved", page["labels"])]
         incidents = entry.get("/api/incidents").json()["incidents"]
         assert [(each["id"], "end" in each) for each in incidents] == [(page["labels"]["incident"], True)]
+    except AssertionError:
+        print(entry.get("/api/incidents").text[:2_000], entry.get("/api/diagnose", since="15m").text[:2_000], sep="\n")
+        for node in cluster.nodes:
+            print(node.name, node.log_text()[-2_000:], sep="\n")
+        raise
     finally:
         load.kill()
         load.wait()

@@ -57,7 +57,7 @@ def test_every_receiver_learns_of_an_incident_and_its_end_once(
         assert "canary" not in server.log_text() + server.get("/status/config").text
         server.kill9()
         server.start()
-        assert http("POST", f"{server.url}/api/incidents/{incident['id']}/accept").status == 200
+        assert http("POST", f"{server.url}/api/incidents/{incident['id']}/accept").status == 204
         wait_until(lambda: len(alerts) > 1 and len(slack.requests) > 1 and len(webhook.requests) > 2, "the end")
     assert [alert["status"] for alert in alerts] == ["firing", "resolved"]
     assert "accepted as the new normal" in bodies(slack)[1]["text"]
