@@ -94,7 +94,7 @@ def test_every_route(hour: Hour) -> None:
 
 def test_every_command(hour: Hour) -> None:
     listed = run_clew("--help").stdout.split("Query traces:")[1].split("Operate a cluster:")[0]
-    tested_below, unscoped = {"explain", "delete", "slo"}, {"trace", "import", "tenant", "sampling"}
+    tested_below, unscoped = {"explain", "delete", "slo"}, {"trace", "import", "pin", "tenant", "sampling"}
     assert set(re.findall(r"^  (\w+)", listed, re.MULTILINE)) == set(COMMANDS) | tested_below | unscoped
     for command in COMMANDS:
         assert_scoped(command, lambda scope, command=command: run(hour, command, *COMMANDS[command], **scope))
