@@ -121,7 +121,11 @@ function SloIncidents({ slo }: { slo: SloReport }) {
       {error && <Failure error={error} />}
       {!value && !error && <Skeleton />}
       {value &&
-        (isListed ? <IncidentList incidents={value.incidents} /> : <p class="faint">There were none.</p>)}
+        (isListed ? (
+          <IncidentList incidents={value.incidents} />
+        ) : (
+          <p class="faint">None so far. Incidents from before the SLO was defined may be missing here.</p>
+        ))}
     </Card>
   );
 }
