@@ -50,7 +50,7 @@ def test_a_slow_service_is_one_incident_although_its_watcher_is_killed(
         print(f"\npaged {time.time() - onset:.0f} s after the onset: {page['annotations']}")
         assert page["labels"]["service"] == CULPRIT
         [watcher] = wait_until(
-            lambda: [node for node in cluster.nodes if node.metric("clew_querier_incidents_open")], "the watcher")
+            lambda: [node for node in cluster.nodes if node.metric("clew_querier_watch_memory_bytes")], "the watcher")
         watcher.kill9()
         wait_until(lambda: len(alerts) > 1, "the resolution", end + RESOLUTION_WITHIN - time.time())
         print(f"resolved {time.time() - end:.0f} s after the end: {alerts[-1]['annotations']}")
