@@ -36,7 +36,8 @@ def test_a_lagging_queue_is_an_incident(server: Any, is_linked: bool) -> None:
     for second in range(1, 36 * 60, 4):
         lag = rng.uniform(15, 40) if 20 <= second // 60 < 27 else 0.05
         at = (start + second) * 10**9
-        sent.append(message := span(rng.randbytes(16), rng.randbytes(8), name="publish", start=at - int(lag * 1e9), **queue))
+        sent_at = at - int(lag * 1e9)
+        sent.append(message := span(rng.randbytes(16), rng.randbytes(8), name="publish", start=sent_at, **queue))
         consumed.append(receipt := span(rng.randbytes(16), rng.randbytes(8), name="process", start=at, **queue))
         message.kind, receipt.kind = PRODUCER, CONSUMER
         if is_linked:
@@ -44,7 +45,8 @@ def test_a_lagging_queue_is_an_incident(server: Any, is_linked: bool) -> None:
         else:
             receipt.trace_id, receipt.parent_span_id = message.trace_id, message.span_id
     body = request(sent, "orders").SerializeToString() + request(consumed, "mailer").SerializeToString()
-    assert http("POST", server.otlp_http, body, {**server.headers, "Content-Type": "application/x-protobuf"}).status == 200
+    headers = {**server.headers, "Content-Type": "application/x-protobuf"}
+    assert http("POST", server.otlp_http, body, headers).status == 200
     wait_judged(server)
     (incident,) = list_incidents(server)
     assert (incident["causes"][0]["kind"], incident["causes"][0]["service"]) == ("queue", "mailer")

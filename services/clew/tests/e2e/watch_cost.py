@@ -1,7 +1,7 @@
 """Compares the CPU time of watching for incidents with that of ingest (docs/design/incidents.md).
 
-After a backfilled baseline, production traffic arrives in real time, and a service is slow in the second half. The sender is
-paused around each evaluation, so what the server uses then is the watcher's, or the rest of a flush or a merge.
+After a backfilled baseline, production traffic arrives in real time, and a service is slow in the second half.
+The sender is paused around each evaluation, so what the server uses then is the watcher's, or the rest of a merge.
 """
 
 import argparse
@@ -43,9 +43,10 @@ def measure(server: Clew, options: argparse.Namespace) -> float:
     start, baseline = int(time.time()) + 60 * options.backfill, 60 * options.baseline
     sender = subprocess.Popen([
         os.environ["CLEW_LOADTEST"], "run", "--profile=production", "--reads=0", "--quiet", "--timeout=2m",
-        f"--services={options.services}", f"--rate={options.rate}", f"--base={start - baseline}",
+        "--in-flight=32", f"--services={options.services}", f"--rate={options.rate}", f"--base={start - baseline}",
         f"--duration={options.baseline + 2 * options.minutes}m",
-        f"--fault=slow-service,service=checkout,delay=300ms,from={baseline + 30 * options.minutes}s,for=1h",
+        f"--fault=slow-service,service=checkout,delay=300ms,"
+        f"from={baseline + 30 * options.minutes}s,for={options.minutes}m",
         f"--otlp-url=http://{server.otlp_grpc}", f"--query-url={server.url}"])
     try:
         time.sleep(start - time.time())
