@@ -1,6 +1,6 @@
-// Colours of services and of chart series. Red, amber and green are kept for status.
+// Colours of services and of chart series.
 
-/** Hue and chroma in OKLCH: teal to magenta, then slate and taupe. */
+/** Hue and chroma in OKLCH: teal to magenta, then slate and taupe. Red, amber and green are kept for status. */
 const HUES = [
   [195, 0.1],
   [222, 0.11],
@@ -32,20 +32,22 @@ export function serviceColour(service: string, dark: boolean): string {
   return paletteColour(slot, Math.floor(slot / HUES.length), dark);
 }
 
-/** The colour of the nth series of a chart; neighbours differ clearly. */
-export function seriesColour(index: number, dark: boolean): string {
-  return paletteColour(2 + index * 4, 1 + index + Math.floor(index / HUES.length), dark);
-}
+/** Lightness, chroma and hue. Thin lines need more hues than services have, so only red is left out. */
+const SERIES = [
+  [0.55, 0.18, 258],
+  [0.68, 0.16, 55],
+  [0.62, 0.11, 185],
+  [0.6, 0.2, 345],
+  [0.42, 0.17, 300],
+  [0.72, 0.16, 125],
+  [0.74, 0.12, 228],
+  [0.45, 0.07, 70],
+  [0.74, 0.13, 310],
+  [0.58, 0.01, 250],
+] as const;
 
-/** Colours for the lines of one chart. A service keeps its own, unless an earlier line has a similar hue. */
-export function distinctColours(services: string[], dark: boolean): string[] {
-  const taken = new Set<number>();
-  return services.map((service, at) => {
-    if (at >= HUES.length) return `oklch(${dark ? 0.92 : 0.3} 0.05 ${(at * 137) % 360})`;
-    const slot = hash(service);
-    const hues = HUES.map((_, step) => (slot + step * 4) % HUES.length).filter(hue => !taken.has(hue));
-    const hue = hues.find(each => !taken.has(each - 1) && !taken.has(each + 1)) ?? hues[0] ?? 0;
-    taken.add(hue);
-    return paletteColour(hue, hue === slot % HUES.length ? Math.floor(slot / HUES.length) : hue, dark);
-  });
+/** The colour of the nth series of a chart. Those of services would not do, since two may be alike. */
+export function seriesColour(index: number, dark: boolean): string {
+  const [lightness, chroma, hue] = SERIES[index % SERIES.length] ?? SERIES[0];
+  return `oklch(${(lightness + (dark ? 0.12 : 0)).toFixed(2)} ${chroma} ${hue + 20 * Math.floor(index / SERIES.length)})`;
 }

@@ -31,6 +31,7 @@ def test_every_page_with_every_preset(clew: Start, use: Use, presets: list[str] 
         assert_ledger(shown, "bad-input")
 
 
+@pytest.mark.long
 def test_charts_and_links(clew: Start, use: Use) -> None:
     """Each recording is within one minute."""
     server, end = clew(), minute(6)
@@ -72,6 +73,7 @@ def spans_of(server: Clew, query: str) -> tuple[str, list[Any]]:
     return trace, sorted(spans, key=lambda span: span.start_time_unix_nano)
 
 
+@pytest.mark.long
 def test_the_waterfall_folds_a_loop_and_shows_a_backlog(clew: Start, use: Use) -> None:
     server = clew()
     for name in ("n-plus-one", "backlog"):

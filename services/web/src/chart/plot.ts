@@ -76,7 +76,7 @@ export function plot(into: HTMLElement, options: PlotOptions): () => void {
     {
       width,
       height,
-      padding: [top, 14, 0, 0],
+      padding: [top, 18, 0, 0],
       legend: { show: false },
       cursor: { y: false, sync: { key: 'time' }, points: { size: 6 }, drag: { setScale: false } },
       ...(utc && { tzDate: (time: number) => uPlot.tzDate(new Date(time * 1e3), 'Etc/UTC') }),
@@ -103,7 +103,8 @@ export function plot(into: HTMLElement, options: PlotOptions): () => void {
           }),
           size: (_, labels) =>
             14 + CHARACTER_WIDTH * Math.max(5, ...(labels ?? []).map(label => label.length)),
-          values: (_, ticks) => ticks.map(value => withoutZeros(show(value))),
+          values: (_, ticks) =>
+            ticks.map((value, at) => (isLogarithmic && at === 0 ? '≤' : '') + withoutZeros(show(value))),
         },
       ],
       series: [

@@ -1,5 +1,7 @@
 // Incidents as the rows of a card.
+
 import { Spark } from '../chart/spark.tsx';
+import { completeValues } from '../chart/steps.ts';
 import { figureLabel, headline } from '../diagnose/diagnosis.ts';
 import type { IncidentReport } from '../generated/api.ts';
 import { href } from '../route.ts';
@@ -36,7 +38,12 @@ function IncidentItem({ incident }: { incident: IncidentReport }) {
         </span>
         {series && (
           <span class={`item-spark wide ${tone}`}>
-            <Spark values={series.values.map(value => value ?? NaN)} title={figureLabel(series.figure)} />
+            <Spark
+              values={completeValues(series.values, series.start, series.step_seconds).map(
+                value => value ?? NaN,
+              )}
+              title={figureLabel(series.figure)}
+            />
           </span>
         )}
         <span class="item-figure incident-hit wide">

@@ -18,6 +18,8 @@ interface Props {
 
 export function CallTable({ edges, seconds, ends, hasP99 }: Props) {
   const [rows, more] = useRowLimit(edges.toSorted(compareEdges));
+  // On a phone, two names leave room for only one figure.
+  const minor = ends.from && ends.to ? 'number wide' : 'number';
   return (
     <>
       <table class="service-table">
@@ -25,9 +27,9 @@ export function CallTable({ edges, seconds, ends, hasP99 }: Props) {
           <tr>
             {ends.from && <th>{ends.from}</th>}
             {ends.to && <th>{ends.to}</th>}
-            <th class="number">Rate</th>
+            <th class={minor}>Rate</th>
             <th class="number">Errors</th>
-            <th class="number">Mean</th>
+            <th class={minor}>Mean</th>
             {hasP99 && <th class="number wide">p99</th>}
           </tr>
         </thead>
@@ -44,7 +46,7 @@ export function CallTable({ edges, seconds, ends, hasP99 }: Props) {
                   <NodeName node={edge.to} />
                 </td>
               )}
-              <td class="number">
+              <td class={minor}>
                 <a
                   href={href('search', { q: `{ ${edge.filter} }`, namespace: '' })}
                   title={`${exactCount(edge.requests)} calls. Show their traces`}
@@ -55,7 +57,7 @@ export function CallTable({ edges, seconds, ends, hasP99 }: Props) {
               <td class="number">
                 <ErrorRate of={edge} isFailing={isFailing(edge)} />
               </td>
-              <td class="number">{formatMillis(edge.mean_ms)}</td>
+              <td class={minor}>{formatMillis(edge.mean_ms)}</td>
               {hasP99 && <td class="number wide">{formatMillis(edge.percentiles?.p99_ms)}</td>}
             </tr>
           ))}

@@ -215,7 +215,8 @@ function NodeBox({ node, centre, seconds, hidden, isSelected, isDimmed, onSelect
       transform={`translate(${centre.x - NODE_WIDTH / 2} ${centre.y - NODE_HEIGHT / 2})`}
       role="button"
       tabindex={0}
-      aria-label={`${KIND_LABELS[kind]} ${name}${health === 'healthy' ? '' : `, ${health}`}${node.cause ? ', likely cause' : ''}`}
+      aria-label={`${KIND_LABELS[kind]} ${name}${health === 'healthy' ? '' : `, ${health}`}`}
+      aria-description={node.cause && 'likely cause'}
       aria-pressed={isSelected}
       onClick={() => onSelect(node)}
       onKeyDown={event => {

@@ -2,7 +2,7 @@
 import { textOf } from '../api.ts';
 import type { Exemplar, Line } from '../chart/chart.tsx';
 import { offset } from '../chart/options.tsx';
-import { distinctColours, seriesColour } from '../colours.ts';
+import { seriesColour } from '../colours.ts';
 import type { SeriesExemplar } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { SERVICE_FIELD } from '../traceql/compose.ts';
@@ -44,15 +44,11 @@ export function drawingOf(
 
   const lines: Line[] = [];
   const colours = new Map<string, string>();
-  const isByService =
-    columns.length === 1 &&
-    drawn.every(({ labels }) => labels.length === 1 && labelOf(labels, SERVICE_FIELD));
-  const serviceColours = isByService ? distinctColours(drawn.map(nameOf), isDark) : [];
   const shift = offset.value?.seconds ?? 0;
   const exemplars = drawn.flatMap(group => {
     const before = earlier?.find(({ key }) => key === group.key);
     for (const each of columns) {
-      const colour = serviceColours[lines.length] ?? seriesColour(lines.length, isDark);
+      const colour = seriesColour(lines.length, isDark);
       colours.set(group.key, colour);
       lines.push({
         name: drawn.length === 1 && each !== VALUE ? each : nameOf(group),

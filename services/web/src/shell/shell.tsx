@@ -45,7 +45,7 @@ export function Shell({ pages }: { pages: Page[] }) {
               <Icon name="refresh" />
             </button>
           )}
-          {page?.ranged && <Copy text={permalink} title="Copy link to this time range" icon="chain" />}
+          {page?.ranged && <Copy text={permalink} title="Copy link with fixed times" icon="chain" />}
           <Settings />
         </div>
         <div class={running.value > 0 ? 'progress on' : 'progress'} />

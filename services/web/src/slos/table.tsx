@@ -29,9 +29,9 @@ export function SloTable({ found }: { found: SlosResponse }) {
             <th>SLO</th>
             <th>State</th>
             <th>Error budget left</th>
-            <th class="number">Good requests</th>
-            <th class="number">Target</th>
-            <th />
+            <th class="number wide">Good requests</th>
+            <th class="number wide">Target</th>
+            <th class="wide" />
           </tr>
         </thead>
         <tbody>
@@ -68,11 +68,11 @@ function Row({ slo }: { slo: SloReport }) {
         </span>{' '}
         {budgetText(slo)}
       </td>
-      <td class="number" title={`${short(total)} requests`}>
+      <td class="number wide" title={`${short(total)} requests`}>
         {exactPercent(sli)}
       </td>
-      <td class="number">{exactPercent(target)}</td>
-      <td class="number nowrap">
+      <td class="number wide">{exactPercent(target)}</td>
+      <td class="number nowrap wide">
         <a href={diagnosisHref(slo, LAST_HOUR)}>Why?</a>
         {' · '}
         <a href={href('search', { q: query.bad })}>Bad requests</a>

@@ -5,7 +5,7 @@ import { positionOf, type TimeAxis } from './axis.ts';
 import type { Part } from './critical.ts';
 import { CONSUMER } from './otlp.ts';
 import { isError, nameOf, peerOf, queueWaitOf, serviceOf, type Trace } from './outline.ts';
-import { describeDurations, type Repeats, repeatedName } from './repeats.ts';
+import { type Repeats, repeatedName } from './repeats.ts';
 import { severityTone } from './severity.ts';
 import { beginningOf } from './span/values.ts';
 
@@ -276,7 +276,7 @@ function paintBar(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: n
   const below = (trace.after[span] ?? 0) - span - 1;
   const count = (folded[span] ? below : 0) + (trace.hidden[span] ?? 0);
   const text = repeat
-    ? describeDurations(repeat)
+    ? `${duration(repeat.total)} in all`
     : duration(trace.length[span] ?? 0) +
       (wait > 0 ? `, queued ${duration(wait)}` : '') +
       (count > 0 ? `  +${count.toLocaleString('en')} spans` : '');
@@ -286,13 +286,14 @@ function paintBar(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: n
   if (right + room < width) pen.fillText(text, Math.max(right, split + 1) + 5, y + ROW / 2 + 0.5);
   else if (left - room > split) pen.fillText(text, left - room, y + ROW / 2 + 0.5);
   else {
-    // On the bar itself, in a box: no colour of text is legible on all colours of services.
+    // On the wait or the bar, in a box: no colour of text is legible on all colours of services.
+    const end = place(begin) - room - 7 > split ? place(begin) : right;
     pen.fillStyle = ink.ground;
     pen.beginPath();
-    pen.roundRect(right - room - 7, top + 0.5, room + 1, BAR - 1, 2);
+    pen.roundRect(end - room - 7, top + 0.5, room + 1, BAR - 1, 2);
     pen.fill();
     pen.fillStyle = ink.text;
-    pen.fillText(text, right - room - 3.5, y + ROW / 2 + 0.5);
+    pen.fillText(text, end - room - 3.5, y + ROW / 2 + 0.5);
   }
 }
 

@@ -1,5 +1,4 @@
 // Siblings that do the same, such as the queries of a loop, which the waterfall folds into one row.
-import { duration } from '../time.ts';
 import { isError, peerOf, type Trace } from './outline.ts';
 
 const REPEATS_MIN = 5;
@@ -48,6 +47,3 @@ export function findRepeats(trace: Trace): Repeats {
 
 export const repeatedName = (name: string, repeat: Repeat | undefined) =>
   repeat ? `${repeat.spans.length.toLocaleString('en')} × ${name}` : name;
-
-export const describeDurations = ({ total, longest }: Repeat) =>
-  `${duration(total)} in all, longest ${duration(longest)}`;

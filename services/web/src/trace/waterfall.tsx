@@ -6,14 +6,14 @@ import { useServiceColours } from './colours.ts';
 import { KINDS } from './otlp.ts';
 import { isError, nameOf, peerOf, queueWaitOf, serviceOf } from './outline.ts';
 import { indentOf, inkOf, paint, ROW, RULER, type Scene } from './paint.ts';
-import { describeDurations, repeatedName } from './repeats.ts';
+import { repeatedName } from './repeats.ts';
 import { rowOf } from './rows.ts';
 import { pan, reveal, select, toggle, type View, zoom } from './view.ts';
 
 const PHONE_WIDTH = 800;
 
-/** The share of the width that names have; the viewer can drag it. */
-const share = signal(innerWidth > PHONE_WIDTH ? 0.42 : 0.58);
+/** The share of the width that names have, if the viewer has dragged it. */
+const share = signal<number | undefined>(undefined);
 
 interface WaterfallProps {
   view: View;
@@ -30,7 +30,8 @@ export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps)
   const top = useSignal(0);
   const isDragging = useRef(false);
   const { trace, rows, folded, found, window: shown, selected } = view;
-  const split = Math.round(width * (onOpen ? Math.max(0.5, share.value) : share.value));
+  const names = share.value ?? (innerWidth > PHONE_WIDTH ? 0.42 : 0.58);
+  const split = Math.round(width * (onOpen ? Math.max(0.5, names) : names));
   const at = selected.value;
   const previewId = useId();
   const selectedId = onOpen ? previewId : 'chosen-span';
@@ -193,7 +194,9 @@ function describe({ trace, foldedRepeats }: View, at: number): string {
   const failed = isError(trace, at) ? ', failed' : '';
   const peer = peerOf(trace, at) ? `, peer ${peerOf(trace, at)}` : '';
   const repeat = foldedRepeats.value.get(at);
-  const length = repeat ? describeDurations(repeat) : duration(trace.length[at] ?? 0);
+  const length = repeat
+    ? `${duration(repeat.total)} in all, longest ${duration(repeat.longest)}`
+    : duration(trace.length[at] ?? 0);
   const wait =
     !repeat && queueWaitOf(trace, at) ? `, after ${duration(queueWaitOf(trace, at))} in the queue` : '';
   return `${serviceOf(trace, at)}, ${repeatedName(nameOf(trace, at), repeat)}${peer}, ${kind} span, ${length}${wait}${failed}`;

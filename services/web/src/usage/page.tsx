@@ -3,7 +3,7 @@ import { useMemo } from 'preact/hooks';
 import { analysis } from '../api.ts';
 import { Chart } from '../chart/chart.tsx';
 import { countComplete } from '../chart/steps.ts';
-import { distinctColours } from '../colours.ts';
+import { seriesColour } from '../colours.ts';
 import type { UsageResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, href, place, scopeKey } from '../route.ts';
@@ -81,13 +81,9 @@ export function UsagePage() {
 function Overview({ found }: { found: UsageResponse }) {
   const chart = useMemo(() => {
     const [borders, largest] = [bordersOf(found), found.services.slice(0, LINES_MAX)];
-    const colours = distinctColours(
-      largest.map(each => each.service),
-      dark.value,
-    );
     const lines = largest.map((each, at) => ({
       name: serviceLabel(each.service, each),
-      colour: colours[at] ?? '',
+      colour: seriesColour(at, dark.value),
       values: ratesOf(each, borders),
     }));
     const all = { name: 'All', colour: 'var(--text)', values: ratesOf(found, borders), filled: true };

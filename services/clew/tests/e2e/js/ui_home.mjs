@@ -88,6 +88,7 @@ await run({
     await page.getByRole('navigation', { name: 'Pages' }).getByText('Diagnose').click();
     await page.getByRole('heading', { name: 'Diagnose' }).waitFor();
     await assertNoOverflow(page);
+    await page.getByTitle('More pages').click();
     await page.getByRole('link', { name: 'Cluster' }).click();
     await page.getByRole('region', { name: 'Shards' }).waitFor();
     await assertNoOverflow(page);

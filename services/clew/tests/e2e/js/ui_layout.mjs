@@ -10,12 +10,12 @@ await run({
       await page.setViewportSize(DESKTOP);
       await here(page, `#/${hash}`);
       for (const [look, [size, colorScheme]] of Object.entries(LOOKS)) {
-        await page.setViewportSize(size);
+        await page.setViewportSize({ ...size, height: 1150 });
         await page.emulateMedia({ colorScheme });
         await settle(page);
         const found = [...(await page.getByRole('alert').allInnerTexts()), ...(await page.evaluate(findOverflow))];
         faults.push(...found.map(fault => `${name}, ${look}: ${fault}`));
-        if (data.prefix) await page.screenshot({ path: `${data.prefix}-${name}-${look}.png`, fullPage: true });
+        if (data.prefix) await page.screenshot({ path: `${data.prefix}-${name}-${look}.png` });
       }
     }
     await page.getByTitle('More pages').click();

@@ -140,7 +140,10 @@ await run({
 
   async cause(page) {
     await open(page, '');
-    await page.getByRole('region', { name: 'Diagnosis' }).getByText(/all traffic stopped/i).waitFor();
+    await page.getByText('All traffic stopped', { exact: true }).waitFor();
+    await open(page, '#/search?q={}|rate() by (resource.service.name)');
+    const colours = await page.locator('.chart-legend i').evaluateAll(keys => keys.map(key => key.style.background));
+    assert.equal(new Set(colours).size, 7);
     await open(page, `#/map?${data.window}`);
     const names = async nodes => (await page.locator(`${nodes} .map-name`).allTextContents()).sort();
     return { causes: await names('.map-node.cause'), victims: await names('.map-node.failing:not(.cause)') };
