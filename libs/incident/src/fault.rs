@@ -65,7 +65,7 @@ impl TrackedFault {
         self.minutes.end = self.minutes.end.max(last + 1);
     }
 
-    fn has_service_of(&self, cause: &Cause) -> bool {
+    pub(crate) fn has_service_of(&self, cause: &Cause) -> bool {
         *self.service == *cause.service && *self.namespace == *cause.namespace
     }
 

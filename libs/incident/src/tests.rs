@@ -245,27 +245,30 @@ fn a_record_has_no_texts_and_is_bounded() {
     assert_eq!((small.timeline[0].kind, small.sequence()), (Opened, 101));
 }
 
-fn false_alarms(seed: u32, services: u32, minutes: u32) -> Vec<String> {
+fn assert_false_alarms(seed: u32, services: u32, hours: u32, most: usize) {
     let mut watched = WatchedSystem::new(services, &[]);
     watched.system.seed = seed;
-    let incidents = watched.run_until(minutes).incidents();
-    let SimulatedSystem { diagnoses, minutes_read, .. } = &watched.system;
-    println!(
-        "{} incidents, {diagnoses:?} diagnoses, {minutes_read:?} minutes read",
-        incidents.len()
-    );
-    incidents.iter().map(|of| format!("{} ({} requests)", of.verdict, of.requests_hit)).collect()
+    for hour in 1..=hours {
+        let found = Vec::from_iter(
+            watched.run_until(60 * hour).incidents().into_iter().map(|of| (of.verdict, of.faults)),
+        );
+        println!(
+            "hour {hour}: {} incidents, {:?} diagnoses",
+            found.len(),
+            watched.system.diagnoses
+        );
+        assert!(found.len() <= most, "{found:?}");
+    }
 }
 
 #[test]
 fn two_healthy_hours_of_fifty_services_open_nothing() {
-    assert_eq!(false_alarms(1, 50, 120), [""; 0]);
+    assert_false_alarms(1, 50, 2, 0);
 }
 
 mod long {
     #[test]
     fn a_healthy_day_of_a_thousand_services_opens_at_most_one() {
-        let found = super::false_alarms(2, 1_000, super::DAY);
-        assert!(found.len() <= 1, "{found:#?}");
+        super::assert_false_alarms(2, 1_000, 24, 1);
     }
 }

@@ -23,6 +23,11 @@ const URGENT_SHARE: f64 = 0.05;
 /// Fewer requests are not worth waking anybody.
 const REQUESTS_MIN: f64 = 10.0;
 
+/// A cause with less than this share of all requests needs more. Among a thousand services, a
+/// restart and two stray failures coincide every day.
+const MARGINAL_SHARE: f64 = 0.001;
+const MARGINAL_REQUESTS_MIN: f64 = 30.0;
+
 const BASELINE_MINUTES: u32 = 20;
 
 /// The window of the diagnosis that confirms a cause. Its baseline is the hour before.
@@ -38,9 +43,6 @@ const ROUTINE_MINUTES_MAX: u32 = 10;
 
 /// A routine may be this many minutes early or late.
 const SLACK_MINUTES: u32 = 2;
-
-/// It may also be this many times as strong as the last time.
-const ROUTINE_GROWTH_MAX: f64 = 2.0;
 
 const OPEN_INCIDENTS_MAX: usize = 20;
 const FAULTS_MAX: usize = 6;
@@ -145,8 +147,10 @@ impl<S: WatchSource> WatchStep<'_, S> {
         let is_urgent = self.is_live
             && cause.extent.request_share >= URGENT_SHARE
             && count_bad_minutes(cause, self.minutes.end - 1) > 0;
+        let is_marginal = cause.extent.request_share < MARGINAL_SHARE;
         self.count_new_minutes(cause, at) + usize::from(is_urgent) >= BAD_MINUTES_MIN
-            && cause.extent.requests >= REQUESTS_MIN
+            && cause.extent.requests
+                >= if is_marginal { MARGINAL_REQUESTS_MIN } else { REQUESTS_MIN }
             && !is_tracked
             && !self.watcher.dismissed.iter().any(|dismissed| dismissed.covers(cause))
     }
@@ -173,24 +177,23 @@ impl<S: WatchSource> WatchStep<'_, S> {
         let minutes = window.end.saturating_sub(RECENT_MINUTES)..window.end;
         let services = match cause.kind {
             // These are judged by what other services did meanwhile.
-            CauseKind::Traffic | CauseKind::Queue => ServiceSet::All,
+            CauseKind::Traffic | CauseKind::Queue | CauseKind::MoreCalls => ServiceSet::All,
             _ => ServiceSet::Named(vec![Arc::clone(&cause.service), Arc::clone(&cause.caller)]),
         };
         let parts = vec![by_minute(self.read(&focus, &services, minutes.clone()).await?, minutes)];
         let query = environment_query(&focus.environment, window.clone(), None);
         let (earlier, _) = self.screen(parts, query, focus.services, window).await?;
         let fault = TrackedFault::new(cause);
-        let strength = |of: &Cause| (of.each.1 - of.each.0).abs();
-        let alike = earlier.iter().find(|of| {
-            fault.is_same(of)
+        // A job may show as more calls in one hour, and as slower ones in the next.
+        let alike = earlier.iter().filter(|of| {
+            fault.has_service_of(of)
+                && of.about() == cause.about()
                 && of.is_over
-                && of.minutes.start.abs_diff(onset) <= SLACK_MINUTES
-                && of.unit == cause.unit
-                && ROUTINE_GROWTH_MAX * strength(of) >= strength(cause)
+                && of.minutes.start + HOUR < fault.minutes.end + SLACK_MINUTES
         });
-        Ok(alike
-            .map(|of| of.minutes.end + HOUR + SLACK_MINUTES)
-            .filter(|end| fault.minutes.end <= *end))
+        let end = alike.map(|of| of.minutes.end + HOUR).max();
+        let end = end.filter(|end| count_bad_minutes(cause, *end) < BAD_MINUTES_MIN);
+        Ok(end.map(|end| fault.minutes.end.max(end + SLACK_MINUTES)))
     }
 
     /// The position of an incident whose recovery coincides with the onset of a cause.
