@@ -218,6 +218,19 @@ bench-production: BASELINE_RATE = 2500
 bench-production: $(PRODUCTION_BUILD) ## Compare the cost of dashboards and SLOs at two rates (MINUTES=10 RATE=10000 BASELINE_RATE=2500)
 	$(LOADTEST) scaling --server $(SERVER) --minutes $(MINUTES) --rate $(RATE) --baseline-rate $(BASELINE_RATE) $(ARGS)
 
+.PHONY: bench-watch
+bench-watch: $(PRODUCTION_BUILD) python ## Compare the CPU time of watching for incidents with that of ingest (ARGS="--rate 2500")
+	CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(VENV)/bin/python services/clew/tests/e2e/watch_cost.py $(ARGS)
+
+.PHONY: incident-drill
+incident-drill: SERVICES = 1000
+incident-drill: RATE = 2000
+incident-drill: BACKFILL_SECONDS = 360
+incident-drill: $(PRODUCTION_BUILD) deploy-tools ## Time an incident from its fault to Alertmanager, through a failover (SERVICES=1000 RATE=2000)
+	PATH="$$PATH:$(DEPLOY_TOOLS)/usr/bin" CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) THOROUGH=1 \
+	  DRILL_SERVICES=$(SERVICES) DRILL_RATE=$(RATE) DRILL_BACKFILL_SECONDS=$(BACKFILL_SECONDS) \
+	  $(DEPLOY_VENV)/bin/python $(PYTEST) -s services/clew/tests/deploy/test_incident_drill.py
+
 .PHONY: overload
 overload: bench-build ## Send a server twice as much as it can handle, and check what it acknowledged
 	loadtest/pinned $(BENCH_PROGRAMS) overload $(ARGS)

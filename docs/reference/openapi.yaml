@@ -642,7 +642,7 @@ paths:
     get:
       operationId: "listChanges"
       summary: "List releases, and what appeared or vanished"
-      description: "The time range and the baseline can each be up to two days long."
+      description: "The time range and the baseline can each be up to 31 days long."
       tags: ["Metrics"]
       x-permission: "read"
       parameters:
@@ -685,6 +685,7 @@ paths:
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"service","in":"query","required":false,"description":"Only calls of this service, and what they lead to.","schema":{"type":"string"}}
         - {"name":"q","in":"query","required":false,"description":"A TraceQL filter for the affected requests, instead of `service`.","schema":{"type":"string"}}
+        - {"name":"slo","in":"query","required":false,"description":"The name of an SLO, to explain its bad requests. `service` then selects among SLOs of this name.","schema":{"type":"string"}}
         - {"name":"about","in":"query","required":false,"description":"By default, whatever got worse.","schema":{"$ref":"#/components/schemas/Symptom"}}
         - {"name":"quantile","in":"query","required":false,"description":"The quantile of the durations in `changed`: more than 0, and less than 1.","schema":{"type":"number","format":"double","default":0.99}}
       responses:
@@ -699,7 +700,7 @@ paths:
     get:
       operationId: "listErrors"
       summary: "List failures, grouped by where they began"
-      description: "The time range and the baseline can each be up to two days long."
+      description: "The time range and the baseline can each be up to 31 days long."
       tags: ["Metrics"]
       x-permission: "read"
       parameters:
@@ -719,6 +720,54 @@ paths:
         - {"name":"limit","in":"query","required":false,"description":"The maximum number of groups.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":100}}
       responses:
         "200": {"description":"The failures within a time range.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ErrorsResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/incidents:
+    get:
+      operationId: "listIncidents"
+      summary: "List incidents"
+      description: "With a time range, only those that overlap it. Unlike in other routes, the range has no default."
+      tags: ["Incidents"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"service","in":"query","required":false,"description":"Only those with this service as a cause, as its caller, or among the affected endpoints.","schema":{"type":"string"}}
+        - {"name":"slo","in":"query","required":false,"description":"Only those that involve this SLO: `NAME`, or `SERVICE/NAME`.","schema":{"type":"string"}}
+        - {"name":"state","in":"query","required":false,"description":"Only those in this state.","schema":{"$ref":"#/components/schemas/IncidentState"}}
+        - {"name":"limit","in":"query","required":false,"description":"The number of incidents to return.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":50}}
+      responses:
+        "200": {"description":"The incidents that match. Those after the first 20 come without texts from spans.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/IncidentsResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/search/translate:
+    get:
+      operationId: "translateSearch"
+      summary: "Translate the search syntax to TraceQL"
+      description: "No spans are read. TraceQL is returned as it is, unchecked."
+      tags: ["Search"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"name":"q","in":"query","required":false,"description":"Words, phrases and conditions, such as `timeout service=cart -status=4xx`.","schema":{"type":"string"}}
+      responses:
+        "200": {"description":"What a text in the search syntax means.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/TranslateResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -843,6 +892,32 @@ paths:
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
       responses:
         "200": {"description":"The SLOs from files and those set by API.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/SlosResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/usage:
+    get:
+      operationId: "getUsage"
+      summary: "Show the spans, logs and bytes that services send, and their broken instrumentation"
+      description: "Bytes are those of the accepted spans and log records as uncompressed OTLP protobuf, after redaction, with their resources and scopes each time that these were sent. The time range is widened to whole minutes."
+      tags: ["Metrics"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"service","in":"query","required":false,"description":"Only this service.","schema":{"type":"string"}}
+        - {"name":"limit","in":"query","required":false,"description":"The maximum length of each list.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":10000,"default":100}}
+      responses:
+        "200": {"description":"Services, operations and attributes are listed with the most bytes first.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/UsageResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -2231,6 +2306,20 @@ components:
         - {"type":"string","const":"request","description":"The root span, or its resource."}
         - {"type":"string","const":"trace","description":"Another span nearby, such as a look-up in a cache."}
       description: "Which span of an affected request has an attribute."
+    AttributeUsage:
+      type: "object"
+      properties:
+        scope: {"type":"string","description":"`resource`, `span`, `event`, `link` or `log`. The body of a log record is its `message`."}
+        key: {"type":"string"}
+        count: {"type":"integer","format":"int64","minimum":0,"description":"About how often it was sent."}
+        bytes: {"type":"integer","format":"int64","minimum":0}
+        estimated: {"type":"boolean","description":"Whether the bytes are an estimate. Those of attributes always are."}
+        series: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The bytes in each step."}
+        previous_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The bytes in a range of the same length just before, if that is known."}
+        services: {"type":"array","items":{"type":"string"},"description":"Up to three services that each send at least a tenth of its bytes."}
+        rule: {"$ref":"#/components/schemas/SuggestedRule"}
+      required: ["scope","key","count","bytes","estimated","series","services"]
+      description: "The keys and values of one attribute."
     BuildInfo:
       type: "object"
       properties:
@@ -2285,6 +2374,7 @@ components:
         until: {"type":"string","format":"date-time"}
         ended: {"type":"boolean","description":"True if it ended at `until`, before the end of the time range."}
         summary: {"type":"string","description":"This cause and its evidence in one sentence."}
+        advice: {"type":"string","description":"Where to look for the reason, such as `its connection pool`, if the evidence tells."}
         callee: {"type":"string","description":"For `wait`, the service whose calls are waited for."}
         queue: {"type":"string","description":"For `queue`, its name."}
         ms_per_request: {"type":"number","format":"double","description":"The mean time that the cause adds to a request."}
@@ -2659,6 +2749,7 @@ components:
       type: "object"
       properties:
         spans: {"type":"integer","format":"int64","minimum":0,"description":"The spans that were stored."}
+        log_records: {"type":"integer","format":"int64","minimum":0,"description":"The log records that were stored."}
         traces: {"type":"integer","format":"int64","minimum":0}
         traces_exact: {"type":"boolean","description":"False if there are more traces than were counted."}
         start: {"type":["string","null"],"format":"date-time"}
@@ -2668,14 +2759,75 @@ components:
         formats: {"type":"array","items":{"type":"string"}}
         skipped: {"type":"array","items":{"$ref":"#/components/schemas/ImportProblem"},"description":"What is lost."}
         warnings: {"type":"array","items":{"$ref":"#/components/schemas/ImportProblem"}}
-      required: ["spans","traces","traces_exact","start","end","shift_ms","first_traces","formats","skipped","warnings"]
+      required: ["spans","log_records","traces","traces_exact","start","end","shift_ms","first_traces","formats","skipped","warnings"]
       description: "What was stored, and what was skipped."
+    IncidentReport:
+      type: "object"
+      properties:
+        id: {"type":"string","description":"16 hexadecimal digits."}
+        tenant: {"type":"string","description":"Only with multitenancy."}
+        environment: {"type":"string","description":"Empty if the spans name none."}
+        state: {"$ref":"#/components/schemas/IncidentState"}
+        verdict: {"type":"string","description":"What happened, in one sentence."}
+        onset: {"type":"string","format":"date-time"}
+        end: {"type":"string","description":"Absent while it is open.","format":"date-time"}
+        duration_seconds: {"type":"integer","format":"int64","minimum":0,"description":"From the onset to the end, or to the current minute."}
+        baseline_start: {"type":"string","description":"The normal time that it is compared with for as long as it lasts.","format":"date-time"}
+        baseline_end: {"type":"string","format":"date-time"}
+        causes: {"type":"array","items":{"$ref":"#/components/schemas/CauseReport"},"description":"The most harmful first. Its `series` is the chart of the incident."}
+        endpoints: {"type":"array","items":{"$ref":"#/components/schemas/CauseImpact"},"description":"The endpoints that are affected most."}
+        requests_hit: {"type":"integer","format":"int64","minimum":0,"description":"An estimate of the requests that were slower, failed, late or missing."}
+        release: {"description":"The release with which it began.","$ref":"#/components/schemas/Release"}
+        slos: {"type":"array","items":{"type":"string"},"description":"The SLOs that are involved, each as `SERVICE/NAME`."}
+        timeline: {"type":"array","items":{"$ref":"#/components/schemas/IncidentTimelineEntry"},"description":"The earliest first."}
+        notes: {"type":"array","items":{"type":"string"},"description":"What is missing from this report, as sentences."}
+      required: ["id","environment","state","verdict","onset","duration_seconds","baseline_start","baseline_end","causes","endpoints","requests_hit","slos","timeline","notes"]
+      description: "A fault, with its causes and its impact."
+    IncidentState:
+      oneOf:
+        - {"type":"string","enum":["open","ended"]}
+        - {"type":"string","const":"accepted","description":"Somebody has ended it by accepting the change as the new normal."}
+    IncidentTimelineEntry:
+      type: "object"
+      properties:
+        at: {"type":"string","format":"date-time"}
+        kind: {"type":"string","description":"What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as `opened`, `cause_changed`, `ended`, `reopened` or `accepted`."}
+        text: {"type":"string"}
+      required: ["at","kind","text"]
+      description: "Something that happened in an incident."
+    IncidentsResponse:
+      type: "object"
+      properties:
+        incidents: {"type":"array","items":{"$ref":"#/components/schemas/IncidentReport"},"description":"The open ones by their onset, then the others by their end; the latest first."}
+        total: {"type":"integer","format":"int64","minimum":0,"description":"How many match, including those beyond the limit."}
+        warning: {"type":"string","description":"Why incidents are neither opened nor ended at present."}
+      required: ["incidents","total"]
+      description: "The incidents that match. Those after the first 20 come without texts from spans."
     InstantSeries:
       type: "object"
       properties:
         labels: {"type":"array","items":{"$ref":"#/components/schemas/KeyValue"}}
         value: {"$ref":"#/components/schemas/Double"}
       required: ["labels","value"]
+    InstrumentationFault:
+      type: "string"
+      enum: ["secret","missing_error_status","lost_context","missing_parent","unknown_service","clock_skew","ids_in_names","traced_twice"]
+      description: "From the most to the least urgent."
+    InstrumentationFinding:
+      type: "object"
+      properties:
+        service: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
+        kind: {"$ref":"#/components/schemas/InstrumentationFault"}
+        summary: {"type":"string","description":"It names operations, libraries and attributes, but never their values."}
+        remedy: {"type":"string"}
+        spans: {"type":"integer","format":"int64","minimum":0,"description":"The number of spans with the fault."}
+        sampled: {"type":"boolean","description":"Whether only a sample of the service's spans was read, so that there may be more."}
+        example: {"$ref":"#/components/schemas/SpanReference"}
+        rule: {"$ref":"#/components/schemas/SuggestedRule"}
+      required: ["service","kind","summary","remedy","spans","sampled","example"]
+      description: "A fault in the instrumentation of a service."
     Int64:
       type: "string"
       description: "A signed 64-bit integer as a string."
@@ -2810,6 +2962,30 @@ components:
         - {"type":"number"}
         - {"type":"string"}
       description: "A number or a string."
+    OperationUsage:
+      type: "object"
+      properties:
+        service: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
+        operation: {"type":"string","description":"With `*` for IDs."}
+        spans: {"type":"integer","format":"int64","minimum":0}
+        bytes: {"type":"integer","format":"int64","minimum":0}
+        estimated: {"type":"boolean","description":"Whether the bytes are an estimate. Those of attributes always are."}
+        series: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The bytes in each step."}
+        previous_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The bytes in a range of the same length just before, if that is known."}
+        rule: {"$ref":"#/components/schemas/SuggestedRule"}
+      required: ["service","operation","spans","bytes","estimated","series"]
+      description: "The spans of one name, without their resources, scopes and log records."
+    OutlineError:
+      type: "object"
+      properties:
+        span: {"$ref":"#/components/schemas/HexSpanId"}
+        errorType: {"type":"string","description":"The class of the exception, a status such as `HTTP 503`, or empty."}
+        message: {"type":"string"}
+        frames: {"type":"array","items":{"type":"string"},"description":"The top frames of the application, the innermost first."}
+      required: ["span","errorType","message","frames"]
+      description: "What went wrong in a span, with long texts cut."
     OutlineEvents:
       type: "object"
       properties:
@@ -2832,6 +3008,7 @@ components:
         events: {"$ref":"#/components/schemas/OutlineEvents"}
         links: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The indices of the spans with links to other traces."}
         logs: {"description":"Only with `logs=true`.","$ref":"#/components/schemas/TraceLogs"}
+        errors: {"type":"array","items":{"$ref":"#/components/schemas/OutlineError"},"description":"Only with `errors=true`: the first 1,000 spans that have an exception or say why they failed."}
         weight: {"type":"integer","format":"int64","minimum":0,"description":"Only for sampled traces: how many traces this one stands for."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
@@ -2912,6 +3089,28 @@ components:
         traceId: {"type":"string"}
         spanCount: {"type":"integer","format":"int64","minimum":0}
       required: ["traceId","spanCount"]
+    PinKind:
+      type: "string"
+      enum: ["trace","incident"]
+    PinList:
+      type: "object"
+      properties:
+        pins: {"type":"array","items":{"$ref":"#/components/schemas/PinSummary"}}
+        usedBytes: {"type":"integer","format":"int64","minimum":0,"description":"The size of all pins of the tenant."}
+        quotaBytes: {"type":"integer","format":"int64","minimum":0,"description":"0 if nothing can be pinned."}
+      required: ["pins","usedBytes","quotaBytes"]
+      description: "Pins, the latest first, and the quota of their tenant."
+    PinSummary:
+      type: "object"
+      properties:
+        kind: {"$ref":"#/components/schemas/PinKind"}
+        id: {"type":"string"}
+        title: {"type":"string","description":"The root of the trace, or the verdict of the incident. Only the list of all pins has it."}
+        pinnedUnixNano: {"$ref":"#/components/schemas/Uint64"}
+        traces: {"type":"integer","format":"int64","minimum":0,"description":"The number of traces that it keeps."}
+        bytes: {"type":"integer","format":"int64","minimum":0,"description":"What it takes of the quota."}
+      required: ["kind","id","title","pinnedUnixNano","traces","bytes"]
+      description: "A trace or an incident that is kept beyond retention."
     PresenceEvent:
       type: "object"
       properties:
@@ -3046,10 +3245,26 @@ components:
       type: "object"
       properties:
         scopes: {"type":"array","items":{"$ref":"#/components/schemas/ScopeLabels"},"description":"Each combination once."}
+        expired_until: {"type":"string","description":"Up to when spans of the range have expired, and left only their hourly sums.","format":"date-time"}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
       required: ["scopes"]
       description: "The fields with which a response says that it is incomplete."
+    SearchClause:
+      type: "object"
+      properties:
+        text: {"type":"string","description":"As it was written."}
+        expression: {"type":"string","description":"In TraceQL, as an operand of `&&`."}
+        condition: {"description":"For `key=value`: its most likely reading.","$ref":"#/components/schemas/SearchCondition"}
+      required: ["text","expression"]
+    SearchCondition:
+      type: "object"
+      properties:
+        field: {"type":"string"}
+        operator: {"type":"string"}
+        value: {"type":"string"}
+      required: ["field","operator","value"]
+      description: "The parts of a comparison in TraceQL."
     SearchErrorEvent:
       type: "object"
       properties:
@@ -3090,7 +3305,7 @@ components:
         failures: {"type":"number","format":"double"}
         mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
         percentiles: {"description":"Only with `details`.","$ref":"#/components/schemas/LatencyPercentiles"}
-        health: {"$ref":"#/components/schemas/Health","description":"`failing` or `healthy`."}
+        health: {"$ref":"#/components/schemas/Health","description":"`failing` or `healthy`. Occasional 404s count as failures, but leave it healthy."}
         messaging: {"type":"boolean","description":"Whether all of the calls are messages."}
         filter: {"type":"string","description":"The TraceQL condition for the calls: for the server's spans, where there are any."}
       required: ["from","to","requests","failures","mean_ms","health","messaging","filter"]
@@ -3181,6 +3396,23 @@ components:
         spanCount: {"type":"integer","format":"int64","minimum":0}
         errorCount: {"type":"integer","format":"int64","minimum":0}
       required: ["spanCount"]
+    ServiceUsage:
+      type: "object"
+      properties:
+        service: {"type":"string"}
+        namespace: {"type":"string","description":"Left out if there is none, like `environment`."}
+        environment: {"type":"string"}
+        spans: {"type":"integer","format":"int64","minimum":0}
+        logs: {"type":"integer","format":"int64","minimum":0}
+        bytes: {"type":"integer","format":"int64","minimum":0}
+        estimated: {"type":"boolean","description":"Whether the bytes are an estimate. Those of attributes always are."}
+        series: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The bytes in each step."}
+        previous_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The bytes in a range of the same length just before, if that is known."}
+        span_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The part of `bytes` that is the spans themselves, without their resources and scopes."}
+        log_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The part that is log records, with their resources and scopes."}
+        rule: {"$ref":"#/components/schemas/SuggestedRule"}
+      required: ["service","spans","logs","bytes","estimated","series","span_bytes","log_bytes"]
+      description: "What tells a service from others of its name."
     SessionResponse:
       type: "object"
       properties:
@@ -3216,6 +3448,17 @@ components:
         bad: {"type":"string"}
       required: ["total","good","bad"]
       description: "TraceQL filters for all requests, the good ones, and the others."
+    SloHealth:
+      oneOf:
+        - {"type":"string","enum":["fine"]}
+        - {"type":"string","const":"burns_fast","description":"The alert with the severity `page` fires."}
+        - {"type":"string","const":"silent","description":"Its requests have stopped."}
+        - {"type":"string","const":"burns_slowly","description":"The alert with the severity `ticket` fires."}
+        - {"type":"string","const":"missed","description":"The error budget is used up."}
+        - {"type":"string","const":"unknown","description":"Some requests could not be counted."}
+        - {"type":"string","const":"no_requests","description":"There was no request in its window."}
+        - {"type":"string","const":"idle","description":"There was none in the last 30 minutes, which may be a usual pause."}
+      description: "How an SLO is doing: the first of these that applies."
     SloReport:
       type: "object"
       properties:
@@ -3232,6 +3475,7 @@ components:
         total: {"type":"integer","format":"int64","minimum":0}
         sli: {"type":["number","null"],"format":"double"}
         budgetLeft: {"type":"number","format":"double","description":"The share of the error budget that is left, or below 0."}
+        health: {"description":"Older servers have none.","$ref":"#/components/schemas/SloHealth"}
         page: {"type":"boolean"}
         ticket: {"type":"boolean"}
         absent: {"type":"boolean","description":"Whether the requests have stopped."}
@@ -3275,6 +3519,15 @@ components:
         span_id: {"type":"string"}
       required: ["trace_id","span_id"]
       description: "The IDs of a span, in hexadecimal. Leading zeros of the trace ID may be missing."
+    SuggestedRule:
+      type: "object"
+      properties:
+        setting: {"type":"string","description":"The list in the configuration to add it to."}
+        text: {"type":"string"}
+        yaml: {"type":"string","description":"A configuration with nothing but this rule."}
+        effect: {"type":"string","description":"What the rule does."}
+      required: ["setting","text","yaml","effect"]
+      description: "A sampling or redaction rule."
     Symptom:
       oneOf:
         - {"type":"string","const":"latency","description":"Requests are slow."}
@@ -3396,6 +3649,16 @@ components:
       type: "string"
       enum: ["requests","spans","calls","messages_sent","messages_consumed"]
       description: "What counts as a request. A service that handles none is judged by all its `spans`."
+    TranslateResponse:
+      type: "object"
+      properties:
+        query: {"type":"string","description":"The whole text in TraceQL."}
+        clauses: {"type":"array","items":{"$ref":"#/components/schemas/SearchClause"},"description":"The parts of the text that must all hold. Empty for TraceQL."}
+        stages: {"type":"string","description":"The stages after the clauses, from the `|` on, in TraceQL."}
+        field: {"type":"string","description":"If the text is a single key, such as `service`: the field to group by or to select."}
+        note: {"type":"string","description":"Says what was left out."}
+      required: ["query","clauses","stages"]
+      description: "What a text in the search syntax means."
     TypedValue:
       type: "object"
       properties:
@@ -3406,6 +3669,30 @@ components:
       type: "string"
       description: "An unsigned 64-bit integer as a string."
       pattern: "^[0-9]+$"
+    UsageResponse:
+      type: "object"
+      properties:
+        start: {"type":"string","format":"date-time"}
+        end: {"type":"string","format":"date-time"}
+        step_seconds: {"type":"integer","format":"int64","minimum":0,"description":"Steps begin at multiples of this since 1970, so the range may cut the first and the last one."}
+        spans: {"type":"integer","format":"int64","minimum":0}
+        logs: {"type":"integer","format":"int64","minimum":0}
+        bytes: {"type":"integer","format":"int64","minimum":0}
+        estimated: {"type":"boolean","description":"Whether the bytes are an estimate. Those of attributes always are."}
+        series: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The bytes in each step."}
+        previous_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The bytes in a range of the same length just before, if that is known."}
+        services: {"type":"array","items":{"$ref":"#/components/schemas/ServiceUsage"}}
+        services_total: {"type":"integer","format":"int64","minimum":0}
+        operations: {"type":"array","items":{"$ref":"#/components/schemas/OperationUsage"}}
+        attributes: {"type":"array","items":{"$ref":"#/components/schemas/AttributeUsage"}}
+        findings: {"type":"array","items":{"$ref":"#/components/schemas/InstrumentationFinding"},"description":"The first of each kind of fault come first, so that `limit` hides no kind."}
+        findings_total: {"type":"integer","format":"int64","minimum":0}
+        inspected_spans: {"type":"integer","format":"int64","minimum":0,"description":"How many of the spans were read to find them."}
+        suggestion: {"type":"string","description":"What to try instead, if the service, the scope or the tenant has no spans at all."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["start","end","step_seconds","spans","logs","bytes","estimated","series","services","services_total","operations","attributes","findings","findings_total","inspected_spans"]
+      description: "Services, operations and attributes are listed with the most bytes first."
     VersionCount:
       type: "object"
       properties:

@@ -210,7 +210,7 @@ impl Cause {
     }
 
     /// Where to look for the reason, if the evidence points somewhere and has not named it already.
-    fn advice(&self) -> Option<&'static str> {
+    pub(crate) fn advice(&self) -> Option<&'static str> {
         match self.kind {
             _ if self.found.slow_span.is_some() => None,
             CauseKind::Call if self.found.waits_for_server => Some("its workers or its event loop"),

@@ -14,6 +14,35 @@ export type ArrayValue = { values?: Array<AnyValue>, };
  */
 export type AttributeOwner = "span" | "request" | "trace";
 
+/**
+ * The keys and values of one attribute.
+ */
+export type AttributeUsage = {
+/**
+ * `resource`, `span`, `event`, `link` or `log`. The body of a log record is its `message`.
+ */
+scope: string, key: string,
+/**
+ * About how often it was sent.
+ */
+count: number,
+/**
+ * Up to three services that each send at least a tenth of its bytes.
+ */
+services: Array<string>, rule?: SuggestedRule, bytes: number,
+/**
+ * Whether the bytes are an estimate. Those of attributes always are.
+ */
+estimated: boolean,
+/**
+ * The bytes in each step.
+ */
+series: Array<number>,
+/**
+ * The bytes in a range of the same length just before, if that is known.
+ */
+previous_bytes?: number, };
+
 export type BuildInfo = {
 /**
  * The version of Tempo or Prometheus whose API Clew has.
@@ -73,6 +102,10 @@ ended?: boolean,
  * This cause and its evidence in one sentence.
  */
 summary: string,
+/**
+ * Where to look for the reason, such as `its connection pool`, if the evidence tells.
+ */
+advice?: string,
 /**
  * For `wait`, the service whose calls are waited for.
  */
@@ -147,7 +180,7 @@ export type CauseUnit = "ms" | "calls" | "share" | "rate" | "per_minute";
 /**
  * List releases, and what appeared or vanished
  *
- * The time range and the baseline can each be up to two days long.
+ * The time range and the baseline can each be up to 31 days long.
  */
 export type ChangesQuery = {
 /**
@@ -357,6 +390,11 @@ service?: string,
  */
 q?: string,
 /**
+ * The name of an SLO, to explain its bad requests. `service` then selects among SLOs of this
+ * name.
+ */
+slo?: string,
+/**
  * By default, whatever got worse.
  */
 about?: Symptom,
@@ -554,7 +592,7 @@ export type ErrorTrend = "new" | "rising" | "steady" | "falling";
 /**
  * List failures, grouped by where they began
  *
- * The time range and the baseline can each be up to two days long.
+ * The time range and the baseline can each be up to 31 days long.
  */
 export type ErrorsQuery = {
 /**
@@ -712,7 +750,11 @@ export type ImportResponse = {
 /**
  * The spans that were stored.
  */
-spans: number, traces: number,
+spans: number,
+/**
+ * The log records that were stored.
+ */
+log_records: number, traces: number,
 /**
  * False if there are more traces than were counted.
  */
@@ -726,7 +768,166 @@ shift_ms: number, first_traces: Array<TracePreview>, formats: Array<string>,
  */
 skipped: Array<ImportProblem>, warnings: Array<ImportProblem>, };
 
+/**
+ * A fault, with its causes and its impact.
+ */
+export type IncidentReport = {
+/**
+ * 16 hexadecimal digits.
+ */
+id: string,
+/**
+ * Only with multitenancy.
+ */
+tenant?: string,
+/**
+ * Empty if the spans name none.
+ */
+environment: string, state: IncidentState,
+/**
+ * What happened, in one sentence.
+ */
+verdict: string, onset: string,
+/**
+ * Absent while it is open.
+ */
+end?: string,
+/**
+ * From the onset to the end, or to the current minute.
+ */
+duration_seconds: number,
+/**
+ * The normal time that it is compared with for as long as it lasts.
+ */
+baseline_start: string, baseline_end: string,
+/**
+ * The most harmful first. Its `series` is the chart of the incident.
+ */
+causes: Array<CauseReport>,
+/**
+ * The endpoints that are affected most.
+ */
+endpoints: Array<CauseImpact>,
+/**
+ * An estimate of the requests that were slower, failed, late or missing.
+ */
+requests_hit: number,
+/**
+ * The release with which it began.
+ */
+release?: Release,
+/**
+ * The SLOs that are involved, each as `SERVICE/NAME`.
+ */
+slos: Array<string>,
+/**
+ * The earliest first.
+ */
+timeline: Array<IncidentTimelineEntry>,
+/**
+ * What is missing from this report, as sentences.
+ */
+notes: Array<string>, };
+
+export type IncidentState = "open" | "ended" | "accepted";
+
+/**
+ * Something that happened in an incident.
+ */
+export type IncidentTimelineEntry = { at: string,
+/**
+ * What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as
+ * `opened`, `cause_changed`, `ended`, `reopened` or `accepted`.
+ */
+kind: string, text: string, };
+
+/**
+ * List incidents
+ *
+ * With a time range, only those that overlap it. Unlike in other routes, the range has no default.
+ */
+export type IncidentsQuery = {
+/**
+ * Only those with this service as a cause, as its caller, or among the affected endpoints.
+ */
+service?: string,
+/**
+ * Only those that involve this SLO: `NAME`, or `SERVICE/NAME`.
+ */
+slo?: string,
+/**
+ * Only those in this state.
+ */
+state?: IncidentState,
+/**
+ * The number of incidents to return.
+ */
+limit?: number,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
+
+/**
+ * The incidents that match. Those after the first 20 come without texts from spans.
+ */
+export type IncidentsResponse = {
+/**
+ * The open ones by their onset, then the others by their end; the latest first.
+ */
+incidents: Array<IncidentReport>,
+/**
+ * How many match, including those beyond the limit.
+ */
+total: number,
+/**
+ * Why incidents are neither opened nor ended at present.
+ */
+warning?: string, };
+
 export type InstantSeries = { labels: Array<KeyValue>, value: Double, };
+
+/**
+ * From the most to the least urgent.
+ */
+export type InstrumentationFault = "secret" | "missing_error_status" | "lost_context" | "missing_parent" | "unknown_service" | "clock_skew" | "ids_in_names" | "traced_twice";
+
+/**
+ * A fault in the instrumentation of a service.
+ */
+export type InstrumentationFinding = { service: string, kind: InstrumentationFault,
+/**
+ * It names operations, libraries and attributes, but never their values.
+ */
+summary: string, remedy: string,
+/**
+ * The number of spans with the fault.
+ */
+spans: number,
+/**
+ * Whether only a sample of the service's spans was read, so that there may be more.
+ */
+sampled: boolean, example: SpanReference, rule?: SuggestedRule,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, };
 
 /**
  * A signed 64-bit integer as a string.
@@ -828,6 +1029,44 @@ export type NodeKind = "service" | "database" | "queue" | "host";
 export type NumberOrText = number | string;
 
 /**
+ * The spans of one name, without their resources, scopes and log records.
+ */
+export type OperationUsage = { service: string,
+/**
+ * With `*` for IDs.
+ */
+operation: string, spans: number, rule?: SuggestedRule,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, bytes: number,
+/**
+ * Whether the bytes are an estimate. Those of attributes always are.
+ */
+estimated: boolean,
+/**
+ * The bytes in each step.
+ */
+series: Array<number>,
+/**
+ * The bytes in a range of the same length just before, if that is known.
+ */
+previous_bytes?: number, };
+
+/**
+ * What went wrong in a span, with long texts cut.
+ */
+export type OutlineError = { span: HexSpanId,
+/**
+ * The class of the exception, a status such as `HTTP 503`, or empty.
+ */
+errorType: string, message: string,
+/**
+ * The top frames of the application, the innermost first.
+ */
+frames: Array<string>, };
+
+/**
  * One list for each property, as for spans.
  */
 export type OutlineEvents = { span: Array<number>, name: Array<number>, time: Array<number>,
@@ -848,6 +1087,10 @@ links: Array<number>,
  * Only with `logs=true`.
  */
 logs?: TraceLogs,
+/**
+ * Only with `errors=true`: the first 1,000 spans that have an exception or say why they failed.
+ */
+errors?: Array<OutlineError>,
 /**
  * Only for sampled traces: how many traces this one stands for.
  */
@@ -952,6 +1195,38 @@ key?: string, };
 export type PatchTargetKind = "span" | "field" | "attribute";
 
 export type PatchTrace = { traceId: string, spanCount: number, };
+
+export type PinKind = "trace" | "incident";
+
+/**
+ * Pins, the latest first, and the quota of their tenant.
+ */
+export type PinList = { pins: Array<PinSummary>,
+/**
+ * The size of all pins of the tenant.
+ */
+usedBytes: number,
+/**
+ * 0 if nothing can be pinned.
+ */
+quotaBytes: number, };
+
+/**
+ * A trace or an incident that is kept beyond retention.
+ */
+export type PinSummary = { kind: PinKind, id: string,
+/**
+ * The root of the trace, or the verdict of the incident. Only the list of all pins has it.
+ */
+title: string, pinnedUnixNano: Uint64,
+/**
+ * The number of traces that it keeps.
+ */
+traces: number,
+/**
+ * What it takes of the quota.
+ */
+bytes: number, };
 
 /**
  * A service, dependency or operation that appeared or vanished. The busiest come first.
@@ -1112,6 +1387,10 @@ export type ScopesResponse = {
  */
 scopes: Array<ScopeLabels>,
 /**
+ * Up to when spans of the range have expired, and left only their hourly sums.
+ */
+expired_until?: string,
+/**
  * Only in incomplete responses.
  */
 status?: PartialStatus,
@@ -1119,6 +1398,25 @@ status?: PartialStatus,
  * What is missing or estimated, and why.
  */
 message?: string, };
+
+export type SearchClause = {
+/**
+ * As it was written.
+ */
+text: string,
+/**
+ * In TraceQL, as an operand of `&&`.
+ */
+expression: string,
+/**
+ * For `key=value`: its most likely reading.
+ */
+condition?: SearchCondition, };
+
+/**
+ * The parts of a comparison in TraceQL.
+ */
+export type SearchCondition = { field: string, operator: string, value: string, };
 
 /**
  * The event `error`, which ends the stream of a search that has failed.
@@ -1160,7 +1458,7 @@ export type ServiceEdge = { from: ServiceNodeId, to: ServiceNodeId,
  */
 percentiles?: LatencyPercentiles,
 /**
- * `failing` or `healthy`.
+ * `failing` or `healthy`. Occasional 404s count as failures, but leave it healthy.
  */
 health: Health,
 /**
@@ -1440,6 +1738,32 @@ namespace?: string, environment?: string, };
 
 export type ServiceSpanCounts = { spanCount: number, errorCount?: number, };
 
+export type ServiceUsage = { service: string, spans: number, logs: number,
+/**
+ * The part of `bytes` that is the spans themselves, without their resources and scopes.
+ */
+span_bytes: number,
+/**
+ * The part that is log records, with their resources and scopes.
+ */
+log_bytes: number, rule?: SuggestedRule,
+/**
+ * Left out if there is none, like `environment`.
+ */
+namespace?: string, environment?: string, bytes: number,
+/**
+ * Whether the bytes are an estimate. Those of attributes always are.
+ */
+estimated: boolean,
+/**
+ * The bytes in each step.
+ */
+series: Array<number>,
+/**
+ * The bytes in a range of the same length just before, if that is known.
+ */
+previous_bytes?: number, };
+
 /**
  * The caller, and the settings that the web UI needs.
  */
@@ -1504,6 +1828,11 @@ requests_min?: NumberOrText, warnings?: Array<string>, };
 export type SloFilters = { total: string, good: string, bad: string, };
 
 /**
+ * How an SLO is doing: the first of these that applies.
+ */
+export type SloHealth = "burns_fast" | "silent" | "burns_slowly" | "missed" | "unknown" | "no_requests" | "idle" | "fine";
+
+/**
  * The current state of an SLO.
  */
 export type SloReport = { name: string, service: string, description: string,
@@ -1518,7 +1847,11 @@ since: number | null, source: SloSource, good: number, total: number, sli: numbe
 /**
  * The share of the error budget that is left, or below 0.
  */
-budgetLeft: number, page: boolean, ticket: boolean,
+budgetLeft: number,
+/**
+ * Older servers have none.
+ */
+health?: SloHealth, page: boolean, ticket: boolean,
 /**
  * Whether the requests have stopped.
  */
@@ -1581,6 +1914,23 @@ message?: string, };
  * The IDs of a span, in hexadecimal. Leading zeros of the trace ID may be missing.
  */
 export type SpanReference = { trace_id: string, span_id: string, };
+
+/**
+ * A sampling or redaction rule.
+ */
+export type SuggestedRule = {
+/**
+ * The list in the configuration to add it to.
+ */
+setting: string, text: string,
+/**
+ * A configuration with nothing but this rule.
+ */
+yaml: string,
+/**
+ * What the rule does.
+ */
+effect: string, };
 
 /**
  * The symptom to explain.
@@ -1721,12 +2071,126 @@ message?: string, };
  */
 export type TrafficUnit = "requests" | "spans" | "calls" | "messages_sent" | "messages_consumed";
 
+/**
+ * Translate the search syntax to TraceQL
+ *
+ * No spans are read. TraceQL is returned as it is, unchecked.
+ */
+export type TranslateQuery = {
+/**
+ * Words, phrases and conditions, such as `timeout service=cart -status=4xx`.
+ */
+q?: string, };
+
+/**
+ * What a text in the search syntax means.
+ */
+export type TranslateResponse = {
+/**
+ * The whole text in TraceQL.
+ */
+query: string,
+/**
+ * The parts of the text that must all hold. Empty for TraceQL.
+ */
+clauses: Array<SearchClause>,
+/**
+ * The stages after the clauses, from the `|` on, in TraceQL.
+ */
+stages: string,
+/**
+ * If the text is a single key, such as `service`: the field to group by or to select.
+ */
+field?: string,
+/**
+ * Says what was left out.
+ */
+note?: string, };
+
 export type TypedValue = { type: string, value: string, };
 
 /**
  * An unsigned 64-bit integer as a string.
  */
 export type Uint64 = string;
+
+/**
+ * Show the spans, logs and bytes that services send, and their broken instrumentation
+ *
+ * Bytes are those of the accepted spans and log records as uncompressed OTLP protobuf, after
+ * redaction, with their resources and scopes each time that these were sent. The time range is widened
+ * to whole minutes.
+ */
+export type UsageQuery = {
+/**
+ * Only this service.
+ */
+service?: string,
+/**
+ * The maximum length of each list.
+ */
+limit?: number,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
+
+/**
+ * Services, operations and attributes are listed with the most bytes first.
+ */
+export type UsageResponse = { start: string, end: string,
+/**
+ * Steps begin at multiples of this since 1970, so the range may cut the first and the last one.
+ */
+step_seconds: number, spans: number, logs: number, services: Array<ServiceUsage>, services_total: number, operations: Array<OperationUsage>, attributes: Array<AttributeUsage>,
+/**
+ * The first of each kind of fault come first, so that `limit` hides no kind.
+ */
+findings: Array<InstrumentationFinding>, findings_total: number,
+/**
+ * How many of the spans were read to find them.
+ */
+inspected_spans: number,
+/**
+ * What to try instead, if the service, the scope or the tenant has no spans at all.
+ */
+suggestion?: string, bytes: number,
+/**
+ * Whether the bytes are an estimate. Those of attributes always are.
+ */
+estimated: boolean,
+/**
+ * The bytes in each step.
+ */
+series: Array<number>,
+/**
+ * The bytes in a range of the same length just before, if that is known.
+ */
+previous_bytes?: number,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
 
 export type VersionCount = { version: string, count: number, };
 
