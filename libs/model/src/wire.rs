@@ -152,6 +152,15 @@ impl<'a> ProtobufReader<'a> {
         if self.bytes.rest().is_empty() {
             return Ok(None);
         }
+        // Most fields are short and length-delimited.
+        if let [tag @ 8..0x80, length @ ..0x80, rest @ ..] = self.bytes.rest()
+            && *tag & 7 == 2
+            && let Some((content, rest)) = rest.split_at_checked(usize::from(*length))
+        {
+            *self = ProtobufReader::new(rest);
+            let (number, value) = (u32::from(*tag >> 3), WireValue::Bytes(content));
+            return Ok(Some(ProtobufField { number, value }));
+        }
         let tag = self.varint()?;
         let number = u32::try_from(tag >> 3).map_err(|_| WireError::BadTag)?;
         if number == 0 {

@@ -207,6 +207,7 @@ struct MessageIter<'a> {
 impl<'a> Iterator for MessageIter<'a> {
     type Item = Result<&'a [u8], WireError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             match self.fields.next()? {
