@@ -11,17 +11,17 @@ use crate::keys::{SeriesKey, SeriesNames};
 /// Replaces each part of an operation's name that looks like an ID with `*`: `GET /user/8123`
 /// becomes `GET /user/*`.
 pub fn without_ids(name: &str) -> Cow<'_, str> {
-    if !name.bytes().any(|byte| byte.is_ascii_digit()) {
+    let is_between = |c: char| !c.is_alphanumeric() && c != '-';
+    if !name.bytes().any(|byte| byte.is_ascii_digit()) || !name.split(is_between).any(is_id) {
         return Cow::Borrowed(name);
     }
-    let is_between = |c: char| !c.is_alphanumeric() && c != '-';
     let mut plain = String::with_capacity(name.len());
     for part in name.split_inclusive(is_between) {
         let word = part.trim_end_matches(is_between);
         plain.push_str(if is_id(word) { "*" } else { word });
         plain.push_str(&part[word.len()..]);
     }
-    if plain == name { Cow::Borrowed(name) } else { Cow::Owned(plain) }
+    Cow::Owned(plain)
 }
 
 /// A regular expression that matches all names that become `name`, and `name` itself. `None` if it

@@ -352,7 +352,9 @@ impl SeriesKey {
             SeriesShape::Peer => {
                 RollupSeries::Peer { client: service(0), server: service(2), address: name(4) }
             }
-            SeriesShape::Failure(_) => RollupSeries::Failure(Box::new(self.failure_series(names))),
+            SeriesShape::Failure(_) => {
+                RollupSeries::Failure(Box::new(self.failure_series(names, services)))
+            }
             SeriesShape::Usage(item) => {
                 RollupSeries::Usage { service: service(0), item, key: name(2) }
             }
@@ -367,7 +369,11 @@ impl SeriesKey {
             && self.names[7..] == other.names[7..]
     }
 
-    pub(crate) fn failure_series(&self, names: &SeriesNames) -> FailureSeries {
+    pub(crate) fn failure_series(
+        &self,
+        names: &SeriesNames,
+        services: &mut ServiceCache,
+    ) -> FailureSeries {
         let [
             entry,
             entry_name,
@@ -378,20 +384,20 @@ impl SeriesKey {
             error,
             entry_qualifier,
             weight,
-        ] = self.names.map(|name| &names[name]);
-        let (fingerprint, version) = split_error_name(error);
+        ] = self.names;
+        let (fingerprint, version) = split_error_name(&names[error]);
         FailureSeries {
             class: RequestClass {
-                service: ServiceIdentity::from_qualified(entry, entry_qualifier),
-                operation: Arc::clone(entry_name),
+                service: services.get(names.all(), entry, entry_qualifier),
+                operation: Arc::clone(&names[entry_name]),
                 kind: self.shape.request_kind().unwrap_or_default(),
             },
-            service: ServiceIdentity::from_qualified(service, qualifier),
-            operation: Arc::clone(operation),
-            peer: Arc::clone(peer),
+            service: services.get(names.all(), service, qualifier),
+            operation: Arc::clone(&names[operation]),
+            peer: Arc::clone(&names[peer]),
             fingerprint,
             version: version.into(),
-            dimensions: Dimensions(Arc::clone(weight)),
+            dimensions: Dimensions(Arc::clone(&names[weight])),
         }
     }
 }

@@ -1,13 +1,14 @@
 //! Adds up failures by group, in bounded memory.
 
 use std::cmp::Reverse;
-use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_rollup::{
     FailureExemplar, FailureSeries, MINUTE_NANOS, Minute, OVERFLOW_NAME, ServiceIdentity,
 };
+use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
 
 use super::group::{
     EntryPoint, ErrorGroup, ErrorSite, GroupStats, add_to_breakdown, name_without_ids,

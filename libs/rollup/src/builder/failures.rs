@@ -9,7 +9,7 @@ use crate::exemplars::FailureExemplar;
 use crate::failures::{FailedSpan, FailureSeries, TraceErrors, error_name};
 use crate::families::SeriesFamily;
 use crate::identity::RequestKind;
-use crate::keys::{SeriesKey, SeriesShape};
+use crate::keys::{SeriesKey, SeriesShape, ServiceCache};
 use crate::minute::{Minute, to_minute};
 use crate::span::{RollupSpan, SERVER, ancestors};
 
@@ -77,7 +77,7 @@ impl RollupBuilder {
     }
 
     pub fn failure_series(&self, origin: &FailureOrigin) -> FailureSeries {
-        origin.key.failure_series(&self.texts)
+        origin.key.failure_series(&self.texts, &mut ServiceCache::default())
     }
 
     /// The number of the visit to which a span of the last trace belongs.
