@@ -43,7 +43,7 @@ export function ClusterPage() {
         <dl class="fact-list">
           <dt>Metastore</dt>
           <dd>
-            led by {metastore.leader || 'nobody'}, {metastore.voters.length} voting members
+            led by {metastore.leader || 'nobody'}, voting members: {metastore.voters.length}
           </dd>
           <dt>Features</dt>
           <dd>

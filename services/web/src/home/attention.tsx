@@ -51,6 +51,7 @@ export function DiagnosisCard({
   const { value: diagnosis, error } = load;
   const causes = diagnosis?.causes ?? [];
   const others = causes.filter(cause => !incidents.some(incident => leadsIncident(cause, incident)));
+  if (causes.length > 0 && others.length === 0 && !diagnosis?.status && !error) return null;
   return (
     <section class="card home-diagnosis" aria-label="Diagnosis">
       <header>

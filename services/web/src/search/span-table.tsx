@@ -12,7 +12,7 @@ import { Export } from './export.tsx';
 import { FieldPicker } from './field-picker.tsx';
 import { fieldsParameter, titleOf } from './fields.ts';
 import { countOf } from './metrics.ts';
-import { cellText, loadSpans, SPANS_PER_TRACE_MAX, type SpanRow } from './spans.ts';
+import { cellText, loadSpans, type SpanRow } from './spans.ts';
 
 const DEFAULT_COLUMNS = [SERVICE_FIELD, 'name', 'status'];
 const PAGE_SIZE = 50;
@@ -84,8 +84,8 @@ export function SpanTable({ query, range }: { query: string; range: Span }) {
             </button>
           ) : (
             <small>
-              The table ends after {LIMIT_MAX} spans, or {SPANS_PER_TRACE_MAX} of one trace. Narrow the
-              search, or export all of it.
+              The table ends after {LIMIT_MAX} spans, or where one trace has too many. Narrow the search, or
+              export all of it.
             </small>
           )}
         </footer>

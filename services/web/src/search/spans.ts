@@ -8,7 +8,7 @@ import type { SearchRequest } from './found.ts';
 import { incompleteOf, labelOf } from './metrics.ts';
 
 /** The default of `querier.query.spans_per_spanset_max`. */
-export const SPANS_PER_TRACE_MAX = 100;
+const SPANS_PER_TRACE_MAX = 100;
 
 export interface SpanRow {
   trace: MatchedTrace;
@@ -48,12 +48,15 @@ export async function loadSpans(
   const search = query || '{}';
   // An error in an unfinished query would otherwise be about the added stage.
   const q = isComplete(search) && columns.length > 0 ? pipe(search, `select(${columns.join(', ')})`) : search;
-  const page = { sort: 'span_duration', order, limit, spss: Math.min(limit, SPANS_PER_TRACE_MAX) };
-  return rankSpans(
-    await json('api/search', { q, ...page, ...scopeQuery(), ...seconds(range) }, { signal }),
-    order,
-    limit,
-  );
+  const parameters = { q, sort: 'span_duration', order, limit, ...scopeQuery(), ...seconds(range) };
+  const load = (spss: number) => json<SearchResponse>('api/search', { ...parameters, spss }, { signal });
+  const response = await load(Math.min(limit, SPANS_PER_TRACE_MAX)).catch(error => {
+    // Only the refusal tells that an operator has lowered the limit.
+    const allowed = /exceeds max spss (\d+)/.exec(String(error));
+    if (!allowed) throw error;
+    return load(Number(allowed[1]));
+  });
+  return rankSpans(response, order, limit);
 }
 
 /** The fields that a response has outside of the attributes of a span. */

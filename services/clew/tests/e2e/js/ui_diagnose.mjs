@@ -44,7 +44,7 @@ await run({
 
   async hostile(page) {
     await here(page, '');
-    await card(page, 'Diagnosis').getByRole('heading', { name: /fails in/ }).waitFor();
+    await page.getByRole('main').getByText('fails in').first().waitFor();
     await card(page, 'New errors').getByText('LongException').waitFor();
     await assertNoOverflow(page);
     await card(page, 'New errors').getByText('LongException').click();

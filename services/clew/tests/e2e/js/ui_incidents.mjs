@@ -19,7 +19,7 @@ await run({
     assert.equal(await page.locator('main .card').first().getAttribute('aria-label'), 'Incidents');
     const listed = (await items.allInnerTexts()).join(' ');
     assert.match(listed, /^orders fails.*Declined.*Open.*about 150.*search itself was slower.*Ended.*after 6 min/s);
-    await card('Diagnosis').getByRole('heading').waitFor();
+    await page.getByText('likely cause').first().waitFor();
     assert.equal(await card('Diagnosis').getByRole('listitem').filter({ hasText: /Declined|slower/ }).count(), 0);
     await items.first().click();
     await page.getByRole('heading', { level: 1, name: /^orders fails/ }).waitFor();
