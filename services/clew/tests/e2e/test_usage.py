@@ -9,8 +9,10 @@ from urllib.parse import parse_qsl
 
 import pytest
 
+from cluster import Cluster
 from harness import Clew, run_clew
 from shop_pages import send_recording
+from test_checkpoints import READS, SETTINGS, flush_and_sum
 from test_compaction import FAST, blocks, wait_for
 from test_released import RELEASES, unpack
 from usage_data import SECRETS, UsageLedger, add_faults, add_fleet
@@ -97,6 +99,31 @@ def test_sums_survive_a_crash_merges_and_retention(clew: Starter) -> None:
     server.start()
     wait_for(lambda: not any(block["spans"] for block in blocks(server)), "spans have expired")
     assert assert_matches(ledger)["inspected_spans"] == 0
+
+
+def test_sums_are_the_same_from_the_checkpoints_of_several_shards(clew: Starter) -> None:
+    server = clew(*SETTINGS, "metastore.shards=4")
+    ledger = UsageLedger(server)
+    for _ in range(3):
+        flush_and_sum(server)
+        spans = [ledger.span(body=ledger.text(300)) for _ in range(40)]
+        ledger.add("shop", *spans)
+        ledger.add_logs("shop", spans, 100)
+        assert_matches(ledger)
+    assert server.metric(READS) > 0
+
+
+@pytest.mark.long
+def test_every_node_of_a_cluster_has_the_sums_of_all(clew: Starter) -> None:
+    cluster = Cluster(clew)
+    cluster.wait_healthy()
+    ledger = UsageLedger(cluster.nodes[0])
+    for node in cluster.nodes:
+        node.wait_formed()
+    for ledger.server in cluster.nodes:
+        ledger.add("shop", *(ledger.span(body=ledger.text(300)) for _ in range(40)))
+        assert_matches(ledger)
+        ledger.server.flush()
 
 
 def test_rules_work_when_they_are_pasted(clew: Starter, tmp_path: Path) -> None:
