@@ -117,6 +117,13 @@ def test_texts_stay_texts_in_terminals_and_markdown(server: Any, story: Any) -> 
     assert json.loads(command(server, ended["id"], "--json").stdout) == ended
 
 
+def test_the_command_and_the_tool_take_a_scope(server: Any, story: Any) -> None:
+    assistant = Assistant(server, server.headers, prefix="")
+    for found in (json.loads(command(server, "--environment=staging", "--json").stdout),
+                  assistant.call("incidents", environment="staging")):
+        assert [each["id"] for each in found["incidents"]] == [story[2]["id"]]
+
+
 def test_an_assistant_goes_from_the_list_to_the_exception(server: Any, story: Any) -> None:
     assistant = Assistant(server, server.headers, prefix="")
     (listed,) = assistant.call("incidents", state="open")["incidents"]

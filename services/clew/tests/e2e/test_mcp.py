@@ -304,7 +304,7 @@ def test_errors_say_how_to_correct_the_call(assistant, tool, arguments, advice):
 
 def test_an_unknown_tool_is_answered_with_the_known_ones(assistant):
     async def call(client):
-        with pytest.raises(MCPError, match="diagnose, error_groups"):
+        with pytest.raises(MCPError, match="diagnose, incidents, error_groups"):
             await client.call_tool("delete_traces", {})
     assistant.run(call)
 

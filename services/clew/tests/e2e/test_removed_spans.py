@@ -55,7 +55,8 @@ class Tenant:
 @pytest.fixture(scope="module")
 def tenants(clew_of_module):
     """All have an old version of which 1% fails. It is sent first, so that they age together."""
-    server = clew_of_module(*sampled(least=0), "multitenancy_enabled=true", "compactor.block_spans_max=200")
+    server = clew_of_module(*sampled(least=0), "multitenancy_enabled=true", "compactor.block_spans_max=200",
+                            "querier.query_timeout=30s", "compactor.grace=31s")
     created = {name: Tenant(server, name) for name in ("counts", "weighted", "biased", "expired")}
     created["counts"].send(range(20), 3, service="")
     for tenant in created.values():

@@ -23,9 +23,10 @@ ROUTES: dict[str, dict[str, Any]] = {
     "/api/metrics/query_range": {"q": BY_NAME}, "/api/search/tags": {}, "/api/v2/search/tags": {},
     "/api/search/tag/{*rest}": {}, "/api/v2/search/tag/{*rest}": {}, "/api/usage": {},
 }
-TESTED_APART = {"/api/deletions", "/api/mcp", "/api/scopes", "/api/search/translate", "/api/service-history"}
-# These are about one trace, one SLO, a whole tenant or the server.
-UNSCOPED_ROUTES = r"/api/(echo|import|openapi.yaml|pins.*|sampling|session|slos/.*|status/.*|tenant|(v2/)?traces/.*)"
+TESTED_APART = {"/api/deletions", "/api/mcp", "/api/scopes", "/api/search/translate", "/api/service-history",
+                "/api/incidents"}
+# These are about one trace, incident or SLO, a whole tenant or the server.
+UNSCOPED_ROUTES = r"/api/(echo|import|openapi.yaml|pins.*|sampling|session|tenant|(incidents|slos|status|.*traces)/.*)"
 COMMANDS = {"search": ["--limit=100"], "metrics": [BY_NAME], "diagnose": [], "errors": [], "changes": [],
             "export": ["{ status = error }"], "usage": []}
 TOOL_ARGUMENTS = {"service_health": {"service": "api"}, "metrics": {"query": BY_NAME},
@@ -94,8 +95,8 @@ def test_every_route(hour: Hour) -> None:
 
 def test_every_command(hour: Hour) -> None:
     listed = run_clew("--help").stdout.split("Query traces:")[1].split("Operate a cluster:")[0]
-    tested_below, unscoped = {"explain", "delete", "slo"}, {"trace", "import", "pin", "tenant", "sampling"}
-    assert set(re.findall(r"^  (\w+)", listed, re.MULTILINE)) == set(COMMANDS) | tested_below | unscoped
+    tested_apart, unscoped = {"explain", "delete", "slo", "incidents"}, {"trace", "import", "pin", "tenant", "sampling"}
+    assert set(re.findall(r"^  (\w+)", listed, re.MULTILINE)) == set(COMMANDS) | tested_apart | unscoped
     for command in COMMANDS:
         assert_scoped(command, lambda scope, command=command: run(hour, command, *COMMANDS[command], **scope))
     assert "2 series" in run(hour, "explain", BY_NAME, environment="staging")
@@ -105,7 +106,7 @@ def test_every_command(hour: Hour) -> None:
 
 
 def test_every_tool(hour: Hour) -> None:
-    tools = mcp(hour.server, "tools/list")["tools"]
+    tools = [tool for tool in mcp(hour.server, "tools/list")["tools"] if tool["name"] != "incidents"]
     for name in [tool["name"] for tool in tools if "trace_id" not in tool["inputSchema"]["required"]]:
         assert_scoped(name, lambda scope, name=name: call_tool(hour, name, **TOOL_ARGUMENTS.get(name, {}), **scope))
     assert "environment=staging" in json.loads(call_tool(hour, "changes", env="staging"))["link"]
