@@ -9,6 +9,7 @@
 
 pub(crate) mod any_field;
 pub(crate) mod probe;
+pub(crate) mod records;
 pub(crate) mod row_values;
 pub(crate) mod source;
 pub(crate) mod tags;
@@ -17,20 +18,18 @@ mod unindexed;
 use std::ops::{Bound, ControlFlow};
 
 use clew_model::TraceId;
-use clew_model::otlp::KeyValueView;
-use clew_model::otlp::view::{ScopeView, resource_attributes};
-use clew_model::wire::WireError;
-use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
+use clew_model::otlp::view::ScopeView;
+use clew_traceql::plan::{
+    AttributeScope, FieldCondition, Intrinsic, Prefilter, ScopedField, ValuePredicate,
+};
 use clew_traceql::value::Static;
 
 use self::probe::{ProbePlan, ProbeValues, TermProbe};
-use self::source::{IndexSource, IndexedTraceInfo, RecordKind};
+use self::records::{RecordMatch, attribute_match, lookup_resources, lookup_scopes, text_match};
+use self::source::{IndexSource, IndexedTraceInfo};
 use crate::error::BlockError;
 use crate::rowset::row_set::{LookupResult, RowSet};
-use crate::term::{
-    KeyScope, SEVERAL_EVENTS, code, intrinsic, kind_code, status_code, text_term, value_terms,
-    with_bytes,
-};
+use crate::term::{KeyScope, SEVERAL_EVENTS, code, intrinsic, kind_code, status_code};
 
 /// Candidate rows are tested individually if they are at most one in this many.
 pub(crate) const FILTERED_SHARE: u32 = 8;
@@ -40,13 +39,11 @@ pub(crate) fn lookup(
     condition: &FieldCondition,
 ) -> Result<LookupResult, BlockError> {
     match &condition.field {
-        ScopedField::Attribute(AttributeScope::Resource, name) => {
-            lookup_records(source, RecordKind::Resource, &condition.test, |message, plan| {
-                attribute_match(resource_attributes(message), name, plan)
-            })
+        ScopedField::Attribute(AttributeScope::Resource, _) => {
+            lookup_resources(source, &[&Prefilter::Condition(condition.clone())])
         }
         ScopedField::Attribute(AttributeScope::Instrumentation, name) => {
-            lookup_records(source, RecordKind::Scope, &condition.test, |message, plan| {
+            lookup_scopes(source, &condition.test, |message, plan| {
                 attribute_match(ScopeView::parse(message)?.attributes(), name, plan)
             })
         }
@@ -194,77 +191,6 @@ fn word_bounds(values: &ProbeValues) -> Option<(u64, u64)> {
     Some((low, high))
 }
 
-/// Whether a record passes a test.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum RecordMatch {
-    No,
-    Maybe,
-    Yes,
-}
-
-/// Tests each distinct record once, and returns the rows of those that match.
-fn lookup_records(
-    source: &impl IndexSource,
-    kind: RecordKind,
-    test: &ValuePredicate,
-    passes: impl Fn(&[u8], &ProbePlan) -> Result<RecordMatch, WireError>,
-) -> Result<LookupResult, BlockError> {
-    let plan = probe::plan_probes(test);
-    if matches!(plan, ProbePlan::Unknown) {
-        return Ok(inexact_all_rows(source));
-    }
-    let mut found = LookupResult::from_exact(RowSet::new());
-    for ordinal in 0..source.record_count(kind) {
-        // An unreadable record is a candidate. Reading its spans will report the error.
-        let passed =
-            passes(source.record_message(kind, ordinal), &plan).unwrap_or(RecordMatch::Maybe);
-        if passed != RecordMatch::No {
-            found.rows.union_with(&source.record_rows(kind, ordinal)?);
-            found.exact &= passed == RecordMatch::Yes;
-        }
-    }
-    Ok(found)
-}
-
-fn attribute_match<'a>(
-    attributes: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>,
-    name: &str,
-    plan: &ProbePlan,
-) -> Result<RecordMatch, WireError> {
-    let mut best = RecordMatch::No;
-    let mut values = 0;
-    for pair in attributes {
-        let pair = pair?;
-        if pair.key != name {
-            continue;
-        }
-        values += 1;
-        value_terms(&pair.value, &mut |code, value| {
-            best = best.max(with_bytes(&value, |bytes| term_match(plan, code, bytes)));
-        })?;
-    }
-    Ok(if values > 1 { best.min(RecordMatch::Maybe) } else { best })
-}
-
-fn term_match(plan: &ProbePlan, term_code: u8, value: &[u8]) -> RecordMatch {
-    match plan {
-        ProbePlan::Unknown => RecordMatch::Maybe,
-        ProbePlan::Exists if term_code == code::PRESENT => RecordMatch::Maybe,
-        ProbePlan::Exists => RecordMatch::Yes,
-        ProbePlan::Probes(probes) => probes
-            .iter()
-            .filter(|probe| probe.admits(term_code, value))
-            .map(|probe| if probe.exact { RecordMatch::Yes } else { RecordMatch::Maybe })
-            .max()
-            .unwrap_or(RecordMatch::No),
-    }
-}
-
-fn text_match(plan: &ProbePlan, text: &str) -> RecordMatch {
-    let (code, value) = text_term(text.as_bytes());
-    with_bytes(&value, |bytes| term_match(plan, code, bytes))
-}
-
 fn lookup_intrinsic(
     source: &impl IndexSource,
     field: Intrinsic,
@@ -287,16 +213,12 @@ fn lookup_intrinsic(
             probe_terms(source, intrinsic::KIND, &[probe])
         }
         (Intrinsic::Duration, _) => Ok(lookup_duration(source, test)),
-        (Intrinsic::InstrumentationName, _) => {
-            lookup_records(source, RecordKind::Scope, test, |message, plan| {
-                Ok(text_match(plan, ScopeView::parse(message)?.name))
-            })
-        }
-        (Intrinsic::InstrumentationVersion, _) => {
-            lookup_records(source, RecordKind::Scope, test, |message, plan| {
-                Ok(text_match(plan, ScopeView::parse(message)?.version))
-            })
-        }
+        (Intrinsic::InstrumentationName, _) => lookup_scopes(source, test, |message, plan| {
+            Ok(text_match(plan, ScopeView::parse(message)?.name))
+        }),
+        (Intrinsic::InstrumentationVersion, _) => lookup_scopes(source, test, |message, plan| {
+            Ok(text_match(plan, ScopeView::parse(message)?.version))
+        }),
         (Intrinsic::NestedSetParent, _) => lookup_nested_set_parent(source, test),
         (Intrinsic::TraceId, ValuePredicate::Equals(Static::String(text))) => {
             Ok(lookup_trace_id(source, text))

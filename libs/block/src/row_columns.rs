@@ -358,11 +358,7 @@ impl RowColumns for &BlockSearcher {
     }
 
     fn services(&self) -> Option<&ServiceDictionary> {
-        let records = self.records();
-        records
-            .services
-            .get_or_init(|| ServiceDictionary::from_resources(&records.resources))
-            .as_ref()
+        self.service_dictionary()
     }
 
     fn resource_count(&self) -> u32 {

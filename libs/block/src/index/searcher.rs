@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use clew_model::TraceId;
 use clew_model::time::TimeInterval;
 use clew_traceql::plan::{
-    AnyFieldCondition, AttributeScope, FieldCondition, ScopedField, ValuePredicate,
+    AnyFieldCondition, AttributeScope, FieldCondition, Prefilter, ScopedField, ValuePredicate,
 };
 use clew_traceql::value::Static;
 
@@ -16,9 +16,11 @@ use super::postings::Postings;
 use super::{AttributeIndex, IndexPart, LoadedIndexParts, OpenIndexPart};
 use crate::columns::{BlockColumns, ParentLocation};
 use crate::error::BlockError;
+use crate::format::services::ServiceDictionary;
 use crate::format::trace_table::TraceTable;
 use crate::lookup::any_field::{AnyFieldLookup, lookup_any_field, lookup_each_field};
 use crate::lookup::probe::{TermProbe, scalar_probe};
+use crate::lookup::records::lookup_resources;
 use crate::lookup::source::{
     IndexSource, IndexedTraceInfo, KeyInfo, PostingsAddress, RecordKind, TermVisitor,
 };
@@ -100,6 +102,14 @@ impl BlockSearcher {
     /// [`BlockError::Corrupt`] when the index is damaged.
     pub fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
         lookup(self, condition)
+    }
+
+    /// The rows whose resource may pass all of some conditions on its attributes.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn lookup_resources(&self, conditions: &[&Prefilter]) -> Result<LookupResult, BlockError> {
+        lookup_resources(self, conditions)
     }
 
     /// The rows that may match a phrase or a wildcard.
@@ -416,6 +426,27 @@ impl IndexSource for BlockSearcher {
             Ok(ControlFlow::Continue(()))
         })?;
         Ok(rows)
+    }
+
+    fn visit_record_rows(
+        &self,
+        kind: RecordKind,
+        ordinals: &[u32],
+        visit: &mut dyn FnMut(u32, ValueRows<'_>),
+    ) -> Result<(), BlockError> {
+        // Each lookup of a single term would decode a block of the dictionary.
+        self.index.visit_terms(record_key(kind), None, &mut |term| {
+            let ordinal = term.value.try_into().map_or(u32::MAX, u32::from_be_bytes);
+            if ordinals.binary_search(&ordinal).is_ok() {
+                self.visit_rows(&term.address, &mut |rows| visit(ordinal, rows))?;
+            }
+            Ok(ControlFlow::Continue(()))
+        })
+    }
+
+    fn service_dictionary(&self) -> Option<&ServiceDictionary> {
+        let BlockRecords { services, resources, .. } = &*self.records;
+        services.get_or_init(|| ServiceDictionary::from_resources(resources)).as_ref()
     }
 
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet {

@@ -14,8 +14,9 @@ use clew_traceql::plan::{
 use clew_traceql::{Phrase, WILDCARD};
 
 use super::probe::{ProbePlan, ProbeValues, TermProbe, plan_probes, scalar_probe};
+use super::records::{RecordMatch, candidate_rows, term_match};
 use super::source::{IndexSource, RecordKind};
-use super::{RecordMatch, inexact_all_rows, probe_terms, term_match};
+use super::{inexact_all_rows, probe_terms};
 use crate::error::BlockError;
 use crate::page::PageScanner;
 use crate::rowset::row_set::{LookupResult, RowSet};
@@ -216,6 +217,7 @@ impl AnyFieldUnion<'_> {
         kind: RecordKind,
         phrase: Option<&Phrase>,
     ) -> Result<(), BlockError> {
+        let mut candidates = Vec::new();
         for ordinal in 0..source.record_count(kind) {
             let message = source.record_message(kind, ordinal);
             if phrase.is_some_and(|phrase| !phrase.occurs_in(message)) {
@@ -229,8 +231,13 @@ impl AnyFieldUnion<'_> {
             // An unreadable record is a candidate. Reading its spans will report the error.
             let passed = passed.unwrap_or(RecordMatch::Maybe);
             if passed != RecordMatch::No {
-                self.add_rows(&source.record_rows(kind, ordinal)?, passed == RecordMatch::Yes);
+                candidates.push((ordinal, passed));
             }
+        }
+        candidates.sort_by_key(|(_, passed)| *passed);
+        for alike in candidates.chunk_by(|a, b| a.1 == b.1) {
+            let found = candidate_rows(source, kind, alike)?;
+            self.add_rows(&found.rows, found.exact);
         }
         Ok(())
     }

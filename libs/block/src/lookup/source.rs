@@ -7,6 +7,7 @@ use clew_model::TraceId;
 
 use super::probe::TermProbe;
 use crate::error::BlockError;
+use crate::format::services::ServiceDictionary;
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::KeyScope;
 use crate::text::TextPattern;
@@ -138,6 +139,19 @@ pub(crate) trait IndexSource {
 
     /// The rows of a record.
     fn record_rows(&self, kind: RecordKind, ordinal: u32) -> Result<RowSet, BlockError>;
+
+    /// Visits the rows of many records, whose ordinals are in ascending order.
+    fn visit_record_rows(
+        &self,
+        kind: RecordKind,
+        ordinals: &[u32],
+        visit: &mut dyn FnMut(u32, ValueRows<'_>),
+    ) -> Result<(), BlockError>;
+
+    /// The service of each resource, if the index keeps that.
+    fn service_dictionary(&self) -> Option<&ServiceDictionary> {
+        None
+    }
 
     /// The rows whose span lasts at least `shortest` and at most `longest` nanoseconds.
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet;

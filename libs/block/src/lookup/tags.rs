@@ -12,7 +12,8 @@ use clew_traceql::value::Static;
 
 use super::source::{IndexSource, RecordKind};
 use crate::error::BlockError;
-use crate::rowset::row_set::RowSet;
+use crate::rowset::bitmap::RowBitmap;
+use crate::rowset::row_set::{RowSet, ValueRows};
 use crate::term::{DecodedTerm, KeyScope, code, decode, intrinsic, value_terms, with_bytes};
 
 /// The scope and name of an attribute.
@@ -244,14 +245,19 @@ fn record_values(
 ) -> Result<TagValuesEnd, BlockError> {
     let mut found: BTreeMap<(u8, Vec<u8>), u64> = BTreeMap::new();
     let mut end = TagValuesEnd::default();
-    let counts = source.count_record_rows(kind)?;
-    for (ordinal, count) in (0..source.record_count(kind)).zip(counts) {
-        let count = match within {
-            Some(within) if count > 0 => {
-                source.record_rows(kind, ordinal)?.intersection_len(within)
+    let mut counts = source.count_record_rows(kind)?;
+    if let Some(within) = within {
+        let (bits, all) = (RowBitmap::from(within), Vec::from_iter(0..source.record_count(kind)));
+        counts.fill(0);
+        source.visit_record_rows(kind, &all, &mut |ordinal, rows| {
+            let count = &mut counts[ordinal as usize];
+            match rows {
+                ValueRows::Bits(rows) => *count += rows.intersection(&bits).len() as u64,
+                _ => rows.for_each(|row| *count += u64::from(bits.contains(row))),
             }
-            _ => count,
-        };
+        })?;
+    }
+    for (ordinal, count) in (0..source.record_count(kind)).zip(counts) {
         if count == 0 {
             continue;
         }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use clew_model::otlp::view::LINK_TYPE;
 use clew_model::trace::{ResourceRecord, RootRank, SpanRecord, Trace, TraceSummary};
 use clew_model::{TimeInterval, TraceId};
-use clew_traceql::plan::{AnyFieldCondition, AttributeScope, FieldCondition, ScopedField};
+use clew_traceql::plan::{
+    AnyFieldCondition, AttributeScope, FieldCondition, Prefilter, ScopedField,
+};
 
 use super::{SpanTable, SpanTableTrace};
 use crate::encoding::codec::to_u32;
@@ -16,6 +18,7 @@ use crate::format::trace_table::TraceExtent;
 use crate::index::link_hash;
 use crate::lookup::any_field::lookup_any_field;
 use crate::lookup::probe::{ProbeValues, TermProbe};
+use crate::lookup::records::lookup_resources;
 use crate::lookup::source::{
     IndexSource, IndexedTraceInfo, KeyInfo, PostingsAddress, RecordKind, TermRef, TermVisitor,
 };
@@ -58,6 +61,18 @@ impl SpanTable {
     /// Never fails for a table in memory.
     pub fn rows_with_several_events(&self, rows_max: u32) -> Result<RowSet, BlockError> {
         crate::lookup::rows_with_several_events(&self.view(rows_max))
+    }
+
+    /// The rows whose resource may pass all of some conditions on its attributes.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn lookup_resources(
+        &self,
+        conditions: &[&Prefilter],
+        rows_max: u32,
+    ) -> Result<LookupResult, BlockError> {
+        lookup_resources(&self.view(rows_max), conditions)
     }
 
     /// Retains the rows that may match a condition, and returns whether the result is exact.
@@ -259,6 +274,14 @@ pub(crate) struct TableView<'a> {
 }
 
 impl TableView<'_> {
+    fn record_row_list(&self, kind: RecordKind, ordinal: u32) -> &[u32] {
+        let at = ordinal as usize;
+        match kind {
+            RecordKind::Resource => self.table.resources.entries()[at].rows(self.rows_max),
+            RecordKind::Scope => self.table.scopes.entries()[at].rows(self.rows_max),
+        }
+    }
+
     pub(crate) fn table(&self) -> &SpanTable {
         self.table
     }
@@ -502,13 +525,19 @@ impl IndexSource for TableView<'_> {
     }
 
     fn record_rows(&self, kind: RecordKind, ordinal: u32) -> Result<RowSet, BlockError> {
-        let at = ordinal as usize;
-        let mut rows = RowSet::new();
-        rows.extend_sorted(match kind {
-            RecordKind::Resource => self.table.resources.entries()[at].rows(self.rows_max),
-            RecordKind::Scope => self.table.scopes.entries()[at].rows(self.rows_max),
-        });
-        Ok(rows)
+        Ok(RowSet::from_ascending(self.record_row_list(kind, ordinal)))
+    }
+
+    fn visit_record_rows(
+        &self,
+        kind: RecordKind,
+        ordinals: &[u32],
+        visit: &mut dyn FnMut(u32, ValueRows<'_>),
+    ) -> Result<(), BlockError> {
+        for &ordinal in ordinals {
+            visit(ordinal, ValueRows::List(self.record_row_list(kind, ordinal)));
+        }
+        Ok(())
     }
 
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet {

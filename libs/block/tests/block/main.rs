@@ -10,6 +10,7 @@ mod merge;
 mod naive;
 mod parts;
 mod rare;
+mod resources;
 mod round_trip;
 mod spans;
 mod text;

@@ -40,8 +40,11 @@ pub(crate) fn evaluate(
     let pass = |value: &FieldValue| passes_predicate(value, &condition.test);
     // Any event may pass. An index is not exact if one of them has the key twice.
     let counted = if condition.field.is_event() { groups.len() } else { 1 };
+    // Blocks keep the first name of each service, which is the one that counts.
+    let service = ScopedField::Attribute(AttributeScope::Resource, "service.name".into());
+    let candidates = if condition.field == service { 1 } else { groups.len() };
     Expectation {
-        may_pass: groups.iter().flatten().any(pass),
+        may_pass: groups.iter().take(candidates).flatten().any(pass),
         passes: groups.iter().take(counted).any(|group| {
             group.iter().any(|value| {
                 pass(value)

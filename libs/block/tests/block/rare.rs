@@ -30,7 +30,7 @@ fn double_value(n: u64) -> f64 {
     n as f64 / 8.0 - 100.0
 }
 
-fn span(n: u64) -> TestSpan {
+pub(crate) fn span(n: u64) -> TestSpan {
     TestSpan {
         trace: (n % 200) as u8,
         id: (n / 200) as u8,
@@ -70,7 +70,7 @@ fn table() -> SpanTable {
 }
 
 /// The numbers of the spans at these rows, derived from their start times.
-fn numbers(rows: &RowSet, start: impl Fn(u32) -> u64) -> BTreeSet<u64> {
+pub(crate) fn numbers(rows: &RowSet, start: impl Fn(u32) -> u64) -> BTreeSet<u64> {
     rows.iter().map(|row| (start(row) - 1_700_000_000_000_000_000) / 1_000_000).collect()
 }
 

@@ -99,7 +99,7 @@ fn encode_batches(batches: &[Batch]) -> Vec<Bytes> {
     batches.chunks(2).map(traces_data).collect()
 }
 
-fn build_block(tables: &[&SpanTable]) -> Bytes {
+pub(crate) fn build_block(tables: &[&SpanTable]) -> Bytes {
     let rows: Vec<_> =
         tables.iter().map(|table| TablePrefix { table, rows_max: u32::MAX }).collect();
     Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap())

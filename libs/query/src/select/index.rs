@@ -1,7 +1,7 @@
 //! What a search needs from the index of a source.
 
 use clew_block::{BlockError, LookupResult, RowBitmap, RowColumns, RowSet};
-use clew_traceql::plan::{AnyFieldCondition, FieldCondition};
+use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
 use super::candidates::CandidateTrace;
 use crate::eval::structure::SpanParent;
@@ -11,6 +11,9 @@ use crate::logs::JoinedLogs;
 pub(crate) trait RowIndex {
     /// The rows that may match a condition.
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError>;
+
+    /// The rows whose resource may pass all of some conditions on its attributes.
+    fn lookup_resources(&self, conditions: &[&Prefilter]) -> Result<LookupResult, BlockError>;
 
     /// The rows that may match a phrase or a wildcard.
     fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError>;

@@ -107,6 +107,10 @@ mod tests {
     }
 
     impl RowIndex for FakeIndex {
+        fn lookup_resources(&self, _: &[&Prefilter]) -> Result<LookupResult, BlockError> {
+            Ok(LookupResult { rows: RowSet::new(), exact: true })
+        }
+
         fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {
             Ok(RowSet::new())
         }

@@ -154,7 +154,17 @@ pub(super) fn rows_for_all_conditions(
         others.clone().chain(&same_event).filter(|part| mentions_events(part)).count();
     let mut all = CandidateRows { set: within, exact: !parts.is_empty() && event_lookups <= 1 };
     // Conditions that need a pass over all rows or keys come last, when there may be few rows left.
-    let (last, first): (Vec<_>, Vec<_>) = others.partition(|part| is_scan(part));
+    let (last, mut first): (Vec<_>, Vec<_>) = others.partition(|part| is_scan(part));
+    // An environment has thousands of resources, but together with a service only a few.
+    if first.iter().filter(|part| is_on_resources(part)).count() > 1 {
+        let on_resources = Vec::from_iter(first.extract_if(.., |part| is_on_resources(part)));
+        let found = index.lookup_resources(&on_resources)?;
+        all.set = all.set.intersect(OrdinalSet::Some(found.rows));
+        all.exact &= found.exact;
+        if all.set.is_empty() && !index.is_missing_index_parts() {
+            return Ok(CandidateRows { exact: true, ..all });
+        }
+    }
     for part in first.into_iter().chain(last) {
         if let (Prefilter::Condition(condition), OrdinalSet::Some(rows)) = (part, &mut all.set)
             && let Some(exact) = index.filter(condition, rows)
@@ -177,6 +187,19 @@ pub(super) fn rows_for_all_conditions(
         all.exact = all.exact && found.exact || all.set.is_empty();
     }
     Ok(all)
+}
+
+/// Whether all of its conditions that an index knows are about attributes of the resource.
+fn is_on_resources(prefilter: &Prefilter) -> bool {
+    match prefilter {
+        Prefilter::Condition(condition) => {
+            matches!(condition.field, ScopedField::Attribute(AttributeScope::Resource, _))
+        }
+        Prefilter::And(parts) | Prefilter::Or(parts) => {
+            parts.iter().all(|part| part.is_all() || is_on_resources(part))
+        }
+        _ => false,
+    }
 }
 
 fn is_scan(part: &Prefilter) -> bool {

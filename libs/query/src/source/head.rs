@@ -12,7 +12,7 @@ use clew_model::{Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::FoundTrace;
 use clew_rollup::RollupOptions;
 use clew_runtime::TaskSpawner;
-use clew_traceql::plan::{AnyFieldCondition, AttributeScope, FieldCondition};
+use clew_traceql::plan::{AnyFieldCondition, AttributeScope, FieldCondition, Prefilter};
 use clew_traceql::value::Static;
 use parking_lot::RwLock;
 
@@ -155,6 +155,10 @@ impl RowIndex for TableSnapshot<'_> {
 
     fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
         Ok(self.add_span_parts(self.table.lookup_any_field(condition, self.rows_max)?, false))
+    }
+
+    fn lookup_resources(&self, conditions: &[&Prefilter]) -> Result<LookupResult, BlockError> {
+        self.table.lookup_resources(conditions, self.rows_max)
     }
 
     fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {

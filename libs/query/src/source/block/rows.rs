@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use clew_block::{BlockError, BlockSearcher, LookupResult, RowColumns, RowSet};
 use clew_model::TraceId;
-use clew_traceql::plan::{AnyFieldCondition, FieldCondition};
+use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
 use crate::eval::structure::SpanParent;
 use crate::select::candidates::CandidateTrace;
@@ -17,6 +17,10 @@ impl RowIndex for BlockSearcher {
 
     fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
         BlockSearcher::lookup_any_field(self, condition)
+    }
+
+    fn lookup_resources(&self, conditions: &[&Prefilter]) -> Result<LookupResult, BlockError> {
+        BlockSearcher::lookup_resources(self, conditions)
     }
 
     fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {

@@ -247,6 +247,10 @@ impl RowIndex for VerifiedIndex<'_> {
         }
     }
 
+    fn lookup_resources(&self, conditions: &[&Prefilter]) -> Result<LookupResult, BlockError> {
+        self.index.lookup_resources(conditions)
+    }
+
     fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {
         self.index.rows_with_several_events()
     }

@@ -1,0 +1,193 @@
+//! Evaluates conditions on resources and scopes. Their attributes are not indexed: each distinct
+//! record is tested, and there may be one for each of 10,000 pods.
+
+use clew_model::otlp::KeyValueView;
+use clew_model::otlp::view::resource_attributes;
+use clew_model::semconv::SERVICE_NAME;
+use clew_model::wire::WireError;
+use clew_traceql::plan::{AttributeScope, FieldCondition, Prefilter, ScopedField, ValuePredicate};
+use clew_traceql::value::Static;
+use memchr::memmem::Finder;
+
+use super::inexact_all_rows;
+use super::probe::{ProbePlan, plan_probes};
+use super::source::{IndexSource, RecordKind};
+use crate::error::BlockError;
+use crate::rowset::row_set::{LookupResult, RowSet};
+use crate::term::{code, text_term, value_terms, with_bytes};
+
+/// The rows of more records are collected in a bitmap, because they are interleaved.
+const UNITED_RECORDS_MAX: usize = 32;
+
+/// Whether a record passes a test.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RecordMatch {
+    No,
+    Maybe,
+    Yes,
+}
+
+/// The ordinals of the records that may pass, in ascending order.
+type RecordCandidates = Vec<(u32, RecordMatch)>;
+
+/// The rows whose resource may pass all conditions. Each only tests what the earlier ones have left.
+pub(crate) fn lookup_resources(
+    source: &impl IndexSource,
+    conditions: &[&Prefilter],
+) -> Result<LookupResult, BlockError> {
+    let mut candidates = all_records(source, RecordKind::Resource);
+    conditions.iter().for_each(|condition| retain_resources(source, condition, &mut candidates));
+    candidate_rows(source, RecordKind::Resource, &candidates)
+}
+
+pub(super) fn lookup_scopes(
+    source: &impl IndexSource,
+    test: &ValuePredicate,
+    passes: impl Fn(&[u8], &ProbePlan) -> Result<RecordMatch, WireError>,
+) -> Result<LookupResult, BlockError> {
+    let (plan, kind) = (plan_probes(test), RecordKind::Scope);
+    if matches!(plan, ProbePlan::Unknown) {
+        return Ok(inexact_all_rows(source));
+    }
+    let mut candidates = all_records(source, kind);
+    retain(&mut candidates, |ordinal| passes(source.record_message(kind, ordinal), &plan));
+    candidate_rows(source, kind, &candidates)
+}
+
+fn all_records(source: &impl IndexSource, kind: RecordKind) -> RecordCandidates {
+    (0..source.record_count(kind)).map(|ordinal| (ordinal, RecordMatch::Yes)).collect()
+}
+
+fn retain(
+    candidates: &mut RecordCandidates,
+    passes: impl Fn(u32) -> Result<RecordMatch, WireError>,
+) {
+    candidates.retain_mut(|(ordinal, passed)| {
+        // An unreadable record is a candidate. Reading its spans will report the error.
+        *passed = passes(*ordinal).unwrap_or(RecordMatch::Maybe).min(*passed);
+        *passed != RecordMatch::No
+    });
+}
+
+fn retain_resources(
+    source: &impl IndexSource,
+    condition: &Prefilter,
+    candidates: &mut RecordCandidates,
+) {
+    match condition {
+        Prefilter::Condition(FieldCondition {
+            field: ScopedField::Attribute(AttributeScope::Resource, name),
+            test,
+        }) => retain_by_attribute(source, name, test, candidates),
+        Prefilter::And(parts) => {
+            parts.iter().for_each(|part| retain_resources(source, part, candidates));
+        }
+        Prefilter::Or(parts) => {
+            let mut best =
+                vec![RecordMatch::No; source.record_count(RecordKind::Resource) as usize];
+            for part in parts {
+                let mut undecided = candidates.clone();
+                undecided.retain(|(ordinal, passed)| best[*ordinal as usize] < *passed);
+                retain_resources(source, part, &mut undecided);
+                undecided.into_iter().for_each(|(ordinal, passed)| best[ordinal as usize] = passed);
+            }
+            retain(candidates, |ordinal| Ok(best[ordinal as usize]));
+        }
+        _ => retain(candidates, |_| Ok(RecordMatch::Maybe)),
+    }
+}
+
+fn retain_by_attribute(
+    source: &impl IndexSource,
+    name: &str,
+    test: &ValuePredicate,
+    candidates: &mut RecordCandidates,
+) {
+    let plan = plan_probes(test);
+    if matches!(plan, ProbePlan::Unknown) {
+        return retain(candidates, |_| Ok(RecordMatch::Maybe));
+    }
+    let text = if let ValuePredicate::Equals(Static::String(text)) = test { &**text } else { "" };
+    if name == SERVICE_NAME
+        && !text.is_empty()
+        && let Some(services) = source.service_dictionary()
+    {
+        let wanted = services.names.iter().position(|service| **service == *text);
+        candidates.retain(|(at, _)| Some(services.per_resource[*at as usize] as usize) == wanted);
+    }
+    // Searching the bytes of a resource is much cheaper than parsing them.
+    let required = [text, name].map(Finder::new);
+    retain(candidates, |ordinal| {
+        let message = source.record_message(RecordKind::Resource, ordinal);
+        match required.iter().all(|bytes| bytes.find(message).is_some()) {
+            true => attribute_match(resource_attributes(message), name, &plan),
+            false => Ok(RecordMatch::No),
+        }
+    });
+}
+
+pub(super) fn candidate_rows(
+    source: &impl IndexSource,
+    kind: RecordKind,
+    candidates: &[(u32, RecordMatch)],
+) -> Result<LookupResult, BlockError> {
+    let ordinals = Vec::from_iter(candidates.iter().map(|(ordinal, _)| *ordinal));
+    let mut rows = RowSet::new();
+    if ordinals.len() <= UNITED_RECORDS_MAX {
+        for ordinal in ordinals {
+            rows.union_with(&source.record_rows(kind, ordinal)?);
+        }
+    } else if ordinals.len() == source.record_count(kind) as usize {
+        rows.insert_range(0..source.row_limit());
+    } else {
+        let mut bits = vec![0; source.row_limit().div_ceil(8) as usize];
+        source.visit_record_rows(kind, &ordinals, &mut |_, rows| {
+            rows.for_each(|row| {
+                if let Some(byte) = bits.get_mut(row as usize / 8) {
+                    *byte |= 1 << (row % 8);
+                }
+            });
+        })?;
+        rows = RowSet(roaring::RoaringBitmap::from_lsb0_bytes(0, &bits));
+    }
+    Ok(LookupResult { rows, exact: candidates.iter().all(|of| of.1 == RecordMatch::Yes) })
+}
+
+pub(super) fn attribute_match<'a>(
+    attributes: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>,
+    name: &str,
+    plan: &ProbePlan,
+) -> Result<RecordMatch, WireError> {
+    let mut best = RecordMatch::No;
+    let mut values = 0;
+    for pair in attributes {
+        let pair = pair?;
+        if pair.key != name {
+            continue;
+        }
+        values += 1;
+        value_terms(&pair.value, &mut |code, value| {
+            best = best.max(with_bytes(&value, |bytes| term_match(plan, code, bytes)));
+        })?;
+    }
+    Ok(if values > 1 { best.min(RecordMatch::Maybe) } else { best })
+}
+
+pub(super) fn term_match(plan: &ProbePlan, term_code: u8, value: &[u8]) -> RecordMatch {
+    match plan {
+        ProbePlan::Unknown => RecordMatch::Maybe,
+        ProbePlan::Exists if term_code == code::PRESENT => RecordMatch::Maybe,
+        ProbePlan::Exists => RecordMatch::Yes,
+        ProbePlan::Probes(probes) => probes
+            .iter()
+            .filter(|probe| probe.admits(term_code, value))
+            .map(|probe| if probe.exact { RecordMatch::Yes } else { RecordMatch::Maybe })
+            .max()
+            .unwrap_or(RecordMatch::No),
+    }
+}
+
+pub(super) fn text_match(plan: &ProbePlan, text: &str) -> RecordMatch {
+    let (code, value) = text_term(text.as_bytes());
+    with_bytes(&value, |bytes| term_match(plan, code, bytes))
+}
