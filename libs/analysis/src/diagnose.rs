@@ -26,6 +26,9 @@ use crate::expiry::StoredRange;
 use crate::reader::TenantReader;
 use crate::services::suggest;
 
+/// Why samples are missing. On an overloaded cluster, a cause without them is better than a timeout.
+const OUT_OF_TIME: &str = "reading it took too long";
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct DiagnoseRequest {
     pub query: DiagnosisQuery,
@@ -37,6 +40,7 @@ pub async fn run_diagnosis(
     reader: TenantReader<'_>,
     DiagnoseRequest { query, filter }: &DiagnoseRequest,
 ) -> Result<PartialResult<Diagnosis>, ServiceError> {
+    let deadline = reader.monotonic() + reader.timeout() * 5 / 6;
     let StoredRange { minutes: window, mut missing, .. } =
         reader.stored_range(&query.window).await?;
     let query = &DiagnosisQuery { window, ..query.clone() };
@@ -52,7 +56,7 @@ pub async fn run_diagnosis(
         }
     };
     let (explained, releases) = futures::join!(
-        evidence::explain_all(reader, &diagnosis.causes, &queues).boxed(),
+        evidence::explain_all(reader, &diagnosis.causes, &queues, deadline).boxed(),
         releases_near(reader, &diagnosis.causes, query.window.end, &mut missing).boxed(),
     );
     missing.merge(explained.missing);
@@ -78,6 +82,7 @@ async fn find_causes(
     query: &DiagnosisQuery,
     missing: &mut MissingSources,
 ) -> Result<(Diagnosis, QueueSample), ServiceError> {
+    let deadline = reader.monotonic() + reader.timeout() * 3 / 5;
     let rollups = RollupReader::new(reader, query).await?;
     let RollupParts { parts, peers, mut reservations, missing: unread } =
         rollups.read_totals().boxed().await?;
@@ -91,12 +96,17 @@ async fn find_causes(
         (DiagnosisInput { totals: parts, peers, now, ..DiagnosisInput::default() }, query.clone());
     let (suspects, mut input, owned) =
         reader.compute(move || (find_suspects(&input, &owned), input, owned)).await?;
+    let queues = QueueSample::read(reader, query, suspects.queues.clone(), missing).boxed();
     let (details, history, failures, queues) = futures::try_join!(
         rollups.read_details(&segments, &suspects).boxed(),
         rollups.read_history(start, &suspects.lasting).boxed(),
         rollups.read_failures(&segments, &suspects).boxed(),
-        QueueSample::read(reader, query, suspects.queues.clone(), missing).boxed(),
+        reader.until(deadline, queues).map(Option::transpose),
     )?;
+    let queues = queues.unwrap_or_else(|| {
+        missing.add("evidence", "the lag of linked messages".to_owned(), OUT_OF_TIME);
+        QueueSample::default()
+    });
     for (read, parts) in [
         (details, &mut input.details),
         (history, &mut input.history),

@@ -17,7 +17,7 @@ use clew_promql::QueueWaitSample;
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{RollupOptions, RollupSelection, ServiceSet};
 use clew_runtime::ServiceError;
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 
 type Result<T> = std::result::Result<T, ServiceError>;
 
@@ -48,6 +48,11 @@ impl<'a> TenantReader<'a> {
 
     pub(crate) const fn timeout(self) -> Duration {
         self.coordinator.query_timeout()
+    }
+
+    /// Gives up a read that the response can do without, at a time on the monotonic clock.
+    pub(crate) async fn until<T>(self, deadline: Duration, read: BoxFuture<'_, T>) -> Option<T> {
+        self.coordinator.clock().timeout(deadline.saturating_sub(self.monotonic()), read).await
     }
 
     /// Runs CPU-heavy work outside of the async threads.

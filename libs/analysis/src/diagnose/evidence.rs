@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::time::Duration;
 
 use clew_coordinator::request::{RequestRange, SearchRequest};
 use clew_coordinator::{MissingSources, PartialResult};
@@ -17,7 +18,7 @@ use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 
 use super::queues::QueueSample;
-use super::time_range;
+use super::{OUT_OF_TIME, time_range};
 use crate::reader::TenantReader;
 
 /// A time range is searched in this many slices, because a search finds the newest traces.
@@ -49,22 +50,21 @@ pub(super) async fn explain_all(
     reader: TenantReader<'_>,
     causes: &[Cause],
     queues: &QueueSample,
+    deadline: Duration,
 ) -> PartialResult<Vec<Cause>> {
-    let reads = Vec::from_iter(causes.iter().map(|cause| explain(reader, cause, queues).boxed()));
+    let reads = Vec::from_iter(
+        causes.iter().map(|cause| reader.until(deadline, explain(reader, cause, queues).boxed())),
+    );
     let (mut value, mut missing) = (Vec::new(), MissingSources::default());
     for (cause, result) in causes.iter().zip(join_all(reads).await) {
-        match result {
+        match result.map_or(Err(OUT_OF_TIME.to_owned()), |read| read.map_err(|of| of.message)) {
             Ok((explained, unread)) => {
                 value.push(explained);
                 missing.merge(unread);
             }
-            Err(error) => {
+            Err(why) => {
                 value.push(cause.clone());
-                missing.add(
-                    "evidence",
-                    format!("the evidence about {}", cause.service),
-                    error.message,
-                );
+                missing.add("evidence", format!("the evidence about {}", cause.service), why);
             }
         }
     }
