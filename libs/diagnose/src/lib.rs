@@ -34,7 +34,7 @@ pub use evidence::{
 pub use input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 pub use segments::TimeSegment;
 pub use suspects::{DiagnosisSuspects, LastingFailure, find_suspects};
-pub use watch::{ScreeningResult, screen};
+pub use watch::{ScreeningResult, screen, screen_with_lags};
 
 use crate::table::DiagnosisTable;
 

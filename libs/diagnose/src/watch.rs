@@ -15,11 +15,11 @@ use crate::report::describe;
 use crate::table::DiagnosisTable;
 
 #[derive(Debug)]
-pub struct ScreeningResult {
+pub enum ScreeningResult {
     /// The most urgent of each environment.
-    pub causes: Vec<Cause>,
-    /// The queues that cannot be judged without their lags, the busiest first.
-    pub queues: Vec<QueueEdge>,
+    Causes(Vec<Cause>),
+    /// These queues cannot be judged without their lags. The busiest comes first.
+    NeedsLags(Vec<QueueEdge>),
 }
 
 /// Finds the causes in some services, and in the calls to and from them.
@@ -29,6 +29,28 @@ pub fn screen(
     services: &ServiceSet,
 ) -> ScreeningResult {
     let table = &DiagnosisTable::new(input, query);
+    let mut queues = find_queue_edges(table);
+    queues.retain(|edge| services.contains(&edge.consumer.name));
+    match queues.is_empty() {
+        true => ScreeningResult::Causes(find_causes(table, input, services)),
+        false => ScreeningResult::NeedsLags(queues),
+    }
+}
+
+/// Like [`screen`], once the input has the lags that could be read.
+pub fn screen_with_lags(
+    input: &DiagnosisInput,
+    query: &DiagnosisQuery,
+    services: &ServiceSet,
+) -> Vec<Cause> {
+    find_causes(&DiagnosisTable::new(input, query), input, services)
+}
+
+fn find_causes(
+    table: &DiagnosisTable<'_>,
+    input: &DiagnosisInput,
+    services: &ServiceSet,
+) -> Vec<Cause> {
     let name = |service: usize| &table.identity(service).name;
     let examined = match services {
         ServiceSet::Named(_) => {
@@ -54,7 +76,5 @@ pub fn screen(
         let ranked = rank(table, attribute(table, candidates));
         causes.extend(ranked.iter().map(|cause| describe(table, input, cause, &ranked)));
     }
-    let mut queues = find_queue_edges(table);
-    queues.retain(|edge| services.contains(&edge.consumer.name));
-    ScreeningResult { causes, queues }
+    causes
 }

@@ -148,10 +148,12 @@ impl<S: WatchSource> WatchStep<'_, S> {
             && cause.extent.request_share >= URGENT_SHARE
             && count_bad_minutes(cause, self.minutes.end - 1) > 0;
         let is_marginal = cause.extent.request_share < MARGINAL_SHARE;
+        let has_whole_history = cause.normal_minutes.start > self.watcher.sums.minutes.start;
         self.count_new_minutes(cause, at) + usize::from(is_urgent) >= BAD_MINUTES_MIN
             && cause.extent.requests
                 >= if is_marginal { MARGINAL_REQUESTS_MIN } else { REQUESTS_MIN }
             && !is_tracked
+            && !(has_whole_history && is_baseline_too_short(cause))
             && !self.watcher.dismissed.iter().any(|dismissed| dismissed.covers(cause))
     }
 

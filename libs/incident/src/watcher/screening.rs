@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clew_diagnose::{
     Cause, CauseKind, DiagnosisInput, DiagnosisQuery, QueueEdge, ScreeningResult, SegmentRollup,
-    TimeSegment, screen,
+    TimeSegment, screen, screen_with_lags,
 };
 use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceSet};
 
@@ -84,20 +84,22 @@ impl<S: WatchSource> WatchStep<'_, S> {
     ) -> Result<(Vec<Cause>, Vec<SegmentRollup>), S::Error> {
         let input =
             DiagnosisInput { totals, now: Some(query.window.end), ..DiagnosisInput::default() };
-        let job = |input: DiagnosisInput| {
-            let (query, services) = (query.clone(), services.clone());
-            move || (screen(&input, &query, &services), input)
+        let job = move || (screen(&input, &query, &services), input, query, services);
+        let (result, mut input, query, services) = self.source.compute(job).await?;
+        let (mut causes, input) = match result {
+            ScreeningResult::Causes(causes) => (causes, input),
+            ScreeningResult::NeedsLags(queues) => {
+                let queues = queues_in_turn(queues, recent.end);
+                let added = self.source.add_lags(&mut input, &query, queues, recent).await;
+                // Without its lags, a known backlog would seem to be over. A new one can wait for
+                // the next minute, and must not hold up other faults.
+                if services != ServiceSet::All {
+                    added?;
+                }
+                let job = move || (screen_with_lags(&input, &query, &services), input);
+                self.source.compute(job).await?
+            }
         };
-        let (ScreeningResult { mut causes, queues }, mut input) =
-            self.source.compute(job(input)).await?;
-        if !queues.is_empty() {
-            self.source
-                .add_lags(&mut input, &query, queues_in_turn(queues, recent.end), recent)
-                .await?;
-        }
-        if !input.lags.is_empty() || !input.details.is_empty() {
-            (ScreeningResult { causes, .. }, input) = self.source.compute(job(input)).await?;
-        }
         // With more of the expensive requests, each is as fast as ever.
         causes.retain(|cause| cause.kind != CauseKind::Mix);
         Ok((causes, input.totals))

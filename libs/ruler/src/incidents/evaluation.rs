@@ -1,6 +1,7 @@
 //! Judges the new minutes of one tenant, and stores what has changed.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use clew_analysis::diagnose::are_unrelated;
 use clew_api::diagnose::CauseReport;
@@ -14,6 +15,9 @@ use crate::slo::SloStatus;
 
 /// Maximum number of SLOs that an incident names.
 const SLOS_MAX: usize = 20;
+
+/// The notification waits for its SLOs, so no more are examined after this time.
+const SLO_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// An SLO is involved if its share of bad requests exceeds its budget, and has grown by this factor.
 const SLO_GROWTH_MIN: f64 = 1.5;
@@ -98,11 +102,17 @@ async fn add_slos(
 ) -> Result<(), ServiceError> {
     let tenants = std::slice::from_ref(source.tenant);
     let reader = source.reader();
+    let clock = &source.ruler.deps.clock;
+    let deadline = clock.monotonic() + SLO_TIME_MAX;
     let minutes = update.incident.onset..update.incident.bad_until();
     for status in source.run(Box::pin(source.ruler.slo_statuses(tenants))).await?.slos {
         let (slos, name) =
             (&update.incident.slos, format!("{}/{}", status.slo.service, status.slo.name));
         if slos.len() < SLOS_MAX && !slos.contains(&name) && is_involved(&status, update) {
+            if clock.monotonic() > deadline {
+                update.incident.partial = true;
+                break;
+            }
             // Another fault may burn its budget at the same time.
             if !source.run(Box::pin(are_unrelated(reader, &status.slo, causes, &minutes))).await? {
                 update.incident.slos.push(name);

@@ -16,6 +16,9 @@ use futures::future::BoxFuture;
 
 use crate::ruler::Ruler;
 
+/// The error reason if a read takes too long.
+pub(super) const TIMEOUT: &str = "timeout";
+
 pub(super) struct ClusterSource<'a> {
     pub(super) ruler: &'a Ruler,
     pub(super) tenant: &'a TenantId,
@@ -37,7 +40,7 @@ impl ClusterSource<'_> {
         deps.clock.timeout(coordinator.query_timeout(), read).await.unwrap_or_else(|| {
             Err(ServiceError::new(
                 ErrorKind::Unavailable,
-                "timeout",
+                TIMEOUT,
                 "a read took longer than querier.query_timeout",
             ))
         })
@@ -85,9 +88,10 @@ impl WatchSource for ClusterSource<'_> {
         queues: Vec<QueueEdge>,
         recent: Range<Minute>,
     ) -> Result<(), ServiceError> {
-        self.check(
-            &self.run(Box::pin(add_lags(self.reader(), input, query, queues, recent))).await?,
-        )
+        let added = self.run(Box::pin(add_lags(self.reader(), input, query, queues, recent))).await;
+        self.check(&added.inspect_err(|error| {
+            tracing::warn!(tenant = %self.tenant, reason = error.message, "cannot watch queues");
+        })?)
     }
 
     async fn diagnose(&self, query: DiagnosisQuery) -> Result<(Diagnosis, bool), ServiceError> {

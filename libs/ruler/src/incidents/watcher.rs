@@ -14,7 +14,7 @@ use futures::future::{BoxFuture, Either, select};
 use futures::stream::{FuturesUnordered, StreamExt};
 
 use super::evaluation::TenantEvaluator;
-use super::source::ClusterSource;
+use super::source::{ClusterSource, TIMEOUT};
 use crate::ruler::Ruler;
 
 const LEASE: &str = "incidents";
@@ -41,6 +41,9 @@ const STRICT_ATTEMPTS: u32 = 3;
 
 /// Minutes that cannot be judged are given up when they are this old.
 const PENDING_MINUTES_MAX: u32 = 120;
+
+/// After repeated timeouts, only so many of them are judged.
+const CATCH_UP_MINUTES: u32 = 5;
 
 /// Watches until `stop`, whenever this querier holds the lease.
 pub(crate) async fn run(ruler: &Ruler, stop: &StopToken) {
@@ -244,6 +247,11 @@ impl ClusterWatcher<'_> {
             Err(error) => {
                 let pending = watched.pending.get_or_insert_default();
                 (pending.is_running, pending.failures) = (false, pending.failures + 1);
+                // Each attempt starts over, so one that takes too long would never catch up.
+                if error.reason == TIMEOUT && pending.failures > 1 {
+                    let Range { start, end } = &mut pending.minutes;
+                    *start = end.saturating_sub(CATCH_UP_MINUTES).max(*start);
+                }
                 let pause = (RETRY_PAUSE * pending.failures).min(RETRY_PAUSE_MAX);
                 pending.retry_at = self.ruler.deps.clock.monotonic() + pause;
                 match pending.failures > STRICT_ATTEMPTS {
