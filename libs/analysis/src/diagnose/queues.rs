@@ -179,7 +179,7 @@ fn onset_probes(
     messages: &[EdgeMessage],
 ) -> Vec<MessageProbe> {
     let history = lag_history(messages, at);
-    let Some(onset) = history.find_backlog(query).map(|backlog| backlog.minutes.start) else {
+    let Some(onset) = history.find_backlog(query, 1).map(|backlog| backlog.minutes.start) else {
         return Vec::new();
     };
     let unknown = history.minute_before(onset).map_or(onset, |normal| normal + 1)..onset;

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use clew_rollup::{DurationHistogram, Minute, ServiceIdentity};
+use clew_rollup::{DurationHistogram, MINUTE_NANOS, Minute, ServiceIdentity};
 
 use super::CauseCandidate;
 use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::input::{DiagnosisInput, DiagnosisQuery};
 use crate::stats::{
-    FaultPeriod, NANOS_PER_MS, median, poisson_deviance, ratio, score_needed, to_count, to_f64,
+    FaultPeriod, NANOS_PER_MS, Proportion, median, ratio, score_needed, to_count, to_f64,
 };
 use crate::table::{CallCells, DiagnosisTable, FaultSite};
 use crate::thresholds::{
@@ -111,7 +111,7 @@ pub(super) fn find_backlogs(
     table: &DiagnosisTable<'_>,
     input: &DiagnosisInput,
 ) -> Vec<CauseCandidate> {
-    let timeline = &table.timeline;
+    let (timeline, edges) = (&table.timeline, message_sites(table).count());
     let find = |(site, calls): (FaultSite, &CallCells<'_>)| {
         let ends = (table.identity(site.observer()), table.identity(site.service));
         let sampled = input.lags.iter().find(|(edge, _)| (&edge.source, &edge.consumer) == ends);
@@ -125,7 +125,7 @@ pub(super) fn find_backlogs(
             history.step =
                 history.step.max(timeline.steps[cell.step].end - timeline.steps[cell.step].start);
         }
-        let backlog = history.find_backlog(table.query)?;
+        let backlog = history.find_backlog(table.query, edges)?;
         let first = timeline.position(backlog.minutes.start)?;
         // Only a message that is on time ends a backlog.
         let end = match history
@@ -273,8 +273,28 @@ impl LagHistory {
         high <= SKEW.0 && high - low <= SKEW.1 * high + 2.0 * usual_ms
     }
 
-    /// The latest unusual backlog in the window.
-    pub fn find_backlog(&self, query: &DiagnosisQuery) -> Option<QueueBacklog> {
+    /// The share of late messages among those that were sent in the first half of a baseline. Unlike
+    /// those that were consumed then, they show a lag that is as old as the data.
+    fn late_share_when_sent(&self, baseline: &Range<Minute>, threshold_ms: f64) -> f64 {
+        let minutes = Vec::from_iter(self.lags.keys().filter(|at| baseline.contains(at)));
+        let [first, .., end] = minutes[..minutes.len().div_ceil(2)] else { return 0.0 };
+        let mut sent = Proportion::default();
+        for (consumed, lags) in &self.lags {
+            for (nanos, .., count) in lags.buckets() {
+                let minute = u64::from(*consumed).saturating_sub(nanos / MINUTE_NANOS);
+                if (u64::from(*first)..u64::from(*end)).contains(&minute) {
+                    let is_late = to_f64(nanos) / NANOS_PER_MS > threshold_ms;
+                    sent.hits += if is_late { to_f64(count) } else { 0.0 };
+                    sent.trials += to_f64(count);
+                }
+            }
+        }
+        sent.rate()
+    }
+
+    /// The latest unusual backlog in the window. The more `edges` are tested, the more often one has
+    /// late messages by chance.
+    pub fn find_backlog(&self, query: &DiagnosisQuery, edges: usize) -> Option<QueueBacklog> {
         let usual_ms = usual_value(&self.by_minute(1.0 - LATE_SHARE_MIN), query);
         let threshold_ms = late_threshold(usual_ms);
         let backlogs = self.backlogs(threshold_ms);
@@ -289,17 +309,21 @@ impl LagHistory {
                 baseline.contains(at) && !similar.iter().any(|of| of.minutes.contains(at))
             });
             let now = self.sum(|minute| backlog.minutes.contains(minute));
-            // With Jeffreys' prior, because a sample has few messages.
-            let usual_share =
-                (count_late(&before, threshold_ms) + 0.5) / (to_f64(before.total()) + 1.0);
             // Their share also grows if the punctual ones stay away.
             let [steps_before, steps] = [&baseline, &backlog.minutes]
                 .map(|of| self.lags.keys().filter(|at| of.contains(at)).count() as f64);
             let usual_count = count_late(&before, threshold_ms) * ratio(steps, steps_before);
-            let expected = usual_count.max(usual_share * backlog.messages);
-            if backlog.late < TRACES_MIN.max(2.0 * expected)
-                || poisson_deviance(backlog.late, expected) / 2.0
-                    < score_needed(self.lags.len(), SIGNIFICANCE)
+            let during =
+                Proportion { hits: count_late(&now, threshold_ms), trials: to_f64(now.total()) };
+            let trials = to_f64(before.total());
+            let usual_share = ratio(count_late(&before, threshold_ms), trials)
+                .max(ratio(usual_count, during.trials))
+                .max(self.late_share_when_sent(&baseline, threshold_ms).min(LATE_SHARE_MIN));
+            let usual = Proportion { hits: usual_share * trials, trials };
+            if during.hits < TRACES_MIN
+                || during.rate() < 2.0 * usual_share
+                || during.score_over(usual, 0.0)
+                    < score_needed(edges * self.lags.len(), SIGNIFICANCE)
                 || similar.len() > RECURRENCES_MAX
                 || LagHistory::is_clock_step(&now, threshold_ms, usual_ms)
             {
