@@ -11,6 +11,8 @@ use super::*;
 
 mod drops;
 mod incidents;
+mod lookalikes;
+mod recorder;
 mod traffic;
 
 const FIRST: Minute = 1_000;

@@ -7,7 +7,7 @@ use crate::detect::CauseCandidate;
 use crate::diagnosis::CauseKind;
 use crate::stats::largest;
 use crate::table::DiagnosisTable;
-use crate::thresholds::{CALLER_WEIGHT, MAJOR_SHARE, MINOR_SHARE};
+use crate::thresholds::{CALLER_WEIGHT, MINOR_SHARE};
 
 /// Whether calls between other services got slower at the same time, by a comparable delay.
 pub(super) fn is_alike(slow: &CauseCandidate, other: &CauseCandidate) -> bool {
@@ -70,15 +70,12 @@ fn take_worst(
     let (culprit, (_, members)) = largest(suspects, |(_, (harm, _))| *harm)?;
     let members = Vec::from_iter(members.into_iter().rev().map(|at| open.remove(at)));
     let sum = |amount: fn(&CauseCandidate) -> f64| members.iter().map(amount).sum::<f64>();
-    // What happens in or before the culprit says more about it than its calls do.
-    let telling =
-        |of: &&CauseCandidate| of.harm * if of.culprit == culprit { 1.0 } else { MAJOR_SHARE };
     Some(CauseCandidate {
         culprit,
         affected: sum(|of| of.affected),
         added_ms: sum(|of| of.added_ms),
         impact: sum(|of| of.impact),
         harm: sum(|of| of.harm),
-        ..largest(&members, telling)?.clone()
+        ..largest(&members, |of| of.harm)?.clone()
     })
 }

@@ -251,17 +251,10 @@ fn time_to_call(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     follows.then_some(ConsequenceKind::Symptom)
 }
 
-/// Requests or messages that stay away change the shares of all others.
+/// Requests that stay away change what the remaining ones look like.
 fn missing_requests(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     match pair.kinds() {
-        (CauseKind::Traffic | CauseKind::Queue, CauseKind::Mix) => {
-            Some(ConsequenceKind::SideEffect)
-        }
-        // A message that is not consumed yet counts as a call to its queue.
-        (CauseKind::Queue, CauseKind::MoreCalls) => {
-            table.calls(effect.site)?.is_messaging.then_some(ConsequenceKind::SideEffect)
-        }
         // If the quick calls stay away, the rest look slow, but take no more time in all.
         (CauseKind::Traffic, CauseKind::OwnTime | CauseKind::Call) => {
             let (timeline, period) = (&table.timeline, &effect.period);

@@ -244,6 +244,8 @@ mod tests {
     #[test]
     fn a_burst_like_earlier_ones_is_no_fault() {
         assert_eq!(find(&[(10, &[12]), (35, &[9]), (59, &[11])], 60.0), []);
+        let recurring = [10, 25, 40, 58].map(|at| (at, &[30, 30][..]));
+        assert!(!find(&recurring, 60.0).contains(&(58, 60)));
         assert_eq!(find(&[(10, &[12]), (35, &[9]), (57, &[50, 55, 52])], 60.0), [(57, 60)]);
     }
 

@@ -1,0 +1,120 @@
+//! Changes that look like a fault of their own, but are none.
+
+use clew_rollup::OVERFLOW_NAME;
+
+use super::recorder::{ONSET, WINDOW, causes_from, diagnose_hour, sentences};
+use super::*;
+
+#[test]
+fn users_who_wait_send_fewer_requests() {
+    let found = causes_from(ONSET, |minute, load| {
+        minute.requests("web", "buy", load / 5, 1_040);
+        minute.calls(["web", "cart"], load / 5);
+        minute.gaps(["cart", "stock"], load / 5, false);
+        minute.visits("stock", load / 5, 1_005);
+    });
+    assert_eq!(sentences(&found), ["stock itself got slower"]);
+}
+
+#[test]
+fn long_requests_that_have_not_ended_are_no_drop() {
+    let causes = |ms: u64| {
+        let found = diagnose_hour(|minute| {
+            minute.shop(60, 60);
+            minute.requests(
+                "reports",
+                "build",
+                if minute.minute < WINDOW.end - 5 { 40 } else { 0 },
+                ms,
+            );
+        });
+        found.causes.len()
+    };
+    assert_eq!([causes(50), causes(300_000)], [1, 0]);
+}
+
+#[test]
+fn expensive_requests_are_no_cause_if_only_the_others_got_fewer() {
+    let found = diagnose_hour(|minute| {
+        minute.requests("web", "export", 40, 2_000);
+        minute.requests("web", "buy", if minute.minute < ONSET { 400 } else { 40 }, 20);
+    });
+    assert_eq!(sentences(&found.causes), ["web gets fewer requests"]);
+}
+
+#[test]
+fn a_cache_that_takes_the_quick_calls_makes_no_service_slower() {
+    let found = diagnose_hour(|minute| {
+        minute.requests("web", "buy", 100, 100);
+        minute.calls(["web", "cart"], if minute.minute < ONSET { 70 } else { 0 });
+        minute.gaps(["web", "cart"], 30, false);
+        minute.visits("cart", 30, 200);
+        minute.requests("web", "browse", 300, 20);
+        minute.calls(["web", "cart"], 300);
+    });
+    assert_eq!(sentences(&found.causes), [""; 0]);
+}
+
+#[test]
+fn an_operation_that_loses_its_name_to_a_limit_is_no_slower() {
+    let found = diagnose_hour(|minute| {
+        minute.shop(60, 60);
+        let slow = if minute.minute < ONSET { "report" } else { OVERFLOW_NAME };
+        for (operation, ms) in [(OVERFLOW_NAME, 5), (slow, 300)] {
+            let series = RollupSeries::Own {
+                class: minute.class.clone(),
+                service: service("stock"),
+                operation: operation.into(),
+                dimensions: Dimensions::default(),
+            };
+            minute.count(&series, 30, ms, false);
+        }
+    });
+    assert_eq!(sentences(&found.causes), [""; 0]);
+}
+
+#[test]
+fn a_backlog_comes_before_the_slow_consumer_even_while_it_is_short() {
+    let found = diagnose_hour(|minute| {
+        minute.shop(60, 60);
+        match minute.minute < ONSET {
+            true => minute.messages(5, |_, _| 0),
+            false => minute.messages(5_000, |_, number| 3_000 + number * 300),
+        }
+    });
+    assert_eq!(found.causes[0].kind, CauseKind::Queue);
+}
+
+#[test]
+fn messages_that_are_always_late_are_no_backlog_when_the_first_arrive() {
+    let found = diagnose_hour(|minute| {
+        let Some(age) = minute.minute.checked_sub(WINDOW.end - 24) else { return };
+        minute.shop(60, 60);
+        minute.messages(5, |_, number| if age >= 9 && number < 4 { 540_000 } else { 0 });
+    });
+    assert_eq!(sentences(&found.causes), [""; 0]);
+}
+
+#[test]
+fn a_few_requests_that_repeat_a_failure_are_no_outage() {
+    let causes = |repeated: u64| {
+        let found = diagnose_hour(|minute| {
+            minute.shop(60, 60);
+            let series = RollupSeries::Own {
+                class: minute.class.clone(),
+                service: service("audit"),
+                operation: "work".into(),
+                dimensions: Dimensions::default(),
+            };
+            minute.count(&series, 9, 5, false);
+            minute.count(&series, 1, 5, true);
+            if minute.minute >= WINDOW.end - 3 {
+                minute.count(&series, 90, 5, false);
+                minute.count(&series, 50, 5, true);
+                minute.rollup.stats_mut(minute.minute, &series).repeated += repeated;
+            }
+        });
+        found.causes.len()
+    };
+    assert_eq!([causes(0), causes(138)], [1, 0]);
+}
