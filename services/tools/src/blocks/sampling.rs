@@ -14,8 +14,8 @@ use clew_runtime::units::HumanDuration;
 use clew_sampling::{SamplingRuleSet, TenantSamplingRules};
 use tonic::Code;
 
-use super::read::{log_records, open, page};
 use super::analyse::ratio;
+use super::read::{log_records, open, page};
 use super::{all_blocks, connect_from_settings, fetch_view, object_error, parse_tenant};
 use crate::cli::{SamplingArgs, SamplingCommand};
 use crate::metastore::MetastoreConnection;
