@@ -308,6 +308,45 @@ fn since_level_5() -> Vec<(UnixNanos, CatalogCommand)> {
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
+fn since_level_6() -> Vec<(UnixNanos, CatalogCommand)> {
+    let earlier = [history(), since_level_2(), since_level_3(), since_level_4(), since_level_5()];
+    let revision = state_after(&earlier.concat()).revision();
+    let (tenant, trace) = (TenantId::parse("anvil").unwrap(), TraceId([6; 16]));
+    let record = IncidentRecord {
+        tenant: tenant.clone(),
+        id: 7,
+        bytes: b"opaque".to_vec(),
+        is_open: true,
+        sequence: 2,
+        name_hashes: vec![11, 12],
+    };
+    let mut commands = vec![
+        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::INCIDENTS }),
+        CatalogCommand::PutIncident(PutIncident { record, revision }),
+    ];
+    let keys = [
+        EvidenceSubject::Example { trace, incident: 7 },
+        EvidenceSubject::Texts(7),
+        EvidenceSubject::IncidentPin(7),
+        EvidenceSubject::TracePin(trace),
+    ]
+    .map(|subject| EvidenceKey { tenant: tenant.clone(), subject, revision, random: 0xfeed });
+    for key in keys.clone() {
+        commands.push(CatalogCommand::BeginEvidence(BeginEvidence { key: key.clone() }));
+        commands.push(CatalogCommand::CommitEvidence(CommitEvidence { key, size: 9, quota: 99 }));
+    }
+    commands.extend([
+        CatalogCommand::DropEvidence(DropEvidence {
+            keys: keys[..2].to_vec(),
+            uploads_of: Some(tenant),
+        }),
+        CatalogCommand::ForgetEvidence(ForgetEvidence { keys: keys[..1].to_vec() }),
+        CatalogCommand::ConfirmBackupsPruned(ConfirmBackupsPruned { before: DeletionId(revision) }),
+    ]);
+    let start = 1_700_000_600_000_000_000;
+    commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
+}
+
 /// The state after applying `history`.
 fn state_after(history: &[(UnixNanos, CatalogCommand)]) -> CatalogState {
     let mut state = CatalogState::new();
@@ -339,6 +378,7 @@ fn commands_match_the_golden_files() {
         ("commands-level-3.hex", since_level_3()),
         ("commands-level-4.hex", since_level_4()),
         ("commands-level-5.hex", since_level_5()),
+        ("commands-level-6.hex", since_level_6()),
     ] {
         assert_golden_commands(name, history);
     }
@@ -361,12 +401,15 @@ fn snapshots_of_each_level_open() {
     let level_3 = [level_2.clone(), since_level_3()].concat();
     let level_4 = [level_3.clone(), since_level_4()].concat();
     let level_5 = [level_4.clone(), since_level_5()].concat();
+    let level_6 = [level_5.clone(), since_level_6()].concat();
+    assert_eq!(state_after(&level_6).evidence().objects().count(), 2);
     for (name, history) in [
         ("snapshot-v1.hex", history()),
         ("snapshot-level-2.hex", level_2),
         ("snapshot-level-3.hex", level_3),
         ("snapshot-level-4.hex", level_4),
         ("snapshot-level-5.hex", level_5),
+        ("snapshot-level-6.hex", level_6),
     ] {
         assert_golden_snapshot(name, &state_after(&history));
     }
