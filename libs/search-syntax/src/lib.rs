@@ -7,13 +7,7 @@ mod comparison;
 mod keys;
 mod lexer;
 mod parser;
-#[cfg(test)]
-mod tests;
 mod writer;
-
-// The fuzz target, which the tests include, uses this name.
-#[cfg(test)]
-extern crate self as clew_search_syntax;
 
 use clew_traceql::{ParseError, QUERY_BYTES_MAX};
 

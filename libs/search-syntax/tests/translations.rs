@@ -1,12 +1,13 @@
 //! Texts and their translations.
 
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 #[path = "../../../fuzz/src/search_syntax.rs"]
 mod fuzz;
 
+use clew_search_syntax::{AttributeReach, Condition, Translation, translate};
 use clew_traceql::parse;
 use proptest::prelude::*;
-
-use crate::{AttributeReach, Condition, Translation, translate};
 
 fn translated(text: &str) -> Translation {
     translate(text, AttributeReach::Trace).unwrap_or_else(|error| panic!("{text}: {error}"))
