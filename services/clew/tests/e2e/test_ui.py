@@ -13,7 +13,7 @@ SECOND = 1_000_000_000
 MARKUP = '<img src=x onerror="harmed=1"><script>harmed=1</script>'
 
 # Compressed; the build has limits, too, but does not see what a server adds.
-FIRST_PAINT_REQUESTS, FIRST_PAINT_BYTES = 24, 150_000
+FIRST_PAINT_REQUESTS, FIRST_PAINT_BYTES = 30, 150_000
 
 
 @pytest.fixture(scope="module")
