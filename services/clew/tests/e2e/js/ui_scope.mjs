@@ -25,12 +25,14 @@ await run({
     await page.getByRole('heading', { name: 'api', exact: true }).waitFor();
     shown.Service = await textOf(page, 'apple');
 
-    // Apart from a few examples, these two pages only ask for results that viewers can share.
+    // Apart from stored incidents and a few examples, these two pages only ask for results that viewers can share.
     const unshared = requests.filter(url => url.pathname.startsWith('/api/') && !url.searchParams.has('max_age'));
-    assert.deepEqual(new Set(unshared.map(url => url.pathname)), new Set(['/api/session', '/api/search']));
+    const paths = new Set(unshared.map(url => url.pathname));
+    assert.deepEqual(paths, new Set(['/api/session', '/api/search', '/api/incidents']));
 
     const links = page.getByRole('navigation', { name: 'Pages' }).getByRole('link');
-    for (const name of (await links.allTextContents()).filter(each => each !== 'Cluster')) {
+    const unscoped = ['Incidents', 'Cluster'];
+    for (const name of (await links.allTextContents()).filter(each => !unscoped.includes(each))) {
       await links.getByText(name).click();
       await page.locator('nav [aria-current]', { hasText: name }).waitFor();
       shown[name] = await textOf(page, 'apple');
