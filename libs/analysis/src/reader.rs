@@ -50,7 +50,7 @@ impl<'a> TenantReader<'a> {
         self.coordinator.query_timeout()
     }
 
-    /// Gives up a read that the response can do without, at a time on the monotonic clock.
+    /// Runs an optional read. Returns `None` if it misses `deadline`, on the monotonic clock.
     pub(crate) async fn until<T>(self, deadline: Duration, read: BoxFuture<'_, T>) -> Option<T> {
         self.coordinator.clock().timeout(deadline.saturating_sub(self.monotonic()), read).await
     }

@@ -16,7 +16,7 @@ use crate::error::BlockError;
 use crate::rowset::row_set::{LookupResult, RowSet};
 use crate::term::{code, text_term, value_terms, with_bytes};
 
-/// The rows of more records are collected in a bitmap, because they are interleaved.
+/// Above this many records, filling one bitmap is cheaper than a union per record.
 const UNITED_RECORDS_MAX: usize = 32;
 
 /// Whether a record passes a test.
@@ -30,7 +30,7 @@ pub(super) enum RecordMatch {
 /// The ordinals of the records that may pass, in ascending order.
 type RecordCandidates = Vec<(u32, RecordMatch)>;
 
-/// The rows whose resource may pass all conditions. Each only tests what the earlier ones have left.
+/// The rows whose resource may pass all conditions. Each condition narrows the candidates.
 pub(crate) fn lookup_resources(
     source: &impl IndexSource,
     conditions: &[&Prefilter],
