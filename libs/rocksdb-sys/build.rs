@@ -141,7 +141,10 @@ fn units(package: &Path) -> Result<Vec<(String, String)>, Box<dyn Error>> {
         let unit =
             UNITS.iter().position(|(_, of)| of.iter().any(|prefix| source.starts_with(prefix)));
         let unit = unit.ok_or("every source belongs to a unit")?;
-        units[unit].1 += &format!("#include \"{source}\"\n");
+        units[unit].1 += &match source {
+            "util/crc32c.cc" => include_str!("src/crc32c.cc").to_owned(),
+            _ => format!("#include \"{source}\"\n"),
+        };
     }
     Ok(units.into())
 }
