@@ -23,6 +23,8 @@ pub struct LinkedSpan {
     pub id: u64,
     /// Only used if the parent is [missing](RollupParent::Missing).
     pub parent_id: u64,
+    /// Whether it may be from Zipkin, whose spans are joined from parts. Known from the rules V2 on.
+    pub may_be_part: bool,
 }
 
 /// The span trees of some traces in one source.
@@ -167,6 +169,12 @@ struct SpanTree<'a> {
     spans: &'a [LinkedSpan],
 }
 
+impl SpanTree<'_> {
+    fn may_have_parts(&self) -> bool {
+        self.names.rules < CountingRules::V2 || self.spans.iter().any(|span| span.may_be_part)
+    }
+}
+
 /// The numbers that a builder has for the names of one source.
 struct NameRemapping {
     texts: Vec<StringId>,
@@ -221,6 +229,8 @@ struct JoinedSpanTree {
     spans: Vec<RollupSpan>,
     /// The position of each span ID, and whether both sides of a call share it.
     positions: HashMap<u64, (u32, bool)>,
+    /// The position of each span whose ID an earlier source has, and that ID.
+    copies: Vec<(u32, u64)>,
 }
 
 impl JoinedSpanTree {
@@ -234,14 +244,15 @@ impl JoinedSpanTree {
             if has_uncertain_times(trees) {
                 return None;
             }
-            self.find_positions(trees)?;
+            self.find_positions(trees);
             self.find_parents(trees)?;
+            self.remove_copies(trees)?;
         }
         Some(&self.spans)
     }
 
-    /// `None` if two sources have the same ID: a span that was sent twice, or both sides of a call.
-    fn find_positions(&mut self, trees: &[SpanTree<'_>]) -> Option<()> {
+    fn find_positions(&mut self, trees: &[SpanTree<'_>]) {
+        self.copies.clear();
         self.positions.clear();
         // After a huge trace, clearing would be slow for all the others.
         self.positions.shrink_to(1024);
@@ -254,9 +265,40 @@ impl JoinedSpanTree {
                     Entry::Occupied(known) if known.get().0 >= first => known.into_mut().1 = true,
                     Entry::Occupied(_) => {
                         inject_bug!("bug::skeletons_overlap", continue);
-                        return None;
+                        self.copies.push((at, linked.id));
                     }
                 }
+            }
+        }
+    }
+
+    /// Keeps one of each span that was sent twice. `None` unless all its versions count the same.
+    fn remove_copies(&mut self, trees: &[SpanTree<'_>]) -> Option<()> {
+        if self.copies.is_empty() {
+            return Some(());
+        }
+        if trees.iter().any(SpanTree::may_have_parts) {
+            return None;
+        }
+        let (mut copies, mut distinct) = (self.copies.iter().peekable(), 0..);
+        let mut new_positions: Vec<u32> = Vec::with_capacity(self.spans.len());
+        for at in (0..).take(self.spans.len()) {
+            new_positions.push(match copies.next_if(|(copy, _)| *copy == at) {
+                Some((_, id)) => match self.positions.get(id)? {
+                    (original, false) => new_positions[*original as usize],
+                    (_, true) => return None,
+                },
+                None => distinct.next()?,
+            });
+        }
+        for (mut span, at) in std::mem::take(&mut self.spans).into_iter().zip(&new_positions) {
+            if let RollupParent::Span(parent) = &mut span.parent {
+                *parent = *new_positions.get(*parent as usize)?;
+            }
+            match self.spans.get(*at as usize) {
+                Some(original) if *original == span => {}
+                Some(_) => return None,
+                None => self.spans.push(span),
             }
         }
         Some(())

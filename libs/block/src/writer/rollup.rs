@@ -202,6 +202,7 @@ impl BlockRollupInput<'_> {
         let options = RollupOptions { replace_ids: false, ..options.clone() };
         let mut builder = RollupBuilder::new(RollupSelection::STORED).with_options(options);
         let (rows, mut traces) = (self.read_rows(&mut builder), Vec::new());
+        let may_be_part = self.scopes.entries().iter().any(|entry| entry.record.is_zipkin());
         self.visit_traces(
             &rows,
             &mut builder,
@@ -211,6 +212,7 @@ impl BlockRollupInput<'_> {
                     span: *span,
                     id: *id,
                     parent_id: *parent_id,
+                    may_be_part,
                 };
                 traces.push((trace.id, spans.iter().zip(ids).map(linked).collect()));
                 true

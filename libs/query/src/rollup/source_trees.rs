@@ -52,9 +52,11 @@ pub(crate) fn find_span_trees(
     let columns = RollupColumns::from_index(index, rows, &RollupSelection::STORED, &mut builder)?;
     let unknown = index.traces_with_rows(&columns.unknown);
     let (mut traces, mut undecided) = (Vec::new(), Vec::new());
+    let may_be_part = index.has_zipkin_spans();
     for (id, ordinal) in here {
         let rows = index.trace_rows(ordinal).filter(|_| !unknown.contains(ordinal));
-        match rows.and_then(|rows| linked_spans(&columns, &mut builder, rows.as_ref())) {
+        match rows.and_then(|rows| linked_spans(&columns, &mut builder, rows.as_ref(), may_be_part))
+        {
             Some(spans) => traces.push((id, spans)),
             None => undecided.push(id),
         }
@@ -67,6 +69,7 @@ fn linked_spans(
     columns: &RollupColumns,
     builder: &mut RollupBuilder,
     rows: &dyn TraceRows,
+    may_be_part: bool,
 ) -> Option<Vec<LinkedSpan>> {
     let mut spans = Vec::with_capacity(rows.count() as usize);
     for at in 0..rows.count() {
@@ -75,7 +78,8 @@ fn linked_spans(
             RollupParent::Missing => u64::from_be_bytes(rows.absent_parent(at)?),
             _ => 0,
         };
-        spans.push(LinkedSpan { span, id: u64::from_be_bytes(rows.span_id(at)?), parent_id });
+        let id = u64::from_be_bytes(rows.span_id(at)?);
+        spans.push(LinkedSpan { span, id, parent_id, may_be_part });
     }
     Some(spans)
 }
@@ -88,7 +92,7 @@ pub(crate) fn decoded_span_tree(fragment: &Trace, options: &RollupOptions) -> Op
         let values = span_values(&view, at)?;
         let id = u64::from_be_bytes(values.span().span()?.0);
         let parent_id = values.span().parent().map_or(0, |parent| u64::from_be_bytes(parent.0));
-        Some(LinkedSpan { span, id, parent_id })
+        Some(LinkedSpan { span, id, parent_id, may_be_part: fragment.spans[at].scope.is_zipkin() })
     };
     let spans = rollup_spans(fragment, &view, &mut builder).into_iter().enumerate().map(link);
     let spans = spans.collect::<Option<_>>()?;

@@ -29,7 +29,7 @@ fn span_trees(service: &str, spans: &[(u64, u64, u8, u64)]) -> Arc<SpanTrees> {
                 name: names.intern_text("host"),
             }),
         };
-        LinkedSpan { span, id, parent_id }
+        LinkedSpan { span, id, parent_id, may_be_part: service == "zipkin" }
     };
     let spans = spans.iter().map(linked).collect();
     Arc::new(SpanTrees::new(names, vec![(TRACE, spans)]))
@@ -56,13 +56,25 @@ fn a_call_between_two_sources_is_found() {
 }
 
 #[test]
+fn a_retry_counts_once() {
+    let spans = [(1, 0, SERVER, 9), (2, 1, CLIENT, 7), (3, 2, SERVER, 5)];
+    let sent = |parts: [&[_]; 3]| count(&parts.map(|part| span_trees("shop", part)));
+    let (_, once) = sent([&spans[..1], &spans[1..2], &spans[2..]]);
+    assert_eq!(once.count(crate::SeriesFamily::Operations), 3);
+    assert_eq!(sent([&spans[..2], &spans[1..], &spans]), (vec![], once));
+}
+
+#[test]
 fn ambiguous_traces_are_returned_and_not_counted() {
     let root = (1, 0, CLIENT, 9);
-    let sent_twice = [span_trees("shop", &[root]), span_trees("shop", &[root])];
+    let other_version = [span_trees("shop", &[root]), span_trees("shop", &[(1, 0, CLIENT, 8)])];
+    let other_parent = [1, 7].map(|parent| span_trees("shop", &[root, (2, parent, CLIENT, 3)]));
+    let stored_part = Arc::new(SpanTrees::decode(&span_trees("zipkin", &[root]).encode()).unwrap());
+    let parts = [Arc::clone(&stored_part), stored_part];
     let shared_parent =
         [span_trees("shop", &[root, (1, 0, SERVER, 8)]), span_trees("cart", &[(2, 1, SERVER, 5)])];
     let without_time = [span_trees("shop", &[root]), span_trees("cart", &[(2, 1, SERVER, 0)])];
-    for sources in [sent_twice, shared_parent, without_time] {
+    for sources in [other_version, other_parent, parts, shared_parent, without_time] {
         assert_eq!(count(&sources), (vec![TRACE], Rollup::default()));
     }
 }

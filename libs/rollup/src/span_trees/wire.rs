@@ -21,6 +21,7 @@ use crate::span::{RollupParent, RollupSpan, ServiceId, SpanTraits, StringId, Uni
 const PREFIX: u8 = 0;
 
 /// Flags that are added to the number of a span's purpose.
+const MAY_BE_PART: u8 = 0x20;
 const HAS_LIBRARY: u8 = 0x40;
 const HAS_ROUTE: u8 = 0x80;
 
@@ -48,7 +49,7 @@ impl SpanTrees {
                     );
                 }
                 if self.rules >= CountingRules::V2 {
-                    put_traits(&mut body, linked.span.traits);
+                    put_traits(&mut body, linked);
                 }
             }
             out.extend_from_slice(&id.0);
@@ -151,22 +152,30 @@ impl SpanTrees {
         {
             span.dimensions = Some(StringId(below(text, self.texts.len())?));
         }
+        let mut may_be_part = false;
         if self.rules >= CountingRules::V2 {
             let flags = input.u8()?;
-            let purpose = usize::from(flags & !(HAS_LIBRARY | HAS_ROUTE));
+            may_be_part = flags & MAY_BE_PART != 0;
+            let purpose = usize::from(flags & !(MAY_BE_PART | HAS_LIBRARY | HAS_ROUTE));
             span.traits = SpanTraits {
                 purpose: *SpanPurpose::ALL.get(purpose).ok_or(OUT_OF_RANGE)?,
                 library: if flags & HAS_LIBRARY == 0 { 0 } else { input.u32()? },
                 route: if flags & HAS_ROUTE == 0 { None } else { Some(self.read_text(input)?) },
             };
         }
-        Ok(LinkedSpan { span, id, parent_id })
+        Ok(LinkedSpan { span, id, parent_id, may_be_part })
     }
 }
 
-fn put_traits(out: &mut Vec<u8>, SpanTraits { purpose, library, route }: SpanTraits) {
+fn put_traits(out: &mut Vec<u8>, linked: &LinkedSpan) {
+    let SpanTraits { purpose, library, route } = linked.span.traits;
     let flag = |flag: u8, is_set: bool| if is_set { flag } else { 0 };
-    out.push(purpose as u8 | flag(HAS_LIBRARY, library != 0) | flag(HAS_ROUTE, route.is_some()));
+    out.push(
+        purpose as u8
+            | flag(MAY_BE_PART, linked.may_be_part)
+            | flag(HAS_LIBRARY, library != 0)
+            | flag(HAS_ROUTE, route.is_some()),
+    );
     if library != 0 {
         out.extend(library.to_le_bytes());
     }
@@ -175,7 +184,7 @@ fn put_traits(out: &mut Vec<u8>, SpanTraits { purpose, library, route }: SpanTra
     }
 }
 
-fn put_span(out: &mut Vec<u8>, LinkedSpan { span, id, parent_id }: &LinkedSpan, before: u64) {
+fn put_span(out: &mut Vec<u8>, LinkedSpan { span, id, parent_id, .. }: &LinkedSpan, before: u64) {
     let parent = match span.parent {
         RollupParent::Root => 0,
         RollupParent::Missing => 1,

@@ -66,7 +66,10 @@ fn count(rows: &[Row], minute: u64, rules: CountingRules) -> Rollup {
         let mut names = new();
         let parent = if parent_id == 0 { RollupParent::Root } else { RollupParent::Missing };
         let span = RollupSpan { parent, ..names.read_records(&[(record, None)])[0] };
-        let trace = (TraceId([1; 16]), vec![LinkedSpan { span, id: parent_id + 1, parent_id }]);
+        let trace = (
+            TraceId([1; 16]),
+            vec![LinkedSpan { span, id: parent_id + 1, parent_id, may_be_part: false }],
+        );
         Arc::new(SpanTrees::decode(&SpanTrees::new(names, vec![trace]).encode()).unwrap())
     };
     let mut fragments = Vec::from_iter(records.iter().zip(0..).map(fragment));
