@@ -20,7 +20,7 @@ use futures::FutureExt;
 pub use self::bad_requests::{BadRequestSample, are_unrelated};
 use self::queues::QueueSample;
 use self::rollups::{RollupParts, RollupReader};
-pub use self::watch::{add_lags, read_sums};
+pub use self::watch::{read_sums, sample_lags};
 use crate::changes::releases_near;
 use crate::expiry::StoredRange;
 use crate::reader::TenantReader;

@@ -34,7 +34,7 @@ pub use evidence::{
 pub use input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 pub use segments::TimeSegment;
 pub use suspects::{DiagnosisSuspects, LastingFailure, find_suspects};
-pub use watch::{ScreeningResult, screen, screen_with_lags};
+pub use watch::{ScreeningResult, screen};
 
 use crate::table::DiagnosisTable;
 

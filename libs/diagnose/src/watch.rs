@@ -15,11 +15,11 @@ use crate::report::describe;
 use crate::table::DiagnosisTable;
 
 #[derive(Debug)]
-pub enum ScreeningResult {
+pub struct ScreeningResult {
     /// The most urgent of each environment.
-    Causes(Vec<Cause>),
-    /// These queues cannot be judged without their lags. The busiest comes first.
-    NeedsLags(Vec<QueueEdge>),
+    pub causes: Vec<Cause>,
+    /// These are only judged if the input has a sample of their lags.
+    pub linked_queues: Vec<QueueEdge>,
 }
 
 /// Finds the causes in some services, and in the calls to and from them.
@@ -29,21 +29,9 @@ pub fn screen(
     services: &ServiceSet,
 ) -> ScreeningResult {
     let table = &DiagnosisTable::new(input, query);
-    let mut queues = find_queue_edges(table);
-    queues.retain(|edge| services.contains(&edge.consumer.name));
-    match queues.is_empty() {
-        true => ScreeningResult::Causes(find_causes(table, input, services)),
-        false => ScreeningResult::NeedsLags(queues),
-    }
-}
-
-/// Like [`screen`], once the input has the lags that could be read.
-pub fn screen_with_lags(
-    input: &DiagnosisInput,
-    query: &DiagnosisQuery,
-    services: &ServiceSet,
-) -> Vec<Cause> {
-    find_causes(&DiagnosisTable::new(input, query), input, services)
+    let mut linked_queues = find_queue_edges(table);
+    linked_queues.retain(|edge| edge.is_linked && services.contains(&edge.consumer.name));
+    ScreeningResult { causes: find_causes(table, input, services), linked_queues }
 }
 
 fn find_causes(

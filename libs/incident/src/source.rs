@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use async_trait::async_trait;
-use clew_diagnose::{Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge};
+use clew_diagnose::{Diagnosis, DiagnosisQuery, LagHistory, QueueEdge};
 use clew_model::UnixNanos;
 use clew_rollup::{Minute, Rollup, ServiceSet};
 
@@ -25,14 +25,13 @@ pub trait WatchSource: Sync {
         names: bool,
     ) -> Result<Rollup, Self::Error>;
 
-    /// Adds the lags of those `queues` that may be late in the `recent` minutes.
-    async fn add_lags(
+    /// The lags of those linked `queues` that may be late in the `recent` minutes.
+    async fn sample_lags(
         &self,
-        input: &mut DiagnosisInput,
         query: &DiagnosisQuery,
-        queues: Vec<QueueEdge>,
+        queues: &[QueueEdge],
         recent: Range<Minute>,
-    ) -> Result<(), Self::Error>;
+    ) -> Result<Vec<(QueueEdge, LagHistory)>, Self::Error>;
 
     /// A full diagnosis with evidence, and whether it is partial.
     async fn diagnose(&self, query: DiagnosisQuery) -> Result<(Diagnosis, bool), Self::Error>;

@@ -5,14 +5,16 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use crate::cells::SeriesCells;
-use crate::families::SeriesFamily;
+use crate::families::{FamilySet, SeriesFamily};
+use crate::histogram::DurationHistogram;
 use crate::identity::{ServiceScope, split_qualifier};
 use crate::ids::replace_ids_in;
-use crate::keys::{SeriesKey, SeriesKeys, SeriesNames};
+use crate::interner::Interner;
+use crate::keys::{SeriesKey, SeriesKeys, SeriesNames, SeriesShape};
 use crate::minute::Minute;
 use crate::projection::{NameCache, Projection};
 use crate::selection::RollupSelection;
-use crate::series::RollupSeries;
+use crate::series::{CallSide, RollupSeries};
 use crate::stats::SeriesStats;
 
 /// Most series occur in many minutes, so their names are stored once.
@@ -162,6 +164,38 @@ impl Rollup {
                 .merge(stats);
         }
         Rollup { keys: self.keys.clone(), minutes, without_ids: self.without_ids }
+    }
+
+    /// A copy of one family, without its [names](RollupSelection::names).
+    pub(crate) fn totals(&self, family: SeriesFamily) -> Rollup {
+        let families = FamilySet::NONE.with(family);
+        let selection = RollupSelection { families, names: false, ..RollupSelection::STORED };
+        let mut projection = Projection::new(&selection);
+        let mut names = Interner::from_distinct(self.keys.names().to_vec());
+        let (mut keys, mut minutes) = (Interner::default(), BTreeMap::<_, SeriesCells>::new());
+        let number = |key: &SeriesKey| Some(keys.intern(projection.apply(*key, &mut names)?));
+        let numbers = Vec::from_iter(self.keys.all().iter().map(number));
+        for (minute, cells) in self.indexed() {
+            for (series, stats) in cells.filter_map(|(at, stats)| Some((numbers[at]?, stats))) {
+                minutes.entry(minute).or_default().stats_mut(series).merge(stats);
+            }
+        }
+        let keys = SeriesKeys::from_interners(names, keys);
+        Rollup { keys, minutes, without_ids: self.without_ids }
+    }
+
+    /// Drops the histograms of calls, except those of the time that messages waited.
+    pub fn remove_call_histograms(&mut self) {
+        let keys = self.keys.all();
+        for cells in self.minutes.values_mut() {
+            for (series, stats) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
+                if let SeriesShape::Call { side, .. } = keys[series as usize].shape
+                    && side != CallSide::Queue
+                {
+                    stats.durations = DurationHistogram::count_only(stats.count);
+                }
+            }
+        }
     }
 
     /// Replaces each series, and adds up those that become equal.

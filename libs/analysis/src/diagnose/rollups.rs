@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::Arc;
 
 use clew_coordinator::MissingSources;
 use clew_diagnose::{
@@ -65,12 +64,12 @@ impl RollupParts {
     }
 }
 
-fn select(families: &[SeriesFamily], services: ServiceSet) -> RollupSelection {
+pub(super) fn select(families: &[SeriesFamily], services: ServiceSet) -> RollupSelection {
     let families = FamilySet::from_slice(families);
     RollupSelection { families, histograms: families, services, ..RollupSelection::ALL }
 }
 
-pub(super) fn select_totals() -> RollupSelection {
+fn select_totals() -> RollupSelection {
     let all = select(&FAMILIES, ServiceSet::All);
     RollupSelection { names: false, histograms: all.families.without(Calls), ..all }
 }
@@ -213,16 +212,6 @@ impl<'a> RollupReader<'a> {
         };
         selections.push(select(&[Calls], ServiceSet::Named(suspects.clients.clone())));
         self.read_if_it_fits("operations and endpoints", segments, &selections).await
-    }
-
-    /// The whole calls and messages of some clients, with their histograms.
-    pub(super) async fn read_calls(
-        self,
-        segments: &[TimeSegment],
-        clients: Vec<Arc<str>>,
-    ) -> Result<RollupParts, ServiceError> {
-        self.read_if_it_fits("queues", segments, &[select(&[Calls], ServiceSet::Named(clients))])
-            .await
     }
 
     pub(super) async fn read_failures(

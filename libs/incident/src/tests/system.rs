@@ -11,7 +11,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use clew_diagnose::{
-    Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge, SegmentRollup, TimeSegment, diagnose,
+    Diagnosis, DiagnosisInput, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup, TimeSegment,
+    diagnose,
 };
 use clew_model::UnixNanos;
 use clew_rollup::{
@@ -294,14 +295,13 @@ impl WatchSource for SimulatedSystem {
         Ok(self.read(&minutes, services))
     }
 
-    async fn add_lags(
+    async fn sample_lags(
         &self,
-        _: &mut DiagnosisInput,
         _: &DiagnosisQuery,
-        _: Vec<QueueEdge>,
+        _: &[QueueEdge],
         _: Range<Minute>,
-    ) -> Result<(), Infallible> {
-        Ok(())
+    ) -> Result<Vec<(QueueEdge, LagHistory)>, Infallible> {
+        Ok(Vec::new())
     }
 
     async fn diagnose(&self, query: DiagnosisQuery) -> Result<(Diagnosis, bool), Infallible> {

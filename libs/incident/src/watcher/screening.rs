@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clew_diagnose::{
     Cause, CauseKind, DiagnosisInput, DiagnosisQuery, QueueEdge, ScreeningResult, SegmentRollup,
-    TimeSegment, screen, screen_with_lags,
+    TimeSegment, screen,
 };
 use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceSet};
 
@@ -52,13 +52,10 @@ pub(super) const fn by_minute(rollup: Rollup, minutes: Range<Minute>) -> Segment
     SegmentRollup { segment: TimeSegment { minutes, step: 1 }, rollup }
 }
 
-fn queues_in_turn(queues: Vec<QueueEdge>, turn: Minute) -> Vec<QueueEdge> {
-    let (mut linked, mut chosen): (Vec<_>, Vec<_>) =
-        queues.into_iter().partition(|of| of.is_linked);
-    linked.sort_by(|a, b| (&a.consumer, &a.source).cmp(&(&b.consumer, &b.source)));
-    let turns = linked.len().div_ceil(LINKED_QUEUES_MAX).max(1);
-    chosen.extend(linked.into_iter().skip(turn as usize % turns).step_by(turns));
-    chosen
+fn queues_in_turn(mut queues: Vec<QueueEdge>, turn: Minute) -> Vec<QueueEdge> {
+    queues.sort_by(|a, b| (&a.consumer, &a.source).cmp(&(&b.consumer, &b.source)));
+    let turns = queues.len().div_ceil(LINKED_QUEUES_MAX).max(1);
+    queues.into_iter().skip(turn as usize % turns).step_by(turns).collect()
 }
 
 impl<S: WatchSource> WatchStep<'_, S> {
@@ -86,20 +83,20 @@ impl<S: WatchSource> WatchStep<'_, S> {
             DiagnosisInput { totals, now: Some(query.window.end), ..DiagnosisInput::default() };
         let job = move || (screen(&input, &query, &services), input, query, services);
         let (result, mut input, query, services) = self.source.compute(job).await?;
-        let (mut causes, input) = match result {
-            ScreeningResult::Causes(causes) => (causes, input),
-            ScreeningResult::NeedsLags(queues) => {
-                let queues = queues_in_turn(queues, recent.end);
-                let added = self.source.add_lags(&mut input, &query, queues, recent).await;
-                // Without its lags, a known backlog would seem to be over. A new one can wait for
-                // the next minute, and must not hold up other faults.
-                if services != ServiceSet::All {
-                    added?;
-                }
-                let job = move || (screen_with_lags(&input, &query, &services), input);
-                self.source.compute(job).await?
-            }
-        };
+        let ScreeningResult { mut causes, linked_queues } = result;
+        if !linked_queues.is_empty() {
+            let queues = queues_in_turn(linked_queues, recent.end);
+            input.lags = match self.source.sample_lags(&query, &queues, recent).await {
+                // A new backlog can wait for the next minute, and must not hold up other faults.
+                // But without its lags, a known one would seem to be over.
+                Err(_) if services == ServiceSet::All => Vec::new(),
+                lags => lags?,
+            };
+        }
+        if !input.lags.is_empty() {
+            let job = move || (screen(&input, &query, &services).causes, input);
+            (causes, input) = self.source.compute(job).await?;
+        }
         // With more of the expensive requests, each is as fast as ever.
         causes.retain(|cause| cause.kind != CauseKind::Mix);
         Ok((causes, input.totals))

@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use async_trait::async_trait;
 use clew_analysis::TenantReader;
-use clew_analysis::diagnose::{DiagnoseRequest, add_lags, read_sums, run_diagnosis};
+use clew_analysis::diagnose::{DiagnoseRequest, read_sums, run_diagnosis, sample_lags};
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_diagnose::{CauseUnit, Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge};
+use clew_diagnose::{CauseUnit, Diagnosis, DiagnosisQuery, LagHistory, QueueEdge};
 use clew_incident::{IncidentId, WatchSource};
 use clew_model::{ErrorKind, TenantId, UnixNanos};
 use clew_rollup::{Minute, Rollup, ServiceSet};
@@ -81,17 +81,18 @@ impl WatchSource for ClusterSource<'_> {
         Ok(sums.value)
     }
 
-    async fn add_lags(
+    async fn sample_lags(
         &self,
-        input: &mut DiagnosisInput,
         query: &DiagnosisQuery,
-        queues: Vec<QueueEdge>,
+        queues: &[QueueEdge],
         recent: Range<Minute>,
-    ) -> Result<(), ServiceError> {
-        let added = self.run(Box::pin(add_lags(self.reader(), input, query, queues, recent))).await;
-        self.check(&added.inspect_err(|error| {
+    ) -> Result<Vec<(QueueEdge, LagHistory)>, ServiceError> {
+        let lags = self.run(Box::pin(sample_lags(self.reader(), query, queues, recent))).await;
+        let lags = lags.inspect_err(|error| {
             tracing::warn!(tenant = %self.tenant, reason = error.message, "cannot watch queues");
-        })?)
+        })?;
+        self.check(&lags.missing)?;
+        Ok(lags.value)
     }
 
     async fn diagnose(&self, query: DiagnosisQuery) -> Result<(Diagnosis, bool), ServiceError> {

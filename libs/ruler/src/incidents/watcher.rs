@@ -133,6 +133,18 @@ struct PendingMinutes {
     retry_at: Duration,
 }
 
+impl PendingMinutes {
+    fn record_failure(&mut self, reason: &str, now: Duration) {
+        (self.is_running, self.failures) = (false, self.failures + 1);
+        // Each attempt starts over, so one that takes too long would never catch up.
+        if reason == TIMEOUT && self.failures > 1 {
+            let Range { start, end } = &mut self.minutes;
+            *start = end.saturating_sub(CATCH_UP_MINUTES).max(*start);
+        }
+        self.retry_at = now + (RETRY_PAUSE * self.failures).min(RETRY_PAUSE_MAX);
+    }
+}
+
 type FinishedEvaluation = (TenantId, TenantEvaluator, Result<usize, ServiceError>);
 
 struct ClusterWatcher<'a> {
@@ -246,14 +258,7 @@ impl ClusterWatcher<'_> {
             }
             Err(error) => {
                 let pending = watched.pending.get_or_insert_default();
-                (pending.is_running, pending.failures) = (false, pending.failures + 1);
-                // Each attempt starts over, so one that takes too long would never catch up.
-                if error.reason == TIMEOUT && pending.failures > 1 {
-                    let Range { start, end } = &mut pending.minutes;
-                    *start = end.saturating_sub(CATCH_UP_MINUTES).max(*start);
-                }
-                let pause = (RETRY_PAUSE * pending.failures).min(RETRY_PAUSE_MAX);
-                pending.retry_at = self.ruler.deps.clock.monotonic() + pause;
+                pending.record_failure(&error.reason, self.ruler.deps.clock.monotonic());
                 match pending.failures > STRICT_ATTEMPTS {
                     true => {
                         tracing::warn!(%tenant, reason = error.message, "cannot watch for incidents")
@@ -285,5 +290,22 @@ impl ClusterWatcher<'_> {
         ] {
             gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_repeated_timeouts_skip_minutes() {
+        let after = |reasons: &[&str]| {
+            let mut pending = PendingMinutes { minutes: 40..100, ..PendingMinutes::default() };
+            reasons.iter().for_each(|reason| pending.record_failure(reason, Duration::ZERO));
+            pending.minutes
+        };
+        assert_eq!(after(&[TIMEOUT]), 40..100);
+        assert_eq!(after(&["partial"; 5]), 40..100);
+        assert_eq!(after(&[TIMEOUT; 2]), 95..100);
     }
 }
