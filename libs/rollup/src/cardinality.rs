@@ -3,7 +3,7 @@
 //! Nothing is ever dropped: the least frequent series are added to a coarser one. A service with
 //! too many span names or dimensions only loses its own, and its totals stay exact.
 
-use std::cmp::Reverse;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::families::SeriesFamily::{
 };
 use crate::ids::replace_ids_in;
 use crate::keys::{NAMES_MAX, SeriesKey, SeriesNames, SeriesShape};
-use crate::projection::{empty_name, overflow_name, without_names};
+use crate::projection::{overflow_name, without_failure_class, without_names};
 use crate::rollup::Rollup;
 use crate::series::{CallSide, NamePrecision, OVERFLOW_NAME, SeriesTiming};
 
@@ -295,12 +295,19 @@ impl Rollup {
             }
         }
         let (mut ranked, names) = (Vec::from_iter(frequencies), self.keys.names());
-        ranked.sort_by_cached_key(|((group, value), frequency)| {
-            (*group, Reverse(*frequency), value.map(|name| &*names[name as usize]))
-        });
-        let groups = ranked.chunk_by(|a, b| a.0.0 == b.0.0);
-        let excess: HashSet<_> =
-            groups.flat_map(|values| values.iter().skip(limit)).map(|(value, _)| *value).collect();
+        ranked.sort_unstable_by_key(|((group, _), _)| *group);
+        // Names break ties, so that the result does not depend on their numbers.
+        let by_name = |a: &NameTuple, b: &NameTuple| match a.iter().zip(b).find(|(a, b)| a != b) {
+            Some((a, b)) => names[*a as usize].cmp(&names[*b as usize]),
+            None => Ordering::Equal,
+        };
+        let mut excess = HashSet::new();
+        for values in ranked.chunk_by_mut(|a, b| a.0.0 == b.0.0).filter(|of| of.len() > limit) {
+            values.select_nth_unstable_by(limit, |((_, a), of_a), ((_, b), of_b)| {
+                of_b.cmp(of_a).then_with(|| by_name(a, b))
+            });
+            excess.extend(values[limit..].iter().map(|(value, _)| *value));
+        }
         self.remap(|key, names| match group(&key) {
             Some(group) if excess.contains(&(group, value(&key))) => degrade(key, names),
             _ => Some(key),
@@ -367,14 +374,6 @@ pub(crate) fn without_dimensions(key: SeriesKey, names: &mut SeriesNames) -> Ser
 /// The coarsest series that still belongs to the same service or edge.
 pub(crate) fn without_details(key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
     without_dimensions(without_names(key, names), names)
-}
-
-fn without_failure_class(mut key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
-    if let SeriesShape::Failure(_) = key.shape {
-        key.names[..2].fill(overflow_name(names));
-        key.names[7] = empty_name(names);
-    }
-    key
 }
 
 fn without_server(mut key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {

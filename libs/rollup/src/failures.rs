@@ -36,6 +36,11 @@ pub(crate) fn error_name(fingerprint: Option<ErrorFingerprint>, version: &str) -
         .unwrap_or_default()
 }
 
+/// The [`error_name`] of the same fingerprint with an empty version.
+pub(crate) fn without_version(name: &str) -> &str {
+    name.split_inclusive(' ').next().unwrap_or_default()
+}
+
 pub(crate) fn split_error_name(name: &str) -> (Option<ErrorFingerprint>, &str) {
     let (fingerprint, version) = name.split_once(' ').unwrap_or_default();
     (ErrorFingerprint::parse(fingerprint), version)

@@ -41,6 +41,7 @@ impl SeriesFamily {
                 | SeriesFamily::Requests
                 | SeriesFamily::OwnTimes
                 | SeriesFamily::Gaps
+                | SeriesFamily::Failures
         )
     }
 

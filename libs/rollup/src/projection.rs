@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use crate::dimensions;
+use crate::failures::without_version;
 use crate::identity::split_qualifier;
 use crate::keys::{SeriesKey, SeriesNames, SeriesShape};
 use crate::selection::{RollupSelection, SpanClock};
@@ -14,6 +15,7 @@ pub(crate) struct Projection<'a> {
     selection: &'a RollupSelection,
     dimensions: NameCache<u32>,
     namespaces: NameCache<u32>,
+    errors: NameCache<u32>,
     services: NameCache<bool>,
     servers: NameCache<bool>,
     /// The numbers of [`OVERFLOW_NAME`] and of the empty name.
@@ -36,8 +38,16 @@ impl<T: Copy> NameCache<T> {
 
 impl Projection<'_> {
     pub(crate) fn new(selection: &RollupSelection) -> Projection<'_> {
-        let (dimensions, namespaces, services, servers) = Default::default();
-        Projection { selection, dimensions, namespaces, services, servers, placeholders: None }
+        let (dimensions, namespaces, errors, services, servers) = Default::default();
+        Projection {
+            selection,
+            dimensions,
+            namespaces,
+            errors,
+            services,
+            servers,
+            placeholders: None,
+        }
     }
 
     pub(crate) fn apply(
@@ -72,7 +82,17 @@ impl Projection<'_> {
         if !self.selection.names && key.shape.family().has_totals() {
             let placeholders =
                 self.placeholders.get_or_insert_with(|| (overflow_name(names), empty_name(names)));
-            key = replace_names(key, *placeholders);
+            key = match key.shape {
+                SeriesShape::Failure(_) => {
+                    let error = key.names[6];
+                    key.names[6] = self.errors.get(error, || {
+                        let fingerprint = Arc::from(without_version(&names[error]));
+                        names.intern(fingerprint)
+                    });
+                    replace_failure_class(key, *placeholders)
+                }
+                _ => replace_names(key, *placeholders),
+            };
         }
         if !self.selection.environments {
             for at in key.shape.qualifiers().iter().copied().chain(key.shape.class_qualifier()) {
@@ -123,6 +143,18 @@ fn replace_names(mut key: SeriesKey, (overflow, empty): (u32, u32)) -> SeriesKey
         SeriesShape::Peer => key.names[4] = overflow,
         SeriesShape::Usage(UsageItem::Attribute(_)) => key.names[2] = overflow,
         _ => {}
+    }
+    key
+}
+
+pub(crate) fn without_failure_class(key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
+    replace_failure_class(key, (overflow_name(names), empty_name(names)))
+}
+
+fn replace_failure_class(mut key: SeriesKey, (overflow, empty): (u32, u32)) -> SeriesKey {
+    if let SeriesShape::Failure(_) = key.shape {
+        key.names[..2].fill(overflow);
+        key.names[7] = empty;
     }
     key
 }

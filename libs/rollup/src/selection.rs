@@ -124,7 +124,8 @@ pub struct RollupSelection {
     pub servers: ServiceSet,
     /// Whether the names of operations are needed. Otherwise, a service has one series per kind and
     /// status, whose name is an [overflow](crate::NamePrecision::Overflow). Requests, visits and gaps are
-    /// added up by service or edge, and by the kind of their request.
+    /// added up by service or edge, and by the kind of their request. Failures keep their
+    /// operation and fingerprint, but not their version and the class of their request.
     pub names: bool,
     /// The attributes that stay dimensions, or `None` for all.
     pub dimensions: Option<Vec<Arc<str>>>,

@@ -79,6 +79,8 @@ impl ErrorScan<'_> {
             },
             families: FamilySet::from_slice(&[SeriesFamily::Failures]),
             histograms: FamilySet::NONE,
+            // Only the window is broken down by version and entry point.
+            names: period == ErrorPeriod::Window,
             services,
             ..RollupSelection::ALL
         };

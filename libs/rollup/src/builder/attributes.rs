@@ -234,11 +234,10 @@ impl RollupBuilder {
         let listed = self.options.dimensions.iter().map(|name| &**name);
         let listed = listed.filter(|name| !DEFAULT_DIMENSIONS.contains(name));
         let mut entries = String::new();
-        for name in DEFAULT_DIMENSIONS.into_iter().chain(listed) {
+        let all = DEFAULT_DIMENSIONS.into_iter().chain(listed);
+        for name in all.filter(|name| self.is_selected_dimension(name)) {
             let value = resource.get(name).map_or(Some(Static::Nil), RollupBuilder::scalar);
-            if let Some(value) = value.as_ref().and_then(encode_value)
-                && self.is_selected_dimension(name)
-            {
+            if let Some(value) = value.as_ref().and_then(encode_value) {
                 put_entry(&mut entries, AttributeScope::Resource, name, &value);
             }
         }

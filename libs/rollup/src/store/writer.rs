@@ -13,7 +13,7 @@ use crate::histogram::DurationHistogram;
 use crate::minute::Minute;
 use crate::options::RollupOptions;
 use crate::rollup::Rollup;
-use crate::selection::{RollupSelection, service_hash};
+use crate::selection::service_hash;
 
 /// A chunk ends with the service that brings it to this many cells, unless that has more itself.
 const CHUNK_CELLS: usize = 4096;
@@ -71,13 +71,6 @@ impl FamilyExtent {
     }
 }
 
-/// One family without its names.
-fn sum_totals(rollup: &Rollup, family: SeriesFamily) -> Rollup {
-    let (mut totals, families) = (rollup.downsample(family, 1), FamilySet::NONE.with(family));
-    totals.project(&RollupSelection { families, names: false, ..RollupSelection::STORED });
-    totals
-}
-
 impl RollupWriter {
     /// Each of `steps` is a number of minutes that are combined into one. The first is always
     /// written, and longer ones if they make long ranges much quicker to read.
@@ -103,7 +96,7 @@ impl RollupWriter {
         RollupWriter { is_exhaustive: true, ..self }
     }
 
-    /// Declares that all other families are added without [names](RollupSelection::names).
+    /// Declares that all other families are added without [names](crate::RollupSelection::names).
     #[must_use]
     pub fn with_names_in(self, named: FamilySet) -> RollupWriter {
         RollupWriter { named, ..self }
@@ -128,7 +121,7 @@ impl RollupWriter {
                 let table = RollupTable { has_names: false, ..plain };
                 let is_large = rollup.family_cells(family).count() >= TOTALS_CELLS_MIN;
                 if self.may_store(RollupTable { step: self.first_step(), ..table }, is_large) {
-                    let totals = sum_totals(rollup, family);
+                    let totals = rollup.totals(family);
                     self.add_steps(&totals, table, Some(plain_bytes))?;
                     if self.is_exhaustive {
                         self.add_counts(totals, table)?;
@@ -138,7 +131,11 @@ impl RollupWriter {
                 self.add_counts(rollup.downsample(family, 1), plain)?;
             } else if family.has_totals() && plain.has_names && self.is_exhaustive {
                 let table = RollupTable { has_names: false, ..plain };
-                self.add_steps(&sum_totals(rollup, family), table, None)?;
+                let totals = rollup.totals(family);
+                self.add_steps(&totals, table, None)?;
+                if family == SeriesFamily::OwnTimes {
+                    self.add_counts(totals, table)?;
+                }
             }
         }
         Ok(())
