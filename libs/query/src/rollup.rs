@@ -117,7 +117,8 @@ impl QueryEngine {
     ) -> Result<LeafOutcome<PartialRollup>, QueryError> {
         let mut meter = QueryMeter::new(&self.limits, sources);
         let (mut rolled_up, mut failed) = (PartialRollup::default(), BTreeMap::new());
-        let (mut reservation, sum) = (memory_budget::new_reservation(), RollupSum::default());
+        let (mut reservation, sum) =
+            (memory_budget::new_reservation(), RollupSum::new(plan.selection()));
         let overlaps = |source: &Arc<dyn SpanSource>| {
             let info = source.info();
             plan.overlaps(info.min_time, info.max_time, info.spans)

@@ -17,6 +17,7 @@ use crate::ids::replace_ids_in;
 use crate::keys::{NAMES_MAX, SeriesKey, SeriesNames, SeriesShape};
 use crate::projection::{overflow_name, without_failure_class, without_names};
 use crate::rollup::Rollup;
+use crate::selection::{RollupSelection, SpanClock};
 use crate::series::{CallSide, NamePrecision, OVERFLOW_NAME, SeriesTiming};
 
 /// How many distinct values a rollup keeps, over all of its minutes.
@@ -44,6 +45,25 @@ impl CardinalityLimits {
         series: 2_000_000,
         diagnosis_series: 100_000,
     };
+
+    /// For a partition of a checkpoint or a merged rollup. Each joins all split traces again, so a
+    /// minute of a busy shard should fit into one.
+    const STORED_SUM: CardinalityLimits =
+        CardinalityLimits { diagnosis_series: 500_000, ..CardinalityLimits::DEFAULT };
+
+    /// The limits of a sum over many sources. Only one that is to be stored has both clocks.
+    pub const fn of_sum(selection: &RollupSelection) -> CardinalityLimits {
+        match selection.clock {
+            SpanClock::Both => CardinalityLimits::STORED_SUM,
+            SpanClock::Start | SpanClock::End => CardinalityLimits::DEFAULT,
+        }
+    }
+}
+
+impl Default for CardinalityLimits {
+    fn default() -> CardinalityLimits {
+        CardinalityLimits::DEFAULT
+    }
 }
 
 /// The spans of a service that has more names than a rollup keeps.
@@ -314,12 +334,12 @@ impl Rollup {
         });
     }
 
-    /// Whether a family for diagnoses has as many series as the default limits allow. A rollup of
+    /// Whether a family for diagnoses has as many series as a stored sum may have. A rollup of
     /// fewer services would keep more detail.
     pub fn is_at_series_limit(&self) -> bool {
         [Requests, OwnTimes, Gaps].into_iter().any(|family| {
             let series = self.keys.all().iter().filter(|key| key.shape.family() == family);
-            series.count() >= CardinalityLimits::DEFAULT.diagnosis_series
+            series.count() >= CardinalityLimits::STORED_SUM.diagnosis_series
         })
     }
 

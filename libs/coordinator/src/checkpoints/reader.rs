@@ -103,8 +103,8 @@ impl QueryScope<'_> {
         runs: &[Run],
         selection: &RollupSelection,
     ) -> Result<PartialRollup, ServiceError> {
-        let sums =
-            [(); 2].map(|()| (RollupSum::default(), Mutex::new(memory_budget::new_reservation())));
+        let sums = [(); 2]
+            .map(|()| (RollupSum::new(selection), Mutex::new(memory_budget::new_reservation())));
         let (coordinator, mut reads) = (self.coordinator, Vec::new());
         for run in runs {
             let Some(selection) = select_from_run(run, selection).map(Arc::new) else { continue };

@@ -30,6 +30,9 @@ const BACKFILL_MINUTES: u32 = 10;
 const MERGED_RUNS: usize = 8;
 const MERGE_PERIOD: Duration = Duration::from_secs(600);
 
+/// Runs are merged in partitions of about this size, which take 30 times as much memory.
+const PARTITION_BYTES: u64 = 8 << 20;
+
 /// The level of a run of earlier minutes, which is not merged.
 const BACKFILL_LEVEL: u32 = u32::MAX;
 
@@ -118,6 +121,8 @@ impl CheckpointUpdate<'_> {
             let read =
                 |plan: RollupPlan| async move { scope.read_runs(runs, plan.selection()).await };
             let (minutes, usual) = (self.manifest.from_minute..Minute::MAX, *self.partitions);
+            let bytes: u64 = runs.iter().map(|run| run.added_bytes).sum();
+            *self.partitions = usual.max(u32::try_from(bytes / PARTITION_BYTES).unwrap_or(usual));
             let run =
                 self.write_run(minutes, runs[0].level + 1, &|plan| Box::pin(read(plan))).await?;
             *self.partitions = usual;

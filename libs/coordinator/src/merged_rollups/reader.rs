@@ -63,7 +63,7 @@ impl QueryCoordinator {
             let part = RollupSelection { minutes: slice.minutes.clone(), ..selection.clone() };
             // A sum of its own, so that nothing counts twice if the read fails halfway.
             let (of_slice, slice_reservation) =
-                (RollupSum::default(), Mutex::new(memory_budget::new_reservation()));
+                (RollupSum::new(selection), Mutex::new(memory_budget::new_reservation()));
             let stored =
                 StoredRollup { object: slice.key.to_string().into(), bytes: 0..slice.size };
             match self.read_stored_rollup(&stored, &part, &of_slice, &slice_reservation).await? {

@@ -127,7 +127,8 @@ impl QueryCoordinator {
         missing: &mut MissingSources,
     ) -> Result<ReadStep<TenantRollups>, ServiceError> {
         snapshot.report_known_missing(request_range(plan), missing);
-        let (sum, mut reservation) = (RollupSum::default(), memory_budget::new_reservation());
+        let (sum, mut reservation) =
+            (RollupSum::new(plan.selection()), memory_budget::new_reservation());
         let mut cost = StepCost::new("read rollups", 0);
         let mut pending = self.add_merged_rollups(snapshot, plan, &sum, &mut reservation).await?;
         while let Some(minutes) = pending.pop() {

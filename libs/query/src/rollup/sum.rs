@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-use clew_rollup::Rollup;
+use clew_rollup::{CardinalityLimits, Rollup, RollupSelection};
 use parking_lot::Mutex;
 
 /// Clones share the same sum.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct RollupSum(Arc<RollupSumInner>);
 
 #[derive(Debug, Default)]
@@ -18,9 +18,15 @@ struct RollupSumInner {
     sum: Mutex<(Rollup, usize)>,
     /// Outside of the lock, so that async threads do not wait for an addition.
     bytes: AtomicUsize,
+    limits: CardinalityLimits,
 }
 
 impl RollupSum {
+    pub fn new(selection: &RollupSelection) -> RollupSum {
+        let limits = CardinalityLimits::of_sum(selection);
+        RollupSum(Arc::new(RollupSumInner { limits, ..RollupSumInner::default() }))
+    }
+
     /// This takes too long for an async thread.
     pub fn add(&self, part: Rollup) {
         let more = part.bytes();
@@ -28,7 +34,7 @@ impl RollupSum {
         sum.merge(part);
         // Limiting and measuring the sum after each part would take quadratic time.
         if self.0.bytes.fetch_add(more, Relaxed) + more > 2 * *measured {
-            sum.limit_cardinality();
+            sum.limit_cardinality_to(&self.0.limits);
             *measured = sum.bytes();
             self.0.bytes.store(*measured, Relaxed);
         }
@@ -42,7 +48,7 @@ impl RollupSum {
     /// This takes too long for an async thread.
     pub fn take(self) -> Rollup {
         let mut sum = std::mem::take(&mut self.0.sum.lock().0);
-        sum.limit_cardinality();
+        sum.limit_cardinality_to(&self.0.limits);
         sum
     }
 }

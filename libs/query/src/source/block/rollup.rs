@@ -136,7 +136,8 @@ impl BlockSource {
         };
         let mut decoded_reservation = memory_budget::new_reservation();
         decoded_reservation.set(traces_bytes(&decoded) + traces_bytes(&logs)).await?;
-        let (stored, mut reservation) = (RollupSum::default(), memory_budget::new_reservation());
+        let (stored, mut reservation) =
+            (RollupSum::new(plan.selection()), memory_budget::new_reservation());
         match block.partitioned_rollup_range() {
             Some(section) => {
                 let (directory, start) = self.rollup_directory(&section).await?;
