@@ -172,11 +172,15 @@ async fn simulate(options: &SimOptions, polls: PollCounter) -> std::io::Result<S
     let fork = || Rng::seeded(rng.next_u64());
     let journal = EventJournal::new(clock.clone(), polls, options.print_events);
     let network = SimNetwork::new(clock.clone(), fork(), journal.clone());
+    let mut settings = settings(options.layout, options.shards, heartbeat(options));
+    // In the other runs, queries and merges have to deal with every retry.
+    let drops_retries = !options.seed.is_multiple_of(4) && options.injected_bug.is_none();
+    settings.ingester.retry_window = HumanDuration::seconds(if drops_retries { 10 } else { 0 });
     let env = NodeEnvironment {
         began,
         network: network.clone(),
         store: SimulatedStore::default(),
-        settings: settings(options.layout, options.shards, heartbeat(options)),
+        settings,
     };
     let cluster = SimCluster::new(options.layout, env, clock.clone(), journal.clone(), fork())?;
     let cluster = Arc::new(cluster);

@@ -36,6 +36,9 @@ pub struct IngesterConfig {
     pub log_cap: TraceLogCap,
     /// How long clients are told to wait before they retry when `head_bytes_max` is reached.
     pub retry_after: HumanDuration,
+    /// A span that is sent again within about this time is not stored twice. Later copies count once
+    /// as well, but cost queries time until they are merged. 0: store all copies.
+    pub retry_window: HumanDuration,
     /// In metrics from spans, replace IDs in span names by `*`: `GET /user/8123` counts as
     /// `GET /user/*`. Use the same value on all nodes.
     pub replace_ids: bool,
@@ -81,6 +84,7 @@ impl Default for IngesterConfig {
             log_cap: TraceLogCap::default(),
             trace_horizon: HumanDuration::seconds(3600),
             retry_after: HumanDuration::seconds(2),
+            retry_window: HumanDuration::seconds(60),
             replace_ids: false,
             rollups: RollupOptions::DEFAULT,
         }

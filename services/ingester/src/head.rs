@@ -11,6 +11,7 @@ mod drain;
 mod intake;
 mod leases;
 mod memory;
+mod retries;
 mod segment;
 
 use std::collections::VecDeque;
@@ -31,6 +32,7 @@ pub(crate) use self::drain::DrainLimits;
 use self::intake::EntryDestination;
 use self::leases::LeasedSegments;
 pub(crate) use self::memory::HeadMemory;
+use self::retries::RetryFilter;
 pub(crate) use self::segment::{HeadSegment, TableRows, TenantTable};
 use crate::metrics::ShardMetrics;
 use crate::moved::MovedTraceDetector;
@@ -48,6 +50,8 @@ pub(crate) struct Head {
     leased: Mutex<LeasedSegments>,
     /// Locked last.
     arrivals: Mutex<ArrivalCounts>,
+    /// Locked last.
+    retries: Mutex<RetryFilter>,
     consumed: watch::Sender<u64>,
     flushed: watch::Sender<u64>,
     budget: Arc<HeadMemory>,
@@ -85,6 +89,7 @@ pub(crate) struct IntakeContext {
     pub(crate) moved: Option<MovedTraceDetector>,
     pub(crate) replay_filter: Arc<ReplayFilter>,
     pub(crate) log_cap: TraceLogCap,
+    pub(crate) retry_window: Duration,
     pub(crate) metrics: ShardMetrics,
 }
 
@@ -118,6 +123,7 @@ impl Head {
             current_epoch: Mutex::default(),
             leased: Mutex::default(),
             arrivals: Mutex::default(),
+            retries: Mutex::default(),
             budget,
             charged: AtomicUsize::new(0),
             charged_active: AtomicUsize::new(0),
@@ -133,6 +139,7 @@ impl Head {
         segments.from = watermark;
         segments.sealed.clear();
         *self.leased.lock() = LeasedSegments::default();
+        *self.retries.lock() = RetryFilter::default();
         segments.active = Arc::new(HeadSegment::new(watermark));
         self.charge(&segments);
         // Published under the lock: a reader that finds the new segments must not find the old
@@ -195,6 +202,7 @@ impl Head {
                 sealed: &sealed,
                 intake,
                 arrivals,
+                retries: &self.retries,
             }
             .apply(data);
             let rows = active.rows();
@@ -227,6 +235,8 @@ impl Head {
         let mut segments = self.segments.write();
         if limits.is_none() {
             segments.sealed.iter().for_each(|segment| segment.end_drain());
+            // A deletion may follow, after which the same spans are new.
+            *self.retries.lock() = RetryFilter::default();
         }
         let through = segments.active.last_entry()?;
         let sealed =
@@ -324,6 +334,11 @@ impl Head {
         self.leased.lock().evict(now);
     }
 
+    /// Frees the fingerprints of spans, also if no more arrive.
+    pub(crate) fn expire_retries(&self, now: Duration, window: Duration) {
+        self.retries.lock().expire(now, window);
+    }
+
     /// What the head holds of a tenant in (watermark, upto].
     pub(crate) fn slice(&self, tenant: &TenantId, watermark: u64, upto: u64) -> HeadSlice {
         let segments = self.segments.read();
@@ -396,6 +411,7 @@ pub fn read_entry(data: &Bytes) -> (u64, u64) {
         now_unix,
         moved: None,
         log_cap: TraceLogCap::default(),
+        retry_window: Duration::MAX,
         replay_filter: Arc::default(),
         metrics: metrics.clone(),
     };

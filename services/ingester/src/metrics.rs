@@ -32,6 +32,7 @@ pub(crate) struct ShardMetrics {
     pub(crate) log_records: IntCounter,
     pub(crate) capped_log_records: IntCounter,
     pub(crate) damaged_batches: IntCounter,
+    pub(crate) duplicate_spans: IntCounter,
     pub(crate) split_traces: IntCounter,
     pub(crate) late_traces: IntCounter,
     pub(crate) late_filter_reads: IntCounter,
@@ -153,6 +154,10 @@ impl ShardMetrics {
             damaged_batches: metrics.counter(
                 "clew_ingester_damaged_batches_total",
                 "Committed batches that could not be read back, because of a bug or a bad disk.",
+            ),
+            duplicate_spans: metrics.counter(
+                "clew_ingester_duplicate_spans_total",
+                "Spans that were not stored again, because they had just arrived with the same bytes.",
             ),
             split_traces: metrics.counter(
                 "clew_ingester_split_traces_total",

@@ -419,6 +419,7 @@ impl Shard {
                 moved: self.moved_trace_detector(),
                 replay_filter: Arc::clone(replay_filter),
                 log_cap: self.config.log_cap,
+                retry_window: self.config.retry_window.0,
                 metrics: self.metrics.shard.clone(),
             };
             let is_full = move |active: &HeadSegment| is_full(active, &limits);

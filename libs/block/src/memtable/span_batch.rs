@@ -6,10 +6,14 @@ use clew_model::TraceId;
 use clew_model::otlp::view::last_field;
 
 use super::batch_layout::{BatchLayout, BatchedSpan, ResourceScopeRef, read_batch_layout};
+use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 
 /// Field number of the trace ID in a span.
 const TRACE_ID: u32 = 1;
+
+/// Encoders begin a span with its two IDs, which take this many bytes.
+const IDS_BYTES: usize = 28;
 
 /// Some or all spans of an encoded `TracesData`, in their order.
 #[derive(Debug)]
@@ -59,15 +63,39 @@ impl<'a> SpanBatch<'a> {
 
     /// Moves the spans of some traces into a batch of their own, without copying them.
     pub fn extract_traces(&mut self, mut is_wanted: impl FnMut(TraceId) -> bool) -> SpanBatch<'a> {
+        let body = self.body;
+        self.extract(|span| trace_id(&body[span.bytes.clone()]).is_some_and(&mut is_wanted))
+    }
+
+    /// Removes spans by their fingerprints, and returns how many. A fingerprint covers the tenant and
+    /// all bytes of the span, its resource and its scope. Senders must not know `seed`.
+    pub fn remove_by_fingerprint(
+        &mut self,
+        seed: u64,
+        tenant: &str,
+        mut is_removed: impl FnMut(u128) -> bool,
+    ) -> usize {
+        let (body, seed) = (self.body, hash64(seed, tenant.as_bytes()));
+        let frames = Vec::from_iter(self.frames.iter().map(|frame| {
+            let urls = [frame.resource_schema_url, frame.scope_schema_url].map(str::as_bytes);
+            [&*frame.resource, &*frame.scope].into_iter().chain(urls).fold(seed, hash64)
+        }));
+        let removed = self.extract(|span| {
+            let bytes = &body[span.bytes.clone()];
+            // With 64 bits, a large cluster would have a collision about once a year.
+            let ids = hash64(seed, bytes.get(..IDS_BYTES).unwrap_or(bytes));
+            is_removed(u128::from(ids) << 64 | u128::from(hash64(frames[span.frame], bytes)))
+        });
+        removed.spans.len()
+    }
+
+    fn extract(&mut self, is_moved: impl FnMut(&mut BatchedSpan) -> bool) -> SpanBatch<'a> {
         let size = |spans: &[BatchedSpan]| spans.iter().map(|span| span.bytes.len()).sum::<usize>();
-        let (body, total) = (self.body, size(&self.spans));
-        let is_moved = |span: &mut BatchedSpan| {
-            trace_id(&body[span.bytes.clone()]).is_some_and(&mut is_wanted)
-        };
+        let total = size(&self.spans);
         let spans: Vec<_> = self.spans.extract_if(.., is_moved).collect();
         let bytes = self.bytes.saturating_mul(size(&spans)) / total.max(1);
         self.bytes -= bytes;
-        SpanBatch { body, frames: Rc::clone(&self.frames), spans, bytes, ..*self }
+        SpanBatch { frames: Rc::clone(&self.frames), spans, bytes, ..*self }
     }
 }
 

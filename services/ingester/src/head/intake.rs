@@ -14,6 +14,7 @@ use prost::Message as _;
 use zstd::bulk::Decompressor;
 
 use super::arrivals::ArrivalCounts;
+use super::retries::RetryFilter;
 use super::{HeadSegment, IntakeContext, TenantTable};
 use crate::IngesterError;
 use crate::late::LateSpanDetector;
@@ -45,6 +46,7 @@ pub(super) struct EntryDestination<'a> {
     pub(super) sealed: &'a [Arc<HeadSegment>],
     pub(super) intake: &'a IntakeContext,
     pub(super) arrivals: &'a Mutex<ArrivalCounts>,
+    pub(super) retries: &'a Mutex<RetryFilter>,
 }
 
 impl EntryDestination<'_> {
@@ -76,6 +78,7 @@ impl EntryDestination<'_> {
             spans.set_received_sizes(envelopes, &sizes.record_bytes);
         }
         self.intake.replay_filter.remove_flushed(&batch.tenant, self.log_id.index, &mut spans);
+        self.remove_retries(batch, &mut spans);
         let push = |table: &TenantTable, rows: &SpanBatch<'_>, older: &[Arc<HeadSegment>]| {
             match batch.logs {
                 true => self.push_logs(table, rows),
@@ -94,6 +97,22 @@ impl EntryDestination<'_> {
             push(&table, &spans, self.sealed)?;
         }
         Ok(())
+    }
+
+    fn remove_retries(&self, batch: &Batch, spans: &mut SpanBatch<'_>) {
+        let IntakeContext { now, retry_window, metrics, .. } = self.intake;
+        if batch.logs || retry_window.is_zero() {
+            return;
+        }
+        // A fallback has to mark its traces. And an empty segment is not flushed, so the entry would
+        // stay in the log, from where a later leader would bring deleted spans back.
+        let may_remove = !batch.fallback && self.active.last_entry().is_some();
+        let mut filter = self.retries.lock();
+        filter.expire(*now, *retry_window);
+        let is_retry = |fingerprint| !filter.insert(fingerprint) && may_remove;
+        let removed = spans.remove_by_fingerprint(self.hash_seed, &batch.tenant, is_retry) as u64;
+        metrics.consumed_spans.inc_by(removed);
+        metrics.duplicate_spans.inc_by(removed);
     }
 
     /// Records need no marks: those without a span in their own segment count as detached.

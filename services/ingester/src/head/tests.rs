@@ -61,6 +61,7 @@ impl Fixture {
             now_unix: UnixNanos(0),
             moved: None,
             log_cap: TraceLogCap::default(),
+            retry_window: Duration::ZERO,
             replay_filter: Arc::default(),
             metrics,
         };
@@ -100,6 +101,33 @@ fn a_read_is_cut_at_any_index() {
     assert_eq!(fixture.rows("a", 0, 6), Some(3));
     assert_eq!(fixture.rows("b", 0, 6), Some(1));
     assert_eq!(fixture.rows("c", 0, 6), Some(0));
+}
+
+#[test]
+fn a_retry_is_dropped_while_its_original_is_known_to_be_stored() {
+    let mut fixture = Fixture::new();
+    fixture.intake.retry_window = Duration::from_secs(60);
+    let mut indexes = 1..;
+    let mut stored = |fixture: &Fixture, tenant, spans: &[(u8, u8)]| {
+        let index = indexes.next().unwrap();
+        fixture.consume(vec![entry(index, tenant, spans)]);
+        fixture.rows(tenant, 0, index).unwrap() - fixture.rows(tenant, 0, index - 1).unwrap()
+    };
+    assert_eq!(stored(&fixture, "a", &[(1, 1), (1, 2)]), 2);
+    assert_eq!(stored(&fixture, "a", &[(1, 2), (1, 3)]), 1);
+    assert_eq!(stored(&fixture, "b", &[(1, 1)]), 1, "another tenant");
+    let limits = DrainLimits { deadline: Duration::ZERO, spans_max: 0, bytes_max: 0 };
+    fixture.head.seal_and_drain(Some(limits));
+    fixture.head.end_due_drains(Duration::ZERO);
+    assert_eq!(stored(&fixture, "a", &[(1, 1)]), 1, "no flush would free this entry");
+    fixture.intake.now = Duration::from_secs(119);
+    assert_eq!(stored(&fixture, "a", &[(1, 2)]), 0, "in an earlier segment");
+    fixture.intake.now = Duration::from_secs(120);
+    assert_eq!(stored(&fixture, "a", &[(1, 2)]), 1, "after two windows");
+    fixture.head.seal();
+    assert_eq!(stored(&fixture, "a", &[(2, 1)]), 1);
+    assert_eq!(stored(&fixture, "a", &[(1, 2)]), 1, "it may have been deleted");
+    assert_eq!(fixture.intake.metrics.duplicate_spans.get(), 2);
 }
 
 #[test]

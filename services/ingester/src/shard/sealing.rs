@@ -37,6 +37,7 @@ impl Shard {
             self.sealed.notify_one();
         }
         self.head.evict_flushed(now);
+        self.head.expire_retries(now, self.config.retry_window.0);
         self.metrics.leased_bytes.set(as_gauge(self.budget.leased() as u64));
     }
 
