@@ -10,8 +10,6 @@ mod volume;
 
 use std::sync::Arc;
 
-use clew_rollup::ServiceSet;
-
 use self::backlog::QueueBacklog;
 use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::input::DiagnosisInput;
@@ -80,19 +78,18 @@ impl CauseCandidate {
     }
 }
 
-/// Runs all detectors. Of the selected sites, only those are searched that are `examined`.
+/// Runs all detectors. Of the selected sites, only those are searched for which `is_examined` holds.
 pub(crate) fn detect(
     table: &DiagnosisTable<'_>,
     input: &DiagnosisInput,
-    examined: &ServiceSet,
+    is_examined: impl Fn(FaultSite) -> bool,
 ) -> Vec<CauseCandidate> {
     if table.timeline.window().steps.is_empty() {
         return Vec::new();
     }
     // In a large system, most sites are too rarely used to show anything.
     let sites = Vec::from_iter(table.selected_sites().filter(|site| {
-        examined.contains(&table.identity(site.observer()).name)
-            && SeriesTotals::of(table.cells(*site)).samples >= TRACES_MIN
+        is_examined(*site) && SeriesTotals::of(table.cells(*site)).samples >= TRACES_MIN
     }));
     let mut found = failures::find_failures(table, &sites, input);
     found.extend(slowdown::find_slowdowns(table, &sites));

@@ -46,7 +46,7 @@ pub fn diagnose(
     examined: &ServiceSet,
 ) -> Diagnosis {
     let table = &DiagnosisTable::new(input, query);
-    let candidates = detect::detect(table, input, examined);
+    let candidates = detect::detect(table, input, |site| table.is_observed_by(site, examined));
     let causes = rank::rank(table, attribute::attribute(table, candidates));
     report::report(table, input, &causes)
 }

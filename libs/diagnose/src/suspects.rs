@@ -104,7 +104,7 @@ pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> Diagnosi
     let samples = SeriesTotals::of(table.sites.keys().flat_map(|site| table.cells(*site))).samples;
     if samples > SMALL_SYSTEM_SAMPLES {
         let mut harm = BTreeMap::<usize, f64>::new();
-        for candidate in detect(table, input, &ServiceSet::All) {
+        for candidate in detect(table, input, |_| true) {
             *harm.entry(candidate.site.observer()).or_default() += urgency(table, &candidate);
         }
         let mut names = BTreeSet::from_iter(top(harm, SUSPECTS_MAX).map(name));

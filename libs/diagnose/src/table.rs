@@ -7,7 +7,7 @@ mod totals;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_rollup::{Minute, ServiceIdentity};
+use clew_rollup::{Minute, ServiceIdentity, ServiceSet};
 
 pub(crate) use self::timeline::DiagnosisTimeline;
 pub(crate) use self::totals::{SeriesTotals, StepCell, added_failures, added_ms, durations};
@@ -122,6 +122,10 @@ impl<'a> DiagnosisTable<'a> {
     /// Whether a service sends spans itself.
     pub(crate) fn is_traced(&self, service: usize) -> bool {
         self.sites.contains_key(&FaultSite::visits(service))
+    }
+
+    pub(crate) fn is_observed_by(&self, site: FaultSite, services: &ServiceSet) -> bool {
+        services.contains(&self.identity(site.observer()).name)
     }
 
     /// Whether the query names this very service.

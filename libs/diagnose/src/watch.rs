@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_rollup::ServiceSet;
+use clew_rollup::{Minute, ServiceSet, service_hash};
 
 use crate::attribute::attribute;
 use crate::detect::backlog::{QueueEdge, find_queue_edges};
@@ -12,7 +12,16 @@ use crate::diagnosis::Cause;
 use crate::input::{DiagnosisInput, DiagnosisQuery};
 use crate::rank::rank;
 use crate::report::describe;
-use crate::table::DiagnosisTable;
+use crate::stats::ratio;
+use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
+use crate::thresholds::{CLEAR_GROWTH, GROWTH_MIN, JITTER_MS, TRACES_MIN};
+
+/// Up to this many sites, all are searched every minute.
+const SMALL_SYSTEM_SITES: usize = 1_000;
+
+/// Otherwise, those whose [`LATEST_STEPS`] look as usual are searched once in this many minutes.
+const TURNS: u32 = 5;
+const LATEST_STEPS: usize = 3;
 
 #[derive(Debug)]
 pub struct ScreeningResult {
@@ -22,22 +31,40 @@ pub struct ScreeningResult {
     pub linked_queues: Vec<QueueEdge>,
 }
 
-/// Finds the causes in some services, and in the calls to and from them.
+/// Finds the causes in some services, and in the calls to and from them. A caller that comes back
+/// every minute passes its `turn`, which leaves most unchanged sites of a large system for later.
 pub fn screen(
     input: &DiagnosisInput,
     query: &DiagnosisQuery,
     services: &ServiceSet,
+    turn: Option<Minute>,
 ) -> ScreeningResult {
     let table = &DiagnosisTable::new(input, query);
     let mut linked_queues = find_queue_edges(table);
     linked_queues.retain(|edge| edge.is_linked && services.contains(&edge.consumer.name));
-    ScreeningResult { causes: find_causes(table, input, services), linked_queues }
+    ScreeningResult { causes: find_causes(table, input, services, turn), linked_queues }
+}
+
+/// Whether the latest steps have a higher mean, more failures or more traffic. This needs no
+/// histograms, which are most of the work.
+fn has_changed(table: &DiagnosisTable<'_>, site: FaultSite) -> bool {
+    let first = table.timeline.len().saturating_sub(LATEST_STEPS);
+    let mut totals = [SeriesTotals::default(); 2];
+    table.cells(site).for_each(|cell| totals[usize::from(cell.step >= first)].add(cell));
+    let [before, now] = totals;
+    let usual_count = before.count * ratio(LATEST_STEPS as f64, first as f64);
+    now.samples >= TRACES_MIN
+        && (now.mean_ms() >= GROWTH_MIN * before.mean_ms() + JITTER_MS
+            || now.count >= CLEAR_GROWTH * usual_count
+            || now.failed_samples >= TRACES_MIN
+                && now.failures().rate() >= CLEAR_GROWTH * before.failures().rate())
 }
 
 fn find_causes(
     table: &DiagnosisTable<'_>,
     input: &DiagnosisInput,
     services: &ServiceSet,
+    turn: Option<Minute>,
 ) -> Vec<Cause> {
     let name = |service: usize| &table.identity(service).name;
     let examined = match services {
@@ -48,9 +75,15 @@ fn find_causes(
         }
         _ => ServiceSet::All,
     };
+    let turn = turn.filter(|_| table.sites.len() > SMALL_SYSTEM_SITES);
+    let is_examined = |site: FaultSite| {
+        let is_due = |turn| service_hash(name(site.service)) % TURNS == turn % TURNS;
+        table.is_observed_by(site, &examined)
+            && (turn.is_none_or(is_due) || has_changed(table, site))
+    };
     // Trouble in staging must not crowd out production.
     let mut environments = BTreeMap::<_, Vec<_>>::new();
-    for candidate in detect(table, input, &examined) {
+    for candidate in detect(table, input, is_examined) {
         let site = candidate.site;
         if services.contains(name(site.service)) || services.contains(name(site.observer())) {
             environments

@@ -10,7 +10,7 @@ use clew_rollup::Minute;
 const SETTLE_SECONDS: u64 = 15;
 
 /// Spans from before so many minutes are history that is being loaded, or stragglers.
-const LIVE_MINUTES: u32 = 2;
+pub(crate) const LIVE_MINUTES: u32 = 2;
 
 /// A live minute is read again when it has got this percentage of an average minute's spans.
 const LATE_PERCENT_MIN: u64 = 2;

@@ -107,6 +107,14 @@ fn a_fault_opens_after_two_minutes_and_ends_five_after_it_is_over() {
 }
 
 #[test]
+fn in_a_large_system_a_clear_fault_does_not_wait_for_its_turn() {
+    let faults = [(1..2, SLOW, 1..9), (102..103, Failing(0.8), 3..9)];
+    let mut watched = WatchedSystem::new(350, &faults);
+    assert_eq!(watched.run_until(4).summary(), ["service-1 1.."]);
+    assert_eq!(watched.run_until(6).summary(), ["service-1 1..", "service-102 3.."]);
+}
+
+#[test]
 fn the_requests_that_were_hit_count_once() {
     let incident =
         &WatchedSystem::new(4, &[(1..2, Failing(0.5), 5..55)]).run_until(65).incidents()[0];
@@ -269,6 +277,6 @@ fn two_healthy_hours_of_fifty_services_open_nothing() {
 mod long {
     #[test]
     fn a_healthy_day_of_a_thousand_services_opens_at_most_one() {
-        super::assert_false_alarms(2, 1_000, 24, 1);
+        super::assert_false_alarms(3, 1_000, 24, 1);
     }
 }

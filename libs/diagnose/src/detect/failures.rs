@@ -120,7 +120,8 @@ pub(super) fn find_failures(
     let groups = error_groups(table, input);
     let score_min = score_needed(tried.count() + groups.len(), FAILURE_SIGNIFICANCE);
     let mut found = Vec::new();
-    for &site in sites {
+    let has_failures = |site: &&FaultSite| table.cells(**site).any(|cell| cell.stats.errors > 0);
+    for &site in sites.iter().filter(has_failures) {
         let Some(whole) = FailureSeries::new(table, site, table.site_totals(site)) else {
             continue;
         };

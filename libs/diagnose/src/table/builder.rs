@@ -129,14 +129,18 @@ impl<'a> DiagnosisTable<'a> {
         ordinals: &mut TableOrdinals<'a>,
         is_wanted: impl Fn(&'a RollupSeries) -> bool,
     ) {
-        let mut by_series = vec![Vec::new(); rollup.series().len()];
+        let mut lengths = vec![0; rollup.series().len()];
+        rollup.indexed().flat_map(|(_, cells)| cells).for_each(|(series, _)| lengths[series] += 1);
+        let mut by_series = Vec::from_iter(lengths.into_iter().map(Vec::with_capacity));
         for (minute, cells) in rollup.indexed() {
             let Some(step) = self.timeline.position(segment.step_at(minute).start) else {
                 continue;
             };
-            cells.for_each(|(series, stats)| by_series[series].push((step, stats)));
+            for (series, stats) in cells {
+                by_series[series].push(StepCell { class: None, step, weight: 1.0, stats });
+            }
         }
-        for (series, cells) in rollup.series().iter().zip(by_series) {
+        for (series, mut cells) in rollup.series().iter().zip(by_series) {
             if cells.is_empty() || !is_wanted(series) {
                 continue;
             }
@@ -147,13 +151,11 @@ impl<'a> DiagnosisTable<'a> {
             let ends = services_of(series).map(|end| Some(ordinals.services.intern(end?) as usize));
             let weight = series.weight().unwrap_or(1.0);
             self.has_weights |= weight != 1.0;
-            if let Some(list) = self.list_of(series, endpoint, ends) {
-                list.extend(cells.into_iter().map(|(step, stats)| StepCell {
-                    class,
-                    step,
-                    weight,
-                    stats,
-                }));
+            cells.iter_mut().for_each(|cell| (cell.class, cell.weight) = (class, weight));
+            match self.list_of(series, endpoint, ends) {
+                Some(list) if list.is_empty() => *list = cells,
+                Some(list) => list.append(&mut cells),
+                None => {}
             }
         }
     }

@@ -10,6 +10,7 @@ use clew_diagnose::{
 use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceSet};
 
 use super::{STRIDE_MINUTES, WatchStep};
+use crate::schedule::LIVE_MINUTES;
 use crate::source::WatchSource;
 use crate::sums::READ_MINUTES;
 
@@ -81,7 +82,9 @@ impl<S: WatchSource> WatchStep<'_, S> {
     ) -> Result<(Vec<Cause>, Vec<SegmentRollup>), S::Error> {
         let input =
             DiagnosisInput { totals, now: Some(query.window.end), ..DiagnosisInput::default() };
-        let job = move || (screen(&input, &query, &services), input, query, services);
+        let is_routine = services == ServiceSet::All && recent.len() <= LIVE_MINUTES as usize;
+        let turn = (self.is_live && is_routine).then_some(recent.end);
+        let job = move || (screen(&input, &query, &services, turn), input, query, services);
         let (result, mut input, query, services) = self.source.compute(job).await?;
         let ScreeningResult { mut causes, linked_queues } = result;
         if !linked_queues.is_empty() {
@@ -94,7 +97,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
             };
         }
         if !input.lags.is_empty() {
-            let job = move || (screen(&input, &query, &services).causes, input);
+            let job = move || (screen(&input, &query, &services, turn).causes, input);
             (causes, input) = self.source.compute(job).await?;
         }
         // With more of the expensive requests, each is as fast as ever.

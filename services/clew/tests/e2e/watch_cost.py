@@ -1,7 +1,8 @@
 """Compares the CPU time of watching for incidents with that of ingest (docs/design/incidents.md).
 
 After a backfilled baseline, production traffic arrives in real time, and a service is slow in the second half.
-The sender is paused around each evaluation, so what the server uses then is the watcher's, or the rest of a merge.
+The sender is paused around each evaluation, and flushes are subtracted. A merge or a checkpoint that runs meanwhile
+counts as watching, so the result is an upper bound.
 """
 
 import argparse
@@ -16,6 +17,7 @@ from cluster import wait_until
 from harness import Clew
 
 EVALUATIONS = "clew_querier_watch_evaluations_total"
+INGEST_PHASES = "clew_cpu_seconds_total"
 SPANS = "clew_ingester_spans_total"
 # By the first, the spans of the last minute have been sent. The watcher begins after the second.
 PAUSE_SECOND, WATCH_SECOND = 7, 14.5
@@ -31,9 +33,9 @@ def measure_evaluation(server: Clew, sender: subprocess.Popen[bytes]) -> float:
     time.sleep((PAUSE_SECOND - time.time()) % 60)
     sender.send_signal(signal.SIGSTOP)
     time.sleep(WATCH_SECOND - PAUSE_SECOND)
-    evaluations, before = server.metric(EVALUATIONS), cpu_seconds(server)
+    evaluations, before = server.metric(EVALUATIONS), cpu_seconds(server) - server.metric(INGEST_PHASES)
     wait_until(lambda: server.metric(EVALUATIONS) > evaluations, "an evaluation")
-    used = cpu_seconds(server) - before
+    used = cpu_seconds(server) - server.metric(INGEST_PHASES) - before
     sender.send_signal(signal.SIGCONT)
     return used
 
@@ -74,8 +76,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rate", type=int, default=10_000, help="spans per second")
     parser.add_argument("--services", type=int, default=1_000)
-    parser.add_argument("--baseline", type=int, default=30, help="minutes of traffic before the measurement")
-    parser.add_argument("--backfill", type=int, default=12, help="minutes in which they are sent")
+    parser.add_argument("--baseline", type=int, default=24, help="minutes of traffic before the measurement")
+    parser.add_argument("--backfill", type=int, default=16, help="minutes in which they are sent")
     parser.add_argument("--minutes", type=int, default=12, help="minutes to measure")
     options, server = parser.parse_args(), Clew()
     try:
