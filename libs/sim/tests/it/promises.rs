@@ -16,12 +16,6 @@ fn promises_hold_on_a_single_node() {
     promises_hold(101, ClusterLayout::Single);
 }
 
-/// This seed has an SLO and a restore, too.
-#[test]
-fn promises_hold_with_separate_roles() {
-    promises_hold(105, ClusterLayout::Separate);
-}
-
 #[test]
 fn promises_hold_when_requests_are_combined() {
     let (chaos, layout) = (Duration::from_secs(60), ClusterLayout::Combined);
@@ -42,18 +36,37 @@ fn a_single_node_survives_early_faults() {
 }
 
 /// One seed gives one order of events, one next random number and one end, however often it is run.
-#[cfg_attr(not(tokio_unstable), ignore = "tokio's RNG is seeded with --cfg tokio_unstable only")]
-#[test]
-fn a_seed_is_deterministic() {
-    let options =
-        SimOptions { chaos: Duration::from_secs(60), shards: 4, ..SimOptions::for_seed(3) };
+fn assert_deterministic(seed: u64, layout: ClusterLayout) {
+    let chaos = Duration::from_secs(60);
+    let options = SimOptions { chaos, layout, shards: 4, ..SimOptions::for_seed(seed) };
     let first = run(&options).unwrap();
     assert!(first.events > 1_000, "{first:?}");
     assert_eq!(first, run(&options).unwrap());
 }
 
+#[cfg_attr(not(tokio_unstable), ignore = "tokio's RNG is seeded with --cfg tokio_unstable only")]
+#[test]
+fn a_single_node_is_deterministic() {
+    assert_deterministic(3, ClusterLayout::Single);
+}
+
 mod long {
     use super::*;
+
+    #[cfg_attr(
+        not(tokio_unstable),
+        ignore = "tokio's RNG is seeded with --cfg tokio_unstable only"
+    )]
+    #[test]
+    fn a_cluster_is_deterministic() {
+        assert_deterministic(3, ClusterLayout::for_seed(3));
+    }
+
+    /// This seed has an SLO and a restore, too.
+    #[test]
+    fn promises_hold_with_separate_roles() {
+        promises_hold(105, ClusterLayout::Separate);
+    }
 
     #[test]
     fn promises_hold_with_combined_roles() {
