@@ -258,7 +258,9 @@ impl Head {
     pub(crate) fn end_due_drains(&self, now: Duration) -> bool {
         let _epoch = self.current_epoch.lock();
         let segments = self.segments.read();
-        let is_memory_short = self.budget.used() >= self.budget.soft_limit();
+        // While an older segment is being flushed, ending a drain would free nothing.
+        let is_flush_idle = segments.sealed.front().is_some_and(|oldest| oldest.is_draining());
+        let is_memory_short = is_flush_idle && self.budget.used() >= self.budget.soft_limit();
         let draining = segments.sealed.iter().rev().filter(|segment| segment.is_draining());
         let mut is_due = false;
         for (newer, segment) in draining.enumerate() {

@@ -427,6 +427,19 @@ proptest! {
 }
 
 #[test]
+fn a_backlog_of_flushes_does_not_end_drains() {
+    let head = Head::new(Arc::new(HeadMemory::new(1)), 7);
+    let fixture = Fixture { epoch: head.reset(0), head, ..Fixture::new() };
+    fixture.consume(vec![entry(1, "a", &[(1, 1)])]);
+    fixture.head.seal();
+    fixture.consume(vec![entry(2, "a", &[(2, 1)])]);
+    fixture.head.seal_and_drain(Some(DRAIN));
+    assert!(!fixture.head.end_due_drains(Duration::ZERO));
+    fixture.head.drop_through(1);
+    assert!(fixture.head.end_due_drains(Duration::ZERO));
+}
+
+#[test]
 fn the_larger_heads_make_room_before_the_budget_is_used_up() {
     let intake = Fixture::new().intake;
     let fill = |budget: &Arc<HeadMemory>| {
