@@ -115,6 +115,7 @@ pub struct GroupSpec {
 pub struct RaftHost {
     store: Arc<LogStore>,
     transport: Arc<dyn Transport>,
+    sent_bytes: prometheus::IntCounter,
     deps: Deps,
     registry: Arc<ReplicaRegistry>,
 }
@@ -128,7 +129,11 @@ impl std::fmt::Debug for RaftHost {
 impl RaftHost {
     /// A host without open replicas.
     pub fn new(store: Arc<LogStore>, transport: Arc<dyn Transport>, deps: Deps) -> RaftHost {
-        RaftHost { store, transport, deps, registry: Arc::default() }
+        let sent_bytes = deps.metrics.counter(
+            "clew_raft_sent_bytes_total",
+            "Bytes sent to other replicas, which are most of the traffic between zones.",
+        );
+        RaftHost { store, transport, deps, sent_bytes, registry: Arc::default() }
     }
 
     /// The log store underneath.
@@ -250,7 +255,9 @@ impl RaftHost {
         };
         let log = GroupLog::open(Arc::clone(&self.store), group, limits)?;
         let storage = LogStorage::new(Arc::clone(&log), Some(applied.clone()), committed);
-        let network = PeerClientFactory { transport: Arc::clone(&self.transport), group };
+        let sent_bytes = self.sent_bytes.clone();
+        let network =
+            PeerClientFactory { transport: Arc::clone(&self.transport), group, sent_bytes };
         let raft = Raft::new(spec.replica.0, Arc::new(config), network, storage, machine).await;
         let raft =
             raft.map_err(|fatal| RaftGroupError::Stopped { group, reason: fatal.to_string() })?;

@@ -19,6 +19,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
     VoteRequest, VoteResponse,
 };
+use prometheus::IntCounter;
 use tokio::sync::oneshot;
 
 use crate::error::RaftGroupError;
@@ -65,6 +66,7 @@ impl Transport for NoPeers {
 pub(crate) struct PeerClientFactory {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) group: GroupId,
+    pub(crate) sent_bytes: IntCounter,
 }
 
 impl RaftNetworkFactory<RaftTypeConfig> for PeerClientFactory {
@@ -77,6 +79,7 @@ impl RaftNetworkFactory<RaftTypeConfig> for PeerClientFactory {
             replica: ReplicaId(target),
             addr: addr.clone(),
             in_flight: None,
+            sent_bytes: self.sent_bytes.clone(),
         }
     }
 }
@@ -89,6 +92,7 @@ pub(crate) struct PeerClient {
     addr: NodeAddr,
     /// An append with entries that has no response yet.
     in_flight: Option<InFlightAppend>,
+    sent_bytes: IntCounter,
 }
 
 struct InFlightAppend {
@@ -108,8 +112,14 @@ impl InFlightAppend {
 type CallError<E> = RPCError<u64, NodeAddr, RaftError<u64, E>>;
 
 impl PeerClient {
-    async fn call(&self, call: RaftCall) -> Result<RaftResponse, RaftGroupError> {
+    fn encode(&self, call: RaftCall) -> Bytes {
         let request = RaftRequest { to: self.replica, call }.encode();
+        self.sent_bytes.inc_by(request.len() as u64);
+        request
+    }
+
+    async fn call(&self, call: RaftCall) -> Result<RaftResponse, RaftGroupError> {
+        let request = self.encode(call);
         RaftResponse::decode(self.transport.send(&self.addr, self.group, request).await?)
     }
 
@@ -118,7 +128,7 @@ impl PeerClient {
         &self,
         call: RaftCall,
     ) -> oneshot::Receiver<Result<RaftResponse, RaftGroupError>> {
-        let request = RaftRequest { to: self.replica, call }.encode();
+        let request = self.encode(call);
         let (transport, addr, group) = (self.transport.clone(), self.addr.clone(), self.group);
         let (done, response) = oneshot::channel();
         runtime::detach(async move {

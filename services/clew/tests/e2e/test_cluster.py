@@ -35,6 +35,9 @@ def test_three_nodes_are_one_system(cluster):
     cluster.verify(ledger)
     cluster.flush()
     cluster.verify(ledger)
+    logged, sent = (sum(node.metric(name) for node in cluster.nodes)
+                    for name in ("clew_ingester_log_bytes_total", "clew_raft_sent_bytes_total"))
+    assert sent >= 2 * logged > 0
     status = cluster.status()
     assert len(status["nodes"]) == 3 and all(node["alive"] for node in status["nodes"])
     assert len(status["metastore"]["voters"]) == 3
