@@ -30,6 +30,10 @@ impl RecentSums {
         RecentSums { rollup: Rollup::default(), minutes: 0..0, has_names, bytes_max }
     }
 
+    pub(crate) const fn covers(&self, minutes: &Range<Minute>) -> bool {
+        self.minutes.start <= minutes.start && minutes.end <= self.minutes.end
+    }
+
     /// Moves the sums out, so that a failure leaves none behind.
     pub(crate) fn take(&mut self) -> RecentSums {
         std::mem::replace(self, RecentSums::new(self.has_names, self.bytes_max))

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{FeatureLevel, Lease};
-use clew_model::TenantId;
+use clew_model::{TenantId, UnixNanos};
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_rollup::Minute;
 use clew_runtime::{ServiceError, StopToken};
@@ -28,10 +28,13 @@ use crate::snapshot::tenant::TenantSnapshot;
 /// The pause between two rounds.
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Flushes are summed when there are this many, when the last update is this old, or when no further
-/// one has come for up to this long. Fewer at a time would repeat the same series in more runs.
-const UNSUMMED_BLOCKS_MAX: usize = 6;
-const UPDATE_INTERVAL: Duration = Duration::from_secs(60);
+/// Flushes are summed at this second of each minute. The watcher of incidents reads the minute ten
+/// seconds later, and then has little left to decode and join.
+const UPDATE_SECOND: u64 = 5;
+
+/// They are also summed when there are this many, or when no further one has come for up to this
+/// long. Fewer at a time would repeat the same series in more runs.
+const UNSUMMED_BLOCKS_MAX: usize = 8;
 const QUIET_MAX: Duration = Duration::from_secs(15);
 
 /// If this querier dies, merges wait for so long.
@@ -247,7 +250,7 @@ impl TenantCheckpoints {
                 self.revision = manifest.revision;
                 return Ok(());
             }
-            Some(_) if !self.is_due(now) => return Ok(()),
+            Some(_) if !self.is_due(now, coordinator.clock.now_unix()) => return Ok(()),
             _ if previous.is_none() && self.latest.take().is_some() => {
                 coordinator.metrics.checkpoint_restarts.inc()
             }
@@ -268,12 +271,32 @@ impl TenantCheckpoints {
         Ok(())
     }
 
-    fn is_due(&self, now: Duration) -> bool {
+    fn is_due(&self, now: Duration, now_unix: UnixNanos) -> bool {
         let (blocks, changed_at) = self.unsummed;
         let pace = changed_at
             .saturating_sub(self.updated_at)
             .checked_div(u32::try_from(blocks).unwrap_or(u32::MAX));
         let is_quiet = pace.is_none_or(|pace| now >= changed_at + QUIET_MAX.min(2 * pace));
-        is_quiet || blocks >= UNSUMMED_BLOCKS_MAX || now >= self.updated_at + UPDATE_INTERVAL
+        let scheduled =
+            now_unix.as_seconds().saturating_sub(UPDATE_SECOND) / 60 * 60 + UPDATE_SECOND;
+        let is_scheduled =
+            now > self.updated_at + now_unix.since(UnixNanos::from_seconds(scheduled));
+        is_quiet || blocks >= UNSUMMED_BLOCKS_MAX || is_scheduled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steady_flushes_are_summed_once_a_minute() {
+        let is_due = |updated_at, now| {
+            let [updated_at, now] = [updated_at, now].map(Duration::from_secs);
+            let state = TenantCheckpoints { updated_at, unsummed: (1, now), ..Default::default() };
+            state.is_due(now, UnixNanos::from_seconds(6_000 + now.as_secs()))
+        };
+        assert_eq!([64, 65, 90].map(|now| is_due(40, now)), [false, true, true]);
+        assert_eq!([67, 124, 125].map(|now| is_due(65, now)), [false, false, true]);
     }
 }

@@ -110,22 +110,30 @@ impl<S: WatchSource> WatchStep<'_, S> {
         };
         let minutes = incident.baseline.clone();
         let before = match self.watcher.baselines.remove(&incident.id) {
-            Some(known) if known.focus == focus => known.rollup,
-            _ => self.read(&focus, &ServiceSet::All, minutes.clone()).await?,
+            Some(known) if known.focus == focus => Some(known.rollup),
+            _ if self.watcher.sums.covers(&minutes) => None,
+            _ => Some(self.read(&focus, &ServiceSet::All, minutes.clone()).await?),
         };
         let sums = self.watcher.sums.take();
         let window = sums.minutes.start.max(minutes.end).max(first)..sums.minutes.end;
         let query = environment_query(&focus.environment, window.clone(), Some(minutes.clone()));
-        let select = move || (by_minute(focus.select(&sums.rollup, &window), window), sums, focus);
-        let (recent, sums, focus) = self.source.compute(select).await?;
+        let select = move || {
+            let before = before.unwrap_or_else(|| focus.select(&sums.rollup, &minutes));
+            let recent = by_minute(focus.select(&sums.rollup, &window), window);
+            (recent, by_minute(before, minutes), sums, focus)
+        };
+        let (recent, before, sums, focus) = self.source.compute(select).await?;
         self.watcher.sums = sums;
         let active_minutes = Vec::from_iter(recent.rollup.indexed().map(|of| of.0));
-        let parts = vec![recent, by_minute(before, minutes.clone())];
+        let parts = vec![recent, before];
         let unknown = incident.bad_until().max(query.window.start)..query.window.end;
         let (mut causes, mut parts) =
             self.screen(parts, query, focus.services.clone(), unknown).await?;
-        let baseline =
-            parts.pop().map(|part| FrozenBaseline { focus, minutes, rollup: part.rollup });
+        let baseline = parts.pop().map(|part| FrozenBaseline {
+            focus,
+            minutes: part.segment.minutes,
+            rollup: part.rollup,
+        });
         self.watcher.baselines.extend(baseline.map(|baseline| (incident.id, baseline)));
         causes.sort_by_key(|cause| cause.minutes.start);
         Ok((causes, active_minutes))

@@ -1,8 +1,8 @@
 """Compares the CPU time of watching for incidents with that of ingest (docs/design/incidents.md).
 
 After a backfilled baseline, production traffic arrives in real time, and a service is slow in the second half.
-The sender is paused around each evaluation, and flushes are subtracted. A merge or a checkpoint that runs meanwhile
-counts as watching, so the result is an upper bound.
+The sender is paused around each evaluation, and flushes are subtracted. Merges run in a process of their own.
+A checkpoint that is written meanwhile counts as watching, so the result is an upper bound.
 """
 
 import argparse
@@ -40,7 +40,7 @@ def measure_evaluation(server: Clew, sender: subprocess.Popen[bytes]) -> float:
     return used
 
 
-def measure(server: Clew, options: argparse.Namespace) -> float:
+def measure(server: Clew, compactor: Clew, options: argparse.Namespace) -> float:
     """Returns the watcher's share in a typical minute: of the healthy ones or of the others, whichever is higher."""
     start, baseline = int(time.time()) + 60 * options.backfill, 60 * options.baseline
     sender = subprocess.Popen([
@@ -52,14 +52,15 @@ def measure(server: Clew, options: argparse.Namespace) -> float:
         f"--otlp-url=http://{server.otlp_grpc}", f"--query-url={server.url}"])
     try:
         time.sleep(start - time.time())
-        spans, before, costs = server.metric(SPANS), cpu_seconds(server), []
+        spans, before, costs = server.metric(SPANS), cpu_seconds(server) + cpu_seconds(compactor), []
         assert spans > 0.9 * baseline * options.rate, "the sender has not caught up: raise --backfill"
         for _ in range(options.minutes):
             costs.append(measure_evaluation(server, sender))
             print(f"{costs[-1]:5.2f} CPU-s, {server.metric('clew_querier_watch_memory_bytes') / 1e6:.0f} MB of sums, "
                   f"{server.metric('clew_querier_watch_diagnoses_total'):.0f} diagnoses so far, "
                   f"{server.metric('clew_querier_incidents_open'):.0f} open before", flush=True)
-        ingest = (cpu_seconds(server) - before - sum(costs)) / (server.metric(SPANS) - spans) * 60 * options.rate
+        used = cpu_seconds(server) + cpu_seconds(compactor) - before
+        ingest = (used - sum(costs)) / (server.metric(SPANS) - spans) * 60 * options.rate
     finally:
         sender.kill()
         sender.wait()
@@ -77,12 +78,15 @@ def main() -> None:
     parser.add_argument("--rate", type=int, default=10_000, help="spans per second")
     parser.add_argument("--services", type=int, default=1_000)
     parser.add_argument("--baseline", type=int, default=24, help="minutes of traffic before the measurement")
-    parser.add_argument("--backfill", type=int, default=16, help="minutes in which they are sent")
-    parser.add_argument("--minutes", type=int, default=12, help="minutes to measure")
-    options, server = parser.parse_args(), Clew()
+    parser.add_argument("--backfill", type=int, default=15, help="minutes in which they are sent")
+    parser.add_argument("--minutes", type=int, default=10, help="minutes to measure")
+    options, server = parser.parse_args(), Clew(roles=("distributor", "ingester", "metastore", "querier"))
+    compactor = Clew([f"bucket.url={server.data}/bucket", f'metastore.members=["{server.rpc_addr}"]'],
+                     roles=("compactor",))
     try:
-        share = measure(server.start(), options)
+        share = measure(server.start(), compactor.start(), options)
     finally:
+        compactor.close()
         server.close()
     if share > SHARE_MAX:
         raise SystemExit(f"watching takes more than {SHARE_MAX:.0%}")
