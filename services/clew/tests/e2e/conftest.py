@@ -59,7 +59,8 @@ def clew_of_session():
 @pytest.fixture(scope="session")
 def shared_server(clew_of_session):
     # Merges would change the blocks of a test, depending on what other tests have flushed.
-    return clew_of_session("multitenancy_enabled=true", "querier.leader_wait=25s",
+    # Retries are stored, so that queries have to count them once.
+    return clew_of_session("multitenancy_enabled=true", "querier.leader_wait=25s", "ingester.retry_window=0s",
                            roles=["distributor", "ingester", "metastore", "querier"])
 
 
