@@ -277,6 +277,6 @@ fn two_healthy_hours_of_fifty_services_open_nothing() {
 mod long {
     #[test]
     fn a_healthy_day_of_a_thousand_services_opens_at_most_one() {
-        super::assert_false_alarms(3, 1_000, 24, 1);
+        super::assert_false_alarms(2, 1_000, 24, 1);
     }
 }

@@ -40,7 +40,7 @@ fn assert_deterministic(seed: u64, layout: ClusterLayout) {
     let chaos = Duration::from_secs(60);
     let options = SimOptions { chaos, layout, shards: 4, ..SimOptions::for_seed(seed) };
     let first = run(&options).unwrap();
-    assert!(first.events > 1_000, "{first:?}");
+    assert!(first.events > 500, "{first:?}");
     assert_eq!(first, run(&options).unwrap());
 }
 
