@@ -62,7 +62,8 @@ impl ClientActors {
         if found == 0 && trace.is_whole() {
             self.stats.lock().sampled += 1;
         }
-        if !found.is_multiple_of(SPANS_PER_TRACE / 2) {
+        // In a burst, even the spans of a half arrive one by one.
+        if !self.bursts && !found.is_multiple_of(SPANS_PER_TRACE / 2) {
             self.journal.violation("S1", format_args!("{found} spans of {} stayed", trace.hex()));
         }
         true
