@@ -46,12 +46,12 @@ impl CardinalityLimits {
         diagnosis_series: 100_000,
     };
 
-    /// For a partition of a checkpoint or a merged rollup. Each joins all split traces again, so a
-    /// minute of a busy shard should fit into one.
+    /// The limits for one partition of a checkpoint or a merged rollup. Split traces are joined once
+    /// per partition, so a minute of a busy shard should fit into a single partition.
     const STORED_SUM: CardinalityLimits =
         CardinalityLimits { diagnosis_series: 500_000, ..CardinalityLimits::DEFAULT };
 
-    /// The limits of a sum over many sources. Only one that is to be stored has both clocks.
+    /// The limits for a sum over many sources. Only writers of stored sums select both clocks.
     pub const fn of_sum(selection: &RollupSelection) -> CardinalityLimits {
         match selection.clock {
             SpanClock::Both => CardinalityLimits::STORED_SUM,

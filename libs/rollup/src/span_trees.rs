@@ -272,7 +272,7 @@ impl JoinedSpanTree {
         }
     }
 
-    /// Keeps one of each span that was sent twice. `None` unless all its versions count the same.
+    /// Removes duplicate spans. Returns `None` if two copies of a span might be counted differently.
     fn remove_copies(&mut self, trees: &[SpanTree<'_>]) -> Option<()> {
         if self.copies.is_empty() {
             return Some(());

@@ -12,7 +12,7 @@ use crate::error::BlockError;
 /// Field number of the trace ID in a span.
 const TRACE_ID: u32 = 1;
 
-/// Encoders begin a span with its two IDs, which take this many bytes.
+/// The encoded size of the trace ID and the span ID, which usually come first in a span.
 const IDS_BYTES: usize = 28;
 
 /// Some or all spans of an encoded `TracesData`, in their order.

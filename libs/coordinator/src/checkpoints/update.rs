@@ -30,7 +30,7 @@ const BACKFILL_MINUTES: u32 = 10;
 const MERGED_RUNS: usize = 8;
 const MERGE_PERIOD: Duration = Duration::from_secs(600);
 
-/// Runs are merged in partitions of about this size, which take 30 times as much memory.
+/// Runs are merged in partitions of about this stored size, to limit memory.
 const PARTITION_BYTES: u64 = 8 << 20;
 
 /// The level of a run of earlier minutes, which is not merged.
