@@ -272,7 +272,9 @@ impl Rollup {
             return groups;
         }
         let members = || {
-            self.keys.all().iter().filter_map(|key| Some((limit_group(key, family, scope)?, key)))
+            let keys = self.keys.all().iter().zip(self.keys.families());
+            let keys = keys.filter(|(_, own)| **own == family);
+            keys.filter_map(|(key, _)| Some((limit_group(key, family, scope)?, key)))
         };
         // Counting series is much cheaper than finding distinct values, and nearly always enough.
         let mut series = vec![0usize; self.keys.names().len()];
@@ -306,7 +308,8 @@ impl Rollup {
             limit_group(key, family, scope).filter(|group| crowded.contains_key(group))
         };
         let mut frequencies: HashMap<(u32, NameTuple), u64> = HashMap::new();
-        for (key, total) in self.keys.all().to_vec().into_iter().zip(totals) {
+        for (at, total) in totals.into_iter().enumerate() {
+            let key = self.keys.all()[at];
             if let Some(group) = group(&key)
                 && degrade(key, self.keys.names_mut()) != Some(key)
             {

@@ -31,10 +31,6 @@ impl SeriesCells {
         &mut self.stats
     }
 
-    pub(crate) fn into_each(self) -> impl Iterator<Item = (u32, SeriesStats)> {
-        self.series.into_all().into_iter().zip(self.stats)
-    }
-
     pub(crate) fn get_mut(&mut self, series: u32) -> Option<&mut SeriesStats> {
         self.stats.get_mut(self.series.find(&series)? as usize)
     }
@@ -90,6 +86,27 @@ impl SeriesCells {
         let renumbered = std::mem::take(&mut self.series).into_all().into_iter();
         self.series =
             Interner::from_distinct(renumbered.map(|old| numbers[old as usize]).collect());
+    }
+
+    /// Gives the series other numbers or removes them, and adds up those that get the same one.
+    /// `positions` is scratch space, with `None` for each new number.
+    pub(crate) fn remap(&mut self, numbers: &[Option<u32>], positions: &mut [Option<usize>]) {
+        let mut kept = Vec::new();
+        for (at, old) in std::mem::take(&mut self.series).into_all().into_iter().enumerate() {
+            let Some(new) = numbers[old as usize] else { continue };
+            let stats = std::mem::take(&mut self.stats[at]);
+            let position = *positions[new as usize].get_or_insert(kept.len());
+            if position == kept.len() {
+                self.stats[position] = stats;
+                kept.push(new);
+            } else {
+                self.stats[position].merge(&stats);
+            }
+        }
+        kept.iter().for_each(|new| positions[*new as usize] = None);
+        self.stats.truncate(kept.len());
+        self.stats.shrink_to_fit();
+        self.series = Interner::from_distinct(kept);
     }
 
     /// Approximate size in memory.

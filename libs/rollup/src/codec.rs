@@ -8,6 +8,7 @@
 mod bits;
 mod histogram;
 pub(crate) mod input;
+pub(crate) mod layout;
 mod legacy;
 mod names;
 mod part;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 
 use self::input::{RollupDecodeError, reader};
+use self::layout::SeriesLayout;
 use self::names::{put_series, read_series};
 use self::part::{PartEncoding, RollupPart, SeriesRenumbering, put_parts};
 use crate::families::SeriesFamily;
@@ -33,6 +35,8 @@ use crate::stats::SeriesStats;
 /// Versions 1 and 2 were never released.
 const LEGACY_VERSION: u8 = 3;
 const VERSION: u8 = 4;
+/// Differs only in its [`SeriesLayout`].
+const COLUMNAR_VERSION: u8 = 5;
 
 /// The stats of a series, given by its number, in a minute.
 pub(crate) type RollupCell<'a> = (Minute, u32, &'a SeriesStats);
@@ -41,8 +45,13 @@ impl Rollup {
     /// Encodes the rollup for a message.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![VERSION, u8::from(self.without_ids)];
-        let positions =
-            put_series(&mut out, self.keys.names(), self.keys.all(), RollupFormat::Current);
+        let positions = put_series(
+            &mut out,
+            self.keys.names(),
+            self.keys.all(),
+            RollupFormat::Current,
+            SeriesLayout::Rows,
+        );
         for family in SeriesFamily::ALL {
             let encoding = PartEncoding::new(RollupFormat::Current, family, 1);
             put_parts(
@@ -61,32 +70,39 @@ impl Rollup {
         cells: &[RollupCell<'_>],
         family: SeriesFamily,
         step: u32,
+        layout: SeriesLayout,
     ) -> Vec<u8> {
         let mut series: Vec<u32> = cells.iter().map(|(_, series, _)| *series).collect();
         series.sort_unstable();
         series.dedup();
         let keys: Vec<SeriesKey> = series.iter().map(|at| self.keys.all()[*at as usize]).collect();
-        let mut out = vec![VERSION, u8::from(self.without_ids)];
-        let positions = put_series(&mut out, self.keys.names(), &keys, RollupFormat::Current);
+        let version = match layout {
+            SeriesLayout::Rows => VERSION,
+            SeriesLayout::Columns => COLUMNAR_VERSION,
+        };
+        let mut out = vec![version, u8::from(self.without_ids)];
+        let positions =
+            put_series(&mut out, self.keys.names(), &keys, RollupFormat::Current, layout);
         let positions: HashMap<u32, u64> = series.into_iter().zip(positions).collect();
         let encoding = PartEncoding::new(RollupFormat::Current, family, step);
         put_parts(&mut out, cells.iter().copied(), |series| positions[&series], encoding);
         out
     }
 
-    /// Decodes the selected part of a rollup in either format.
+    /// Decodes the selected part of a rollup in any version.
     ///
     /// # Errors
     /// If the bytes are damaged.
     pub fn decode(bytes: &[u8], selection: &RollupSelection) -> Result<Rollup, RollupDecodeError> {
         let mut input = reader(bytes);
-        let format = match input.u8()? {
-            LEGACY_VERSION => RollupFormat::Legacy,
-            VERSION => RollupFormat::Current,
+        let (format, layout) = match input.u8()? {
+            LEGACY_VERSION => (RollupFormat::Legacy, SeriesLayout::Rows),
+            VERSION => (RollupFormat::Current, SeriesLayout::Rows),
+            COLUMNAR_VERSION => (RollupFormat::Current, SeriesLayout::Columns),
             _ => return Err(RollupDecodeError("unknown version")),
         };
         let without_ids = input.u8()? != 0;
-        let (names, mut keys) = read_series(&mut input, format)?;
+        let (names, mut keys) = read_series(&mut input, format, layout)?;
         if without_ids && format == RollupFormat::Legacy {
             keys.iter_mut().for_each(|key| key.mark_pattern(&names));
         }

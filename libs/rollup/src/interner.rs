@@ -25,6 +25,13 @@ impl<T: Eq + Hash> Interner<T> {
         Interner { values, ..Interner::default() }
     }
 
+    /// Makes room in the index for this many values in all, because growing it hashes them again.
+    pub(crate) fn reserve_total(&mut self, total: usize) {
+        let Interner { values, index, hasher } = self;
+        let hash = |number: &u32| hasher.hash_one(&values[*number as usize]);
+        index.reserve(total.saturating_sub(index.len()), hash);
+    }
+
     /// Adds a value that is known to be new.
     #[inline]
     pub(crate) fn add(&mut self, value: T) -> u32 {

@@ -1,11 +1,14 @@
 //! Series as numbers. A rollup has thousands of series with up to nine names each, but few
 //! distinct names. So rollups are added without hashing or copying the names of each series.
 
+mod table;
+
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use hashbrown::HashMap;
 
+pub(crate) use self::table::SeriesKeys;
 use crate::dimensions::Dimensions;
 use crate::failures::{FailureSeries, error_name, split_error_name};
 use crate::families::SeriesFamily;
@@ -23,7 +26,7 @@ pub(crate) const NAMES_MAX: usize = 9;
 pub(crate) type SeriesNames = Interner<Arc<str>>;
 
 /// What a series has apart from its names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SeriesShape {
     Operation { kind: u8, status: u8, precision: NamePrecision, timing: SeriesTiming },
     Call { connection: ConnectionType, side: CallSide, timing: SeriesTiming },
@@ -418,125 +421,5 @@ impl ServiceCache {
             Arc::clone(&known.namespace),
             Arc::clone(&known.environment),
         )
-    }
-}
-
-/// The series of a rollup, numbered.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct SeriesKeys {
-    names: Interner<Arc<str>>,
-    keys: Interner<SeriesKey>,
-    /// The same series with their names, once somebody has asked for them.
-    series: OnceLock<Vec<RollupSeries>>,
-}
-
-impl SeriesKeys {
-    /// The keys may only refer to these names.
-    pub(crate) fn from_interners(names: SeriesNames, keys: Interner<SeriesKey>) -> SeriesKeys {
-        SeriesKeys { names, keys, series: OnceLock::new() }
-    }
-
-    /// Some may not belong to any series.
-    pub(crate) fn names(&self) -> &[Arc<str>] {
-        self.names.all()
-    }
-
-    pub(crate) fn all(&self) -> &[SeriesKey] {
-        self.keys.all()
-    }
-
-    pub(crate) fn series(&self) -> &[RollupSeries] {
-        self.series.get_or_init(|| {
-            let mut services = ServiceCache::default();
-            self.all().iter().map(|key| key.series(&self.names, &mut services)).collect()
-        })
-    }
-
-    /// The number of a series, which is added if necessary.
-    pub(crate) fn intern(&mut self, series: &RollupSeries) -> u32 {
-        self.series.take();
-        let key = SeriesKey::from_series(series, |name| self.names.intern(Arc::clone(name)));
-        self.keys.intern(key)
-    }
-
-    /// The same for keys that refer to another list of names.
-    pub(crate) fn import(
-        &mut self,
-        names: &[Arc<str>],
-        keys: impl Iterator<Item = SeriesKey>,
-    ) -> Vec<u32> {
-        self.series.take();
-        let (mut known, mut keys) = (vec![None; names.len()], Vec::from_iter(keys));
-        for key in &mut keys {
-            *key = key.renumbered(|name| {
-                let number = || self.names.intern(Arc::clone(&names[name as usize]));
-                *known[name as usize].get_or_insert_with(number)
-            });
-        }
-        // In a loop of their own, the cache misses of several lookups overlap.
-        keys.into_iter().map(|key| self.keys.intern(key)).collect()
-    }
-
-    /// The same for all series of another rollup.
-    pub(crate) fn import_all(&mut self, other: &SeriesKeys) -> Vec<u32> {
-        self.import(other.names(), other.all().iter().copied())
-    }
-
-    /// The keys of another rollup with the numbers that their names have here.
-    pub(crate) fn translate(&mut self, other: &SeriesKeys) -> Vec<SeriesKey> {
-        let own = |name| self.names.intern(Arc::clone(name));
-        let names: Vec<u32> = other.names().iter().map(own).collect();
-        other.all().iter().map(|key| key.renumbered(|name| names[name as usize])).collect()
-    }
-
-    pub(crate) fn find(&mut self, key: &SeriesKey) -> Option<u32> {
-        self.keys.find(key)
-    }
-
-    /// For adding names. Existing ones keep their numbers.
-    pub(crate) const fn names_mut(&mut self) -> &mut SeriesNames {
-        &mut self.names
-    }
-
-    /// Removes unused series. Returns a map from old to new series numbers.
-    pub(crate) fn retain(&mut self, is_used: &[bool]) -> Vec<u32> {
-        self.series.take();
-        let (mut keys, mut each) = (std::mem::take(&mut self.keys).into_all(), is_used.iter());
-        keys.retain(|_| each.next() == Some(&true));
-        self.keys = Interner::from_distinct(keys);
-        let mut kept = 0;
-        let number = |is_used: &bool| {
-            kept += u32::from(*is_used);
-            kept.wrapping_sub(1)
-        };
-        is_used.iter().map(number).collect()
-    }
-
-    /// Removes the names that no series has. Series keep their numbers.
-    pub(crate) fn shrink(&mut self) {
-        let all = std::mem::take(self);
-        self.import_all(&all);
-    }
-
-    /// Replaces each key, or removes it. Returns the new number of each series, or `None` if nothing
-    /// has changed. Series that become equal get the same number.
-    pub(crate) fn remap(
-        &mut self,
-        mut replace: impl FnMut(SeriesKey, &mut SeriesNames) -> Option<SeriesKey>,
-    ) -> Option<Vec<Option<u32>>> {
-        let replaced =
-            Vec::from_iter(self.keys.all().iter().map(|key| replace(*key, &mut self.names)));
-        if replaced.iter().zip(self.all()).all(|(new, old)| new.as_ref() == Some(old)) {
-            return None;
-        }
-        self.series.take();
-        self.keys = Interner::default();
-        Some(replaced.into_iter().map(|key| Some(self.keys.intern(key?))).collect())
-    }
-
-    /// Approximate size in memory, once the series have their names.
-    pub(crate) fn bytes(&self) -> usize {
-        let names = self.names().iter().map(|name| 2 * size_of::<Arc<str>>() + name.len());
-        self.all().len() * size_of::<(SeriesKey, RollupSeries)>() + names.sum::<usize>()
     }
 }

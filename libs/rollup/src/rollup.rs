@@ -68,13 +68,8 @@ impl Rollup {
         replace: impl FnMut(SeriesKey, &mut SeriesNames) -> Option<SeriesKey>,
     ) {
         let Some(numbers) = self.keys.remap(replace) else { return };
-        for cells in self.minutes.values_mut() {
-            for (series, stats) in std::mem::take(cells).into_each() {
-                if let Some(series) = numbers[series as usize] {
-                    cells.add(series, stats);
-                }
-            }
-        }
+        let mut positions = vec![None; self.keys.all().len()];
+        self.minutes.values_mut().for_each(|cells| cells.remap(&numbers, &mut positions));
         self.minutes.retain(|_, cells| !cells.is_empty());
         self.keys.shrink();
     }
@@ -145,11 +140,11 @@ impl Rollup {
         &self,
         family: SeriesFamily,
     ) -> impl Iterator<Item = (Minute, u32, &SeriesStats)> {
-        let keys = self.keys.all();
+        let families = self.keys.families();
         let all = self.minutes.iter().flat_map(|(minute, cells)| {
             cells.iter().map(|(series, stats)| (*minute, series, stats))
         });
-        all.filter(move |(_, series, _)| keys[*series as usize].shape.family() == family)
+        all.filter(move |(_, series, _)| families[*series as usize] == family)
     }
 
     /// The stats of a family, with this many minutes combined into one. Series keep their numbers, so

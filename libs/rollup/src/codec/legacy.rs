@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::LEGACY_VERSION;
+use super::layout::SeriesLayout;
 use super::names::put_series;
 use super::part::{PartEncoding, put_parts};
 use crate::buckets::to_legacy_bucket;
@@ -28,7 +29,13 @@ impl Rollup {
         let rollup = self.to_legacy();
         let mut out = vec![LEGACY_VERSION, u8::from(rollup.without_ids)];
         let keys = &rollup.keys;
-        let positions = put_series(&mut out, keys.names(), keys.all(), RollupFormat::Legacy);
+        let positions = put_series(
+            &mut out,
+            keys.names(),
+            keys.all(),
+            RollupFormat::Legacy,
+            SeriesLayout::Rows,
+        );
         let Some((first, longer)) = steps.split_first() else { return out };
         let count_steps = |step: u32| {
             BTreeSet::from_iter(rollup.minutes.keys().map(|minute| minute / step.max(1))).len()

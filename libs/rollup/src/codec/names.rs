@@ -9,6 +9,7 @@ use clew_model::wire::put_varint;
 use hashbrown::HashMap;
 
 use super::input::{RollupDecodeError, RollupInput, put_text, read_texts};
+use super::layout::{FIELDS_MAX, SeriesFieldReader, SeriesLayout};
 use crate::families::SeriesFamily;
 use crate::identity::RequestKind;
 use crate::keys::{NAMES_MAX, SeriesKey, SeriesShape};
@@ -29,7 +30,9 @@ const UNKNOWN: RollupDecodeError = RollupDecodeError("unknown kind of series");
 
 /// A series as numbers: its family, its strings, and the other fields of its shape. The legacy
 /// format lacks the dimensions, the precision and the timing.
-type EncodedSeriesKey = [u64; NAMES_MAX + 2];
+type EncodedSeriesKey = [u64; FIELDS_MAX];
+
+const _: () = assert!(NAMES_MAX + 2 <= FIELDS_MAX);
 
 /// Appends the strings that `keys` use, and then the series with numbers for their strings, both
 /// sorted. Returns the position of each series.
@@ -38,6 +41,7 @@ pub(super) fn put_series(
     names: &[Arc<str>],
     keys: &[SeriesKey],
     format: RollupFormat,
+    layout: SeriesLayout,
 ) -> Vec<u64> {
     let used = keys.iter().flat_map(|key| stored_names(key, format));
     let mut numbers: HashMap<u32, u64> = used.map(|name| (*name, 0)).collect();
@@ -48,17 +52,14 @@ pub(super) fn put_series(
         put_text(out, &names[name as usize]);
         numbers.insert(name, position);
     }
-    let fields = keys.iter().map(|key| encode_key(key, &numbers, format));
-    let mut sorted: Vec<((EncodedSeriesKey, usize), usize)> = fields.zip(0..).collect();
-    sorted.sort_unstable();
+    let fields = Vec::from_iter(keys.iter().map(|key| encode_key(key, &numbers, format)));
+    let mut sorted = Vec::from_iter(0..fields.len());
+    sorted.sort_unstable_by_key(|at| (&fields[*at].0, *at));
     put_varint(out, sorted.len() as u64);
-    let (mut before, mut positions): (&[u64], _) = (&[], vec![0; sorted.len()]);
-    for (((fields, count), at), position) in sorted.iter().zip(0..) {
-        let fields = &fields[..*count];
-        let same = fields.iter().zip(before).take_while(|(field, before)| field == before).count();
-        put_varint(out, same as u64);
-        fields[same..].iter().for_each(|field| put_varint(out, *field));
-        (before, positions[*at]) = (fields, position);
+    layout.put(out, sorted.iter().map(|at| &fields[*at].0[..fields[*at].1]));
+    let mut positions = vec![0; sorted.len()];
+    for (at, position) in sorted.into_iter().zip(0..) {
+        positions[at] = position;
     }
     positions
 }
@@ -112,6 +113,7 @@ fn encode_key(
 pub(super) fn read_series(
     input: &mut RollupInput<'_>,
     format: RollupFormat,
+    layout: SeriesLayout,
 ) -> Result<(Vec<Arc<str>>, Vec<SeriesKey>), RollupDecodeError> {
     let mut names = read_texts(input)?;
     if !names.is_sorted_by(|a, b| a < b) && has_duplicates(&names) {
@@ -125,20 +127,19 @@ pub(super) fn read_series(
     let count = input.count(1)?;
     let (mut keys, mut fields, mut length) =
         (Vec::with_capacity(count), EncodedSeriesKey::default(), 0);
-    let mut is_sorted = true;
+    let (mut input, mut is_sorted) = (SeriesFieldReader::new(input, layout)?, true);
     for _ in 0..count {
-        let same = usize::try_from(input.varint()?).unwrap_or(usize::MAX);
-        let before = fields;
-        if same == 0 {
-            fields[0] = input.varint()?;
-        } else if same >= length {
+        let same = input.shared_fields()?;
+        if same > 0 && same >= length {
             return Err(RollupDecodeError("duplicate series"));
         }
+        let before = fields[same];
+        fields[same] = input.first_field(before)?;
         length = count_fields(fields[0], is_legacy)?;
-        for field in &mut fields[same.max(1)..length] {
-            *field = input.varint()?;
+        for (at, field) in fields[..length].iter_mut().enumerate().skip(same + 1) {
+            *field = input.later_field(at)?;
         }
-        is_sorted &= keys.is_empty() || fields[same] > before[same];
+        is_sorted &= keys.is_empty() || fields[same] > before;
         let (shape, mut highest) = (decode_shape(&fields[..length], is_legacy)?, 0);
         let omitted = first_omitted_name(shape, format).unwrap_or(NAMES_MAX);
         keys.push(SeriesKey::from_fn(shape, |at| {

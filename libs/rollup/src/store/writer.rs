@@ -8,6 +8,7 @@ use zstd::bulk::Compressor;
 use super::chunk::put_chunk;
 use super::directory::{ChunkEntry, RollupDirectory, RollupTable};
 use crate::codec::RollupCell;
+use crate::codec::layout::SeriesLayout;
 use crate::families::{FamilySet, SeriesFamily};
 use crate::histogram::DurationHistogram;
 use crate::minute::Minute;
@@ -256,6 +257,7 @@ impl RollupWriter {
             .map(|cell| (cell.0 - cell.0 % table.period(), hash(cell.1), cell))
             .collect();
         cells.sort_unstable_by_key(|(start, hash, _)| (*start, *hash));
+        let layout = SeriesLayout::for_rules(self.directory.options.rules);
         let mut chunks = Vec::new();
         for of_period in cells.chunk_by_mut(|a, b| a.0 == b.0) {
             let (start, mut pending, mut hashes) = (of_period[0].0, Vec::new(), (0, 0));
@@ -263,8 +265,8 @@ impl RollupWriter {
             while let Some(of_service) = services.next() {
                 if of_service.len() > CHUNK_CELLS {
                     // Chunks end within this service, so its order must not depend on the numbering.
-                    of_service.sort_unstable_by_key(|(.., (minute, series, _))| {
-                        (&rollup.series()[*series as usize], *minute)
+                    of_service.sort_unstable_by(|(.., a), (.., b)| {
+                        rollup.keys.compare(a.1, b.1).then(a.0.cmp(&b.0))
                     });
                 }
                 let mut slices = of_service.chunks(CHUNK_CELLS).peekable();
@@ -274,8 +276,10 @@ impl RollupWriter {
                     if pending.len() >= CHUNK_CELLS
                         || slices.peek().is_none() && services.peek().is_none()
                     {
-                        let (content, mut bytes) =
-                            (rollup.encode_cells(&pending, table.family, table.step), Vec::new());
+                        let (content, mut bytes) = (
+                            rollup.encode_cells(&pending, table.family, table.step, layout),
+                            Vec::new(),
+                        );
                         put_chunk(&mut bytes, &content, &mut self.compressor)?;
                         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
                         chunks.push((start, ChunkEntry { hashes, length }, bytes));
