@@ -9,6 +9,7 @@
 //! their number (varint), the rows of their children counted from the page's first (4 bytes each,
 //! little endian, ascending), then the IDs (8 bytes each). Earlier writers left that out.
 //! From feature level 6 on, one more column follows: the size of each span as OTLP.
+//! In version 3, all columns but the two with times are compressed.
 
 pub(crate) mod narrow;
 pub(crate) mod quantized_duration;
@@ -18,9 +19,10 @@ pub(crate) mod step_grid;
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
-use crate::encoding::bitpacking::{PackedColumn, put_column};
-use crate::encoding::codec::{SectionReader, to_u32, verify_checksum};
+use crate::encoding::bitpacking::{PackedColumn, put_column, put_compressed_column};
+use crate::encoding::codec::{Compressor, SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
+use crate::format::footer::FormatVersion;
 pub use crate::index::column_reader::BlockColumns;
 use crate::page::PageEntry;
 
@@ -66,6 +68,7 @@ pub(crate) struct ColumnsWriter {
     external_parents: ExternalParentIds,
     /// `None` if the block does not store them.
     sizes: Option<Vec<u64>>,
+    zstd: Compressor,
 }
 
 /// IDs of parents outside the block, with the page-relative rows of their children.
@@ -129,28 +132,30 @@ impl ColumnsWriter {
     }
 
     /// Appends the chunk of the page and begins the next.
-    pub(crate) fn finish(&mut self, out: &mut Vec<u8>) {
+    pub(crate) fn finish(
+        &mut self,
+        version: FormatVersion,
+        out: &mut Vec<u8>,
+    ) -> Result<(), BlockError> {
         out.append(&mut self.ids);
-        let Self {
-            ids: _,
-            starts,
-            durations,
-            resources,
-            kinds,
-            statuses,
-            parents,
-            external_parents,
-            sizes,
-        } = self;
-        for column in [starts, durations, resources, kinds, statuses, parents] {
-            put_column(out, column);
+        for times in [&mut self.starts, &mut self.durations] {
+            put_column(out, times);
+            times.clear();
+        }
+        let mut put = |out: &mut Vec<u8>, column: &mut Vec<u64>| -> Result<(), BlockError> {
+            match version {
+                FormatVersion::V2 => put_column(out, column),
+                FormatVersion::V3 => put_compressed_column(out, column, &mut self.zstd)?,
+            }
             column.clear();
+            Ok(())
+        };
+        for column in [&mut self.resources, &mut self.kinds, &mut self.statuses, &mut self.parents]
+        {
+            put(out, column)?;
         }
-        external_parents.finish(out);
-        if let Some(sizes) = sizes {
-            put_column(out, sizes);
-            sizes.clear();
-        }
+        self.external_parents.finish(out);
+        self.sizes.as_mut().map_or(Ok(()), |sizes| put(out, sizes))
     }
 }
 
@@ -185,16 +190,22 @@ impl ColumnChunk {
         let (ids, rest) = (bytes.slice(..ids_length), bytes.slice(ids_length..));
         let (starts, rest) = PackedColumn::parse(&rest, rows)?;
         let (durations, rest) = PackedColumn::parse(&rest, rows)?;
-        let (resources, rest) = PackedColumn::parse(&rest, rows)?;
-        let (kinds, rest) = PackedColumn::parse(&rest, rows)?;
-        let (statuses, rest) = PackedColumn::parse(&rest, rows)?;
-        let (parents, rest) = PackedColumn::parse(&rest, rows)?;
+        let mut memory_bytes = bytes.len();
+        let mut parse = |rest: &Bytes| match entry.version {
+            FormatVersion::V2 => PackedColumn::parse(rest, rows),
+            FormatVersion::V3 => PackedColumn::parse_compressed(rest, rows)
+                .inspect(|(column, _)| memory_bytes += column.memory_bytes()),
+        };
+        let (resources, rest) = parse(&rest)?;
+        let (kinds, rest) = parse(&rest)?;
+        let (statuses, rest) = parse(&rest)?;
+        let (parents, rest) = parse(&rest)?;
         let (external_parent_rows, external_parent_ids, rest) = parse_external_parents(&rest)?;
         // Bytes after this column are ignored, for forward compatibility.
-        let sizes = if rest.is_empty() { None } else { Some(PackedColumn::parse(&rest, rows)?.0) };
+        let sizes = if rest.is_empty() { None } else { Some(parse(&rest)?.0) };
         Ok(ColumnChunk {
             first_row: entry.first_row,
-            bytes: bytes.len(),
+            bytes: memory_bytes,
             ids,
             starts,
             durations,
@@ -373,6 +384,10 @@ mod tests {
 
     #[test]
     fn rows_round_trip() {
+        [FormatVersion::V2, FormatVersion::V3].into_iter().for_each(check_round_trip);
+    }
+
+    fn check_round_trip(version: FormatVersion) {
         let rows = [
             (ParentLocation::Root, 3u32),
             (ParentLocation::Row(3), 4),
@@ -398,8 +413,8 @@ mod tests {
             );
         }
         let mut bytes = Vec::new();
-        writer.finish(&mut bytes);
-        let entry = entry(5, &bytes);
+        writer.finish(version, &mut bytes).unwrap();
+        let entry = PageEntry { version, ..entry(5, &bytes) };
         let columns = ColumnChunk::parse(&Bytes::from(bytes), &entry).unwrap();
         let mut unpacked = UnpackedRows::default();
         columns.unpack(&mut unpacked);
@@ -436,7 +451,7 @@ mod tests {
             },
         );
         let mut bytes = Vec::new();
-        writer.finish(&mut bytes);
+        writer.finish(FormatVersion::V2, &mut bytes).unwrap();
         // Earlier writers ended here.
         assert_eq!(bytes.pop(), Some(0));
         let columns = ColumnChunk::parse(&Bytes::from(bytes.clone()), &entry(1, &bytes)).unwrap();
@@ -458,6 +473,7 @@ mod tests {
             bytes: 0..0,
             columns: 0..bytes.len() as u64,
             raw_length: 0,
+            version: FormatVersion::V2,
             crc32c: 0,
             columns_crc32c: crc32c::crc32c(bytes),
         }

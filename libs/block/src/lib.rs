@@ -43,8 +43,7 @@ pub use encoding::simd::with_simd_dispatch;
 pub use error::BlockError;
 pub use format::compaction_meta::{CompactionMeta, ShardLogRange};
 pub use format::footer::{
-    BlockFooter, BlockOrigin, FORMAT_VERSION, SectionCodec, SectionEntry, SectionKind,
-    TRAILER_BYTES,
+    BlockFooter, BlockOrigin, FormatVersion, SectionCodec, SectionEntry, SectionKind, TRAILER_BYTES,
 };
 pub use format::identity::BlockIdentity;
 pub use format::object::{pack, pack_last};
@@ -65,6 +64,7 @@ pub use memtable::{
 pub use merge::{BlockMerger, MergeInputError, MergeStep, MergedTrace, PageRequest};
 pub use page::{
     BlockRecords, PageAttributeReader, PageDirectory, PageEntry, PageScanner, SpanPage,
+    ValueDictionary,
 };
 pub use reader::{Block, KeyCost, SearchSections, SplitIds};
 pub use row_columns::{RowColumns, TraceVisitor};

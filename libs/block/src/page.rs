@@ -25,6 +25,7 @@ mod row_shapes;
 mod scan;
 mod shapes;
 mod shred;
+mod value_dictionary;
 mod values;
 mod write;
 
@@ -44,9 +45,11 @@ pub(crate) use self::interner::{SpanInterner, SpanScratch};
 pub use self::scan::PageScanner;
 pub(crate) use self::shapes::{FieldEncoding, SpanShapes};
 pub(crate) use self::shred::ColumnarFields;
+pub use self::value_dictionary::ValueDictionary;
 pub(crate) use self::write::{PageSpan, PageTrace, PagesWriter};
 use crate::encoding::codec::SectionReader;
 use crate::error::BlockError;
+use crate::format::footer::FormatVersion;
 use crate::format::services::ServiceDictionary;
 
 const PAGE: &str = "page";
@@ -69,6 +72,7 @@ pub struct PageEntry {
     pub columns: Range<u64>,
     /// The total size of its spans as OTLP.
     pub raw_length: u32,
+    pub(crate) version: FormatVersion,
     pub(crate) crc32c: u32,
     pub(crate) columns_crc32c: u32,
 }
@@ -81,6 +85,8 @@ pub(crate) struct PageSections {
     pub(crate) directory: Vec<u8>,
     /// The raw shapes.
     pub(crate) shapes: Vec<u8>,
+    /// The raw value dictionary; empty in version 2.
+    pub(crate) values: Vec<u8>,
     pub(crate) entries: Vec<PageEntry>,
 }
 
@@ -120,6 +126,7 @@ impl PageDirectory {
         raw: &[u8],
         pages: Range<u64>,
         columns: Range<u64>,
+        version: FormatVersion,
     ) -> Result<PageDirectory, BlockError> {
         let mut reader = SectionReader::new(DIRECTORY, raw);
         let count = reader.count(29)?;
@@ -151,6 +158,7 @@ impl PageDirectory {
                 bytes: at..end,
                 columns: columns_at..columns_end,
                 raw_length,
+                version,
                 crc32c,
                 columns_crc32c,
             });
@@ -184,12 +192,14 @@ impl PageDirectory {
     }
 }
 
-/// What pages refer to, by ordinal: distinct resources and scopes, and the shapes of spans.
+/// What pages refer to, by ordinal: distinct resources, scopes and values, and the shapes of spans.
 #[derive(Debug, Clone, Default)]
 pub struct BlockRecords {
     /// The resources; empty in a block that was [opened without](crate::Block::open_without_resources).
     pub resources: Vec<Arc<ResourceRecord>>,
     pub(crate) has_resources: bool,
+    /// Is stored and loaded with the resources.
+    pub(crate) values: Arc<ValueDictionary>,
     /// The instrumentation scopes.
     pub scopes: Vec<Arc<ScopeRecord>>,
     pub(crate) shapes: Arc<SpanShapes>,

@@ -84,11 +84,12 @@ impl Block {
     /// [`BlockError::UnsupportedVersion`].
     pub fn open(tail: &Bytes) -> Result<Block, BlockError> {
         let (block, section) = Block::open_without_resources(tail)?;
-        Ok(block.with_records(block.records_with(block.read_resources(&section)?)))
+        let (resources, values) = block.read_resources(&section)?;
+        Ok(block.with_records(block.records_with(resources, values)))
     }
 
     /// As [`Block::open`], but returns the resources as they are stored. Decoded, they can be many
-    /// times as large as the rest. Only searching the block and assembling its spans need them.
+    /// times as large as the rest. Only searching the block and decoding its pages need them.
     ///
     /// # Errors
     /// As [`Block::open`].
@@ -129,17 +130,18 @@ impl Block {
         let second = SectionKind::SecondFilter;
         let second = footer.has_section(second).then(|| read(second)).transpose()?;
         let filter = TraceFilter::from_bytes(&read(SectionKind::Filter)?, second.as_deref())?;
+        let scopes = read(SectionKind::Scopes)?;
+        let (scopes, rest) = read_records::<ScopeRecord>(SectionKind::Scopes, &scopes)?;
+        rest.finish()?;
         let block = Block {
             directory,
             text,
-            pages: Arc::new(PageDirectory::parse(&page_directory, pages, columns)?),
+            pages: Arc::new(PageDirectory::parse(&page_directory, pages, columns, footer.version)?),
             records: Arc::new(BlockRecords {
                 resources: Vec::new(),
                 has_resources: false,
-                scopes: read_records::<ScopeRecord>(
-                    SectionKind::Scopes,
-                    &read(SectionKind::Scopes)?,
-                )?,
+                values: Arc::default(),
+                scopes,
                 shapes: Arc::new(SpanShapes::parse(&read(SectionKind::Shapes)?)?),
                 services: OnceLock::new(),
             }),
@@ -458,11 +460,11 @@ fn unpack_section(
 }
 
 /// Raw form of resources or scopes: count, then per record message and schema URL, each with its
-/// length in front.
+/// length in front. Also returns what follows them.
 fn read_records<R: SchemaRecord>(
     kind: SectionKind,
     raw: &Bytes,
-) -> Result<Vec<Arc<R>>, BlockError> {
+) -> Result<(Vec<Arc<R>>, SectionReader<'_>), BlockError> {
     let mut reader = SectionReader::new(kind.as_str(), raw);
     let count = reader.count(2)?;
     let mut records = Vec::with_capacity(count);
@@ -472,6 +474,5 @@ fn read_records<R: SchemaRecord>(
         let message = raw.slice(end - message.len()..end);
         records.push(Arc::new(R::new(message, Arc::from(reader.text()?))));
     }
-    reader.finish()?;
-    Ok(records)
+    Ok((records, reader))
 }

@@ -12,6 +12,7 @@ mod open_traces;
 mod options;
 mod parents;
 mod rollup;
+mod sections;
 mod tables;
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ pub use self::options::{BlockMeta, BlockOptions, TraceFlags};
 use self::parents::PositionedSpan;
 pub use self::tables::{TablePrefix, write_block};
 use crate::error::BlockError;
+use crate::format::footer::FormatVersion;
 use crate::format::removed_traces::RemovedTraces;
 use crate::index::MappedTermStore;
 use crate::page::{RowCopier, StoredSpan};
@@ -186,7 +188,12 @@ pub fn write_rollup(
     period: (u64, u64),
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
-    let options = BlockOptions { rollup: Some(options), ..BlockOptions::default() };
+    // Without spans, later versions save nothing, and this one suits every feature level.
+    let options = BlockOptions {
+        version: FormatVersion::V2,
+        rollup: Some(options),
+        ..BlockOptions::default()
+    };
     let mut assembler = BlockAssembler::new(&options, meta, 0)?;
     assembler.keep_rollup(rollup, &rollup::STEPS[1..], period)?;
     assembler.finish(&[])

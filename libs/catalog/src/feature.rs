@@ -13,7 +13,7 @@
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
 //! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::AcquireLease`]; traces that are sampled by age; [`crate::SetTenantLimits`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
 //! | 5 | the current format of rollups, and merged rollups; sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased; phrases and wildcards in TraceQL; the text index; partitions of groups in metrics; sorted searches; trace indexes |
-//! | 6 | blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2; [`crate::PutIncident`] |
+//! | 6 | block format 3; blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2; [`crate::PutIncident`] |
 
 use clew_model::semconv::CountingRules;
 
@@ -85,6 +85,8 @@ impl FeatureLevel {
     /// Blocks store the size of each span. Earlier releases would subtract estimates from the exact
     /// sums in their rollups.
     pub const SPAN_SIZES: FeatureLevel = FeatureLevel(6);
+    /// Every node reads version 3 of the block format.
+    pub const BLOCK_FORMAT_V3: FeatureLevel = FeatureLevel(6);
     /// Indexes have the texts in maps, and decide conditions on events.
     pub const NESTING_INDEX: FeatureLevel = FeatureLevel(6);
     /// Shards take log records. Earlier releases would read them as spans, or drop them in merges.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use clew_block::{
     BlockError, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta,
-    MergeStep, MergedTrace, PageRequest, TraceFlags,
+    FormatVersion, MergeStep, MergedTrace, PageRequest, TraceFlags,
 };
 use clew_catalog::{DeletionCounts, DeletionId, FeatureLevel, JobSpec, ObjectKey, TenantJobSpec};
 use clew_model::{ErrorKind, TraceId};
@@ -100,6 +100,10 @@ impl TenantMerge {
         let is_recounted = rollup.rules >= FeatureLevel::ROLLUP_CHECKPOINTS.counting_rules()
             && inputs.iter().filter_map(|input| input.rules).any(|rules| rules != rollup.rules);
         let options = BlockOptions {
+            version: match context.feature_level >= FeatureLevel::BLOCK_FORMAT_V3 {
+                true => FormatVersion::V3,
+                false => FormatVersion::V2,
+            },
             page_level: config.zstd_level,
             rollup: Some(rollup),
             text_index: context.feature_level >= FeatureLevel::TEXT_INDEX,

@@ -5,17 +5,20 @@
 //! and a byte with the bit width of the offsets from it, whose highest bit says that offsets are in
 //! thousands (many clocks give microseconds only); then the blocks' bits, each block starting at a
 //! byte, value `i` of a block at bits `i * width`, lowest first.
+//!
+//! A compressed column is its raw length (varint) and a zstd frame (bytes) of that form.
 
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
-use super::codec::SectionReader;
+use super::codec::{Compressor, Decompressor, SectionReader, put_bytes};
 use crate::error::BlockError;
 
 const SECTION: &str = "columns";
 const BLOCK: usize = 128;
 const HEADER_BYTES: usize = 9;
 const THOUSANDS: u8 = 0x80;
+const ZSTD_LEVEL: i32 = 1;
 
 /// Appends a column.
 pub(crate) fn put_column(out: &mut Vec<u8>, values: &[u64]) {
@@ -32,6 +35,27 @@ pub(crate) fn put_column(out: &mut Vec<u8>, values: &[u64]) {
         put_bits(&mut bits, block.iter().map(|value| (value - low) / unit), width);
     }
     out.extend_from_slice(&bits);
+}
+
+/// Appends a compressed column. Values take whole bytes and have no base, so that zstd finds the
+/// sequences that traces of the same shape repeat.
+pub(crate) fn put_compressed_column(
+    out: &mut Vec<u8>,
+    values: &[u64],
+    zstd: &mut Compressor,
+) -> Result<(), BlockError> {
+    let highest = values.iter().copied().max().unwrap_or(0);
+    let width = (u64::BITS - highest.leading_zeros()).next_multiple_of(8);
+    let mut raw = Vec::with_capacity(values.len() * 3);
+    put_varint(&mut raw, values.len() as u64);
+    for _ in values.chunks(BLOCK) {
+        raw.extend_from_slice(&0u64.to_le_bytes());
+        raw.push(width.to_le_bytes()[0]);
+    }
+    put_bits(&mut raw, values.iter().copied(), width);
+    put_varint(out, raw.len() as u64);
+    put_bytes(out, &zstd.compress(&raw, ZSTD_LEVEL)?);
+    Ok(())
 }
 
 fn put_bits(out: &mut Vec<u8>, block: impl Iterator<Item = u64>, width: u32) {
@@ -103,6 +127,21 @@ impl PackedColumn {
             reader.take((BLOCK.min(column.len() - block * BLOCK) * header.width).div_ceil(8))?;
         }
         Ok((column, bytes.slice(bytes.len() - reader.remaining()..)))
+    }
+
+    /// As [`PackedColumn::parse`], for a compressed column.
+    pub(crate) fn parse_compressed(
+        bytes: &Bytes,
+        length: u32,
+    ) -> Result<(PackedColumn, Bytes), BlockError> {
+        let mut reader = SectionReader::new(SECTION, bytes);
+        let raw_length = reader.varint_u32()? as usize;
+        // Beyond the first header, a value takes less than nine bytes.
+        if raw_length / HEADER_BYTES > length as usize + 2 {
+            return Err(reader.corrupt("a column is too wide"));
+        }
+        let raw = Decompressor::default().decompress(SECTION, reader.bytes()?, raw_length)?;
+        Ok((PackedColumn::parse(&raw, length)?.0, bytes.slice_ref(reader.rest())))
     }
 
     pub(crate) const fn len(&self) -> usize {

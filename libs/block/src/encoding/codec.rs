@@ -115,6 +115,8 @@ impl Decompressor {
             let decoder = zstd::stream::read::Decoder::with_buffer(packed).map_err(to_error)?;
             let mut limited = std::io::Read::take(decoder, raw_length as u64 + 1);
             std::io::Read::read_to_end(&mut limited, &mut raw).map_err(to_error)?;
+            // Caches count the length, not the capacity.
+            raw.shrink_to_fit();
             raw
         };
         if raw.len() == raw_length {

@@ -18,8 +18,24 @@ use super::compaction_meta::CompactionMeta;
 use crate::encoding::codec::{SectionReader, put_bytes, to_u32};
 use crate::error::BlockError;
 
-/// The format version this release writes, and the only one it reads: version 1 was never released.
-pub const FORMAT_VERSION: u16 = 2;
+/// A version of the block format. Version 1 was never released.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u16)]
+pub enum FormatVersion {
+    V2 = 2,
+    /// Pages share a value dictionary, and more columns and sections are compressed.
+    V3 = 3,
+}
+
+impl FormatVersion {
+    fn from_number(version: u16) -> Result<FormatVersion, BlockError> {
+        match version {
+            2 => Ok(FormatVersion::V2),
+            3 => Ok(FormatVersion::V3),
+            _ => Err(BlockError::UnsupportedVersion { version }),
+        }
+    }
+}
 
 /// The length of the trailer in bytes.
 pub const TRAILER_BYTES: usize = 24;
@@ -40,7 +56,7 @@ pub enum SectionKind {
     PageDirectory = 2,
     /// One entry per trace.
     Traces = 3,
-    /// The distinct resources.
+    /// The distinct resources and, from version 3 on, the value dictionary.
     Resources = 4,
     /// The distinct instrumentation scopes.
     Scopes = 5,
@@ -209,7 +225,7 @@ pub struct BlockOrigin {
 /// The metadata and section table of a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockFooter {
-    pub version: u16,
+    pub version: FormatVersion,
     pub tenant: TenantId,
     pub origin: BlockOrigin,
     /// Keys of the objects it replaces.
@@ -274,7 +290,7 @@ impl BlockFooter {
         let footer_length = to_u32(out.len());
         let tail = self.footer_start - self.tail_start() + out.len() as u64 + TRAILER_BYTES as u64;
         out.extend_from_slice(&footer_length.to_le_bytes());
-        out.extend_from_slice(&self.version.to_le_bytes());
+        out.extend_from_slice(&(self.version as u16).to_le_bytes());
         out.extend_from_slice(&[0; 2]);
         let tail = u32::try_from(tail).unwrap_or(u32::MAX);
         let crc = crc32c::crc32c_append(crc32c::crc32c(&out), &tail.to_le_bytes());
@@ -323,9 +339,7 @@ impl BlockFooter {
         if actual != crc && !cfg!(fuzzing) {
             return Err(reader.corrupt("checksum mismatch"));
         }
-        if version != FORMAT_VERSION {
-            return Err(BlockError::UnsupportedVersion { version });
-        }
+        let version = FormatVersion::from_number(version)?;
         let mut footer = BlockFooter::read(&before[start..], version, tail_length)?;
         footer.footer_length = to_u32(length + TRAILER_BYTES);
         if u64::from(tail_length) > footer.block_length()
@@ -336,7 +350,11 @@ impl BlockFooter {
         Ok(footer)
     }
 
-    fn read(bytes: &[u8], version: u16, tail_length: u32) -> Result<BlockFooter, BlockError> {
+    fn read(
+        bytes: &[u8],
+        version: FormatVersion,
+        tail_length: u32,
+    ) -> Result<BlockFooter, BlockError> {
         let mut reader = SectionReader::new(SECTION, bytes);
         let tenant = TenantId::parse(reader.text()?)
             .map_err(|_| BlockError::corrupt(SECTION, "its tenant is invalid"))?;

@@ -65,11 +65,11 @@ mod tests {
 
     use super::*;
     use crate::format::compaction_meta::CompactionMeta;
-    use crate::format::footer::{BlockOrigin, FORMAT_VERSION};
+    use crate::format::footer::{BlockOrigin, FormatVersion};
 
     fn footer() -> BlockFooter {
         BlockFooter {
-            version: FORMAT_VERSION,
+            version: FormatVersion::V3,
             tenant: TenantId::single(),
             origin: BlockOrigin { shard: 3, incarnation: 2, from: 10, through: 20 },
             lineage: Vec::new(),

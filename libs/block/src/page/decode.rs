@@ -59,21 +59,22 @@ impl SpanPage {
         records: &BlockRecords,
     ) -> Result<SpanPage, BlockError> {
         let PageFields { traces, shapes, scopes, columns: fields, stream_bytes } =
-            PageFields::read(packed, entry, &records.shapes, usize::MAX)?;
+            PageFields::read(packed, entry, records, usize::MAX)?;
         let column_bytes = |values: &FieldValues| match values {
             FieldValues::Empty => 0,
             FieldValues::Bytes(strings) => strings.memory_bytes(),
             FieldValues::Ints(values) => values.memory_bytes(),
         };
         let field_bytes: usize = fields.iter().map(column_bytes).sum();
+        let chunk = ColumnChunk::parse(columns, entry)?;
         Ok(SpanPage {
             first_row: entry.first_row,
             traces,
             shapes,
             scopes,
             columns: fields,
-            chunk: ColumnChunk::parse(columns, entry)?,
-            memory_bytes: stream_bytes + field_bytes + columns.len(),
+            memory_bytes: stream_bytes + field_bytes + chunk.memory_bytes(),
+            chunk,
         })
     }
 

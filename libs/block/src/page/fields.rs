@@ -6,8 +6,8 @@ use clew_model::TraceId;
 use super::assemble::PageTraceRows;
 use super::read_values::{FieldValues, IntColumnReader, StreamReaders, StringColumnReader};
 use super::row_shapes::RowShapes;
-use super::shapes::{ColumnType, SpanShapes};
-use super::{PAGE, PageEntry};
+use super::shapes::ColumnType;
+use super::{BlockRecords, PAGE, PageEntry};
 use crate::encoding::codec::{Decompressor, SectionReader, verify_checksum};
 use crate::error::BlockError;
 
@@ -28,9 +28,11 @@ impl PageFields {
     pub(super) fn read(
         packed: &[u8],
         entry: &PageEntry,
-        shapes: &SpanShapes,
+        records: &BlockRecords,
         fields: usize,
     ) -> Result<PageFields, BlockError> {
+        records.require_resources()?;
+        let shapes = &records.shapes;
         verify_checksum(PAGE, packed, entry.crc32c)?;
         let mut reader = SectionReader::new(PAGE, packed);
         let codes = read_stream_lengths(&mut reader)?;
@@ -55,7 +57,8 @@ impl PageFields {
                 _ if count == 0 => FieldValues::Empty,
                 ColumnType::Empty => FieldValues::Empty,
                 ColumnType::Bytes => {
-                    FieldValues::Bytes(StringColumnReader::read(&mut from, count)?)
+                    let dictionary = records.values.field(columns.len());
+                    FieldValues::Bytes(StringColumnReader::read(&mut from, count, dictionary)?)
                 }
                 ColumnType::Ints => FieldValues::Ints(IntColumnReader::read(&mut from, count)?),
             });
@@ -65,7 +68,7 @@ impl PageFields {
             from.text.finish()?;
             from.plain.finish()?;
         }
-        let stream_bytes = codes.len() + text.len() + plain.len();
+        let stream_bytes = codes.len() + text.len() + plain.len() + from.copied_bytes;
         Ok(PageFields { traces, shapes: row_shapes, scopes, columns, stream_bytes })
     }
 }

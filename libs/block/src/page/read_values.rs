@@ -3,8 +3,10 @@
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
+use super::value_dictionary::FieldDictionary;
 use super::values::{
-    FORM_ALL, FORM_DISTINCT, FORM_FEW, FORM_HEX, FORM_ONE, FORM_PLANES, ordinal_width, unzigzag,
+    FORM_ALL, FORM_DISTINCT, FORM_FEW, FORM_HEX, FORM_ONE, FORM_PLANES, FORM_SHARED, ordinal_width,
+    unzigzag,
 };
 use crate::encoding::codec::{SectionReader, to_u32};
 use crate::error::BlockError;
@@ -26,6 +28,8 @@ pub(super) struct StreamReaders<'a> {
     pub(super) codes: SectionReader<'a>,
     pub(super) text: SectionReader<'a>,
     pub(super) plain: SectionReader<'a>,
+    /// The bytes that columns have copied, because they use the value dictionary.
+    pub(super) copied_bytes: usize,
     codes_bytes: &'a Bytes,
     text_bytes: &'a Bytes,
     plain_bytes: &'a Bytes,
@@ -42,6 +46,7 @@ impl<'a> StreamReaders<'a> {
             codes: SectionReader::new(section, codes),
             text: SectionReader::new(section, text),
             plain: SectionReader::new(section, plain),
+            copied_bytes: 0,
             codes_bytes: codes,
             text_bytes: text,
             plain_bytes: plain,
@@ -238,9 +243,17 @@ impl StringColumnReader {
     pub(super) fn read(
         from: &mut StreamReaders<'_>,
         count: usize,
+        dictionary: Option<&FieldDictionary>,
     ) -> Result<StringColumnReader, BlockError> {
         let encoding = match from.codes.u8()? {
-            FORM_DISTINCT => StringColumnReader::read_distinct(from, count)?,
+            FORM_DISTINCT => {
+                let values = read_own_values(from)?;
+                StringColumnReader::read_distinct(from, count, values)?
+            }
+            FORM_SHARED => {
+                let values = read_shared_values(from, dictionary)?;
+                StringColumnReader::read_distinct(from, count, values)?
+            }
             FORM_ALL => StringColumnReader::read_all(from, count)?,
             FORM_HEX => StringColumnReader::read_hex(from, count)?,
             _ => return Err(from.codes.corrupt("a column has an unknown form")),
@@ -251,9 +264,9 @@ impl StringColumnReader {
     fn read_distinct(
         from: &mut StreamReaders<'_>,
         count: usize,
+        (text, ends): (Bytes, Vec<u32>),
     ) -> Result<StringEncoding, BlockError> {
-        let distinct = from.codes.count(1)?;
-        let (text, ends) = read_lengths(from, distinct)?;
+        let distinct = ends.len();
         if distinct == 1 {
             return Ok(StringEncoding::Distinct { text, ends, numbers: None });
         }
@@ -304,6 +317,36 @@ impl StringColumnReader {
             StringEncoding::FixedLength { .. } | StringEncoding::Hex { .. } => 0,
         }
     }
+}
+
+/// Reads the distinct values that are stored in the page, with their end offsets.
+fn read_own_values(from: &mut StreamReaders<'_>) -> Result<(Bytes, Vec<u32>), BlockError> {
+    let count = from.codes.count(1)?;
+    read_lengths(from, count)
+}
+
+/// The same after those from the value dictionary. Their ordinals ascend, so even a forged page
+/// copies each at most once.
+fn read_shared_values(
+    from: &mut StreamReaders<'_>,
+    dictionary: Option<&FieldDictionary>,
+) -> Result<(Bytes, Vec<u32>), BlockError> {
+    let count = from.codes.count(1)?;
+    let (mut values, mut ends) = (Vec::with_capacity(count + 1), Vec::with_capacity(count));
+    let (mut next, mut length) = (0, 0);
+    for _ in 0..count {
+        let ordinal = next + from.codes.varint_u32()? as usize;
+        let value = dictionary.and_then(|dictionary| dictionary.get(ordinal));
+        let value = value.ok_or_else(|| from.codes.corrupt("a value is not in the dictionary"))?;
+        (next, length) = (ordinal + 1, length + value.len());
+        values.push(value);
+        ends.push(to_u32(length));
+    }
+    let (own, own_ends) = read_own_values(from)?;
+    values.push(&own);
+    ends.extend(own_ends.into_iter().map(|end| to_u32(length + end as usize)));
+    from.copied_bytes += length + own.len();
+    Ok((values.concat().into(), ends))
 }
 
 /// Reads the lengths of values, and the values.
@@ -446,104 +489,4 @@ pub(super) fn put_length_delimited(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
 }
 
 #[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::super::values::{PageStreams, StringColumnWriter, write_ints};
-    use super::*;
-
-    struct StoredStreams([Bytes; 3]);
-
-    impl StoredStreams {
-        fn new(streams: PageStreams) -> StoredStreams {
-            StoredStreams([streams.codes, streams.text, streams.plain].map(Bytes::from))
-        }
-
-        fn readers(&self) -> StreamReaders<'_> {
-            let [codes, text, plain] = &self.0;
-            StreamReaders::new("test", codes, text, plain)
-        }
-    }
-
-    fn column(values: &[Vec<u8>]) -> (StringColumnWriter, Vec<u8>) {
-        let (mut column, mut bytes) = (StringColumnWriter::default(), Vec::new());
-        let mut known: Vec<&Vec<u8>> = Vec::new();
-        for value in values {
-            let number = known.iter().position(|other| *other == value).unwrap_or_else(|| {
-                column.distinct.push((to_u32(bytes.len()), to_u32(value.len())));
-                bytes.extend_from_slice(value);
-                known.push(value);
-                known.len() - 1
-            });
-            column.numbers.push(to_u32(number));
-        }
-        (column, bytes)
-    }
-
-    fn check_strings(values: &[Vec<u8>]) {
-        let (column, bytes) = column(values);
-        let mut streams = PageStreams::default();
-        column.write(&bytes, &mut streams);
-        let stored = StoredStreams::new(streams);
-        let mut from = stored.readers();
-        let read = StringColumnReader::read(&mut from, values.len()).unwrap();
-        let (mut buffer, mut cursor) = (Vec::new(), read.cursor());
-        for (at, value) in values.iter().enumerate() {
-            assert_eq!(cursor.get(at), Some(value.as_slice()));
-            buffer.clear();
-            assert!(read.append(at, &mut buffer));
-            assert_eq!((read.length(at), &buffer), (Some(value.len()), value));
-            assert!(read.positions(value).contains(&to_u32(at)));
-        }
-        assert_eq!(read.length(values.len()), None);
-        assert!(!read.append(values.len(), &mut buffer));
-        assert_eq!([from.codes, from.text, from.plain].map(|r| r.remaining()), [0, 0, 0]);
-    }
-
-    proptest! {
-        #[test]
-        fn strings_round_trip(
-            values in prop_oneof![
-                proptest::collection::vec("[ab]{0,2}".prop_map(String::into_bytes), 1..300),
-                proptest::collection::vec("id-[0-9a-f]{8}-[0-9a-f]{3}".prop_map(String::into_bytes), 1..40),
-                proptest::collection::vec("[0-9a-g]{3}".prop_map(String::into_bytes), 1..40),
-                proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..4), 1..40),
-                (1u32..700).prop_map(|n| (0..n).chain(0..n).map(|n| n.to_be_bytes().to_vec()).collect()),
-            ],
-        ) {
-            check_strings(&values);
-        }
-
-        #[test]
-        fn numbers_round_trip(
-            values in proptest::collection::vec(
-                prop_oneof![any::<i64>(), 0i64..3, -9i64..400], 0..600),
-        ) {
-            let mut streams = PageStreams::default();
-            write_ints(&values, &mut streams);
-            let stored = StoredStreams::new(streams);
-            let mut from = stored.readers();
-            let read = IntColumnReader::read(&mut from, values.len()).unwrap();
-            let all: Vec<i64> = (0..values.len()).filter_map(|at| read.get(at)).collect();
-            prop_assert_eq!((&all, read.get(values.len())), (&values, None));
-            prop_assert_eq!([from.codes, from.plain].map(|r| r.remaining()), [0, 0]);
-        }
-
-        #[test]
-        fn any_bytes_are_columns_or_errors(
-            codes: Vec<u8>, text: Vec<u8>, plain: Vec<u8>, count in 0usize..500,
-        ) {
-            let stored = StoredStreams::new(PageStreams { codes, text, plain });
-            if let Ok(read) = StringColumnReader::read(&mut stored.readers(), count) {
-                let mut out = Vec::new();
-                for at in 0..count {
-                    prop_assert_eq!(read.length(at).is_some(), read.append(at, &mut out));
-                }
-                read.positions(b"a");
-            }
-            if let Ok(read) = IntColumnReader::read(&mut stored.readers(), count) {
-                let _ = (0..count).filter_map(|at| read.get(at)).count();
-            }
-        }
-    }
-}
+mod tests;

@@ -154,7 +154,7 @@ impl PageScanner {
         let scans = self.scans.iter().filter(|scan| scan.has_candidates_in(page));
         let last = scans.filter_map(|scan| scan.fields.last()).max();
         let count = last.map_or(0, |last| *last as usize + 1);
-        let fields = PageFields::read(packed, page, shapes, count)?;
+        let fields = PageFields::read(packed, page, &self.records, count)?;
         Ok(self.scans.iter().map(|scan| scan.matching_rows(page, &fields, shapes)).collect())
     }
 }

@@ -9,6 +9,8 @@
 //! - 1, mostly distinct: 1 plus the common length (varint) or 0 and each length; bytes in `text`.
 //! - 2, distinct, of one length, alike but for hexadecimal digits: the length (varint) in `codes`,
 //!   the pattern in `text` with a zero for each digit, and the digits, two in a byte, in `plain`.
+//! - 3, some in the [value dictionary](super::value_dictionary): their number, and the gaps between
+//!   their ascending ordinals (varints); then as form 0, whose values are numbered after these.
 //!
 //! Numbers begin with a form byte too:
 //! - 0, all the same: the number (zigzag varint).
@@ -43,9 +45,13 @@ impl PageStreams {
 pub(crate) const FORM_DISTINCT: u8 = 0;
 pub(crate) const FORM_ALL: u8 = 1;
 pub(crate) const FORM_HEX: u8 = 2;
+pub(crate) const FORM_SHARED: u8 = 3;
 pub(crate) const FORM_ONE: u8 = 0;
 pub(crate) const FORM_FEW: u8 = 1;
 pub(crate) const FORM_PLANES: u8 = 2;
+
+/// Numbering mostly distinct values pays only if the value dictionary has this many bytes per value.
+const SHARED_BYTES_MIN: usize = 4;
 
 pub(crate) const fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
@@ -69,13 +75,30 @@ impl StringColumnWriter {
         self.numbers.clear();
     }
 
-    /// Writes the column; `bytes` is the page's buffer.
-    pub(crate) fn write(&self, bytes: &[u8], out: &mut PageStreams) {
-        let few = self.distinct.len() * 5 <= self.numbers.len() * 3;
-        if few || self.distinct.len() < 4 {
-            self.write_distinct(bytes, out);
-        } else if let Some(pattern) = self.hex_pattern(bytes) {
-            self.write_hex(bytes, &pattern, out);
+    /// Writes the column. `bytes` is the page's buffer, and `share` gives the ordinal of a value in
+    /// the value dictionary.
+    pub(crate) fn write(
+        &self,
+        bytes: &[u8],
+        mut share: impl FnMut(&[u8]) -> Option<u32>,
+        out: &mut PageStreams,
+    ) {
+        let few = self.distinct.len() * 5 <= self.numbers.len() * 3 || self.distinct.len() < 4;
+        if !few && let Some(pattern) = self.hex_pattern(bytes) {
+            return self.write_hex(bytes, &pattern, out);
+        }
+        let (mut own, _) = sort_by_frequency(self.distinct.len(), &self.numbers);
+        let (mut shared, mut shared_bytes) = (Vec::new(), 0);
+        own.retain(|number| {
+            let value = self.value(bytes, *number);
+            let Some(ordinal) = share(value) else { return true };
+            shared.push((ordinal, *number));
+            shared_bytes += value.len();
+            false
+        });
+        if few || shared_bytes >= SHARED_BYTES_MIN * self.numbers.len() {
+            shared.sort_unstable();
+            self.write_distinct(bytes, &shared, &own, out);
         } else {
             self.write_all(bytes, out);
         }
@@ -86,17 +109,38 @@ impl StringColumnWriter {
         &bytes[start as usize..][..length as usize]
     }
 
-    fn write_distinct(&self, bytes: &[u8], out: &mut PageStreams) {
-        let (order, ranks) = sort_by_frequency(self.distinct.len(), &self.numbers);
-        out.codes.push(FORM_DISTINCT);
-        put_varint(&mut out.codes, order.len() as u64);
-        for number in &order {
+    /// `shared` has the ordinals and numbers of the values in the value dictionary, and `own` the
+    /// numbers of the others.
+    fn write_distinct(
+        &self,
+        bytes: &[u8],
+        shared: &[(u32, u32)],
+        own: &[u32],
+        out: &mut PageStreams,
+    ) {
+        if shared.is_empty() {
+            out.codes.push(FORM_DISTINCT);
+        } else {
+            out.codes.push(FORM_SHARED);
+            put_varint(&mut out.codes, shared.len() as u64);
+            let mut next = 0;
+            for (ordinal, _) in shared {
+                put_varint(&mut out.codes, u64::from(ordinal - next));
+                next = ordinal + 1;
+            }
+        }
+        put_varint(&mut out.codes, own.len() as u64);
+        for number in own {
             let value = self.value(bytes, *number);
             put_varint(&mut out.codes, value.len() as u64);
             out.text.extend_from_slice(value);
         }
-        if order.len() > 1 {
-            put_numbers(order.len(), self.numbers.iter().map(|at| ranks[*at as usize]), out);
+        if self.distinct.len() > 1 {
+            let mut ranks = vec![0; self.distinct.len()];
+            for (rank, number) in (0..).zip(shared.iter().map(|(_, number)| number).chain(own)) {
+                ranks[*number as usize] = rank;
+            }
+            put_numbers(ranks.len(), self.numbers.iter().map(|at| ranks[*at as usize]), out);
         }
     }
 

@@ -10,6 +10,7 @@ use self::interned::ShapeMapping;
 use super::interned::StoredSpan;
 use super::shapes::{ColumnType, ShapeField, SpanShapes, SpanShapesBuilder};
 use super::shred::{ColumnarFields, ShreddedSpan, ShreddedValue};
+use super::value_dictionary::ValueDictionaryWriter;
 use super::values::{PageStreams, StringColumnWriter, write_ints};
 use super::{PageEntry, PageSections};
 use crate::columns::{ColumnRow, ColumnsWriter, ParentLocation};
@@ -17,6 +18,7 @@ use crate::encoding::codec::{DECOMPRESSED_BYTES_MAX, to_u32};
 use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
+use crate::format::footer::FormatVersion;
 use crate::term::store::TermOrdinal;
 use crate::writer::BlockOptions;
 
@@ -81,10 +83,12 @@ struct OpenPage {
 }
 
 pub(crate) struct PagesWriter {
+    version: FormatVersion,
     compressor: zstd::bulk::Compressor<'static>,
     target: usize,
     seed: u64,
     shapes: SpanShapesBuilder,
+    dictionary: Option<ValueDictionaryWriter>,
     open: OpenPage,
     fixed: ColumnsWriter,
     streams: PageStreams,
@@ -101,11 +105,13 @@ pub(crate) struct PagesWriter {
 impl PagesWriter {
     pub(crate) fn new(options: &BlockOptions, seed: u64) -> Result<PagesWriter, BlockError> {
         Ok(PagesWriter {
+            version: options.version,
             compressor: zstd::bulk::Compressor::new(options.page_level)
                 .map_err(BlockError::engine("starting a compressor"))?,
             target: options.page_bytes.clamp(1, PAGE_BYTES_MAX),
             seed,
             shapes: SpanShapesBuilder::new(seed),
+            dictionary: (options.version >= FormatVersion::V3).then(ValueDictionaryWriter::default),
             open: OpenPage::default(),
             fixed: ColumnsWriter::new(options.span_sizes),
             streams: PageStreams::default(),
@@ -288,11 +294,13 @@ impl PagesWriter {
             let limit = DECOMPRESSED_BYTES_MAX as u64;
             return Err(BlockError::Limit { what: "bytes in a span", limit });
         }
-        self.open.write(self.shapes.shapes(), &mut self.streams);
+        // Many blocks have a single page, and should not pay for counting its values.
+        let dictionary = self.dictionary.as_mut().filter(|_| !self.entries.is_empty());
+        self.open.write(self.shapes.shapes(), dictionary, &mut self.streams);
         let start = self.pages.len();
         self.put_streams()?;
         let columns_start = self.columns.len();
-        self.fixed.finish(&mut self.columns);
+        self.fixed.finish(self.version, &mut self.columns)?;
         self.entries.push(PageEntry {
             first_trace,
             first_row,
@@ -301,6 +309,7 @@ impl PagesWriter {
             bytes: start as u64..self.pages.len() as u64,
             columns: columns_start as u64..self.columns.len() as u64,
             raw_length: to_u32(self.open.raw_length),
+            version: self.version,
             crc32c: crc32c::crc32c(&self.pages[start..]),
             columns_crc32c: crc32c::crc32c(&self.columns[columns_start..]),
         });
@@ -330,6 +339,7 @@ impl PagesWriter {
         Ok(PageSections {
             directory: super::put_directory(&self.entries),
             shapes: self.shapes.shapes().to_bytes(),
+            values: self.dictionary.map(ValueDictionaryWriter::finish).unwrap_or_default(),
             pages: self.pages,
             columns: self.columns,
             entries: self.entries,
@@ -384,7 +394,12 @@ impl OpenPage {
     }
 
     /// Writes the page into the streams.
-    fn write(&self, shapes: &SpanShapes, out: &mut PageStreams) {
+    fn write(
+        &self,
+        shapes: &SpanShapes,
+        mut dictionary: Option<&mut ValueDictionaryWriter>,
+        out: &mut PageStreams,
+    ) {
         out.clear();
         let base = self.parts.iter().map(|part| part.start).min().unwrap_or(0);
         out.codes.extend_from_slice(&base.to_le_bytes());
@@ -398,10 +413,14 @@ impl OpenPage {
         write_ints(&rows, out);
         write_ints(&self.scopes, out);
         debug_assert!(self.columns.len() <= shapes.fields().len(), "a field without definition");
-        for column in &self.columns {
+        for (field, column) in (0..).zip(&self.columns) {
             match column {
                 FieldColumnBuffer::Bytes(column) if !column.numbers.is_empty() => {
-                    column.write(&self.bytes, out);
+                    column.write(
+                        &self.bytes,
+                        |value| dictionary.as_mut()?.record(field, value),
+                        out,
+                    );
                 }
                 FieldColumnBuffer::Ints(values) => write_ints(values, out),
                 FieldColumnBuffer::Empty | FieldColumnBuffer::Bytes(_) => {}

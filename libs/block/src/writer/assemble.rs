@@ -6,7 +6,6 @@ use std::ops::Range;
 use bytes::Bytes;
 use clew_model::otlp::view::status;
 use clew_model::trace::{ParentResolver, ResourceRecord, RootRank, ScopeRecord};
-use clew_model::wire::put_varint;
 use clew_model::{TimeInterval, TraceId};
 use clew_rollup::{Rollup, RollupOptions};
 
@@ -15,12 +14,13 @@ use super::logs::describe_log_block;
 use super::narrow::NarrowColumns;
 use super::parents::{PositionedSpan, locate_parent};
 use super::rollup::{BlockRollupInput, EncodedRollup};
+use super::sections::{SectionBuffer, put_records};
 use super::{BlockMeta, BlockOptions, TraceFlags};
 use crate::columns::{ColumnRow, ParentLocation};
-use crate::encoding::codec::{Compressor, put_bytes, to_u32};
+use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
-use crate::format::footer::{BlockFooter, FORMAT_VERSION, SectionCodec, SectionEntry, SectionKind};
-use crate::format::records::{InternedRecord, RecordInterner, SchemaRecord};
+use crate::format::footer::{BlockFooter, FormatVersion, SectionCodec, SectionKind};
+use crate::format::records::RecordInterner;
 use crate::format::removed_traces::RemovedTraces;
 use crate::format::trace_filter::TraceFilter;
 use crate::format::trace_table::{TraceTableInput, TraceTableWriter};
@@ -33,12 +33,10 @@ use crate::term::store::TermStore;
 use crate::term::{kind_byte, status_byte};
 use crate::text::TextIndexWriter;
 
-/// The zstd level of small sections.
-const SECTION_LEVEL: i32 = 3;
-
 /// Builds the sections of a block, trace by trace.
 pub(super) struct BlockAssembler {
     meta: BlockMeta,
+    version: FormatVersion,
     rollup_options: Option<RollupOptions>,
     has_text_index: bool,
     has_nesting: bool,
@@ -76,6 +74,7 @@ impl BlockAssembler {
     ) -> Result<BlockAssembler, BlockError> {
         Ok(BlockAssembler {
             meta,
+            version: options.version,
             rollup_options: options.rollup.clone(),
             has_text_index: options.text_index,
             has_nesting: options.nesting,
@@ -347,7 +346,8 @@ impl BlockAssembler {
         for trace in traces.iter().filter(|trace| trace.split) {
             split_ids.extend_from_slice(&trace.id.0);
         }
-        let PageSections { pages, columns, directory, shapes, entries } = self.pages.finish()?;
+        let PageSections { pages, columns, directory, shapes, values, entries } =
+            self.pages.finish()?;
         let columns = Bytes::from(columns);
         let input = BlockRollupInput {
             stores,
@@ -370,6 +370,10 @@ impl BlockAssembler {
         let text = self.has_text_index.then(TextIndexWriter::default);
         let index = write_index(stores, resources, scopes, &entries, text, self.has_nesting)?;
         let IndexSections { dictionary, postings, locator, numbers, links, .. } = index;
+        let index_codec = match self.version {
+            FormatVersion::V2 => SectionCodec::Raw,
+            FormatVersion::V3 => SectionCodec::Zstd,
+        };
         let mut out = SectionBuffer::default();
         out.put_parts(SectionKind::Pages, pages);
         if let Some(text) = &index.text {
@@ -377,12 +381,12 @@ impl BlockAssembler {
             out.append_section(SectionKind::TextLists, SectionCodec::Raw, &text.lists)?;
             out.append_section(SectionKind::TextTerms, SectionCodec::Zstd, &text.terms)?;
         }
-        out.append_section(SectionKind::Dictionary, SectionCodec::Raw, &dictionary)?;
+        out.append_section(SectionKind::Dictionary, index_codec, &dictionary)?;
         drop(dictionary);
         out.append_section(SectionKind::Postings, SectionCodec::Raw, &postings)?;
         drop(postings);
         out.append_section(SectionKind::Locator, SectionCodec::Raw, &locator)?;
-        out.append_section(SectionKind::Numbers, SectionCodec::Raw, &numbers)?;
+        out.append_section(SectionKind::Numbers, index_codec, &numbers)?;
         out.append_section(SectionKind::Links, SectionCodec::Raw, &links)?;
         let narrow = NarrowColumns::from_pages(&columns, &entries, traces)?;
         out.put_parts(SectionKind::Columns, columns.into());
@@ -392,8 +396,8 @@ impl BlockAssembler {
             &self.traces.finish(min_start),
         )?;
         out.append_section(SectionKind::Seconds, SectionCodec::Raw, &narrow.seconds)?;
-        out.append_section(SectionKind::RowResources, SectionCodec::Raw, &narrow.resources)?;
-        out.append_section(SectionKind::QuantizedDurations, SectionCodec::Raw, &narrow.durations)?;
+        out.append_section(SectionKind::RowResources, index_codec, &narrow.resources)?;
+        out.append_section(SectionKind::QuantizedDurations, index_codec, &narrow.durations)?;
         if let Some(rollup) = rollup {
             let (kind, codec) = match rollup.options.is_legacy() {
                 true => (SectionKind::Rollup, SectionCodec::Zstd),
@@ -420,7 +424,7 @@ impl BlockAssembler {
         out.append_section(
             SectionKind::Resources,
             SectionCodec::Zstd,
-            &put_records(resources.entries()),
+            &[put_records(resources.entries()), values].concat(),
         )?;
         out.append_section(
             SectionKind::Scopes,
@@ -440,7 +444,7 @@ impl BlockAssembler {
         }
         out.append_section(SectionKind::SplitIds, SectionCodec::Raw, &split_ids)?;
         let footer = BlockFooter {
-            version: FORMAT_VERSION,
+            version: self.version,
             tenant: self.meta.tenant,
             origin: self.meta.origin,
             lineage: self.meta.lineage,
@@ -461,68 +465,4 @@ impl BlockAssembler {
         block.extend_from_slice(&footer.to_bytes());
         Ok(block)
     }
-}
-
-/// Concatenates sections and records their footer entries.
-#[derive(Default)]
-struct SectionBuffer {
-    zstd: Compressor,
-    bytes: Vec<u8>,
-    sections: Vec<SectionEntry>,
-}
-
-impl SectionBuffer {
-    /// Appends a section whose parts have their own checksums.
-    fn put_parts(&mut self, kind: SectionKind, mut parts: Vec<u8>) {
-        let start = self.bytes.len() as u64;
-        let raw_length = parts.len() as u64;
-        if self.bytes.is_empty() {
-            self.bytes = parts;
-        } else {
-            self.bytes.append(&mut parts);
-        }
-        self.sections.push(SectionEntry {
-            kind: kind as u8,
-            codec: SectionCodec::Raw,
-            bytes: start..start + raw_length,
-            raw_length,
-            crc32c: 0,
-        });
-    }
-
-    fn append_section(
-        &mut self,
-        kind: SectionKind,
-        codec: SectionCodec,
-        raw: &[u8],
-    ) -> Result<(), BlockError> {
-        let start = self.bytes.len() as u64;
-        let packed;
-        let stored = match codec {
-            SectionCodec::Raw => raw,
-            SectionCodec::Zstd => {
-                packed = self.zstd.compress(raw, SECTION_LEVEL)?;
-                &packed
-            }
-        };
-        self.bytes.extend_from_slice(stored);
-        self.sections.push(SectionEntry {
-            kind: kind as u8,
-            codec,
-            bytes: start..self.bytes.len() as u64,
-            raw_length: raw.len() as u64,
-            crc32c: crc32c::crc32c(stored),
-        });
-        Ok(())
-    }
-}
-
-fn put_records<R: SchemaRecord>(entries: &[InternedRecord<R>]) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_varint(&mut out, entries.len() as u64);
-    for entry in entries {
-        put_bytes(&mut out, entry.record.message());
-        put_bytes(&mut out, entry.record.schema_url().as_bytes());
-    }
-    out
 }

@@ -36,14 +36,18 @@ impl TraceArrivals {
     }
 
     /// The ordinals of traces that are marked as split, or that have not been quiet for longer than
-    /// other traces paused. Empty if they have more than `percent_max` percent of the spans.
+    /// other traces paused. If they have more than `percent_max` percent of the spans, only the split
+    /// ones, or none.
     pub(super) fn open_ordinals(&self, percent_max: u8) -> Vec<usize> {
         let end = self.traces.iter().map(|trace| trace.last).max().unwrap_or(0);
         let since = end.saturating_sub(self.longest_pause.min(self.spans / PAUSE_SHARE));
-        let is_open = |at: &usize| self.traces[*at].is_split || self.traces[*at].last >= since;
-        let open: Vec<usize> = (0..self.traces.len()).filter(is_open).collect();
-        let spans: u64 = open.iter().map(|at| self.traces[*at].spans).sum();
-        if spans * 100 > self.spans * u64::from(percent_max) { Vec::new() } else { open }
+        let fitting = |since: u64| {
+            let is_open = |at: &usize| self.traces[*at].is_split || self.traces[*at].last >= since;
+            let open: Vec<usize> = (0..self.traces.len()).filter(is_open).collect();
+            let spans: u64 = open.iter().map(|at| self.traces[*at].spans).sum();
+            (spans * 100 <= self.spans * u64::from(percent_max)).then_some(open)
+        };
+        fitting(since).or_else(|| fitting(u64::MAX)).unwrap_or_default()
     }
 }
 
@@ -70,6 +74,7 @@ mod tests {
     #[test]
     fn open_traces_are_a_small_part_or_none() {
         assert_eq!(arrivals(100).open_ordinals(100).len(), 1 + 26);
-        assert!(arrivals(100).open_ordinals(25).is_empty());
+        assert_eq!(arrivals(100).open_ordinals(25), [0]);
+        assert!(arrivals(100).open_ordinals(0).is_empty());
     }
 }

@@ -4,11 +4,12 @@ use clew_model::TenantId;
 use clew_rollup::RollupOptions;
 
 use crate::format::compaction_meta::CompactionMeta;
-use crate::format::footer::BlockOrigin;
+use crate::format::footer::{BlockOrigin, FormatVersion};
 
 /// How a block is written. The defaults are measured, see `docs/design/block-format.md`.
 #[derive(Debug, Clone)]
 pub struct BlockOptions {
+    pub version: FormatVersion,
     /// The zstd level of pages.
     pub page_level: i32,
     /// How many bytes the spans of a page should have, at most 16 MiB.
@@ -30,6 +31,7 @@ pub struct BlockOptions {
 impl Default for BlockOptions {
     fn default() -> BlockOptions {
         BlockOptions {
+            version: FormatVersion::V3,
             page_level: 1,
             page_bytes: 512 << 10,
             rollup: Some(RollupOptions::DEFAULT),

@@ -5,10 +5,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{BlockOptions, ParentLocation, SpanTable, TablePrefix, write_block};
+use clew_block::{
+    Block, BlockOptions, FormatVersion, ParentLocation, SpanTable, TablePrefix, write_block,
+};
 use clew_model::semconv::CountingRules;
 use clew_model::trace::Trace;
-use clew_rollup::{Rollup, RollupBuilder, RollupOptions, RollupSelection, RollupSeries, SpanTrees};
+use clew_rollup::{
+    Rollup, RollupBuilder, RollupOptions, RollupSelection, RollupSeries, SeriesFamily, SpanTrees,
+};
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::{SpanStatus, Static};
 
@@ -32,6 +36,7 @@ const GOLDEN: [&[u8]; 8] = [
 
 const PARTITIONED: &[u8] = include_bytes!("../golden/v2-partitioned-rollup.block");
 const SPAN_SIZES: &[u8] = include_bytes!("../golden/v2-span-sizes.block");
+const VERSION_3: &[u8] = include_bytes!("../golden/v3.block");
 
 fn text(text: &str) -> AttributeValue {
     AttributeValue::Text(text.to_owned())
@@ -85,29 +90,29 @@ pub(crate) fn small_batches() -> Vec<Batch> {
     ]
 }
 
-fn write_golden_block(rollup: RollupOptions, span_sizes: bool) -> Vec<u8> {
+fn write_small_batches(options: &BlockOptions) -> Vec<u8> {
     let mut table = SpanTable::new(99);
     table.push(&traces_data(&small_batches())).unwrap();
     table.mark_split(1);
     let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
-    write_block(
-        &rows,
-        &BlockOptions {
-            open_percent_max: 100,
-            rollup: Some(rollup),
-            text_index: false,
-            span_sizes,
-            nesting: false,
-            ..OPTIONS
-        },
-        meta(),
-    )
-    .unwrap()
+    write_block(&rows, options, meta()).unwrap()
+}
+
+fn write_golden_block(rollup: RollupOptions, span_sizes: bool) -> Vec<u8> {
+    write_small_batches(&BlockOptions {
+        version: FormatVersion::V2,
+        open_percent_max: 100,
+        rollup: Some(rollup),
+        text_index: false,
+        span_sizes,
+        nesting: false,
+        ..OPTIONS
+    })
 }
 
 #[test]
 fn the_first_format_is_still_read() {
-    GOLDEN.into_iter().chain([SPAN_SIZES]).for_each(assert_readable);
+    GOLDEN.into_iter().chain([SPAN_SIZES, VERSION_3]).for_each(assert_readable);
 }
 
 #[test]
@@ -203,13 +208,28 @@ fn the_same_spans_give_the_same_bytes() {
         (RollupOptions::DEFAULT.with_rules(CountingRules::V1), true, SPAN_SIZES),
     ];
     for (options, span_sizes, golden) in formats {
-        let written = write_golden_block(options, span_sizes);
-        if written != golden {
-            let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/v2.block");
-            std::fs::write(path, &written).unwrap();
-            panic!("the block differs from the latest in tests/golden, it was written to {path}");
-        }
+        assert_same_bytes(&write_golden_block(options, span_sizes), golden);
     }
+}
+
+fn assert_same_bytes(written: &[u8], golden: &[u8]) {
+    if written != golden {
+        let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/golden.block");
+        std::fs::write(path, written).unwrap();
+        panic!("the block differs from the latest in tests/golden, it was written to {path}");
+    }
+}
+
+#[test]
+fn version_3_has_a_value_dictionary() {
+    assert_same_bytes(
+        &write_small_batches(&BlockOptions { text_index: false, ..OPTIONS }),
+        VERSION_3,
+    );
+    let (block, stored) = Block::open_without_resources(&Bytes::from_static(VERSION_3)).unwrap();
+    let (_, values) = block.read_resources(&stored).unwrap();
+    assert!(values.memory_bytes() > 300, "every page has the attribute `long`");
+    assert_eq!(read_rollup(VERSION_3).count(SeriesFamily::Operations), 5);
 }
 
 #[test]

@@ -5,8 +5,8 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockOptions, BlockSearcher, IndexPart, LookupResult, SectionKind, SpanTable,
-    TablePrefix, write_block,
+    Block, BlockOptions, BlockSearcher, FormatVersion, IndexPart, LookupResult, SectionKind,
+    SpanTable, TablePrefix, write_block,
 };
 use clew_model::semconv::CountingRules;
 use clew_traceql::RegexPattern;
@@ -237,7 +237,8 @@ fn damage_to_the_text_index_is_noticed() {
 #[test]
 fn the_stored_text_index_is_read_and_written_alike() {
     let rollup = options(true).rollup.map(|rollup| rollup.with_rules(CountingRules::V1));
-    let written = flush(&table(0..9), &BlockOptions { rollup, ..options(true) });
+    let written =
+        flush(&table(0..9), &BlockOptions { version: FormatVersion::V2, rollup, ..options(true) });
     if written != GOLDEN {
         let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/v2-text-index.block");
         std::fs::write(path, &written).unwrap();

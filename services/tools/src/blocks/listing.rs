@@ -71,7 +71,7 @@ pub(super) fn describe(object: &ObjectMeta, block_meta: &TenantBlock, block: &Bl
         })
         .collect();
     let mut described = block_json(object, block_meta);
-    described["formatVersion"] = json!(footer.version);
+    described["formatVersion"] = json!(footer.version as u16);
     described["replaces"] = json!(footer.lineage);
     described["pages"] = json!(block.pages().entries().len());
     described["sections"] = Value::Array(sections);

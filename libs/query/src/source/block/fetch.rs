@@ -40,6 +40,7 @@ impl BlockSource {
         let firsts: Vec<Option<usize>> = ids.iter().map(first_page).collect();
         let mut found = vec![None; ids.len()];
         for group in group_for_decoding(&firsts.iter().flatten().copied().collect()) {
+            let block = self.open_with_resources().await?.block;
             let _room = self.reserve_for_pages(&block, &group).await?;
             let pages = self.pages(&block, group).await?;
             for ((id, number), found) in ids.iter().zip(&firsts).zip(&mut found) {

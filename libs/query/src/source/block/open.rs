@@ -28,9 +28,11 @@ impl DecodedTail {
         if block.footer().section(SectionKind::Resources)?.raw_length > EAGER_RESOURCE_BYTES_MAX {
             return Ok(DecodedTail { block, bytes, packed_resources: Some(packed) });
         }
-        let resources = block.read_resources(&packed)?;
-        let bytes = bytes + resources.iter().map(|each| resource_bytes(each)).sum::<usize>();
-        let block = block.with_records(block.records_with(resources));
+        let (resources, values) = block.read_resources(&packed)?;
+        let bytes = bytes
+            + values.memory_bytes()
+            + resources.iter().map(|each| resource_bytes(each)).sum::<usize>();
+        let block = block.with_records(block.records_with(resources, values));
         Ok(DecodedTail { block, bytes, packed_resources: None })
     }
 }

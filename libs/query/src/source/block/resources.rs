@@ -22,7 +22,7 @@ pub(super) struct BlockWithResources {
 }
 
 impl BlockSource {
-    /// Opens the block for searching it and for assembling its spans.
+    /// Opens the block for searching it and for decoding its pages.
     pub(super) async fn open_with_resources(&self) -> Result<BlockWithResources, QueryError> {
         let block = self.open_block().await?;
         if block.has_resources() {
@@ -61,10 +61,12 @@ impl BlockSource {
     ) -> Result<BlockCacheEntry, QueryError> {
         let (block, cache) = (Arc::clone(block), self.reader.cache.clone());
         self.compute(move || {
-            let mut resources = block.read_resources(&packed)?;
-            let bytes = cache.share_resources(&mut resources) + resources.len() * REFERENCE_BYTES;
+            let (mut resources, values) = block.read_resources(&packed)?;
+            let bytes = cache.share_resources(&mut resources)
+                + resources.len() * REFERENCE_BYTES
+                + values.memory_bytes();
             Ok(BlockCacheEntry {
-                cached: CachedPart::Resources(block.records_with(resources), bytes),
+                cached: CachedPart::Resources(block.records_with(resources, values), bytes),
                 bytes,
             })
         })
