@@ -247,7 +247,9 @@ def causes():
               "It holds {{ $value }} objects. At about seven million, flushes stop, and then ingest.",
               "15m"),
         alert("ClewCompactionStuck", "ticket",
-              f'({total("clew_ingester_flushes_total", "6h")} * 21600 > 100) unless '
+              f'({total("clew_ingester_flushes_total", "6h")} * 21600 > 100) and '
+              f'({total("clew_ingester_flushed_bytes_total", "6h")} / '
+              f'{total("clew_ingester_flushes_total", "6h")} < 14 * 2^20) unless '
               f'({total("clew_compactor_input_objects_total", "6h")} > 0)',
               "Clew: compaction does not merge anything",
               "There are {{ $value | humanize }} new objects from the last six hours. Queries slow "

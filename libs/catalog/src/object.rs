@@ -19,6 +19,9 @@ pub const LEVEL_MAX: u32 = 8;
 /// The level of objects that contain only the rollups of expired spans.
 pub const ROLLUP_LEVEL: u32 = LEVEL_MAX + 1;
 
+/// A flush in which more than one in this many traces is split is merged even if it is large.
+const SPLIT_DIVISOR: u64 = 10;
+
 /// The metadata of an object in the bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObjectMeta {
@@ -145,6 +148,19 @@ impl ObjectMeta {
     pub(crate) fn record_orphan_check(&mut self, check: Option<OrphanCheck>) {
         for logs in self.tenants.iter_mut().filter_map(|block| block.logs.as_mut()) {
             logs.orphan_check = check.or(logs.orphan_check);
+        }
+    }
+
+    /// The size that decides whether merging it is worthwhile. For a flush, it is that of its smallest
+    /// block, or 0 if a merge would join many of its traces.
+    pub(crate) fn merge_size(&self) -> u64 {
+        let size = |block: &TenantBlock| match block.splits > block.traces / SPLIT_DIVISOR {
+            true => 0,
+            false => block.length,
+        };
+        match self.level {
+            0 => self.tenants.iter().map(size).min().unwrap_or(0),
+            _ => self.size,
         }
     }
 

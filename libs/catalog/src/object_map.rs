@@ -35,7 +35,7 @@ pub(crate) struct ChunkBounds {
     /// The earliest arrival of objects with spans, and of those with only rollups.
     pub(crate) oldest_spans: Option<UnixNanos>,
     pub(crate) oldest_rollups: Option<UnixNanos>,
-    /// The size of the smallest object of each level that can be merged.
+    /// The lowest [`ObjectMeta::merge_size`] of each level that can be merged.
     pub(crate) smallest: [Option<u64>; LEVEL_MAX as usize],
     pub(crate) has_dead_bytes: bool,
     pub(crate) has_detached_logs: bool,
@@ -82,7 +82,7 @@ impl ObjectChunk {
                     false => lower_to(&mut bounds.oldest_spans, object.data_at),
                 }
                 if let Some(smallest) = bounds.smallest.get_mut(object.level as usize) {
-                    lower_to(smallest, object.size);
+                    lower_to(smallest, object.merge_size());
                 }
                 bounds.has_dead_bytes |= object.dead_bytes() > 0;
             }

@@ -23,8 +23,9 @@ pub struct CompactorConfig {
     pub lease: HumanDuration,
     /// Number of blocks that triggers a merge.
     pub fan_in: u32,
-    /// Maximum total size of the blocks that one job merges. Merged blocks larger than
-    /// `input_bytes_max` divided by `fan_in` are not merged again.
+    /// Maximum total size of the blocks that one job merges. Blocks larger than
+    /// `input_bytes_max` divided by `fan_in` are not merged, except for flushes that have many split
+    /// traces, a small block of another tenant, or sampling rules.
     pub input_bytes_max: ByteSize,
     /// Maximum number of times that a span is merged.
     pub levels: u32,
@@ -110,7 +111,7 @@ impl Default for CompactorConfig {
             poll_interval: HumanDuration::seconds(5),
             lease: HumanDuration::seconds(60),
             fan_in: 24,
-            input_bytes_max: ByteSize::mebi(512),
+            input_bytes_max: ByteSize::mebi(336),
             levels: 2,
             window: HumanDuration::seconds(24 * HOUR),
             settle: HumanDuration::seconds(600),

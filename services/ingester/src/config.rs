@@ -6,6 +6,9 @@ use clew_rollup::RollupOptions;
 use clew_runtime::units::{ByteSize, HumanDuration};
 use serde::{Deserialize, Serialize};
 
+/// A flush of this uncompressed size is worth a block, however few spans it has.
+pub(crate) const SMALL_FLUSH_BYTES: ByteSize = ByteSize::mebi(16);
+
 /// Settings of the ingester.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -53,13 +56,14 @@ pub struct IngesterConfig {
 pub struct FlushConfig {
     /// Flush a shard when it has this many spans in memory.
     pub spans_max: u32,
-    /// Flush a shard when its spans in memory reach this uncompressed size.
+    /// Flush a shard when its spans in memory reach this uncompressed size, or half of
+    /// `ingester.head_bytes_max`.
     pub bytes_max: ByteSize,
     /// Flush a shard when its oldest span has been in memory for this long, if there are at least
     /// `spans_min` spans.
     pub age_target: HumanDuration,
-    /// Shards with fewer spans, and less than a fifth of `bytes_max`, are not flushed before
-    /// `age_max`.
+    /// Shards with fewer spans, and less than both 16 MiB and a fifth of `bytes_max`, are not flushed
+    /// before `age_max`.
     pub spans_min: u32,
     /// Flush a shard when its oldest span has been in memory for this long, however few spans there
     /// are.
@@ -67,7 +71,7 @@ pub struct FlushConfig {
     /// How long a flush that is due may wait for the rest of its traces, so that it does not split
     /// them. It grows to at most twice `spans_max` and `bytes_max`, and never waits beyond `age_max`.
     pub drain_max: HumanDuration,
-    /// zstd compression level of spans in flushed blocks. Compaction soon rewrites them.
+    /// zstd compression level of spans in flushed blocks.
     pub zstd_level: i32,
 }
 
@@ -94,8 +98,8 @@ impl Default for IngesterConfig {
 impl Default for FlushConfig {
     fn default() -> Self {
         FlushConfig {
-            spans_max: 250_000,
-            bytes_max: ByteSize::mebi(80),
+            spans_max: 400_000,
+            bytes_max: ByteSize::mebi(384),
             age_target: HumanDuration::seconds(90),
             spans_min: 50_000,
             age_max: HumanDuration::seconds(600),
@@ -106,6 +110,12 @@ impl Default for FlushConfig {
 }
 
 impl IngesterConfig {
+    /// The limits of a flush, which leave room for the spans that arrive while it is written.
+    pub(crate) fn flush_limits(&self) -> FlushConfig {
+        let bytes_max = self.flush.bytes_max.min(ByteSize(self.head_bytes_max.0 / 2));
+        FlushConfig { bytes_max, ..self.flush.clone() }
+    }
+
     /// The first invalid setting, with its key.
     pub fn validation_error(&self) -> Option<String> {
         let entry_max = ByteSize::mebi(4);
@@ -118,10 +128,11 @@ impl IngesterConfig {
                 "ingester.entry_bytes_max: invalid value {given}: use 64KiB to {entry_max}"
             ));
         }
-        if self.flush.bytes_max.0 * 2 > self.head_bytes_max.0 {
+        if self.head_bytes_max.0 / 2 < self.flush.bytes_max.min(SMALL_FLUSH_BYTES).0 {
             return Some(format!(
-                "ingester.head_bytes_max: invalid value {}: it must be at least twice ingester.flush.bytes_max, which is {}",
-                self.head_bytes_max, self.flush.bytes_max
+                "ingester.head_bytes_max: invalid value {}: it must be at least {}, or twice ingester.flush.bytes_max",
+                self.head_bytes_max,
+                ByteSize(2 * SMALL_FLUSH_BYTES.0)
             ));
         }
         if !(1..=19).contains(&self.flush.zstd_level) {
@@ -140,6 +151,14 @@ mod tests {
     #[test]
     fn the_defaults_are_allowed() {
         assert_eq!(IngesterConfig::default().validation_error(), None);
+    }
+
+    #[test]
+    fn a_small_budget_makes_flushes_smaller() {
+        let config =
+            IngesterConfig { head_bytes_max: ByteSize::mebi(160), ..IngesterConfig::default() };
+        assert_eq!(config.validation_error(), None);
+        assert_eq!(config.flush_limits().bytes_max, ByteSize::mebi(80));
     }
 
     #[test]

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, TablePrefix, TraceFilter,
+    Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, FormatVersion, TablePrefix,
+    TraceFilter,
 };
 use clew_catalog::{CommitFlush, FeatureLevel, FlushOutcome, ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::{ErrorKind, TenantId, inject_bug};
@@ -30,6 +31,10 @@ use crate::split::RecentFlush;
 
 /// Delays before a failed step is repeated.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
+
+/// After a drain, the latest traces are as likely to be complete as any others. Their span trees
+/// would take space for as long as the block is not merged.
+const DRAINED_OPEN_PERCENT_MAX: u8 = 3;
 
 /// A built object that is not in the bucket yet.
 struct BuiltObject {
@@ -152,7 +157,11 @@ impl Shard {
     async fn build(&self, segment: Arc<HeadSegment>) -> Result<BuiltObject, IngesterError> {
         // A shard only opens once this node knows the topology, and with it the feature level.
         let level = self.topology.borrow().feature_level;
-        let options = BlockOptions {
+        let mut options = BlockOptions {
+            version: match level >= FeatureLevel::BLOCK_FORMAT_V3 {
+                true => FormatVersion::V3,
+                false => FormatVersion::V2,
+            },
             page_level: self.config.flush.zstd_level,
             rollup: Some(self.config.rollups.with_rules(level.counting_rules())),
             text_index: level >= FeatureLevel::TEXT_INDEX,
@@ -160,6 +169,9 @@ impl Shard {
             nesting: level >= FeatureLevel::NESTING_INDEX,
             ..BlockOptions::default()
         };
+        if segment.has_later_spans() {
+            options.open_percent_max = DRAINED_OPEN_PERCENT_MAX;
+        }
         let origin = BlockOrigin {
             shard: u64::from(self.shard.0),
             incarnation: self.incarnation.0,

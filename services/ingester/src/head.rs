@@ -273,12 +273,13 @@ impl Head {
     }
 
     /// Whether the active segment should be flushed early, because the active segments of all heads
-    /// fill three quarters of the budget and this is one of the larger ones. Many shards would
+    /// fill half of the budget and this is one of the larger ones. Many shards would
     /// otherwise reach the limit together, and refuse spans until all of them are flushed.
     pub(crate) fn should_make_room(&self) -> bool {
         let active = self.budget.active.lock();
         let own = self.charged_active.load(Ordering::Relaxed);
-        active.bytes >= self.budget.soft_limit() && own.saturating_mul(active.count) >= active.bytes
+        active.bytes >= self.budget.active_limit()
+            && own.saturating_mul(active.count) >= active.bytes
     }
 
     /// The next segment to be flushed, unless it still drains.

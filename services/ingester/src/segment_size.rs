@@ -10,7 +10,7 @@ use crate::FlushConfig;
 const STEP: u32 = 3;
 
 /// After this many steps, every entry is a segment of its own.
-const STEPS_MAX: u32 = 9;
+const STEPS_MAX: u32 = 10;
 
 /// How much smaller than usual the segments of a shard are.
 #[derive(Debug, Default)]

@@ -411,7 +411,8 @@ impl Shard {
             if entries.is_empty() {
                 return Ok(None);
             }
-            let (head, limits) = (self.head.clone(), self.segment_size.limits(&self.config.flush));
+            let (head, limits) =
+                (self.head.clone(), self.segment_size.limits(&self.config.flush_limits()));
             let intake = IntakeContext {
                 recent: self.recent.clone(),
                 now: self.deps.clock.monotonic(),

@@ -67,15 +67,23 @@ impl CatalogState {
     /// The job that should begin next, if there is one.
     pub fn plan_job(&self, options: &CompactionOptions, now: impl AgeSource) -> Option<PlannedJob> {
         // Nearly all objects of a large cluster are finished: too large or merged too often.
-        let is_open = |level: u32, size: u64| {
-            level == 0 || level < options.levels && size <= mergeable_bytes_max(level, options)
-        };
+        let is_open =
+            |level: u32, size: u64| level < options.levels.max(1) && size <= job_share(options);
+        let may_sample = self.may_sample(options);
         let has_open = |bounds: &ChunkBounds| {
             let mut levels = (0..).zip(bounds.smallest);
-            levels.any(|(level, size)| size.is_some_and(|size| is_open(level, size)))
+            may_sample || levels.any(|(level, size)| size.is_some_and(|size| is_open(level, size)))
+        };
+        // Sampling waits for the first merge, and would rewrite these flushes anyway.
+        let awaits_sampling = |object: &ObjectMeta| {
+            let has_rules =
+                |block: &TenantBlock| !options.sampling.for_tenant(&block.tenant).is_empty();
+            may_sample && object.level == 0 && object.tenants.iter().any(has_rules)
         };
         self.plan_rollups(options, now).or_else(|| self.plan_rewrite(options, now)).or_else(|| {
-            let open = self.objects.scan(has_open).filter(|o| is_open(o.level, o.size));
+            let open = self.objects.scan(has_open).filter(|object| {
+                is_open(object.level, object.merge_size()) || awaits_sampling(object)
+            });
             let open = open.filter(|object| !self.awaits_checkpoint(object, now));
             plan_merge(&self.group_available(open, options, now), options, now)
                 .or_else(|| self.plan_orphan_check(options, now))
@@ -371,8 +379,7 @@ fn plan_merge(
         if group.level >= levels {
             return None;
         }
-        let bytes_max = mergeable_bytes_max(group.level, options);
-        let small = |object: &&&ObjectMeta| object.size <= bytes_max;
+        let small = |object: &&&ObjectMeta| object.size <= options.input_bytes_max / 2;
         let small: Vec<&ObjectMeta> = objects.iter().filter(small).copied().collect();
         let begins = UnixNanos(group.window.saturating_mul(nanos(window)));
         // As long as lower levels of the window still produce objects, this level is not complete.
@@ -392,13 +399,9 @@ fn plan_merge(
     plans.min_by_key(|(oldest, _)| *oldest).map(|(_, plan)| plan)
 }
 
-/// Larger objects are not merged: merging a few of them costs as much as before and gains little.
-fn mergeable_bytes_max(level: u32, options: &CompactionOptions) -> u64 {
-    let share = match level {
-        0 => 2,
-        _ => u64::try_from(options.fan_in).unwrap_or(u64::MAX).max(2),
-    };
-    options.input_bytes_max / share
+/// Larger objects are finished: merging a few of them costs as much as before and gains little.
+fn job_share(options: &CompactionOptions) -> u64 {
+    options.input_bytes_max / u64::try_from(options.fan_in).unwrap_or(u64::MAX).max(2)
 }
 
 /// The first objects that one job can take, ascending.

@@ -12,8 +12,8 @@ use crate::compaction::Retention;
 pub struct CompactionOptions {
     /// Number of objects that triggers a merge.
     pub fan_in: usize,
-    /// Maximum total size of the inputs of a job. A merged object that is larger than this divided
-    /// by `fan_in` is not merged again.
+    /// Maximum total size of the inputs of a job. An object that is larger than this divided by
+    /// `fan_in` is usually not merged.
     pub input_bytes_max: u64,
     /// How often a span is merged at most.
     pub levels: u32,

@@ -422,6 +422,33 @@ fn large_merged_objects_are_not_merged_again() {
 }
 
 #[test]
+fn large_flushes_are_merged_only_for_a_reason() {
+    let is_merged = |change: fn(&mut TenantBlock), ages: &[Duration]| {
+        let mut model = CompactionModel::new();
+        model.apply(RaiseFeatureLevel { to: FeatureLevel::AGE_SAMPLING });
+        let incarnation = model.state.shard_log(ShardId(0)).unwrap().incarnation;
+        for from in 0..3 {
+            let key = ObjectKey::flush(ShardId(0), incarnation, from + 1, from);
+            let mut object =
+                model.object(key, from, 0, &[(from, tenant(0)), (from, tenant(1))].into());
+            change(&mut object.tenants[1]);
+            object.size = object.tenants.iter().map(|block| block.length).sum();
+            assert_eq!(model.apply(CommitFlush { object }), FlushOutcome::Applied);
+        }
+        let sampling = SamplingAges { common: ages.to_vec(), ..SamplingAges::default() };
+        // Each block has 100 bytes.
+        let options =
+            CompactionOptions { fan_in: 5, input_bytes_max: 5 * 99, sampling, ..options() };
+        model.state.plan_job(&options, UnixNanos(model.time)).is_some()
+    };
+    assert!(!is_merged(|_| {}, &[]));
+    assert!(!is_merged(|block| (block.traces, block.splits) = (100, 10), &[]));
+    assert!(is_merged(|block| (block.traces, block.splits) = (100, 11), &[]));
+    assert!(is_merged(|block| block.length = 99, &[]));
+    assert!(is_merged(|_| {}, &[Duration::from_secs(300)]));
+}
+
+#[test]
 fn a_job_whose_lease_ended_is_fenced_off() {
     let mut model = model_with_flushes(3);
     model.begin(1);

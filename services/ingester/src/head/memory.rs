@@ -61,7 +61,12 @@ impl HeadMemory {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// From this many bytes on, heads flush early.
+    /// From this many bytes in active segments on, heads seal early. That leaves room for drains.
+    pub(super) fn active_limit(&self) -> usize {
+        self.max / 2
+    }
+
+    /// From this many bytes on, drains end early.
     pub(super) fn soft_limit(&self) -> usize {
         self.max - self.max / 4
     }

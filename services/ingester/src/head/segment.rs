@@ -136,7 +136,7 @@ impl HeadSegment {
     }
 
     /// Whether it has spans of entries after its last one.
-    pub(super) fn has_later_spans(&self) -> bool {
+    pub(crate) fn has_later_spans(&self) -> bool {
         self.drained_through() > self.through()
     }
 

@@ -7,6 +7,7 @@ use clew_model::inject_bug;
 
 use super::{Shard, as_gauge};
 use crate::FlushConfig;
+use crate::config::SMALL_FLUSH_BYTES;
 use crate::head::{DrainLimits, HeadSegment};
 
 /// Maximum number of sealed segments that wait for the bucket before age no longer ends a segment.
@@ -47,7 +48,7 @@ impl Shard {
         let active = self.head.active();
         let Some(first_at) = active.first_at() else { return };
         let age = self.deps.clock.monotonic().saturating_sub(first_at);
-        let flush = &self.segment_size.limits(&self.config.flush);
+        let flush = &self.segment_size.limits(&self.config.flush_limits());
         let sealed = self.head.sealed_count();
         let size = || active.size();
         let aged = is_due_by_age(age, size, flush) && sealed < SEALED_MAX;
@@ -86,9 +87,9 @@ pub(super) fn is_full(segment: &HeadSegment, flush: &FlushConfig) -> bool {
 /// waits for more spans, because a small flush would be merged twice, and until then be one more
 /// block for every search.
 fn is_due_by_age(age: Duration, size: impl FnOnce() -> (u64, usize), flush: &FlushConfig) -> bool {
-    let is_large = |(spans, bytes): (u64, usize)| {
-        spans >= u64::from(flush.spans_min) || bytes >= flush.bytes_max.as_usize() / SMALL_PART
-    };
+    let small_bytes = SMALL_FLUSH_BYTES.as_usize().min(flush.bytes_max.as_usize() / SMALL_PART);
+    let is_large =
+        |(spans, bytes): (u64, usize)| spans >= u64::from(flush.spans_min) || bytes >= small_bytes;
     age >= flush.age_max.0 || (age >= flush.age_target.0 && is_large(size()))
 }
 
@@ -115,7 +116,7 @@ mod tests {
     fn a_small_segment_waits_longer() {
         let mut flush = FlushConfig::default();
         let (target, max) = (flush.age_target.0, flush.age_max.0);
-        let (spans, bytes) = (u64::from(flush.spans_min), flush.bytes_max.as_usize() / SMALL_PART);
+        let (spans, bytes) = (u64::from(flush.spans_min), SMALL_FLUSH_BYTES.as_usize());
         let second = Duration::from_secs(1);
         assert!(!is_due_by_age(target - second, || (spans, bytes), &flush), "large and young");
         assert!(is_due_by_age(target, || (spans, 0), &flush), "many spans");
