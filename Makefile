@@ -201,7 +201,7 @@ MINUTES ?= 10
 soak: bench-build ## Load a server, kill it in between, and check everything (MINUTES=10)
 	$(BENCH_PROGRAMS)/clew-loadtest soak --duration $(MINUTES)m $(ARGS)
 
-# The programs of the next two targets. Naming both skips the build.
+# The programs of the next five targets. Naming both skips the build.
 SERVER ?= $(BENCH_PROGRAMS)/clew
 LOADTEST ?= $(BENCH_PROGRAMS)/clew-loadtest
 PRODUCTION_BUILD = $(if $(filter file,$(origin SERVER) $(origin LOADTEST)),bench-build)
@@ -217,6 +217,10 @@ bench-production: RATE = 10000
 bench-production: BASELINE_RATE = 2500
 bench-production: $(PRODUCTION_BUILD) ## Compare the cost of dashboards and SLOs at two rates (MINUTES=10 RATE=10000 BASELINE_RATE=2500)
 	$(LOADTEST) scaling --server $(SERVER) --minutes $(MINUTES) --rate $(RATE) --baseline-rate $(BASELINE_RATE) $(ARGS)
+
+.PHONY: bench-cost
+bench-cost: $(PRODUCTION_BUILD) python ## Measure what a span of production traffic costs (ARGS="--nodes 3 --live")
+	CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/e2e/span_cost.py $(ARGS)
 
 .PHONY: bench-watch
 bench-watch: $(PRODUCTION_BUILD) python ## Compare the CPU time of watching for incidents with that of ingest (ARGS="--rate 2500")

@@ -60,7 +60,7 @@ pub async fn run_clickhouse(
     }
     server.flush().await?;
     progress("loading ClickHouse");
-    otel_traces::load_table(&mut session, &data_set, &deps.tasks).await?;
+    let clickhouse_load = otel_traces::load_table(&mut session, &data_set, &deps.tasks).await?;
     progress("choosing the queries");
     let exact_matches = ExactMatches::load(&mut session).await?;
     let repeats = usize::try_from(options.repeats.queries).unwrap_or(usize::MAX).max(1);
@@ -86,7 +86,7 @@ pub async fn run_clickhouse(
     }
     server.kill().await;
     let (label, spans) = (options.label.clone(), stats.totals().spans_acked);
-    Ok(ClickHouseReport { label, clickhouse_version, data_set, spans, classes })
+    Ok(ClickHouseReport { label, clickhouse_version, data_set, spans, clickhouse_load, classes })
 }
 
 /// Runs queries on both sides, one at a time.

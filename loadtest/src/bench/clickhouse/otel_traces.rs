@@ -10,6 +10,7 @@ use clew_workload::{
     DataSet, GeneratedAttribute, GeneratedSpan, GeneratedValue, ServiceTopology, TraceWave,
 };
 
+use super::report::LoadCost;
 use super::session::{ClickHouseSession, quote_sql};
 use crate::error::LoadtestError;
 
@@ -66,7 +67,8 @@ pub(super) async fn load_table(
     session: &mut ClickHouseSession,
     data_set: &DataSet,
     tasks: &TaskSpawner,
-) -> Result<(), LoadtestError> {
+) -> Result<LoadCost, LoadtestError> {
+    let mut cost = LoadCost::default();
     session.execute(&create_table_sql()).await?;
     let path = session.temporary_path("rows");
     let file = path.display().to_string();
@@ -80,10 +82,15 @@ pub(super) async fn load_table(
             path: file.clone(),
             reason: error.to_string(),
         })?;
-        session.execute(&insert).await?;
+        cost.insert_cpu_seconds += session.execute(&insert).await?.cpu().as_secs_f64();
     }
     session.execute("OPTIMIZE TABLE otel_traces FINAL").await?;
-    Ok(())
+    let size = "SELECT sum(bytes_on_disk) FROM system.parts WHERE active AND table = 'otel_traces'";
+    let bytes = session.execute(size).await?.rows.concat().concat();
+    cost.bytes = bytes
+        .parse()
+        .map_err(|_| LoadtestError::ClickHouse(format!("unexpected result of {size}")))?;
+    Ok(cost)
 }
 
 /// The spans of `waves` in the format `RowBinary`.

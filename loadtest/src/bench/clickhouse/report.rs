@@ -33,7 +33,16 @@ pub struct ClickHouseReport {
     pub(super) clickhouse_version: String,
     pub(super) data_set: DataSet,
     pub(super) spans: u64,
+    pub(super) clickhouse_load: LoadCost,
     pub(super) classes: Vec<ClassComparison>,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub(super) struct LoadCost {
+    /// Of inserting prepared rows, without the final merge.
+    pub(super) insert_cpu_seconds: f64,
+    /// The size of the merged table.
+    pub(super) bytes: u64,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -117,6 +126,11 @@ impl ClickHouseReport {
 impl fmt::Display for ClickHouseReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ClickHouseReport { spans, clickhouse_version: version, .. } = self;
+        let LoadCost { insert_cpu_seconds: cpu, bytes } = self.clickhouse_load;
+        writeln!(
+            f,
+            "ClickHouse inserted the spans in {cpu:.1} CPU seconds, and stores {bytes} bytes"
+        )?;
         writeln!(f, "{spans} spans; CPU ms per query of ClickHouse {version} and Clew\n")?;
         write!(f, "{:<40}{:>8}", "query", "results")?;
         for heading in ["ClickHouse", "Clew", "ratio", "exact", "ratio"] {
@@ -199,6 +213,7 @@ mod tests {
             clickhouse_version: String::new(),
             data_set: DataSet::reference(1),
             spans: 1,
+            clickhouse_load: LoadCost::default(),
             classes: vec![class(CpuTarget::Text, 1.0, None), refused],
         };
         assert!(!report.is_clean());
