@@ -399,6 +399,13 @@ pub(crate) fn without_details(key: SeriesKey, names: &mut SeriesNames) -> Series
     without_dimensions(without_names(key, names), names)
 }
 
+/// How many kinds of detail a series can still lose.
+pub(crate) fn detail_level(key: SeriesKey, names: &mut SeriesNames) -> usize {
+    let essential = reduce_dimensions(key, names, dimensions::essential);
+    let coarser = [essential, without_dimensions(key, names), without_names(key, names)];
+    coarser.iter().filter(|coarser| **coarser != key).count()
+}
+
 fn without_server(mut key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
     if key.server().is_some() {
         (key.names[2], key.names[3]) = (overflow_name(names), names.intern(Arc::default()));

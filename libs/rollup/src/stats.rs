@@ -20,6 +20,13 @@ pub struct SeriesStats {
     pub exemplars: FailureExemplars,
 }
 
+/// What a cell could not keep after a subtraction, or lacked if negative.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct StatsImbalance {
+    pub(crate) errors: i128,
+    pub(crate) nanos: i128,
+}
+
 impl SeriesStats {
     pub fn count(&mut self, nanos: u64, failed: bool, bytes: u64) {
         self.add_to_totals(nanos, failed, bytes);
@@ -47,7 +54,7 @@ impl SeriesStats {
 
     /// Removes from both what they have in common, going by the buckets of their durations. The rest
     /// of `part` was counted in another series.
-    pub(crate) fn cancel(&mut self, part: &mut SeriesStats) {
+    pub(crate) fn cancel(&mut self, part: &mut SeriesStats, imbalance: &mut StatsImbalance) {
         let common = self.durations.cancel(&mut part.durations);
         if common == 0 {
             return;
@@ -58,18 +65,28 @@ impl SeriesStats {
             let share = u128::from(sum) * u128::from(common) / u128::from(part.count.max(1));
             if is_all { sum } else { u64::try_from(share).unwrap_or(sum) }
         };
-        let amounts = [
-            common,
-            share(part.errors),
-            share(part.bytes),
-            share(part.repeated),
-            share(part.nanos),
-        ];
-        for stats in [self, part] {
-            let SeriesStats { count, errors, bytes, repeated, nanos, .. } = stats;
-            for (sum, amount) in [count, errors, bytes, repeated, nanos].into_iter().zip(amounts) {
-                *sum = sum.saturating_sub(amount);
-            }
+        let [errors, bytes, repeated, nanos] =
+            [part.errors, part.bytes, part.repeated, part.nanos].map(share);
+        for stats in [&mut *self, part] {
+            stats.count = stats.count.saturating_sub(common);
+            stats.bytes = stats.bytes.saturating_sub(bytes);
+            stats.repeated = stats.repeated.saturating_sub(repeated);
         }
+        part.errors -= errors;
+        part.nanos -= nanos;
+        imbalance.errors -= i128::from(errors);
+        imbalance.nanos -= i128::from(nanos);
+        self.absorb(imbalance);
+    }
+
+    /// Adds as much of an imbalance as the count allows, and leaves the rest in it.
+    pub(crate) fn absorb(&mut self, imbalance: &mut StatsImbalance) {
+        let absorb = |sum: &mut u64, rest: &mut i128, max: u64| {
+            let wanted = i128::from(*sum) + *rest;
+            *sum = u64::try_from(wanted.clamp(0, max.into())).unwrap_or(max);
+            *rest = wanted - i128::from(*sum);
+        };
+        absorb(&mut self.errors, &mut imbalance.errors, self.count);
+        absorb(&mut self.nanos, &mut imbalance.nanos, if self.count == 0 { 0 } else { u64::MAX });
     }
 }

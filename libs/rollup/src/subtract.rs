@@ -2,11 +2,11 @@
 
 use hashbrown::{HashMap, HashSet};
 
-use crate::cardinality::{coarser_keys, without_details, without_dimensions};
+use crate::cardinality::{coarser_keys, detail_level, without_details, without_dimensions};
 use crate::cells::SeriesCells;
-use crate::keys::{SeriesKey, SeriesShape};
+use crate::keys::{SeriesKey, SeriesKeys, SeriesShape};
 use crate::rollup::Rollup;
-use crate::stats::SeriesStats;
+use crate::stats::{SeriesStats, StatsImbalance};
 
 impl Rollup {
     /// Removes the cells that are the same in both rollups, which leaves their difference as it is.
@@ -66,24 +66,26 @@ impl Rollup {
         let mut coarser: HashMap<u32, Vec<u32>> = HashMap::new();
         for (minute, cells) in &mut part.minutes {
             let Some(own) = self.minutes.get_mut(minute) else { continue };
-            let mut renamed = Vec::new();
+            let (mut renamed, mut imbalances) = (Vec::new(), Vec::new());
             for (series, rest) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
+                let (key, mut imbalance) = (&keys[series as usize], StatsImbalance::default());
                 if let Some(stats) = same[series as usize].and_then(|same| own.get_mut(same)) {
-                    stats.cancel(rest);
+                    stats.cancel(rest, &mut imbalance);
                 }
-                if rest.count == 0 {
-                    continue;
-                }
-                let candidates = coarser.entry(series).or_insert_with(|| {
-                    let keys = coarser_keys(keys[series as usize], self.keys.names_mut());
-                    keys.iter().filter_map(|key| self.keys.find(key)).collect()
-                });
-                for candidate in candidates {
-                    if let Some(stats) = own.get_mut(*candidate) {
-                        stats.cancel(rest);
+                if rest.count > 0 {
+                    let candidates = coarser.entry(series).or_insert_with(|| {
+                        let keys = coarser_keys(*key, self.keys.names_mut());
+                        keys.iter().filter_map(|key| self.keys.find(key)).collect()
+                    });
+                    for candidate in candidates {
+                        if let Some(stats) = own.get_mut(*candidate) {
+                            stats.cancel(rest, &mut imbalance);
+                        }
                     }
                 }
-                let key = &keys[series as usize];
+                if imbalance != StatsImbalance::default() {
+                    imbalances.push((*key, imbalance));
+                }
                 if rest.count > 0 && matches!(key.shape, SeriesShape::Failure(_)) {
                     renamed.push((key, rest));
                 }
@@ -91,10 +93,46 @@ impl Rollup {
             for (key, rest) in renamed {
                 cancel_at_site(own, self.keys.all(), key, rest);
             }
+            if !imbalances.is_empty() {
+                rebalance(own, &mut self.keys, imbalances);
+            }
             own.remove_empty();
             cells.remove_empty();
         }
         self.forget_unused();
+    }
+}
+
+/// In a sum, some events of a series may have lost their detail while others kept it. So a successful
+/// call can cancel a failed one. The difference goes to other series of the same service or edge,
+/// which keeps their totals exact.
+fn rebalance(
+    cells: &mut SeriesCells,
+    keys: &mut SeriesKeys,
+    imbalances: Vec<(SeriesKey, StatsImbalance)>,
+) {
+    let owner = |key: &SeriesKey| (key.shape.family(), key.service(), key.server());
+    let owners: HashSet<_> = imbalances.iter().map(|(key, _)| owner(key)).collect();
+    let mut totals: HashMap<SeriesKey, StatsImbalance> = HashMap::new();
+    for (key, imbalance) in imbalances {
+        let total = totals.entry(without_details(key, keys.names_mut())).or_default();
+        total.errors += imbalance.errors;
+        total.nanos += imbalance.nanos;
+    }
+    let mut candidates = Vec::new();
+    for (at, series) in cells.series().iter().enumerate() {
+        let key = keys.all()[*series as usize];
+        if owners.contains(&owner(&key)) {
+            let total = without_details(key, keys.names_mut());
+            candidates.push((detail_level(key, keys.names_mut()), at, total));
+        }
+    }
+    // The coarsest series come first, because they have the events that were meant.
+    candidates.sort_unstable_by_key(|(detail, at, _)| (*detail, *at));
+    for (_, at, total) in candidates {
+        if let Some(imbalance) = totals.get_mut(&total) {
+            cells.all_stats_mut()[at].absorb(imbalance);
+        }
     }
 }
 
@@ -114,7 +152,8 @@ fn cancel_at_site(
         (is_example, stats.count, series)
     }));
     likeliest.sort_unstable();
+    let mut imbalance = StatsImbalance::default();
     for (.., series) in likeliest.into_iter().rev() {
-        cells.get_mut(series).into_iter().for_each(|stats| stats.cancel(rest));
+        cells.get_mut(series).into_iter().for_each(|stats| stats.cancel(rest, &mut imbalance));
     }
 }

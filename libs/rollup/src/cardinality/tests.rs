@@ -4,7 +4,9 @@ use clew_traceql::{AttributeScope, Static};
 use proptest::prelude::*;
 
 use super::*;
-use crate::{Dimensions, RollupSelection, RollupSeries, SeriesDetail, ServiceIdentity};
+use crate::{
+    ConnectionType, Dimensions, RollupSelection, RollupSeries, SeriesDetail, ServiceIdentity,
+};
 
 const LIMITS: CardinalityLimits = CardinalityLimits {
     names_per_service: 3,
@@ -12,14 +14,16 @@ const LIMITS: CardinalityLimits = CardinalityLimits {
     ..CardinalityLimits::DEFAULT
 };
 
-fn count(rollup: &mut Rollup, service: &str, name: &str, version: u8, spans: u64) {
+fn detail(version: u8) -> SeriesDetail {
     let values = [
         (AttributeScope::Resource, "deployment.environment", Static::string("prod")),
         (AttributeScope::Resource, "service.version", Static::Int(version.into())),
     ];
-    let detail =
-        SeriesDetail { dimensions: Dimensions::new(values, 1.0), ..SeriesDetail::default() };
-    let service = ServiceIdentity::named(service);
+    SeriesDetail { dimensions: Dimensions::new(values, 1.0), ..SeriesDetail::default() }
+}
+
+fn count(rollup: &mut Rollup, service: &str, name: &str, version: u8, spans: u64) {
+    let (service, detail) = (ServiceIdentity::named(service), detail(version));
     let series = RollupSeries::Operation { service, name: name.into(), kind: 2, status: 0, detail };
     (0..spans).for_each(|_| rollup.stats_mut(5, &series).count(10 + u64::from(version), false, 0));
 }
@@ -83,7 +87,39 @@ fn beyond_the_limit_on_services_the_rarest_are_summed_up() {
     assert_eq!((rollup.unattributed(Operations), rollup.count(Operations)), (3, 15));
 }
 
+/// Calls on one edge, given by the server's version and whether they failed. All are in one bucket.
+fn calls(calls: &[(u8, bool)]) -> Rollup {
+    let mut rollup = Rollup::default();
+    for &(version, failed) in calls {
+        let [client, server] = ["user", "shop"].map(ServiceIdentity::named);
+        let (connection, side) = (ConnectionType::Messaging, CallSide::Server);
+        let series =
+            RollupSeries::Call { client, server, connection, side, detail: detail(version) };
+        rollup.stats_mut(5, &series).count(1_234_567 + u64::from(failed), failed, 0);
+    }
+    rollup
+}
+
 proptest! {
+    #[test]
+    fn failures_and_durations_of_an_edge_stay_exact_when_a_part_is_subtracted(
+        kept in prop::collection::vec((0u8..5, any::<bool>()), 0..10),
+        removed in prop::collection::vec((0u8..5, any::<bool>()), 0..10),
+    ) {
+        let totals = |rollup: &Rollup| {
+            let mut total = crate::SeriesStats::default();
+            rollup.family_cells(Calls).for_each(|(.., stats)| total.merge(stats));
+            (total.count, total.errors, total.nanos)
+        };
+        let mut limited = calls(&removed);
+        limited.limit_cardinality_to(&LIMITS);
+        for (mut sum, part) in [(limited.clone(), calls(&removed)), (calls(&removed), limited)] {
+            sum.merge(calls(&kept));
+            sum.subtract_limited(part);
+            prop_assert_eq!(totals(&sum), totals(&calls(&kept)));
+        }
+    }
+
     #[test]
     fn totals_stay_exact_when_limited_parts_are_added_and_subtracted(
         spans in prop::collection::vec((0usize..3, 0u8..3, 0u8..8, any::<bool>(), 0u8..5), 0..80),
