@@ -9,16 +9,18 @@
 //! their number (varint), the rows of their children counted from the page's first (4 bytes each,
 //! little endian, ascending), then the IDs (8 bytes each). Earlier writers left that out.
 //! From feature level 6 on, one more column follows: the size of each span as OTLP.
-//! In version 3, all columns but the two with times are compressed.
+//! In version 3, the first two columns are [`times`], and the others are compressed.
 
 pub(crate) mod narrow;
 pub(crate) mod quantized_duration;
 pub(crate) mod start_seconds;
 pub(crate) mod step_grid;
+mod times;
 
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
+use self::times::{parse_times, put_times};
 use crate::encoding::bitpacking::{PackedColumn, put_column, put_compressed_column};
 use crate::encoding::codec::{Compressor, SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
@@ -138,8 +140,11 @@ impl ColumnsWriter {
         out: &mut Vec<u8>,
     ) -> Result<(), BlockError> {
         out.append(&mut self.ids);
-        for times in [&mut self.starts, &mut self.durations] {
-            put_column(out, times);
+        for (times, uses_deltas) in [(&mut self.starts, true), (&mut self.durations, false)] {
+            match version {
+                FormatVersion::V2 => put_column(out, times),
+                FormatVersion::V3 => put_times(out, times, uses_deltas, &mut self.zstd)?,
+            }
             times.clear();
         }
         let mut put = |out: &mut Vec<u8>, column: &mut Vec<u64>| -> Result<(), BlockError> {
@@ -188,24 +193,22 @@ impl ColumnChunk {
             return Err(BlockError::corrupt(SECTION, "it ends too early"));
         }
         let (ids, rest) = (bytes.slice(..ids_length), bytes.slice(ids_length..));
-        let (starts, rest) = PackedColumn::parse(&rest, rows)?;
-        let (durations, rest) = PackedColumn::parse(&rest, rows)?;
-        let mut memory_bytes = bytes.len();
-        let mut parse = |rest: &Bytes| match entry.version {
-            FormatVersion::V2 => PackedColumn::parse(rest, rows),
-            FormatVersion::V3 => PackedColumn::parse_compressed(rest, rows)
-                .inspect(|(column, _)| memory_bytes += column.memory_bytes()),
+        let [times, numbers]: [fn(&Bytes, u32) -> _; 2] = match entry.version {
+            FormatVersion::V2 => [PackedColumn::parse, PackedColumn::parse],
+            FormatVersion::V3 => [parse_times, PackedColumn::parse_compressed],
         };
-        let (resources, rest) = parse(&rest)?;
-        let (kinds, rest) = parse(&rest)?;
-        let (statuses, rest) = parse(&rest)?;
-        let (parents, rest) = parse(&rest)?;
+        let (starts, rest) = times(&rest, rows)?;
+        let (durations, rest) = times(&rest, rows)?;
+        let (resources, rest) = numbers(&rest, rows)?;
+        let (kinds, rest) = numbers(&rest, rows)?;
+        let (statuses, rest) = numbers(&rest, rows)?;
+        let (parents, rest) = numbers(&rest, rows)?;
         let (external_parent_rows, external_parent_ids, rest) = parse_external_parents(&rest)?;
         // Bytes after this column are ignored, for forward compatibility.
-        let sizes = if rest.is_empty() { None } else { Some(parse(&rest)?.0) };
-        Ok(ColumnChunk {
+        let sizes = if rest.is_empty() { None } else { Some(numbers(&rest, rows)?.0) };
+        let chunk = ColumnChunk {
             first_row: entry.first_row,
-            bytes: memory_bytes,
+            bytes: bytes.len(),
             ids,
             starts,
             durations,
@@ -217,7 +220,26 @@ impl ColumnChunk {
             external_parent_ids,
             sizes,
             mean_size: u64::from(entry.raw_length / rows.max(1)),
-        })
+        };
+        Ok(if entry.version == FormatVersion::V2 { chunk } else { chunk.without_stored_bytes() })
+    }
+
+    /// Copies the IDs, so that a cache does not keep the columns both compressed and decoded.
+    fn without_stored_bytes(mut self) -> ColumnChunk {
+        let columns = [
+            &self.starts,
+            &self.durations,
+            &self.resources,
+            &self.kinds,
+            &self.statuses,
+            &self.parents,
+        ];
+        self.bytes = columns.into_iter().chain(&self.sizes).map(PackedColumn::memory_bytes).sum();
+        for part in [&mut self.ids, &mut self.external_parent_rows, &mut self.external_parent_ids] {
+            *part = Bytes::copy_from_slice(part);
+            self.bytes += part.len();
+        }
+        self
     }
 
     /// Unpacks the chunk into `rows`, for callers that need every row.
@@ -377,105 +399,4 @@ pub(crate) fn open_chunks(
 }
 
 #[cfg(test)]
-mod tests {
-    use clew_model::TraceId;
-
-    use super::*;
-
-    #[test]
-    fn rows_round_trip() {
-        [FormatVersion::V2, FormatVersion::V3].into_iter().for_each(check_round_trip);
-    }
-
-    fn check_round_trip(version: FormatVersion) {
-        let rows = [
-            (ParentLocation::Root, 3u32),
-            (ParentLocation::Row(3), 4),
-            (ParentLocation::Row(7), 5),
-            (ParentLocation::Elsewhere, 6),
-            (ParentLocation::Row(3), 7),
-        ];
-        let mut writer = ColumnsWriter::new(true);
-        for (parent, row) in rows {
-            writer.push(
-                row,
-                &ColumnRow {
-                    span_id: u64::from(row).to_be_bytes(),
-                    start_in_trace: u64::from(row) * 10,
-                    duration: u64::MAX - u64::from(row),
-                    resource: row,
-                    kind: 3,
-                    status: 2,
-                    parent,
-                    absent_parent: (row == 6).then_some([9; 8]),
-                    size: 1 << row,
-                },
-            );
-        }
-        let mut bytes = Vec::new();
-        writer.finish(version, &mut bytes).unwrap();
-        let entry = PageEntry { version, ..entry(5, &bytes) };
-        let columns = ColumnChunk::parse(&Bytes::from(bytes), &entry).unwrap();
-        let mut unpacked = UnpackedRows::default();
-        columns.unpack(&mut unpacked);
-        for (parent, row) in rows {
-            assert_eq!(columns.parent(row), Some(parent));
-            assert_eq!(columns.span_id(row), Some(u64::from(row).to_be_bytes()));
-            assert_eq!(columns.start_in_trace(row), Some(u64::from(row) * 10));
-            assert_eq!(columns.duration(row), Some(u64::MAX - u64::from(row)));
-            assert_eq!(columns.size(row), Some(1 << row));
-            assert_eq!(columns.resource(row), Some(row));
-            assert_eq!((columns.kind(row), columns.status(row)), (Some(3), Some(2)));
-            let external_parents = (row == 6).then_some([9; 8]);
-            assert_eq!(columns.absent_parent(row), external_parents);
-            assert_eq!(unpacked.row(row).map(|row| row.absent_parent), Some(external_parents));
-        }
-        assert_eq!([columns.parent(8), columns.parent(2)], [None, None]);
-    }
-
-    #[test]
-    fn columns_without_ids_of_absent_parents_are_read() {
-        let mut writer = ColumnsWriter::default();
-        writer.push(
-            3,
-            &ColumnRow {
-                span_id: [1; 8],
-                start_in_trace: 0,
-                duration: 1,
-                resource: 0,
-                kind: 0,
-                status: 0,
-                parent: ParentLocation::Elsewhere,
-                absent_parent: None,
-                size: 0,
-            },
-        );
-        let mut bytes = Vec::new();
-        writer.finish(FormatVersion::V2, &mut bytes).unwrap();
-        // Earlier writers ended here.
-        assert_eq!(bytes.pop(), Some(0));
-        let columns = ColumnChunk::parse(&Bytes::from(bytes.clone()), &entry(1, &bytes)).unwrap();
-        assert_eq!(
-            (columns.parent(3), columns.absent_parent(3)),
-            (Some(ParentLocation::Elsewhere), None)
-        );
-        // A count without its rows and IDs.
-        bytes.push(1);
-        assert!(ColumnChunk::parse(&Bytes::from(bytes.clone()), &entry(1, &bytes)).is_err());
-    }
-
-    fn entry(rows: u32, bytes: &[u8]) -> PageEntry {
-        PageEntry {
-            first_trace: TraceId([1; 16]),
-            first_row: 3,
-            rows,
-            first_ordinal: 0,
-            bytes: 0..0,
-            columns: 0..bytes.len() as u64,
-            raw_length: 0,
-            version: FormatVersion::V2,
-            crc32c: 0,
-            columns_crc32c: crc32c::crc32c(bytes),
-        }
-    }
-}
+mod tests;

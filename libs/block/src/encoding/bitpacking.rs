@@ -18,7 +18,7 @@ const SECTION: &str = "columns";
 const BLOCK: usize = 128;
 const HEADER_BYTES: usize = 9;
 const THOUSANDS: u8 = 0x80;
-const ZSTD_LEVEL: i32 = 1;
+const ZSTD_LEVEL: i32 = 3;
 
 /// Appends a column.
 pub(crate) fn put_column(out: &mut Vec<u8>, values: &[u64]) {
@@ -32,7 +32,9 @@ pub(crate) fn put_column(out: &mut Vec<u8>, values: &[u64]) {
         let width = 64 - ((high - low) / unit).leading_zeros();
         out.extend_from_slice(&low.to_le_bytes());
         out.push(width.to_le_bytes()[0] | flag);
-        put_bits(&mut bits, block.iter().map(|value| (value - low) / unit), width);
+        // A constant divisor becomes a multiplication.
+        let scale = |offset| if thousands { offset / 1000 } else { offset };
+        put_bits(&mut bits, block.iter().map(|value| scale(value - low)), width);
     }
     out.extend_from_slice(&bits);
 }
@@ -59,12 +61,17 @@ pub(crate) fn put_compressed_column(
 }
 
 fn put_bits(out: &mut Vec<u8>, block: impl Iterator<Item = u64>, width: u32) {
-    if width == 0 {
-        return;
+    if width > 0 {
+        put_varying_bits(out, block.map(|value| (value, width)));
     }
+}
+
+/// Appends values that each fit into their width.
+#[inline]
+pub(crate) fn put_varying_bits(out: &mut Vec<u8>, values: impl Iterator<Item = (u64, u32)>) {
     let mut pending = 0u128;
     let mut filled = 0;
-    for value in block {
+    for (value, width) in values {
         pending |= u128::from(value) << filled;
         filled += width;
         if filled >= 64 {
@@ -271,7 +278,7 @@ fn unpack_fixed<const WIDTH: usize>(
 
 /// The `width` bits that begin at bit `at`. Bytes past the end are read as zero.
 #[inline]
-fn bits_at(bytes: &[u8], at: usize, width: usize) -> u64 {
+pub(crate) fn bits_at(bytes: &[u8], at: usize, width: usize) -> u64 {
     let from = at / 8;
     // Eight bytes hold 57 bits from any bit of the first one on. This takes a quarter of the time.
     if width <= 57

@@ -1,14 +1,20 @@
 //! A chunk of a stored rollup: its length, a checksum, the length of its content, and the content,
 //! which is an [encoded](crate::codec) rollup compressed with zstd.
 
+use std::io::Write;
+
 use zstd::bulk::{Compressor, Decompressor};
 
 use crate::codec::input::{RollupDecodeError, RollupInput, reader};
+use crate::codec::layout::SeriesLayout;
 use crate::rollup::Rollup;
 use crate::selection::RollupSelection;
 
 /// No writer makes a larger chunk.
 const CONTENT_BYTES_MAX: usize = 128 << 20;
+
+/// Each zstd block has a Huffman table of its own, and one of this size has about one column.
+const ZSTD_BLOCK_BYTES: usize = 4 << 10;
 
 const UNREADABLE: RollupDecodeError = RollupDecodeError("a chunk cannot be decompressed");
 
@@ -17,17 +23,35 @@ pub(super) fn checksum(bytes: &[u8]) -> u32 {
     if cfg!(fuzzing) { 0 } else { crc32c::crc32c(bytes) }
 }
 
-pub(super) fn put_chunk(
-    out: &mut Vec<u8>,
-    content: &[u8],
-    compressor: &mut Compressor<'_>,
-) -> std::io::Result<()> {
-    let length = |bytes: &[u8]| u32::try_from(bytes.len()).map_err(std::io::Error::other);
-    let body = [&length(content)?.to_le_bytes(), &*compressor.compress(content)?].concat();
-    out.extend(length(&body)?.to_le_bytes());
-    out.extend(checksum(&body).to_le_bytes());
-    out.extend(body);
-    Ok(())
+pub(super) struct ChunkWriter {
+    compressor: Compressor<'static>,
+    pub(super) layout: SeriesLayout,
+}
+
+impl ChunkWriter {
+    pub(super) fn new(layout: SeriesLayout) -> std::io::Result<ChunkWriter> {
+        let level = if layout == SeriesLayout::Columns { 3 } else { 1 };
+        Ok(ChunkWriter { compressor: Compressor::new(level)?, layout })
+    }
+
+    pub(super) fn write(&mut self, content: &[u8]) -> std::io::Result<Vec<u8>> {
+        let length = |bytes: &[u8]| u32::try_from(bytes.len()).map_err(std::io::Error::other);
+        let body = [&length(content)?.to_le_bytes(), &*self.compress(content)?].concat();
+        Ok([&length(&body)?.to_le_bytes(), &checksum(&body).to_le_bytes(), &*body].concat())
+    }
+
+    fn compress(&mut self, content: &[u8]) -> std::io::Result<Vec<u8>> {
+        if self.layout == SeriesLayout::Rows {
+            return self.compressor.compress(content);
+        }
+        let mut encoder = zstd::Encoder::with_context(Vec::new(), self.compressor.context_mut());
+        encoder.set_pledged_src_size(Some(content.len() as u64))?;
+        for block in content.chunks(ZSTD_BLOCK_BYTES) {
+            encoder.write_all(block)?;
+            encoder.flush()?;
+        }
+        encoder.finish()
+    }
 }
 
 /// The part of the next chunk that its checksum covers.

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use zstd::bulk::Compressor;
-
-use super::chunk::put_chunk;
+use super::chunk::ChunkWriter;
 use super::directory::{ChunkEntry, RollupDirectory, RollupTable};
 use crate::codec::RollupCell;
 use crate::codec::layout::SeriesLayout;
@@ -27,8 +25,6 @@ const TOTALS_CELLS_MIN: usize = 16 * CHUNK_CELLS;
 
 const OVERFLOWING_SERVICES_MAX: usize = 16;
 
-const ZSTD_LEVEL: i32 = 1;
-
 /// Writes a stored rollup. It may be added in [partitions](crate::ServiceSet::partition), so that it
 /// never has to be in memory as a whole.
 pub struct RollupWriter {
@@ -41,7 +37,7 @@ pub struct RollupWriter {
     /// Whether each table is stored. The first partition decides that for all.
     is_stored: BTreeMap<RollupTable, bool>,
     chunks: BTreeMap<(RollupTable, Minute), Vec<u8>>,
-    compressor: Compressor<'static>,
+    chunk_writer: ChunkWriter,
 }
 
 /// Chunks that may be added to the rollup, each with the start of its period.
@@ -80,13 +76,13 @@ impl RollupWriter {
     /// If the compressor cannot be created.
     pub fn new(options: RollupOptions, steps: &[u32]) -> io::Result<RollupWriter> {
         Ok(RollupWriter {
+            chunk_writer: ChunkWriter::new(SeriesLayout::for_rules(options.rules))?,
             directory: RollupDirectory { options, ..RollupDirectory::default() },
             steps: steps.to_vec(),
             is_exhaustive: false,
             named: FamilySet::ALL,
             is_stored: BTreeMap::new(),
             chunks: BTreeMap::new(),
-            compressor: Compressor::new(ZSTD_LEVEL)?,
         })
     }
 
@@ -257,7 +253,7 @@ impl RollupWriter {
             .map(|cell| (cell.0 - cell.0 % table.period(), hash(cell.1), cell))
             .collect();
         cells.sort_unstable_by_key(|(start, hash, _)| (*start, *hash));
-        let layout = SeriesLayout::for_rules(self.directory.options.rules);
+        let layout = self.chunk_writer.layout;
         let mut chunks = Vec::new();
         for of_period in cells.chunk_by_mut(|a, b| a.0 == b.0) {
             let (start, mut pending, mut hashes) = (of_period[0].0, Vec::new(), (0, 0));
@@ -276,11 +272,9 @@ impl RollupWriter {
                     if pending.len() >= CHUNK_CELLS
                         || slices.peek().is_none() && services.peek().is_none()
                     {
-                        let (content, mut bytes) = (
-                            rollup.encode_cells(&pending, table.family, table.step, layout),
-                            Vec::new(),
-                        );
-                        put_chunk(&mut bytes, &content, &mut self.compressor)?;
+                        let content =
+                            rollup.encode_cells(&pending, table.family, table.step, layout);
+                        let bytes = self.chunk_writer.write(&content)?;
                         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
                         chunks.push((start, ChunkEntry { hashes, length }, bytes));
                         pending.clear();

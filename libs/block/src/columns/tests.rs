@@ -1,0 +1,102 @@
+//! The columns of a page round-trip in every version.
+
+use clew_model::TraceId;
+
+use super::*;
+
+#[test]
+fn rows_round_trip() {
+    [FormatVersion::V2, FormatVersion::V3].into_iter().for_each(check_round_trip);
+}
+
+fn check_round_trip(version: FormatVersion) {
+    let rows = [
+        (ParentLocation::Root, 3u32),
+        (ParentLocation::Row(3), 4),
+        (ParentLocation::Row(7), 5),
+        (ParentLocation::Elsewhere, 6),
+        (ParentLocation::Row(3), 7),
+    ];
+    let mut writer = ColumnsWriter::new(true);
+    for (parent, row) in rows {
+        writer.push(
+            row,
+            &ColumnRow {
+                span_id: u64::from(row).to_be_bytes(),
+                start_in_trace: u64::from(row) * 10,
+                duration: u64::MAX - u64::from(row),
+                resource: row,
+                kind: 3,
+                status: 2,
+                parent,
+                absent_parent: (row == 6).then_some([9; 8]),
+                size: 1 << row,
+            },
+        );
+    }
+    let mut bytes = Vec::new();
+    writer.finish(version, &mut bytes).unwrap();
+    let entry = PageEntry { version, ..entry(5, &bytes) };
+    let columns = ColumnChunk::parse(&Bytes::from(bytes), &entry).unwrap();
+    let mut unpacked = UnpackedRows::default();
+    columns.unpack(&mut unpacked);
+    for (parent, row) in rows {
+        assert_eq!(columns.parent(row), Some(parent));
+        assert_eq!(columns.span_id(row), Some(u64::from(row).to_be_bytes()));
+        assert_eq!(columns.start_in_trace(row), Some(u64::from(row) * 10));
+        assert_eq!(columns.duration(row), Some(u64::MAX - u64::from(row)));
+        assert_eq!(columns.size(row), Some(1 << row));
+        assert_eq!(columns.resource(row), Some(row));
+        assert_eq!((columns.kind(row), columns.status(row)), (Some(3), Some(2)));
+        let external_parents = (row == 6).then_some([9; 8]);
+        assert_eq!(columns.absent_parent(row), external_parents);
+        assert_eq!(unpacked.row(row).map(|row| row.absent_parent), Some(external_parents));
+    }
+    assert_eq!([columns.parent(8), columns.parent(2)], [None, None]);
+}
+
+#[test]
+fn columns_without_ids_of_absent_parents_are_read() {
+    let mut writer = ColumnsWriter::default();
+    writer.push(
+        3,
+        &ColumnRow {
+            span_id: [1; 8],
+            start_in_trace: 0,
+            duration: 1,
+            resource: 0,
+            kind: 0,
+            status: 0,
+            parent: ParentLocation::Elsewhere,
+            absent_parent: None,
+            size: 0,
+        },
+    );
+    let mut bytes = Vec::new();
+    writer.finish(FormatVersion::V2, &mut bytes).unwrap();
+    // Earlier writers ended here.
+    assert_eq!(bytes.pop(), Some(0));
+    let columns = ColumnChunk::parse(&Bytes::from(bytes.clone()), &entry(1, &bytes)).unwrap();
+    assert_eq!(
+        (columns.parent(3), columns.absent_parent(3)),
+        (Some(ParentLocation::Elsewhere), None)
+    );
+    // A count without its rows and IDs.
+    bytes.push(1);
+    assert!(ColumnChunk::parse(&Bytes::from(bytes.clone()), &entry(1, &bytes)).is_err());
+}
+
+fn entry(rows: u32, bytes: &[u8]) -> PageEntry {
+    PageEntry {
+        first_trace: TraceId([1; 16]),
+        first_row: 3,
+        rows,
+        first_ordinal: 0,
+        bytes: 0..0,
+        columns: 0..bytes.len() as u64,
+        raw_length: 0,
+        version: FormatVersion::V2,
+        crc32c: 0,
+        columns_crc32c: crc32c::crc32c(bytes),
+    }
+}
