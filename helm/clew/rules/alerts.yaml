@@ -326,8 +326,10 @@ groups:
       description: It holds {{ $value }} objects. At about seven million, flushes stop, and then ingest.
       runbook_url: docs/runbooks.md#clewcatalogfull
   - alert: ClewCompactionStuck
-    expr: (sum by (cluster, namespace) (rate(clew_ingester_flushes_total[6h])) * 21600 > 100) unless (sum
-      by (cluster, namespace) (rate(clew_compactor_input_objects_total[6h])) > 0)
+    expr: (sum by (cluster, namespace) (rate(clew_ingester_flushes_total[6h])) * 21600 > 100) and (sum
+      by (cluster, namespace) (rate(clew_ingester_flushed_bytes_total[6h])) / sum by (cluster, namespace)
+      (rate(clew_ingester_flushes_total[6h])) < 14 * 2^20) unless (sum by (cluster, namespace) (rate(clew_compactor_input_objects_total[6h]))
+      > 0)
     for: 1h
     labels:
       severity: ticket
