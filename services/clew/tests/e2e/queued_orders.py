@@ -36,7 +36,7 @@ class QueuedOrders:
     def get(self, server: Clew, path: str, **parameters: Any) -> Any:
         answer = server.get(path, **{"start": self.start, "end": self.end, **parameters})
         assert_ok(answer, path)
-        assert "X-Clew-Partial" not in answer.headers
+        assert "X-Clew-Partial" not in answer.headers, answer.json().get("warnings", answer.text)
         return answer.json()
 
     def traceql(self, server: Clew, query: str, path: str = "query_range", **parameters: Any) -> list[str]:
