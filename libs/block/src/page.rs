@@ -192,7 +192,7 @@ impl PageDirectory {
     }
 }
 
-/// What pages refer to, by ordinal: distinct resources, scopes and values, and the shapes of spans.
+/// The block-wide tables that pages index into: resources, scopes, values and span shapes.
 #[derive(Debug, Clone, Default)]
 pub struct BlockRecords {
     /// The resources; empty in a block that was [opened without](crate::Block::open_without_resources).

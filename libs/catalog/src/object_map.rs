@@ -35,7 +35,7 @@ pub(crate) struct ChunkBounds {
     /// The earliest arrival of objects with spans, and of those with only rollups.
     pub(crate) oldest_spans: Option<UnixNanos>,
     pub(crate) oldest_rollups: Option<UnixNanos>,
-    /// The lowest [`ObjectMeta::merge_size`] of each level that can be merged.
+    /// The minimum [`ObjectMeta::merge_size`] per compaction level.
     pub(crate) smallest: [Option<u64>; LEVEL_MAX as usize],
     pub(crate) has_dead_bytes: bool,
     pub(crate) has_detached_logs: bool,

@@ -24,8 +24,8 @@ pub struct CompactorConfig {
     /// Number of blocks that triggers a merge.
     pub fan_in: u32,
     /// Maximum total size of the blocks that one job merges. Blocks larger than
-    /// `input_bytes_max` divided by `fan_in` are not merged, except for flushes that have many split
-    /// traces, a small block of another tenant, or sampling rules.
+    /// `input_bytes_max` divided by `fan_in` are usually not merged. A large flush still is if one
+    /// of its tenants has a small block, many split traces, or sampling rules.
     pub input_bytes_max: ByteSize,
     /// Maximum number of times that a span is merged.
     pub levels: u32,

@@ -319,14 +319,14 @@ impl StringColumnReader {
     }
 }
 
-/// Reads the distinct values that are stored in the page, with their end offsets.
+/// Reads a column's inline distinct values. Returns their bytes and end offsets.
 fn read_own_values(from: &mut StreamReaders<'_>) -> Result<(Bytes, Vec<u32>), BlockError> {
     let count = from.codes.count(1)?;
     read_lengths(from, count)
 }
 
-/// The same after those from the value dictionary. Their ordinals ascend, so even a forged page
-/// copies each at most once.
+/// Reads a column's distinct values: first those in the value dictionary, then the inline ones.
+/// Ordinals ascend, so even a forged page copies each dictionary entry at most once.
 fn read_shared_values(
     from: &mut StreamReaders<'_>,
     dictionary: Option<&FieldDictionary>,

@@ -53,7 +53,7 @@ impl SeriesLayout {
     }
 }
 
-/// Reads the numbers of series in either layout.
+/// Reads the fields of series keys from the row or the columnar layout.
 pub(super) struct SeriesFieldReader<'a, 'b> {
     input: &'b mut RollupInput<'a>,
     /// Empty for rows.

@@ -20,7 +20,7 @@ pub(crate) struct SeriesKeys {
 }
 
 impl SeriesKeys {
-    /// The keys may only refer to these names.
+    /// Every name ordinal in `keys` must be an index into `names`.
     pub(crate) fn from_interners(names: SeriesNames, keys: Interner<SeriesKey>) -> SeriesKeys {
         SeriesKeys { names, keys, ..SeriesKeys::default() }
     }
@@ -66,7 +66,7 @@ impl SeriesKeys {
         self.keys.intern(key)
     }
 
-    /// The same for keys that refer to another list of names.
+    /// Interns keys whose ordinals refer to `names`, and returns their numbers in this table.
     pub(crate) fn import(
         &mut self,
         names: &[Arc<str>],
@@ -91,7 +91,7 @@ impl SeriesKeys {
         }
     }
 
-    /// The same for all series of another rollup.
+    /// Interns all series of another rollup, and returns their numbers in this table.
     pub(crate) fn import_all(&mut self, other: &SeriesKeys) -> Vec<u32> {
         self.import(other.names(), other.all().iter().copied())
     }
