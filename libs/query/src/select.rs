@@ -18,7 +18,7 @@ use clew_model::{TraceId, UnixNanos};
 use clew_traceql::SpanFilter;
 
 use self::candidates::{CandidateTrace, SelectedTraces, TimeRange, TraceSelection};
-pub(crate) use self::index::{FilterRows, RowIndex, TraceRows};
+pub(crate) use self::index::{FilterRows, IndexReader, RowIndex, TraceRows};
 pub(crate) use self::matching::{MatchingRows, matching_rows};
 pub(crate) use self::partial_match::{PartialMatchDraft, PartialMatchDrafts, build_drafts};
 pub(crate) use self::rows::is_unscoped;

@@ -6,7 +6,7 @@ use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
 use clew_model::TraceId;
 use clew_model::semconv::SERVICE_NAME;
 use clew_rollup::{
-    AttributeColumns, FamilySet, Rollup, RollupBuilder, RollupParent, RollupResource,
+    AttributeColumns, FamilySet, Rollup, RollupBuilder, RollupField, RollupParent, RollupResource,
     RollupSelection, RollupSpan, SeriesFamily, ServiceSet, SpanTraits, StringId, TEXT_BYTES_MAX,
 };
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
@@ -15,13 +15,16 @@ use clew_traceql::value::{SpanStatus, Static};
 use super::plan::RollupPlan;
 use super::spans::to_rollup_parent;
 use crate::select::candidates::CandidateTrace;
-use crate::select::{RowIndex, TraceRows};
+use crate::select::{IndexReader, RowIndex, TraceRows};
 
 /// The builder is emptied at this size, so that a service with too many names is limited early.
 const BUILDER_CELLS_MAX: usize = 200_000;
 
 /// With more selected services, reading all rows is quicker than looking up each service.
 const LOOKED_UP_SERVICES_MAX: usize = 16;
+
+/// The number of traces that are counted in one step of an [`IndexReader`].
+const TRACES_PER_STEP: usize = 128;
 
 /// The result from the index of one source.
 #[derive(Debug, Default)]
@@ -36,15 +39,20 @@ pub struct IndexRollup {
 }
 
 /// Counts the traces of a source.
-pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<IndexRollup, BlockError> {
+pub(crate) fn roll_up(
+    reader: &impl IndexReader,
+    plan: &RollupPlan,
+) -> Result<IndexRollup, BlockError> {
     let (mut split, mut traces) = (Vec::new(), Vec::new());
-    for candidate in (0..index.trace_count()).filter_map(|ordinal| index.candidate(ordinal)) {
-        match plan.split().contains(&candidate.id) {
-            _ if !is_near(plan, &candidate) => {}
-            true => split.push(candidate.id),
-            false => traces.push(candidate.ordinal),
+    reader.read(|index| {
+        for candidate in (0..index.trace_count()).filter_map(|ordinal| index.candidate(ordinal)) {
+            match plan.split().contains(&candidate.id) {
+                _ if !is_near(plan, &candidate) => {}
+                true => split.push(candidate.id),
+                false => traces.push(candidate.ordinal),
+            }
         }
-    }
+    });
     // Without families, the caller only wants to know whether there are spans.
     if plan.selection().families == FamilySet::NONE {
         return Ok(IndexRollup { split, spans: traces.len(), ..IndexRollup::default() });
@@ -52,11 +60,11 @@ pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<IndexR
     // The caller adds usage.
     let families = plan.selection().families.without(SeriesFamily::Usage);
     let counted = match families == FamilySet::NONE.with(SeriesFamily::Operations) {
-        true => count_operations(index, plan, &traces)?,
+        true => count_operations(reader, plan, &traces)?,
         false if families.without(SeriesFamily::Failures) == FamilySet::NONE => {
-            find_failed_traces(index, plan, &traces)?
+            reader.read(|index| find_failed_traces(index, plan, &traces))?
         }
-        false => count(index, plan, &traces)?,
+        false => count(reader, plan, &traces)?,
     };
     Ok(IndexRollup { split, ..counted })
 }
@@ -69,25 +77,23 @@ fn is_near(plan: &RollupPlan, candidate: &CandidateTrace) -> bool {
 
 /// Like [`count`], but span by span, and only in the selected services.
 fn count_operations(
-    index: &impl RowIndex,
+    reader: &impl IndexReader,
     plan: &RollupPlan,
     traces: &[u32],
 ) -> Result<IndexRollup, BlockError> {
-    let (mut counted, mut undecided) =
-        (RowSet::from_ascending(traces), RowSet::from_iter(index.repeated().iter().copied()));
-    let mut builder = plan.new_builder();
-    let mut rows = service_rows(index, &plan.selection().services)?;
-    if traces.len() <= index.trace_count() as usize / 2 {
-        let mut of_traces = RowSet::new();
-        traces.iter().for_each(|trace| index.add_rows(*trace, &mut of_traces));
-        rows.intersect(&of_traces);
-    }
-    let values = RollupColumns::from_index(index, rows, plan.selection(), &mut builder)?;
-    undecided.union_with(&index.traces_with_rows(&values.unknown));
+    let (mut counted, mut builder) = (RowSet::from_ascending(traces), plan.new_builder());
+    let mut rows = reader.read(|index| service_rows(index, &plan.selection().services))?;
+    rows.intersect(&reader.read(|index| covering_rows(index, traces)));
+    let values = RollupColumns::from_index(reader, rows, plan.selection(), &mut builder)?;
+    let (mut undecided, row_traces) = reader.read(|index| {
+        let mut undecided = index.traces_with_rows(&values.unknown);
+        undecided.union_with(&index.repeated().iter().copied().collect());
+        (undecided, index.columns().traces(&values.rows))
+    });
     undecided.intersect(&counted);
     counted.subtract(&undecided);
     let mut found = IndexRollup { undecided: undecided.to_vec(), ..IndexRollup::default() };
-    for (at, trace) in index.columns().traces(&values.rows).into_iter().enumerate() {
+    for (at, trace) in row_traces.into_iter().enumerate() {
         if counted.contains(trace)
             && let Some(span) = values.span_at(&mut builder, at, RollupParent::Missing)
         {
@@ -104,7 +110,7 @@ fn count_operations(
 
 /// Leaves the traces undecided in which a selected service has a failed span. Others have no failures.
 fn find_failed_traces(
-    index: &impl RowIndex,
+    index: &dyn RowIndex,
     plan: &RollupPlan,
     traces: &[u32],
 ) -> Result<IndexRollup, BlockError> {
@@ -118,7 +124,7 @@ fn find_failed_traces(
 }
 
 /// A superset of the rows of some services.
-fn service_rows(index: &impl RowIndex, services: &ServiceSet) -> Result<RowSet, BlockError> {
+fn service_rows(index: &dyn RowIndex, services: &ServiceSet) -> Result<RowSet, BlockError> {
     // Empty and truncated names stand for more than one value.
     let is_whole = |name: &Arc<str>| (1..TEXT_BYTES_MAX / 2).contains(&name.len());
     let names = match services {
@@ -138,6 +144,17 @@ fn service_rows(index: &impl RowIndex, services: &ServiceSet) -> Result<RowSet, 
     Ok(rows)
 }
 
+/// A superset of the rows of some traces.
+fn covering_rows(index: &dyn RowIndex, traces: &[u32]) -> RowSet {
+    // Reading a few rows too many is cheaper than listing the right ones.
+    if traces.len() > index.trace_count() as usize / 2 {
+        return RowSet::from_range(0..index.row_count());
+    }
+    let mut rows = RowSet::new();
+    traces.iter().for_each(|trace| index.add_rows(*trace, &mut rows));
+    rows
+}
+
 fn drain(builder: &mut RollupBuilder, rollup: &mut Rollup) {
     rollup.merge(builder.take());
     rollup.limit_cardinality();
@@ -145,43 +162,37 @@ fn drain(builder: &mut RollupBuilder, rollup: &mut Rollup) {
 
 /// Counts traces by their ordinals, which are in ascending order.
 fn count(
-    index: &impl RowIndex,
+    reader: &impl IndexReader,
     plan: &RollupPlan,
     traces: &[u32],
 ) -> Result<IndexRollup, BlockError> {
-    let (mut rows, mut found) = (RowSet::new(), IndexRollup::default());
-    // Reading a few rows too many is cheaper than listing the right ones.
-    if traces.len() > index.trace_count() as usize / 2 {
-        rows.insert_range(0..index.row_count());
-    } else {
-        traces.iter().for_each(|trace| index.add_rows(*trace, &mut rows));
-    }
-    let mut builder = plan.new_builder();
-    let values = RollupColumns::from_index(index, rows, plan.selection(), &mut builder)?;
-    let unknown = index.traces_with_rows(&values.unknown);
-    let (mut spans, mut rollup) = (Vec::new(), Rollup::default());
-    for trace in traces.iter().copied() {
-        let of_trace = index.trace_rows(trace).filter(|_| !unknown.contains(trace));
-        let Some(of_trace) = of_trace else {
-            found.undecided.push(trace);
-            continue;
+    let (mut found, mut builder) = (IndexRollup::default(), plan.new_builder());
+    let rows = reader.read(|index| covering_rows(index, traces));
+    let values = RollupColumns::from_index(reader, rows, plan.selection(), &mut builder)?;
+    let unknown = reader.read(|index| index.traces_with_rows(&values.unknown));
+    let mut spans = Vec::new();
+    let mut count_trace = |index: &dyn RowIndex, trace: u32| {
+        let Some(of_trace) = index.trace_rows(trace).filter(|_| !unknown.contains(trace)) else {
+            return found.undecided.push(trace);
         };
         spans.clear();
         spans.extend(
             (0..of_trace.count()).filter_map(|at| values.span(&mut builder, of_trace.as_ref(), at)),
         );
         if builder.needs_errors(&spans) {
-            found.undecided.push(trace);
-            continue;
+            return found.undecided.push(trace);
         }
         found.spans += spans.len();
         builder.add_trace(&spans);
         if builder.len() > BUILDER_CELLS_MAX {
-            drain(&mut builder, &mut rollup);
+            drain(&mut builder, &mut found.rollup);
         }
+    };
+    for step in traces.chunks(TRACES_PER_STEP) {
+        reader.read(|index| step.iter().for_each(|trace| count_trace(index, *trace)));
     }
-    drain(&mut builder, &mut rollup);
-    Ok(IndexRollup { rollup, ..found })
+    drain(&mut builder, &mut found.rollup);
+    Ok(found)
 }
 
 /// Columns for some rows. Each list has one entry per row.
@@ -207,13 +218,31 @@ pub(super) struct RollupColumns {
 
 impl RollupColumns {
     pub(super) fn from_index(
-        index: &impl RowIndex,
+        reader: &impl IndexReader,
         set: RowSet,
         selection: &RollupSelection,
         builder: &mut RollupBuilder,
     ) -> Result<RollupColumns, BlockError> {
-        let columns = index.columns();
         let rows = set.to_vec();
+        let mut values = reader
+            .read(|index| Self::read_fixed(index.columns().as_ref(), rows, selection, builder));
+        if selection.names || !selection.is_span_local() {
+            reader.read(|index| {
+                let within = (set.len() < u64::from(index.row_count())).then_some(&set);
+                values.read_names(index.columns().as_ref(), within, builder)
+            })?;
+        }
+        values.read_attributes(reader, &set, builder)?;
+        Ok(values)
+    }
+
+    /// Reads the fields that every span has, except its name.
+    fn read_fixed(
+        columns: &dyn RowColumns,
+        rows: Vec<u32>,
+        selection: &RollupSelection,
+        builder: &mut RollupBuilder,
+    ) -> RollupColumns {
         // A few rows need few of perhaps 10,000 resources.
         let (resources, mut services) =
             (columns.resources(&rows), vec![None; columns.resource_count() as usize]);
@@ -225,7 +254,7 @@ impl RollupColumns {
         }
         let mut positions = vec![u32::MAX; rows.last().map_or(0, |last| *last as usize + 1)];
         rows.iter().zip(0..).for_each(|(row, at)| positions[*row as usize] = at);
-        let mut values = RollupColumns {
+        RollupColumns {
             positions,
             starts: columns.starts(&rows),
             durations: columns.durations(&rows),
@@ -242,13 +271,7 @@ impl RollupColumns {
             services,
             unknown: RowSet::new(),
             rows,
-        };
-        let within = (set.len() < u64::from(index.row_count())).then_some(&set);
-        if selection.names || !selection.is_span_local() {
-            values.read_names(columns.as_ref(), within, builder)?;
         }
-        values.read_attributes(columns.as_ref(), &set, builder)?;
-        Ok(values)
     }
 
     fn read_names(
@@ -270,7 +293,7 @@ impl RollupColumns {
 
     fn read_attributes(
         &mut self,
-        columns: &dyn RowColumns,
+        reader: &impl IndexReader,
         all: &RowSet,
         builder: &mut RollupBuilder,
     ) -> Result<(), BlockError> {
@@ -303,32 +326,21 @@ impl RollupColumns {
                     });
                 }
             };
-            match &field.attribute {
-                Some(name) => {
-                    let attribute = ScopedField::Attribute(AttributeScope::Span, name.clone());
-                    let mut unknown = columns.values(&attribute, Some(within), &mut visit)?;
-                    if field.names_peer() && !unknown.is_empty() {
-                        unknown.subtract(&columns.rare_peer_texts(name, &mut |text, rows| {
-                            visit(&Static::string(text), ValueRows::List(rows));
-                        })?);
-                    }
-                    self.unknown.union_with(&unknown);
-                }
-                None if columns.has_sender_weights(None) => {
-                    columns.sender_weights(Some(within), &mut visit)?
-                }
-                None => {}
-            }
+            let unknown = reader
+                .read(|index| visit_field(index.columns().as_ref(), &field, within, &mut visit))?;
+            self.unknown.union_with(&unknown);
         }
         if let Some((_, with_peer)) =
             row_sets.first().filter(|(_, rows)| builder.reads_traits() && !rows.is_empty())
         {
-            columns.visit_scopes(&mut |scope, mut rows| {
-                rows.intersect(with_peer);
-                attributes.set_scope(
-                    scope,
-                    rows.to_vec().into_iter().filter_map(|row| position_in(positions, row)),
-                );
+            reader.read(|index| {
+                index.columns().visit_scopes(&mut |scope, mut rows| {
+                    rows.intersect(with_peer);
+                    attributes.set_scope(
+                        scope,
+                        rows.to_vec().into_iter().filter_map(|row| position_in(positions, row)),
+                    );
+                })
             })?;
         }
         Ok(())
@@ -371,6 +383,29 @@ impl RollupColumns {
         builder.complete_span(&mut span, resource, &self.attributes, at);
         Some(span)
     }
+}
+
+/// Visits the values of a field, and returns the rows whose value is not in the index.
+fn visit_field(
+    columns: &dyn RowColumns,
+    field: &RollupField,
+    within: &RowSet,
+    visit: &mut dyn FnMut(&Static, ValueRows<'_>),
+) -> Result<RowSet, BlockError> {
+    let Some(name) = &field.attribute else {
+        if columns.has_sender_weights(None) {
+            columns.sender_weights(Some(within), visit)?;
+        }
+        return Ok(RowSet::new());
+    };
+    let attribute = ScopedField::Attribute(AttributeScope::Span, name.clone());
+    let mut unknown = columns.values(&attribute, Some(within), visit)?;
+    if field.names_peer() && !unknown.is_empty() {
+        unknown.subtract(&columns.rare_peer_texts(name, &mut |text, rows| {
+            visit(&Static::string(text), ValueRows::List(rows));
+        })?);
+    }
+    Ok(unknown)
 }
 
 fn position_in(positions: &[u32], row: u32) -> Option<usize> {

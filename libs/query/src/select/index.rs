@@ -143,3 +143,15 @@ impl FilterRows {
         self.rows.range(rows)
     }
 }
+
+/// An index that is read in steps. A head cannot take spans during a step, and every new query of
+/// the shard waits for them, so a long scan must not be a single step.
+pub(crate) trait IndexReader {
+    fn read<R>(&self, step: impl FnOnce(&dyn RowIndex) -> R) -> R;
+}
+
+impl<T: RowIndex> IndexReader for T {
+    fn read<R>(&self, step: impl FnOnce(&dyn RowIndex) -> R) -> R {
+        step(self)
+    }
+}
