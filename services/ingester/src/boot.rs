@@ -94,6 +94,7 @@ impl IngesterConfig {
             peers: ShardClient::new(parts.pool, parts.topology.clone(), deps.clock.clone()),
             map_history: Arc::default(),
             budget: Arc::new(HeadMemory::new(config.head_bytes_max.as_usize())),
+            flush_tasks: deps.tasks.limited(parts.cores),
             config,
             deps,
             bucket: parts.bucket,

@@ -182,10 +182,11 @@ impl Shard {
         let compaction_meta = CompactionMeta { arrived, ..CompactionMeta::default() };
         let cpu = self.deps.cpu.clone();
         let work = move || {
+            crash_point("flush::building");
             let _cpu = cpu.measure(CpuPhase::Build);
             build_object(&segment, &options, origin, &compaction_meta)
         };
-        self.deps.tasks.compute(work).await?
+        self.flush_tasks.compute(work).await?
     }
 
     /// Uploads the object, retrying for as long as the bucket is down.

@@ -24,7 +24,7 @@ use clew_raft::{
     GroupId, GroupMembers, GroupOptions, GroupSpec, NodeAddr, RaftHost, ReplicaExit, ShardGroup,
 };
 use clew_ring::ShardId;
-use clew_runtime::{Backoff, Deps, StopToken};
+use clew_runtime::{Backoff, Deps, StopToken, TaskSpawner};
 use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
 use parking_lot::RwLock;
@@ -101,6 +101,7 @@ pub(crate) struct ShardHost {
     pub(crate) peers: ShardClient,
     pub(crate) map_history: Arc<MapHistoryCache>,
     pub(crate) budget: Arc<HeadMemory>,
+    pub(crate) flush_tasks: TaskSpawner,
     pub(crate) metrics: IngesterMetrics,
     pub(crate) topology: watch::Receiver<SharedTopology>,
     pub(crate) hosted: HostedShards,
@@ -321,6 +322,7 @@ impl ShardHost {
             peers: self.peers.clone(),
             map_history: self.map_history.clone(),
             budget: self.budget.clone(),
+            flush_tasks: self.flush_tasks.clone(),
             metrics: self.metrics.clone(),
             topology: self.topology.clone(),
         });

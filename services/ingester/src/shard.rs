@@ -12,7 +12,7 @@ use clew_metastore_client::MetastoreClient;
 use clew_proto::shard::v1::Batch;
 use clew_raft::{LogId, ReplicaId, ShardGroup};
 use clew_ring::ShardId;
-use clew_runtime::{CpuPhase, Deps, RateLimitedLog, StopToken};
+use clew_runtime::{CpuPhase, Deps, RateLimitedLog, StopToken, TaskSpawner};
 use clew_shard_client::ShardClient;
 use clew_storage::{Bucket, BucketError};
 use parking_lot::Mutex;
@@ -53,6 +53,7 @@ pub(crate) struct ShardParts {
     pub(crate) peers: ShardClient,
     pub(crate) map_history: Arc<MapHistoryCache>,
     pub(crate) budget: Arc<HeadMemory>,
+    pub(crate) flush_tasks: TaskSpawner,
     pub(crate) metrics: IngesterMetrics,
     pub(crate) topology: watch::Receiver<SharedTopology>,
 }
@@ -73,6 +74,9 @@ pub(crate) struct Shard {
     pub(crate) metrics: IngesterMetrics,
     pub(crate) topology: watch::Receiver<SharedTopology>,
     pub(crate) log_limiter: RateLimitedLog,
+    /// Builds blocks. That takes seconds, and shards fill up together, so on shared threads it would
+    /// hold up all queries.
+    pub(crate) flush_tasks: TaskSpawner,
     budget: Arc<HeadMemory>,
     queue: AppendQueue,
     /// Whether this node leads and its head has caught up with the log.
@@ -134,6 +138,7 @@ impl Shard {
             metastore,
             metrics,
             peers: parts.peers,
+            flush_tasks: parts.flush_tasks,
             map_history: parts.map_history,
             topology: parts.topology,
             budget,

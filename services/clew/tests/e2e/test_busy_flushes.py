@@ -1,11 +1,13 @@
 """Flushes while traces arrive and queries run: they split no trace, and restart no query."""
 
 import concurrent.futures
+import os
 import time
 
 import pytest
 
 from cluster import wait_until
+from harness import http
 from ledger import Ledger, request, span
 
 SETTINGS = ["ingester.flush.spans_max=100", "ingester.flush.drain_max=5m", "compactor.poll_interval=1h"]
@@ -80,3 +82,13 @@ def test_constant_flushes_restart_no_query(clew):
             assert answer.headers["X-Clew-Partial"] is None and len(answer.json()["traces"]) == 40
         writing.result()
     assert server.metric("clew_querier_restarts_total") == 0
+
+
+def test_queries_do_not_wait_for_blocks_that_are_being_built(clew):
+    one_core = ["taskset", "-c", str(min(os.sched_getaffinity(0)))]
+    server = clew("metastore.shards=4", "querier.leader_wait=25s", launcher=one_core,
+                  env={"FAILPOINTS": "flush::building=sleep(3600000)"})
+    assert Ledger(server).send(request(spans_of(range(1, 101), 1)))
+    with pytest.raises(TimeoutError):
+        http("POST", server.url + "/flush", timeout=2)
+    assert counts(server) == {100}
