@@ -35,7 +35,8 @@ class RunCost:
     cpu_by_phase: dict[str, float]
     flushed_by_section: dict[str, float]
     block_bytes: float
-    sum_bytes: int
+    merged_rollup_bytes: int
+    checkpoint_bytes: int
     replicated_bytes: float
     peak_bytes: int
 
@@ -43,7 +44,8 @@ class RunCost:
         return {
             "CPU seconds per million spans": sum(self.cpu_by_phase.values()) / spans * 1e6,
             "bytes per span in blocks": self.block_bytes / spans,
-            "bytes per span in sums of rollups": self.sum_bytes / spans,
+            "bytes per span in merged rollups": self.merged_rollup_bytes / spans,
+            "bytes per span in checkpoints": self.checkpoint_bytes / spans,
             "bytes per span between replicas": self.replicated_bytes / spans,
             "peak memory of a node, MB": self.peak_bytes / 1e6,
             "spans per second": spans / self.seconds,
@@ -89,6 +91,10 @@ def peak_bytes(node: Clew) -> int:
     return int(Path(f"/proc/{node.process.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) * 1024
 
 
+def directory_bytes(node: Clew, directory: str) -> int:
+    return sum(path.stat().st_size for path in node.dir.glob(f"**/{directory}/**/*") if path.is_file())
+
+
 def is_at_rest(nodes: list[Clew]) -> bool:
     """Whether a further round of each background task finds nothing to do."""
     jobs = total(nodes, "clew_compactor_jobs_total")
@@ -108,11 +114,11 @@ def cost_at_rest(nodes: list[Clew], started: float) -> RunCost:
     phases["sums, merges, rest"] = sum(map(cpu_seconds, nodes)) - sum(phases.values())
     sections = by_label(nodes, "clew_ingester_flushed_section_bytes_total")
     merged = total(nodes, "clew_compactor_output_bytes_total") - total(nodes, "clew_compactor_input_bytes_total")
-    sums = [path for path in nodes[0].dir.glob("**/merged-rollups/**/*") if path.is_file()]
+    checkpoints = directory_bytes(nodes[0], "merged-rollups/checkpoints")
     return RunCost(
         spans=total(nodes, "clew_ingester_flushed_spans_total"), seconds=seconds, cpu_by_phase=phases,
         flushed_by_section=sections, block_bytes=sum(sections.values()) + merged,
-        sum_bytes=sum(path.stat().st_size for path in sums),
+        merged_rollup_bytes=directory_bytes(nodes[0], "merged-rollups") - checkpoints, checkpoint_bytes=checkpoints,
         replicated_bytes=total(nodes, "clew_raft_sent_bytes_total"), peak_bytes=max(map(peak_bytes, nodes)))
 
 
