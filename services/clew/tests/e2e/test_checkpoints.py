@@ -10,7 +10,7 @@ from queued_orders import QueuedOrders
 from trace_files import attributes, dump
 
 READS, RESTARTS, ROUNDS = (f"clew_querier_rollup_checkpoint_{name}_total" for name in ["reads", "restarts", "rounds"])
-SETTINGS = ["querier.merge_rollups_above=1", "compactor.poll_interval=200ms"]
+SETTINGS = ["querier.merge_rollups_above=1", "compactor.poll_interval=200ms", "querier.leader_wait=25s"]
 
 
 def flush_and_sum(server):
