@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use clew_model::{TenantId, TraceId};
 use clew_ring::*;
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 fn ring(shards: u32) -> Ring {
@@ -132,7 +133,7 @@ fn fallbacks_leave_the_homes_group() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(64)))]
 
     #[test]
     fn candidates_are_distinct_shards_of_the_tenant(

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use clew_block::{BlockOptions, BlockWriter, SpanTable, TablePrefix, TraceFlags, write_block};
 use clew_model::wire::{put_bytes_field, put_fixed32_field, put_fixed64_field, put_varint_field};
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -99,6 +100,8 @@ fn flush(spans: &[Vec<u8>], options: &BlockOptions) -> Bytes {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(256)))]
+
     #[test]
     fn fields_in_any_order_and_encoding_give_the_same_block(
         optional in prop::collection::vec(prop::collection::vec(select(optional_fields()), 0..6), 1..30),

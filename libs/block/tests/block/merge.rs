@@ -8,6 +8,7 @@ use clew_block::{
 };
 use clew_model::wire::{put_bytes_field, put_fixed32_field, put_fixed64_field, put_varint_field};
 use clew_model::{Trace, TraceId};
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use crate::naive::merged;
@@ -119,7 +120,7 @@ fn encode_batches(batches: &[Batch]) -> Vec<Bytes> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(64)))]
 
     #[test]
     fn a_merge_holds_what_its_blocks_hold(batches in batches(), marked: u8) {
@@ -170,7 +171,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(256))]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(256)))]
 
     /// With fragments, duplicates, filtered traces and different page sizes, both copying and
     /// decoding give the bytes of a fresh block, including its index.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clew_catalog::*;
 use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 const TENANTS: [&str; 3] = ["anvil", "bellows", "crucible"];
@@ -309,6 +310,8 @@ fn any_step() -> impl Strategy<Value = CompactionStep> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(256)))]
+
     #[test]
     fn nothing_is_lost_or_doubled(steps in prop::collection::vec(any_step(), 0..80)) {
         let mut model = CompactionModel::new();

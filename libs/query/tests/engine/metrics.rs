@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::QueryLimits;
+use clew_test_features::sampled_cases;
 use clew_traceql::series::{LabelValue, SeriesLabels, StepSeries};
 use clew_traceql::value::{SpanKind, SpanStatus, Static};
 use proptest::prelude::*;
@@ -283,7 +284,7 @@ fn is_near(function: &FunctionModel, found: Option<f64>, expected: Option<f64>) 
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(1000)))]
 
     #[test]
     fn every_span_counts_once_in_any_layout(
@@ -359,7 +360,7 @@ fn compared_attributes(span: &SpanModel) -> Vec<(&'static str, Vec<String>)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(500)))]
 
     #[test]
     fn a_comparison_counts_every_value_on_both_sides(

@@ -6,6 +6,7 @@
 use clew_proto::query::v1::{FoundTrace, SearchRequest};
 use clew_proto::tempopb::SpanSet;
 use clew_query::QueryLimits;
+use clew_test_features::sampled_cases;
 use clew_traceql::value::Static;
 use proptest::prelude::*;
 
@@ -535,7 +536,7 @@ fn entry(found: &FoundTrace) -> SpansetsEntry {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 600, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(600)))]
 
     #[test]
     fn pipelines_agree_with_the_model(

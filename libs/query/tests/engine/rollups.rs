@@ -21,6 +21,7 @@ use clew_rollup::{
 };
 use clew_runtime::Deps;
 use clew_storage::Bucket;
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use super::run;
@@ -316,7 +317,7 @@ fn expected(layout: &Layout, wanted: &RollupSelection) -> Rollup {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(1000)))]
 
     #[test]
     fn every_span_and_call_counts_once_wherever_it_lies(
@@ -378,7 +379,7 @@ const FILTERS: [&str; 6] = [
 const GROUPS: [&str; 4] = ["resource.service.name", "name", "kind", "status"];
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(500)))]
 
     #[test]
     fn metrics_by_rollups_are_those_by_indexes(

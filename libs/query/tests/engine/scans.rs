@@ -11,6 +11,7 @@ use clew_query::{
 };
 use clew_runtime::Deps;
 use clew_storage::Bucket;
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use super::run;
@@ -132,6 +133,8 @@ fn an_undecided_filter_decodes_only_the_spans_that_may_match() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(256)))]
+
     #[test]
     fn a_scanned_block_agrees_with_a_head(
         spans in prop::collection::vec(span_fields(), 1..40),

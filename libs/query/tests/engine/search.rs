@@ -2,6 +2,7 @@
 
 use clew_proto::query::v1::{FoundTrace, SearchRequest, SearchResponse};
 use clew_query::QueryLimits;
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use super::filters::{FilterModel, filters};
@@ -143,7 +144,7 @@ fn matching<'a>(filter: &FilterModel, trace: &'a TraceModel) -> Option<Vec<&'a S
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(400)))]
 
     #[test]
     fn filters_agree_with_the_model(

@@ -2,6 +2,7 @@
 
 use clew_proto::query::v1::{FoundTrace, SearchRequest};
 use clew_query::{QueryLimits, SearchPage, SortField, SortOrder};
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use super::filters::filters;
@@ -33,6 +34,8 @@ fn sort_key(order: SortOrder, trace: &TraceModel, found: &FoundTrace) -> (i128, 
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(256)))]
+
     /// Other tests show that an unsorted search finds the right traces.
     #[test]
     fn pages_add_up_to_all_matches_in_order(

@@ -6,6 +6,7 @@ use clew_proto::query::v1::{TagNamesRequest, TagValuesRequest};
 use clew_query::{
     QueryLimits, TagField, encode_ids, merge_tag_names, merge_tag_values, tag_query_needs_traces,
 };
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use super::filters::{FilterModel, filters};
@@ -117,7 +118,7 @@ fn ranges() -> impl Strategy<Value = (u64, u64)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(300)))]
 
     #[test]
     fn values_are_those_of_the_spans_that_match(

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clew_runtime::Deps;
+use clew_test_features::sampled_cases;
 use openraft::storage::RaftLogStorageExt;
 use openraft::testing::{StoreBuilder, Suite};
 use openraft::{CommittedLeaderId, EntryPayload};
@@ -333,7 +334,7 @@ async fn a_purge_keeps_the_next_entry() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(32))]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(32)))]
 
     #[test]
     fn a_log_behaves_like_a_map(steps in prop::collection::vec(step(), 1..40)) {

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use clew_catalog::FeatureLevel;
 use clew_model::TenantId;
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use crate::cluster::TestCluster;
@@ -174,7 +175,7 @@ async fn check(steps: Vec<WorkloadStep>, limit: usize, start: u64, length: u64, 
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(64)))]
 
     #[test]
     fn responses_do_not_depend_on_where_spans_are_stored(

@@ -1,6 +1,7 @@
 //! Tests of the counters that remote write sends.
 
 use clew_rollup::{ConnectionType, ServiceIdentity};
+use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use super::*;
@@ -97,6 +98,8 @@ fn spans_that_cannot_be_read_for_a_while_count_once() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(sampled_cases(256)))]
+
     /// Series come and go, and spans arrive up to half an hour late.
     #[test]
     fn every_span_counts_once_however_little_memory_there_is(
