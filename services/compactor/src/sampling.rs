@@ -182,8 +182,9 @@ impl TenantSampler {
                     reason = "an estimate, and never negative"
                 )]
                 let bytes = (*spans as f64 * self.bytes_per_span) as u64;
-                metrics.sampled_traces.with_label_values(&[rule, outcome]).inc_by(*traces);
-                metrics.sampled_bytes.with_label_values(&[rule, outcome]).inc_by(bytes);
+                let labels = [rule.as_str(), outcome];
+                metrics.sampled_traces.with_label_values(&labels).inc_by(*traces);
+                metrics.sampled_bytes.with_label_values(&labels).inc_by(bytes);
             }
             metrics.dropped_traces.with_label_values(&["sampling"]).inc_by(dropped.traces);
         }
