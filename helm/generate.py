@@ -300,7 +300,7 @@ error says what to do instead.
 
 ## Presets
 
-A preset is sized to handle the given rate of spans (of about 570 bytes each) with half of its CPU.
+A cluster is sized to handle the given rate of spans (of about 600 bytes each) with about half of its CPU.
 Rates above 20,000 spans/s are [calculated, not measured](../../docs/operations/sizing.md). You can override every part of it.
 
 """

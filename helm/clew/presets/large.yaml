@@ -1,4 +1,4 @@
-# Up to 500,000 spans/s. One process takes that only on a machine with 16 cores for itself.
+# Up to 500,000 spans/s. One process takes that only on a machine with 24 cores for itself.
 shards: 48
 single:
   resources: {requests: {cpu: "12", memory: 24Gi}, limits: {memory: 32Gi}}
@@ -12,15 +12,15 @@ metastore:
   persistence: {size: 50Gi}
 ingester:
   replicas: 12
-  resources: {requests: {cpu: "2", memory: 6Gi}, limits: {memory: 9Gi}}
+  resources: {requests: {cpu: "3", memory: 6Gi}, limits: {memory: 9Gi}}
   persistence: {size: 100Gi}
   headBytes: 3GiB
 distributor:
   replicas: 8
-  resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory: 2Gi}}
+  resources: {requests: {cpu: 600m, memory: 1Gi}, limits: {memory: 2Gi}}
 compactor:
   replicas: 4
-  resources: {requests: {cpu: "2", memory: 4Gi}, limits: {memory: 6Gi}}
+  resources: {requests: {cpu: "1", memory: 4Gi}, limits: {memory: 6Gi}}
   compaction: {jobs_max: 2, cpu_share: 1}
 querier:
   replicas: 6

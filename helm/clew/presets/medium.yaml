@@ -12,7 +12,7 @@ metastore:
   persistence: {size: 20Gi}
 ingester:
   replicas: 3
-  resources: {requests: {cpu: "2", memory: 4Gi}, limits: {memory: 6Gi}}
+  resources: {requests: {cpu: 2500m, memory: 4Gi}, limits: {memory: 6Gi}}
   persistence: {size: 50Gi}
   headBytes: 2GiB
 distributor:
@@ -20,7 +20,7 @@ distributor:
   resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory: 2Gi}}
 compactor:
   replicas: 2
-  resources: {requests: {cpu: "1", memory: 2Gi}, limits: {memory: 4Gi}}
+  resources: {requests: {cpu: 500m, memory: 2Gi}, limits: {memory: 4Gi}}
   compaction: {jobs_max: 1, cpu_share: 1}
 querier:
   replicas: 3

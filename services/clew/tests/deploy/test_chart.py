@@ -635,13 +635,16 @@ def test_a_release_may_be_called_like_a_number(release):
             assert isinstance(value, str), each["metadata"]["name"]
 
 
-@pytest.mark.parametrize("preset", ["small", "medium", "large"])
-def test_presets_are_as_the_page_on_sizing_says(preset):
-    """Two shards per core of the ingesters, one each at least, and memory for three times the heads."""
+@pytest.mark.parametrize(("preset", "rate"), [("small", 20_000), ("medium", 100_000), ("large", 500_000)])
+def test_presets_are_as_the_page_on_sizing_says(preset, rate):
+    """About half of the CPU is free, shards suit the rate, and there is memory for three times the heads."""
     made = yaml.safe_load((CHART / "presets" / f"{preset}.yaml").read_text())
-    ingesters, cpu = made["ingester"]["replicas"], made["ingester"]["resources"]["requests"]["cpu"]
-    cores = ingesters * (int(cpu[:-1]) / 1000 if cpu.endswith("m") else int(cpu))
-    assert max(ingesters, 2 * cores) <= made["shards"] <= 4 * ingesters
+    for role, seconds_per_span in {"distributor": 5e-6, "ingester": 39e-6, "querier": 11e-6}.items():
+        cpu = made[role]["resources"]["requests"]["cpu"]
+        cores = made[role]["replicas"] * (int(cpu[:-1]) / 1000 if cpu.endswith("m") else int(cpu))
+        assert rate * seconds_per_span <= 0.55 * cores, role
+    ingesters = made["ingester"]["replicas"]
+    assert max(ingesters, rate / 10_500) <= made["shards"] <= 4 * ingesters
     units = {"Gi": 1024, "GiB": 1024, "Mi": 1, "MiB": 1}
     for role in ("single", "ingester"):
         limit, heads = (float(text.rstrip("GMiB")) * units[text.lstrip("0123456789")]
@@ -650,13 +653,13 @@ def test_presets_are_as_the_page_on_sizing_says(preset):
 
 
 @pytest.mark.parametrize("mode", ["single", "distributed"])
-@pytest.mark.parametrize(("preset", "rate"), [("small", 20_000), ("medium", 100_000), ("large", 500_000)])
-def test_compactors_of_a_preset_may_use_the_cores_that_its_rate_needs(mode, preset, rate):
+@pytest.mark.parametrize(("preset", "rate"), [("small", 20_000), ("medium", 80_000), ("large", 320_000)])
+def test_compactors_of_a_preset_can_merge_what_the_page_on_sizing_says(mode, preset, rate):
     objects = render(cases.CASES[f"{mode}-{preset}"])
     compactor = {"jobs_max": 1, "cpu_share": 0.5, **yaml.safe_load(settings(objects)).get("compactor", {})}
     pods = 1 if mode == "single" else named(objects, "Deployment", "clew-compactor")["spec"]["replicas"]
-    # docs/operations/sizing.md has 13 CPU seconds per million spans.
-    assert pods * compactor["jobs_max"] * compactor["cpu_share"] >= rate * 13e-6
+    # docs/operations/sizing.md has 25 CPU seconds per million spans.
+    assert pods * compactor["jobs_max"] * compactor["cpu_share"] >= rate * 25 / 1e6
 
 
 def test_scaling_in_moves_data_first():
