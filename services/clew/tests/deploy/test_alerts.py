@@ -150,6 +150,7 @@ def test_a_bucket_that_fails_is_told_of(watched):
     watched.wait_quiet()
 
 
+@pytest.mark.long
 def test_a_metastore_member_that_is_away_is_told_of(watched):
     pods = watched.nodes.of("metastore")
     follower = next(pod for pod in pods

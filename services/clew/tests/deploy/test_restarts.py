@@ -6,6 +6,7 @@ import yaml
 from chart import BUCKET, merged, named, of_kind, render, settings
 from cluster import wait_until
 from harness import http
+from matrix import with_sample
 from pods import Nodes
 
 SERVERS = {"metastore", "ingester", "distributor", "compactor", "querier", "single"}
@@ -38,7 +39,7 @@ def restarted(values, change):
     return {role for role in before if before[role] != after[role]}
 
 
-@pytest.mark.parametrize("name", RESTARTS)
+@pytest.mark.parametrize("name", with_sample(RESTARTS, "ingester", "dimensions", "bucket", "members", "first-rules"))
 def test_a_setting_restarts_the_roles_that_read_it(name):
     change, roles = RESTARTS[name]
     assert restarted(merged(BUCKET, {"single": {"keep": True}}), change) == roles

@@ -56,6 +56,7 @@ def test_a_rollback_across_any_migration_fails(new_release):
     assert "scale-in" not in release.hooks
 
 
+@pytest.mark.long
 def test_a_rollback_undoes_other_changes(new_release):
     release = new_release().install(CLUSTER)
     before = workloads(release)

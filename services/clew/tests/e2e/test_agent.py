@@ -9,6 +9,7 @@ import pytest
 from cluster import wait_until
 from harness import clean_env, free_ports
 from ledger import Ledger
+from matrix import with_sample
 
 BATCHES = 20
 
@@ -40,7 +41,8 @@ class Agent:
         self.log.close()
 
 
-@pytest.mark.parametrize(("protocol", "compression"), [("grpc", "gzip"), ("http", "gzip"), ("grpc", "none")])
+@pytest.mark.parametrize(("protocol", "compression"), with_sample(
+    [("grpc", "gzip"), ("http", "gzip"), ("grpc", "none")], ("grpc", "gzip")))
 def test_what_an_agent_took_arrives_though_the_server_dies(clew, protocol, compression):
     server = clew()
     with Agent(server, protocol, compression) as agent:

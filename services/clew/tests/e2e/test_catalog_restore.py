@@ -184,6 +184,7 @@ def test_all_disks_of_the_metastore_are_lost_and_a_backup_is_restored(apart):
     apart.verify(ledger)
 
 
+@pytest.mark.long
 def test_a_file_is_restored_while_the_ingesters_are_away(apart, tmp_path):
     ledger = ClusterLedger(apart)
     send(ledger)
@@ -239,6 +240,7 @@ def test_catalog_and_backups_are_lost_and_the_bucket_is_enough(clew):
     assert found.returncode == 0, found.stdout + found.stderr
 
 
+@pytest.mark.long
 def test_a_lost_majority_is_given_up_for_what_one_member_has(apart):
     ledger = ClusterLedger(apart)
     send(ledger)

@@ -117,6 +117,7 @@ def test_a_leader_that_is_20_days_ahead_drops_nothing(clew):
     cluster.verify(ledger)
 
 
+@pytest.mark.long
 def test_a_cluster_that_was_off_for_weeks_drops_what_is_too_old(clew):
     cluster = Cluster(clew, settings=["metastore.shards=3", *FAST, *KEPT])
     ledger = ClusterLedger(cluster)

@@ -177,6 +177,7 @@ def test_nodes_come_and_go_under_load(cluster):
     cluster.verify(ledger)
 
 
+@pytest.mark.long
 def test_a_node_that_lost_its_disk_is_filled_again(cluster):
     ledger = ClusterLedger(cluster)
     with Load(cluster, ledger) as load:
@@ -233,6 +234,7 @@ def test_a_cluster_is_held_at_its_level(clew):
         "cluster", "forget", "shortlived", "--addr", held.nodes[0].rpc_addr).stderr, "a refusal")
 
 
+@pytest.mark.long
 def test_a_shard_without_a_majority_says_so_and_begins_again_when_told_to(clew):
     cluster = Cluster(clew, nodes=6, settings=["metastore.shards=2", "metastore.dead_after=2s",
                                                "distributor.leader_wait=1s"],

@@ -10,6 +10,7 @@ import pytest
 import ledger as books
 from harness import http, run_clew
 from ledger import Ledger
+from matrix import with_sample
 
 # Clocks so short that everything happens within seconds.
 FAST = [
@@ -152,7 +153,7 @@ def test_what_cannot_be_merged_is_parked_until_somebody_repaired_it(clew):
     ledger.verify()
 
 
-@pytest.mark.parametrize("step", ["leased", "merged", "uploaded", "made", "committed"])
+@pytest.mark.parametrize("step", with_sample(["leased", "merged", "uploaded", "made", "committed"], "uploaded"))
 def test_dying_at_a_step_of_a_compaction(clew, step):
     server = clew(*FAST, env={"FAILPOINTS": f"compact::{step}=return"})
     ledger = Ledger(server)
@@ -172,7 +173,7 @@ def test_dying_at_a_step_of_a_compaction(clew, step):
     ledger.verify_search()
 
 
-@pytest.mark.parametrize("step", ["deleted", "confirmed", "orphans_found"])
+@pytest.mark.parametrize("step", with_sample(["deleted", "confirmed", "orphans_found"], "deleted"))
 def test_dying_while_the_bucket_is_swept(clew, step):
     server = clew(*FAST, env={"FAILPOINTS": f"sweep::{step}=return"})
     ledger = Ledger(server)

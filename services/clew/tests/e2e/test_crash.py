@@ -8,6 +8,7 @@ import pytest
 
 from cluster import wait_until
 from ledger import Ledger
+from matrix import with_sample
 
 FLUSH_STEPS = ["sealed", "built", "uploaded", "registered", "log_told", "dropped"]
 
@@ -63,7 +64,7 @@ def test_kill_9_in_the_middle_of_ingest(clew):
     ledger.verify_search(10)
 
 
-@pytest.mark.parametrize("step", FLUSH_STEPS)
+@pytest.mark.parametrize("step", with_sample(FLUSH_STEPS, "uploaded", "registered"))
 def test_dying_at_a_step_of_a_flush_loses_and_doubles_nothing(clew, step):
     server = clew(env={"FAILPOINTS": f"flush::{step}=return"})
     ledger = Ledger(server)

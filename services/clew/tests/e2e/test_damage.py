@@ -117,6 +117,7 @@ def test_a_block_that_is_outside_the_range_is_not_missed(clew):
     assert early.acked
 
 
+@pytest.mark.long
 def test_a_flip_of_any_byte_is_noticed_or_without_effect(clew):
     """No single wrong byte may change an answer that claims to be complete."""
     server, early, late, second = two_blocks(clew)

@@ -111,6 +111,7 @@ def test_a_fault_is_found_with_its_kind_and_attribute(shop, fault, kind, attribu
         assert attribute in [only["attribute"] for only in cause["only"]], json.dumps(cause, indent=1)
 
 
+@pytest.mark.long
 def test_failures_are_found_where_they_begin(shop):
     found = shop.diagnose(shop.with_fault("failing", shop.culprit))
     assert found["changed"]["about"] == "errors" and found["causes"], found

@@ -12,6 +12,7 @@ import typing
 import pytest
 
 from harness import clean_env
+from matrix import with_sample
 from streaming import Client
 
 SHOP = pathlib.Path(__file__).parents[4] / "loadtest/demo/shop.py"
@@ -130,7 +131,7 @@ def keys_of(shop):
     }
 
 
-@pytest.mark.parametrize("signal", SIGNALS)
+@pytest.mark.parametrize("signal", with_sample(SIGNALS, "nestedSetParent<0"))
 def test_rates_and_errors_by_every_attribute(shop, signal):
     seconds = shop.end - shop.start
     for errors in ("", " && status=error"):

@@ -150,6 +150,7 @@ def test_every_node_of_a_cluster_exports_all_shards(clew):
         assert keys(rows(node, "{}")) == keys_of(spans)
 
 
+@pytest.mark.long
 def test_more_traces_than_are_listed_ahead(clew):
     """With this memory, 65,536 IDs are listed ahead."""
     server = clew(LITTLE_MEMORY, "compactor.poll_interval=1h")

@@ -343,6 +343,7 @@ def test_monitor_tab(stored):
     assert len(series["metricPoints"]) == 721
 
 
+@pytest.mark.long
 def test_lists_of_a_large_fleet_are_whole(stored):
     def data(path, **parameters):
         return get_json(stored, path, parameters, tenant="many")["data"]

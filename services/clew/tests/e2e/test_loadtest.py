@@ -70,6 +70,7 @@ def test_long_statements_and_prompts_are_stored_and_found(tmp_path):
     assert report["wrong"] == []
 
 
+@pytest.mark.long
 def test_a_crash_in_the_middle_of_a_soak_loses_and_doubles_nothing(tmp_path):
     report = loadtest(tmp_path, "soak", "--duration", "6s", "--rate", "1500", "--reads", "10")
     assert report["data_set"]["tenants"] == 3

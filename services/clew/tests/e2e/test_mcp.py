@@ -162,6 +162,7 @@ def test_tools_are_read_only_and_have_flat_schemas(server, tokens, mode):
             assert schema["type"] in ("string", "integer", "boolean") and schema["description"]
 
 
+@pytest.mark.long
 def test_three_calls_lead_to_the_failing_span_of_the_demo(clew):
     server = clew("querier.leader_wait=25s")
     end = recent_end()

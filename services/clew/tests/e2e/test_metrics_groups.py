@@ -12,6 +12,7 @@ from opentelemetry.proto.common.v1 import common_pb2
 
 from cluster import Cluster, ClusterLedger, wait_until
 from ledger import Ledger, attribute, request, span
+from matrix import with_sample
 
 SECOND = 10**9
 STEP, STEPS = 60, 5
@@ -121,7 +122,7 @@ def ranked(groups, function, limit, top=True):
     return dict(sorted(values.items(), key=lambda pair: (-pair[1] if top else pair[1], pair[0]))[:limit])
 
 
-@pytest.mark.parametrize("function, plain, stage", [
+RANKINGS = [
     ("count_over_time()", len, "topk"),
     ("count_over_time()", len, "bottomk"),
     ("rate()", lambda each: len(each) / (END - START), "topk"),
@@ -130,7 +131,10 @@ def ranked(groups, function, limit, top=True):
     ("max_over_time(span.size)", max, "topk"),
     ("avg_over_time(span.size)", lambda each: sum(each) / len(each), "bottomk"),
     ("quantile_over_time(span.size, .5)", lambda each: sorted(each)[math.ceil(len(each) / 2) - 1], "topk"),
-])
+]
+
+
+@pytest.mark.parametrize("function, plain, stage", with_sample(RANKINGS, RANKINGS[1], RANKINGS[-1]))
 def test_ranks_are_exact_and_ties_go_by_labels(filled, function, plain, stage):
     server, all_visits = filled
     expected = ranked(sizes(all_visits), plain, 60, top=stage == "topk")
@@ -191,6 +195,7 @@ def test_groups_are_limited_as_series_until_all_nodes_know_partitions(clew):
     assert instant(server, f"{{}} | rate() by ({TIER}) | count()") == {("count",): 3}
 
 
+@pytest.mark.long
 def test_queriers_and_shards_agree_on_the_partitions(clew):
     cluster, all_visits = Cluster(clew, settings=[*TIGHT, "metastore.shards=6"]), list(visits(36_000))
     cluster.wait_healthy()

@@ -14,6 +14,7 @@ from cluster import wait_until
 from dataset import BASE, MISSING_ROOT, MS, SECOND, Span, Trace, requests
 from harness import THOROUGH
 from ledger import Ledger
+from matrix import with_sample
 
 SERVICES = ["shop", "pay", "mail"]
 NAMES = ["get", "put", "list"]
@@ -225,10 +226,10 @@ def check_summary(found, trace, where):
             trace.root.service, trace.root.name), where
 
 
-@pytest.mark.parametrize("seed,settings", [
+@pytest.mark.parametrize("seed,settings", with_sample([
     (1, []), (2, ["metastore.shards=3"]), (3, ["ingester.flush.spans_max=100"]),
     (4, ["metastore.shards=5", "querier.cache_bytes=0"]), (5, ["ingester.entry_bytes_max=64KiB"]),
-])
+], (2, ["metastore.shards=3"])))
 def test_any_order_of_things_gives_the_answers_of_the_model(clew, seed, settings):
     dice = random.Random(seed)
     world = World(clew(*settings), dice)

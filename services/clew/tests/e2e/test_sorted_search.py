@@ -11,6 +11,7 @@ import pytest
 from cluster import Cluster, ClusterLedger, wait_until, when_complete
 from harness import assert_ok
 from ledger import Ledger, request, span
+from matrix import with_sample
 from test_compaction import FAST, blocks
 
 SECOND = 10**9
@@ -123,7 +124,7 @@ def stored(clew_of_module):
     return server, traces
 
 
-@pytest.mark.parametrize(("field", "order"), ORDERS)
+@pytest.mark.parametrize(("field", "order"), with_sample(ORDERS, ("start", "asc"), ("duration", "desc")))
 @pytest.mark.parametrize("query", QUERIES)
 def test_pages_add_up_to_a_plain_sort(stored, query, field, order):
     server, traces = stored

@@ -112,6 +112,7 @@ def read_without_certificate(node, authority):
             stream.recv(1)
 
 
+@pytest.mark.long
 def test_certificates_are_renewed_without_a_restart(cluster, files, authority, tmp_path):
     """From one authority to another, in the order in which nobody is locked out."""
     later = Authority("the next one")

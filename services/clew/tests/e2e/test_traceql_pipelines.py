@@ -7,6 +7,7 @@ import pytest
 from dataset import CLIENT, ERROR, MS, SECOND, SERVER, SPANS, TRACES, requests
 from harness import THOROUGH
 from ledger import Ledger
+from matrix import with_sample
 from test_compaction import FAST, blocks, settle
 from test_traceql import FILLS, NAMES_BY_ID
 from traceql_oracle import Binary, By, Coalesce, Filter, Scalar, Select, Steps, judge, parent_of
@@ -158,7 +159,7 @@ def check_all(server, queries):
     assert not wrong, f"{len(wrong)} of {len(judged)} are wrong:\n" + "\n".join(wrong[:20])
 
 
-@pytest.mark.parametrize("operator", OPERATORS)
+@pytest.mark.parametrize("operator", with_sample(OPERATORS, ">>", "!<", "&~", "&&"))
 def test_operators_between_spansets(filled, operator):
     """The layouts share the pairs of filters, differently for each operator."""
     queries = [query for query in PAIRS if query.operator == operator]

@@ -8,6 +8,7 @@ import pytest
 from cluster import when_complete
 from harness import http
 from ledger import Ledger, request, span
+from matrix import with_sample
 
 SECOND = 1_000_000_000
 MARKUP = '<img src=x onerror="harmed=1"><script>harmed=1</script>'
@@ -39,7 +40,7 @@ def test_from_the_first_page_to_the_first_trace(server, use):
     use("first_span", server, port=server.otlp_http_port)
 
 
-@pytest.mark.parametrize("scenario", ["typo", "completion", "fold"])
+@pytest.mark.parametrize("scenario", with_sample(["typo", "completion", "fold"], "completion"))
 def test_a_person_at_work(shop, use, scenario):
     use(scenario, shop)
 
@@ -68,6 +69,7 @@ def test_a_name_that_is_markup_stays_text(server, use):
     use("markup", server, name=MARKUP)
 
 
+@pytest.mark.long
 def test_a_trace_of_very_many_spans(server, use):
     ledger = Ledger(server)
     trace_id, root = ledger.random.randbytes(16), ledger.random.randbytes(8)

@@ -47,6 +47,7 @@ def percentile(values, quantile):
     return pytest.approx(sorted(values)[math.ceil(quantile * len(values)) - 1], rel=0.015)
 
 
+@pytest.mark.long
 def test_a_thousand_services(server, use):
     """Each service calls three others. One leaf fails, and another has two stray errors."""
     traces = Traces(server)

@@ -71,5 +71,6 @@ def test_charts_have_exact_figures_and_lead_to_traces(shop, use):
     use("charts", shop[0])
 
 
+@pytest.mark.long
 def test_many_services_with_long_names_fit(shop, use):
     use("many", shop[0])

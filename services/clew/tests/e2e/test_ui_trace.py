@@ -6,6 +6,7 @@ import time
 import pytest
 
 from ledger import Ledger, attribute, request, span
+from matrix import with_sample
 
 MS = 1_000_000
 SERVER, CLIENT, PRODUCER, CONSUMER = range(2, 6)
@@ -75,7 +76,7 @@ def test_the_outline_names_peers_and_hosts(shop):
     assert hosts == ["node-a"] * 2 + ["node-b"] * 3 + ["node-a"]
 
 
-@pytest.mark.parametrize("scenario", ["panel", "navigation", "conversation"])
+@pytest.mark.parametrize("scenario", with_sample(["panel", "navigation", "conversation"], "panel"))
 def test_reading_a_trace(shop, use, scenario):
     use(scenario, shop, order=ORDER.hex(), receipt=RECEIPT.hex(), chat=CHAT.hex(), body=BODY)
 
