@@ -1,3 +1,5 @@
+//! Rollups of a table that grows while it is read.
+
 use std::cell::Cell;
 
 use bytes::Bytes;
