@@ -144,8 +144,8 @@ impl FilterRows {
     }
 }
 
-/// An index that is read in steps. A head cannot take spans during a step, and every new query of
-/// the shard waits for them, so a long scan must not be a single step.
+/// Reads an index in steps. On a head, each step holds the table's read lock, which blocks indexing
+/// and so delays new queries of the shard. Long scans must therefore take many short steps.
 pub(crate) trait IndexReader {
     fn read<R>(&self, step: impl FnOnce(&dyn RowIndex) -> R) -> R;
 }

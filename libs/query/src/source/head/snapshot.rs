@@ -26,8 +26,8 @@ impl<'a> TableSnapshot<'a> {
         TableSnapshot { logs: matches.map(|matches| matches.join(&self)), ..self }
     }
 
-    /// Each condition may hold for another part of a span. So if a trace with parts has one of the
-    /// rows, all its rows are added. Such a trace is always decoded, so the result stays exact.
+    /// A Zipkin span can arrive in parts, and each part may match a different condition. So if one row
+    /// of such a trace matches, all its rows are added. The trace is then decoded and checked exactly.
     fn add_span_parts(&self, mut found: LookupResult, always: bool) -> LookupResult {
         let traces = self.table.traces_with_span_parts().iter();
         let traces = traces.filter(|trace| always || self.has_row(**trace, &found.rows));
