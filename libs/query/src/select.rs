@@ -2,6 +2,8 @@
 
 pub(crate) mod candidates;
 pub(crate) mod events;
+#[cfg(test)]
+mod fake_index;
 mod index;
 pub(crate) mod matching;
 mod newest;
@@ -10,24 +12,21 @@ mod pipeline;
 mod row_list;
 mod rows;
 mod span_keys;
+mod top_traces;
 
 use std::sync::Arc;
 
 use clew_block::{BlockError, RowSet};
-use clew_model::{TraceId, UnixNanos};
+use clew_model::UnixNanos;
 use clew_traceql::SpanFilter;
 
-use self::candidates::{CandidateTrace, SelectedTraces, TimeRange, TraceSelection};
+use self::candidates::{SelectedTraces, TimeRange, TraceSelection};
 pub(crate) use self::index::{FilterRows, IndexReader, RowIndex, TraceRows};
 pub(crate) use self::matching::{MatchingRows, matching_rows};
 pub(crate) use self::partial_match::{PartialMatchDraft, PartialMatchDrafts, build_drafts};
 pub(crate) use self::rows::is_unscoped;
-use self::rows::{
-    CandidateRows, OrdinalSet, condition_rows, may_match, split_traces, whole_traces,
-};
-use crate::search::order::TraceRank;
-
-const LAST_RANK: TraceRank = (u64::MAX, TraceId([u8::MAX; 16]));
+use self::rows::{CandidateRows, OrdinalSet, condition_rows, split_traces, whole_traces};
+use self::top_traces::{scan_top_traces, top_traces_with_rows};
 
 /// The traces of the source that may match.
 pub(crate) fn select(
@@ -54,7 +53,7 @@ pub(crate) fn select_with_rows(
         return pipeline::select(index, selection, pipeline);
     }
     if selection.matches_all {
-        let (whole, cut) = first_traces(index, selection, 0..index.trace_count());
+        let (whole, cut) = scan_top_traces(index, selection, |_| true);
         let split = split_traces(index, selection)?;
         return Ok(SelectedTraces { whole, split, cut, ..SelectedTraces::default() });
     }
@@ -98,7 +97,7 @@ fn select_exactly(
     }
     let (whole, cut) = match newest::newest_traces(index, selection, &rows) {
         Some(newest) => newest,
-        None => first_traces(index, selection, index.traces_with_rows(&rows).iter()),
+        None => top_traces_with_rows(index, selection, &rows),
     };
     let ids = &selection.split;
     let candidate = |ordinal| index.candidate(ordinal);
@@ -121,51 +120,6 @@ fn select_exactly(
         cut,
         ..SelectedTraces::default()
     })
-}
-
-/// The whole traces that may be among the first ones, and whether others were left out. A merged
-/// block has tens of thousands, so they are dropped on the way.
-fn first_traces(
-    index: &impl RowIndex,
-    selection: &TraceSelection,
-    ordinals: impl Iterator<Item = u32>,
-) -> (Vec<CandidateTrace>, bool) {
-    let (mut first, mut threshold, mut matched) = (Vec::new(), LAST_RANK, 0);
-    let mut capacity = selection.limit.saturating_mul(2);
-    for candidate in ordinals.filter_map(|ordinal| index.candidate(ordinal)) {
-        let is_behind = selection.page.order.candidate_bounds(&candidate).best > threshold;
-        if is_behind && matched > first.len() || !may_match(selection, &candidate) {
-            continue;
-        }
-        matched += 1;
-        first.push(candidate);
-        if first.len() > capacity {
-            threshold = keep_first(&mut first, selection);
-            capacity = 2 * first.len();
-        }
-    }
-    keep_first(&mut first, selection);
-    let cut = matched > first.len();
-    (first, cut)
-}
-
-/// Removes the candidates that cannot be among the first ones, and returns the rank to beat.
-fn keep_first(candidates: &mut Vec<CandidateTrace>, selection: &TraceSelection) -> TraceRank {
-    let page = selection.page;
-    if candidates.len() <= selection.limit {
-        return LAST_RANK;
-    }
-    let bounds = |candidate: &CandidateTrace| page.order.candidate_bounds(candidate);
-    // A trace that may turn out to belong to an earlier page displaces no other.
-    let worst = |candidate: &CandidateTrace| match bounds(candidate) {
-        bounds if page.is_passed(bounds.best) => LAST_RANK,
-        bounds => bounds.worst,
-    };
-    let (_, last, _) =
-        candidates.select_nth_unstable_by_key(selection.limit.saturating_sub(1), worst);
-    let threshold = worst(last);
-    candidates.retain(|candidate| bounds(candidate).best <= threshold);
-    threshold
 }
 
 /// The rows that match a filter, or `None` if the index cannot decide it exactly.

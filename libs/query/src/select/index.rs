@@ -1,5 +1,7 @@
 //! What a search needs from the index of a source.
 
+use std::ops::RangeInclusive;
+
 use clew_block::{BlockError, LookupResult, RowBitmap, RowColumns, RowSet};
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
@@ -47,6 +49,11 @@ pub(crate) trait RowIndex {
     /// latest start in nanoseconds since the epoch. Empty if ordinals do not follow time.
     fn newest_starts(&self) -> &[u64] {
         &[]
+    }
+
+    /// The first ordinal, at or after `from`, of a trace that may start in the range.
+    fn next_trace(&self, from: u32, _starts: RangeInclusive<u64>) -> Option<u32> {
+        (from < self.trace_count()).then_some(from)
     }
 
     fn find(&self, id: &clew_model::TraceId) -> Option<u32>;

@@ -89,107 +89,11 @@ pub(super) fn newest_traces(
 #[cfg(test)]
 mod tests {
     use std::cmp::Reverse;
-    use std::sync::Arc;
 
-    use clew_block::{BlockError, LookupResult, RowColumns};
-    use clew_model::{TraceId, UnixNanos};
-    use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
     use proptest::prelude::*;
 
     use super::*;
-    use crate::select::TraceRows;
-    use crate::select::candidates::TimeRange;
-
-    /// Traces by ordinal: the start, and whether one of the two rows is in the set.
-    struct FakeIndex {
-        traces: Vec<(u64, bool)>,
-        newest_starts: Vec<u64>,
-    }
-
-    impl RowIndex for FakeIndex {
-        fn lookup_resources(&self, _: &[&Prefilter]) -> Result<LookupResult, BlockError> {
-            Ok(LookupResult { rows: RowSet::new(), exact: true })
-        }
-
-        fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {
-            Ok(RowSet::new())
-        }
-
-        fn lookup(&self, _: &FieldCondition) -> Result<LookupResult, BlockError> {
-            unreachable!("the rows are given")
-        }
-
-        fn lookup_any_field(&self, _: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
-            unreachable!("the rows are given")
-        }
-
-        fn filter(&self, _: &FieldCondition, _: &mut RowSet) -> Option<bool> {
-            None
-        }
-
-        fn trace_count(&self) -> u32 {
-            u32::try_from(self.traces.len()).unwrap()
-        }
-
-        fn traces_with_rows(&self, _: &RowSet) -> RowSet {
-            unreachable!("not all rows are looked at")
-        }
-
-        fn candidate(&self, ordinal: u32) -> Option<CandidateTrace> {
-            let (start, _) = self.traces[ordinal as usize];
-            let mut id = [0; 16];
-            id[12..].copy_from_slice(&(u32::MAX - ordinal).to_be_bytes());
-            let (id, start) = (TraceId(id), UnixNanos(start));
-            Some(CandidateTrace { ordinal, id, start, end: start, spans: 2, has_duplicates: false })
-        }
-
-        fn add_rows(&self, _: u32, _: &mut RowSet) {}
-
-        fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
-            rows.contains(ordinal * 2) || rows.contains(ordinal * 2 + 1)
-        }
-
-        fn newest_starts(&self) -> &[u64] {
-            &self.newest_starts
-        }
-
-        fn find(&self, _: &TraceId) -> Option<u32> {
-            None
-        }
-
-        fn columns(&self) -> Box<dyn RowColumns + '_> {
-            unreachable!("no values are read")
-        }
-
-        fn trace_rows(&self, _: u32) -> Option<Box<dyn TraceRows + '_>> {
-            None
-        }
-
-        fn span_id(&self, _: u32) -> Option<[u8; 8]> {
-            None
-        }
-
-        fn duration(&self, _: u32) -> Option<u64> {
-            None
-        }
-
-        fn start_end(&self, _: u32) -> Option<(u64, u64)> {
-            None
-        }
-    }
-
-    fn selection(limit: usize) -> Arc<TraceSelection> {
-        let plan = crate::SearchPlan::from_request(&clew_proto::query::v1::SearchRequest {
-            query: "{ .a = 1 }".to_owned(),
-            limit: u32::try_from(limit).unwrap(),
-            ..clew_proto::query::v1::SearchRequest::default()
-        });
-        let plan = plan.unwrap();
-        let mut selection = TraceSelection::clone(plan.selection());
-        selection.conditions = vec![Prefilter::All];
-        selection.range = TimeRange::ALL;
-        Arc::new(selection)
-    }
+    use crate::select::fake_index::{FakeIndex, selection};
 
     proptest! {
         /// Starts roughly follow the ordinals, as they do if traces arrive when they happen.
@@ -202,13 +106,7 @@ mod tests {
                 .zip(jitters)
                 .map(|(at, (jitter, matches))| (at * 10 + jitter / 10 * 10, matches))
                 .collect();
-            let newest_starts = traces
-                .chunks(TRACES_PER_START_BOUND as usize)
-                .map(|step| step.iter().map(|(start, _)| *start).max().unwrap())
-                .collect();
-            let matching = (0u32..).zip(&traces).filter(|(_, (_, matches))| *matches);
-            let rows: RowSet = matching.map(|(ordinal, _)| ordinal * 2 + 1).collect();
-            let index = FakeIndex { traces, newest_starts };
+            let (index, rows) = FakeIndex::new(&traces);
             let all = (0..index.trace_count()).filter(|ordinal| index.has_row(*ordinal, &rows));
             let mut all: Vec<CandidateTrace> = all.filter_map(|o| index.candidate(o)).collect();
             all.sort_by_key(|candidate| (Reverse(candidate.start), candidate.id));

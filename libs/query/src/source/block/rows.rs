@@ -1,6 +1,6 @@
 //! The rows of a block's index, for the evaluation of queries.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use clew_block::{BlockError, BlockSearcher, LookupResult, RowColumns, RowSet};
 use clew_model::TraceId;
@@ -60,6 +60,17 @@ impl RowIndex for BlockSearcher {
     fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
         let trace = self.traces().get(ordinal);
         trace.is_some_and(|trace| rows.range(trace.rows()).next().is_some())
+    }
+
+    fn next_trace(&self, from: u32, starts: RangeInclusive<u64>) -> Option<u32> {
+        let (traces, (earliest, latest), mut ordinal) = (self.traces(), starts.into_inner(), from);
+        loop {
+            let start = traces.get(ordinal)?.start();
+            if earliest <= start && start <= latest {
+                return Some(ordinal);
+            }
+            ordinal += 1;
+        }
     }
 
     fn find(&self, id: &TraceId) -> Option<u32> {

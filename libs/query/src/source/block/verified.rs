@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use clew_block::{BlockError, BlockSearcher, IndexPart, LookupResult, RowColumns, RowSet};
@@ -286,6 +287,10 @@ impl RowIndex for VerifiedIndex<'_> {
 
     fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
         RowIndex::has_row(self.index, ordinal, rows)
+    }
+
+    fn next_trace(&self, from: u32, starts: RangeInclusive<u64>) -> Option<u32> {
+        RowIndex::next_trace(self.index, from, starts)
     }
 
     fn find(&self, id: &TraceId) -> Option<u32> {

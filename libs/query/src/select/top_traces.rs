@@ -1,0 +1,168 @@
+//! Finds the whole traces of a source that may be on a page of results. A block has tens of
+//! thousands, so those that cannot compete with the best ones so far are skipped.
+
+use std::ops::RangeInclusive;
+
+use clew_block::RowSet;
+use clew_model::TraceId;
+
+use super::candidates::{CandidateTrace, TraceSelection};
+use super::index::RowIndex;
+use super::rows::may_match;
+use crate::search::order::{SortField, TraceRank};
+
+const LAST_RANK: TraceRank = (u64::MAX, TraceId([u8::MAX; 16]));
+
+/// With more traces per matching row, it is cheaper to go through the rows than through the traces.
+const TRACES_PER_ROW_MAX: u64 = 4;
+
+/// The top traces with any of the rows, and whether others were left out.
+pub(super) fn top_traces_with_rows(
+    index: &impl RowIndex,
+    selection: &TraceSelection,
+    rows: &RowSet,
+) -> (Vec<CandidateTrace>, bool) {
+    if !index.is_scattered() && rows.len() * TRACES_PER_ROW_MAX >= u64::from(index.trace_count()) {
+        return scan_top_traces(index, selection, |ordinal| index.has_row(ordinal, rows));
+    }
+    let mut collector = TopTracesCollector::new(selection);
+    for candidate in index.traces_with_rows(rows).iter().filter_map(|at| index.candidate(at)) {
+        if collector.is_competitive(&candidate) {
+            collector.collect(candidate);
+        }
+    }
+    collector.finish()
+}
+
+/// The top traces whose ordinal `matches`, and whether others were left out.
+pub(super) fn scan_top_traces(
+    index: &impl RowIndex,
+    selection: &TraceSelection,
+    matches: impl Fn(u32) -> bool,
+) -> (Vec<CandidateTrace>, bool) {
+    let (mut collector, mut from) = (TopTracesCollector::new(selection), 0);
+    while let Some(ordinal) = index.next_trace(from, collector.competitive_starts()) {
+        if let Some(candidate) = index.candidate(ordinal)
+            && collector.is_competitive(&candidate)
+            && matches(ordinal)
+        {
+            collector.collect(candidate);
+        }
+        from = ordinal + 1;
+    }
+    collector.finish()
+}
+
+struct TopTracesCollector<'a> {
+    selection: &'a TraceSelection,
+    traces: Vec<CandidateTrace>,
+    /// The traces are pruned when there are more.
+    capacity: usize,
+    /// The rank to beat. It is only set once a match has been left out, so that skipping traces
+    /// does not hide that there are more results.
+    threshold: Option<TraceRank>,
+}
+
+impl<'a> TopTracesCollector<'a> {
+    fn new(selection: &'a TraceSelection) -> TopTracesCollector<'a> {
+        let capacity = selection.limit.saturating_mul(2);
+        TopTracesCollector { selection, traces: Vec::new(), capacity, threshold: None }
+    }
+
+    /// No trace that starts at another time is competitive.
+    fn competitive_starts(&self) -> RangeInclusive<u64> {
+        let (order, latest) = (self.selection.page.order, self.selection.range.end.0);
+        // `key` is its own inverse.
+        match self.threshold.filter(|_| order.field == SortField::Start) {
+            Some((key, _)) if order.ascending => 0..=order.key(key),
+            Some((key, _)) => order.key(key)..=latest,
+            None => 0..=latest,
+        }
+    }
+
+    fn is_competitive(&self, candidate: &CandidateTrace) -> bool {
+        let best = self.selection.page.order.candidate_bounds(candidate).best;
+        self.threshold.is_none_or(|threshold| best <= threshold)
+            && may_match(self.selection, candidate)
+    }
+
+    fn collect(&mut self, candidate: CandidateTrace) {
+        self.traces.push(candidate);
+        if self.traces.len() > self.capacity {
+            self.prune();
+            self.capacity = 2 * self.traces.len();
+        }
+    }
+
+    /// Removes the traces that cannot be on the page.
+    fn prune(&mut self) {
+        let (page, limit, count) = (self.selection.page, self.selection.limit, self.traces.len());
+        if count <= limit {
+            return;
+        }
+        let bounds = |candidate: &CandidateTrace| page.order.candidate_bounds(candidate);
+        // A trace that may turn out to belong to an earlier page displaces no other.
+        let worst = |candidate: &CandidateTrace| match bounds(candidate) {
+            bounds if page.is_passed(bounds.best) => LAST_RANK,
+            bounds => bounds.worst,
+        };
+        let (_, last, _) = self.traces.select_nth_unstable_by_key(limit.saturating_sub(1), worst);
+        let threshold = worst(last);
+        self.traces.retain(|candidate| bounds(candidate).best <= threshold);
+        if self.traces.len() < count {
+            self.threshold = Some(threshold);
+        }
+    }
+
+    fn finish(mut self) -> (Vec<CandidateTrace>, bool) {
+        self.prune();
+        (self.traces, self.threshold.is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_model::UnixNanos;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::select::fake_index::{FakeIndex, selection};
+
+    #[test]
+    fn a_common_value_reads_few_traces() {
+        let traces = Vec::from_iter((0..30_000).map(|at| (at * 7_919 % 30_011, at % 2 == 0)));
+        for ascending in [false, true] {
+            let ((index, rows), mut selection) = (FakeIndex::new(&traces), selection(20));
+            selection.page.order.ascending = ascending;
+            assert_eq!(top_traces_with_rows(&index, &selection, &rows).0.len(), 20);
+            assert!(index.traces_read.get() < 600, "{:?}", index.traces_read);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn skipping_finds_the_same_traces_as_sorting(
+            traces in prop::collection::vec((0u64..50, 0..10), 0..200),
+            matching_tenths in 1..=10,
+            range_end in 0u64..70,
+            limit in 1usize..8,
+            ascending in any::<bool>(),
+        ) {
+            let traces = traces.iter().map(|(start, tenth)| (*start, *tenth < matching_tenths));
+            let (index, rows) = FakeIndex::new(&Vec::from_iter(traces));
+            let mut selection = selection(limit);
+            selection.page.order.ascending = ascending;
+            selection.range.end = UnixNanos(range_end);
+            let rank = |trace: &CandidateTrace| selection.page.order.candidate_bounds(trace).best;
+
+            let mut all = Vec::from_iter(rows.iter().filter_map(|row| index.candidate(row / 2)));
+            all.retain(|trace| may_match(&selection, trace));
+            all.sort_by_key(rank);
+            let (mut found, left_out) = top_traces_with_rows(&index, &selection, &rows);
+            found.sort_by_key(rank);
+            prop_assert_eq!(left_out, all.len() > limit);
+            all.truncate(limit);
+            prop_assert_eq!(found, all);
+        }
+    }
+}
