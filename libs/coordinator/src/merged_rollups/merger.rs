@@ -198,7 +198,12 @@ impl QueryCoordinator {
         let is_current = inputs
             .values()
             .all(|inputs| MergedRollupKey::new(tenant, period, inputs.fingerprint) == key);
-        if !is_current || self.has_head_spans(&snapshot, &plan, period.minutes()).await {
+        // A shard that did not respond may have spans of the period, which would outdate the sum.
+        let has_all_heads = snapshot.cuts.len() == snapshot.view.shards.len();
+        if !is_current
+            || !has_all_heads
+            || self.has_head_spans(&snapshot, &plan, period.minutes()).await
+        {
             return Ok(false);
         }
         snapshot.cuts.clear();

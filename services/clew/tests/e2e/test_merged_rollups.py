@@ -62,3 +62,19 @@ def test_late_spans_deletions_and_damage_do_not_show(clew: Start) -> None:
         path.write_bytes(path.read_bytes()[:-1][::-1])
     server.start()
     assert merged_edges(server) == expected(cart=2)
+
+
+def test_nothing_is_merged_while_a_head_does_not_respond(clew: Start) -> None:
+    server = clew("querier.merge_rollups_above=0")
+    send_call(Sender(server), "cart")
+    server.flush()
+    send_call(Sender(server), "cart")
+    server.kill9()
+
+    server.settings.append("querier.merge_rollups_above=1")
+    server.log.unlink()
+    server.start(wait=False, env={"FAILPOINTS": "head::consume=pause"})
+    wait_for(lambda: "leading the shard" in server.log_text(), "the server runs")
+    wait_for(lambda: server.metric("clew_querier_rollup_merge_rounds_total") >= 2, "two rounds")
+    server.kill9()
+    assert not merged_rollups(server)
