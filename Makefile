@@ -276,9 +276,7 @@ upgrade-test: test-build python ## Upgrade a cluster of another release node by 
 
 SEEDS ?= 50
 JOBS ?= $(shell nproc)
-# Optimised, in a directory of its own, since a seed costs nothing but processor time.
-SIM = CARGO_TARGET_DIR=$(CACHE)/target-sim \
-  .ci/cargo run --locked --quiet --profile sim -p clew-sim --features simulation --
+SIM = .ci/cargo run --locked --quiet --profile sim -p clew-sim --features simulation --
 
 .PHONY: sim
 sim: system ## Simulate a cluster with many seeds (SEEDS=50), or show one run (SEED=7)
