@@ -82,10 +82,12 @@ test-long: test-system ## The same with the long tests, more load, new random ca
 	@THOROUGH=1 PROPTEST_RNG_SEED=$(SEED) .ci/report.py run $(MAKE) --no-print-directory suites msrv sim
 
 # Most tests of the binary wait for it, so the suites run side by side, and so do their tests.
+# Long tests send traffic in real time, and fall behind for good beside the other suites.
 .PHONY: suites
 suites: test-build python deploy-tools $(if $(THOROUGH),shop-programs)
-	@echo "Each suite prints its results when it ends."
-	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target $(addprefix --assume-old=,$^) unit e2e deploy-test
+	@$(if $(THOROUGH),,echo "Each suite prints its results when it ends.")
+	@$(MAKE) --no-print-directory --jobs=$(if $(THOROUGH),1,3) --output-sync=target \
+	  $(addprefix --assume-old=,$^) unit e2e deploy-test
 
 # Cargo cannot use the job server of `make test`, and would warn about it for every crate.
 .PHONY: unit

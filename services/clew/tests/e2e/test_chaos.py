@@ -7,6 +7,7 @@ import chaos
 
 
 @pytest.mark.long
+@pytest.mark.xdist_group("load")
 def test_two_steps_of_chaos(clew):
     lines = []
     chaos.run(clew, seed=4, minutes=5, network=None, log=lines.append, steps=2, checked=None)

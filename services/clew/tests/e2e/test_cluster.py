@@ -79,6 +79,7 @@ def test_nodes_reach_each_other_by_ipv6(clew):
     assert done.returncode == 0 and "[::1]:" in done.stdout, done
 
 
+@pytest.mark.xdist_group("load")
 def test_any_node_may_die_under_load(cluster):
     ledger = ClusterLedger(cluster)
     with Load(cluster, ledger) as load:
@@ -100,6 +101,7 @@ def test_any_node_may_die_under_load(cluster):
     assert wait_until(lambda: counted(cluster.nodes[1]), "complete rollups") == spans
 
 
+@pytest.mark.xdist_group("load")
 def test_a_node_that_stands_still_is_passed_over_and_believes_nothing_old(cluster):
     """A leader that was stopped still thinks it leads when it goes on."""
     ledger = ClusterLedger(cluster)
@@ -117,6 +119,7 @@ def test_a_node_that_stands_still_is_passed_over_and_believes_nothing_old(cluste
 
 
 @pytest.mark.long
+@pytest.mark.xdist_group("load")
 def test_all_nodes_may_die_at_once(cluster):
     ledger = ClusterLedger(cluster)
     with Load(cluster, ledger) as load:
@@ -134,6 +137,7 @@ def test_all_nodes_may_die_at_once(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.xdist_group("load")
 def test_a_rolling_restart_is_not_noticed(cluster):
     ledger = ClusterLedger(cluster)
     with Load(cluster, ledger) as load:
@@ -148,6 +152,7 @@ def test_a_rolling_restart_is_not_noticed(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.xdist_group("load")
 def test_nodes_come_and_go_under_load(cluster):
     ledger = ClusterLedger(cluster)
     with Load(cluster, ledger) as load:
@@ -178,6 +183,7 @@ def test_nodes_come_and_go_under_load(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.xdist_group("load")
 def test_a_node_that_lost_its_disk_is_filled_again(cluster):
     ledger = ClusterLedger(cluster)
     with Load(cluster, ledger) as load:

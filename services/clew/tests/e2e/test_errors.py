@@ -131,7 +131,8 @@ def fill(shop, first_minute):
 
 @pytest.fixture(scope="module")
 def tenants(clew_of_module):
-    return clew_of_module("multitenancy_enabled=true")
+    # A request that is short of time confirms no new group, and a busy machine takes long for a flood.
+    return clew_of_module("multitenancy_enabled=true", "querier.query_timeout=2m")
 
 
 @pytest.fixture(scope="module")

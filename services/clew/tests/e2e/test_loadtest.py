@@ -82,6 +82,7 @@ def test_a_crash_in_the_middle_of_a_soak_loses_and_doubles_nothing(tmp_path):
 
 
 @pytest.mark.long
+@pytest.mark.xdist_group("load")
 def test_nodes_of_a_cluster_are_killed_under_load_and_nothing_is_lost(tmp_path):
     report = loadtest(tmp_path, "soak", "--nodes", "3", "--duration", "12s", "--rate", "500",
                       "--reads", "10")

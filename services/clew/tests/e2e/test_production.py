@@ -49,6 +49,7 @@ def test_back_dated_traffic_is_counted_exactly_and_a_wrong_ledger_is_noticed(ser
 
 
 @pytest.mark.long
+@pytest.mark.xdist_group("load")
 def test_three_nodes_count_exactly_despite_crashes_and_added_shards(tmp_path):
     command = "soak --profile production --nodes 3 --add-shards 2 --services 50 --rate 100 --duration 90s --sample 50"
     report = loadtest(tmp_path, command, "--server", BINARY, "--set", "metastore.shards=2")

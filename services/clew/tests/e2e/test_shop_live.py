@@ -15,8 +15,8 @@ from replay import replay_once
 
 pytestmark = [
     pytest.mark.long,
-    # The shop has fixed addresses.
-    pytest.mark.xdist_group("shop"),
+    # One at a time: the shop has fixed addresses, and its traffic follows the clock.
+    pytest.mark.xdist_group("load"),
 ]
 
 
@@ -28,6 +28,18 @@ def installed():
 
 def next_minute():
     return (int(time.time()) // 60 + 1) * 60
+
+
+def wait_for_idle_minute(shop):
+    """Returns its start and the length of the ledger. A cold service still works on requests whose callers gave up."""
+    for _ in range(5):
+        lines = len(shop.ledger_lines())
+        time.sleep(20)
+        start = next_minute()
+        time.sleep(max(0, start - time.time()))
+        if len(shop.ledger_lines()) == lines:
+            return start, lines
+    raise AssertionError("the shop does not become idle")
 
 
 @pytest.mark.parametrize("name", ["bad-input", "exceptions-as-logs"])
@@ -51,9 +63,7 @@ def test_behind_a_collector_the_map_equals_the_ledger_and_so_does_a_new_recordin
     with running_shop(otlp_url(live)) as shop:
         # The libraries make calls of their own when they start, which no ledger has.
         run_experiment(shop, "cold-start", seconds=3)
-        first_line = len(shop.ledger_lines())
-        start = next_minute()
-        wait_until(lambda: time.time() >= start, "a new minute", timeout=120)
+        start, first_line = wait_for_idle_minute(shop)
         for name in ("healthy", "held-lock", "rate-limited", "missing-column"):
             run_experiment(shop, name, seconds=5, directory=tmp_path)
         window, ledger = {"start": start, "end": next_minute()}, shop.ledger(first_line)
