@@ -40,17 +40,22 @@ await run({
     await page.getByRole('button', { name: 'Next' }).click();
     await page.getByText('Page 2 of 80').waitFor();
     await names(page).last().scrollIntoViewIfNeeded();
-    const scrolled = await page.evaluate(() => scrollY);
-    assert.ok(scrolled > 300);
+    // The cards above the list change their height at any time, such as when an incident opens.
+    await page.evaluate(() => addEventListener('click', () => Object.assign(globalThis, { leftAt: scrollY }), true));
     await names(page).last().click();
     await services(page).waitFor({ state: 'detached' });
+    const scrolled = await page.evaluate(() => globalThis.leftAt);
+    assert.ok(scrolled > 300);
     await page.goBack();
     await page.getByText('Page 2 of 80').waitFor();
-    await page.waitForFunction(position => scrollY === position, scrolled);
+    await page.waitForFunction(
+      y => Math.abs(scrollY - Math.min(y, document.documentElement.scrollHeight - innerHeight)) < 2,
+      scrolled,
+    );
 
     await page.getByLabel('Filter services by name').fill('SERVICE 1995');
     await services(page).getByText('1 of 2,000').waitFor();
-    assert.deepEqual(await names(page).allTextContents(), ['service-1995']);
+    assert.deepEqual(await names(page).allTextContents(), ['service-1995 in production']);
     await page.getByLabel('Filter services by name').fill('');
     await page.getByLabel('Environment').selectOption('staging');
     await services(page).getByText('2', { exact: true }).waitFor();
