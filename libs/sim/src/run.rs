@@ -54,6 +54,10 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// seconds, and the replaced objects are deleted a minute later.
 const HEAL_DURATION: Duration = Duration::from_secs(190);
 
+/// How much longer dead objects may stay. After faults, the last merges can come late, and their
+/// inputs still get the whole grace period.
+const SWEEP_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// Every nth seed uses the production heartbeat interval.
 const USUAL_HEARTBEAT: u64 = 10;
 
@@ -352,6 +356,9 @@ impl Simulation {
             return;
         }
         self.check_all_queries().await;
+        if self.has_dead_objects() {
+            self.advance(SWEEP_TIMEOUT, |simulation| !simulation.has_dead_objects()).await;
+        }
         self.check_bucket();
         self.check_logs();
         self.check_members();
@@ -360,7 +367,7 @@ impl Simulation {
         }
         self.check_merged_rollups().await;
         self.check_deletions().await;
-        self.actors.check_resent_counts_once(TENANTS).await;
+        self.actors.check_resent_counts_once().await;
         // Without calls to other nodes, searches take no virtual time, so none of them waits.
         if self.cluster.nodes.len() > 1 {
             for querier in &self.actors.queriers {
@@ -438,6 +445,10 @@ impl Simulation {
                 }
             }
         }
+    }
+
+    fn has_dead_objects(&self) -> bool {
+        self.cluster.with_newest_catalog(|state| state.dead().next().is_some()) == Some(true)
     }
 
     /// The bucket holds what the catalog lists and nothing else.

@@ -23,6 +23,9 @@ const LATE_RETRY: (u64, u64) = (40_000, 120_000);
 /// How often a writer sends the same bytes before it gives up.
 const ATTEMPTS: u64 = 6;
 
+/// Writes nothing else and has no sampling rules, so that the ledger knows its exact counts.
+const RESENDING_TENANT: usize = 6;
+
 /// The spans of one export request.
 struct SpanBatch {
     number: u64,
@@ -106,9 +109,9 @@ impl ClientActors {
         }
     }
 
-    /// Sends a trace again after it was flushed, and counts its spans. The tenant must be new, so
-    /// that the ledger knows the exact count.
-    pub(crate) async fn check_resent_counts_once(&self, tenant: usize) {
+    /// Sends a trace again after it was flushed, and counts its spans.
+    pub(crate) async fn check_resent_counts_once(&self) {
+        let tenant = RESENDING_TENANT;
         let trace = self.new_trace(tenant);
         let span_refs: Vec<_> = (0..SPANS_PER_TRACE).map(|span| (trace, span)).collect();
         let batch = SpanBatch { number: 0, tenant, body: self.encode(&span_refs), span_refs };
