@@ -13,7 +13,7 @@ use crate::search::order::{SortField, TraceRank};
 
 const LAST_RANK: TraceRank = (u64::MAX, TraceId([u8::MAX; 16]));
 
-/// With more traces per matching row, it is cheaper to go through the rows than through the traces.
+/// Above this ratio, matches are sparse, and we iterate over them instead of scanning all traces.
 const TRACES_PER_ROW_MAX: u64 = 4;
 
 /// The top traces with any of the rows, and whether others were left out.
@@ -94,7 +94,7 @@ impl<'a> TopTracesCollector<'a> {
         }
     }
 
-    /// Removes the traces that cannot be on the page.
+    /// Drops the traces that cannot rank within the limit.
     fn prune(&mut self) {
         let (page, limit, count) = (self.selection.page, self.selection.limit, self.traces.len());
         if count <= limit {
