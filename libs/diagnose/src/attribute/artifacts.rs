@@ -3,14 +3,17 @@
 use super::{accounts_for, failed_calls};
 use crate::detect::CauseCandidate;
 use crate::diagnosis::CauseKind;
-use crate::stats::length;
+use crate::stats::{length, ratio};
 use crate::table::{DiagnosisTable, FaultSite, added_ms};
 use crate::thresholds::{BRIEF_STEPS, CLEAR_SCORE, GROWTH_MIN, MINOR_SHARE, SHORT_WINDOW_STEPS};
 
 pub(super) fn is_artifact(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool {
     is_recounted(table, candidate)
         || match candidate.kind {
-            CauseKind::OwnTime | CauseKind::MoreCalls => has_only_moved(table, candidate),
+            CauseKind::OwnTime => has_only_moved(table, candidate),
+            CauseKind::MoreCalls => {
+                has_only_moved(table, candidate) || awaits_consumers(table, candidate)
+            }
             CauseKind::Call => awaits_spans(table, candidate),
             _ => false,
         }
@@ -44,6 +47,23 @@ fn awaits_spans(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool {
     slow.period.steps.start + BRIEF_STEPS >= table.timeline.len()
         && answered[0].count > unanswered[0].count
         && accounts_for(unanswered[1].count, slow.affected)
+}
+
+/// Until the consumer's span arrives, a message counts as a call to its queue, and is missing from
+/// the calls to the consumer.
+fn awaits_consumers(table: &DiagnosisTable<'_>, more_calls: &CauseCandidate) -> bool {
+    let CauseCandidate { site, ref period, affected, .. } = *more_calls;
+    if table.is_traced(site.service) || !table.calls(site).is_some_and(|calls| calls.is_messaging) {
+        return false;
+    }
+    let visits = period.totals(table.cells(FaultSite::visits(site.observer())));
+    let calls = table.services[site.observer()].calls.iter();
+    let delivered = calls.filter(|(to, calls)| calls.is_messaging && table.is_traced(**to));
+    let missing = delivered.map(|(_, calls)| {
+        let [before, now] = period.totals(calls.sent());
+        (ratio(before.count, visits[0].count) * visits[1].count - now.count).max(0.0)
+    });
+    accounts_for(missing.sum(), affected)
 }
 
 /// Whether whole visits, including their calls, clearly did not take the added time. If a call has

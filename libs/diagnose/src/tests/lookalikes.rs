@@ -96,6 +96,29 @@ fn messages_that_are_always_late_are_no_backlog_when_the_first_arrive() {
 }
 
 #[test]
+fn messages_that_await_their_consumer_are_no_additional_calls() {
+    let has_more_calls = |delivered_at_the_end: u64| {
+        let found = diagnose_hour(|minute| {
+            let is_last = minute.minute == WINDOW.end - 1;
+            let (delivered, queued) = if is_last { (delivered_at_the_end, 30) } else { (60, 0) };
+            minute.requests("web", "buy", 60, if is_last { 80 } else { 40 });
+            minute.visits("mailer", 60, 5);
+            minute.gaps(["web", "mails"], queued, false);
+            for (receiver, count) in [("mailer", delivered), ("mails", queued)] {
+                let [client, server] = ["web", receiver].map(service);
+                let (connection, side) = (ConnectionType::Messaging, CallSide::Client);
+                let detail = Default::default();
+                let series = RollupSeries::Call { client, server, connection, side, detail };
+                minute.count(&series, count, 30, false);
+            }
+        });
+        found.causes.iter().any(|cause| cause.kind == CauseKind::MoreCalls)
+    };
+    assert!(!has_more_calls(30));
+    assert!(has_more_calls(60), "these messages are sent in addition");
+}
+
+#[test]
 fn a_few_requests_that_repeat_a_failure_are_no_outage() {
     let causes = |repeated: u64| {
         let found = diagnose_hour(|minute| {
