@@ -21,6 +21,9 @@ use crate::error::CatalogDecodeError;
 /// Smaller differences are not jumps.
 const JUMP_TOLERANCE: u64 = CLOCKS_APART_MAX.as_secs() * 1_000_000_000;
 
+/// How old a timestamp may seem when it is issued, in nanoseconds.
+const ISSUED_AGE_MAX: u64 = 1_000_000_000;
+
 /// Maximum number of remembered jumps. The oldest are merged.
 const MARKS_MAX: usize = 256;
 
@@ -131,11 +134,24 @@ impl Timeline {
             return;
         }
         self.latest = latest;
-        if self.count_at_stamp(latest.0).abs_diff(self.passed) <= JUMP_TOLERANCE {
-            return;
+        if self.count_at_stamp(latest.0).abs_diff(self.passed) > JUMP_TOLERANCE {
+            self.mark_now(latest);
         }
-        self.marks.retain(|mark| mark.stamp < latest.0);
-        self.marks.push(TimelineMark { stamp: latest.0, passed: self.passed });
+    }
+
+    /// Observes a timestamp that this member issues now.
+    ///
+    /// After a restart or a small step of the clocks, the count can be ahead of the timestamps by
+    /// less than a jump. Every new lease would then seem that old, and expire at once.
+    pub fn observe_issued_stamp(&mut self, stamp: UnixNanos) {
+        if nanos(self.age(stamp)) > ISSUED_AGE_MAX {
+            self.mark_now(stamp);
+        }
+    }
+
+    fn mark_now(&mut self, stamp: UnixNanos) {
+        self.marks.retain(|mark| mark.stamp < stamp.0);
+        self.marks.push(TimelineMark { stamp: stamp.0, passed: self.passed });
         if self.marks.len() > MARKS_MAX {
             // The time between the two seems shorter than it is.
             self.marks[1].stamp = self.marks[0].stamp;

@@ -74,11 +74,15 @@ impl MetastoreInner {
     /// The timestamp for a command. No single clock decides it, unless there is no other.
     pub(crate) fn stamp(&self) -> UnixNanos {
         let TrustedTime { timeline, clocks, is_confirmed } = self.trusted_time();
-        match clocks.agreed {
+        let stamp = match clocks.agreed {
             Some(agreed) => timeline.stamp(agreed),
             None if is_confirmed => timeline.stamp(clocks.own),
             None => timeline.next_stamp(),
+        };
+        if let Some(timeline) = &mut self.time.state.lock().timeline {
+            timeline.observe_issued_stamp(stamp);
         }
+        stamp
     }
 
     /// The status of the clocks, for operators.

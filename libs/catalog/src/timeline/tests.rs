@@ -44,6 +44,7 @@ impl ClockModel {
     /// Issues a timestamp.
     fn stamp(&mut self) -> UnixNanos {
         self.latest = self.latest.max(self.timeline.stamp(self.clock()));
+        self.timeline.observe_issued_stamp(self.latest);
         self.timeline.observe_stamp(self.latest);
         self.latest
     }
@@ -95,6 +96,17 @@ fn a_clock_that_is_days_ahead_makes_nothing_older_and_coming_back_changes_nothin
     model.advance(HOUR);
     assert_eq!((model.age(before), model.age(after)), (3 * HOUR, HOUR));
     assert!(model.age(during) <= 2 * HOUR);
+}
+
+#[test]
+fn a_small_step_back_does_not_age_later_stamps() {
+    let mut model = ClockModel::new();
+    let before = model.stamp();
+    model.advance(HOUR);
+    model.ahead = -50;
+    let lease = model.stamp();
+    model.advance(20);
+    assert_eq!((model.age(before), model.age(lease)), (HOUR + 20, 20));
 }
 
 #[test]
@@ -162,7 +174,10 @@ proptest! {
                 Step::Run(seconds) => model.advance(seconds),
                 Step::Off(seconds) => model.restart_after(seconds),
                 Step::Clock(ahead) => model.ahead = ahead,
-                Step::Stamp => stamped.push((model.stamp(), model.time)),
+                Step::Stamp => {
+                    stamped.push((model.stamp(), model.time));
+                    prop_assert!(model.age(model.latest) <= 1, "a new lease would be old");
+                }
                 Step::OldStamp => stamped.push((model.old_stamp(), model.time)),
                 Step::Agree => model.timeline.observe_agreed_time(model.true_time()),
             }
