@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clew_catalog::{JobSpec, SharedTopology};
+use clew_catalog::{JobSpec, RequestId, SharedTopology};
 use clew_model::ErrorKind;
 use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::LeaseRequest;
@@ -110,11 +110,12 @@ impl CompactionWorker {
         // Consecutive jobs that failed with a transient error.
         let mut failures = 0;
         while !stop.is_stopped() {
-            let found = stop.run_until_stopped(self.lease()).await;
+            let request = self.new_request_id();
+            let found = stop.run_until_stopped(self.lease(request)).await;
             match found {
                 None => return,
                 Some(Ok(Some(spec))) => {
-                    let is_transient = self.run_job(spec, failures, &stop).await;
+                    let is_transient = self.run_job(spec, request, failures, &stop).await;
                     failures = if is_transient { failures + 1 } else { 0 };
                     continue;
                 }
@@ -131,14 +132,22 @@ impl CompactionWorker {
         }
     }
 
-    /// Leases the most urgent job, if there is one.
-    async fn lease(&self) -> Result<Option<JobSpec>, CompactorError> {
+    fn new_request_id(&self) -> RequestId {
         let mut request = [0u8; 16];
         request[..8].copy_from_slice(&self.deps.rng.next_u64().to_be_bytes());
         request[8..].copy_from_slice(&self.deps.rng.next_u64().to_be_bytes());
+        RequestId(request)
+    }
+
+    /// Leases the most urgent job, if there is one. While it runs, the same `request` returns its
+    /// current specification.
+    pub(crate) async fn lease(
+        &self,
+        request: RequestId,
+    ) -> Result<Option<JobSpec>, CompactorError> {
         let response = self.metastore.lease(LeaseRequest {
             worker: self.node.to_string(),
-            request: request.to_vec().into(),
+            request: request.0.to_vec().into(),
             lease_millis: u64::try_from(self.config.lease.0.as_millis()).unwrap_or(u64::MAX),
             options: Some(self.config.options()),
         });

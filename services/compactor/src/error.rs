@@ -36,10 +36,10 @@ pub enum CompactorError {
     #[error("another compactor has taken over the job, or an input is gone")]
     Superseded,
     /// Another job may be sampling the same traces, and this one needs its result.
-    #[error("another job is sampling parts of the same traces")]
-    Contended,
-    /// Spans were flushed for the job after it was planned, so it has to be planned again.
-    #[error("the shard was flushed after the job was planned")]
+    #[error("another job is sampling parts of the same traces in {object}")]
+    Contended { object: ObjectKey },
+    /// The job has to be planned again, for example because spans were flushed for it since.
+    #[error("the plan of the job is outdated")]
     Outdated,
     #[error("the process is stopping")]
     Stopping,
@@ -57,7 +57,7 @@ impl CompactorError {
             CompactorError::Block(error) => error.kind(),
             CompactorError::Task(_) => ErrorKind::Internal,
             CompactorError::Superseded => ErrorKind::Fenced,
-            CompactorError::Contended | CompactorError::Outdated => ErrorKind::Conflict,
+            CompactorError::Contended { .. } | CompactorError::Outdated => ErrorKind::Conflict,
             CompactorError::Stopping => ErrorKind::Cancelled,
         }
     }

@@ -1,5 +1,6 @@
 //! One job from its lease to its commit.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,10 +8,10 @@ use std::time::Duration;
 use clew_block::{CompactionMeta, ShardLogRange};
 use clew_catalog::{
     AbandonJob, CommitJob, DeletionCounts, DeletionId, FAILURE_WEIGHT_ERROR, Incarnation,
-    InputFailure, JobOutcome, JobSpec, ObjectKey, ObjectMeta, ROLLUP_LEVEL, RenewJob,
-    SharedTopology, TenantBlock, TenantJobSpec,
+    InputFailure, JobOutcome, JobSpec, ObjectKey, ObjectMeta, ROLLUP_LEVEL, RenewJob, RequestId,
+    SharedTopology, TenantBlock,
 };
-use clew_model::{ErrorKind, UnixNanos};
+use clew_model::{ErrorKind, TenantId, UnixNanos};
 use clew_runtime::{Backoff, StopToken};
 use clew_storage::Bucket;
 
@@ -41,24 +42,26 @@ struct JobOutput {
 impl CompactionWorker {
     /// Runs a job until the catalog knows the result or the lease expires. Returns whether it
     /// failed with a transient error. `failures` counts the preceding jobs that did.
-    pub(crate) async fn run_job(&self, spec: JobSpec, failures: u32, stop: &StopToken) -> bool {
+    pub(crate) async fn run_job(
+        &self,
+        spec: JobSpec,
+        request: RequestId,
+        failures: u32,
+        stop: &StopToken,
+    ) -> bool {
         let started = self.deps.clock.monotonic();
         self.metrics.running.inc();
         let done = tokio::select! {
             biased;
             () = stop.stopped() => Err(CompactorError::Stopping),
             lost = self.renew_lease(&spec) => Err(lost),
-            done = Box::pin(self.merge_and_commit(&spec)) => done,
+            done = Box::pin(self.merge_and_commit(&spec, request)) => done,
         };
         self.metrics.running.dec();
-        if let Err(reason @ (CompactorError::Contended | CompactorError::Outdated)) = &done {
+        if let Err(reason @ CompactorError::Outdated) = &done {
             tracing::debug!(job = %spec.job, %reason, "a compaction is postponed");
-            let is_contended = matches!(reason, CompactorError::Contended);
-            if is_contended {
-                self.back_off(&spec, failures, stop).await;
-            }
             self.abandon_job(&spec, reason).await;
-            return is_contended;
+            return false;
         }
         let taken = self.deps.clock.monotonic().saturating_sub(started);
         self.metrics.job_seconds.observe(taken.as_secs_f64());
@@ -105,13 +108,17 @@ impl CompactionWorker {
         }
     }
 
-    async fn merge_and_commit(&self, spec: &JobSpec) -> Result<(), CompactorError> {
+    async fn merge_and_commit(
+        &self,
+        spec: &JobSpec,
+        request: RequestId,
+    ) -> Result<(), CompactorError> {
         crash_point("compact::leased");
         self.flush_head(spec).await?;
         let topology = self.topology.borrow().clone();
         let orphans = Box::pin(self.find_orphan_logs(spec, &topology)).await?;
         let JobOutput { outputs, kept, removed } =
-            self.build_outputs(spec, &topology, &orphans).await?;
+            self.build_outputs(spec, request, &topology, &orphans).await?;
         let (objects, bytes) = (outputs.len(), outputs.iter().map(|o| o.size).sum::<u64>());
         let spans: u64 = outputs.iter().map(ObjectMeta::spans).sum();
         let replaced = spec.inputs.iter().filter(|input| !kept.contains(&input.key));
@@ -151,6 +158,7 @@ impl CompactionWorker {
     async fn build_outputs(
         &self,
         spec: &JobSpec,
+        request: RequestId,
         topology: &SharedTopology,
         orphan_logs: &OrphanLogs,
     ) -> Result<JobOutput, CompactorError> {
@@ -190,13 +198,19 @@ impl CompactionWorker {
         };
         let mut removed = BTreeMap::new();
         let mut output = OutputWriter::new(&context, spec);
+        let mut current = Cow::Borrowed(spec);
         for tenant_spec in &spec.tenants {
             if spec.level == ROLLUP_LEVEL {
                 keep_rollups(&context, spec, tenant_spec, &inputs, &mut output).await?;
                 continue;
             }
-            merge_tenant(&context, spec, topology, tenant_spec, &inputs, &mut output, &mut removed)
-                .await?;
+            let (tenant, output, removed) = (&tenant_spec.tenant, &mut output, &mut removed);
+            while let Err(error) =
+                merge_tenant(&context, &current, topology, tenant, &inputs, output, removed).await
+            {
+                let CompactorError::Contended { object } = error else { return Err(error) };
+                current = Cow::Owned(self.wait_for_earlier_job(spec, request, object).await?);
+            }
         }
         let outputs = output.finish().await?;
         Ok(JobOutput { outputs, kept, removed: removed.into_values().collect() })
@@ -251,14 +265,14 @@ impl CompactionWorker {
     }
 
     /// Returns a job to the catalog, with the inputs that may have caused its failure.
-    async fn abandon_job(&self, spec: &JobSpec, error: &CompactorError) {
+    pub(crate) async fn abandon_job(&self, spec: &JobSpec, error: &CompactorError) {
         let mut failures = Vec::new();
         match error {
             CompactorError::Superseded => {
                 tracing::info!(job = %spec.job, "a compaction was discarded: {error}");
                 return;
             }
-            CompactorError::Stopping | CompactorError::Contended | CompactorError::Outdated => {}
+            CompactorError::Stopping | CompactorError::Outdated => {}
             CompactorError::Input { object, .. } => {
                 tracing::warn!(job = %spec.job, %object, %error, "cannot merge a block");
                 let (object, reason) = (*object, error.to_string());
@@ -308,16 +322,18 @@ async fn compaction_meta(
     Ok(CompactionMeta { level: spec.level, arrived, covers, ..CompactionMeta::default() })
 }
 
+/// Writes nothing if it fails with [`CompactorError::Contended`].
 async fn merge_tenant(
     context: &MergeContext<'_>,
     spec: &JobSpec,
     topology: &SharedTopology,
-    tenant_spec: &TenantJobSpec,
+    tenant: &TenantId,
     inputs: &[&Arc<ObjectMeta>],
     output: &mut OutputWriter<'_>,
     removed: &mut BTreeMap<DeletionId, DeletionCounts>,
 ) -> Result<(), CompactorError> {
-    let tenant = &tenant_spec.tenant;
+    let position = spec.tenants.binary_search_by(|known| known.tenant.cmp(tenant));
+    let tenant_spec = &spec.tenants[position.map_err(|_| CompactorError::Outdated)?];
     let opened = InputBlock::open_all(context.bucket, inputs, tenant).await?;
     if opened.is_empty() {
         return Ok(());

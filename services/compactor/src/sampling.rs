@@ -8,6 +8,7 @@
 //! All decisions are made before the merge begins.
 
 mod budget;
+mod contention;
 mod decisions;
 mod fetch;
 mod head;

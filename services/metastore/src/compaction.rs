@@ -75,8 +75,13 @@ impl Metastore {
             false => SamplingAges::default(),
         };
         let options = CompactionOptions { rollups, sampling, ..options };
-        let mut job = Bytes::new();
+        // A worker repeats its request to see how the catalog has changed since its job began.
+        let mut leased =
+            self.inspect(|state| Some(state.jobs().find(|job| job.request == request)?.job));
         for _ in 0..PLANS_MAX {
+            if leased.is_some() {
+                break;
+            }
             let plan = self.inspect(|state| state.plan_job(&options, now));
             inject_bug!("bug::trust_own_clock", let plan = self.inspect(|state| state.plan_job(&options, time.clocks.own)));
             let Some(plan) = plan else { break };
@@ -87,13 +92,12 @@ impl Metastore {
                 request,
                 expires_at: after(self.0.stamp(), lease),
             };
-            let outcome = self.propose(begin).await?;
-            if let JobOutcome::Begun { job: begun } = outcome {
-                let spec = self.inspect(|state| state.job_spec(begun, &options, now));
-                job = spec.map(|spec| Bytes::from(spec.encode())).unwrap_or_default();
-                break;
+            if let JobOutcome::Begun { job } = self.propose(begin).await? {
+                leased = Some(job);
             }
         }
+        let spec = self.inspect(|state| state.job_spec(leased?, &options, now));
+        let job = spec.map(|spec| Bytes::from(spec.encode())).unwrap_or_default();
         Ok(self.inspect(|state| proto::LeaseResponse {
             job,
             dropped,

@@ -171,7 +171,7 @@ impl NeighbourSearch<'_> {
             });
         });
         if !parts.is_empty() && self.job.spec.contended.binary_search(&input.object).is_ok() {
-            return Err(CompactorError::Contended);
+            return Err(CompactorError::Contended { object: input.object });
         }
         for part in &mut parts {
             (part.spans, part.status) = (0, self.fragment_status(&part.id, neighbour));

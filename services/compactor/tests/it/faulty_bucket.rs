@@ -54,6 +54,11 @@ impl FakeMetastore {
         R::response(self.apply_bytes(&bytes)).unwrap()
     }
 
+    pub(crate) fn begin_job(&self, PlannedJob { inputs, level }: PlannedJob, request: RequestId) {
+        let expires_at = UnixNanos(self.now().0 + 60_000_000_000);
+        self.propose(BeginJob { inputs, level, worker: "w".into(), request, expires_at });
+    }
+
     fn apply_bytes(&self, command: &[u8]) -> CommandOutcome {
         let mut state = self.state.lock();
         let revision = state.revision() + 1;
@@ -106,17 +111,15 @@ impl CompactionService for FakeMetastore {
     ) -> Result<Response<proto::LeaseResponse>, Status> {
         let request = RequestId(call.into_inner().request.as_ref().try_into().unwrap());
         let now = self.now();
-        let mut response = proto::LeaseResponse::default();
         let plan = self.state.lock().plan_job(&self.options, now);
-        if let Some(PlannedJob { inputs, level }) = plan {
-            let expires_at = UnixNanos(now.0 + 60_000_000_000);
-            let begin = BeginJob { inputs, level, worker: "w".into(), request, expires_at };
-            if let JobOutcome::Begun { job } = self.propose(begin) {
-                let spec = self.state.lock().job_spec(job, &self.options, now);
-                response.job = spec.unwrap().encode().into();
-            }
+        if let Some(plan) = plan {
+            self.begin_job(plan, request);
         }
-        Ok(Response::new(response))
+        let state = self.state.lock();
+        let leased = state.jobs().find(|job| job.request == request);
+        let spec = leased.and_then(|job| state.job_spec(job.job, &self.options, now));
+        let job = spec.map(|spec| spec.encode().into()).unwrap_or_default();
+        Ok(Response::new(proto::LeaseResponse { job, ..Default::default() }))
     }
 
     async fn garbage(

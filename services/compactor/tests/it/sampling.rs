@@ -247,6 +247,39 @@ async fn no_trace_is_torn_during_an_upgrade() {
     }
 }
 
+/// With a new number, it would wait for the jobs that wait for it.
+#[tokio::test(start_paused = true)]
+async fn a_job_keeps_its_number_while_it_waits_for_an_earlier_one() {
+    let sampling = SamplingAges { common: vec![6 * HOUR], ..SamplingAges::default() };
+    let mut fixture = Fixture::with(CompactionOptions { sampling, ..options() });
+    let metastore = fixture.metastore.clone();
+    metastore.propose(RaiseFeatureLevel { to: FeatureLevel::SAMPLING_ACROSS_BLOCKS });
+    for id in 1..=4 {
+        let span = TestSpan { id, parent: id - 1, name: "middle", fails: false, flush: 0 };
+        flush(&mut fixture, [(&TraceId([1; 16]), &span)]).await;
+    }
+    metastore.ahead.store(u64::try_from((7 * HOUR).as_nanos()).unwrap(), Ordering::Relaxed);
+    let inputs = vec![metastore.state.lock().objects().next().unwrap().key];
+    metastore.begin_job(PlannedJob { inputs, level: 1 }, RequestId([9; 16]));
+    let rules = vec!["keep none after 6h".to_owned()];
+    let _stop = fixture.start(CompactorConfig {
+        poll_interval: HumanDuration::seconds(1),
+        sampling: SamplingConfig { rules, ..SamplingConfig::default() },
+        ..CompactorConfig::default()
+    });
+    let jobs_after = async |seconds| {
+        fixture.deps.clock.sleep(Duration::from_secs(seconds)).await;
+        Vec::from_iter(metastore.state.lock().jobs().map(|job| job.job))
+    };
+    let [earlier, waiting] = jobs_after(1).await[..] else { panic!("two jobs must be running") };
+    assert_eq!(jobs_after(30).await, [earlier, waiting]);
+
+    metastore.propose(AbandonJob { job: earlier, failures: Vec::new() });
+    fixture.settle().await;
+    let found = read_bucket(&fixture).await;
+    assert_eq!((found.spans.len(), found.counted), (0, 4));
+}
+
 #[tokio::test]
 async fn traces_are_counted_again_if_the_options_of_rollups_change() {
     let sampling = SamplingAges { common: vec![6 * HOUR, 24 * HOUR], ..SamplingAges::default() };
