@@ -1,6 +1,7 @@
 //! Caches trace ID filters. A look-up by ID concerns thousands of blocks. Nearly all of them can be
 //! excluded by their filter, without opening them or creating a source.
 
+use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use clew_block::TraceFilter;
@@ -13,16 +14,20 @@ use crate::snapshot::block_ref::BlockRef;
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 160;
 
+/// Evictions depend on the hashes, and must repeat in a simulation. Users cannot choose the keys.
+type FixedState = BuildHasherDefault<DefaultHasher>;
+
 /// The filters of recently opened blocks, up to a total size. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct TraceFilterCache(Cache<(ObjectKey, u64), Arc<TraceFilter>>);
+pub(crate) struct TraceFilterCache(Cache<(ObjectKey, u64), Arc<TraceFilter>, FixedState>);
 
 impl TraceFilterCache {
     pub(crate) fn new(bytes_max: u64) -> TraceFilterCache {
         let weigh = |_: &(ObjectKey, u64), filter: &Arc<TraceFilter>| {
             u32::try_from(filter.memory_bytes().saturating_add(ENTRY_BYTES)).unwrap_or(u32::MAX)
         };
-        TraceFilterCache(Cache::builder().max_capacity(bytes_max).weigher(weigh).build())
+        let builder = Cache::builder().max_capacity(bytes_max).weigher(weigh);
+        TraceFilterCache(builder.build_with_hasher(FixedState::default()))
     }
 
     /// Whether the block may contain one of the traces. True if its filter is not cached.
@@ -39,6 +44,8 @@ impl TraceFilterCache {
 
     pub(crate) fn insert(&self, block: &BlockRef, filter: Arc<TraceFilter>) {
         self.0.insert(key(block), filter);
+        // Otherwise, the system clock would decide when entries are evicted.
+        self.0.run_pending_tasks();
     }
 }
 
