@@ -141,8 +141,8 @@ impl Timeline {
 
     /// Observes a timestamp that this member issues now.
     ///
-    /// After a restart or a small step of the clocks, the count can be ahead of the timestamps by
-    /// less than a jump. Every new lease would then seem that old, and expire at once.
+    /// A restart or a clock adjustment can leave the timeline up to a minute ahead of the
+    /// timestamps. Without this correction, new leases would expire that much too early.
     pub fn observe_issued_stamp(&mut self, stamp: UnixNanos) {
         if nanos(self.age(stamp)) > ISSUED_AGE_MAX {
             self.mark_now(stamp);

@@ -38,7 +38,7 @@ pub enum CompactorError {
     /// Another job may be sampling the same traces, and this one needs its result.
     #[error("another job is sampling parts of the same traces in {object}")]
     Contended { object: ObjectKey },
-    /// The job has to be planned again, for example because spans were flushed for it since.
+    /// The job must be planned again, for example because its shard was flushed in the meantime.
     #[error("the plan of the job is outdated")]
     Outdated,
     #[error("the process is stopping")]

@@ -14,7 +14,7 @@ use crate::snapshot::block_ref::BlockRef;
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 160;
 
-/// Evictions depend on the hashes, and must repeat in a simulation. Users cannot choose the keys.
+/// Makes eviction deterministic for the simulation. Safe because users do not control the keys.
 type FixedState = BuildHasherDefault<DefaultHasher>;
 
 /// The filters of recently opened blocks, up to a total size. Cheap to clone.

@@ -1,7 +1,7 @@
 //! Waits for an earlier job that samples parts of the same traces.
 //!
 //! The waiting job keeps its lease, and so its place in the order of jobs. If it were planned
-//! again, it would come after the jobs that wait for it, and they could take turns for ever.
+//! again, it would come after the jobs that wait for it, which can cause a livelock.
 
 use clew_catalog::{JobSpec, ObjectKey, RequestId};
 
