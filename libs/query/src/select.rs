@@ -9,6 +9,7 @@ pub(crate) mod matching;
 mod newest;
 mod partial_match;
 mod pipeline;
+mod ranked;
 mod row_list;
 mod rows;
 mod span_keys;
@@ -53,7 +54,7 @@ pub(crate) fn select_with_rows(
         return pipeline::select(index, selection, pipeline);
     }
     if selection.matches_all {
-        let (whole, cut) = scan_top_traces(index, selection, |_| true);
+        let (whole, cut) = scan_top_traces(index, selection, selection.limit, |_| true);
         let split = split_traces(index, selection)?;
         return Ok(SelectedTraces { whole, split, cut, ..SelectedTraces::default() });
     }
@@ -81,7 +82,7 @@ pub(crate) fn select_with_rows(
             break;
         }
     }
-    let whole = whole_traces(index, selection, whole);
+    let whole = whole_traces(index, selection, &whole);
     let split = split_traces(index, selection)?;
     Ok(SelectedTraces { whole, split, candidate_rows, ..SelectedTraces::default() })
 }
@@ -97,7 +98,7 @@ fn select_exactly(
     }
     let (whole, cut) = match newest::newest_traces(index, selection, &rows) {
         Some(newest) => newest,
-        None => top_traces_with_rows(index, selection, &rows),
+        None => top_traces_with_rows(index, selection, selection.limit, &rows),
     };
     let ids = &selection.split;
     let candidate = |ordinal| index.candidate(ordinal);

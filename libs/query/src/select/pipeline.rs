@@ -12,7 +12,8 @@ use clew_traceql::value::Static;
 
 use super::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
 use super::index::{FilterRows, RowIndex, TraceRows};
-use super::rows::{CandidateRows, OrdinalSet, condition_rows, split_traces, whole_traces};
+use super::ranked::CandidateSet;
+use super::rows::{CandidateRows, OrdinalSet, condition_rows, split_traces};
 use crate::eval::pipeline::{CompiledPipeline, TraceCondition, TraceSpans, union_spans};
 use crate::eval::structure::{SpanParent, TraceStructure};
 use crate::search::trace_match::spanset_attributes;
@@ -24,28 +25,32 @@ pub(super) fn select(
     pipeline: &CompiledPipeline,
 ) -> Result<SelectedTraces, BlockError> {
     let mut lookups = FilterLookups::new(index, pipeline);
-    let traces = lookups.traces(pipeline.condition())?;
-    let whole = whole_traces(index, selection, traces);
+    let set = lookups.candidates()?;
     let split = split_traces(index, selection)?;
-    let filters = if selection.decisive && !whole.is_empty() { lookups.all()? } else { None };
-    let Some(filters) = filters.filter(|_| !index.is_missing_index_parts()) else {
-        return Ok(SelectedTraces { whole, split, ..SelectedTraces::default() });
+    let undecided =
+        |split| SelectedTraces { whole: set.all(index, selection), split, ..Default::default() };
+    if !selection.decisive {
+        return Ok(undecided(split));
+    }
+    let mut candidates = set.ranked(index, selection).peekable();
+    if candidates.peek().is_none() {
+        return Ok(SelectedTraces { split, ..SelectedTraces::default() });
+    }
+    let Some(filters) = lookups.all()?.filter(|_| !index.is_missing_index_parts()) else {
+        return Ok(undecided(split));
     };
-    let mut decided = CandidateVerdicts::default();
-    let mut candidates = whole.clone();
-    let order = selection.page.order;
-    candidates.sort_unstable_by_key(|candidate| order.candidate_bounds(candidate).best);
-    let mut candidates = candidates.into_iter();
+    let (mut decided, mut evaluated) = (CandidateVerdicts::default(), 0usize);
     while decided.ranked < selection.limit
         && let Some(candidate) = candidates.next()
     {
+        evaluated += 1;
         if decided.take(candidate, index, pipeline, &filters).is_err() {
             // The error occurs again when the traces are decoded, and is reported then.
-            return Ok(SelectedTraces { whole, split, ..SelectedTraces::default() });
+            return Ok(undecided(split));
         }
         if index.is_missing_index_parts() {
             // Each pass gets at least four times as far as the one before.
-            let ahead = (whole.len() - candidates.len()).max(selection.limit).saturating_mul(3);
+            let ahead = evaluated.max(selection.limit).saturating_mul(3);
             let traces = candidates.take(ahead).filter_map(|next| index.trace_rows(next.ordinal));
             for trace in traces {
                 index.require(&[trace.row(0), trace.row(trace.count().saturating_sub(1))]);
@@ -116,6 +121,18 @@ impl<'a, I: RowIndex> FilterLookups<'a, I> {
             self.by_filter.insert(filter, found);
         }
         Ok(&self.by_filter[&filter])
+    }
+
+    fn candidates(&mut self) -> Result<CandidateSet, BlockError> {
+        let pipeline = self.pipeline;
+        // Rows only have to be mapped to traces in order to combine them with those of other spans.
+        if let TraceCondition::Has(filter) = *pipeline.condition()
+            && pipeline.filters()[filter].other_span_conditions().is_empty()
+            && let OrdinalSet::Some(rows) = &self.rows(filter)?.set
+        {
+            return Ok(CandidateSet::Rows(rows.clone()));
+        }
+        self.traces(pipeline.condition()).map(CandidateSet::Traces)
     }
 
     pub(super) fn traces(&mut self, condition: &TraceCondition) -> Result<OrdinalSet, BlockError> {

@@ -48,7 +48,7 @@ pub(super) fn may_match(selection: &TraceSelection, candidate: &CandidateTrace) 
 pub(super) fn whole_traces(
     index: &impl RowIndex,
     selection: &TraceSelection,
-    traces: OrdinalSet,
+    traces: &OrdinalSet,
 ) -> Vec<CandidateTrace> {
     let wanted = |candidate: &CandidateTrace| may_match(selection, candidate);
     let candidate = |ordinal| index.candidate(ordinal).filter(wanted);

@@ -20,13 +20,28 @@ const TRACES_PER_ROW_MAX: u64 = 4;
 pub(super) fn top_traces_with_rows(
     index: &impl RowIndex,
     selection: &TraceSelection,
+    limit: usize,
     rows: &RowSet,
 ) -> (Vec<CandidateTrace>, bool) {
-    if !index.is_scattered() && rows.len() * TRACES_PER_ROW_MAX >= u64::from(index.trace_count()) {
-        return scan_top_traces(index, selection, |ordinal| index.has_row(ordinal, rows));
+    // Without a match, the trace table need not be read.
+    if rows.is_empty() {
+        return (Vec::new(), false);
     }
-    let mut collector = TopTracesCollector::new(selection);
-    for candidate in index.traces_with_rows(rows).iter().filter_map(|at| index.candidate(at)) {
+    if !index.is_scattered() && rows.len() * TRACES_PER_ROW_MAX >= u64::from(index.trace_count()) {
+        return scan_top_traces(index, selection, limit, |ordinal| index.has_row(ordinal, rows));
+    }
+    top_traces_among(index, selection, limit, &index.traces_with_rows(rows))
+}
+
+/// The top traces with one of the ordinals, and whether others were left out.
+pub(super) fn top_traces_among(
+    index: &impl RowIndex,
+    selection: &TraceSelection,
+    limit: usize,
+    ordinals: &RowSet,
+) -> (Vec<CandidateTrace>, bool) {
+    let mut collector = TopTracesCollector::new(selection, limit);
+    for candidate in ordinals.iter().filter_map(|at| index.candidate(at)) {
         if collector.is_competitive(&candidate) {
             collector.collect(candidate);
         }
@@ -38,9 +53,10 @@ pub(super) fn top_traces_with_rows(
 pub(super) fn scan_top_traces(
     index: &impl RowIndex,
     selection: &TraceSelection,
+    limit: usize,
     matches: impl Fn(u32) -> bool,
 ) -> (Vec<CandidateTrace>, bool) {
-    let (mut collector, mut from) = (TopTracesCollector::new(selection), 0);
+    let (mut collector, mut from) = (TopTracesCollector::new(selection, limit), 0);
     while let Some(ordinal) = index.next_trace(from, collector.competitive_starts()) {
         if let Some(candidate) = index.candidate(ordinal)
             && collector.is_competitive(&candidate)
@@ -55,6 +71,7 @@ pub(super) fn scan_top_traces(
 
 struct TopTracesCollector<'a> {
     selection: &'a TraceSelection,
+    limit: usize,
     traces: Vec<CandidateTrace>,
     /// The traces are pruned when there are more.
     capacity: usize,
@@ -64,9 +81,9 @@ struct TopTracesCollector<'a> {
 }
 
 impl<'a> TopTracesCollector<'a> {
-    fn new(selection: &'a TraceSelection) -> TopTracesCollector<'a> {
-        let capacity = selection.limit.saturating_mul(2);
-        TopTracesCollector { selection, traces: Vec::new(), capacity, threshold: None }
+    fn new(selection: &'a TraceSelection, limit: usize) -> TopTracesCollector<'a> {
+        let capacity = limit.saturating_mul(2);
+        TopTracesCollector { selection, limit, traces: Vec::new(), capacity, threshold: None }
     }
 
     /// No trace that starts at another time is competitive.
@@ -96,7 +113,7 @@ impl<'a> TopTracesCollector<'a> {
 
     /// Drops the traces that cannot rank within the limit.
     fn prune(&mut self) {
-        let (page, limit, count) = (self.selection.page, self.selection.limit, self.traces.len());
+        let (page, limit, count) = (self.selection.page, self.limit, self.traces.len());
         if count <= limit {
             return;
         }
@@ -134,7 +151,7 @@ mod tests {
         for ascending in [false, true] {
             let ((index, rows), mut selection) = (FakeIndex::new(&traces), selection(20));
             selection.page.order.ascending = ascending;
-            assert_eq!(top_traces_with_rows(&index, &selection, &rows).0.len(), 20);
+            assert_eq!(top_traces_with_rows(&index, &selection, 20, &rows).0.len(), 20);
             assert!(index.traces_read.get() < 600, "{:?}", index.traces_read);
         }
     }
@@ -158,7 +175,7 @@ mod tests {
             let mut all = Vec::from_iter(rows.iter().filter_map(|row| index.candidate(row / 2)));
             all.retain(|trace| may_match(&selection, trace));
             all.sort_by_key(rank);
-            let (mut found, left_out) = top_traces_with_rows(&index, &selection, &rows);
+            let (mut found, left_out) = top_traces_with_rows(&index, &selection, limit, &rows);
             found.sort_by_key(rank);
             prop_assert_eq!(left_out, all.len() > limit);
             all.truncate(limit);
