@@ -1,6 +1,6 @@
 //! Compiles RocksDB from the sources of the published package `librocksdb-sys`. Most of the time
 //! that a file of RocksDB takes goes into headers that all files share, so they are compiled
-//! together in a few large units: 5 minutes of processor time rather than 60.
+//! together in a few large units, in about a twelfth of the CPU time.
 
 use std::error::Error;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -50,7 +50,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let package = sources()?;
     let out = PathBuf::from(variable("OUT_DIR")?);
     let units = units(&package)?;
-    let mut build = compiler(&package, &out);
+    let mut build = compiler(&package, &out, &variable("OPT_LEVEL")?);
     let directory = library_directory(&out, &build, &units)?;
     std::fs::create_dir_all(&directory)?;
     if !directory.join(LIBRARY).exists() {
@@ -71,9 +71,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn compiler(package: &Path, out: &Path) -> cc::Build {
+fn compiler(package: &Path, out: &Path, rust_opt_level: &str) -> cc::Build {
+    // `-Og` compiles in less than half the time of `-O2`, and is fast enough for development.
+    let opt_level = if matches!(rust_opt_level, "0" | "1") { "g" } else { "2" };
     let mut build = cc::Build::new();
-    build.cpp(true).std("c++20").opt_level(2).debug(false).warnings(false);
+    build.cpp(true).std("c++20").opt_level_str(opt_level).debug(false).warnings(false);
     build.cargo_metadata(false).out_dir(out);
     build
         .include(package.join("rocksdb/include"))
