@@ -9,6 +9,9 @@ SHELL := bash
 
 export CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/clew
 export CARGO_TARGET_DIR ?= $(CACHE)/target
+# .ci/python leaves modules to be compiled when they are first imported, so the bytecode has to be kept.
+export PYTHONPYCACHEPREFIX ?= $(CACHE)/pycache
+unexport PYTHONDONTWRITEBYTECODE
 VENV := $(CACHE)/venv
 PYTHON := $(VENV)/bin/python
 CLEW := $(CARGO_TARGET_DIR)/debug/clew
@@ -81,13 +84,17 @@ test: test-system ## Run the tests, and list what was skipped
 test-long: test-system ## The same with the long tests, more load, new random cases, the oldest Rust, and 50 simulated seeds
 	@THOROUGH=1 PROPTEST_RNG_SEED=$(SEED) .ci/report.py run $(MAKE) --no-print-directory suites msrv sim
 
+# An installation only uses one core, so they run beside the build.
+SUITE_PREREQUISITES = test-build python deploy-tools $(if $(THOROUGH),shop-programs)
+
 # Most tests of the binary wait for it, so the suites run side by side, and so do their tests.
 # Long tests send traffic in real time, and fall behind for good beside the other suites.
 .PHONY: suites
-suites: test-build python deploy-tools $(if $(THOROUGH),shop-programs)
+suites: system
+	@$(MAKE) --no-print-directory --jobs=2 --assume-old=system $(SUITE_PREREQUISITES)
 	@$(if $(THOROUGH),,echo "Each suite prints its results when it ends.")
 	@$(MAKE) --no-print-directory --jobs=$(if $(THOROUGH),1,3) --output-sync=target \
-	  $(addprefix --assume-old=,$^) unit e2e deploy-test
+	  $(addprefix --assume-old=,$(SUITE_PREREQUISITES)) unit e2e deploy-test
 
 # Cargo cannot use the job server of `make test`, and would warn about it for every crate.
 .PHONY: unit
