@@ -11,7 +11,7 @@
 mod write;
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use clew_model::trace::{ServiceStats, TraceSummary};
 use clew_model::{TraceId, UnixNanos};
@@ -132,13 +132,15 @@ impl<'a> TraceEntry<'a> {
 
 /// The traces of a block, ascending by ID. Nearly every query needs this table, so it is kept in
 /// packed columns: the tables of many blocks fit into a small cache.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default)]
 pub struct TraceTable {
     ids: Vec<TraceId>,
     row_ends: Vec<u32>,
     /// The base of `starts`.
     earliest: u64,
     starts: PackedList,
+    /// Sorted on first use, because only searches need it.
+    ordinals_by_start: OnceLock<Vec<u32>>,
     durations: PackedList,
     texts: Vec<Arc<str>>,
     root_services: PackedList,
@@ -186,6 +188,7 @@ impl TraceTable {
             row_ends,
             earliest,
             starts,
+            ordinals_by_start: OnceLock::new(),
             durations,
             texts,
             root_services,
@@ -208,6 +211,15 @@ impl TraceTable {
     /// All traces, ascending by ID. The position is the trace's ordinal.
     pub fn entries(&self) -> impl ExactSizeIterator<Item = TraceEntry<'_>> {
         (0..self.ids.len()).map(|at| TraceEntry { table: self, at })
+    }
+
+    /// The ordinals of all traces, from the earliest start to the latest.
+    pub fn ordinals_by_start(&self) -> &[u32] {
+        self.ordinals_by_start.get_or_init(|| {
+            let mut ordinals = Vec::from_iter(0..to_u32(self.ids.len()));
+            ordinals.sort_by_cached_key(|ordinal| self.starts.get(*ordinal as usize));
+            ordinals
+        })
     }
 
     /// The ordinal of a trace.
@@ -314,7 +326,8 @@ impl TraceTable {
         self.row_ends.last().copied().unwrap_or(0)
     }
 
-    /// The approximate memory use in bytes.
+    /// The approximate memory use in bytes. A cache only asks once, so this always includes
+    /// [`TraceTable::ordinals_by_start`].
     pub fn memory_bytes(&self) -> usize {
         let Self { starts, durations, root_services, root_names, errors, flags, .. } = self;
         let columns =
@@ -324,6 +337,7 @@ impl TraceTable {
         size_of::<TraceTable>()
             + size_of_val(&*self.ids)
             + size_of_val(&*self.row_ends)
+            + self.ids.len() * size_of::<u32>()
             + size_of_val(&*self.weights)
             + packed.chain(texts).sum::<usize>()
     }

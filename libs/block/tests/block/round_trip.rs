@@ -352,7 +352,11 @@ proptest! {
             prop_assert_eq!(&from_traces, &from_tables);
         }
         let (a, b) = (open(&from_traces).unwrap(), open(&from_tables).unwrap());
-        prop_assert_eq!(a.search.traces(), b.search.traces());
+        let [a_traces, b_traces] = [&a, &b].map(|block| {
+            let traces = block.search.traces().entries();
+            Vec::from_iter(traces.map(|trace| (trace.summary(), trace.is_split(), trace.weight())))
+        });
+        prop_assert_eq!(a_traces, b_traces);
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! An index for tests of ranking, which counts the traces that are read.
 
 use std::cell::Cell;
-use std::ops::RangeInclusive;
 
 use clew_block::{BlockError, LookupResult, RowColumns, RowSet, TRACES_PER_START_BOUND};
 use clew_model::{TraceId, UnixNanos};
@@ -14,6 +13,7 @@ use super::{RowIndex, TraceRows};
 pub(super) struct FakeIndex {
     starts: Vec<u64>,
     newest_starts: Vec<u64>,
+    ordinals_by_start: Vec<u32>,
     pub(super) traces_read: Cell<usize>,
 }
 
@@ -25,7 +25,9 @@ impl FakeIndex {
         let newest_starts = groups.filter_map(|group| group.iter().copied().max()).collect();
         let matching = (0u32..).zip(traces).filter(|(_, (_, matches))| *matches);
         let rows = matching.map(|(ordinal, _)| ordinal * 2 + 1).collect();
-        (FakeIndex { starts, newest_starts, traces_read: Cell::new(0) }, rows)
+        let mut ordinals_by_start = Vec::from_iter((0u32..).take(starts.len()));
+        ordinals_by_start.sort_by_key(|ordinal| starts[*ordinal as usize]);
+        (FakeIndex { starts, newest_starts, ordinals_by_start, traces_read: Cell::new(0) }, rows)
     }
 }
 
@@ -77,8 +79,8 @@ impl RowIndex for FakeIndex {
         &self.newest_starts
     }
 
-    fn next_trace(&self, from: u32, starts: RangeInclusive<u64>) -> Option<u32> {
-        (from..self.trace_count()).find(|at| starts.contains(&self.starts[*at as usize]))
+    fn ordinals_by_start(&self) -> Option<&[u32]> {
+        Some(&self.ordinals_by_start)
     }
 
     fn find(&self, _: &TraceId) -> Option<u32> {

@@ -1,7 +1,5 @@
 //! What a search needs from the index of a source.
 
-use std::ops::RangeInclusive;
-
 use clew_block::{BlockError, LookupResult, RowBitmap, RowColumns, RowSet};
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
@@ -51,9 +49,9 @@ pub(crate) trait RowIndex {
         &[]
     }
 
-    /// The first ordinal, at or after `from`, of a trace that may start in the range.
-    fn next_trace(&self, from: u32, _starts: RangeInclusive<u64>) -> Option<u32> {
-        (from < self.trace_count()).then_some(from)
+    /// All ordinals, from the earliest start to the latest. `None` if starts are not final.
+    fn ordinals_by_start(&self) -> Option<&[u32]> {
+        None
     }
 
     fn find(&self, id: &clew_model::TraceId) -> Option<u32>;

@@ -72,7 +72,7 @@ mod tests {
         let traces = Vec::from_iter((0..30_000).map(|at| (at * 7_919 % 30_011, true)));
         let (index, rows) = FakeIndex::new(&traces);
         assert_eq!(CandidateSet::Rows(rows).ranked(&index, &selection(20)).take(100).count(), 100);
-        assert!(index.traces_read.get() < 3_000, "{:?}", index.traces_read);
+        assert!(index.traces_read.get() < 200, "{:?}", index.traces_read);
     }
 
     proptest! {

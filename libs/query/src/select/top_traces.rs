@@ -1,8 +1,6 @@
 //! Finds the whole traces of a source that may be on a page of results. A block has tens of
 //! thousands, so those that cannot compete with the best ones so far are skipped.
 
-use std::ops::RangeInclusive;
-
 use clew_block::RowSet;
 use clew_model::TraceId;
 
@@ -56,15 +54,23 @@ pub(super) fn scan_top_traces(
     limit: usize,
     matches: impl Fn(u32) -> bool,
 ) -> (Vec<CandidateTrace>, bool) {
-    let (mut collector, mut from) = (TopTracesCollector::new(selection, limit), 0);
-    while let Some(ordinal) = index.next_trace(from, collector.competitive_starts()) {
-        if let Some(candidate) = index.candidate(ordinal)
-            && collector.is_competitive(&candidate)
-            && matches(ordinal)
+    let order = selection.page.order;
+    let by_start = if order.field == SortField::Start { index.ordinals_by_start() } else { None };
+    let ordinals: &mut dyn Iterator<Item = u32> = match by_start {
+        Some(ordinals) if order.ascending => &mut ordinals.iter().copied(),
+        Some(ordinals) => &mut ordinals.iter().rev().copied(),
+        None => &mut (0..index.trace_count()),
+    };
+    let mut collector = TopTracesCollector::new(selection, limit);
+    for candidate in ordinals.filter_map(|ordinal| index.candidate(ordinal)) {
+        if by_start.is_some()
+            && collector.threshold.is_some_and(|(key, _)| key < order.key(candidate.start.0))
         {
+            break;
+        }
+        if collector.is_competitive(&candidate) && matches(candidate.ordinal) {
             collector.collect(candidate);
         }
-        from = ordinal + 1;
     }
     collector.finish()
 }
@@ -82,18 +88,12 @@ struct TopTracesCollector<'a> {
 
 impl<'a> TopTracesCollector<'a> {
     fn new(selection: &'a TraceSelection, limit: usize) -> TopTracesCollector<'a> {
-        let capacity = limit.saturating_mul(2);
-        TopTracesCollector { selection, limit, traces: Vec::new(), capacity, threshold: None }
-    }
-
-    /// No trace that starts at another time is competitive.
-    fn competitive_starts(&self) -> RangeInclusive<u64> {
-        let (order, latest) = (self.selection.page.order, self.selection.range.end.0);
-        // `key` is its own inverse.
-        match self.threshold.filter(|_| order.field == SortField::Start) {
-            Some((key, _)) if order.ascending => 0..=order.key(key),
-            Some((key, _)) => order.key(key)..=latest,
-            None => 0..=latest,
+        TopTracesCollector {
+            selection,
+            limit,
+            traces: Vec::new(),
+            capacity: limit,
+            threshold: None,
         }
     }
 
@@ -152,7 +152,7 @@ mod tests {
             let ((index, rows), mut selection) = (FakeIndex::new(&traces), selection(20));
             selection.page.order.ascending = ascending;
             assert_eq!(top_traces_with_rows(&index, &selection, 20, &rows).0.len(), 20);
-            assert!(index.traces_read.get() < 600, "{:?}", index.traces_read);
+            assert!(index.traces_read.get() < 60, "{:?}", index.traces_read);
         }
     }
 

@@ -1,6 +1,6 @@
 //! The rows of a block's index, for the evaluation of queries.
 
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 
 use clew_block::{BlockError, BlockSearcher, LookupResult, RowColumns, RowSet};
 use clew_model::TraceId;
@@ -62,15 +62,8 @@ impl RowIndex for BlockSearcher {
         trace.is_some_and(|trace| rows.range(trace.rows()).next().is_some())
     }
 
-    fn next_trace(&self, from: u32, starts: RangeInclusive<u64>) -> Option<u32> {
-        let (traces, (earliest, latest), mut ordinal) = (self.traces(), starts.into_inner(), from);
-        loop {
-            let start = traces.get(ordinal)?.start();
-            if earliest <= start && start <= latest {
-                return Some(ordinal);
-            }
-            ordinal += 1;
-        }
+    fn ordinals_by_start(&self) -> Option<&[u32]> {
+        Some(self.traces().ordinals_by_start())
     }
 
     fn find(&self, id: &TraceId) -> Option<u32> {

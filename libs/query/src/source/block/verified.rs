@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use clew_block::{BlockError, BlockSearcher, IndexPart, LookupResult, RowColumns, RowSet};
@@ -289,8 +288,8 @@ impl RowIndex for VerifiedIndex<'_> {
         RowIndex::has_row(self.index, ordinal, rows)
     }
 
-    fn next_trace(&self, from: u32, starts: RangeInclusive<u64>) -> Option<u32> {
-        RowIndex::next_trace(self.index, from, starts)
+    fn ordinals_by_start(&self) -> Option<&[u32]> {
+        RowIndex::ordinals_by_start(self.index)
     }
 
     fn find(&self, id: &TraceId) -> Option<u32> {
