@@ -12,7 +12,7 @@ metastore:
   persistence: {size: 50Gi}
 ingester:
   replicas: 12
-  resources: {requests: {cpu: "3", memory: 6Gi}, limits: {memory: 9Gi}}
+  resources: {requests: {cpu: 3600m, memory: 6Gi}, limits: {memory: 9Gi}}
   persistence: {size: 100Gi}
   headBytes: 3GiB
 distributor:

@@ -12,7 +12,7 @@ metastore:
   persistence: {size: 20Gi}
 ingester:
   replicas: 3
-  resources: {requests: {cpu: 2500m, memory: 4Gi}, limits: {memory: 6Gi}}
+  resources: {requests: {cpu: "3", memory: 4Gi}, limits: {memory: 6Gi}}
   persistence: {size: 50Gi}
   headBytes: 2GiB
 distributor:

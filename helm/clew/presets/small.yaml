@@ -11,7 +11,7 @@ metastore:
   persistence: {size: 10Gi}
 ingester:
   replicas: 3
-  resources: {requests: {cpu: 500m, memory: 2Gi}, limits: {memory: 3Gi}}
+  resources: {requests: {cpu: 600m, memory: 2Gi}, limits: {memory: 3Gi}}
   persistence: {size: 20Gi}
   headBytes: 512MiB
 distributor:

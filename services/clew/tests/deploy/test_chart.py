@@ -639,7 +639,7 @@ def test_a_release_may_be_called_like_a_number(release):
 def test_presets_are_as_the_page_on_sizing_says(preset, rate):
     """About half of the CPU is free, shards suit the rate, and there is memory for three times the heads."""
     made = yaml.safe_load((CHART / "presets" / f"{preset}.yaml").read_text())
-    for role, seconds_per_span in {"distributor": 5e-6, "ingester": 39e-6, "querier": 11e-6}.items():
+    for role, seconds_per_span in {"distributor": 5e-6, "ingester": 47e-6, "querier": 12e-6}.items():
         cpu = made[role]["resources"]["requests"]["cpu"]
         cores = made[role]["replicas"] * (int(cpu[:-1]) / 1000 if cpu.endswith("m") else int(cpu))
         assert rate * seconds_per_span <= 0.55 * cores, role
