@@ -72,10 +72,13 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 fn compiler(package: &Path, out: &Path, rust_opt_level: &str) -> cc::Build {
-    // `-Og` compiles in less than half the time of `-O2`, and is fast enough for development.
-    let opt_level = if matches!(rust_opt_level, "0" | "1") { "g" } else { "2" };
     let mut build = cc::Build::new();
-    build.cpp(true).std("c++20").opt_level_str(opt_level).debug(false).warnings(false);
+    build.cpp(true).std("c++20").opt_level(2).debug(false).warnings(false);
+    if matches!(rust_opt_level, "0" | "1") {
+        // `-Og` compiles in less than half the time, and is fast enough for development. At that
+        // level, GCC rejects xxHash's forced inlining through function pointers.
+        build.opt_level_str("g").define("XXH_NO_INLINE_HINTS", "1");
+    }
     build.cargo_metadata(false).out_dir(out);
     build
         .include(package.join("rocksdb/include"))
