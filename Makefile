@@ -84,7 +84,7 @@ test: test-system ## Run the tests, and list what was skipped
 test-long: test-system ## The same with the long tests, more load, new random cases, the oldest Rust, and 50 simulated seeds
 	@THOROUGH=1 PROPTEST_RNG_SEED=$(SEED) .ci/report.py run $(MAKE) --no-print-directory suites msrv sim
 
-# An installation only uses one core, so they run beside the build.
+# Installers use only one core, so they run in parallel with the build.
 SUITE_PREREQUISITES = test-build python deploy-tools $(if $(THOROUGH),shop-programs)
 
 # Most tests of the binary wait for it, so the suites run side by side, and so do their tests.
