@@ -13,6 +13,9 @@ import npm
 
 WEB = pathlib.Path(__file__).parents[3] / "web"
 
+# In order of preference. The headless shell starts fastest.
+BROWSERS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
+
 # Every step has its own limit, so this only ends a browser that hangs. Beside the other suites on two cores, a
 # scenario can take more than 15 times as long as alone.
 SCENARIO_TIMEOUT = 900
@@ -33,10 +36,9 @@ def ui_of(server):
 
 def runner(script_name):
     """A function that runs a scenario of a script in js/ and returns its result; skips where there is no browser."""
-    found = (shutil.which(name) for name in ("chromium", "chromium-browser", "google-chrome"))
-    binary = next(filter(None, found), None)
+    binary = next(filter(None, map(shutil.which, BROWSERS)), None)
     if binary is None:
-        pytest.skip("no browser is installed (apt-get install chromium)")
+        pytest.skip("no browser is installed (apt-get install chromium-headless-shell)")
     npm.script("browser.mjs")
     script = npm.script(script_name)
 

@@ -68,7 +68,9 @@ export async function assertNoOverflow(page) {
 
 /** Runs the scenario that the command line names. Script errors and requests to other hosts fail it. */
 export async function run(scenarios) {
-  const browser = await chromium.launch({ executablePath: process.env.BROWSER_BINARY, args: ['--no-sandbox'] });
+  // The UI needs no GPU, and emulating one is expensive.
+  const args = ['--disable-gpu', '--disable-software-rasterizer'];
+  const browser = await chromium.launch({ executablePath: process.env.BROWSER_BINARY, args });
   try {
     const page = await browser.newPage({ viewport: DESKTOP });
     const troubles = [];
