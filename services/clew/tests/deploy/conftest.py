@@ -16,6 +16,14 @@ from harness import Clew  # noqa: E402
 from helm_release import FEWER_OBJECTS, HelmRelease  # noqa: E402
 from kube.control_plane import ControlPlane  # noqa: E402
 
+# The controllers that create and delete pods and PVCs. Without nodes and volumes, the others only use CPU time.
+CONTROLLERS = [
+    f"{name}-controller"
+    for name in ("deployment", "replicaset", "statefulset", "daemonset", "job", "serviceaccount", "resourcequota",
+                 "garbage-collector", "persistentvolumeclaim-protection", "ephemeral-volume", "ttl-after-finished",
+                 "horizontal-pod-autoscaler")
+]
+
 
 @pytest.fixture(scope="module")
 def start():
@@ -38,7 +46,7 @@ def api_server(tmp_path_factory):
     if helm is None:
         missing = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
         missing("the programs of .ci/kubernetes are not on the PATH")
-    plane = ControlPlane(tmp_path_factory.mktemp("control-plane"), pathlib.Path(helm).parent)
+    plane = ControlPlane(tmp_path_factory.mktemp("control-plane"), pathlib.Path(helm).parent, controllers=CONTROLLERS)
     # The servers and Helm would spend a third of their time on garbage collection.
     plane.environment["GOGC"] = "400"
     with plane:

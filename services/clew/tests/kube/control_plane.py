@@ -11,6 +11,7 @@ import os
 import socket
 import ssl
 import urllib.request
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Self
 
@@ -32,9 +33,12 @@ def _free_port(address: str) -> int:
 class ControlPlane:
     """Keeps its state and logs in `directory`. `tools` is the `bin` directory that `.ci/kubernetes` fills."""
 
-    def __init__(self, directory: Path, tools: Path, address: str = "127.0.0.1") -> None:
+    def __init__(
+        self, directory: Path, tools: Path, address: str = "127.0.0.1", controllers: Sequence[str] = ("*",)
+    ) -> None:
         self._directory = directory
         self._address = address
+        self._controllers = controllers
         self._port = _free_port(address)
         self.url = f"https://{address}:{self._port}"
         self.kubeconfig = directory / "kubeconfig"
@@ -99,6 +103,7 @@ class ControlPlane:
         self.daemons.wait_for("the API server", lambda: self._serves("/readyz"))
         controllers = flags(
             kubeconfig=self.kubeconfig,
+            controllers=",".join(self._controllers),
             leader_elect=False,
             secure_port=0,
             root_ca_file=self.authority.certificate,
