@@ -3,6 +3,7 @@
 With CI=true, a test that is skipped for a missing tool fails, so that a green run means that it ran.
 """
 
+import gc
 import os
 import re
 
@@ -14,6 +15,8 @@ EXPECTED = re.compile(r"make test-long|needs root|IPv6|OTELCOL|make package")
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "long: runs only in `make test-long`")
+    # Tests build millions of objects without cycles, which the default threshold would scan again and again.
+    gc.set_threshold(50_000)
 
 
 def pytest_collection_modifyitems(items):

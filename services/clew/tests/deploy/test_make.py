@@ -9,6 +9,9 @@ import pytest
 
 from chart import ROOT
 
+# Keeps a nested pytest from loading plugins and compiling its modules again.
+PYTEST_ENV = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONPYCACHEPREFIX": sys.pycache_prefix or ""}
+
 
 def touch(path, text=""):
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -34,7 +37,7 @@ def test_clean_removes_only_what_the_checkout_made(tmp_path, made_by_cargo):
 
 @pytest.mark.parametrize("ci, code", [("", 0), ("true", 1)])
 def test_a_missing_tool_fails_only_in_ci(tmp_path, ci, code):
-    env = {"CI": ci, "CACHE": str(tmp_path), "PATH": str(tmp_path)}
+    env = {"CI": ci, "CACHE": str(tmp_path), "PATH": str(tmp_path), **PYTEST_ENV}
     for program in ["bash", "dirname"]:
         (tmp_path / program).symlink_to(shutil.which(program))
     done = subprocess.run([ROOT / ".ci" / "conda", "actionlint=1"], env=env, capture_output=True, text=True)
@@ -52,7 +55,7 @@ def test_a_run_ends_with_its_steps_and_what_it_skipped(tmp_path):
                                      "@pytest.mark.long\ndef test_matrix():\n    assert False\n")
     script = '"$0/skip" linter "install it" && "$0/report.py" step suite "$1" -m pytest -q && exit 7'
     done = subprocess.run([ROOT / ".ci" / "report.py", "run", "sh", "-c", script, ROOT / ".ci", sys.executable],
-                          cwd=tmp_path, env={"PATH": os.environ["PATH"]}, capture_output=True, text=True)
+                          cwd=tmp_path, env={"PATH": os.environ["PATH"], **PYTEST_ENV}, capture_output=True, text=True)
     steps, _, skipped = done.stdout.partition("\nSkipped:\n")
     assert done.returncode == 7 and " s  suite\n" in steps and steps.endswith(" s  total (failed)\n"), done
     assert [line.strip() for line in skipped.splitlines()] == [

@@ -209,7 +209,7 @@ class Clew:
                 status = json.loads(done.stdout)
                 if status["shards"] and (is_held or status["feature_level"]["level"] > 1):
                     return
-            time.sleep(0.02)
+            time.sleep(0.1)
         raise AssertionError(f"no shards, or no feature level\n{self.tail()}")
 
     def wait_ready(self, timeout=60):
@@ -220,7 +220,7 @@ class Clew:
             with contextlib.suppress(OSError):
                 if http("GET", self.url + "/ready", timeout=5).status == 200:
                     return
-            time.sleep(0.02)
+            time.sleep(0.05)
         raise AssertionError(f"not ready after {timeout} s\n{self.tail()}")
 
     def log_text(self):
