@@ -15,7 +15,7 @@ EXPECTED = re.compile(r"make test-long|needs root|IPv6|OTELCOL|make package")
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "long: runs only in `make test-long`")
-    # Tests build millions of objects without cycles, which the default threshold would scan again and again.
+    # Collect garbage less often: test data has many objects and few cycles.
     gc.set_threshold(50_000)
 
 

@@ -16,7 +16,7 @@ from harness import Clew  # noqa: E402
 from helm_release import FEWER_OBJECTS, HelmRelease  # noqa: E402
 from kube.control_plane import ControlPlane  # noqa: E402
 
-# The controllers that create and delete pods and PVCs. Without nodes and volumes, the others only use CPU time.
+# The controllers that workloads and their PVCs depend on. Without nodes and volumes, the others only use CPU time.
 CONTROLLERS = [
     f"{name}-controller"
     for name in ("deployment", "replicaset", "statefulset", "daemonset", "job", "serviceaccount", "resourcequota",
