@@ -17,13 +17,14 @@ from counts import count_differences
 from harness import THOROUGH, http, run_clew
 from ledger import Ledger
 from npm import alone_in
+from records import record_differences
 from test_compaction import wait_for
 
 RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
 NAMES = sorted(path.name for path in RELEASES.iterdir() if path.is_dir())
 
 # Answers that were wrong and are corrected, by release: a pattern of the difference, and why.
-CORRECTED = {"017750c": {}, "a03f1ba": {}, "d964a46": {}}
+CORRECTED = {"017750c": {}, "a03f1ba": {}, "d964a46": {}, "06a1f13": {}}
 
 
 def having(*folders):
@@ -44,6 +45,8 @@ def check(release, folder, server, first=0, every=1):
     found = differences(want, server.url, part)
     if (counts := RELEASES / release / folder / "counts.json").exists():
         found += count_differences(json.loads(counts.read_text()), server)
+    if (records := RELEASES / release / folder / "records.json").exists():
+        found += record_differences(json.loads(records.read_text()), server)
     found = [each for each in found if not any(re.search(pattern, each) for pattern in CORRECTED[release])]
     assert not found, "\n".join([*found[:20], f"{len(found)} differences"])
 

@@ -1,0 +1,40 @@
+"""The log records, error groups, usage, incidents and pins that a server has stored, to compare releases."""
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+from harness import Clew, assert_ok
+
+LOGGED_PHRASE = "ledger is locked"
+
+
+def read_records(server: Clew, start: int, end: int) -> dict[str, Any]:
+    def get(path: str, **parameters: Any) -> Any:
+        answer = server.get(path, **parameters)
+        assert_ok(answer, path)
+        return answer.json()
+
+    whole = {"start": start, "end": end}
+    pins = sorted(pin["id"] for pin in get("/api/pins")["pins"])
+    # The ID of a trace has 32 digits.
+    incidents = [get(f"/api/incidents/{pin}") for pin in pins if len(pin) < 32]
+    traces = get("/api/search", q=f'{{ "{LOGGED_PHRASE} by" }}', limit=10_000, **whole)["traces"]
+    groups, services = get("/api/errors", **whole)["groups"], get("/api/usage", **whole)["services"]
+    return {
+        "traces with a logged phrase": sorted(trace["traceID"] for trace in traces),
+        "failures by service": sorted([group["service"], group["count"]] for group in groups),
+        "usage": {each["service"]: [each["spans"], each["logs"], each["bytes"]] for each in services},
+        "pins": pins,
+        "pinned incidents": [
+            [each["id"], each["onset"], each["causes"][0]["service"], LOGGED_PHRASE in json.dumps(each)]
+            for each in incidents
+        ],
+    }
+
+
+def record_differences(want: dict[str, Any], server: Clew) -> Iterator[str]:
+    got = read_records(server.as_tenant(want["tenant"]), want["start"], want["end"])
+    for name, wanted in want["records"].items():
+        if got[name] != wanted:
+            yield f"{want['tenant']} {name}: {got[name]} instead of {wanted}"
