@@ -1,4 +1,4 @@
-# Clew. `make` alone lists the targets.
+# Clew. `make` alone lists the targets that are described after ##, and `make help-dev` those after ###.
 #
 # Build results go to one directory outside the checkout, so that a fresh clone builds only what
 # changed (see .ci/cargo). Set CARGO_TARGET_DIR to use another.
@@ -23,10 +23,15 @@ DEV_BUILD := --locked --workspace --features clew/failpoints,clew-sim/simulation
 
 # Runs a command, and adds its time to the report at the end of `make test`.
 STEP := .ci/report.py step
+# Makes some targets, and prints that report.
+REPORT = .ci/report.py run $(MAKE) --no-print-directory
+
+# Lists the targets of the files $(2) whose description follows the mark $(1).
+LIST_TARGETS = grep -hE '^[a-z0-9-]+:[^\#]* $(1) ' $(2) | awk -F ':.* $(1) ' '{printf "  %-20s %s\n", $$1, $$2}'
 
 .PHONY: help
-help: ## List the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
+help:
+	@$(call LIST_TARGETS,##,Makefile)
 
 .PHONY: run
 run: build ## Start Clew on local disk (data in .clew, ARGS="--set key=value")
@@ -43,64 +48,71 @@ demo: python ## Load an hour of a web shop with a release and incidents (ARGS="-
 	$(PYTHON) loadtest/$(if $(filter --seconds% --rate% --grpc%,$(ARGS)),demo/shop.py,diagnose/demo.py) $(ARGS)
 
 .PHONY: build
-build: system ## Build the binary
-	.ci/cargo build $(DEV_BUILD) --bin clew
+build: system ### Build clew and clew-loadtest, and link them into bin/
+	.ci/cargo build $(DEV_BUILD) --bin clew --bin clew-loadtest --timings
+	@mkdir -p bin && ln -sf $(abspath $(CLEW) $(CLEW)-loadtest) bin/
 
 .PHONY: release
-release: system ## Build the optimised binary (slower build, faster program)
+release: system ### Build the optimised binary (slower build, faster program)
 	.ci/cargo build --locked --release -p clew --bin clew
 
 # The crate with the sources of RocksDB has a lock file of its own: libs/rocksdb-sys replaces it in Cargo.lock.
 ROCKSDB_SOURCES := libs/rocksdb-sys/sources/Cargo.toml
 
 .PHONY: fetch
-fetch: ## Download all sources, so that `cargo build --offline` works
+fetch: ### Download all sources, so that `cargo build --offline` works
 	cargo fetch --locked
 	cargo fetch --locked --manifest-path $(ROCKSDB_SOURCES)
 
 .PHONY: vendor
-vendor: ## Copy all sources to vendor/, and print what to append to .cargo/config.toml to build from there
+vendor: ### Copy all sources to vendor/, and print what to append to .cargo/config.toml to build from there
 	@cargo vendor --locked --sync $(ROCKSDB_SOURCES)
 
 PREFIX ?= $(HOME)/.local
 
 .PHONY: install
-install: release ## Copy the optimised binary to PREFIX/bin (~/.local/bin)
+install: release ## Build an optimised binary, and copy it to PREFIX/bin (~/.local/bin)
 	mkdir -p $(PREFIX)/bin
 	install -m 755 $(CARGO_TARGET_DIR)/release/clew $(PREFIX)/bin/clew
 
 PACKAGE_PROFILE ?= release
 
 .PHONY: package
-package: test-system ## Build a Debian package, a tarball and an image in dist/
+package: test-system ### Build a Debian package, a tarball and an image in dist/
 	packaging/build $(PACKAGE_PROFILE) $(CACHE)/package
 	SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct 2>/dev/null || true) python3 packaging/package.py $(CACHE)/package dist
 
 .PHONY: test
-test: test-system ## Run the tests, and list what was skipped
-	@.ci/report.py run $(MAKE) --no-print-directory $(BEFORE_TESTS) suites
+test: test-system ## Run the Rust tests, and test the binary as one node and as a cluster
+	@$(REPORT) suites PREPARE="test-build python" SUITES="rust-tests e2e-core"
 
-.PHONY: test-long
-test-long: test-system ## The same with the long tests, more load, new random cases, the oldest Rust, and 50 simulated seeds
-	@THOROUGH=1 PROPTEST_RNG_SEED=$(SEED) .ci/report.py run $(MAKE) --no-print-directory suites msrv sim
+.PHONY: test-rest
+test-rest: test-system ### Run what `make test-all` adds to `make test`
+	@$(REPORT) suites PREPARE="test-build $(E2E_TOOLS) deploy-tools" SUITES="e2e-rest deploy-test web-tests"
 
-# Installers use only one core, so they run in parallel with the build.
-SUITE_PREREQUISITES = test-build python deploy-tools $(if $(THOROUGH),shop-programs)
+.PHONY: test-all
+test-all: test-system ## Run `make test`, and test every feature, with a browser, Kubernetes, Prometheus and legacy clients
+	@$(REPORT) test test-rest
 
+# Runs the targets PREPARE, and then SUITES. Installers use only one core, so they run in parallel with the build.
 # Most tests of the binary wait for it, so the suites run side by side, and so do their tests.
-# Long tests send traffic in real time, and fall behind for good beside the other suites.
 .PHONY: suites
 suites: system
-	@$(MAKE) --no-print-directory --jobs=2 --assume-old=system $(SUITE_PREREQUISITES)
-	@$(if $(THOROUGH),,echo "Each suite prints its results when it ends.")
-	@$(MAKE) --no-print-directory --jobs=$(if $(THOROUGH),1,3) --output-sync=target \
-	  $(addprefix --assume-old=,$(SUITE_PREREQUISITES)) unit e2e deploy-test
+	@$(MAKE) --no-print-directory --jobs=2 --assume-old=system $(PREPARE)
+	@echo "Each suite prints its results when it ends."
+	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target $(addprefix --assume-old=,$(PREPARE)) $(SUITES)
+
+.PHONY: unit
+unit: rust-tests web-tests ### Run the tests of the crates, including simulations of a cluster, and of the web UI
 
 # Cargo cannot use the job server of `make test`, and would warn about it for every crate.
-.PHONY: unit
-unit: test-build ## Run the tests of the crates, including simulations of a cluster, and of the web UI
+.PHONY: rust-tests
+rust-tests: test-build
 	MAKEFLAGS= $(STEP) "Rust tests" .ci/rust-tests $(DEV_BUILD)
 	MAKEFLAGS= $(STEP) doctests .ci/cargo test --locked -p clew-traceql --doc --quiet
+
+.PHONY: web-tests
+web-tests:
 	$(STEP) "web UI tests" .ci/web test
 
 .PHONY: test-build
@@ -109,7 +121,7 @@ test-build: system
 	  $(STEP) build .ci/cargo build $(DEV_BUILD) --bins --tests --timings
 
 .PHONY: msrv
-msrv: system ## Check that everything compiles with the oldest supported Rust
+msrv: system ### Check that everything compiles with the oldest supported Rust
 	$(STEP) "oldest Rust" .ci/msrv check $(DEV_BUILD) --all-targets --quiet
 
 PYTEST = -m pytest -q --maxfail=20 -rfE $(if $(TEST_REPORT),--junit-xml $(TEST_REPORT)/$@.xml)
@@ -121,22 +133,35 @@ TESTED = CLEW_BINARY=$(CLEW) CLEW_LOADTEST=$(CARGO_TARGET_DIR)/debug/clew-loadte
 browser: system
 	@$(STEP) "install a browser" .ci/browser
 
-.PHONY: e2e
-e2e: test-system test-build python browser $(if $(THOROUGH),shop-programs) ## Test the binary with real clients, and with crashes
-	$(TESTED) $(STEP) "end-to-end tests" $(PYTHON) $(PYTEST) -n 4 --dist loadgroup services/clew/tests/e2e $(ARGS)
+E2E := services/clew/tests/e2e
+E2E_TOOLS = python legacy-clients browser
+E2E_PYTEST = $(TESTED) $(STEP) "end-to-end tests" $(PYTHON) $(PYTEST) -n 4 --dist loadgroup
+
+# The way of a span from a real SDK to a search and a diagnosis, through crashes, on one node and on a cluster.
+E2E_CORE := $(patsubst %,$(E2E)/test_%.py,cluster crash diagnose first_light golden readme released)
+
+.PHONY: e2e e2e-core e2e-rest
+e2e: test-system test-build $(E2E_TOOLS) $(if $(THOROUGH),shop-programs) ### Test the binary with real clients, and with crashes
+	$(E2E_PYTEST) $(E2E) $(ARGS)
+
+e2e-core: test-build python
+	$(E2E_PYTEST) $(E2E_CORE) $(ARGS)
+
+e2e-rest: test-build $(E2E_TOOLS)
+	$(E2E_PYTEST) $(E2E) $(addprefix --ignore=,$(E2E_CORE)) $(ARGS)
 
 DEPLOY_VENV := $(CACHE)/venv-deploy
 DEPLOY_TOOLS := $(CACHE)/prometheus
 
 .PHONY: shop shop-programs
-shop: python shop-programs ## Run a real shop with real faults against a local Clew (ARGS="healthy:600 dropped-index:180")
+shop: python shop-programs ### Run a real shop with real faults against a local Clew (ARGS="healthy:600 dropped-index:180")
 	$(PYTHON) loadtest/shop/recorder.py $(ARGS)
 
 shop-programs: collector
 	@$(STEP) "install the shop" .ci/shop
 
 .PHONY: collector
-collector: ## Build the OpenTelemetry Collector for the long tests (needs Go)
+collector: ### Build the OpenTelemetry Collector for the long tests (needs Go)
 	@$(STEP) "build the collector" .ci/collector
 
 .PHONY: deploy-tools
@@ -145,15 +170,18 @@ deploy-tools: system $(if $(THOROUGH),collector)
 	@$(STEP) "install Prometheus" .ci/prometheus $(DEPLOY_TOOLS)
 	@$(STEP) "install Kubernetes" .ci/kubernetes $(CACHE)/kubernetes
 
+DEPLOY := services/clew/tests/deploy
+DEPLOY_PYTEST = PATH="$$PATH:$(DEPLOY_TOOLS)/usr/bin:$(CACHE)/kubernetes/bin" $(TESTED) $(STEP) "deployment tests" \
+  $(DEPLOY_VENV)/bin/python $(PYTEST) -n 2 --dist loadfile
+
 .PHONY: deploy-test
-deploy-test: test-system test-build deploy-tools ## Test the chart, the image, dashboards, alerts and docs
-	PATH="$$PATH:$(DEPLOY_TOOLS)/usr/bin:$(CACHE)/kubernetes/bin" $(TESTED) $(STEP) "deployment tests" \
-	  $(DEPLOY_VENV)/bin/python $(PYTEST) -n 2 --dist loadfile services/clew/tests/deploy $(ARGS)
+deploy-test: test-system test-build deploy-tools ### Test the chart, the image, dashboards, alerts and docs
+	$(DEPLOY_PYTEST) $(DEPLOY) $(ARGS)
 
 KUBE_TEST = PYTHONPATH=services/clew/tests $(TESTED) $(1) -m kube --tools $(CACHE)/kubernetes $(ARGS)
 
 .PHONY: kube-test kube-check
-kube-test: kube-check test-build deploy-tools ## Test the chart under load on a real Kubernetes (needs root, ARGS="-k drain")
+kube-test: kube-check test-build deploy-tools ### Test the chart under load on a real Kubernetes (needs root, ARGS="-k drain")
 	$(call KUBE_TEST,$(DEPLOY_VENV)/bin/python)
 
 # Refuses an unsupported machine before the build, not after it.
@@ -161,15 +189,15 @@ kube-check: test-system
 	@$(call KUBE_TEST,python3) --check
 
 .PHONY: web
-web: ## Build the web UI after a change in services/web (needs Node)
+web: ### Build the web UI after a change in services/web (needs Node)
 	.ci/web build
 
 .PHONY: screenshots
-screenshots: build python browser ## Take the README's screenshots from the data of the demo
+screenshots: build python browser ### Take the README's screenshots from the data of the demo
 	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/screenshots.py
 
 .PHONY: generate
-generate: test-system build ## Write the generated files: API types and schemas; version, schema and README of the chart, alerts, dashboards, configuration page
+generate: test-system build ### Write the generated files: API types and schemas; version, schema and README of the chart, alerts, dashboards, configuration page
 	@.ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt
 	$(DEPLOY_VENV)/bin/python packaging/metadata.py
 	CLEW_GENERATE=1 .ci/cargo test --locked --quiet -p clew-api generate::
@@ -180,121 +208,26 @@ generate: test-system build ## Write the generated files: API types and schemas;
 	$(DEPLOY_VENV)/bin/python helm/monitoring/dashboards.py
 
 .PHONY: loadtest
-loadtest: build ## Load a new local server and check every response (ARGS="--traces 50000")
-	.ci/cargo build $(DEV_BUILD) --bin clew-loadtest
+loadtest: build ### Load a new local server and check every response (ARGS="--traces 50000")
 	loadtest/local $(CARGO_TARGET_DIR)/debug $(ARGS)
 
-# The optimised build takes long the first time; BENCH_PROFILE=dev is for a look at ratios.
-BENCH_PROFILE ?= release
-BENCH_PROGRAMS = $(CARGO_TARGET_DIR)/$(if $(filter dev,$(BENCH_PROFILE)),debug,$(BENCH_PROFILE))
-# The whole workspace would turn failpoints on, which a release does not have.
-BENCH_PACKAGES = $(if $(filter dev,$(BENCH_PROFILE)),$(DEV_BUILD),--locked -p clew -p clew-loadtest)
-
-.PHONY: bench-build
-bench-build: system
-	.ci/cargo build --profile $(BENCH_PROFILE) $(BENCH_PACKAGES) --bin clew --bin clew-loadtest
-
-# ClickHouse is large, so it is only installed when ARGS asks for it.
-CLICKHOUSE_VENV := $(CACHE)/venv-clickhouse
-WITH_CLICKHOUSE = $(filter --clickhouse,$(ARGS))
-
-.PHONY: bench
-bench: bench-build ## Measure the cost of ingest, storage and queries (ARGS="--json FILE --traces 5000")
-	$(if $(WITH_CLICKHOUSE),.ci/python $(CLICKHOUSE_VENV) loadtest/clickhouse/requirements.txt)
-	loadtest/pinned $(BENCH_PROGRAMS) bench --label $(shell git rev-parse --short HEAD) \
-	  $(if $(WITH_CLICKHOUSE),--python $(CLICKHOUSE_VENV)/bin/python) $(ARGS)
-
-MINUTES ?= 10
-
-.PHONY: soak
-soak: bench-build ## Load a server, kill it in between, and check everything (MINUTES=10)
-	$(BENCH_PROGRAMS)/clew-loadtest soak --duration $(MINUTES)m $(ARGS)
-
-# The programs of the next five targets. Naming both skips the build.
-SERVER ?= $(BENCH_PROGRAMS)/clew
-LOADTEST ?= $(BENCH_PROGRAMS)/clew-loadtest
-PRODUCTION_BUILD = $(if $(filter file,$(origin SERVER) $(origin LOADTEST)),bench-build)
-
-.PHONY: soak-production
-soak-production: MINUTES = 20
-soak-production: RATE = 2000
-soak-production: $(PRODUCTION_BUILD) ## Send production traffic to three nodes, kill two, add shards, and check all counts (MINUTES=20 RATE=2000)
-	$(LOADTEST) soak --profile production --server $(SERVER) --nodes 3 --add-shards 2 --duration $(MINUTES)m --rate $(RATE) $(ARGS)
-
-.PHONY: bench-production
-bench-production: RATE = 10000
-bench-production: BASELINE_RATE = 2500
-bench-production: $(PRODUCTION_BUILD) ## Compare the cost of dashboards and SLOs at two rates (MINUTES=10 RATE=10000 BASELINE_RATE=2500)
-	$(LOADTEST) scaling --server $(SERVER) --minutes $(MINUTES) --rate $(RATE) --baseline-rate $(BASELINE_RATE) $(ARGS)
-
-.PHONY: bench-cost
-bench-cost: $(PRODUCTION_BUILD) python ## Measure what a span of production traffic costs (ARGS="--nodes 3 --live")
-	CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/e2e/span_cost.py $(ARGS)
-
-.PHONY: bench-watch
-bench-watch: $(PRODUCTION_BUILD) python ## Compare the CPU time of watching for incidents with that of ingest (ARGS="--rate 2500")
-	CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(VENV)/bin/python services/clew/tests/e2e/watch_cost.py $(ARGS)
-
-.PHONY: incident-drill
-incident-drill: SERVICES = 1000
-incident-drill: RATE = 2000
-incident-drill: BACKFILL_SECONDS = 360
-incident-drill: $(PRODUCTION_BUILD) deploy-tools ## Time an incident from its fault to Alertmanager, through a failover (SERVICES=1000 RATE=2000)
-	PATH="$$PATH:$(DEPLOY_TOOLS)/usr/bin" CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) THOROUGH=1 \
-	  DRILL_SERVICES=$(SERVICES) DRILL_RATE=$(RATE) DRILL_BACKFILL_SECONDS=$(BACKFILL_SECONDS) \
-	  $(DEPLOY_VENV)/bin/python $(PYTEST) -s services/clew/tests/deploy/test_incident_drill.py
-
-.PHONY: overload
-overload: bench-build ## Send a server twice as much as it can handle, and check what it acknowledged
-	loadtest/pinned $(BENCH_PROGRAMS) overload $(ARGS)
-
-.PHONY: fleet
-fleet: bench-build ## Check metrics, the service map and SLOs with 2,000 services (ARGS="--services 300")
-	$(BENCH_PROGRAMS)/clew-loadtest fleet run $(ARGS)
-
-.PHONY: incidents
-incidents: bench-build python ## Score diagnoses of simulated incidents, with ten seeds and with 1,000 services
-	$(PYTHON) loadtest/diagnose/incidents.py --binary $(BENCH_PROGRAMS)/clew --seeds 10 $(ARGS)
-	$(PYTHON) loadtest/diagnose/incidents.py --binary $(BENCH_PROGRAMS)/clew --seeds 1 --services 1000 $(ARGS)
-
-.PHONY: bench-compare
-bench-compare: bench-build ## Compare the cost of two commits (A=main B=HEAD)
-	loadtest/bench-compare $(BENCH_PROGRAMS) $(BENCH_PROFILE) $(A) $(B) $(ARGS)
-
-.PHONY: bench-weeks
-bench-weeks: system ## Count reads and round trips with the blocks of 96 shards and 14 days
-	.ci/cargo test --locked -p clew-sim --features simulation --profile $(BENCH_PROFILE) --test it two_weeks -- --ignored --nocapture
-
-.PHONY: bench-pieces
-bench-pieces: system ## Measure parts of ingest and search (ARGS="block" for some)
-	.ci/cargo bench --locked --workspace --profile $(BENCH_PROFILE) --bench pieces -- $(ARGS)
-
-SEED ?= $(shell date +%s)
-
-.PHONY: chaos
-chaos: test-build python ## Cause faults in a cluster under load, and check its data (SEED=7 MINUTES=10)
-	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/chaos.py --seed $(SEED) --minutes $(MINUTES)
-
-.PHONY: soak-compaction
-soak-compaction: test-build python ## Kill compactors at every step while spans arrive, expire and are deleted (MINUTES=10)
-	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/soak_life.py --minutes $(MINUTES)
-
 .PHONY: upgrade-test
-upgrade-test: test-build python ## Upgrade a cluster of another release node by node (RELEASED=path/to/clew)
+upgrade-test: test-build python ### Upgrade a cluster of another release node by node (RELEASED=path/to/clew)
 	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/rolling_upgrade.py --released "$(RELEASED)"
 
+SEED ?= $(shell date +%s)
 SEEDS ?= 50
 JOBS ?= $(shell nproc)
 SIM = .ci/cargo run --locked --quiet --profile sim -p clew-sim --features simulation --
 
 .PHONY: sim
-sim: system ## Simulate a cluster with many seeds (SEEDS=50), or show one run (SEED=7)
+sim: system ### Simulate a cluster with many seeds (SEEDS=50), or show one run (SEED=7)
 	$(SIM) $(if $(filter command,$(firstword $(origin SEED))),--seed $(SEED),--seeds $(SEEDS) --jobs $(JOBS)) $(ARGS)
 
 FUZZ_SECONDS ?= 20
 
 .PHONY: fuzz
-fuzz: system ## Fuzz every parser for a while (FUZZ_SECONDS=20), or some of them (ARGS="yaml promql")
+fuzz: system ### Fuzz every parser for a while (FUZZ_SECONDS=20), or some of them (ARGS="yaml promql")
 	fuzz/run $(CACHE)/target-fuzz $(FUZZ_SECONDS) $(ARGS)
 
 .PHONY: verify
@@ -313,7 +246,7 @@ fix: system ## Format the code, and apply automatic fixes
 	cargo fmt --all
 
 .PHONY: system
-system: ## Install missing system packages (Debian)
+system: ### Install missing system packages (Debian)
 	@.ci/system
 
 # Tests and packages need a newer Python than the build.
@@ -324,10 +257,23 @@ test-system: system
 .PHONY: python
 python: system
 	@$(STEP) "install clients" .ci/python $(VENV) services/clew/tests/e2e/requirements.txt
+
+.PHONY: legacy-clients
+legacy-clients: system
 	@$(STEP) "install legacy clients" .ci/python $(CACHE)/venv-legacy services/clew/tests/e2e/requirements-legacy.txt
 
 .PHONY: clean
 clean: ## Remove build results, and the data in .clew
 	rm -rf .clew
+	rm -f bin/clew bin/clew-loadtest
 	@# The environment can name any directory, so remove only one that cargo created.
 	if grep -qs 'created by cargo' "$$CARGO_TARGET_DIR/CACHEDIR.TAG"; then rm -rf "$$CARGO_TARGET_DIR"; fi
+
+-include services/clew/tests/long.mk loadtest/bench.mk
+
+.PHONY: help-dev help-bench
+help-dev: ## List the targets for working on Clew: single suites, long tests, generated files, packages
+	@$(call LIST_TARGETS,###,$(MAKEFILE_LIST))
+
+help-bench: ## List the benchmarks and soak tests
+	@$(call LIST_TARGETS,##,loadtest/bench.mk)

@@ -24,12 +24,12 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      - if: inputs.command == 'make test-long'
+      - if: startsWith(inputs.command, 'make test-long')
         uses: actions/setup-go@v5
         with:
           go-version: "1.26"
           cache: false
-      - if: inputs.command == 'make test-long'
+      - if: startsWith(inputs.command, 'make test-long')
         name: Install what the real shop needs
         run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven postgresql
       - uses: mamba-org/setup-micromamba@v2

@@ -10,11 +10,26 @@ permissions:
   contents: read
 
 jobs:
+  parts:
+    runs-on: ubuntu-24.04
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: echo "names=$(make --silent list-long-parts | jq --raw-input --compact-output 'split(" ")')" >>"$GITHUB_OUTPUT"
+
   long:
+    needs: parts
     strategy:
       fail-fast: false
       matrix:
-        command: [make test-long, make fuzz FUZZ_SECONDS=300]
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
     uses: ./.github/workflows/ci.yaml
     with:
-      command: ${{ matrix.command }}
+      command: make test-long-${{ matrix.part }}
+
+  fuzz:
+    uses: ./.github/workflows/ci.yaml
+    with:
+      command: make fuzz FUZZ_SECONDS=300

@@ -274,9 +274,8 @@ fn two_healthy_hours_of_fifty_services_open_nothing() {
     assert_false_alarms(1, 50, 2, 0);
 }
 
-mod long {
-    #[test]
-    fn a_healthy_day_of_a_thousand_services_opens_at_most_one() {
-        super::assert_false_alarms(2, 1_000, 24, 1);
-    }
+#[test]
+#[ignore = "a benchmark: make bench-false-alarms"]
+fn a_healthy_day_of_a_thousand_services_opens_at_most_one() {
+    assert_false_alarms(2, 1_000, 24, 1);
 }

@@ -66,11 +66,21 @@ fn a_sample_is_detected() {
 mod long {
     use super::*;
 
+    /// The halves are separate parts of `make test-long`.
     #[test]
-    fn all_are_detected() {
+    fn first_half_is_detected() {
+        assert_all_detected(&INJECTED_BUGS[..INJECTED_BUGS.len() / 2]);
+    }
+
+    #[test]
+    fn second_half_is_detected() {
+        assert_all_detected(&INJECTED_BUGS[INJECTED_BUGS.len() / 2..]);
+    }
+
+    fn assert_all_detected(bugs: &[(&str, &str)]) {
         let next = AtomicUsize::new(0);
         let detect = || {
-            while let Some((name, _)) = INJECTED_BUGS.get(next.fetch_add(1, Ordering::Relaxed)) {
+            while let Some((name, _)) = bugs.get(next.fetch_add(1, Ordering::Relaxed)) {
                 assert_detected(name);
             }
         };

@@ -18,6 +18,7 @@ from harness import BINARY, clean_env, run_clew
 
 PAGES = sorted([*(ROOT / "docs").rglob("*.md"), ROOT / "README.md", ROOT / "CONTRIBUTING.md",
                 ROOT / "CHANGELOG.md", ROOT / "helm" / "clew" / "README.md", ROOT / "loadtest" / "README.md"])
+MAKEFILES = [ROOT / "Makefile", ROOT / "loadtest" / "bench.mk", ROOT / "services" / "clew" / "tests" / "long.mk"]
 IDS = [str(page.relative_to(ROOT)) for page in PAGES]
 
 
@@ -74,7 +75,7 @@ def test_every_page_is_linked_to():
 @pytest.mark.parametrize("page", PAGES, ids=IDS)
 def test_commands_exist(page):
     """Words and flags of `clew`, targets of make, of every shell block."""
-    targets = re.findall(r"^([a-z0-9-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE)
+    targets = re.findall(r"^([a-z0-9-]+):", "".join(path.read_text() for path in MAKEFILES), re.MULTILINE)
     for line in commands(page):
         line = line.partition(" -- /usr/bin/")[2] or line
         parts = shlex.split(line, comments=True)

@@ -35,6 +35,34 @@ def test_clean_removes_only_what_the_checkout_made(tmp_path, made_by_cargo):
     assert built.exists() != made_by_cargo
 
 
+def make(*arguments, cwd=ROOT):
+    env = {name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "TEST_REPORT", "THOROUGH")}
+    return subprocess.run(["make", "--no-print-directory", *arguments], cwd=cwd, env=env, capture_output=True, text=True)
+
+
+def test_each_list_has_its_own_targets():
+    first, dev, bench = ({line.split()[0] for line in make(target).stdout.splitlines()}
+                         for target in ("help", "help-dev", "help-bench"))
+    assert {"run", "demo", "test", "test-all", "help-dev", "help-bench"} <= first and len(first) <= 12
+    assert {"e2e", "test-long", "generate"} <= dev and {"bench", "soak", "chaos"} <= bench
+    assert not (first & dev or first & bench or dev & bench)
+
+
+def test_every_file_of_tests_is_in_one_part_of_the_long_tests():
+    parts = make("list-long-parts").stdout.split()
+    listed = make("--eval", "show: ; @echo " + " ".join(f"$(LONG_{part})" for part in parts), "show").stdout.split()
+    files = [path for suite in ("e2e", "deploy") for path in (ROOT / "services/clew/tests" / suite).glob("test_*.py")]
+    assert sorted(ROOT / name for name in listed) == sorted(files)
+
+
+def test_the_long_tests_go_on_after_a_failure_and_report_each_part(tmp_path):
+    (tmp_path / ".ci").symlink_to(ROOT / ".ci")
+    touch(tmp_path / "Makefile", f"include {ROOT}/Makefile {ROOT}/services/clew/tests/long.mk\n"
+                                 "long-bad: ; false\nlong-good: ; test $(THOROUGH) = 1\n")
+    done = make("test-long", "LONG_PARTS=bad good", "--assume-old=test-system", cwd=tmp_path)
+    assert done.returncode != 0 and " s  part bad (failed)\n" in done.stdout and " s  part good\n" in done.stdout, done
+
+
 @pytest.mark.parametrize("ci, code", [("", 0), ("true", 1)])
 def test_a_missing_tool_fails_only_in_ci(tmp_path, ci, code):
     env = {"CI": ci, "CACHE": str(tmp_path), "PATH": str(tmp_path), **PYTEST_ENV}
