@@ -3,8 +3,9 @@
 /// A version of the rules that turn spans into the series of rollups.
 ///
 /// Traces are subtracted from stored rollups by counting them again, so a released version never
-/// changes. A new rule applies from the latest version on, and the feature level of a cluster
-/// decides which version it writes. The numbers are stored.
+/// changes. V0 to V2 are released: a new rule needs V3 and feature level 7, unless it can be applied
+/// when sums are read. The feature level of a cluster decides which version it writes. The numbers
+/// are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum CountingRules {
     /// Without dimensions, and without the calls from `user` and from queues.
