@@ -45,9 +45,7 @@ pub(crate) fn check_order(rules: &[Arc<SamplingRule>], index: usize) -> Option<R
     }
     let protects_from = |removing: &Arc<SamplingRule>| {
         let decides_first = |first: &Arc<SamplingRule>| {
-            first.removes()
-                && first.after <= removing.after
-                && (first.when.is_none() || first.when == keep_all.when)
+            first.removes() && first.after <= removing.after && first.covers(keep_all)
         };
         removing.removes()
             && keep_all.after <= removing.after
@@ -82,7 +80,7 @@ mod tests {
         let facts = WholeTraceFacts { start: 1, duration: 1, errors: true, root: None };
         (0..7 * 24).all(|hours| {
             let matches = |_, query: &_| Ok::<_, Infallible>(evaluate(query, &facts).unwrap());
-            let Ok(rule) = rules.first_match(Duration::from_secs(3_600 * hours), matches);
+            let Ok(rule) = rules.first_match(Duration::from_secs(3_600 * hours), false, matches);
             rules.keep_ratio(rule) == KeepRatio::ALL
         })
     }

@@ -58,12 +58,14 @@ pub struct SamplingRule {
     pub after: Duration,
     /// `None` for all tenants without rules of their own.
     pub tenant: Option<TenantId>,
+    /// Whether the rule does not apply to traces with a failed span (`except errors`).
+    pub excepts_errors: bool,
     /// `None` matches all traces.
     pub when: Option<Query>,
 }
 
 impl SamplingRule {
-    /// Reads `keep SHARE [after AGE] [for TENANT] [when QUERY]`.
+    /// Reads `keep SHARE [after AGE] [for TENANT] [except errors] [when QUERY]`.
     ///
     /// # Errors
     /// [`SamplingRuleError::Invalid`] naming what to write instead.
@@ -84,6 +86,12 @@ impl SamplingRule {
     pub fn removes(&self) -> bool {
         self.keep_ratio < KeepRatio::ALL || self.is_budgeted
     }
+
+    /// Whether the rule surely matches every trace that `other` matches, ages and tenants aside.
+    pub(crate) fn covers(&self, other: &SamplingRule) -> bool {
+        (self.when.is_none() || self.when == other.when)
+            && (!self.excepts_errors || other.excepts_errors)
+    }
 }
 
 fn parse_rule(text: &str) -> Result<SamplingRule, String> {
@@ -97,7 +105,7 @@ fn parse_rule(text: &str) -> Result<SamplingRule, String> {
         (Some("keep"), Some(keep_ratio)) => (parse_keep_ratio(keep_ratio)?, false),
         _ => return Err("begin with `keep all`, `keep none` or a share, as in `keep 10%`".into()),
     };
-    let (mut after, mut tenant) = (None, None);
+    let (mut after, mut tenant, mut excepts_errors) = (None, None, false);
     while let Some(word) = words.next() {
         let value = words.next().ok_or_else(|| format!("something is missing after `{word}`"))?;
         match word {
@@ -105,7 +113,8 @@ fn parse_rule(text: &str) -> Result<SamplingRule, String> {
                 // An age can have several words, as in `1 day 12 hours`.
                 let mut age = value.to_owned();
                 while let Some(more) = words.next_if(|word| {
-                    let is_unit = age.ends_with(|c: char| c.is_ascii_digit()) && *word != "for";
+                    let is_unit = age.ends_with(|c: char| c.is_ascii_digit())
+                        && !["for", "except"].contains(word);
                     is_unit || word.starts_with(|c: char| c.is_ascii_digit())
                 }) {
                     age.extend([" ", more]);
@@ -115,8 +124,10 @@ fn parse_rule(text: &str) -> Result<SamplingRule, String> {
             "for" if tenant.is_none() => {
                 tenant = Some(TenantId::parse(value).map_err(|error| error.to_string())?);
             }
+            "except" if value == "errors" => excepts_errors = true,
+            "except" => return Err("only `errors` can follow `except`".into()),
             "after" | "for" => return Err(format!("`{word}` is given twice")),
-            _ => return Err(format!("unexpected `{word}`: use `after`, `for` or `when`")),
+            _ => return Err(format!("unexpected `{word}`: use `after`, `for`, `except errors` or `when`")),
         }
     }
     if (keep_ratio < KeepRatio::ALL || is_budgeted) && after.is_none() {
@@ -124,7 +135,7 @@ fn parse_rule(text: &str) -> Result<SamplingRule, String> {
     }
     let when = query.map(parse_query).transpose()?;
     let (text, after) = (text.to_owned(), after.unwrap_or_default());
-    Ok(SamplingRule { text, keep_ratio, is_budgeted, after, tenant, when })
+    Ok(SamplingRule { text, keep_ratio, is_budgeted, after, tenant, excepts_errors, when })
 }
 
 fn parse_keep_ratio(text: &str) -> Result<KeepRatio, String> {

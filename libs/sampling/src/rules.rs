@@ -58,9 +58,7 @@ impl SamplingRuleSet {
                 continue;
             }
             let hides = |earlier: &&Arc<SamplingRule>| {
-                earlier.tenant == rule.tenant
-                    && earlier.after <= rule.after
-                    && (earlier.when.is_none() || earlier.when == rule.when)
+                earlier.tenant == rule.tenant && earlier.after <= rule.after && earlier.covers(rule)
             };
             if let Some(earlier) = rules.iter().take(at).find(hides) {
                 let (rule, earlier) = (rule.text().to_owned(), earlier.text().to_owned());
@@ -169,10 +167,12 @@ impl TenantSamplingRules {
     pub fn first_match<E>(
         &self,
         age: Duration,
+        has_errors: bool,
         mut matches: impl FnMut(usize, &clew_traceql::Query) -> Result<bool, E>,
     ) -> Result<Option<usize>, E> {
         for (at, rule) in self.0.iter().enumerate().filter(|(_, rule)| rule.after <= age) {
             let applies = match &rule.when {
+                _ if has_errors && rule.excepts_errors => false,
                 None => true,
                 Some(query) => matches(at, query)?,
             };
@@ -209,6 +209,22 @@ mod tests {
 
     fn tenant(name: &str) -> TenantId {
         TenantId::parse(name).unwrap()
+    }
+
+    #[test]
+    fn a_rule_with_except_errors_leaves_failed_traces_to_later_rules() {
+        let texts = ["keep 10% after 2h except errors", "keep 50% after 1 day for shop except errors"];
+        let age = Duration::from_secs(100 * 3_600);
+        let rule_for = |texts: &[&str], name, has_errors| {
+            let rules = SamplingRuleSet::parse(texts).unwrap().for_tenant(&tenant(name));
+            rules.first_match(age, has_errors, |_, _| Ok::<_, Infallible>(true)).unwrap()
+        };
+        for name in ["shop", "other"] {
+            assert_eq!([false, true].map(|failed| rule_for(&texts, name, failed)), [Some(0), None]);
+        }
+        assert_eq!(rule_for(&[texts[0], "keep none after 3d"], "shop", true), Some(1));
+        let hidden = SamplingRuleSet::parse(&["keep 1% after 2h", texts[0]]);
+        assert!(matches!(hidden, Err(SamplingRuleError::Hidden { .. })));
     }
 
     #[test]
@@ -270,7 +286,7 @@ mod tests {
             let stays = |hours: &u64| {
                 let age = Duration::from_secs(3_600 * hours);
                 let matches = |_, query: &_| Ok::<_, Infallible>(evaluate(query, &facts).unwrap());
-                let Ok(rule) = rules.first_match(age, matches);
+                let Ok(rule) = rules.first_match(age, false, matches);
                 rules.keep_ratio(rule).keeps(hash)
             };
             let stay: Vec<bool> = hours.iter().map(stays).collect();

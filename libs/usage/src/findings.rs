@@ -230,8 +230,8 @@ fn is_named_by(service: &ServiceIdentity, address: &str) -> bool {
 const fn remedy(kind: InstrumentationFault) -> &'static str {
     match kind {
         InstrumentationFault::Secret => {
-            "Stop recording it, or add the redaction rule. Then replace the secret, and delete \
-             the traces that have it."
+            "Open the example to see whether it is a real secret. If so, replace the secret, and \
+             stop recording it or add the redaction rule. Stored traces keep the old value."
         }
         InstrumentationFault::MissingErrorStatus => {
             "Set the span's status to error where the response is written. Until then, error \

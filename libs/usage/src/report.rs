@@ -202,7 +202,7 @@ impl UsageReport<'_> {
                 volume: self.volume(&estimate.series, false, previous),
                 services: senders.map(|(it, _)| labels(it).qualify(&printable(&it.name))).collect(),
                 rule: self.rules.and_then(|it| {
-                    it.shrink_attribute(&key, round(bytes / count), estimate.is_text)
+                    it.shrink_attribute(&key.1, round(bytes / count), estimate.is_text)
                 }),
             }
         }))

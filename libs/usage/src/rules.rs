@@ -2,9 +2,9 @@
 
 use clew_api::usage::SuggestedRule;
 use clew_model::TenantId;
-use clew_model::logs::MESSAGE;
+use clew_model::logs::{LEVEL, MESSAGE, SEVERITY_NUMBER};
 use clew_model::semconv::{ENVIRONMENT_ATTRIBUTES, ErrorRole, peer_attribute_position};
-use clew_redaction::{SecretKind, find_secret};
+use clew_redaction::{SecretKind, find_secret, quote_name};
 use clew_rollup::{AttributeOwner, OVERFLOW_NAME, TEXT_BYTES_MAX, id_pattern};
 use clew_traceql::conditions::{SERVICE_FIELD, any_of, equals, service_equals};
 use clew_traceql::{AttributeScope, FieldRef, Static};
@@ -29,15 +29,19 @@ impl RuleWriter {
         self.tenant.as_ref().map(|tenant| format!(" for {tenant}")).unwrap_or_default()
     }
 
-    /// Thins out the traces with a span that meets a condition, as early as rules may.
+    /// Thins out the traces without errors that have a span that meets a condition, as early as rules
+    /// may.
     pub(crate) fn thin_out(&self, condition: &str) -> SuggestedRule {
-        let age = &self.age_min;
-        let text = format!("keep 10% after {age}{} when {{ {condition} }}", self.tenant_clause());
-        let effect = format!(
-            "After {age}, nine in ten of these traces leave the bucket, with the spans of other services \
-             in them. Counts stay exact. To keep failures, put `keep all{} when {{ status = error }}` first.",
-            self.tenant_clause()
+        let (age, tenant) = (&self.age_min, self.tenant_clause());
+        let text = format!("keep 10% after {age}{tenant} except errors when {{ {condition} }}");
+        let mut effect = format!(
+            "After {age}, nine in ten of the traces with such a span leave the bucket for good, with \
+             all their spans of other services. The rule removes no trace with an error, and span \
+             metrics still count what it removes. Put it below your `keep all` rules."
         );
+        if self.tenant.is_some() {
+            effect += " Rules without `for` then no longer apply to this tenant: repeat those that it needs.";
+        }
         suggest(["compactor", "sampling"], text, effect)
     }
 
@@ -46,29 +50,27 @@ impl RuleWriter {
         suggest(["distributor", "redaction"], format!("{rule}{}", self.tenant_clause()), effect)
     }
 
-    /// `None` if the syntax of rules cannot name just this attribute.
     fn drop_attribute(&self, key: &str) -> Option<SuggestedRule> {
-        let is_word = !key.is_empty() && !key.contains(|it: char| it.is_whitespace() || it == '*');
-        (is_word && is_quotable(key))
-            .then(|| self.redact(&format!("drop {key}"), "Removes the attribute"))
+        Some(self.redact(&format!("drop {}", name_in_rule(key)?), "Removes the attribute"))
     }
 
+    /// `None` if nothing can be removed safely. Sampling is no way to shrink an attribute, because it
+    /// removes whole traces.
     pub(crate) fn shrink_attribute(
         &self,
-        attribute: &AttributeKey,
+        key: &str,
         mean_bytes: u64,
         is_text: bool,
     ) -> Option<SuggestedRule> {
-        let (key, is_needed) = (&attribute.1, is_needed(&attribute.1));
-        match self.drop_attribute(key) {
-            Some(_) if is_text && mean_bytes >= 2 * CUT_LENGTH_MIN => {
-                let length = 1u64 << (mean_bytes / 4).clamp(CUT_LENGTH_MIN, CUT_LENGTH_MAX).ilog2();
-                let effect = format!("Keeps the first {length} characters");
-                Some(self.redact(&format!("cut {key} to {length}"), &effect))
+        if is_text && mean_bytes >= 2 * CUT_LENGTH_MIN {
+            let length = 1u64 << (mean_bytes / 4).clamp(CUT_LENGTH_MIN, CUT_LENGTH_MAX).ilog2();
+            let mut effect = format!("Keeps the first {length} characters");
+            if ErrorRole::Stacktrace.attributes().any(|name| name == key) {
+                effect += ", so error groups may lose their frames,";
             }
-            Some(rule) if !is_needed => Some(rule),
-            _ => attribute_condition(attribute).map(|condition| self.thin_out(&condition)),
+            return Some(self.redact(&format!("cut {} to {length}", name_in_rule(key)?), &effect));
         }
+        self.drop_attribute(key).filter(|_| !is_needed(key))
     }
 
     pub(crate) fn hide_secret(&self, key: &str, kind: SecretKind) -> Option<SuggestedRule> {
@@ -90,11 +92,16 @@ fn suggest([role, section]: [&str; 2], text: String, effect: String) -> Suggeste
     SuggestedRule { setting: format!("{role}.{section}.rules"), text, yaml, effect }
 }
 
-/// Whether services, the map or error groups depend on an attribute.
+/// `None` if a redaction rule cannot name just this attribute.
+fn name_in_rule(key: &str) -> Option<String> {
+    quote_name(key).filter(|_| is_quotable(key))
+}
+
+/// Whether services, the map, logs or error groups depend on an attribute.
 fn is_needed(key: &str) -> bool {
     use ErrorRole::{GrpcCode, HttpCode, Message, Stacktrace, StatusCode, Type};
     let of_errors = [Type, Message, Stacktrace, HttpCode, GrpcCode, StatusCode];
-    key == MESSAGE
+    [MESSAGE, LEVEL, SEVERITY_NUMBER].contains(&key)
         || key.starts_with("service.")
         || ENVIRONMENT_ATTRIBUTES.contains(&key)
         || peer_attribute_position(key.as_bytes()).is_some()

@@ -2,7 +2,7 @@
 
 use clew_model::UnixNanos;
 use clew_rollup::{
-    AttributeOwner, MINUTE_NANOS, Rollup, RollupOptions, RollupSeries, ServiceIdentity,
+    MINUTE_NANOS, Rollup, RollupOptions, RollupSeries, ServiceIdentity,
     ServiceScope,
 };
 
@@ -33,13 +33,23 @@ fn a_rare_service_is_sampled_by_itself_and_a_flood_for_a_moment() {
 fn no_rule_drops_what_clew_needs_or_more_than_it_names() {
     let rules = RuleWriter { tenant: None, age_min: "2h".to_owned() };
     for (key, mean_bytes, is_text, expected) in [
-        ("body", 3_000, true, "cut body to 512"),
-        ("body", 3_000, false, "drop body"),
-        ("db.statement", 300, true, "cut db.statement to 128"),
-        ("http.route", 30, true, "keep 10% after 2h when { span.http.route != nil }"),
-        ("a *", 3_000, true, r#"keep 10% after 2h when { span."a *" != nil }"#),
+        ("body", 3_000, true, Some("cut body to 512")),
+        ("body", 3_000, false, Some("drop body")),
+        ("db.statement", 300, true, Some("cut db.statement to 128")),
+        ("user name", 30, true, Some(r#"drop "user name""#)),
+        ("event.id", 30, true, Some(r#"drop "event.id""#)),
+        ("http.route", 30, true, None),
+        ("level", 5, true, None),
+        ("a *", 3_000, true, None),
     ] {
-        let rule = rules.shrink_attribute(&(AttributeOwner::Span, key.into()), mean_bytes, is_text);
-        assert_eq!(rule.unwrap().text, expected);
+        let rule = rules.shrink_attribute(key, mean_bytes, is_text);
+        assert_eq!(rule.as_ref().map(|rule| rule.text.as_str()), expected);
     }
+}
+
+#[test]
+fn a_sampling_rule_keeps_errors_by_itself() {
+    let rules = RuleWriter { tenant: None, age_min: "2h".to_owned() };
+    let expected = r#"keep 10% after 2h except errors when { name = "poll" }"#;
+    assert_eq!(rules.thin_out(r#"name = "poll""#).text, expected);
 }
