@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use clew_model::TenantId;
-use clew_model::otlp::{ScanLimits, scan};
+use clew_model::otlp::{ScanLimits, Signal, scan};
 use clew_redaction::GROWTH_MAX;
 
 use crate::seeds::{encoded_request, from_texts};
@@ -23,7 +23,7 @@ pub(crate) fn sampling_seeds() -> Vec<Vec<u8>> {
     from_texts(&[
         "keep all when { status = error }\nkeep 10% after 6h",
         "keep 0.5% after 1d12h for shop when { trace:duration > 2s } | count() > 1",
-        "keep none after 90m for a\nkeep some after 2w",
+        "keep none after 90m for a except errors\nkeep some after 2w",
     ])
 }
 
@@ -70,10 +70,10 @@ pub(crate) fn request_seeds() -> Vec<Vec<u8>> {
 /// A request grows only so much, and keeps its spans.
 fn redact(rules: &clew_redaction::RedactionRuleSet, body: &[u8]) {
     let rules = rules.for_tenant(&TenantId::parse("a").unwrap());
-    let Some(redacted) = rules.and_then(|rules| rules.apply(body)) else { return };
-    assert!(redacted.body.len() <= GROWTH_MAX * body.len());
+    let Some(redacted) = rules.and_then(|rules| rules.apply(body, Signal::Traces).body) else { return };
+    assert!(redacted.len() <= GROWTH_MAX * body.len());
     let count = |body: Vec<u8>| {
         scan(&body.into(), &ScanLimits::default()).map_or(0, |scan| scan.spans.len())
     };
-    assert!(count(redacted.body) >= count(body.to_vec()));
+    assert!(count(redacted) >= count(body.to_vec()));
 }

@@ -75,13 +75,21 @@ pub fn find_secret(name: &str, text: &str) -> Option<SecretKind> {
     })
 }
 
+/// What libraries write in the place of a secret, and values that are none.
+const PLACEHOLDER_WORDS: [&str; 17] = [
+    "", "censored", "false", "filtered", "hidden", "masked", "nil", "none", "null", "obfuscated",
+    "omitted", "redacted", "removed", "sanitized", "scrubbed", "true", "undefined",
+];
+
 /// Whether a text stands for a secret that was removed, or for the parameter of a statement.
 fn is_placeholder(text: &str) -> bool {
     let word = text.trim_matches(|it: char| !it.is_alphanumeric());
-    let words = ["", "redacted", "filtered", "masked", "hidden", "true", "false", "null", "none"];
-    text.contains(MASKED)
-        || text.trim_start().starts_with(['?', '$', '%', ':', '@', '{'])
-        || words.iter().any(|known| known.eq_ignore_ascii_case(word))
+    // psycopg2 writes `xxx`, and Go's URLs `xxxxx`.
+    let is_crossed_out = word.len() <= 16 && word.bytes().all(|it| it.eq_ignore_ascii_case(&b'x'));
+    is_crossed_out
+        || text.contains(MASKED)
+        || text.trim_start().starts_with(['?', '$', '%', ':', '@', '{', '<'])
+        || PLACEHOLDER_WORDS.iter().any(|known| known.eq_ignore_ascii_case(word))
 }
 
 #[cfg(test)]
@@ -99,6 +107,11 @@ mod tests {
             ("db.url", "postgres://shop:hunter2@db", Some(UrlPassword)),
             ("db.statement", "UPDATE users SET password=$1", None),
             ("card", "4111 1111 1111 1111", Some(CardNumber)),
+            ("card.score", "0.5392234688708106", None),
+            ("db.dsn", "user=shop password=xxx dbname=shop", None),
+            ("message", "<connection object; dsn: 'user=shop password=xxx', closed: 0>", None),
+            ("db.url", "postgres://shop:xxxxx@db", None),
+            ("url.path", "/bot123456789:AAHdqTcvCH1vGWJxfSeofSAs0K5PALDsaw/getMe", Some(Token)),
             ("user.Password", "hunter2", Some(Named)),
             ("user.password", "0123456789abcdef", None),
             ("password.policy", "strict", None),

@@ -2,10 +2,10 @@
 //!
 //! A [`RedactionRuleSet`] has the rules of all tenants. [`TenantRedactionRules::apply`] rewrites an
 //! OTLP request:
-//! - `drop`, `hash` and `cut` select attributes by name, wherever they are: in resources, scopes,
-//!   spans, events, links, and nested in other attributes. The first matching rule applies.
+//! - `drop`, `hash` and `cut` select attributes by name, wherever they are unless the name has a
+//!   scope: in resources, scopes, spans, events, links, and nested in other attributes. The first matching rule applies.
 //! - `mask` replaces substrings, in every string field of OTLP.
-//! - Rules follow the values that a translation from Jaeger or Zipkin has moved or copied.
+//! - Rules follow the values that a translation from Jaeger, Zipkin or logs has moved or copied.
 //!
 //! Redaction runs before validation, so malformed parts are copied unchanged and rejected later.
 
@@ -13,6 +13,7 @@ mod detect;
 mod json_text;
 mod mask;
 mod matcher;
+mod name_pattern;
 mod presets;
 mod rewrite;
 mod rule;
@@ -20,6 +21,7 @@ mod rules;
 mod translated;
 
 pub use detect::{SecretKind, find_secret, is_secret_name};
+pub use name_pattern::quote_name;
 pub use rewrite::{GROWTH_MAX, RedactedRequest, RedactionCounts};
-pub use rule::{KEY_BYTES_MIN, RULES_MAX, RedactionRuleError};
+pub use rule::{KEY_BYTES_MIN, RULES_MAX, RedactionRuleError, rule_label};
 pub use rules::{RedactionRuleSet, TenantRedactionRules};

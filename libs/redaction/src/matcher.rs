@@ -9,6 +9,6 @@ pub(crate) enum SecretMatcher {
     WholeMatch,
     /// Like `WholeMatch`, but only if the function accepts the secret.
     Checked(fn(&str) -> bool),
-    /// The secret follows the match. A function finds it, given the text and the match.
+    /// A function finds the secret in or after the match, given the text and the match.
     AfterMatch(fn(&str, Range<usize>) -> Option<Range<usize>>),
 }

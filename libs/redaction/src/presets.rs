@@ -7,6 +7,8 @@
 mod connection_string;
 mod url;
 
+use std::ops::Range;
+
 use crate::matcher::SecretMatcher::{self, AfterMatch, Checked, WholeMatch};
 
 /// Regular expressions, each with the way to locate its secret.
@@ -52,6 +54,20 @@ pub(crate) const TOKENS: PresetPatterns = &[
         WholeMatch,
     ),
     (url::SCHEME_END, AfterMatch(url::find_token)),
+    // Bots and webhooks whose path is the credential. Without hosts, since `url.path` has none.
+    (
+        r"(?x-u)
+            /bot([0-9]{5,}(?::|%3[Aa])[\w-]{20,})                                # Telegram
+          | /(?:services|workflows|triggers|commands|actions)
+                /[TE][A-Z0-9]{2,}(?:/[A-Z0-9]+){1,2}/([A-Za-z0-9]{20,})          # Slack
+          | /api/(?:v[0-9]+/)?webhooks/[0-9]{15,}/([\w-]{20,})                   # Discord
+          | /IncomingWebhook/([0-9a-f]{32}[\w/-]*)                               # Teams
+          | /open-apis/bot/v2/hook/([\w-]{20,})                                  # Lark
+          | /integration/([0-9A-Za-z]{32})/enqueue                               # PagerDuty
+          | /trigger/[\w-]+/(?:json/)?with/key/([\w-]{20,})                      # IFTTT
+        ",
+        WholeMatch,
+    ),
 ];
 
 /// Passwords in URLs and in connection strings.
@@ -67,7 +83,7 @@ pub(crate) const URL_PASSWORDS: PresetPatterns = &[
 /// Numbers with the length of a payment card number, with or without separators.
 pub(crate) const CARD_NUMBERS: PresetPatterns = &[(
     r"(?-u)\b(?:[2-6][0-9]{12,18}|[2-6][0-9]{3}(?:[ -][0-9]{4}){3}|3[0-9]{3}[ -][0-9]{6}[ -][0-9]{5})\b",
-    Checked(is_card_number),
+    AfterMatch(find_card_number),
 )];
 
 /// Name suffixes of attributes that hold a credential header. `_` also matches `-`.
@@ -101,8 +117,25 @@ fn is_not_a_word(text: &str) -> bool {
     !text.split(['_', '-', '.', ':', '/', '!']).all(is_word)
 }
 
+/// The digits at `found`, unless their check digit is wrong or they are part of a decimal fraction.
+fn find_card_number(text: &str, found: Range<usize>) -> Option<Range<usize>> {
+    let (before, digits, after) = (&text[..found.start], &text[found.clone()], &text[found.end..]);
+    // After a word, a point ends a sentence. A comma usually separates fields, but not in `0,5`.
+    let is_fraction = match (before.strip_suffix('.'), before.strip_suffix("0,")) {
+        (Some(whole), _) => !whole.ends_with(|it: char| it.is_alphabetic() || it == '.'),
+        (_, Some(earlier)) => !earlier.ends_with(|it: char| it.is_alphanumeric() || it == ','),
+        _ => false,
+    };
+    // A card number that went through a float ends with `.0`.
+    let has_fraction = after.strip_prefix('.').is_some_and(|decimals| {
+        decimals.trim_start_matches('0').starts_with(|it: char| it.is_ascii_digit())
+    });
+    let is_decimal = (is_fraction || has_fraction) && !digits.contains([' ', '-']);
+    (!is_decimal && has_check_digit(digits)).then_some(found)
+}
+
 /// Whether the Luhn check digit is valid (ISO/IEC 7812-1, annex B).
-fn is_card_number(text: &str) -> bool {
+fn has_check_digit(text: &str) -> bool {
     let digits = text.bytes().rev().filter(u8::is_ascii_digit).map(|digit| u32::from(digit - b'0'));
     let sum: u32 = digits
         .zip([1, 2].into_iter().cycle())

@@ -3,18 +3,21 @@
 mod fields;
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use aws_lc_rs::hmac;
 use clew_model::id::to_hex;
+use clew_model::otlp::Signal;
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
 use clew_model::otlp::view::last_field;
 use clew_model::wire::{
     ProtobufField, ProtobufReader, WireValue, begin_message, end_message, put_bytes_field,
 };
 
+use crate::name_pattern::AttributeScope;
 use crate::presets::{find_credential_start, is_credential_header};
-use crate::rule::RedactionAction;
+use crate::rule::{RedactionAction, RuleMatch};
 use crate::rules::TenantRedactionRules;
 use crate::translated::{SpanProtocol, original_name, strictest};
 
@@ -40,9 +43,11 @@ const VALUE: u32 = 2;
 /// A request after redaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RedactedRequest {
-    /// The encoded request.
-    pub body: Vec<u8>,
+    /// The encoded request. `None` if no rule has changed it.
+    pub body: Option<Vec<u8>>,
     pub counts: RedactionCounts,
+    /// The number of values that each rule has matched, by its position in the set.
+    pub matches: BTreeMap<usize, u64>,
 }
 
 /// The number of redactions by action.
@@ -66,11 +71,13 @@ impl RedactionCounts {
 }
 
 impl TenantRedactionRules {
-    /// Redacts the encoded request in `body`. `None` if no rule changes it.
-    pub fn apply(&self, body: &[u8]) -> Option<RedactedRequest> {
+    /// Redacts the encoded request in `body`, which has spans or the carriers of log records.
+    pub fn apply(&self, body: &[u8], signal: Signal) -> RedactedRequest {
         let mut rewriter = RequestRedactor {
             rules: self,
+            signal,
             counts: RedactionCounts::default(),
+            matches: BTreeMap::new(),
             secret_ranges: Vec::new(),
             protocol: SpanProtocol::Otlp,
             status_action: None,
@@ -78,8 +85,9 @@ impl TenantRedactionRules {
         };
         let mut out = Vec::with_capacity(body.len());
         rewriter.rewrite_message(body, OtlpMessageKind::Request, &mut out);
-        let counts = rewriter.counts;
-        (counts != RedactionCounts::default()).then_some(RedactedRequest { body: out, counts })
+        let RequestRedactor { counts, matches, .. } = rewriter;
+        let body = (counts != RedactionCounts::default()).then_some(out);
+        RedactedRequest { body, counts, matches }
     }
 }
 
@@ -101,7 +109,7 @@ enum OtlpMessageKind {
 /// What a field holds.
 enum FieldRole {
     Message(OtlpMessageKind),
-    Attribute,
+    Attribute(AttributeScope),
     Text,
     TraceState,
     Other,
@@ -114,6 +122,14 @@ struct TextOptions {
     length: Option<usize>,
     /// The string is a credential header, whatever it looks like.
     is_credential: bool,
+}
+
+/// What the attributes and strings inside a value have from the attribute around them.
+#[derive(Debug, Clone, Copy)]
+struct ValueContext {
+    scope: AttributeScope,
+    text: TextOptions,
+    depth_left: u32,
 }
 
 impl OtlpMessageKind {
@@ -131,10 +147,11 @@ impl OtlpMessageKind {
             (OtlpMessageKind::Span, 11) => FieldRole::Message(OtlpMessageKind::Event),
             (OtlpMessageKind::Span, 13) => FieldRole::Message(OtlpMessageKind::Link),
             (OtlpMessageKind::Span, 15) => FieldRole::Message(OtlpMessageKind::Status),
-            (OtlpMessageKind::Resource, 1)
-            | (OtlpMessageKind::Scope | OtlpMessageKind::Event, 3)
-            | (OtlpMessageKind::Span, 9)
-            | (OtlpMessageKind::Link, 4) => FieldRole::Attribute,
+            (OtlpMessageKind::Resource, 1) => FieldRole::Attribute(AttributeScope::Resource),
+            (OtlpMessageKind::Scope, 3) => FieldRole::Attribute(AttributeScope::Instrumentation),
+            (OtlpMessageKind::Span, 9) => FieldRole::Attribute(AttributeScope::Span),
+            (OtlpMessageKind::Event, 3) => FieldRole::Attribute(AttributeScope::Event),
+            (OtlpMessageKind::Link, 4) => FieldRole::Attribute(AttributeScope::Link),
             (OtlpMessageKind::ResourceSpans | OtlpMessageKind::ScopeSpans, 3)
             | (OtlpMessageKind::EntityRef, 1..=4)
             | (OtlpMessageKind::Scope, 1 | 2)
@@ -148,15 +165,17 @@ impl OtlpMessageKind {
 
 struct RequestRedactor<'r> {
     rules: &'r TenantRedactionRules,
+    signal: Signal,
     counts: RedactionCounts,
+    matches: BTreeMap<usize, u64>,
     /// The secrets in the current string. A field, so that the allocation is reused.
     secret_ranges: Vec<Range<usize>>,
     /// The protocol of the current scope's spans.
     protocol: SpanProtocol,
     /// For the status message of the current span.
-    status_action: Option<RedactionAction>,
+    status_action: Option<RuleMatch>,
     /// For the name of the current event.
-    event_action: Option<RedactionAction>,
+    event_action: Option<RuleMatch>,
 }
 
 impl RequestRedactor<'_> {
@@ -172,7 +191,13 @@ impl RequestRedactor<'_> {
                     self.rewrite_message(content, inner, out);
                     end_message(out, start);
                 }
-                FieldRole::Attribute => self.rewrite_attribute(number, content, DEPTH_MAX, out),
+                FieldRole::Attribute(scope) => {
+                    let is_log = scope == AttributeScope::Event && self.signal == Signal::Logs;
+                    let scope = if is_log { AttributeScope::Log } else { scope };
+                    let text = TextOptions::default();
+                    let context = ValueContext { scope, text, depth_left: DEPTH_MAX };
+                    self.rewrite_attribute(number, content, context, out);
+                }
                 FieldRole::Text => self.rewrite_text(number, content, TextOptions::default(), out),
                 FieldRole::TraceState => self.rewrite_trace_state(number, content, out),
                 FieldRole::Other => return false,
@@ -181,36 +206,45 @@ impl RequestRedactor<'_> {
         });
     }
 
-    fn rewrite_attribute(&mut self, number: u32, raw: &[u8], depth_left: u32, out: &mut Vec<u8>) {
-        let name = attribute_key(raw);
+    /// Counts the match of a rule, and returns its action.
+    fn record_match(&mut self, found: RuleMatch) -> RedactionAction {
+        *self.matches.entry(found.rule).or_default() += 1;
+        found.action
+    }
+
+    fn rewrite_attribute(
+        &mut self,
+        number: u32,
+        raw: &[u8],
+        context: ValueContext,
+        out: &mut Vec<u8>,
+    ) {
+        let (name, rules) = (attribute_key(raw), self.rules);
         // An empty string stands for a field that an endpoint lacks.
         let original = original_name(&name).filter(|_| last_field(raw, VALUE) != b"\x0a\x00");
-        let action =
-            strictest(self.rules.action(&name), original.and_then(|name| self.rules.action(name)));
+        let find = |name: &str| rules.find(name, Some(context.scope));
+        let found = strictest(find(&name), original.and_then(find));
+        let action = found.map(|found| self.record_match(found));
         if action == Some(RedactionAction::Drop) {
             self.counts.dropped += 1;
             return;
         }
         let start = begin_message(out, number);
         let hashed = if action == Some(RedactionAction::Hash) { hash_input(raw) } else { None };
-        let length = match action {
+        let own_length = match action {
             Some(RedactionAction::Cut(length)) => Some(length),
             _ => None,
         };
-        let hides_headers = self.rules.masks.iter().any(|mask| mask.hides_headers);
-        let is_credential = hides_headers && is_credential_header(&name);
+        let length = own_length.into_iter().chain(context.text.length).min();
+        let is_credential = self.hides_headers() && is_credential_header(&name);
+        let context = ValueContext { text: TextOptions { length, is_credential }, ..context };
         copy_message(raw, out, |number, content, out| {
             match number {
                 KEY => self.rewrite_text(number, content, TextOptions::default(), out),
                 VALUE if hashed.is_some() => {}
                 VALUE => {
                     let start = begin_message(out, number);
-                    self.rewrite_value(
-                        content,
-                        TextOptions { length, is_credential },
-                        depth_left,
-                        out,
-                    );
+                    self.rewrite_value(content, context, out);
                     end_message(out, start);
                 }
                 _ => return false,
@@ -224,27 +258,23 @@ impl RequestRedactor<'_> {
     }
 
     /// Writes an attribute value (`AnyValue`).
-    fn rewrite_value(
-        &mut self,
-        raw: &[u8],
-        options: TextOptions,
-        depth_left: u32,
-        out: &mut Vec<u8>,
-    ) {
-        let Some(depth_left) = depth_left.checked_sub(1) else {
+    fn rewrite_value(&mut self, raw: &[u8], context: ValueContext, out: &mut Vec<u8>) {
+        let Some(depth_left) = context.depth_left.checked_sub(1) else {
             return out.extend_from_slice(raw);
         };
+        let context = ValueContext { depth_left, ..context };
         copy_message(raw, out, |number, content, out| {
             match number {
-                1 => self.rewrite_text(number, content, options, out),
+                1 => self.rewrite_text(number, content, context.text, out),
                 // Bytes that are valid UTF-8, as message headers often are.
                 7 if std::str::from_utf8(content).is_ok() => {
-                    self.rewrite_text(
-                        number,
-                        content,
-                        TextOptions { length: None, ..options },
-                        out,
-                    );
+                    self.rewrite_text(number, content, context.text, out);
+                }
+                7 => {
+                    let length = context.text.length.filter(|length| *length < content.len());
+                    let Some(length) = length else { return false };
+                    self.counts.cut += 1;
+                    put_bytes_field(out, number, &content[..length]);
                 }
                 // An array or a key-value list.
                 5 | 6 => {
@@ -253,10 +283,10 @@ impl RequestRedactor<'_> {
                         match (number, inner) {
                             (5, 1) => {
                                 let start = begin_message(out, inner);
-                                self.rewrite_value(content, options, depth_left, out);
+                                self.rewrite_value(content, context, out);
                                 end_message(out, start);
                             }
-                            (6, 1) => self.rewrite_attribute(inner, content, depth_left, out),
+                            (6, 1) => self.rewrite_attribute(inner, content, context, out),
                             _ => return false,
                         }
                         true
@@ -286,11 +316,10 @@ impl RequestRedactor<'_> {
         let (text, masked_before) = (String::from_utf8_lossy(raw), self.counts.masked);
         let mut masked = String::with_capacity(text.len());
         for member in text.split(',') {
-            self.find_secrets(member);
-            if self.secret_ranges.is_empty() || is_sampling_state(member) {
-                masked.push_str(member);
-            } else {
+            if !is_sampling_state(member) && self.find_secrets(member, false) {
                 masked.push_str(&self.mask(member));
+            } else {
+                masked.push_str(member);
             }
             masked.push(',');
         }
@@ -299,31 +328,40 @@ impl RequestRedactor<'_> {
         put_bytes_field(out, number, if is_changed { masked.as_bytes() } else { raw });
     }
 
-    fn find_secrets(&mut self, text: &str) {
+    fn hides_headers(&self) -> bool {
+        self.rules.masks.iter().any(|(_, mask)| mask.hides_headers)
+    }
+
+    /// Returns whether there are any. `is_credential` is whether `text` is a credential header.
+    fn find_secrets(&mut self, text: &str, is_credential: bool) -> bool {
         self.secret_ranges.clear();
-        for mask in &self.rules.masks {
+        for (rule, mask) in &self.rules.masks {
+            let before = self.secret_ranges.len();
             mask.find(text, &mut self.secret_ranges);
+            if is_credential && mask.hides_headers {
+                let credential = find_credential_start(text)..text.len();
+                self.secret_ranges.extend((!credential.is_empty()).then_some(credential));
+            }
+            if self.secret_ranges.len() > before {
+                *self.matches.entry(*rule).or_default() += 1;
+            }
         }
+        !self.secret_ranges.is_empty()
     }
 
     fn rewrite_text(&mut self, number: u32, raw: &[u8], options: TextOptions, out: &mut Vec<u8>) {
         let TextOptions { length, is_credential } = options;
         // Invalid UTF-8 is repaired later in the same way.
         let text = String::from_utf8_lossy(raw);
-        self.find_secrets(&text);
-        if is_credential {
-            let credential = find_credential_start(&text)..text.len();
-            self.secret_ranges.extend((!credential.is_empty()).then_some(credential));
-        }
-        let masked =
-            if self.secret_ranges.is_empty() { text } else { Cow::Owned(self.mask(&text)) };
+        let has_secrets = self.find_secrets(&text, is_credential);
+        let masked = if has_secrets { Cow::Owned(self.mask(&text)) } else { text };
         let end = length.and_then(|length| masked.char_indices().nth(length));
         match end {
             Some((end, _)) => {
                 self.counts.cut += 1;
                 put_bytes_field(out, number, [&masked[..end], ELLIPSIS].concat().as_bytes());
             }
-            None if self.secret_ranges.is_empty() => put_bytes_field(out, number, raw),
+            None if !has_secrets => put_bytes_field(out, number, raw),
             None => put_bytes_field(out, number, masked.as_bytes()),
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use clew_model::TenantId;
 
 use crate::mask::Mask;
+use crate::name_pattern::NamePattern;
 
 /// Maximum number of rules.
 pub const RULES_MAX: usize = 1_000;
@@ -43,11 +44,19 @@ pub(crate) enum RedactionAction {
     Cut(usize),
 }
 
+/// The action of a rule that applies to a value. Strictest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RuleMatch {
+    pub(crate) action: RedactionAction,
+    /// The position of the rule among those of all tenants.
+    pub(crate) rule: usize,
+}
+
 /// What a rule does.
 #[derive(Debug)]
 pub(crate) enum RuleEffect {
-    /// Applies an action to attributes whose names match this regular expression.
-    Attribute(String, RedactionAction),
+    /// Applies an action to attributes whose names match one of the patterns.
+    Attribute(Vec<NamePattern>, RedactionAction),
     /// Masks substrings.
     Mask(Arc<Mask>),
 }
@@ -79,10 +88,13 @@ fn parse_rule(text: &str) -> Result<RedactionRule, String> {
             let (mask, rest) = Mask::parse_prefix(rest)?;
             (RuleEffect::Mask(Arc::new(mask)), rest)
         }
-        "drop" => parse_name_pattern(rest, RedactionAction::Drop)?,
-        "hash" => parse_name_pattern(rest, RedactionAction::Hash)?,
+        "drop" | "hash" => {
+            let (patterns, rest) = NamePattern::parse_prefix(rest)?;
+            let action = if verb == "drop" { RedactionAction::Drop } else { RedactionAction::Hash };
+            (RuleEffect::Attribute(patterns, action), rest)
+        }
         "cut" => {
-            let (name, rest) = split_word(rest);
+            let (patterns, rest) = NamePattern::parse_prefix(rest)?;
             let (length, rest) = match split_word(rest) {
                 ("to", rest) => split_word(rest),
                 _ => ("", rest),
@@ -90,7 +102,7 @@ fn parse_rule(text: &str) -> Result<RedactionRule, String> {
             let length = length.parse().ok().filter(|length| *length > 0);
             let length = length
                 .ok_or("say how many characters to keep, as in `cut db.query.text to 500`")?;
-            (parse_name_pattern(name, RedactionAction::Cut(length))?.0, rest)
+            (RuleEffect::Attribute(patterns, RedactionAction::Cut(length)), rest)
         }
         _ => return Err("begin with `drop`, `hash`, `cut` or `mask`".to_owned()),
     };
@@ -106,14 +118,13 @@ fn parse_rule(text: &str) -> Result<RedactionRule, String> {
     Ok(RedactionRule { tenant, effect })
 }
 
-/// Parses an attribute name pattern, in which `*` matches any text.
-fn parse_name_pattern(text: &str, action: RedactionAction) -> Result<(RuleEffect, &str), String> {
-    let (name, rest) = split_word(text);
-    if name.is_empty() {
-        return Err("name an attribute, as in `drop http.request.header.*`".to_owned());
+/// A rule for logs and metrics: without its regular expression, which may spell out a secret.
+pub fn rule_label(text: &str) -> String {
+    let text = text.trim();
+    match text.split_once('/').zip(text.rsplit_once('/')) {
+        Some(((verb, _), (_, rest))) if verb.trim() == "mask" => format!("mask /…/{rest}"),
+        _ => text.to_owned(),
     }
-    let expression = regex::escape(name).replace("\\*", ".*");
-    Ok((RuleEffect::Attribute(format!("(?is)^{expression}$"), action), rest))
 }
 
 /// The first word and what follows it.

@@ -8,8 +8,10 @@ use clew_model::TenantId;
 use regex::RegexSet;
 
 use crate::mask::Mask;
+use crate::name_pattern::{AttributeScope, NamePattern};
 use crate::rule::{
     KEY_BYTES_MIN, RULES_MAX, RedactionAction, RedactionRule, RedactionRuleError, RuleEffect,
+    RuleMatch, rule_label,
 };
 use crate::translated::FieldRules;
 
@@ -19,16 +21,18 @@ pub struct RedactionRuleSet {
     /// For tenants without rules of their own.
     default_rules: Option<TenantRedactionRules>,
     own: HashMap<TenantId, TenantRedactionRules>,
+    labels: Vec<String>,
 }
 
 /// The rules that apply to a tenant: its own first, then the default rules.
 #[derive(Debug)]
 pub struct TenantRedactionRules {
     names: RegexSet,
-    /// The action for each pattern in `names`.
-    actions: Vec<RedactionAction>,
+    /// The patterns in `names`, each with its rule.
+    patterns: Vec<(NamePattern, RuleMatch)>,
     pub(crate) fields: FieldRules,
-    pub(crate) masks: Vec<Arc<Mask>>,
+    /// Each with the position of its rule.
+    pub(crate) masks: Vec<(usize, Arc<Mask>)>,
     pub(crate) key: hmac::Key,
 }
 
@@ -54,9 +58,9 @@ impl RedactionRuleSet {
         }
         let key = hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes());
         let of = |tenant: Option<&TenantId>| {
-            let own =
-                rules.iter().filter(|rule| rule.tenant.is_some() && rule.tenant.as_ref() == tenant);
-            let default_rules = rules.iter().filter(|rule| rule.tenant.is_none());
+            let numbered = || rules.iter().enumerate();
+            let own = numbered().filter(|(_, it)| it.tenant.is_some() && it.tenant.as_ref() == tenant);
+            let default_rules = numbered().filter(|(_, rule)| rule.tenant.is_none());
             TenantRedactionRules::new(own.chain(default_rules), &key)
         };
         let own = rules.iter().filter_map(|rule| rule.tenant.clone());
@@ -64,7 +68,17 @@ impl RedactionRuleSet {
         let own = own.collect::<Result<_, RedactionRuleError>>()?;
         let has_general = rules.iter().any(|rule| rule.tenant.is_none());
         let default_rules = has_general.then(|| of(None)).transpose()?;
-        Ok(RedactionRuleSet { default_rules, own })
+        let mut labels: Vec<String> = Vec::new();
+        for (text, number) in texts.iter().zip(1..) {
+            let label = rule_label(text.as_ref());
+            labels.push(if labels.contains(&label) { format!("{label} (rule {number})") } else { label });
+        }
+        Ok(RedactionRuleSet { default_rules, own, labels })
+    }
+
+    /// A distinct [label](rule_label) for each rule, in their order.
+    pub fn labels(&self) -> &[String] {
+        &self.labels
     }
 
     /// The rules that apply to a tenant, if there are any.
@@ -75,34 +89,37 @@ impl RedactionRuleSet {
 
 impl TenantRedactionRules {
     fn new<'a>(
-        rules: impl Iterator<Item = &'a RedactionRule>,
+        rules: impl Iterator<Item = (usize, &'a RedactionRule)>,
         key: &hmac::Key,
     ) -> Result<TenantRedactionRules, RedactionRuleError> {
-        let (mut names, mut actions, mut masks) = (Vec::new(), Vec::new(), Vec::new());
-        for rule in rules {
-            match &rule.effect {
-                RuleEffect::Attribute(name, action) => {
-                    names.push(name);
-                    actions.push(*action);
+        let (mut patterns, mut masks) = (Vec::new(), Vec::new());
+        for (rule, RedactionRule { effect, .. }) in rules {
+            match effect {
+                RuleEffect::Attribute(names, action) => {
+                    let found = RuleMatch { action: *action, rule };
+                    patterns.extend(names.iter().map(|name| (name.clone(), found)));
                 }
-                RuleEffect::Mask(mask) => masks.push(Arc::clone(mask)),
+                RuleEffect::Mask(mask) => masks.push((rule, Arc::clone(mask))),
             }
         }
+        let names = patterns.iter().map(|(pattern, _)| &pattern.expression);
         let names = RegexSet::new(names).map_err(|error| RedactionRuleError::Invalid {
             rule: "all names together".to_owned(),
             reason: error.to_string(),
         })?;
         let (fields, key) = (FieldRules::default(), key.clone());
-        let rules = TenantRedactionRules { names, actions, fields, masks, key };
-        Ok(TenantRedactionRules { fields: FieldRules::new(|name| rules.action(name)), ..rules })
+        let rules = TenantRedactionRules { names, patterns, fields, masks, key };
+        let fields = FieldRules::new(|name, scope| rules.find(name, scope));
+        Ok(TenantRedactionRules { fields, ..rules })
     }
 
-    /// The action for attributes with this name. Attributes without a name are left alone.
-    pub(crate) fn action(&self, name: &str) -> Option<RedactionAction> {
+    /// The rule for attributes with this name. Attributes without a name are left alone.
+    pub(crate) fn find(&self, name: &str, scope: Option<AttributeScope>) -> Option<RuleMatch> {
         if name.is_empty() {
             return None;
         }
-        let first = self.names.matches(name).iter().next()?;
-        self.actions.get(first).copied()
+        let matches = self.names.matches(name);
+        let mut patterns = matches.iter().filter_map(|at| self.patterns.get(at));
+        patterns.find(|(pattern, _)| pattern.applies_in(scope)).map(|(_, found)| *found)
     }
 }

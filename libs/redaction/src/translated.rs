@@ -1,11 +1,13 @@
 //! Where translations from Jaeger and Zipkin put the values of tags: under other names, and into
 //! fields of OTLP. A rule for the tag applies there, too. If several do, the strictest wins.
 
+use clew_model::logs::LOGGER;
 use clew_model::otlp::view::{last_field, messages};
 use clew_model::semconv::SERVICE_NAME;
 use clew_model::translated::{jaeger, logs, otel, zipkin};
 
-use crate::rule::RedactionAction;
+use crate::name_pattern::AttributeScope;
+use crate::rule::RuleMatch;
 
 /// The protocol in which spans were sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,27 +44,31 @@ pub(crate) fn original_name(name: &str) -> Option<&str> {
 }
 
 pub(crate) fn strictest(
-    one: Option<RedactionAction>,
-    other: Option<RedactionAction>,
-) -> Option<RedactionAction> {
+    one: Option<RuleMatch>,
+    other: Option<RuleMatch>,
+) -> Option<RuleMatch> {
     one.into_iter().chain(other).min()
 }
 
 /// The actions for the tags that become fields.
 #[derive(Debug, Default)]
 pub(crate) struct FieldRules {
-    pub(crate) scope_name: Option<RedactionAction>,
-    pub(crate) scope_version: Option<RedactionAction>,
-    pub(crate) trace_state: Option<RedactionAction>,
-    event: Option<RedactionAction>,
-    message: Option<RedactionAction>,
-    error: Option<RedactionAction>,
-    status_description: Option<RedactionAction>,
+    pub(crate) scope_name: Option<RuleMatch>,
+    pub(crate) scope_version: Option<RuleMatch>,
+    pub(crate) trace_state: Option<RuleMatch>,
+    /// The logger of a record is the name of its scope.
+    pub(crate) logger: Option<RuleMatch>,
+    event: Option<RuleMatch>,
+    message: Option<RuleMatch>,
+    error: Option<RuleMatch>,
+    status_description: Option<RuleMatch>,
 }
 
 impl FieldRules {
-    pub(crate) fn new(action: impl Fn(&str) -> Option<RedactionAction>) -> FieldRules {
+    pub(crate) fn new(find: impl Fn(&str, Option<AttributeScope>) -> Option<RuleMatch>) -> FieldRules {
+        let action = |name| find(name, None);
         FieldRules {
+            logger: find(LOGGER, Some(AttributeScope::Log)),
             scope_name: strictest(action(otel::SCOPE_NAME), action(otel::LIBRARY_NAME)),
             scope_version: strictest(action(otel::SCOPE_VERSION), action(otel::LIBRARY_VERSION)),
             trace_state: action(jaeger::TRACE_STATE),
@@ -78,7 +84,7 @@ impl FieldRules {
         &self,
         protocol: SpanProtocol,
         event: &[u8],
-    ) -> Option<RedactionAction> {
+    ) -> Option<RuleMatch> {
         let is_copy_of = |key| has_attribute(event, 3, key, last_field(event, 2));
         let was_event = || {
             is_copy_of(jaeger::EVENT)
@@ -95,7 +101,7 @@ impl FieldRules {
         &self,
         protocol: SpanProtocol,
         span: &[u8],
-    ) -> Option<RedactionAction> {
+    ) -> Option<RuleMatch> {
         let was_description = || {
             protocol == SpanProtocol::Jaeger
                 || has_attribute(

@@ -45,7 +45,7 @@ impl IngestContext {
             .ok_or(PushError::TooLarge { form: "as it would be stored", bytes_max })?;
         permit.shrink((body.len() + reserved).saturating_sub(carriers.len()));
         drop(body);
-        let mut carriers = Vec::from(self.redact(tenant, carriers.into(), limits, permit)?);
+        let mut carriers = Vec::from(self.redact(tenant, Signal::Logs, carriers.into(), permit)?);
         keys.assign_ids(&mut carriers);
         Ok((carriers.into(), growth, rejected))
     }

@@ -172,7 +172,7 @@ impl IngestContext {
         byte_rates.take(&tenant, rates.bytes(signal, &self.config), received_bytes, now)?;
         let mut growth = Vec::new();
         let body = match signal {
-            Signal::Traces => self.redact(&tenant, body, limits, &mut permit)?,
+            Signal::Traces => self.redact(&tenant, signal, body, &mut permit)?,
             Signal::Logs => {
                 let carriers;
                 (carriers, growth, untranslated) =
@@ -226,23 +226,23 @@ impl IngestContext {
     pub(crate) fn redact(
         &self,
         tenant: &TenantId,
+        signal: Signal,
         body: Bytes,
-        limits: &ScanLimits,
         permit: &mut AdmissionPermit,
     ) -> Result<Bytes, PushError> {
         let redaction = self.redaction.current();
         let Some(rules) = redaction.for_tenant(tenant) else { return Ok(body) };
         // Rules look at repaired copies of texts.
-        check_repaired_size(&body, limits)?;
+        check_repaired_size(&body, &self.pipeline(signal).scan_limits)?;
         let longest = GROWTH_MAX * body.len();
         permit.grow(longest)?;
-        let Some(redacted) = rules.apply(&body) else {
-            permit.shrink(longest);
-            return Ok(body);
-        };
-        permit.shrink((body.len() + longest).saturating_sub(redacted.body.len()));
+        let redacted = rules.apply(&body, signal);
+        self.redaction.record_matches(&redaction, &redacted);
         self.metrics.record_redacted(tenant, &redacted.counts);
-        Ok(redacted.body.into())
+        let before = body.len();
+        let body = redacted.body.map_or(body, Bytes::from);
+        permit.shrink((before + longest).saturating_sub(body.len()));
+        Ok(body)
     }
 
     fn limit_spans(

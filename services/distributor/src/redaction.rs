@@ -5,14 +5,20 @@ use std::sync::Arc;
 
 use clew_config::watched_file::WatchedFile;
 use clew_config::yaml::{self, YamlValue};
-use clew_redaction::RedactionRuleSet;
+use clew_redaction::{RedactedRequest, RedactionRuleSet, rule_label};
 use clew_runtime::{Clock, MetricsRegistry, StopToken};
 use parking_lot::Mutex;
+use prometheus::IntCounterVec;
 
 use crate::config::{DistributorBuildError, RedactionConfig};
 
-/// The rules in effect.
-pub(crate) enum RedactionSource {
+/// The rules in effect, and how often each has matched.
+pub(crate) struct RedactionSource {
+    rules: RuleSource,
+    matches: IntCounterVec,
+}
+
+enum RuleSource {
     Fixed(Arc<RedactionRuleSet>),
     File(WatchedFile<RedactionRuleSet>),
 }
@@ -26,35 +32,60 @@ impl RedactionSource {
         metrics: &MetricsRegistry,
     ) -> Result<RedactionSource, DistributorBuildError> {
         let fixed = config.rules()?;
+        let matches = metrics.counters(
+            "clew_distributor_redaction_matches_total",
+            "Values that a redaction rule has matched. A rule that stays at 0 may have a misspelt name.",
+            &["rule"],
+        );
         if config.file.is_empty() {
-            return Ok(RedactionSource::Fixed(Arc::new(fixed)));
+            replace_series(&matches, &[], fixed.labels());
+            return Ok(RedactionSource { rules: RuleSource::Fixed(Arc::new(fixed)), matches });
         }
         let failed = metrics.gauge(
             "clew_distributor_redaction_file_failed",
             "Whether the changed file of redaction rules cannot be used, so that the old ones still count.",
         );
-        let settings = config.clone();
-        let in_effect = Mutex::new(Vec::new());
-        let parse = move |text: &str| reload(&settings, text, &mut in_effect.lock());
+        let (settings, series) = (config.clone(), matches.clone());
+        let (in_effect, labels) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
+        let parse = move |text: &str| {
+            let rules = reload(&settings, text, &mut in_effect.lock())?;
+            let before = std::mem::replace(&mut *labels.lock(), rules.labels().to_vec());
+            replace_series(&series, &before, rules.labels());
+            Ok::<_, String>(rules)
+        };
         let file = WatchedFile::open("distributor.redaction.file", &config.file, failed, parse);
-        Ok(RedactionSource::File(
-            file.map_err(|error| DistributorBuildError::File(error.to_string()))?,
-        ))
+        let file = file.map_err(|error| DistributorBuildError::File(error.to_string()))?;
+        Ok(RedactionSource { rules: RuleSource::File(file), matches })
     }
 
     pub(crate) fn current(&self) -> Arc<RedactionRuleSet> {
-        match self {
-            RedactionSource::Fixed(rules) => Arc::clone(rules),
-            RedactionSource::File(file) => file.current(),
+        match &self.rules {
+            RuleSource::Fixed(rules) => Arc::clone(rules),
+            RuleSource::File(file) => file.current(),
+        }
+    }
+
+    pub(crate) fn record_matches(&self, rules: &RedactionRuleSet, redacted: &RedactedRequest) {
+        for (rule, count) in &redacted.matches {
+            self.matches.with_label_values(&[&rules.labels()[*rule]]).inc_by(*count);
         }
     }
 
     /// Reloads the file when it changes, until `stop`.
     pub(crate) async fn watch(&self, clock: &Clock, stop: &StopToken) {
-        if let RedactionSource::File(file) = self {
+        if let RuleSource::File(file) = &self.rules {
             file.watch(clock, stop).await;
         }
     }
+}
+
+/// Gives every rule a series before its first match, so that one that never matches shows.
+fn replace_series(matches: &IntCounterVec, before: &[String], now: &[String]) {
+    for label in before.iter().filter(|label| !now.contains(label)) {
+        // This only fails if the series is gone already.
+        let _ = matches.remove_label_values(&[label]);
+    }
+    now.iter().for_each(|label| matches.with_label_values(&[label]).inc_by(0));
 }
 
 /// Parses the rules of the settings and of the file's new `text`. `in_effect` holds the file's
@@ -93,14 +124,9 @@ fn reload(
     Ok(all)
 }
 
-/// The rules that are gone, without their regular expressions, which may spell out a secret.
+/// The labels of the rules that are gone.
 fn removed_rules(before: &[String], now: &[String]) -> Vec<String> {
-    let removed = before.iter().filter(|rule| !now.contains(rule));
-    let for_log = |rule: &String| match rule.split_once('/') {
-        Some((verb, _)) if verb.trim() == "mask" => "mask /…/".to_owned(),
-        _ => rule.clone(),
-    };
-    removed.map(for_log).collect()
+    before.iter().filter(|rule| !now.contains(rule)).map(|rule| rule_label(rule)).collect()
 }
 
 /// The texts in a YAML list, or `None` if there are only blanks and comments.

@@ -1,5 +1,6 @@
 //! Applies the rules for attributes to the fields of OTLP that were tags in another protocol.
 
+use clew_model::otlp::Signal;
 use clew_model::otlp::envelope::SCHEMA_URL;
 use clew_model::otlp::view::last_field;
 use clew_model::wire::put_bytes_field;
@@ -52,12 +53,13 @@ impl RequestRedactor<'_> {
             }
             (OtlpMessageKind::Event, 2) => self.event_action,
             (OtlpMessageKind::Status, 2) => self.status_action,
+            (OtlpMessageKind::Scope, 1) if self.signal == Signal::Logs => rules.logger,
             (OtlpMessageKind::Scope, 1) if is_translated => rules.scope_name,
             (OtlpMessageKind::Scope, 2) if is_translated => rules.scope_version,
             (OtlpMessageKind::Span, 3) if is_translated => rules.trace_state,
             _ => None,
         };
-        match action.filter(|_| !raw.is_empty()) {
+        match action.filter(|_| !raw.is_empty()).map(|found| self.record_match(found)) {
             None => return false,
             Some(RedactionAction::Drop) => self.counts.dropped += 1,
             Some(RedactionAction::Hash) => put_bytes_field(out, number, self.hash(raw).as_bytes()),
@@ -71,18 +73,25 @@ impl RequestRedactor<'_> {
 
     /// Redacts the values of the JSON members in a text. `None` if no rule changes one.
     fn redact_members(&mut self, text: &str) -> Option<String> {
-        let hides_headers = self.rules.masks.iter().any(|mask| mask.hides_headers);
+        let hides_headers = self.hides_headers();
         let (mut redacted, mut copied, mut from) = (String::new(), 0, 0);
+        // The end of the object that a `cut` applies to, and that action.
+        let mut outer_cut: Option<(usize, RedactionAction)> = None;
         while let Some((key, start)) = next_key(text, from) {
             from = start;
-            let action = match self.rules.action(&key) {
+            outer_cut = outer_cut.filter(|(end, _)| start < *end);
+            let own = self.rules.find(&key, None).map(|found| self.record_match(found));
+            let action = match own.into_iter().chain(outer_cut.map(|(_, cut)| cut)).min() {
                 None | Some(RedactionAction::Cut(_))
                     if hides_headers && is_credential_header(&key) =>
                 {
                     RedactionAction::Drop
                 }
-                // As in attributes, the members of an object have their own rules.
-                Some(RedactionAction::Cut(_)) if text[start..].starts_with('{') => continue,
+                // As in attributes, the members of an object are cut one by one.
+                Some(cut @ RedactionAction::Cut(_)) if text[start..].starts_with('{') => {
+                    outer_cut.get_or_insert_with(|| (value_end(text, start), cut));
+                    continue;
+                }
                 Some(action) => action,
                 None => continue,
             };
@@ -108,7 +117,7 @@ impl RequestRedactor<'_> {
             RedactionAction::Cut(length) if next_key(json, 0).is_none() => {
                 let (end, _) = value.char_indices().nth(length)?;
                 // No mask would recognise the first half of a secret.
-                self.find_secrets(&value);
+                self.find_secrets(&value, false);
                 let end =
                     self.secret_ranges.iter().map(|secret| secret.start).fold(end, usize::min);
                 self.counts.cut += 1;

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use clew_model::TenantId;
-use clew_model::otlp::{ScanLimits, json_to_protobuf};
+use clew_model::otlp::{ScanLimits, Signal, json_to_protobuf};
 use clew_redaction::RedactionRuleSet;
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ fn with_attribute(key: &str, value: &str) -> Value {
 fn assert_redacted(before: &Value, after: &Value) {
     let body = encode(before);
     let rules = RULES.for_tenant(&TenantId::parse("a").unwrap()).unwrap();
-    let redacted = rules.apply(&body).map_or(body, |redacted| redacted.body);
+    let redacted = rules.apply(&body, Signal::Traces).body.unwrap_or(body);
     assert_eq!(String::from_utf8_lossy(&redacted), String::from_utf8_lossy(&encode(after)));
 }
 
@@ -116,6 +116,35 @@ fn credentials_in_headers() {
         ("authorization.result", "not allowed", "not allowed"),
     ] {
         assert_redacted(&with_attribute(name, before), &with_attribute(name, after));
+    }
+}
+
+#[test]
+fn tokens_in_the_paths_of_bots_and_webhooks_are_masked() {
+    for marked in [
+        "https://api.telegram.org/bot«123456789:AAHdqTcvCH1vGWJxfSeofSAs0K5PALDsaw»/sendMessage",
+        "GET /file/bot«123456789%3AAAHdqTcvCH1vGWJxfSeofSAs0K5PALDsaw»/photo.jpg",
+        "https://hooks.slack.com/services/T024BE7LD/B01ABCDEF23/«a1B2c3D4e5F6g7H8i9J0k1L2»",
+        "/workflows/T024BE7LD/A01ABCDEF23/123456789012345678/«a1B2c3D4e5F6g7H8i9J0k1L2»",
+        "https://discord.com/api/webhooks/123456789012345678/«a1B2c3D4-e5F6g7H8_i9J0k1L2»?wait=true",
+        "/services/cart/items/0123456789abcdef0123456789abcdef",
+    ] {
+        assert_masked(marked);
+    }
+}
+
+#[test]
+fn a_decimal_fraction_is_no_card_number() {
+    for marked in [
+        "0.5392234688708106",
+        "score=-12.5392234688708106, p=.5392234688708106 und 0,5392234688708106",
+        "5392234688708106.25",
+        "«5392234688708106».0",
+        "Paid.«5392234688708106». Thanks",
+        "ann,0,«5392234688708106»,12/28",
+        "1.«5392 2346 8870 8106»",
+    ] {
+        assert_masked(marked);
     }
 }
 

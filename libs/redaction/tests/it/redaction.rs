@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use clew_model::TenantId;
-use clew_model::otlp::{ScanLimits, json_to_protobuf};
-use clew_redaction::{GROWTH_MAX, RedactionCounts, RedactionRuleError, RedactionRuleSet};
+use clew_model::otlp::{ScanLimits, Signal, json_to_protobuf};
+use clew_redaction::{GROWTH_MAX, RedactionCounts, RedactionRuleError, RedactionRuleSet, quote_name};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -30,8 +30,8 @@ fn text(name: &str, value: &str) -> Value {
 /// Compares the encoded request after redaction with the expected attributes.
 fn assert_redacted(rules: &[&str], before: &Value, after: &Value, counts: RedactionCounts) {
     let rules = RedactionRuleSet::parse(rules, KEY).unwrap();
-    let redacted = rules.for_tenant(&tenant("a")).unwrap().apply(&request(before)).unwrap();
-    assert_eq!(redacted.body, request(after), "{before}");
+    let redacted = rules.for_tenant(&tenant("a")).unwrap().apply(&request(before), Signal::Traces);
+    assert_eq!(redacted.body.unwrap(), request(after), "{before}");
     assert_eq!(redacted.counts, counts);
 }
 
@@ -39,7 +39,7 @@ fn assert_redacted(rules: &[&str], before: &Value, after: &Value, counts: Redact
 fn masked(rules: &RedactionRuleSet, before: &str) -> String {
     let body = request(&json!([text("x", before)]));
     let body =
-        rules.for_tenant(&tenant("a")).unwrap().apply(&body).map_or(body, |redacted| redacted.body);
+        rules.for_tenant(&tenant("a")).unwrap().apply(&body, Signal::Traces).body.unwrap_or(body);
     let all = String::from_utf8_lossy(&body).into_owned();
     // Skip the attribute's name, and the tags and lengths of its value.
     let start = all.rfind("\n\u{1}x\u{12}").unwrap();
@@ -72,6 +72,78 @@ fn the_first_rule_that_matches_a_name_applies() {
         &after,
         RedactionCounts { dropped: 1, hashed: 2, cut: 1, masked: 0 },
     );
+}
+
+/// Where `user.email` is left after a rule, and the name of the scope.
+fn places_left(rule: &str, signal: Signal) -> String {
+    let of = |place: &str| json!([text("user.email", &format!("<{place}>"))]);
+    let request = json!({ "resourceSpans": [{
+        "resource": { "attributes": of("resource") },
+        "scopeSpans": [{ "scope": { "name": "<logger>", "attributes": of("scope") }, "spans": [{
+            "attributes": of("span"),
+            "events": [{ "attributes": of("event") }],
+            "links": [{ "attributes": of("link") }],
+        }]}],
+    }]});
+    let body = json_to_protobuf(request.to_string().as_bytes(), &ScanLimits::default()).unwrap();
+    let rules = RedactionRuleSet::parse(&[rule], KEY).unwrap();
+    let body = rules.for_tenant(&tenant("a")).unwrap().apply(&body, signal).body.unwrap_or(body);
+    let is_left = |place: &&str| String::from_utf8_lossy(&body).contains(&format!("<{place}>"));
+    let places = ["resource", "logger", "scope", "span", "event", "link"];
+    Vec::from_iter(places.into_iter().filter(is_left)).join(" ")
+}
+
+#[test]
+fn names_are_understood_as_traceql_spells_them() {
+    use Signal::{Logs, Traces};
+    for (rule, signal, left) in [
+        ("drop user.email", Traces, "logger"),
+        (r#"drop "user.email" for a"#, Traces, "logger"),
+        ("drop 'user.*'", Traces, "logger"),
+        ("hash `user.email`", Traces, "logger"),
+        ("drop .user.email", Traces, "logger"),
+        ("drop any.user.email", Traces, "logger"),
+        ("drop span.user.email", Traces, "resource logger scope event link"),
+        (r#"cut span."user.email" to 1"#, Traces, "resource logger scope event link"),
+        ("drop Resource.user.*", Traces, "logger scope span event link"),
+        ("drop instrumentation.user.email", Traces, "resource logger span event link"),
+        ("drop link.user.email", Traces, "resource logger scope span event"),
+        ("drop event.user.email", Logs, "resource logger scope span link"),
+        ("drop log.user.email", Logs, "resource logger scope span link"),
+        ("drop log.user.email", Traces, "resource logger scope span event link"),
+        (r#"drop "span.user.email""#, Traces, "resource logger scope span event link"),
+        ("drop event.*", Traces, "resource logger scope span event link"),
+        ("drop log.logger", Logs, "resource scope span event link"),
+        ("hash event.log.logger", Logs, "resource scope span event link"),
+        ("drop log.logger", Traces, "resource logger scope span event link"),
+    ] {
+        assert_eq!(places_left(rule, signal), left, "{rule}");
+    }
+}
+
+#[test]
+fn maps_and_bytes_are_cut() {
+    let body = |long: &str, binary: &str, utf8: &str| {
+        json!([{ "key": "message", "value": { "kvlistValue": { "values": [
+            text("prompt", long),
+            text("model", "m1"),
+            { "key": "binary", "value": { "bytesValue": binary } },
+            { "key": "utf8", "value": { "bytesValue": utf8 } },
+        ]}}}])
+    };
+    let (before, after) = (body("abcdef", "////////", "YWJjZGVm"), body("abc…", "////", "YWJj4oCm"));
+    let counts = RedactionCounts { cut: 3, ..RedactionCounts::default() };
+    assert_redacted(&["cut message to 3"], &before, &after, counts);
+}
+
+#[test]
+fn the_matches_of_each_rule_are_counted() {
+    let texts = ["mask /s3cret/", "cut a to 9", "drop typo", "drop b for a", "mask /x{9}/"];
+    let rules = RedactionRuleSet::parse(&texts, "").unwrap();
+    let request = request(&json!([text("a", "1"), text("b", "2"), text("b", "3"), text("c", "s3cret")]));
+    let matches = rules.for_tenant(&tenant("a")).unwrap().apply(&request, Signal::Traces).matches;
+    assert_eq!(Vec::from_iter(matches), [(0, 1), (1, 1), (3, 2)]);
+    assert_eq!(rules.labels(), ["mask /…/", "cut a to 9", "drop typo", "drop b for a", "mask /…/ (rule 5)"]);
 }
 
 #[test]
@@ -118,8 +190,8 @@ fn all_texts_of_a_request_are_masked() {
     };
     let rules = RedactionRuleSet::parse(&["mask /secret/"], "").unwrap();
     let redacted =
-        rules.for_tenant(&tenant("a")).unwrap().apply(&encoded(request("secret"))).unwrap();
-    assert_eq!(redacted.body, encoded(request("***")));
+        rules.for_tenant(&tenant("a")).unwrap().apply(&encoded(request("secret")), Signal::Traces);
+    assert_eq!(redacted.body.unwrap(), encoded(request("***")));
     assert_eq!(redacted.counts.masked, 8);
 }
 
@@ -166,7 +238,7 @@ fn tenant_rules_add_to_the_default_rules() {
     let rules =
         RedactionRuleSet::parse(&["drop a", "cut a to 1 for shop", "drop b for shop"], "").unwrap();
     let request = request(&json!([text("a", "xyz"), text("b", "xyz")]));
-    let counts = |name| rules.for_tenant(&tenant(name)).unwrap().apply(&request).unwrap().counts;
+    let counts = |name| rules.for_tenant(&tenant(name)).unwrap().apply(&request, Signal::Traces).counts;
     assert_eq!(counts("other"), RedactionCounts { dropped: 1, ..RedactionCounts::default() });
     assert_eq!(
         counts("shop"),
@@ -190,6 +262,15 @@ fn errors_for_invalid_rules_name_the_fix() {
         ("drop x y", "unexpected `y`"),
         ("drop x for", "tenant"),
         ("drop x for a b", "unexpected `b`"),
+        ("drop {span.x}", "unexpected `{`"),
+        ("drop x,y", "one attribute"),
+        ("drop “x”", "unexpected `“`"),
+        ("drop attributes[\"x\"]", "unexpected `\"`"),
+        ("drop \"x", "end the name"),
+        ("drop \"x\"y", "unexpected `y`"),
+        ("drop \"\"", "name an attribute"),
+        ("drop /user.+/", "no regular expression"),
+        ("hash span:name", "no attribute"),
         ("cut x", "how many characters"),
         ("cut x to 0", "how many characters"),
         ("mask everything", "`card-numbers`"),
@@ -245,21 +326,29 @@ proptest! {
         let pair = |(key, value): &(String, Value)| json!({ "key": key, "value": value });
         let body = request(&values.iter().map(pair).collect());
         let rules = SOME.for_tenant(&tenant("a")).unwrap();
-        if let Some(redacted) = rules.apply(&body) {
-            prop_assert!(redacted.body.len() <= GROWTH_MAX * body.len());
+        if let Some(redacted) = rules.apply(&body, Signal::Traces).body {
+            prop_assert!(redacted.len() <= GROWTH_MAX * body.len());
             let scan = |body: Vec<u8>| clew_model::otlp::scan(&body.into(), &ScanLimits::default()).unwrap();
-            prop_assert_eq!(scan(redacted.body.clone()).spans.len(), scan(body).spans.len());
+            prop_assert_eq!(scan(redacted.clone()).spans.len(), scan(body).spans.len());
             // A second pass drops nothing. It may hash and mask the hashes again.
-            let again = rules.apply(&redacted.body).map(|redacted| redacted.counts);
-            prop_assert_eq!(again.unwrap_or_default().dropped, 0);
+            prop_assert_eq!(rules.apply(&redacted, Signal::Traces).counts.dropped, 0);
         }
     }
 
     #[test]
     fn any_bytes_are_rewritten_within_limits(body in prop::collection::vec(any::<u8>(), 0..200)) {
-        if let Some(redacted) = ALL.for_tenant(&tenant("a")).unwrap().apply(&body) {
-            prop_assert!(redacted.body.len() <= GROWTH_MAX * body.len());
+        if let Some(redacted) = ALL.for_tenant(&tenant("a")).unwrap().apply(&body, Signal::Traces).body {
+            prop_assert!(redacted.len() <= GROWTH_MAX * body.len());
         }
+    }
+
+    #[test]
+    fn a_quoted_name_drops_just_that_attribute(key in r#"(span\.|log\.|\.|/|span:)?[a-c "'`\\,={/é]{1,6}"#) {
+        let rule = format!("drop {}", quote_name(&key).unwrap());
+        let others = ["x", "span.x"].map(|name| text(name, "1"));
+        let before = json!([text(&key, "1"), others[0], others[1]]);
+        let counts = RedactionCounts { dropped: 1, ..RedactionCounts::default() };
+        assert_redacted(&[&rule], &before, &json!(others), counts);
     }
 
     #[test]
