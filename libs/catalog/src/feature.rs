@@ -14,6 +14,7 @@
 //! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::AcquireLease`]; traces that are sampled by age; [`crate::SetTenantLimits`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
 //! | 5 | the current format of rollups, and merged rollups; sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased; phrases and wildcards in TraceQL; the text index; partitions of groups in metrics; sorted searches; trace indexes |
 //! | 6 | block format 3; blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2; [`crate::PutIncident`] |
+//! | 7 | sampling counts a trace with parts in several blocks as a whole |
 
 use clew_model::semconv::CountingRules;
 
@@ -93,6 +94,9 @@ impl FeatureLevel {
     pub const LOGS: FeatureLevel = FeatureLevel(6);
     /// Rollups and span trees record the version of the rules by which they were counted.
     pub const COUNTING_RULES_V2: FeatureLevel = FeatureLevel(6);
+    /// Blocks list the spans of other blocks that sampling has counted. Earlier releases would count
+    /// them again.
+    pub const JOINED_SAMPLING: FeatureLevel = FeatureLevel(7);
 
     /// The latest rules by which all nodes of a cluster at this level can count spans.
     pub fn counting_rules(self) -> CountingRules {
@@ -128,7 +132,7 @@ pub struct FeatureRange {
 impl FeatureRange {
     /// What this release supports.
     pub const SUPPORTED: FeatureRange =
-        FeatureRange { oldest: FeatureLevel::FIRST, newest: FeatureLevel(6) };
+        FeatureRange { oldest: FeatureLevel::FIRST, newest: FeatureLevel(7) };
 
     /// Whether a node with this range can be part of a cluster of that level.
     pub fn contains(&self, level: FeatureLevel) -> bool {

@@ -3,13 +3,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use bytes::Bytes;
-use clew_wiring::Role;
 use serde_json::{Value, json};
 
 use crate::actors::{ClientActors, RESPONSE_TIMEOUT};
 use crate::cluster::SimCluster;
-use crate::node::SimNode;
 
 /// The tenant with the fault.
 const TENANT: usize = 21;
@@ -72,13 +69,7 @@ impl ClientActors {
         };
         let spans =
             (minutes.start * REQUESTS_PER_MINUTE..minutes.end * REQUESTS_PER_MINUTE).map(span);
-        let (path, body) = ("/api/v2/spans", Bytes::from(Value::from_iter(spans).to_string()));
-        let ports =
-            Vec::from_iter(cluster.nodes_with_role(Role::Distributor).map(SimNode::zipkin_addr));
-        let post = || {
-            self.client.post_json(self.pick(&ports), path, TENANT, body.clone(), RESPONSE_TIMEOUT)
-        };
-        self.retry_until_complete(path, post).await;
+        self.send_zipkin(cluster, TENANT, spans.collect()).await;
     }
 
     /// The ID of each incident, and whether it has ended.

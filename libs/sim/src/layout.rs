@@ -114,7 +114,7 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
             rules: crate::sampling::RULES
                 .into_iter()
                 .chain(crate::log_records::RULES)
-                .chain([crate::pins::RULE])
+                .chain([crate::pins::RULE, crate::sampled_calls::RULE])
                 .map(str::to_owned)
                 .collect(),
             traces_per_hour_min: 0,

@@ -35,6 +35,7 @@ mod pins;
 mod raft_link;
 mod restore;
 mod run;
+mod sampled_calls;
 mod sampling;
 mod scaling;
 mod shrink;

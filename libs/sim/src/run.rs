@@ -30,6 +30,7 @@ use crate::network::{HostName, SimNetwork};
 use crate::node::{NodeEnvironment, SimNode, client_clock};
 use crate::pins::{PinLedger, has_pins};
 use crate::restore::{RestoreScenario, has_restore};
+use crate::sampled_calls::has_sampled_calls;
 use crate::slo::has_slo;
 use crate::trace_indexes::find_unused_index;
 
@@ -376,6 +377,9 @@ impl Simulation {
         }
         Box::pin(self.actors.check_span_parts(&self.cluster)).await;
         Box::pin(self.actors.check_long_outage(&self.cluster)).await;
+        if has_sampled_calls(options.seed) {
+            Box::pin(self.actors.check_sampled_calls(&self.cluster)).await;
+        }
         if has_incident(options.seed) {
             Box::pin(self.actors.check_incident(&self.cluster)).await;
         }

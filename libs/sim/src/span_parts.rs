@@ -27,21 +27,19 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 impl ClientActors {
     pub(crate) async fn check_span_parts(&self, cluster: &SimCluster) {
-        let ports: Vec<String> =
-            cluster.nodes_with_role(Role::Distributor).map(SimNode::zipkin_addr).collect();
         let [early, late] = self.draw_span_parts();
-        self.send_span_parts(&ports, early).await;
+        self.send_zipkin(cluster, TENANT, early).await;
         cluster.clock.sleep(FLUSHED).await;
-        self.send_span_parts(&ports, late).await;
+        self.send_zipkin(cluster, TENANT, late).await;
         let search = format!("/api/search?q={}", percent_encode(QUERY));
-        let Some(found) = self.read_json(&search).await else { return };
+        let Some(found) = self.read_json(TENANT, &search).await else { return };
         let found = found["traces"].as_array().map_or(0, Vec::len);
         if found != TRACES {
             self.journal.violation("P3", format_args!("{found} of {TRACES} spans have all parts"));
         }
         for query in [CountQuery::Tenant, CountQuery::Promql] {
             let (text, path) = query.request(0, cluster.clock.now_unix().0);
-            let Some(response) = self.read_json(&path).await else { return };
+            let Some(response) = self.read_json(TENANT, &path).await else { return };
             let counts = query.read(&response);
             if counts != BTreeMap::from([("get".to_owned(), TRACES)]) {
                 self.journal.violation("P3", format_args!("{text} counts parts: {counts:?}"));
@@ -71,14 +69,16 @@ impl ClientActors {
         batches
     }
 
-    async fn send_span_parts(&self, ports: &[String], parts: Vec<Value>) {
-        let (path, body) = ("/api/v2/spans", Bytes::from(Value::Array(parts).to_string()));
-        let post = || self.client.post_json(self.pick(ports), path, TENANT, body.clone(), TIMEOUT);
+    pub(crate) async fn send_zipkin(&self, cluster: &SimCluster, tenant: usize, spans: Vec<Value>) {
+        let ports = cluster.nodes_with_role(Role::Distributor).map(SimNode::zipkin_addr);
+        let ports = Vec::from_iter(ports);
+        let (path, body) = ("/api/v2/spans", Bytes::from(Value::Array(spans).to_string()));
+        let post = || self.client.post_json(self.pick(&ports), path, tenant, body.clone(), TIMEOUT);
         self.retry_until_complete(path, post).await;
     }
 
-    async fn read_json(&self, path: &str) -> Option<Value> {
-        let get = || self.client.get(self.pick(&self.queriers), path, TENANT, TIMEOUT);
+    pub(crate) async fn read_json(&self, tenant: usize, path: &str) -> Option<Value> {
+        let get = || self.client.get(self.pick(&self.queriers), path, tenant, TIMEOUT);
         Some(self.retry_until_complete(path, get).await?.json())
     }
 

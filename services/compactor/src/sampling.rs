@@ -18,6 +18,7 @@ mod other_shards;
 mod rollups;
 mod rule_evaluator;
 mod rules;
+mod split_traces;
 mod tenant_job;
 mod traces;
 
@@ -33,6 +34,7 @@ use self::rollups::SampledRollups;
 pub use self::rule_evaluator::{RuleEvaluator, SamplingDecision};
 pub(crate) use self::rules::ConfiguredRules;
 use self::rules::TenantRules;
+use self::split_traces::SplitTraceCounts;
 use self::tenant_job::TenantJob;
 use self::traces::read_traces;
 use crate::CompactorError;
@@ -95,6 +97,7 @@ impl TenantSampler {
         }
         let traces = read_traces(context, spec, inputs).await?;
         let mut decisions = traces.iter().map(TraceDecision::unevaluated).collect();
+        let mut split = SplitTraceCounts::default();
         if is_due {
             let (rules, removed) = (&rules, &removed);
             let job = TenantJob {
@@ -108,14 +111,15 @@ impl TenantSampler {
                 removed,
             };
             match Box::pin(decide(&job, traces)).await? {
-                Some(decided) => decisions = decided,
+                Some(decided) => (decisions, split) = decided,
                 None => {
                     tracing::warn!(job = %spec.job, tenant = %tenant_spec.tenant, "no traces are \
                     removed: it is not known which of them have parts in other blocks")
                 }
             }
         }
-        let rollups = Box::pin(SampledRollups::load(context, inputs)).await?;
+        removed.merge_counted_spans(&split.counted_ahead);
+        let rollups = Box::pin(SampledRollups::load(context, inputs, split)).await?;
         let sum = |field: fn(&InputBlock) -> u64| inputs.iter().map(field).sum::<u64>();
         #[allow(clippy::cast_precision_loss, reason = "an estimate")]
         let bytes_per_span =

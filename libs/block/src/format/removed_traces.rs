@@ -2,9 +2,11 @@
 //! these traces that arrive later must be removed too.
 //!
 //! Raw form: their number, then a 48-bit hash of each ID, ascending and delta-encoded; all varints.
+//! From feature level 7 on, a second such list may follow, with the spans that were counted ahead.
 
-use clew_model::TraceId;
+use clew_model::otlp::view::SpanView;
 use clew_model::wire::put_varint;
+use clew_model::{SpanRecord, TraceId};
 
 use crate::encoding::codec::SectionReader;
 use crate::encoding::hash::hash64;
@@ -17,6 +19,14 @@ const DROPPED_HASH_BITS: u32 = 16;
 /// A set of hashed IDs of traces that sampling removed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RemovedTraces {
+    traces: HashList,
+    /// The spans of these traces that other blocks had. Rollups have counted them with the rest of
+    /// their trace, except as operations.
+    counted_spans: HashList,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct HashList {
     /// Ascending up to `sorted`.
     hashes: Vec<u64>,
     sorted: usize,
@@ -26,30 +36,80 @@ fn hash_trace_id(id: &TraceId) -> u64 {
     hash64(0, &id.0) >> DROPPED_HASH_BITS
 }
 
+/// `None` for a damaged span.
+fn hash_span(trace: &TraceId, span: &SpanRecord) -> Option<u64> {
+    let view = SpanView::parse(&span.bytes).ok()?;
+    let identity = [&trace.0[..], &view.span()?.0, &view.kind.to_le_bytes()].concat();
+    Some(hash64(0, &identity) >> DROPPED_HASH_BITS)
+}
+
 impl RemovedTraces {
     pub fn is_empty(&self) -> bool {
-        self.hashes.is_empty()
+        self.traces.hashes.is_empty()
     }
 
+    /// The number of traces.
     pub fn len(&self) -> usize {
-        self.hashes.len()
+        self.traces.hashes.len()
     }
 
     pub fn add(&mut self, id: &TraceId) {
-        self.hashes.push(hash_trace_id(id));
+        self.traces.hashes.push(hash_trace_id(id));
+    }
+
+    /// Records that a span of another block was counted with the rest of its trace.
+    pub fn add_counted_span(&mut self, trace: &TraceId, span: &SpanRecord) {
+        self.counted_spans.hashes.extend(hash_span(trace, span));
     }
 
     /// Adds those of another list.
     pub fn merge(&mut self, other: &RemovedTraces) {
-        self.hashes.extend_from_slice(&other.hashes);
-        self.sort();
+        self.traces.merge(&other.traces);
+        self.merge_counted_spans(other);
+    }
+
+    /// Adds only the counted spans of another list.
+    pub fn merge_counted_spans(&mut self, other: &RemovedTraces) {
+        self.counted_spans.merge(&other.counted_spans);
     }
 
     /// Whether the set has a trace. Traces added since the last parse or merge are not found.
     pub fn contains(&self, id: &TraceId) -> bool {
-        self.hashes
-            .get(..self.sorted)
-            .is_some_and(|sorted| sorted.binary_search(&hash_trace_id(id)).is_ok())
+        self.traces.contains(hash_trace_id(id))
+    }
+
+    /// Whether a span was counted. Spans added since the last parse or merge are not found.
+    pub fn has_counted_span(&self, trace: &TraceId, span: &SpanRecord) -> bool {
+        hash_span(trace, span).is_some_and(|hash| self.counted_spans.contains(hash))
+    }
+
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(self.len() * 5 + 10);
+        self.traces.write(&mut out);
+        if !self.counted_spans.hashes.is_empty() {
+            self.counted_spans.write(&mut out);
+        }
+        out
+    }
+
+    pub(crate) fn parse(raw: &[u8]) -> Result<RemovedTraces, BlockError> {
+        let mut reader = SectionReader::new("removed traces", raw);
+        let traces = HashList::read(&mut reader)?;
+        let counted_spans =
+            if reader.is_empty() { HashList::default() } else { HashList::read(&mut reader)? };
+        reader.finish()?;
+        Ok(RemovedTraces { traces, counted_spans })
+    }
+}
+
+impl HashList {
+    fn merge(&mut self, other: &HashList) {
+        self.hashes.extend_from_slice(&other.hashes);
+        self.sort();
+    }
+
+    fn contains(&self, hash: u64) -> bool {
+        self.hashes.get(..self.sorted).is_some_and(|sorted| sorted.binary_search(&hash).is_ok())
     }
 
     fn sort(&mut self) {
@@ -58,20 +118,17 @@ impl RemovedTraces {
         self.sorted = self.hashes.len();
     }
 
-    pub(crate) fn into_bytes(mut self) -> Vec<u8> {
+    fn write(mut self, out: &mut Vec<u8>) {
         self.sort();
-        let mut out = Vec::with_capacity(self.hashes.len() * 5 + 10);
-        put_varint(&mut out, self.hashes.len() as u64);
+        put_varint(out, self.hashes.len() as u64);
         let mut before = 0;
         for hash in self.hashes {
-            put_varint(&mut out, hash - before);
+            put_varint(out, hash - before);
             before = hash;
         }
-        out
     }
 
-    pub(crate) fn parse(raw: &[u8]) -> Result<RemovedTraces, BlockError> {
-        let mut reader = SectionReader::new("removed traces", raw);
+    fn read(reader: &mut SectionReader<'_>) -> Result<HashList, BlockError> {
         let count = reader.count(1)?;
         let mut hashes = Vec::with_capacity(count);
         let mut before = 0u64;
@@ -80,8 +137,7 @@ impl RemovedTraces {
             before = hash.ok_or_else(|| reader.corrupt("a number is too large"))?;
             hashes.push(before);
         }
-        reader.finish()?;
-        Ok(RemovedTraces { sorted: hashes.len(), hashes })
+        Ok(HashList { sorted: hashes.len(), hashes })
     }
 }
 

@@ -13,6 +13,7 @@ use super::fetch::fetch_fragments;
 use super::logs::{fetch_logs, open_log_blocks};
 use super::neighbours::{Neighbours, search_neighbours};
 use super::rule_evaluator::{AgeRules, RuleVerdict};
+use super::split_traces::{SplitTraceCounts, count_split_traces};
 use super::tenant_job::TenantJob;
 use super::traces::{TraceRecord, TraceStatus};
 use crate::CompactorError;
@@ -52,11 +53,12 @@ impl TraceDecision {
     }
 }
 
-/// A decision for each trace; `None` if their other fragments cannot be determined.
+/// A decision for each trace, and the counts of the dropped split traces. `None` if their other
+/// fragments cannot be determined.
 pub(super) async fn decide(
     job: &TenantJob<'_>,
     traces: Vec<TraceRecord>,
-) -> Result<Option<Vec<TraceDecision>>, CompactorError> {
+) -> Result<Option<(Vec<TraceDecision>, SplitTraceCounts)>, CompactorError> {
     let Some(around) = &job.spec.around else { return Ok(None) };
     let decided = async {
         let mut traces = traces;
@@ -64,7 +66,10 @@ pub(super) async fn decide(
         let (traces, verdicts) = find_rules(job, &neighbours, traces).await?;
         let (rules, floor) = (job.rules.clone(), sampling_floor(job));
         let spans = allot_spans(job, &neighbours.usage);
-        compute(job.context, move || select_traces(&traces, &verdicts, &rules, floor, spans)).await
+        let select = move || (select_traces(&traces, &verdicts, &rules, floor, spans), traces);
+        let (decisions, traces) = compute(job.context, select).await?;
+        let counts = Box::pin(count_split_traces(job, neighbours, &traces, &decisions)).await?;
+        Ok((decisions, counts))
     };
     match decided.await {
         // A neighbour is damaged, or was replaced long ago. That must not keep the inputs from
@@ -110,7 +115,9 @@ async fn find_rules(
     };
     let (mut traces, mut verdicts) = compute(job.context, by_records).await?;
     let log_blocks = open_log_blocks(job, &neighbours.blocks, &traces).await?;
-    for batch in batches_to_decode(&traces, &verdicts) {
+    let needs_spans =
+        |at: &usize| traces[*at].should_evaluate() && verdicts[*at] == RuleVerdict::Unknown;
+    for batch in into_batches(&traces, (0..traces.len()).filter(needs_spans)) {
         let ids: Vec<TraceId> = batch.iter().map(|index| traces[*index].id).collect();
         let mut parts = Vec::new();
         for block in job.inputs.iter().chain(&neighbours.blocks) {
@@ -137,14 +144,15 @@ async fn find_rules(
     Ok((traces, verdicts))
 }
 
-/// The indexes of the traces whose spans are needed, in batches that fit into memory.
-fn batches_to_decode(traces: &[TraceRecord], verdicts: &[RuleVerdict]) -> Vec<Vec<usize>> {
+/// Divides some indexes of `traces` into batches whose spans fit into memory.
+pub(super) fn into_batches(
+    traces: &[TraceRecord],
+    indexes: impl Iterator<Item = usize>,
+) -> Vec<Vec<usize>> {
     let mut batches: Vec<Vec<usize>> = Vec::new();
     let mut spans = 0;
-    for (index, (trace, verdict)) in traces.iter().zip(verdicts).enumerate() {
-        if !trace.should_evaluate() || *verdict != RuleVerdict::Unknown {
-            continue;
-        }
+    for index in indexes {
+        let trace = &traces[index];
         spans += u64::from(trace.total_spans);
         match batches.last_mut() {
             Some(batch) if spans <= BATCH_SPANS => batch.push(index),

@@ -37,6 +37,10 @@ const FALSE_HITS_MAX: usize = 8;
 pub(super) struct Neighbours {
     /// The blocks that have fragments of its traces.
     pub(super) blocks: Vec<InputBlock>,
+    /// For each of them, the traces whose fragments its job will drop if this one does, ascending.
+    pub(super) followers: Vec<Vec<TraceId>>,
+    /// Has the spans of its traces that earlier jobs have counted.
+    pub(super) counted_ahead: RemovedTraces,
     /// The sizes of all blocks of its shard.
     pub(super) usage: Vec<BlockUsage>,
 }
@@ -75,8 +79,9 @@ pub(super) async fn search_neighbours(
     let search = NeighbourSearch { job, ids, homes, late };
     let input_period = job.inputs.iter().map(|input| trace_period(&input.entry));
     let input_period = input_period.fold(TimeInterval::default(), TimeInterval::covering);
-    search.follow_removals(job.removed.clone(), &search.ids, input_period, traces).await?;
     let (mut found, mut parts) = (Neighbours::default(), Vec::new());
+    let removed = job.removed.clone();
+    search.follow_removals(removed, &search.ids, input_period, traces, &mut found).await?;
     for blocks in blocks.chunks(READS_AT_ONCE) {
         let opening: Vec<_> = blocks.iter().map(|(o, entry)| search.open(o, entry)).collect();
         for neighbour in try_join_all(opening).await?.into_iter().flatten() {
@@ -86,8 +91,11 @@ pub(super) async fn search_neighbours(
             if object.shard() == job.spec.shard {
                 found.usage.push(BlockUsage::new(job, object, &input, removed.len(), is_pending));
             }
-            search.follow_removals(removed, &wanted, trace_period(&input.entry), traces).await?;
+            let period = trace_period(&input.entry);
+            search.follow_removals(removed, &wanted, period, traces, &mut found).await?;
             if parts.len() > count {
+                let following = parts[count..].iter().filter(|it| it.status == TraceStatus::Undecided);
+                found.followers.push(following.map(|part| part.id).collect());
                 found.blocks.push(input);
             }
         }
@@ -202,16 +210,21 @@ impl NeighbourSearch<'_> {
         wanted: &Arc<[TraceId]>,
         period: TimeInterval,
         traces: &mut [TraceRecord],
+        found: &mut Neighbours,
     ) -> Result<(), CompactorError> {
         inject_bug!("bug::forget_removed", return Ok(()));
         if removed.is_empty() {
             return Ok(());
         }
         let wanted = Arc::clone(wanted);
-        let probe = move || -> Vec<TraceId> {
-            wanted.iter().filter(|id| removed.contains(id)).copied().collect()
+        let probe = move || {
+            (Vec::from_iter(wanted.iter().filter(|id| removed.contains(id)).copied()), removed)
         };
-        for id in compute(self.job.context, probe).await? {
+        let (ids, removed) = compute(self.job.context, probe).await?;
+        if !ids.is_empty() {
+            found.counted_ahead.merge_counted_spans(&removed);
+        }
+        for id in ids {
             let Some(trace) = find_mut(traces, &id) else { continue };
             let is_same_time = overlap(widen(self.job, trace.period), period);
             trace.status = trace.status.max(match is_same_time || !trace.has_root() {

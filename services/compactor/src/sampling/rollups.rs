@@ -11,12 +11,16 @@
 //! deleted must be decoded. If an input has other options, or the merge may write several blocks,
 //! traces are counted again. Traces that were dropped earlier then go to the last block. So a query
 //! must not add the rollups of some sampled blocks to the weights of others.
+//!
+//! Of a dropped trace with fragments in other blocks, the merge only counts the operations. The other
+//! families are [counted beforehand](super::split_traces), and go to the last block as well.
 
 use clew_block::{BlockError, MergedTrace};
-use clew_model::{TimeInterval, Trace};
+use clew_model::{TimeInterval, Trace, TraceId};
 use clew_query::{count_trace, count_trace_with_logs};
-use clew_rollup::{FamilySet, Rollup, RollupBuilder, RollupOptions, RollupSelection};
+use clew_rollup::{FamilySet, Rollup, RollupBuilder, RollupOptions, RollupSelection, SeriesFamily};
 
+use super::split_traces::SplitTraceCounts;
 use crate::context::{MergeContext, compute};
 use crate::pages::InputBlock;
 use crate::rollup_accumulator::{BUILDER_CELLS_MAX, RollupAccumulator};
@@ -27,6 +31,12 @@ pub(crate) struct SampledRollups {
     inherited: Rollup,
     /// The traces that were counted for the current block.
     counted: RollupAccumulator,
+    /// The dropped traces with fragments in other blocks, ascending.
+    split_ids: Vec<TraceId>,
+    /// Their operations, for the current block.
+    split_operations: RollupAccumulator,
+    /// Their other families.
+    split_rollup: Rollup,
     /// For each input; `None` if its rollup is not in `inherited`.
     inputs: Vec<Option<InheritedInput>>,
     /// For each log block of the merge, the input in which it is nested.
@@ -59,6 +69,7 @@ impl SampledRollups {
     pub(super) async fn load(
         context: &MergeContext<'_>,
         inputs: &[InputBlock],
+        split: SplitTraceCounts,
     ) -> Result<SampledRollups, CompactorError> {
         let output_options = context.rollup_options(inputs);
         let is_single_block = fit_one_block(inputs, context.config)
@@ -91,12 +102,17 @@ impl SampledRollups {
                 deleted: None,
             }));
         }
+        let families = FamilySet::from_slice(&[SeriesFamily::Operations]);
+        let operations = RollupSelection { families, ..RollupSelection::STORED };
         Ok(SampledRollups {
             inherited,
+            split_ids: split.ids,
+            split_operations: RollupAccumulator::new(operations, output_options.clone()),
+            split_rollup: split.rollup,
             counted: RollupAccumulator::new(RollupSelection::STORED, output_options),
             inputs: inherited_inputs,
             log_owners: (0..inputs.len()).filter(|at| inputs[*at].entry.logs.is_some()).collect(),
-            period: InputBlock::period_of_all(inputs),
+            period: InputBlock::period_of_all(inputs).covering(split.period),
             is_single_block,
         })
     }
@@ -121,13 +137,16 @@ impl SampledRollups {
         // Records from another input may give its failures other fingerprints.
         let has_own_logs =
             logs.is_none_or(|logs| logs.only_input().map(|at| self.log_owners[at]) == only_input);
+        let is_split = self.split_ids.binary_search(&merged.id).is_ok();
         if has_own_logs
+            && !is_split
             && only_input.and_then(|input| self.input(input)).is_some_and(|input| input.is_reusable)
         {
             return Ok(());
         }
         let (trace, carriers) = (merged.trace()?, logs.map(MergedTrace::trace).transpose()?);
-        self.counted.add_trace(&trace, carriers.as_ref())?;
+        let sum = if is_split { &mut self.split_operations } else { &mut self.counted };
+        sum.add_trace(&trace, carriers.as_ref())?;
         for (input, fragment) in fragments(merged, &trace) {
             let mut records = logs
                 .zip(carriers.as_ref())
@@ -157,13 +176,15 @@ impl SampledRollups {
 
     /// The rollup for the block that has the traces since the previous call.
     pub(crate) fn finish_block(&mut self, is_last: bool) -> Rollup {
+        let mut parts = vec![self.split_operations.take()];
         if is_last {
             self.inputs.iter_mut().flatten().for_each(InheritedInput::finish_deleted);
             self.subtract_above(0);
-            // Merging an empty rollup could still replace the IDs in the other one.
-            if !self.inherited.is_empty() {
-                self.counted.add_rollup(std::mem::take(&mut self.inherited));
-            }
+            parts.extend([&mut self.inherited, &mut self.split_rollup].map(std::mem::take));
+        }
+        // Merging an empty rollup could still replace the IDs in the other one.
+        for part in parts.into_iter().filter(|part| !part.is_empty()) {
+            self.counted.add_rollup(part);
         }
         self.counted.take()
     }
