@@ -70,7 +70,9 @@ pub(crate) fn request_seeds() -> Vec<Vec<u8>> {
 /// A request grows only so much, and keeps its spans.
 fn redact(rules: &clew_redaction::RedactionRuleSet, body: &[u8]) {
     let rules = rules.for_tenant(&TenantId::parse("a").unwrap());
-    let Some(redacted) = rules.and_then(|rules| rules.apply(body, Signal::Traces).body) else { return };
+    let Some(redacted) = rules.and_then(|rules| rules.apply(body, Signal::Traces).body) else {
+        return;
+    };
     assert!(redacted.len() <= GROWTH_MAX * body.len());
     let count = |body: Vec<u8>| {
         scan(&body.into(), &ScanLimits::default()).map_or(0, |scan| scan.spans.len())

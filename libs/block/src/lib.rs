@@ -74,6 +74,6 @@ pub use rowset::segments::RowSegments;
 pub use stored_attribute::{StoredAttribute, StoredValueVisitor};
 pub use text::TextPattern;
 pub use writer::{
-    BlockMeta, BlockOptions, BlockWriter, TablePrefix, TraceFlags, write_block,
+    AttributeKeys, BlockMeta, BlockOptions, BlockWriter, TablePrefix, TraceFlags, write_block,
     write_block_with_logs, write_rollup,
 };

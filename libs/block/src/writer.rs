@@ -4,6 +4,7 @@
 //! The assembler writes each trace. The index is written at the end, from interned terms.
 
 mod assemble;
+mod attribute_keys;
 mod copy;
 mod errors;
 mod logs;
@@ -24,6 +25,7 @@ use clew_model::wire::WireError;
 use clew_rollup::{Rollup, RollupOptions};
 
 use self::assemble::BlockAssembler;
+pub use self::attribute_keys::AttributeKeys;
 pub use self::logs::write_block_with_logs;
 pub use self::options::{BlockMeta, BlockOptions, TraceFlags};
 use self::parents::PositionedSpan;
@@ -155,6 +157,11 @@ impl BlockWriter {
     /// Adds the usage of the blocks that this one replaces to the rollup of its spans.
     pub fn add_usage(&mut self, usage: Rollup) {
         self.assembler.usage.add_usage(usage);
+    }
+
+    /// Says in the footer that sums of the inputs' rollups no longer hold.
+    pub fn mark_recounted(&mut self) {
+        self.assembler.meta.compaction_meta.is_recounted = true;
     }
 
     /// Records the traces that sampling removed from the blocks that this one replaces.

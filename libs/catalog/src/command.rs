@@ -293,13 +293,15 @@ pub struct ConfirmDeleted {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteTraces {
     pub tenant: TenantId,
-    /// At most [`crate::DELETION_TRACES_MAX`]. Without any, only the texts of incidents are deleted.
+    /// At most [`crate::DELETION_TRACES_MAX`]. Without any, it only concerns the texts of incidents.
     pub ids: Vec<TraceId>,
     /// How they were chosen, for the record. It ends up in logs and backups, so it must not contain
     /// the values that were searched for.
     pub query: String,
     /// Idempotency key.
     pub request: RequestId,
+    /// Whether the texts of incidents stay. The sender then drops those that quote what is deleted.
+    pub keeps_texts: bool,
 }
 
 /// Deletes names from the rollups of all objects registered before. Repeating a request changes
@@ -312,6 +314,8 @@ pub struct DeleteSeries {
     pub name_hashes: Vec<u64>,
     /// Idempotency key.
     pub request: RequestId,
+    /// As in [`DeleteTraces`].
+    pub keeps_texts: bool,
 }
 
 /// Deletes everything that a tenant has, and its settings. Repeating a request changes nothing.
@@ -455,6 +459,8 @@ impl CatalogCommand {
                 | CatalogCommand::ForgetNode(_)
                 | CatalogCommand::ClaimLog(_)
                 | CatalogCommand::AcceptGap(_)
+                | CatalogCommand::DeleteTraces(_)
+                | CatalogCommand::DeleteSeries(_)
                 | CatalogCommand::RemoveTenant(_)
                 | CatalogCommand::SetTenantLimits(_)
         )
@@ -481,6 +487,10 @@ impl CatalogCommand {
             | CatalogCommand::DropEvidence(_)
             | CatalogCommand::ForgetEvidence(_)
             | CatalogCommand::ConfirmBackupsPruned(_) => FeatureLevel::INCIDENTS,
+            CatalogCommand::DeleteTraces(DeleteTraces { keeps_texts: true, .. })
+            | CatalogCommand::DeleteSeries(DeleteSeries { keeps_texts: true, .. }) => {
+                FeatureLevel::KEPT_TEXTS
+            }
             CatalogCommand::DeleteSeries(_) => FeatureLevel::SERIES_DELETION,
             CatalogCommand::PutIncident(_) => FeatureLevel::INCIDENTS,
             CatalogCommand::CommitJob(commit) if commit.orphan_check.is_some() => {

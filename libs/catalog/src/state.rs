@@ -273,6 +273,11 @@ impl CatalogState {
             generations: self.generations.clone(),
             shards: self.shards.iter().map(placement).collect(),
             limits: self.limits.clone(),
+            latest_deletions: self
+                .deletions
+                .values()
+                .map(|it| (it.tenant.clone(), it.id.0))
+                .collect(),
         }
     }
 

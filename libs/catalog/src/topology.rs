@@ -33,6 +33,8 @@ pub struct Topology {
     pub shards: BTreeMap<ShardId, ShardPlacement>,
     /// The tenants with limit overrides.
     pub limits: BTreeMap<TenantId, TenantLimits>,
+    /// The ID of the latest deletion of each tenant that has one.
+    pub latest_deletions: BTreeMap<TenantId, u64>,
 }
 
 impl Topology {

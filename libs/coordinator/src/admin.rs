@@ -3,6 +3,7 @@
 pub(crate) mod deletion;
 mod incidents;
 mod lease;
+mod name_query;
 mod orphan_logs;
 mod sampling;
 pub(crate) mod series_deletion;

@@ -2,6 +2,7 @@
 //! and deletions read the copies, so nothing counts them. See `docs/design/evidence.md`.
 
 mod deletion;
+pub(crate) mod quotes;
 mod trace_copy;
 mod upload;
 

@@ -36,7 +36,7 @@ mod split;
 mod timeout;
 mod trace_index;
 
-pub use admin::deletion::DeletionResult;
+pub use admin::deletion::{DeletionHook, DeletionResult};
 pub use admin::series_deletion::SeriesDeletionRequest;
 pub use admin::slos::{RecountBounds, StoredRecords};
 pub use checkpoints::checkpointer::RollupCheckpointer;

@@ -77,8 +77,23 @@ pub fn find_secret(name: &str, text: &str) -> Option<SecretKind> {
 
 /// What libraries write in the place of a secret, and values that are none.
 const PLACEHOLDER_WORDS: [&str; 17] = [
-    "", "censored", "false", "filtered", "hidden", "masked", "nil", "none", "null", "obfuscated",
-    "omitted", "redacted", "removed", "sanitized", "scrubbed", "true", "undefined",
+    "",
+    "censored",
+    "false",
+    "filtered",
+    "hidden",
+    "masked",
+    "nil",
+    "none",
+    "null",
+    "obfuscated",
+    "omitted",
+    "redacted",
+    "removed",
+    "sanitized",
+    "scrubbed",
+    "true",
+    "undefined",
 ];
 
 /// Whether a text stands for a secret that was removed, or for the parameter of a statement.

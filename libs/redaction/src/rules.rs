@@ -59,7 +59,8 @@ impl RedactionRuleSet {
         let key = hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes());
         let of = |tenant: Option<&TenantId>| {
             let numbered = || rules.iter().enumerate();
-            let own = numbered().filter(|(_, it)| it.tenant.is_some() && it.tenant.as_ref() == tenant);
+            let own =
+                numbered().filter(|(_, it)| it.tenant.is_some() && it.tenant.as_ref() == tenant);
             let default_rules = numbered().filter(|(_, rule)| rule.tenant.is_none());
             TenantRedactionRules::new(own.chain(default_rules), &key)
         };
@@ -71,7 +72,11 @@ impl RedactionRuleSet {
         let mut labels: Vec<String> = Vec::new();
         for (text, number) in texts.iter().zip(1..) {
             let label = rule_label(text.as_ref());
-            labels.push(if labels.contains(&label) { format!("{label} (rule {number})") } else { label });
+            labels.push(if labels.contains(&label) {
+                format!("{label} (rule {number})")
+            } else {
+                label
+            });
         }
         Ok(RedactionRuleSet { default_rules, own, labels })
     }

@@ -43,10 +43,7 @@ pub(crate) fn original_name(name: &str) -> Option<&str> {
     of_endpoint.or((rest == zipkin::PEER_SERVICE).then_some(rest))
 }
 
-pub(crate) fn strictest(
-    one: Option<RuleMatch>,
-    other: Option<RuleMatch>,
-) -> Option<RuleMatch> {
+pub(crate) fn strictest(one: Option<RuleMatch>, other: Option<RuleMatch>) -> Option<RuleMatch> {
     one.into_iter().chain(other).min()
 }
 
@@ -65,7 +62,9 @@ pub(crate) struct FieldRules {
 }
 
 impl FieldRules {
-    pub(crate) fn new(find: impl Fn(&str, Option<AttributeScope>) -> Option<RuleMatch>) -> FieldRules {
+    pub(crate) fn new(
+        find: impl Fn(&str, Option<AttributeScope>) -> Option<RuleMatch>,
+    ) -> FieldRules {
         let action = |name| find(name, None);
         FieldRules {
             logger: find(LOGGER, Some(AttributeScope::Log)),
@@ -80,11 +79,7 @@ impl FieldRules {
     }
 
     /// The action for the name of an encoded event.
-    pub(crate) fn for_event_name(
-        &self,
-        protocol: SpanProtocol,
-        event: &[u8],
-    ) -> Option<RuleMatch> {
+    pub(crate) fn for_event_name(&self, protocol: SpanProtocol, event: &[u8]) -> Option<RuleMatch> {
         let is_copy_of = |key| has_attribute(event, 3, key, last_field(event, 2));
         let was_event = || {
             is_copy_of(jaeger::EVENT)

@@ -5,6 +5,7 @@ pub(crate) mod alert_rules;
 mod alert_states;
 pub(crate) mod alerts;
 mod causes;
+mod deletions;
 mod files;
 mod histories;
 pub(crate) mod recorder;

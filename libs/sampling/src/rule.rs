@@ -127,7 +127,11 @@ fn parse_rule(text: &str) -> Result<SamplingRule, String> {
             "except" if value == "errors" => excepts_errors = true,
             "except" => return Err("only `errors` can follow `except`".into()),
             "after" | "for" => return Err(format!("`{word}` is given twice")),
-            _ => return Err(format!("unexpected `{word}`: use `after`, `for`, `except errors` or `when`")),
+            _ => {
+                return Err(format!(
+                    "unexpected `{word}`: use `after`, `for`, `except errors` or `when`"
+                ));
+            }
         }
     }
     if (keep_ratio < KeepRatio::ALL || is_budgeted) && after.is_none() {

@@ -213,7 +213,8 @@ mod tests {
 
     #[test]
     fn a_rule_with_except_errors_leaves_failed_traces_to_later_rules() {
-        let texts = ["keep 10% after 2h except errors", "keep 50% after 1 day for shop except errors"];
+        let texts =
+            ["keep 10% after 2h except errors", "keep 50% after 1 day for shop except errors"];
         let age = Duration::from_secs(100 * 3_600);
         let rule_for = |texts: &[&str], name, has_errors| {
             let rules = SamplingRuleSet::parse(texts).unwrap().for_tenant(&tenant(name));

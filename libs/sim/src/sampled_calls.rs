@@ -55,24 +55,32 @@ impl ClientActors {
             cluster.clock.sleep(PAUSE).await;
         }
         let has_spans = |state: &CatalogState| {
-            let is_left = |it: &TenantBlock| it.spans > 0 && it.tenant.as_str() == tenant_name(TENANT);
+            let is_left =
+                |it: &TenantBlock| it.spans > 0 && it.tenant.as_str() == tenant_name(TENANT);
             state.objects().any(|object| object.tenants.iter().any(is_left))
         };
-        for _ in (0..POLLS_MAX).take_while(|_| cluster.with_newest_catalog(has_spans) != Some(false)) {
+        for _ in
+            (0..POLLS_MAX).take_while(|_| cluster.with_newest_catalog(has_spans) != Some(false))
+        {
             cluster.clock.sleep(POLL).await;
         }
         let range = format!("start={}&end={}", began.as_seconds() - 60, began.as_seconds() + 120);
-        let Some(errors) = self.read_json(TENANT, &format!("/api/errors?{range}")).await else { return };
-        let Some(graph) = self.read_json(TENANT, &format!("/api/service-graph?{range}")).await else {
+        let Some(errors) = self.read_json(TENANT, &format!("/api/errors?{range}")).await else {
+            return;
+        };
+        let Some(graph) = self.read_json(TENANT, &format!("/api/service-graph?{range}")).await
+        else {
             return;
         };
         let list = |items: &Value| items.as_array().cloned().unwrap_or_default().into_iter();
-        let failures = list(&errors["groups"]).map(|it| json!([it["service"], it["count"]]));
-        let calls = list(&graph["edges"]).filter(|edge| edge["client"] == "web");
-        let calls = calls.map(|edge| json!([edge["server"], edge["calls"]]));
+        let failures =
+            list(&errors["groups"]).map(|it| json!([it["service"], it["count"].as_f64()]));
+        let calls = list(&graph["edges"]).filter(|edge| edge["from"]["name"] == "web");
+        let calls = calls.map(|edge| json!([edge["to"]["name"], edge["requests"].as_f64()]));
         let found = Value::from_iter(failures.chain(calls));
-        if found != json!([["api", TRACES], ["api", TRACES]]) {
-            self.journal.violation("S3", format_args!("failures and calls after sampling: {found}"));
+        if found != json!([["api", TRACES as f64], ["api", TRACES as f64]]) {
+            self.journal
+                .violation("S3", format_args!("failures and calls after sampling: {found}"));
         }
     }
 }

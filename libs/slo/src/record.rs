@@ -162,6 +162,32 @@ impl RecordedHistory {
         self.finish(part);
     }
 
+    /// Adds to the counts of each step in a range. This is for a record of deleted requests.
+    pub fn add(&mut self, part: &MinuteRange, step_counts: impl IntoIterator<Item = StepCounts>) {
+        let Some(level) = part.level() else { return };
+        for (minute, counts) in part.starts().zip(step_counts).filter(|(_, new)| new.spans > 0) {
+            self.history.steps[level].entry(minute).or_default().add(whole_counts(counts));
+        }
+    }
+
+    /// The counts of each step in a range, plus what this record has in that step.
+    pub fn added_to(
+        &self,
+        part: &MinuteRange,
+        step_counts: impl IntoIterator<Item = StepCounts>,
+    ) -> impl Iterator<Item = StepCounts> {
+        let step = part.step;
+        part.starts().zip(step_counts).map(move |(minute, mut counts)| {
+            let levels = self.history.steps.iter().zip(LEVELS);
+            for (steps, _) in levels.filter(|(_, (length, _))| *length <= step) {
+                steps
+                    .range(minute..minute.saturating_add(step))
+                    .for_each(|(_, own)| counts.add(*own));
+            }
+            counts
+        })
+    }
+
     /// Sets the counts of each step in a range for an SLO that is computed from `rollups`. `stored`
     /// has the counts from spans for the steps that these cannot decide.
     pub fn count_with_rollups(

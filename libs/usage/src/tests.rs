@@ -2,8 +2,7 @@
 
 use clew_model::UnixNanos;
 use clew_rollup::{
-    MINUTE_NANOS, Rollup, RollupOptions, RollupSeries, ServiceIdentity,
-    ServiceScope,
+    MINUTE_NANOS, Rollup, RollupOptions, RollupSeries, ServiceIdentity, ServiceScope,
 };
 
 use super::*;

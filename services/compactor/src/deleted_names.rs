@@ -2,12 +2,14 @@
 //!
 //! Only what outlives spans needs this: usage, the rollups of sampled blocks, and those that are all
 //! that is left of a block. The rest is computed from the spans of its block, and a deletion of
-//! series is refused as long as spans have the name.
+//! series is refused as long as spans have the name. Usage also has the keys of attributes, which go
+//! with the last trace that has them.
 
+use clew_block::BlockWriter;
 use clew_catalog::{JobSpec, ObjectMeta};
 use clew_model::TenantId;
-use clew_query::DeletedNames;
-use clew_rollup::{FamilySet, RollupSelection};
+use clew_query::{DELETED_NAME, DeletedNames};
+use clew_rollup::{FamilySet, OVERFLOW_NAME, Rollup, RollupSelection, RollupSeries, UsageItem};
 
 use crate::CompactorError;
 use crate::compactor::CompactionWorker;
@@ -25,6 +27,25 @@ const ALL_SERIES: RollupSelection = {
 pub(crate) fn deleted_names(spec: &JobSpec, tenant: &TenantId) -> DeletedNames {
     let own = spec.deletions.iter().filter(|deletion| deletion.tenant == *tenant);
     own.flat_map(|deletion| deletion.name_hashes()).copied().collect()
+}
+
+/// Renames the attributes in `usage` that no span or record of a block has, after traces were deleted
+/// from its inputs. A key can be personal data, such as `acl.jo@example.org`.
+pub(crate) fn erase_absent_keys(usage: &mut Rollup, writer: &mut BlockWriter) {
+    let keys = writer.attribute_keys();
+    let erase = |series: &RollupSeries| match series {
+        RollupSeries::Usage { service, item: item @ UsageItem::Attribute(owner), key }
+            if ![OVERFLOW_NAME, DELETED_NAME].contains(&&**key) && !keys.contains(*owner, key) =>
+        {
+            RollupSeries::Usage { service: service.clone(), item: *item, key: DELETED_NAME.into() }
+        }
+        other => other.clone(),
+    };
+    if usage.series().iter().any(|series| erase(series) != *series) {
+        usage.rename(erase);
+        drop(keys);
+        writer.mark_recounted();
+    }
 }
 
 impl CompactionWorker {

@@ -19,7 +19,7 @@ use futures::future::try_join_all;
 
 use crate::CompactorError;
 use crate::context::{MergeContext, compute};
-use crate::deleted_names::deleted_names;
+use crate::deleted_names::{deleted_names, erase_absent_keys};
 use crate::deleted_traces::{DeletedTraces, deleted_traces};
 use crate::log_merge::LogMerge;
 use crate::metrics::CompactorMetrics;
@@ -42,6 +42,8 @@ pub(crate) struct TenantMerge {
     options: BlockOptions,
     meta: BlockMeta,
     deleted_names: DeletedNames,
+    /// Whether a deletion of traces applies to an input.
+    deletes_traces: bool,
     /// That of the inputs, until the first block takes it.
     usage: Rollup,
     /// The number of blocks finished so far.
@@ -144,6 +146,7 @@ impl TenantMerge {
             ids: None,
             counts: MergeStats::default(),
         };
+        let deletes_traces = work.excluded.iter().any(|traces| !traces.is_empty());
         let (work, deleted_names) = (Some(Box::new(work)), deleted_names(spec, &tenant));
         inputs.extend(logs);
         Ok(TenantMerge {
@@ -152,6 +155,7 @@ impl TenantMerge {
             options,
             meta,
             deleted_names,
+            deletes_traces,
             usage: Rollup::default(),
             parts: 0,
         })
@@ -180,10 +184,8 @@ impl TenantMerge {
                     let fresh = new_writer(context, &self.options, &self.meta)?;
                     let full = std::mem::replace(&mut work.writer, fresh);
                     let (ids, sampling) = (work.ids.take(), work.sampling.take());
-                    let names = self.deleted_names.clone();
-                    let usage = std::mem::take(&mut self.usage);
                     let (bytes, sampling) =
-                        finish_block(context, full, sampling, usage, names, false).await?;
+                        self.finish_block(context, full, sampling, false).await?;
                     work.sampling = sampling;
                     self.work = Some(work);
                     self.parts += 1;
@@ -196,16 +198,49 @@ impl TenantMerge {
                     if let Some(sampling) = &sampling {
                         sampling.record_metrics(context.metrics);
                     }
-                    let names = self.deleted_names.clone();
-                    let usage = std::mem::take(&mut self.usage);
-                    let (bytes, _) =
-                        finish_block(context, writer, sampling, usage, names, true).await?;
+                    let (bytes, _) = self.finish_block(context, writer, sampling, true).await?;
                     let ids = ids.filter(|_| self.parts > 0);
                     return Ok(bytes.map(|bytes| OutputBlock { bytes, ids }));
                 }
             }
         }
         Ok(None)
+    }
+
+    /// Finishes a block, unless it would be empty. If traces are sampled, its rollup also counts dropped
+    /// ones, and the last block lists them.
+    async fn finish_block(
+        &mut self,
+        context: &MergeContext<'_>,
+        mut writer: BlockWriter,
+        mut sampling: Option<Box<TenantSampler>>,
+        is_last: bool,
+    ) -> Result<(Option<Vec<u8>>, Option<Box<TenantSampler>>), CompactorError> {
+        let replaces_ids = context.config.rollups.replace_ids;
+        let (deleted_names, deletes_traces) = (self.deleted_names.clone(), self.deletes_traces);
+        let mut usage = std::mem::take(&mut self.usage);
+        let finish = move || {
+            if deletes_traces {
+                erase_absent_keys(&mut usage, &mut writer);
+            }
+            let mut is_empty = writer.spans() == 0 && writer.logs().is_none();
+            let usage = deleted_names.erase(usage, false);
+            if let Some(sampling) = &mut sampling {
+                let mut rollup =
+                    deleted_names.erase(sampling.rollups.finish_block(is_last), replaces_ids);
+                is_empty &= rollup.is_empty() && sampling.removed.is_empty();
+                rollup.add_usage(usage);
+                writer.keep_rollup(&rollup, sampling.rollups.period())?;
+                if is_last {
+                    writer.set_removed_traces(std::mem::take(&mut sampling.removed));
+                }
+            } else {
+                writer.add_usage(usage);
+            }
+            let bytes = (!is_empty).then(|| writer.finish()).transpose()?;
+            Ok::<_, BlockError>((bytes, sampling))
+        };
+        Ok(compute(context, finish).await??)
     }
 
     async fn read(
@@ -227,38 +262,6 @@ fn new_writer(
     meta: &BlockMeta,
 ) -> Result<BlockWriter, CompactorError> {
     Ok(BlockWriter::new(options, meta.clone(), context.deps.rng.next_u64())?)
-}
-
-/// Finishes a block, unless it would be empty. If traces are sampled, its rollup also counts dropped
-/// ones, and the last block lists them.
-async fn finish_block(
-    context: &MergeContext<'_>,
-    mut writer: BlockWriter,
-    mut sampling: Option<Box<TenantSampler>>,
-    usage: Rollup,
-    deleted_names: DeletedNames,
-    is_last: bool,
-) -> Result<(Option<Vec<u8>>, Option<Box<TenantSampler>>), CompactorError> {
-    let replaces_ids = context.config.rollups.replace_ids;
-    let finish = move || {
-        let mut is_empty = writer.spans() == 0 && writer.logs().is_none();
-        let usage = deleted_names.erase(usage, false);
-        if let Some(sampling) = &mut sampling {
-            let mut rollup =
-                deleted_names.erase(sampling.rollups.finish_block(is_last), replaces_ids);
-            is_empty &= rollup.is_empty() && sampling.removed.is_empty();
-            rollup.add_usage(usage);
-            writer.keep_rollup(&rollup, sampling.rollups.period())?;
-            if is_last {
-                writer.set_removed_traces(std::mem::take(&mut sampling.removed));
-            }
-        } else {
-            writer.add_usage(usage);
-        }
-        let bytes = (!is_empty).then(|| writer.finish()).transpose()?;
-        Ok::<_, BlockError>((bytes, sampling))
-    };
-    Ok(compute(context, finish).await??)
 }
 
 /// Supplies the pages and merges until more are needed or the block is full.

@@ -38,6 +38,8 @@ pub(crate) struct HeavyAttributes {
     /// By their names in TraceQL.
     tracked: BTreeMap<String, TrackedAttribute>,
     requests: u64,
+    /// The tenant's latest deletion that the series reflect.
+    deletion: u64,
     /// Reused, so that known attributes need no allocation.
     name: String,
 }
@@ -56,7 +58,19 @@ impl HeavyAttributes {
             series,
             tracked: BTreeMap::new(),
             requests: 0,
+            deletion: 0,
             name: String::new(),
+        }
+    }
+
+    /// Starts over after a deletion, because a name can be what was deleted.
+    pub(crate) fn follow_deletion(&mut self, deletion: u64) {
+        if std::mem::replace(&mut self.deletion, deletion) != deletion {
+            for name in std::mem::take(&mut self.tracked).keys() {
+                // This only fails for names without a series.
+                let _ = self.series.remove_label_values(&[&self.tenant, name]);
+            }
+            self.requests = 0;
         }
     }
 

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use clew_model::TenantId;
 use clew_model::otlp::Signal;
 use clew_runtime::{Deps, ServiceError, StopToken};
+use futures::future::BoxFuture;
 
 use crate::admission::{AdmissionController, AdmissionLimits};
 use crate::combine::RequestCombiner;
@@ -28,6 +29,8 @@ use crate::redaction::RedactionSource;
 use crate::ring_cache::RingCache;
 use crate::router::WriteRouter;
 use crate::{grpc, misdirected};
+
+const DELETION_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What the distributor needs of the rest of the process.
 pub struct DistributorDeps {
@@ -106,13 +109,19 @@ impl DistributorConfig {
 }
 
 impl Distributor {
-    /// Reloads the redaction rules when their file changes, until `stop`.
-    pub fn watch_redaction_rules(
-        &self,
-        stop: StopToken,
-    ) -> impl Future<Output = ()> + Send + 'static {
+    /// Reloads the redaction rules when their file changes, and keeps deleted names out of metrics,
+    /// until `stop`.
+    pub fn run(&self, stop: StopToken) -> BoxFuture<'static, ()> {
         let ingest = self.ingest.clone();
-        async move { ingest.redaction.watch(&ingest.deps.clock, &stop).await }
+        Box::pin(async move {
+            let clock = &ingest.deps.clock;
+            let follow_deletions = async {
+                while stop.run_until_stopped(clock.sleep(DELETION_POLL_INTERVAL)).await.is_some() {
+                    ingest.metrics.follow_deletions(&*ingest.router);
+                }
+            };
+            futures::join!(ingest.redaction.watch(clock, &stop), follow_deletions);
+        })
     }
 
     /// A handle for pushing spans from this process.

@@ -13,6 +13,7 @@ use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
 
 use crate::attributes::HeavyAttributes;
 use crate::error::PushError;
+use crate::router::WriteRouter;
 
 /// Tenants with a label of their own; later ones are counted together.
 const TENANTS_MAX: usize = 1_000;
@@ -187,6 +188,14 @@ impl IngestMetrics {
             )
         };
         known.entry(tenant.clone()).or_insert_with(|| Arc::new(new())).clone()
+    }
+
+    /// Drops the names of attributes of the tenants that have deleted anything since the last call.
+    pub(crate) fn follow_deletions(&self, router: &dyn WriteRouter) {
+        for (tenant, metrics) in self.tenants.read().iter() {
+            metrics.attributes.lock().follow_deletion(router.latest_deletion(Some(tenant)));
+        }
+        self.others.attributes.lock().follow_deletion(router.latest_deletion(None));
     }
 
     pub(crate) fn record_rejected(&self, tenant: &TenantMetrics, reason: &str, spans: u64) {

@@ -44,6 +44,12 @@ pub trait WriteRouter: Send + Sync + 'static {
         TenantRates::default()
     }
 
+    /// Changes whenever data is deleted from `tenant` or, for `None`, from any tenant.
+    fn latest_deletion(&self, tenant: Option<&TenantId>) -> u64 {
+        let _ = tenant;
+        0
+    }
+
     /// Whether all nodes can store log records.
     fn supports_logs(&self) -> bool {
         true

@@ -257,7 +257,7 @@ impl Server {
         // It has its own threads, so that decompressing a request does not wait for a flush.
         let deps = Deps { tasks: TaskSpawner::new(platform.cores), ..deps.clone() };
         let distributor = config.distributor.clone().build(deps, parts)?;
-        platform.stages.otlp.spawn(|stop| distributor.watch_redaction_rules(stop));
+        platform.stages.otlp.spawn(|stop| distributor.run(stop));
         Ok(Some(Arc::new(distributor)))
     }
 

@@ -141,6 +141,14 @@ impl clew_distributor::WriteRouter for ClusterRouter {
         cluster.is_some_and(|id| id.initial_level().is_none_or(|level| level < FeatureLevel::LOGS))
     }
 
+    fn latest_deletion(&self, tenant: Option<&TenantId>) -> u64 {
+        let deletions = &self.topology.borrow().latest_deletions;
+        tenant
+            .map_or_else(|| deletions.values().max(), |it| deletions.get(it))
+            .copied()
+            .unwrap_or(0)
+    }
+
     fn rates(&self, tenant: &TenantId) -> clew_distributor::TenantRates {
         let limits = self.topology.borrow().tenant_limits(tenant);
         clew_distributor::TenantRates {

@@ -4,9 +4,10 @@
 //! Raw form: their number, then a 48-bit hash of each ID, ascending and delta-encoded; all varints.
 //! From feature level 7 on, a second such list may follow, with the spans that were counted ahead.
 
+use clew_model::TraceId;
 use clew_model::otlp::view::SpanView;
+use clew_model::trace::SpanRecord;
 use clew_model::wire::put_varint;
-use clew_model::{SpanRecord, TraceId};
 
 use crate::encoding::codec::SectionReader;
 use crate::encoding::hash::hash64;
@@ -95,8 +96,11 @@ impl RemovedTraces {
     pub(crate) fn parse(raw: &[u8]) -> Result<RemovedTraces, BlockError> {
         let mut reader = SectionReader::new("removed traces", raw);
         let traces = HashList::read(&mut reader)?;
-        let counted_spans =
-            if reader.is_empty() { HashList::default() } else { HashList::read(&mut reader)? };
+        let counted_spans = if reader.remaining() == 0 {
+            HashList::default()
+        } else {
+            HashList::read(&mut reader)?
+        };
         reader.finish()?;
         Ok(RemovedTraces { traces, counted_spans })
     }

@@ -35,7 +35,7 @@ use crate::text::TextIndexWriter;
 
 /// Builds the sections of a block, trace by trace.
 pub(super) struct BlockAssembler {
-    meta: BlockMeta,
+    pub(super) meta: BlockMeta,
     version: FormatVersion,
     rollup_options: Option<RollupOptions>,
     has_text_index: bool,
@@ -126,6 +126,10 @@ impl BlockAssembler {
 
     pub(super) const fn meta(&self) -> &BlockMeta {
         &self.meta
+    }
+
+    pub(super) fn resources(&self) -> impl Iterator<Item = &ResourceRecord> {
+        self.resources.entries().iter().map(|entry| &*entry.record)
     }
 
     pub(super) fn last_trace(&self) -> Option<TraceId> {

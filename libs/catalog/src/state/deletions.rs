@@ -30,7 +30,7 @@ impl CatalogState {
         &mut self,
         command: DeleteTraces,
     ) -> Result<CommandOutcome, CommandError> {
-        let DeleteTraces { tenant, mut ids, query, request } = command;
+        let DeleteTraces { tenant, mut ids, query, request, keeps_texts } = command;
         let needs_ids = self.feature_level < crate::FeatureLevel::INCIDENTS;
         if needs_ids && ids.is_empty() || ids.len() > DELETION_TRACES_MAX {
             let reason = format!("a deletion must have 1 to {DELETION_TRACES_MAX} traces");
@@ -46,14 +46,14 @@ impl CatalogState {
         ids.sort_unstable();
         ids.dedup();
         let scope = DeletionScope::Traces(ids.into());
-        self.add_deletion(tenant, scope, query, request)
+        self.add_deletion(tenant, scope, query, request, keeps_texts)
     }
 
     pub(super) fn delete_series(
         &mut self,
         command: DeleteSeries,
     ) -> Result<CommandOutcome, CommandError> {
-        let DeleteSeries { tenant, mut name_hashes, request } = command;
+        let DeleteSeries { tenant, mut name_hashes, request, keeps_texts } = command;
         if name_hashes.is_empty() || name_hashes.len() > DELETION_NAMES_MAX {
             let reason = format!("a deletion of series must have 1 to {DELETION_NAMES_MAX} names");
             return Err(CommandError::Invalid { reason });
@@ -64,7 +64,8 @@ impl CatalogState {
         name_hashes.sort_unstable();
         name_hashes.dedup();
         let scope = DeletionScope::Series(name_hashes.as_slice().into());
-        let accepted = self.add_deletion(tenant.clone(), scope, String::new(), request)?;
+        let accepted =
+            self.add_deletion(tenant.clone(), scope, String::new(), request, keeps_texts)?;
         self.remove_incidents_naming(&tenant, &name_hashes);
         Ok(accepted)
     }
@@ -92,8 +93,13 @@ impl CatalogState {
         if let Some(record) = self.find_deletion(&request) {
             return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: record }));
         }
-        let accepted =
-            self.add_deletion(tenant.clone(), DeletionScope::Tenant, String::new(), request)?;
+        let accepted = self.add_deletion(
+            tenant.clone(),
+            DeletionScope::Tenant,
+            String::new(),
+            request,
+            false,
+        )?;
         let mut keys: BTreeSet<ObjectKey> =
             self.by_tenant.get(&tenant).into_iter().flat_map(|o| o.keys()).copied().collect();
         keys.extend(self.quarantined_keys(&tenant));
@@ -132,6 +138,7 @@ impl CatalogState {
         scope: DeletionScope,
         query: String,
         request: RequestId,
+        keeps_texts: bool,
     ) -> Result<CommandOutcome, CommandError> {
         let pending = self.deletions.values().filter(|record| record.done_at.is_none()).count();
         if pending >= PENDING_MAX {
@@ -155,7 +162,7 @@ impl CatalogState {
             traces: 0,
             spans: 0,
         };
-        self.delete_evidence(&deletion);
+        self.delete_evidence(&deletion, keeps_texts);
         let deletes_names = !matches!(deletion.scope, DeletionScope::Traces(_));
         if deletes_names && self.incidents(&deletion.tenant).next().is_some() {
             self.deletions_in_backups.push(id);

@@ -166,11 +166,12 @@ impl CatalogState {
     }
 
     /// Drops all evidence that may hold what a new deletion removes.
-    pub(super) fn delete_evidence(&mut self, deletion: &Deletion) {
+    pub(super) fn delete_evidence(&mut self, deletion: &Deletion, keeps_texts: bool) {
         inject_bug!("bug::deletion_spares_evidence", return);
         let own = self.evidence.tenant(&deletion.tenant);
         let keys = own.objects().map(|object| &object.key);
-        let keys = keys.filter(|key| may_hold_deleted_data(key, deletion)).cloned().collect();
+        let keys =
+            keys.filter(|key| may_hold_deleted_data(key, deletion, keeps_texts)).cloned().collect();
         self.drop_evidence(DropEvidence { keys, uploads_of: Some(deletion.tenant.clone()) });
     }
 
@@ -203,9 +204,9 @@ impl CatalogState {
     }
 }
 
-fn may_hold_deleted_data(key: &EvidenceKey, deletion: &Deletion) -> bool {
+fn may_hold_deleted_data(key: &EvidenceKey, deletion: &Deletion, keeps_texts: bool) -> bool {
     // Texts come from many more traces than are kept, and do not say from which.
-    key.subject.is_texts()
+    key.subject.is_texts() && !keeps_texts
         || deletion.scope == DeletionScope::Tenant
         || key.subject.trace().is_some_and(|id| deletion.ids().binary_search(&id).is_ok())
 }

@@ -178,7 +178,12 @@ mod tests {
         let IncidentRecord { tenant, name_hashes, .. } = record("a", 1);
         state.revision += 1;
         state
-            .delete_series(DeleteSeries { tenant, name_hashes, request: RequestId([1; 16]) })
+            .delete_series(DeleteSeries {
+                tenant,
+                name_hashes,
+                request: RequestId([1; 16]),
+                keeps_texts: false,
+            })
             .unwrap();
         assert!(!put(state, record("a", 1), 1));
         assert_eq!((ids(state, "a"), ids(state, "b")), (vec![2], vec![1]));

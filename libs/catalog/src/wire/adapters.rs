@@ -83,6 +83,26 @@ pub(crate) mod packed {
     }
 }
 
+/// A map of scalars, with a message of key and value for each entry.
+pub(crate) mod pairs {
+    use super::*;
+
+    pub(crate) fn put<K: WireField + Clone, V: WireField + Clone>(
+        out: &mut MessageWriter,
+        number: u32,
+        map: &BTreeMap<K, V>,
+    ) {
+        super::put(out, number, &Vec::from_iter(map.clone()));
+    }
+
+    pub(crate) fn get<K: WireField + Ord, V: WireField>(
+        fields: MessageFields<'_>,
+        number: u32,
+    ) -> Result<BTreeMap<K, V>> {
+        sorted_map(super::get(fields, number)?)
+    }
+}
+
 /// A map, with a message for each entry: field 1 is the key, and those of the value follow.
 pub(crate) mod entries {
     use super::*;

@@ -110,7 +110,7 @@ messages! {
     InputFailure { 1: object, 2: count, 3: reason }
     DropBlocks { 1: objects, 2: blocks }
     ConfirmDeleted { 1: objects }
-    DeleteTraces { 1: tenant, 2: ids, 3: query, 4: request }
+    DeleteTraces { 1: tenant, 2: ids, 3: query, 4: request, 5: keeps_texts with unless_default }
     RemoveTenant { 1: tenant, 2: request }
     RaiseFeatureLevel { 1: to }
     ForgetNode { 1: node }
@@ -120,7 +120,7 @@ messages! {
     Unpark { 1: objects }
     LiftQuarantine { 1: object, 2: tenant }
     AcquireLease { 1: name, 2: node, 3: time, 4: progress }
-    DeleteSeries { 1: tenant, 2: name_hashes, 3: request }
+    DeleteSeries { 1: tenant, 2: name_hashes, 3: request, 4: keeps_texts with unless_default }
 }
 
 impl WireMessage for ResumeRetention {

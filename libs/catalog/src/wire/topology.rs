@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clew_ring::{MapGeneration, MapShard, NodeId, ShardId};
 
-use super::adapters::{KeyedValue, entries, packed, unless_default, values};
+use super::adapters::{KeyedValue, entries, packed, pairs, unless_default, values};
 use super::{
     MessageFields, MessageWriter, Result, WireMessage, decode, encode, get, messages, put,
 };
@@ -27,6 +27,7 @@ messages! {
         7: shards with values,
         8: feature_level with unless_default,
         9: limits with entries,
+        10: latest_deletions with pairs,
     }
     NodeInfo {
         1: node,

@@ -157,7 +157,8 @@ fn nothing_is_removed_by_age_or_size_until_an_operator_resumes() {
 fn a_deletion_is_carried_out_during_the_pause_and_samples_nothing() {
     let (mut state, now, options) = (restored(5), hours(1_002), sample_after(HOUR));
     let (ids, request) = (vec![TraceId([1; 16])], RequestId([2; 16]));
-    let delete = DeleteTraces { tenant: tenant(), ids, query: String::new(), request };
+    let delete =
+        DeleteTraces { tenant: tenant(), ids, query: String::new(), request, keeps_texts: false };
     apply(&mut state, now, delete).unwrap();
     let PlannedJob { inputs, level } = state.plan_job(&options, now).unwrap();
     let begin =
@@ -228,7 +229,13 @@ fn only_a_setting_that_changes_asks_for_a_backup() {
 fn level_5_erases_the_queries_of_earlier_deletions() {
     let mut state = catalog(4);
     let (ids, query) = (vec![TraceId([1; 16])], "{ .user = `jo@example.org` }".to_owned());
-    let delete = DeleteTraces { tenant: tenant(), ids, query, request: RequestId([2; 16]) };
+    let delete = DeleteTraces {
+        tenant: tenant(),
+        ids,
+        query,
+        request: RequestId([2; 16]),
+        keeps_texts: false,
+    };
     apply(&mut state, FLUSHED, delete).unwrap();
     let has_query =
         |state: &CatalogState| state.encode().windows(6).any(|bytes| bytes == b"jo@exa");
@@ -242,8 +249,12 @@ fn level_5_erases_the_queries_of_earlier_deletions() {
 
 #[test]
 fn deleted_names_are_hidden_in_older_objects_until_these_are_gone() {
-    let delete =
-        DeleteSeries { tenant: tenant(), name_hashes: vec![9, 0, 9], request: RequestId([2; 16]) };
+    let delete = DeleteSeries {
+        tenant: tenant(),
+        name_hashes: vec![9, 0, 9],
+        request: RequestId([2; 16]),
+        keeps_texts: false,
+    };
     assert!(matches!(
         apply(&mut catalog(4), FLUSHED, delete.clone()),
         Err(CommandError::NotYet { .. })

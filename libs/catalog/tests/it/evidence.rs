@@ -61,7 +61,16 @@ fn keep(state: &mut CatalogState, subject: EvidenceSubject) -> EvidenceKey {
 
 fn delete_trace(state: &mut CatalogState) {
     let request = RequestId([9; 16]);
-    run(state, DeleteTraces { tenant: tenant(), ids: vec![TRACE], query: String::new(), request });
+    run(
+        state,
+        DeleteTraces {
+            tenant: tenant(),
+            ids: vec![TRACE],
+            query: String::new(),
+            request,
+            keeps_texts: false,
+        },
+    );
 }
 
 fn live(state: &CatalogState) -> Vec<EvidenceSubject> {

@@ -133,6 +133,7 @@ fn object_lifecycle(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Catalog
             ids: vec![TraceId([0x11; 16]), TraceId([0x12; 16])],
             query: "{ span.secret != nil }".to_owned(),
             request: RequestId([0xf2; 16]),
+            keeps_texts: false,
         }),
         CatalogCommand::CommitJob(CommitJob {
             job: JobId(13),
@@ -301,6 +302,7 @@ fn since_level_5() -> Vec<(UnixNanos, CatalogCommand)> {
             tenant: TenantId::parse("anvil").unwrap(),
             name_hashes: vec![u64::MAX, 0, 7],
             request: RequestId([55; 16]),
+            keeps_texts: false,
         }),
         CatalogCommand::ResumeRetention(ResumeRetention),
     ];

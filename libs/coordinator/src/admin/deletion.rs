@@ -2,8 +2,10 @@
 //! objects, and the deletion is added to the catalog. From then on, no query returns the traces.
 //! Compaction removes the data.
 
+use async_trait::async_trait;
 use clew_catalog::{
-    CatalogRequest, DELETION_TRACES_MAX, DeleteTraces, DeletionOutcome, RemoveTenant, RequestId,
+    CatalogRequest, DELETION_TRACES_MAX, DeleteTraces, DeletionOutcome, FeatureLevel, RemoveTenant,
+    RequestId,
 };
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_net::rpc::MESSAGE_BYTES_MAX;
@@ -11,9 +13,10 @@ use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClien
 use clew_proto::metastore::v1::{DeletionRecord, DeletionsRequest};
 use clew_proto::shard::v1::FlushRequest;
 use clew_runtime::ServiceError;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 
 use crate::coordinator::QueryCoordinator;
+use crate::evidence::quotes::DeletedValues;
 use crate::fanout::shard_clients::ShardClient;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SearchProgress;
@@ -38,6 +41,18 @@ pub struct DeletionResult {
     pub deletions: Vec<u64>,
 }
 
+/// Lets counts that are kept outside of the coordinator outlive the traces that are deleted.
+#[async_trait]
+pub trait DeletionHook: Sync {
+    /// Awaits `deletion`, which deletes these traces, and returns its result.
+    async fn run_deletion(
+        &self,
+        tenant: &TenantId,
+        ids: &[TraceId],
+        deletion: BoxFuture<'_, Result<Vec<u64>, ServiceError>>,
+    ) -> Result<Vec<u64>, ServiceError>;
+}
+
 impl QueryCoordinator {
     /// Deletes traces of `tenant` or, in a dry run, only finds them.
     ///
@@ -48,6 +63,7 @@ impl QueryCoordinator {
         &self,
         tenant: &TenantId,
         request: &DeletionRequest,
+        hook: &dyn DeletionHook,
     ) -> Result<DeletionResult, ServiceError> {
         let mut deleted = DeletionResult::default();
         loop {
@@ -75,27 +91,68 @@ impl QueryCoordinator {
                 deleted.more = request.search.is_some() && found >= BATCH_TRACES;
                 return Ok(deleted);
             }
-            // An incident may still quote a matching trace that has expired, or was sampled away.
-            if found > 0 || request.search.is_some() && self.has_incident_texts(tenant).await? {
-                self.flush_heads(tenant).await?;
-                let query =
-                    request.search.as_ref().map(|s| mask_values(&s.query)).unwrap_or_default();
-                for part in
-                    ids.chunks(DELETION_TRACES_MAX).chain(ids.is_empty().then_some(&ids[..]))
-                {
-                    let command = DeleteTraces {
-                        tenant: tenant.clone(),
-                        ids: part.to_vec(),
-                        query: query.clone(),
-                        request: self.request_id(),
-                    };
-                    deleted.deletions.push(self.propose_deletion(command).await?);
-                }
-            }
+            let deletion = Box::pin(self.delete_batch(tenant, request, &ids));
+            deleted.deletions.extend(hook.run_deletion(tenant, &ids, deletion).await?);
             if request.search.is_none() || found < BATCH_TRACES {
                 return Ok(deleted);
             }
         }
+    }
+
+    /// Deletes the traces that were found for a request, and returns the IDs of the deletions.
+    async fn delete_batch(
+        &self,
+        tenant: &TenantId,
+        request: &DeletionRequest,
+        ids: &[TraceId],
+    ) -> Result<Vec<u64>, ServiceError> {
+        // The texts of incidents may come from any trace that is deleted. If there is none, they may
+        // still quote one that has expired, or was sampled away.
+        let unmatched = match &request.search {
+            Some(search) if ids.is_empty() => {
+                let Ok(query) = clew_traceql::parse(&search.query) else { return Ok(Vec::new()) };
+                let values = DeletedValues::Query(query);
+                if self.find_quoting_texts(tenant, &values).await?.is_empty() {
+                    return Ok(Vec::new());
+                }
+                Some(values)
+            }
+            None if ids.is_empty() => return Ok(Vec::new()),
+            None if self.has_incident_texts(tenant).await? && !self.has_any(tenant, ids).await => {
+                Some(DeletedValues::Texts(ids.iter().map(ToString::to_string).collect()))
+            }
+            _ => None,
+        };
+        let unmatched =
+            unmatched.filter(|_| self.router.feature_level() >= FeatureLevel::KEPT_TEXTS);
+        self.flush_heads(tenant).await?;
+        let query = request.search.as_ref().map(|it| mask_values(&it.query)).unwrap_or_default();
+        let mut deletions = Vec::new();
+        for part in ids.chunks(DELETION_TRACES_MAX).chain(ids.is_empty().then_some(ids)) {
+            let command = DeleteTraces {
+                tenant: tenant.clone(),
+                ids: part.to_vec(),
+                query: query.clone(),
+                request: self.request_id(),
+                keeps_texts: unmatched.is_some(),
+            };
+            deletions.push(self.propose_deletion(command).await?);
+        }
+        if let Some(values) = unmatched {
+            self.drop_quoting_texts(tenant, &values).await?;
+        }
+        Ok(deletions)
+    }
+
+    /// Whether anything may be stored of one of the traces.
+    async fn has_any(&self, tenant: &TenantId, ids: &[TraceId]) -> bool {
+        for id in ids {
+            let found = self.trace(std::slice::from_ref(tenant), *id, None, None).await;
+            if !found.is_ok_and(|found| found.missing.is_empty() && found.value.trace.is_none()) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Deletes all data of `tenant`, and returns the ID of the deletion.

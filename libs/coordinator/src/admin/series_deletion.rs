@@ -7,24 +7,18 @@
 use std::collections::BTreeSet;
 
 use clew_catalog::{DeleteSeries, FeatureLevel};
-use clew_model::semconv::{PEER_ATTRIBUTES, PeerRole};
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_query::DeletedNames;
-use clew_rollup::{
-    DEFAULT_DIMENSIONS, FamilySet, RollupOptions, RollupSelection, RollupSeries, TEXT_BYTES_MAX,
-};
+use clew_rollup::{FamilySet, RollupSelection, RollupSeries};
 use clew_runtime::ServiceError;
-use clew_traceql::conditions::{
-    ANY_PORT, NAMESPACE_FIELD, SERVICE_FIELD, equals, escape_regex, url_has_host,
+
+use super::deletion::{
+    BATCH_TRACES, DeletionHook, DeletionResult, RESPONSE_IDS_MAX, require_complete,
 };
-use clew_traceql::{FieldRef, Static};
-
-use super::deletion::{BATCH_TRACES, DeletionResult, RESPONSE_IDS_MAX, require_complete};
+use super::name_query::query_for_name;
 use crate::coordinator::QueryCoordinator;
+use crate::evidence::quotes::DeletedValues;
 use crate::request::{DeletionRequest, SearchRequest};
-
-/// What [`clew_rollup::without_ids`] replaces with `*`, and `*` itself, as a regular expression.
-const ID_PATTERN: &str = r"(?:\*|[0-9]+|(?:[A-Za-z-]*[0-9]){4}[0-9A-Za-z-]*|[0-9A-Fa-f-]{8,})";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeriesDeletionRequest {
@@ -55,6 +49,7 @@ impl QueryCoordinator {
         &self,
         tenant: &TenantId,
         request: &SeriesDeletionRequest,
+        hook: &dyn DeletionHook,
     ) -> Result<DeletionResult, ServiceError> {
         // Check the feature level before any trace is deleted.
         let (level, needs) = (self.router.feature_level(), FeatureLevel::SERIES_DELETION);
@@ -82,15 +77,23 @@ impl QueryCoordinator {
                 return Err(ServiceError::new(ErrorKind::Conflict, "name_in_traces", message));
             }
             let traces = DeletionRequest { ids, search: None, dry_run: false };
-            deleted.deletions.extend(self.delete(tenant, &traces).await?.deletions);
+            deleted.deletions.extend(self.delete(tenant, &traces, hook).await?.deletions);
             if !has_more {
                 break;
             }
         }
         let name_hashes = request.names.iter().map(|name| DeletedNames::hash_name(name)).collect();
-        let command =
-            DeleteSeries { tenant: tenant.clone(), name_hashes, request: self.request_id() };
+        let keeps_texts = level >= FeatureLevel::KEPT_TEXTS;
+        let command = DeleteSeries {
+            tenant: tenant.clone(),
+            name_hashes,
+            request: self.request_id(),
+            keeps_texts,
+        };
         deleted.deletions.push(self.propose_deletion(command).await?);
+        if keeps_texts {
+            self.drop_quoting_texts(tenant, &DeletedValues::Texts(request.names.clone())).await?;
+        }
         Ok(deleted)
     }
 
@@ -140,46 +143,4 @@ impl QueryCoordinator {
         ids.extend(self.find_kept_traces(tenant, &searches, &ids, request.dry_run).await?);
         Ok(ids.into_iter().collect())
     }
-}
-
-/// A TraceQL query for the spans that can bring a name into a rollup.
-fn query_for_name(name: &str, options: &RollupOptions) -> String {
-    let name = DeletedNames::truncate_name(name);
-    // Rollups truncate a longer name before the first character that does not fit completely.
-    let rest = match TEXT_BYTES_MAX - name.len() {
-        0 => "(?s:.*)",
-        1 => r"(?s:[^\x00-\x7f].*)?",
-        2 => r"(?s:[^\x00-\x{7ff}].*)?",
-        3 => r"(?s:[^\x00-\x{ffff}].*)?",
-        _ => "",
-    };
-    let condition = |field: &str, has_ids: bool| {
-        if rest.is_empty() && !has_ids {
-            return equals(field, name);
-        }
-        let pattern = match has_ids {
-            true => Vec::from_iter(name.split('*').map(escape_regex)).join(ID_PATTERN),
-            false => escape_regex(name),
-        };
-        format!("{field} =~ {}", Static::string(&(pattern + rest)))
-    };
-    let mut conditions = vec![
-        condition("name", options.replace_ids && name.contains('*')),
-        condition(SERVICE_FIELD, false),
-        condition(NAMESPACE_FIELD, false),
-    ];
-    for attribute in PEER_ATTRIBUTES {
-        let field = format!("span.{}", attribute.name);
-        match attribute.role {
-            PeerRole::Url => conditions.push(url_has_host(&field, name, ANY_PORT)),
-            role if role.is_name() => conditions.push(condition(&field, false)),
-            _ => {}
-        }
-    }
-    let dimensions =
-        DEFAULT_DIMENSIONS.into_iter().chain(options.dimensions.iter().map(|key| &**key));
-    conditions.extend(
-        dimensions.map(|key| condition(&FieldRef::attribute(None, key).to_string(), false)),
-    );
-    format!("{{ {} }}", conditions.join(" || "))
 }

@@ -147,6 +147,10 @@ impl QueryScope<'_> {
             block.is_summed = are_summed;
             // Traces that are gone, or that now count differently, could not be retracted.
             let meta = &footer.compaction_meta;
+            if are_summed && meta.is_recounted && meta.last_deletion > 0 {
+                // The deletion has erased names that must not stay in runs, even unread.
+                return Ok(None);
+            }
             if are_summed && (block.is_rollup_only || meta.is_downsampled || meta.is_recounted) {
                 removed_until = removed_until.max(block.block.max_time.0);
             } else {

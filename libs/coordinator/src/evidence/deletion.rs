@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use clew_catalog::{DropEvidence, EvidenceObject, FeatureLevel};
-use clew_model::{TenantId, TraceId};
+use clew_catalog::{DropEvidence, EvidenceKey, EvidenceObject, FeatureLevel};
+use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_query::{SearchPlan, search_traces};
 use clew_runtime::ServiceError;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::REFUSED;
+use super::quotes::DeletedValues;
 use crate::coordinator::QueryCoordinator;
 use crate::error::to_service_error;
 use crate::request::{SearchRequest, to_leaf_request};
@@ -84,6 +85,34 @@ impl QueryCoordinator {
             Ok(None)
         };
         self.compute(evaluate).await?.map_err(to_service_error)
+    }
+
+    /// The texts of incidents that quote one of the values.
+    pub(crate) async fn find_quoting_texts(
+        &self,
+        tenant: &TenantId,
+        values: &DeletedValues,
+    ) -> Result<Vec<EvidenceKey>, ServiceError> {
+        let (evidence, mut keys) = (self.evidence(tenant).await?, Vec::new());
+        let texts = Vec::from_iter(evidence.objects().filter(|it| it.key.subject.is_texts()));
+        for object in texts {
+            let is_quoted = match self.read_evidence(object).await {
+                Err(error) if error.kind == ErrorKind::Corrupt => true,
+                read => values.are_quoted_in(&read?),
+            };
+            keys.extend(is_quoted.then(|| object.key.clone()));
+        }
+        Ok(keys)
+    }
+
+    /// Completes a deletion that has kept the texts of incidents. It has cancelled all uploads, so no
+    /// text of earlier spans can appear after this.
+    pub(crate) async fn drop_quoting_texts(
+        &self,
+        tenant: &TenantId,
+        values: &DeletedValues,
+    ) -> Result<(), ServiceError> {
+        self.drop_evidence(self.find_quoting_texts(tenant, values).await?).await
     }
 
     /// Whether any incident still quotes spans.

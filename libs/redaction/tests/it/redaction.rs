@@ -4,7 +4,9 @@ use std::sync::LazyLock;
 
 use clew_model::TenantId;
 use clew_model::otlp::{ScanLimits, Signal, json_to_protobuf};
-use clew_redaction::{GROWTH_MAX, RedactionCounts, RedactionRuleError, RedactionRuleSet, quote_name};
+use clew_redaction::{
+    GROWTH_MAX, RedactionCounts, RedactionRuleError, RedactionRuleSet, quote_name,
+};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -131,7 +133,8 @@ fn maps_and_bytes_are_cut() {
             { "key": "utf8", "value": { "bytesValue": utf8 } },
         ]}}}])
     };
-    let (before, after) = (body("abcdef", "////////", "YWJjZGVm"), body("abc…", "////", "YWJj4oCm"));
+    let (before, after) =
+        (body("abcdef", "////////", "YWJjZGVm"), body("abc…", "////", "YWJj4oCm"));
     let counts = RedactionCounts { cut: 3, ..RedactionCounts::default() };
     assert_redacted(&["cut message to 3"], &before, &after, counts);
 }
@@ -140,10 +143,14 @@ fn maps_and_bytes_are_cut() {
 fn the_matches_of_each_rule_are_counted() {
     let texts = ["mask /s3cret/", "cut a to 9", "drop typo", "drop b for a", "mask /x{9}/"];
     let rules = RedactionRuleSet::parse(&texts, "").unwrap();
-    let request = request(&json!([text("a", "1"), text("b", "2"), text("b", "3"), text("c", "s3cret")]));
+    let request =
+        request(&json!([text("a", "1"), text("b", "2"), text("b", "3"), text("c", "s3cret")]));
     let matches = rules.for_tenant(&tenant("a")).unwrap().apply(&request, Signal::Traces).matches;
     assert_eq!(Vec::from_iter(matches), [(0, 1), (1, 1), (3, 2)]);
-    assert_eq!(rules.labels(), ["mask /…/", "cut a to 9", "drop typo", "drop b for a", "mask /…/ (rule 5)"]);
+    assert_eq!(
+        rules.labels(),
+        ["mask /…/", "cut a to 9", "drop typo", "drop b for a", "mask /…/ (rule 5)"]
+    );
 }
 
 #[test]
@@ -238,7 +245,8 @@ fn tenant_rules_add_to_the_default_rules() {
     let rules =
         RedactionRuleSet::parse(&["drop a", "cut a to 1 for shop", "drop b for shop"], "").unwrap();
     let request = request(&json!([text("a", "xyz"), text("b", "xyz")]));
-    let counts = |name| rules.for_tenant(&tenant(name)).unwrap().apply(&request, Signal::Traces).counts;
+    let counts =
+        |name| rules.for_tenant(&tenant(name)).unwrap().apply(&request, Signal::Traces).counts;
     assert_eq!(counts("other"), RedactionCounts { dropped: 1, ..RedactionCounts::default() });
     assert_eq!(
         counts("shop"),

@@ -11,6 +11,7 @@ use clew_rollup::Minute;
 use clew_runtime::{ServiceError, StopToken};
 use clew_slo::{Slo, SloHistory};
 
+use super::deletions::deleted_key;
 use super::records::{SloRecordUpdate, recorded_slos};
 use super::state::SloHistories;
 use crate::ruler::Ruler;
@@ -135,9 +136,17 @@ impl SloRecorder<'_> {
         if !before.is_due(ruler.next_minute()) {
             return Ok(());
         }
+        let deleted = ruler.decode_record(stored, deleted_key(key))?;
         let (mut record, missing) = (before.clone(), &mut MissingSources::default());
-        let mut update =
-            SloRecordUpdate { ruler, tenant, slo, rollups, record: &mut record, missing };
+        let mut update = SloRecordUpdate {
+            ruler,
+            tenant,
+            slo,
+            rollups,
+            record: &mut record,
+            deleted: &deleted,
+            missing,
+        };
         update.catch_up(ruler.coordinator.recount_bounds(tenant).await?).await?;
         check_complete(update.missing)?;
         let backfilled = backfill(&mut update).await;
@@ -171,7 +180,7 @@ async fn backfill(update: &mut SloRecordUpdate<'_>) -> Result<(), ServiceError> 
 
 /// Fails if a source is temporarily unreadable. A stored range is never counted again, so its
 /// counts would stay too low.
-fn check_complete(missing: &MissingSources) -> Result<(), ServiceError> {
+pub(super) fn check_complete(missing: &MissingSources) -> Result<(), ServiceError> {
     match missing.message().filter(|_| missing.is_temporary()) {
         Some(message) => Err(ServiceError::new(ErrorKind::Unavailable, "partial", message)),
         None => Ok(()),

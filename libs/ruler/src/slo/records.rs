@@ -11,6 +11,7 @@ use clew_rollup::MINUTE_NANOS;
 use clew_runtime::ServiceError;
 use clew_slo::{MinuteRange, RecordedHistory, Slo, SloHistory, StepCounts, StoredSpanCounts};
 
+use super::deletions::deleted_key;
 use super::histories::by_key;
 use super::registry::METASTORE_TIMEOUT;
 use super::state::SloHistories;
@@ -26,6 +27,8 @@ pub(super) struct SloRecordUpdate<'a> {
     /// What rollups know, if they have the fields of the SLO.
     pub(super) rollups: Option<&'a SloHistory>,
     pub(super) record: &'a mut RecordedHistory,
+    /// The requests in deleted traces.
+    pub(super) deleted: &'a RecordedHistory,
     pub(super) missing: &'a mut MissingSources,
 }
 
@@ -45,29 +48,36 @@ impl SloRecordUpdate<'_> {
 
     pub(super) async fn count(&mut self, part: &MinuteRange) -> Result<(), ServiceError> {
         let Some(rollups) = self.rollups else {
-            let steps = self.count_spans(part).await?;
-            self.record.count(part, steps.into_iter().map(|step| step.requests));
+            let steps = self.count_spans(part, None).await?.into_iter().map(|step| step.requests);
+            self.record.count(part, self.deleted.added_to(part, steps));
             return Ok(());
         };
         let stored = match rollups.unknown_range(part) {
-            Some(unknown) => unknown.starts().zip(self.count_spans(&unknown).await?).collect(),
+            Some(unknown) => {
+                unknown.starts().zip(self.count_spans(&unknown, None).await?).collect()
+            }
             None => BTreeMap::new(),
         };
         self.record.count_with_rollups(part, rollups, &stored);
         Ok(())
     }
 
-    /// The counts of each step. The spans of services are only counted to compare them with rollups.
-    async fn count_spans(
+    /// The counts of each step, of the spans that also meet the condition `only`. The spans of
+    /// services are only counted to compare them with rollups.
+    pub(super) async fn count_spans(
         &mut self,
         part: &MinuteRange,
+        only: Option<&str>,
     ) -> Result<Vec<StoredSpanCounts>, ServiceError> {
         let nanos = |minutes: u32| u64::from(minutes).saturating_mul(MINUTE_NANOS);
         let steps = (part.end - part.start) / part.step;
         let grid = StepGrid::new(nanos(part.start), nanos(part.step), steps).ok_or_else(|| {
             ServiceError::new(ErrorKind::Internal, "slo", "the clock is out of range")
         })?;
-        let [good, total] = self.slo.conditions();
+        let [good, total] = self.slo.conditions().map(|condition| match only {
+            Some(only) => format!("({condition}) && {only}"),
+            None => condition,
+        });
         let services = self.rollups.map(|_| (self.slo.indicator().services_condition(), true));
         let queries: Vec<SpanCountQuery> = [(good, false), (total.clone(), false), (total, true)]
             .into_iter()
@@ -149,13 +159,22 @@ impl Ruler {
         });
         for (key, slo) in slos {
             let source = || format!("SLO {}", slo.name);
-            let mut record = self.decode_record(&stored, key).unwrap_or_else(|error| {
-                missing.add("slo", source(), error.message);
-                RecordedHistory::new(self.next_minute())
+            let [mut record, deleted] = [key, deleted_key(key)].map(|key| {
+                self.decode_record(&stored, key).unwrap_or_else(|error| {
+                    missing.add("slo", source(), error.message);
+                    RecordedHistory::new(self.next_minute())
+                })
             });
             let rollups = histories.get(&key);
-            let mut update =
-                SloRecordUpdate { ruler: self, tenant, slo, rollups, record: &mut record, missing };
+            let mut update = SloRecordUpdate {
+                ruler: self,
+                tenant,
+                slo,
+                rollups,
+                record: &mut record,
+                deleted: &deleted,
+                missing,
+            };
             if let Err(error) = update.catch_up(bounds).await {
                 missing.add("slo", source(), error.message);
             }

@@ -14,7 +14,9 @@ fn cheapest_options(name: &str) -> &'static str {
         }
         "cut_without_flushed" => "--layout single --from 3",
         "list_drained_first" | "unknown_is_new" => "--layout single --from 2",
-        "horizon_from_now" | "late_is_new" | "fragments_count_alone" | "span_parts_replace" => "--layout single --seconds 5",
+        "horizon_from_now" | "late_is_new" | "fragments_count_alone" | "span_parts_replace" => {
+            "--layout single --seconds 5"
+        }
         "no_drain"
         | "checkpoint_without_retractions"
         | "traces_stay_home"

@@ -214,7 +214,11 @@ def test_an_incident_keeps_its_evidence_until_it_expires_or_is_deleted(process: 
     for shop in shops:
         assert len(shop.examples) > 1 and shop.evidence() == (True, shop.examples)
 
-    assert delete(erased.tenant, q='{ span.user = "only in traces that sampling has removed" }') == 0
+    for unrelated in ({"q": '{ span.user = "nobody" }'}, {"traceID": "ab" * 16}, {"series": "GET /nobody"}):
+        delete(erased.tenant, **unrelated)
+        assert erased.evidence() == (True, erased.examples), unrelated
+    # No trace has this attribute any more, but the incident quotes its value.
+    assert delete(erased.tenant, q='{ span.help =~ ".*fix.example.*" }') == 0
     assert erased.evidence() == (False, erased.examples)
     assert delete(erased.tenant, q=f"{{ statusMessage = `{MARKUP}` }}") >= len(erased.examples)
     assert erased.evidence() == (False, [])

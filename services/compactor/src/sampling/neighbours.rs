@@ -94,7 +94,8 @@ pub(super) async fn search_neighbours(
             let period = trace_period(&input.entry);
             search.follow_removals(removed, &wanted, period, traces, &mut found).await?;
             if parts.len() > count {
-                let following = parts[count..].iter().filter(|it| it.status == TraceStatus::Undecided);
+                let following =
+                    parts[count..].iter().filter(|it| it.status == TraceStatus::Undecided);
                 found.followers.push(following.map(|part| part.id).collect());
                 found.blocks.push(input);
             }

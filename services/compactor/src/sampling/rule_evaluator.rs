@@ -33,15 +33,19 @@ impl AgeRules {
 
     /// Matches a whole trace without its spans, if that is possible.
     pub(super) fn evaluate_facts(&self, facts: &WholeTraceFacts<'_>) -> RuleVerdict {
-        let rule = self.rules.first_match(self.age, facts.errors, |_, query| evaluate(query, facts).ok_or(()));
+        let rule = self
+            .rules
+            .first_match(self.age, facts.errors, |_, query| evaluate(query, facts).ok_or(()));
         rule.map_or(RuleVerdict::Unknown, RuleVerdict::Rule)
     }
 
     /// Matches a whole trace by its spans. If a query fails, the verdict is unknown.
     pub(super) fn evaluate_spans(&self, facts: &WholeTraceFacts<'_>, trace: &Trace) -> RuleVerdict {
-        let rule = self.rules.first_match(self.age, facts.errors, |at, query| match evaluate(query, facts) {
-            Some(matches) => Ok(matches),
-            None => self.matches(at, trace),
+        let rule = self.rules.first_match(self.age, facts.errors, |at, query| {
+            match evaluate(query, facts) {
+                Some(matches) => Ok(matches),
+                None => self.matches(at, trace),
+            }
         });
         rule.map_or(RuleVerdict::Unknown, RuleVerdict::Rule)
     }

@@ -19,7 +19,7 @@ async fn rules_in_a_file_change_while_spans_arrive() {
     let redaction = RedactionConfig { rules, file, ..RedactionConfig::default() };
     let cluster =
         Cluster::new(1, false, DistributorConfig { redaction, ..DistributorConfig::default() });
-    let mut watching = Box::pin(cluster.distributor.watch_redaction_rules(StopToken::new()));
+    let mut watching = cluster.distributor.run(StopToken::new());
     assert!(futures::poll!(&mut watching).is_pending());
     let mut after = async |text: &str| {
         std::fs::write(&path, text).unwrap();
@@ -47,7 +47,8 @@ async fn rules_in_a_file_change_while_spans_arrive() {
 
 #[tokio::test]
 async fn rules_apply_before_spans_are_stored() {
-    let rules = ["drop password", "mask /secret-[0-9]+/ for a", "drop pasword"].map(str::to_owned).to_vec();
+    let rules =
+        ["drop password", "mask /secret-[0-9]+/ for a", "drop pasword"].map(str::to_owned).to_vec();
     let redaction = RedactionConfig { rules, ..RedactionConfig::default() };
     let cluster =
         Cluster::new(1, true, DistributorConfig { redaction, ..DistributorConfig::default() });
@@ -69,7 +70,8 @@ async fn rules_apply_before_spans_are_stored() {
         assert_eq!(cluster.metric(&format!("{name}{{{labels}}}")), Some(1.0));
     }
     assert_eq!(cluster.metric(&format!("{name}{{action=\"mask\",tenant=\"b\"}}")), None);
-    for (rule, matches) in [("drop password", 2.0), ("mask /…/ for a", 1.0), ("drop pasword", 0.0)] {
+    for (rule, matches) in [("drop password", 2.0), ("mask /…/ for a", 1.0), ("drop pasword", 0.0)]
+    {
         let series = format!("clew_distributor_redaction_matches_total{{rule=\"{rule}\"}}");
         assert_eq!(cluster.metric(&series), Some(matches), "{rule}");
     }

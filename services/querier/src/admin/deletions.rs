@@ -55,7 +55,7 @@ pub(crate) async fn handle_deletions(
                 let q = q.map(|query| restrict_query(query, &scope)).transpose()?;
                 let request = resolve_traces(&api, &trace_ids, q, range, dry_run)?;
                 serialize_json(&describe(
-                    &api.coordinator.delete(&tenant, &request).await?,
+                    &api.coordinator.delete(&tenant, &request, &*api.ruler).await?,
                     dry_run,
                 ))
             }
@@ -120,7 +120,8 @@ async fn delete_series(
             "invalid series: the name must not be empty or {DELETED_NAME}"
         )));
     }
-    let mut body = describe(&api.coordinator.delete_series(tenant, request).await?, dry_run);
+    let mut body =
+        describe(&api.coordinator.delete_series(tenant, request, &*api.ruler).await?, dry_run);
     if dry_run {
         let series = api.coordinator.count_series(tenant, names).await?;
         body.series = Some(series.count as u64);

@@ -1,0 +1,127 @@
+//! Whether the texts of an incident quote what a deletion names. If no stored trace matches, the
+//! traces may have expired, and only the values in the request tell what has to go.
+
+use clew_traceql::ast::{PipelineStage, QueryBody, SpansetExpr, SpansetOp};
+use clew_traceql::{CompareOp, FieldExpr, Query, Static};
+use serde_json::Value;
+
+/// What a deletion names.
+pub(crate) enum DeletedValues {
+    Query(Query),
+    /// The IDs of traces, or the names of series.
+    Texts(Vec<String>),
+}
+
+impl DeletedValues {
+    /// `json` is the stored form of an incident's texts. If it cannot be read, it counts as a quote.
+    pub(super) fn are_quoted_in(&self, json: &[u8]) -> bool {
+        let Ok(document) = serde_json::from_slice::<Value>(json) else { return true };
+        let mut texts = QuotedTexts(Vec::new());
+        texts.collect(&document);
+        match self {
+            DeletedValues::Texts(values) => values.iter().any(|value| texts.contains(value)),
+            DeletedValues::Query(Query { body: QueryBody::Search(pipeline), .. }) => {
+                texts.match_stages(&pipeline.stages) == Some(true)
+            }
+            DeletedValues::Query(_) => false,
+        }
+    }
+}
+
+/// The strings of a document. Its methods return `None` for conditions that name no value.
+struct QuotedTexts<'a>(Vec<&'a str>);
+
+impl<'a> QuotedTexts<'a> {
+    fn collect(&mut self, value: &'a Value) {
+        match value {
+            Value::String(text) => self.0.push(text),
+            Value::Array(items) => items.iter().for_each(|item| self.collect(item)),
+            Value::Object(members) => members.values().for_each(|member| self.collect(member)),
+            _ => {}
+        }
+    }
+
+    /// Only whole words count, so that `81` is not found in `8123`.
+    fn contains(&self, value: &str) -> bool {
+        let is_word = |text: &str, at: usize| {
+            !text[..at].ends_with(char::is_alphanumeric)
+                && !text[at + value.len()..].starts_with(char::is_alphanumeric)
+        };
+        let has_word = |text: &&str| text.match_indices(value).any(|(at, _)| is_word(text, at));
+        !value.is_empty() && self.0.iter().any(has_word)
+    }
+
+    fn match_stages(&self, stages: &[PipelineStage]) -> Option<bool> {
+        all(stages.iter().map(|stage| match stage {
+            PipelineStage::Spanset(spanset) => self.match_spanset(spanset),
+            _ => None,
+        }))
+    }
+
+    fn match_spanset(&self, spanset: &SpansetExpr) -> Option<bool> {
+        match spanset {
+            SpansetExpr::Filter(filter) => self.match_filter(filter),
+            SpansetExpr::Pipeline(pipeline) => self.match_stages(&pipeline.stages),
+            SpansetExpr::Binary { op, left, right } => {
+                let sides = [left, right].map(|side| self.match_spanset(side));
+                if *op == SpansetOp::And { all(sides) } else { any(sides) }
+            }
+        }
+    }
+
+    fn match_filter(&self, filter: &FieldExpr) -> Option<bool> {
+        match filter {
+            FieldExpr::And(terms) => all(terms.iter().map(|term| self.match_filter(term))),
+            FieldExpr::Or(terms) => any(terms.iter().map(|term| self.match_filter(term))),
+            FieldExpr::Compare { op: CompareOp::Eq, left, right } => {
+                any([left, right].map(|side| self.match_filter(side)))
+            }
+            FieldExpr::Literal(Static::String(text)) => Some(self.contains(text)),
+            FieldExpr::Literal(Static::Int(number)) => Some(self.contains(&number.to_string())),
+            FieldExpr::Literal(Static::Float(number)) => Some(self.contains(&number.to_string())),
+            FieldExpr::Phrase(phrase) => Some(self.0.iter().any(|it| phrase.find(it).is_some())),
+            FieldExpr::Match { negated: false, pattern, .. } => {
+                // A pattern matches a whole value, which a sentence may quote among other words.
+                let words =
+                    |text: &&'a str| text.split([' ', '"', '`', ',', '(', ')']).chain([*text]);
+                Some(self.0.iter().flat_map(words).any(|word| pattern.is_match(word)))
+            }
+            _ => None,
+        }
+    }
+}
+
+fn all(matches: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
+    matches.into_iter().flatten().reduce(|all, next| all && next)
+}
+
+fn any(matches: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
+    matches.into_iter().flatten().reduce(|any, next| any || next)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_quote_a_query_if_they_have_its_values() {
+        let texts = br#"{"verdict":"ledger fails","causes":[{"message":"no \"jo@example.org\" in order 8123"}]}"#;
+        for (query, is_quoted) in [
+            (r#"{ span.user = "jo@example.org" }"#, true),
+            (r#"{ span.user = "o@example.org" }"#, false),
+            (r#"{ span.user =~ "jo@.+" && status = error }"#, true),
+            (r#"{ span.user =~ ".*ann.*" }"#, false),
+            (r#"{ "ORDER 8123" }"#, true),
+            ("{ span.order = 8123 } | count() > 1", true),
+            ("{ span.order = 81 }", false),
+            (r#"{ resource.service.name = "ledger" && span.user = "ann" }"#, false),
+            (r#"{ span.user = "ann" } || { span.order = 8123 }"#, true),
+            (r#"{ duration > 1h && span.user != "jo@example.org" }"#, false),
+        ] {
+            let values = DeletedValues::Query(clew_traceql::parse(query).unwrap());
+            assert_eq!(values.are_quoted_in(texts), is_quoted, "{query}");
+        }
+        assert!(DeletedValues::Texts(vec!["ledger".into()]).are_quoted_in(texts));
+        assert!(!DeletedValues::Texts(vec!["till".into()]).are_quoted_in(texts));
+    }
+}
