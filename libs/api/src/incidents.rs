@@ -44,7 +44,7 @@ pub struct IncidentsResponse {
     pub incidents: Vec<IncidentReport>,
     /// How many match, including those beyond the limit.
     pub total: usize,
-    /// Why incidents are neither opened nor ended at present.
+    /// Why incidents may be missing or out of date at present.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }

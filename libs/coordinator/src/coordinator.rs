@@ -30,9 +30,16 @@ const MERGED_ROLLUPS_CACHE_SHARE: u64 = 64;
 /// The same for the manifests of checkpoints.
 const CHECKPOINTS_CACHE_SHARE: u64 = 128;
 
-/// A read waits for a store that throttles for the query timeout divided by this. A query may try a
-/// block twice, and still needs time to respond.
-const THROTTLED_TIME_DIVISOR: u32 = 3;
+/// A read waits for a store that throttles or is silent for the query timeout divided by this. A
+/// query may try a block twice, and still needs time to respond.
+const BUCKET_PATIENCE_DIVISOR: u32 = 3;
+
+/// Checkpoints and merged rollups are a cache, so queries soon go on without them.
+const CACHE_PATIENCE: Duration = Duration::from_secs(2);
+
+/// The object that is read to check the health of the bucket. It does not exist, and lies where
+/// queriers may read.
+const HEALTH_CHECK_KEY: &str = "merged-rollups/health-check";
 
 /// Runs queries over the whole cluster, and holds the caches and connections that they share.
 pub struct QueryCoordinator {
@@ -68,8 +75,11 @@ impl QueryCoordinator {
         bucket: Bucket,
         disk: Option<DiskCache>,
     ) -> (QueryCoordinator, DamageReporter) {
-        let bucket =
-            bucket.with_throttled_time_max(config.query_timeout.0 / THROTTLED_TIME_DIVISOR);
+        let patience = config.query_timeout.0 / BUCKET_PATIENCE_DIVISOR;
+        let bucket = bucket.with_throttled_time_max(patience);
+        let cache_bucket =
+            bucket.clone().with_outage_detection(CACHE_PATIENCE.min(patience), HEALTH_CHECK_KEY);
+        let bucket = bucket.with_outage_detection(patience, HEALTH_CHECK_KEY);
         let metrics = Arc::new(CoordinatorMetrics::new(&deps.metrics));
         let catalog = MetastoreClient::new(metastore.clone(), deps.clock.clone());
         let (reports, reporter) = DamageReports::new(deps, catalog.clone(), Arc::clone(&metrics));
@@ -89,12 +99,12 @@ impl QueryCoordinator {
             open_cuts: OpenCuts::new(deps.rng.next_u64(), config.query_timeout.0),
             router,
             merged_rollups: MergedRollupStore::new(
-                bucket.clone(),
+                cache_bucket.clone(),
                 deps.clock.clone(),
                 deps.memory / MERGED_ROLLUPS_CACHE_SHARE,
             ),
             checkpoints: CheckpointStore::new(
-                bucket.clone(),
+                cache_bucket,
                 deps.clock.clone(),
                 deps.memory / CHECKPOINTS_CACHE_SHARE,
             ),
@@ -122,6 +132,12 @@ impl QueryCoordinator {
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn preload_catalog(&self) -> Result<(), ServiceError> {
         self.views.preload().await
+    }
+
+    /// Whether the bucket fails to answer two reads in a row.
+    pub async fn is_bucket_down(&self) -> bool {
+        let responds = || self.bucket.responds(HEALTH_CHECK_KEY, CACHE_PATIENCE / 2);
+        !self.bucket.is_local() && !responds().await && !responds().await
     }
 
     /// The limits of a request, unless its tenant has its own.

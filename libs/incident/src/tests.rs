@@ -107,6 +107,17 @@ fn a_fault_opens_after_two_minutes_and_ends_five_after_it_is_over() {
 }
 
 #[test]
+fn a_fault_opens_although_no_diagnosis_can_read_its_baseline() {
+    for effect in [SLOW, Failing(0.8)] {
+        let mut watched = WatchedSystem::new(4, &[(1..2, effect, 5..15)]);
+        watched.run_until(5).system.readable_from = START + 5;
+        assert_eq!(watched.run_until(9).summary(), ["service-1 5.."], "{effect:?}");
+        assert!(watched.incidents()[0].partial);
+        assert_eq!(watched.run_until(40).summary(), ["service-1 5..15"], "{effect:?}");
+    }
+}
+
+#[test]
 fn in_a_large_system_a_clear_fault_does_not_wait_for_its_turn() {
     let faults = [(1..2, SLOW, 1..9), (102..103, Failing(0.8), 3..9)];
     let mut watched = WatchedSystem::new(350, &faults);

@@ -1,8 +1,10 @@
 //! W1: a fault is one incident, also if the querier that watches crashes.
+//! B1: while the bucket hangs, recent sums are answered, and a fault opens an incident.
 
 use std::ops::Range;
 use std::time::Duration;
 
+use clew_storage::simulated::StorageFaultRates;
 use serde_json::{Value, json};
 
 use crate::actors::{ClientActors, RESPONSE_TIMEOUT};
@@ -11,10 +13,16 @@ use crate::cluster::SimCluster;
 /// The tenant with the fault.
 const TENANT: usize = 21;
 
+/// The tenant whose fault comes while the bucket hangs.
+const OUTAGE_TENANT: usize = 22;
+
 const REQUESTS_PER_MINUTE: u64 = 12;
 
 /// Enough for a lease to expire, for the next minute to be due, and for it to be judged.
 const JUDGED: Duration = Duration::from_secs(120);
+
+/// Longer than any request waits.
+const HANG: Duration = Duration::from_secs(600);
 
 /// It takes minutes, so only some runs have one.
 pub(crate) const fn has_incident(seed: u64) -> bool {
@@ -24,10 +32,10 @@ pub(crate) const fn has_incident(seed: u64) -> bool {
 impl ClientActors {
     pub(crate) async fn check_incident(&self, cluster: &SimCluster) {
         let now = cluster.clock.now_unix().as_seconds() / 60;
-        self.send_requests(cluster, now - 25..now - 10, false).await;
-        self.send_requests(cluster, now - 10..now - 5, true).await;
+        self.send_requests(cluster, TENANT, now - 25..now - 10, false).await;
+        self.send_requests(cluster, TENANT, now - 10..now - 5, true).await;
         cluster.clock.sleep(JUDGED).await;
-        let open = self.list_incidents().await;
+        let open = self.list_incidents(TENANT).await;
         let [(id, false)] = &open[..] else {
             return self.journal.violation("W1", format_args!("a fault has opened {open:?}"));
         };
@@ -45,16 +53,44 @@ impl ClientActors {
         };
         cluster.crash(watching).await;
         cluster.start(watching);
-        self.send_requests(cluster, now - 5..now - 4, true).await;
-        self.send_requests(cluster, now - 4..now + 2, false).await;
+        self.send_requests(cluster, TENANT, now - 5..now - 4, true).await;
+        self.send_requests(cluster, TENANT, now - 4..now + 2, false).await;
         cluster.clock.sleep(JUDGED).await;
-        let ended = self.list_incidents().await;
+        let ended = self.list_incidents(TENANT).await;
         if ended != [(id.clone(), true)] {
             self.journal.violation("W1", format_args!("incident {id} has become {ended:?}"));
         }
     }
 
-    async fn send_requests(&self, cluster: &SimCluster, minutes: Range<u64>, fail: bool) {
+    pub(crate) async fn check_bucket_outage(&self, cluster: &SimCluster) {
+        let now = cluster.clock.now_unix().as_seconds() / 60;
+        self.send_requests(cluster, OUTAGE_TENANT, now - 25..now - 3, false).await;
+        cluster.clock.sleep(JUDGED).await;
+        let hangs = StorageFaultRates { stalls: 1_000, stall: HANG, ..StorageFaultRates::NONE };
+        cluster.env.store.set_fault_rates(hangs);
+        self.send_requests(cluster, OUTAGE_TENANT, now - 3..now + 2, true).await;
+        let path = format!("/api/errors?start={}&end={}", now * 60, (now + 2) * 60);
+        let querier = self.pick(&self.queriers);
+        let errors = self.client.get(querier, &path, OUTAGE_TENANT, RESPONSE_TIMEOUT).await;
+        let count = errors.and_then(|errors| errors.json()["groups"][0]["count"].as_f64());
+        if count != Some(2.0 * REQUESTS_PER_MINUTE as f64) {
+            self.journal.violation("B1", format_args!("the failures in memory count as {count:?}"));
+        }
+        cluster.clock.sleep(JUDGED).await;
+        let listed = self.read_json(OUTAGE_TENANT, "/api/incidents").await.unwrap_or_default();
+        if listed["total"] != 1 || listed["warning"].is_null() {
+            self.journal.violation("B1", format_args!("the incidents are {listed}"));
+        }
+        cluster.env.store.set_fault_rates(StorageFaultRates::NONE);
+    }
+
+    async fn send_requests(
+        &self,
+        cluster: &SimCluster,
+        tenant: usize,
+        minutes: Range<u64>,
+        fail: bool,
+    ) {
         let span = |number: u64| {
             json!({
                 "traceId": format!("{:016x}", self.rng.next_u64().max(1)),
@@ -69,15 +105,12 @@ impl ClientActors {
         };
         let spans =
             (minutes.start * REQUESTS_PER_MINUTE..minutes.end * REQUESTS_PER_MINUTE).map(span);
-        self.send_zipkin(cluster, TENANT, spans.collect()).await;
+        self.send_zipkin(cluster, tenant, spans.collect()).await;
     }
 
     /// The ID of each incident, and whether it has ended.
-    async fn list_incidents(&self) -> Vec<(Value, bool)> {
-        let path = "/api/incidents";
-        let get = || self.client.get(self.pick(&self.queriers), path, TENANT, RESPONSE_TIMEOUT);
-        let response =
-            self.retry_until_complete(path, get).await.map(|of| of.json()).unwrap_or_default();
+    async fn list_incidents(&self, tenant: usize) -> Vec<(Value, bool)> {
+        let response = self.read_json(tenant, "/api/incidents").await.unwrap_or_default();
         let incidents = response["incidents"].as_array().into_iter().flatten();
         incidents.map(|incident| (incident["id"].clone(), !incident["end"].is_null())).collect()
     }

@@ -14,7 +14,7 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 47] = [
+pub const INJECTED_BUGS: [(&str, &str); 48] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -59,6 +59,7 @@ pub const INJECTED_BUGS: [(&str, &str); 47] = [
     ),
     ("bug::forget_removed", "spans that come after the rest of their trace are evaluated alone"),
     ("bug::fragments_count_alone", "sampling counts the fragments of a trace one by one"),
+    ("bug::wait_for_bucket", "queries wait for a bucket that hangs, also for cached sums"),
     ("bug::detached_is_orphan", "log records are dropped although another block has their spans"),
     ("bug::logs_outlive_deletion", "a merge keeps the log records of deleted traces"),
     ("bug::thinned_is_whole", "a count takes the spans that sampling has left for all"),

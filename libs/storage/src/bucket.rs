@@ -20,6 +20,7 @@ use crate::error::{BucketError, BucketOperation};
 use crate::hedge::Hedger;
 use crate::listing::ListingCursor;
 use crate::metrics::StorageMetrics;
+use crate::outage::{self, OutageDetector};
 use crate::owner::OwnershipCheck;
 use crate::retry::{Retrier, RetryPolicy};
 use crate::server_time::ServerTime;
@@ -151,6 +152,26 @@ impl Bucket {
     pub fn with_throttled_time_max(mut self, time_max: Duration) -> Bucket {
         self.retrier.policy.throttled_time_max = time_max;
         self
+    }
+
+    /// For callers that can do without the store. If it has not responded for `patience`, and does
+    /// not answer a read of `key` either, all requests fail at once until it does. The object need
+    /// not exist.
+    #[must_use]
+    pub fn with_outage_detection(mut self, patience: Duration, key: &str) -> Bucket {
+        inject_bug!("bug::wait_for_bucket", return self);
+        // A busy disk is slow for all requests, but not down.
+        if !self.is_local() {
+            let (backend, clock) = (Arc::clone(&self.backend), self.retrier.clock.clone());
+            let detector = OutageDetector::new(backend, clock, patience, key.to_owned());
+            self.retrier.outages = Some(Arc::new(detector));
+        }
+        self
+    }
+
+    /// Whether the store answers one read of `key` in time. The object need not exist.
+    pub async fn responds(&self, key: &str, timeout: Duration) -> bool {
+        outage::ping(&*self.backend, &self.retrier.clock, key, timeout).await.is_ok()
     }
 
     /// Refuses all changes unless `owner` allows them.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clew_config::hide_password;
 use clew_runtime::Deps;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::memory::InMemory;
@@ -49,7 +49,9 @@ pub(crate) fn connect(
                 get(AmazonS3ConfigKey::S3Endpoint).or_else(|| get(AmazonS3ConfigKey::Endpoint));
             let allow_http = get(AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp));
             check_endpoint(config, endpoint, allow_http, "AWS_ALLOW_HTTP")?;
+            let with_checksums = builder.clone().with_checksum_algorithm(Checksum::SHA256);
             RemoteBackend::over_network(builder.build().map_err(refused)?, &prefix)
+                .with_checksum_client(with_checksums.build().map_err(refused)?)
         }
         BucketUrl::Gs { bucket, prefix } => {
             let builder = gs(config, &bucket).with_http_connector(time.clone());
@@ -87,7 +89,8 @@ fn s3(config: &BucketConfig, bucket: &str) -> AmazonS3Builder {
         // Not every store supports bulk deletes; Google's S3 interface does not.
         .with_disable_bulk_delete(true)
         .with_retry(no_retries());
-    for (key, value) in client_options(config) {
+    let proxy = builder.get_config_value(&AmazonS3ConfigKey::Client(ClientConfigKey::ProxyUrl));
+    for (key, value) in client_options(config, proxy.is_some()) {
         builder = builder.with_config(AmazonS3ConfigKey::Client(key), value);
     }
     if !config.endpoint.is_empty() {
@@ -148,7 +151,8 @@ fn with_encryption(
 fn gs(config: &BucketConfig, bucket: &str) -> GoogleCloudStorageBuilder {
     let mut builder =
         GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(no_retries());
-    for (key, value) in client_options(config) {
+    let proxy = builder.get_config_value(&GoogleConfigKey::Client(ClientConfigKey::ProxyUrl));
+    for (key, value) in client_options(config, proxy.is_some()) {
         builder = builder.with_config(GoogleConfigKey::Client(key), value);
     }
     if !config.endpoint.is_empty() {
@@ -164,7 +168,8 @@ fn gs(config: &BucketConfig, bucket: &str) -> GoogleCloudStorageBuilder {
 fn az(config: &BucketConfig, container: &str) -> MicrosoftAzureBuilder {
     let mut builder =
         MicrosoftAzureBuilder::from_env().with_container_name(container).with_retry(no_retries());
-    for (key, value) in client_options(config) {
+    let proxy = builder.get_config_value(&AzureConfigKey::Client(ClientConfigKey::ProxyUrl));
+    for (key, value) in client_options(config, proxy.is_some()) {
         builder = builder.with_config(AzureConfigKey::Client(key), value);
     }
     if !config.endpoint.is_empty() {
@@ -180,13 +185,26 @@ fn az(config: &BucketConfig, container: &str) -> MicrosoftAzureBuilder {
 }
 
 /// The options of the HTTP client that Clew decides. All others may come from the environment.
-fn client_options(config: &BucketConfig) -> impl Iterator<Item = (ClientConfigKey, &'static str)> {
+fn client_options(
+    config: &BucketConfig,
+    has_own_proxy: bool,
+) -> impl Iterator<Item = (ClientConfigKey, &'static str)> {
     let timeouts = [
         (ClientConfigKey::ConnectTimeout, CONNECT_TIMEOUT),
         (ClientConfigKey::Timeout, REQUEST_TIMEOUT),
     ];
     let is_http = config.endpoint.starts_with("http://");
-    timeouts.into_iter().chain(is_http.then_some((ClientConfigKey::AllowHttp, "true")))
+    // The client only ignores `HTTP_PROXY` if it has a proxy of its own, so it gets one that
+    // excludes every host.
+    let no_proxy = [
+        (ClientConfigKey::ProxyUrl, "http://localhost"),
+        (ClientConfigKey::ProxyExcludes, "*,0.0.0.0/0,::/0"),
+    ];
+    let is_direct = is_loopback(&config.endpoint) && !has_own_proxy;
+    timeouts
+        .into_iter()
+        .chain(is_http.then_some((ClientConfigKey::AllowHttp, "true")))
+        .chain(no_proxy.into_iter().filter(move |_| is_direct))
 }
 
 /// Checks an endpoint that may come from the environment. The client would accept it, and then fail

@@ -3,6 +3,7 @@
 use clew_model::ErrorKind;
 
 use crate::config::BucketConfigError;
+use crate::error_response::ErrorResponse;
 use crate::key::BucketKeyError;
 
 /// An operation on the bucket, also the label of its metrics.
@@ -61,7 +62,7 @@ pub enum BucketError {
         /// The number of requested bytes that the object has.
         wanted: u64,
     },
-    /// The store refuses the credentials or the permission.
+    /// The store refuses the credentials, the permission or the encryption key.
     #[error("the object store denies access: {operation} {key}: {message}")]
     Denied {
         operation: BucketOperation,
@@ -131,6 +132,16 @@ impl BucketError {
             }
             BucketError::Task { .. } => ErrorKind::Internal,
         }
+    }
+
+    /// If access was denied, a description that anybody may see. The store's own message names
+    /// addresses and keys.
+    pub fn denial_summary(&self) -> Option<String> {
+        let BucketError::Denied { operation, message, .. } = self else { return None };
+        let code = ErrorResponse::parse(message)
+            .map(|response| response.code.unwrap_or_else(|| format!("status {}", response.status)));
+        let code = code.map(|code| format!(" ({code:.80})")).unwrap_or_default();
+        Some(format!("the object store denies {operation} requests{code}"))
     }
 
     /// Whether a retry may succeed without an operator's help.

@@ -4,12 +4,19 @@
 /// The text that precedes the status and body in such an error.
 const BEFORE_STATUS: &str = "Server returned non-2xx status code: ";
 
+/// Codes with status 400 that blame the transfer or the moment, not the settings.
+const PASSING_CODES: [&str; 7] =
+    ["timeout", "incomplete", "digest", "mismatch", "expired", "refresh", "internal"];
+
+/// Codes with status 400 about keys, credentials or the region.
+const ACCESS_CODES: [&str; 4] = ["kms", "authorization", "token", "accesskey"];
+
 /// An error response of a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ErrorResponse {
     pub(crate) status: u16,
     /// The store's error code, such as `NoSuchKey`.
-    code: Option<String>,
+    pub(crate) code: Option<String>,
     has_body: bool,
 }
 
@@ -30,7 +37,7 @@ impl ErrorResponse {
         ErrorResponse::parse(&error.to_string())
     }
 
-    fn parse(text: &str) -> Option<ErrorResponse> {
+    pub(crate) fn parse(text: &str) -> Option<ErrorResponse> {
         let (_, response) = text.split_once(BEFORE_STATUS)?;
         let status = response.get(..3)?.parse().ok()?;
         let body = response.split_once(": ").map_or("", |(_, body)| body.trim());
@@ -50,6 +57,16 @@ impl ErrorResponse {
         // S3 passes on the throttling of KMS with status 400.
         matches!(self.status, 429 | 503)
             || self.code.as_deref().is_some_and(|code| code.contains("Throttl"))
+    }
+
+    /// Whether the store rejects the settings, although the status is not 401 or 403. Reads also
+    /// get a 400 for a range beyond the end, so only known codes count for them.
+    pub(crate) fn rejects_settings(&self, is_write: bool) -> bool {
+        let code = self.code.as_deref().unwrap_or_default().to_ascii_lowercase();
+        let has_any = |parts: &[&str]| parts.iter().any(|part| code.contains(part));
+        matches!(self.status, 400 | 501)
+            && !has_any(&PASSING_CODES)
+            && (has_any(&ACCESS_CODES) || is_write && !code.is_empty())
     }
 
     /// What a 404 is about.
@@ -88,6 +105,23 @@ mod tests {
             MissingResource::Bucket
         );
         assert_eq!(missing("default backend - 404"), MissingResource::Other);
+    }
+
+    #[test]
+    fn a_400_may_or_may_not_pass() {
+        let rejects = |code: &str, is_write| {
+            parse_response("400 Bad Request", &format!("<Code>{code}</Code>"))
+                .rejects_settings(is_write)
+        };
+        for code in ["KMS.NotFoundException", "AuthorizationHeaderMalformed", "InvalidToken"] {
+            assert!(rejects(code, false) && rejects(code, true), "{code}");
+        }
+        for code in ["RequestTimeout", "IncompleteBody", "ExpiredToken", "KMS.KMSInternalException"]
+        {
+            assert!(!rejects(code, true), "{code}");
+        }
+        assert!(rejects("InvalidArgument", true) && !rejects("InvalidRange", false));
+        assert!(!parse_response("400 Bad Request", "from a proxy").rejects_settings(true));
     }
 
     #[test]

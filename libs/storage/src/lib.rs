@@ -24,6 +24,7 @@ mod hedge;
 mod key;
 mod listing;
 mod metrics;
+mod outage;
 mod owner;
 mod probe;
 mod ranges;

@@ -33,13 +33,24 @@ pub(crate) struct RemoteBackend {
     prefix: String,
     /// Set once the store has turned out not to support conditional writes.
     lacks_conditional_writes: AtomicBool,
+    /// The same store, with a checksum on each put. Buckets with Object Lock require one, and
+    /// some other stores refuse it.
+    with_checksums: Option<Arc<dyn ObjectStore>>,
+    /// Set once the store has asked for a checksum.
+    requires_checksums: AtomicBool,
 }
 
 impl RemoteBackend {
     /// A store on this machine.
     pub(crate) fn new(store: Arc<dyn ObjectStore>) -> RemoteBackend {
-        let lacks_conditional_writes = AtomicBool::new(false);
-        RemoteBackend { store, pages: None, prefix: String::new(), lacks_conditional_writes }
+        RemoteBackend {
+            store,
+            pages: None,
+            prefix: String::new(),
+            lacks_conditional_writes: AtomicBool::new(false),
+            with_checksums: None,
+            requires_checksums: AtomicBool::new(false),
+        }
     }
 
     /// A store that is reached over the network.
@@ -50,6 +61,28 @@ impl RemoteBackend {
         let store = Arc::new(store);
         let pages: Arc<dyn PaginatedListStore> = store.clone();
         RemoteBackend { pages: Some(pages), prefix: prefix.to_owned(), ..RemoteBackend::new(store) }
+    }
+
+    /// Adds a client for the case that the store requires checksums.
+    pub(crate) fn with_checksum_client(self, store: impl ObjectStore) -> RemoteBackend {
+        RemoteBackend { with_checksums: Some(Arc::new(store)), ..self }
+    }
+
+    async fn put(&self, key: &str, body: Bytes, mode: PutMode) -> object_store::Result<()> {
+        let (path, payload, options) =
+            (self.path(key), PutPayload::from(body), PutOptions::from(mode));
+        let Some(with_checksums) = &self.with_checksums else {
+            return self.store.put_opts(&path, payload, options).await.map(drop);
+        };
+        if !self.requires_checksums.load(Ordering::Relaxed) {
+            match self.store.put_opts(&path, payload.clone(), options.clone()).await {
+                Err(error) if asks_for_checksum(&error) => {
+                    self.requires_checksums.store(true, Ordering::Relaxed);
+                }
+                result => return result.map(drop),
+            }
+        }
+        with_checksums.put_opts(&path, payload, options).await.map(drop)
     }
 
     fn path(&self, key: &str) -> Path {
@@ -72,9 +105,8 @@ impl RemoteBackend {
             Err(BucketError::NotFound { .. }) => {}
             Err(error) => return Err(error),
         }
-        let options = PutOptions::from(PutMode::Overwrite);
-        let put = self.store.put_opts(&self.path(key), PutPayload::from(body), options).await;
-        put.map(|_| CreateOutcome::Created)
+        let put = self.put(key, body, PutMode::Overwrite).await;
+        put.map(|()| CreateOutcome::Created)
             .map_err(|error| to_bucket_error(BucketOperation::Put, key, error))
     }
 
@@ -120,10 +152,8 @@ impl StorageBackend for RemoteBackend {
         if self.lacks_conditional_writes.load(Ordering::Relaxed) {
             return self.create_unconditionally(key, body).await;
         }
-        let options = PutOptions::from(PutMode::Create);
-        let payload = PutPayload::from(body.clone());
-        let error = match self.store.put_opts(&self.path(key), payload, options).await {
-            Ok(_) => return Ok(CreateOutcome::Created),
+        let error = match self.put(key, body.clone(), PutMode::Create).await {
+            Ok(()) => return Ok(CreateOutcome::Created),
             Err(error) => error,
         };
         let response = ErrorResponse::from_error(&error);
@@ -256,6 +286,13 @@ fn is_conflict(response: Option<&ErrorResponse>) -> bool {
     response.is_some_and(|response| response.status == 409)
 }
 
+/// S3 has no error code of its own for this, but names the header.
+fn asks_for_checksum(error: &object_store::Error) -> bool {
+    let text = error.to_string().to_ascii_lowercase();
+    ErrorResponse::from_error(error).is_some_and(|response| response.status == 400)
+        && ["content-md5", "contentmd5", "x-amz-checksum"].iter().any(|name| text.contains(name))
+}
+
 /// Whether a store sent the object instead of the range. The crate has no error of its own for it.
 fn ignores_range(error: &object_store::Error) -> bool {
     matches!(error, object_store::Error::Generic { source, .. }
@@ -275,6 +312,10 @@ pub(crate) fn to_bucket_error(
     let (key, message) = (key.to_owned(), error.to_string());
     if response.as_ref().is_some_and(ErrorResponse::is_throttling) {
         return BucketError::Throttled { operation, key, message };
+    }
+    let is_write = operation == BucketOperation::Put;
+    if response.as_ref().is_some_and(|response| response.rejects_settings(is_write)) {
+        return BucketError::Denied { operation, key, message };
     }
     match (error, response.as_ref().map(|response| response.status)) {
         (NotFound { .. }, None) => BucketError::NotFound { key },

@@ -4,14 +4,17 @@
 //! Throttling is no failure: stores do it after any burst, to all requests at once. These retries
 //! are limited by time alone, and the [`ReadLimiter`] keeps their load low.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clew_runtime::{Backoff, Clock, Rng};
+use futures::future::{Either, select};
 
 use crate::budget::RetryBudget;
 use crate::error::{BucketError, BucketOperation};
 use crate::metrics::StorageMetrics;
+use crate::outage::OutageDetector;
 use crate::throttle::{ReadLimiter, ReadPermit};
 
 /// The retry limits and timeouts of a bucket.
@@ -60,6 +63,8 @@ pub(crate) struct Retrier {
     pub(crate) clock: Clock,
     pub(crate) rng: Rng,
     pub(crate) reads: Arc<ReadLimiter>,
+    /// Without one, requests wait for as long as the policy allows.
+    pub(crate) outages: Option<Arc<OutageDetector>>,
     budget: RetryBudget,
     metrics: StorageMetrics,
 }
@@ -72,12 +77,38 @@ impl Retrier {
         metrics: StorageMetrics,
     ) -> Retrier {
         let reads = Arc::new(ReadLimiter::new(clock.clone()));
-        Retrier { policy, clock, rng, reads, budget: RetryBudget::new(RETRIES_SAVED_MAX), metrics }
+        let budget = RetryBudget::new(RETRIES_SAVED_MAX);
+        Retrier { policy, clock, rng, reads, outages: None, budget, metrics }
     }
 
     /// Returns the first success of `attempt`, or the last failure. `bytes` is the expected
     /// transfer size, and `measure` gives the actual size of a success.
     pub(crate) async fn run<T, F, A>(
+        &self,
+        operation: BucketOperation,
+        key: &str,
+        bytes: u64,
+        measure: impl Fn(&T) -> u64,
+        attempt: A,
+    ) -> Result<T, BucketError>
+    where
+        A: Fn() -> F,
+        F: Future<Output = Result<T, BucketError>>,
+    {
+        let attempts = pin!(self.run_attempts(operation, key, bytes, measure, attempt));
+        let Some(outages) = &self.outages else { return attempts.await };
+        // Boxed, because these futures would enlarge those of all callers.
+        let reason = match Box::pin(outages.known_outage()).await {
+            Some(reason) => reason,
+            None => match select(attempts, Box::pin(outages.wait_for_outage())).await {
+                Either::Left((result, _)) => return result,
+                Either::Right((reason, _)) => reason,
+            },
+        };
+        Err(BucketError::unavailable(operation, key, reason))
+    }
+
+    async fn run_attempts<T, F, A>(
         &self,
         operation: BucketOperation,
         key: &str,
@@ -112,6 +143,7 @@ impl Retrier {
             });
             let now = self.clock.monotonic();
             self.metrics.attempt(operation, now.saturating_sub(begun), &result, &measure);
+            self.outages.iter().for_each(|outages| outages.record(&result));
             let error = match result {
                 Ok(value) => {
                     self.budget.earn();

@@ -149,6 +149,7 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
         server = clew_wiring::build(config.clone(), deps.clone(), platform) => server?,
         ended = &mut signalled => return ended,
     };
+    status.set_unready_reason(server.unready_reason());
     if let Some(listener) = listeners.rpc {
         serve(listener, server.internal_router(), ListenerLimits::default(), &deps, &stages.api);
     }

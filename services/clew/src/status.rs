@@ -35,6 +35,7 @@ struct ProcessStatusInner {
     metrics: MetricsRegistry,
     clock: Clock,
     ready: AtomicBool,
+    unready_reason: OnceLock<Box<dyn Fn() -> Option<String> + Send + Sync>>,
     api: OnceLock<PublicServices>,
     import: OnceLock<ImportService>,
 }
@@ -46,6 +47,7 @@ impl ProcessStatus {
             metrics: deps.metrics.clone(),
             clock: deps.clock.clone(),
             ready: AtomicBool::new(false),
+            unready_reason: OnceLock::new(),
             api: OnceLock::new(),
             import: OnceLock::new(),
         }))
@@ -54,6 +56,14 @@ impl ProcessStatus {
     /// Sets whether the process is ready for requests.
     pub(crate) fn set_ready(&self, ready: bool) {
         self.0.ready.store(ready, Ordering::Release);
+    }
+
+    /// Sets where `/ready` gets its reason from. Only the first call has an effect.
+    pub(crate) fn set_unready_reason(
+        &self,
+        reason: impl Fn() -> Option<String> + Send + Sync + 'static,
+    ) {
+        self.0.unready_reason.get_or_init(|| Box::new(reason));
     }
 
     /// Adds the query API. Only the first call has an effect.
@@ -124,7 +134,9 @@ async fn ready(State(status): State<ProcessStatus>) -> Response {
     if status.0.ready.load(Ordering::Acquire) {
         return "ready\n".into_response();
     }
-    (StatusCode::SERVICE_UNAVAILABLE, "not ready\n").into_response()
+    let reason = status.0.unready_reason.get().and_then(|reason| reason());
+    let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+    (StatusCode::SERVICE_UNAVAILABLE, format!("not ready{reason}\n")).into_response()
 }
 
 async fn metrics(State(status): State<ProcessStatus>) -> Response {

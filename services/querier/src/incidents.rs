@@ -102,7 +102,7 @@ impl QueryHandler for IncidentsQuery {
         for (tenant, incident) in others {
             incidents.push(build_report(api, tenant, incident, Some(TEXTS_OMITTED_NOTE)));
         }
-        let value = IncidentsResponse { incidents, total, warning: watch_warning(api) };
+        let value = IncidentsResponse { incidents, total, warning: watch_warning(api).await };
         Ok(PartialResult { value, missing: MissingSources::default() })
     }
 }
@@ -132,10 +132,15 @@ fn is_selected(incident: &Incident, query: &IncidentsQuery, scope: &ServiceScope
         && scope.namespace.as_deref().is_none_or(concerns)
 }
 
+const BUCKET_DOWN_WARNING: &str = "The bucket does not respond. Clew watches only the spans and sums \
+    that are in memory, so it may miss faults, and incidents may lack evidence.";
+
 /// Without this, an empty list would say that all is well.
-fn watch_warning(api: &QuerierState) -> Option<String> {
+async fn watch_warning(api: &QuerierState) -> Option<String> {
     let reason = match (api.config.incidents.enabled, api.coordinator.supports_incidents()) {
-        (true, true) => return None,
+        (true, true) => {
+            return api.coordinator.is_bucket_down().await.then(|| BUCKET_DOWN_WARNING.to_owned());
+        }
         (false, _) => "querier.incidents.enabled is false",
         (true, false) => "the upgrade of the cluster is not complete",
     };
@@ -153,7 +158,9 @@ pub(crate) async fn find_report(
         if let Some(mut stored) = api.ruler.incident(tenant, id).await? {
             api.ruler.hide_lost_examples(tenant, std::slice::from_mut(&mut stored)).await?;
             let mut report = report_with_texts(api, tenant, stored).await;
-            report.notes.extend(watch_warning(api).filter(|_| report.end.is_none()));
+            if report.end.is_none() {
+                report.notes.extend(watch_warning(api).await);
+            }
             return Ok(report);
         }
     }

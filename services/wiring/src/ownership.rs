@@ -14,7 +14,7 @@
 //! ([`freshness`]).
 //!
 //! Only a response counts. As long as the store does not respond, nothing is known and nothing is
-//! changed.
+//! changed. A denial is a response: it keeps a starting process unready.
 
 mod freshness;
 
@@ -62,6 +62,9 @@ const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 const ADVICE: &str = "check bucket.url, and whether the volume is mounted. To use this bucket from \
                       now on, run `clew fsck --adopt`";
 
+const DENIAL_ADVICE: &str =
+    "check the credentials, the permissions and the encryption key of the bucket";
+
 /// How a process uses the bucket.
 pub(crate) struct BucketAccess {
     pub(crate) writes: bool,
@@ -100,6 +103,19 @@ struct OwnershipState {
     /// The start time of the check, and its verdict.
     found: Option<(Duration, OwnershipVerdict)>,
     refusal_logged_at: Option<Duration>,
+    /// The start time and the summary of the latest check that the store denied.
+    denial: Option<(Duration, String)>,
+}
+
+impl OwnershipState {
+    fn should_log_refusal(&mut self, now: Duration) -> bool {
+        let is_due =
+            self.refusal_logged_at.is_none_or(|at| now.saturating_sub(at) >= REFUSAL_LOG_INTERVAL);
+        if is_due {
+            self.refusal_logged_at = Some(now);
+        }
+        is_due
+    }
 }
 
 /// Steps that run only once, after the bucket has passed its first check.
@@ -153,7 +169,8 @@ impl BucketOwnership {
     ///
     /// # Errors
     /// [`BucketError::Refused`] if the bucket is the wrong one, or its store lacks a feature. No
-    /// response is not an error, but if the bucket has moved, this waits for one.
+    /// response is not an error, but if the bucket has moved, this waits for one. It also waits
+    /// for as long as the store denies access, so that a rolling restart stops at the first node.
     pub(crate) async fn check_at_startup(&self, timeout: Duration) -> Result<(), BucketError> {
         let clock = &self.0.clock;
         if let Some(previous) = self.0.moved_from() {
@@ -168,20 +185,33 @@ impl BucketOwnership {
         }
         let last = self.0.cached_verdict(Duration::ZERO).and_then(Result::err);
         let mut last = last.unwrap_or_else(|| undecided_error("no answer"));
-        let checks = async {
-            while let Err(error) = self.check().await {
-                last = error;
-                clock.sleep(STARTUP_CHECK_DELAY).await;
+        loop {
+            let began = clock.monotonic();
+            let checks = async {
+                while let Err(error) = self.check().await {
+                    last = error;
+                    clock.sleep(STARTUP_CHECK_DELAY).await;
+                }
+            };
+            if clock.timeout(timeout, checks).await.is_some() {
+                return Ok(());
             }
-        };
-        if clock.timeout(timeout, checks).await.is_some() {
-            return Ok(());
+            let is_denied = self.0.state.lock().denial.as_ref().is_some_and(|(at, _)| *at >= began);
+            if !is_denied || matches!(last, BucketError::Refused { .. }) {
+                break;
+            }
         }
         if let BucketError::Refused { .. } = last {
             return Err(last);
         }
         tracing::warn!(target: LOG_TARGET, error = %last, "the bucket has not been checked yet");
         Ok(())
+    }
+
+    /// Why the store has denied access, unless a check has succeeded since.
+    pub(crate) fn denial(&self) -> Option<String> {
+        let state = self.0.state.lock();
+        state.denial.as_ref().map(|(_, summary)| format!("{summary}: {DENIAL_ADVICE}"))
     }
 
     /// Checks until the bucket is known to be the right one, so that a wrong one is reported even
@@ -249,21 +279,23 @@ impl BucketOwnershipInner {
             Ok(()) => {
                 *state = OwnershipState {
                     found: Some((began, OwnershipVerdict::Owned)),
-                    refusal_logged_at: None,
+                    ..OwnershipState::default()
                 }
             }
             Err(BucketError::Refused { reason }) => {
                 state.found = Some((began, OwnershipVerdict::Refused(reason.clone())));
-                let now = self.clock.monotonic();
-                if state
-                    .refusal_logged_at
-                    .is_none_or(|at| now.saturating_sub(at) >= REFUSAL_LOG_INTERVAL)
-                {
-                    state.refusal_logged_at = Some(now);
+                if state.should_log_refusal(self.clock.monotonic()) {
                     tracing::error!(target: LOG_TARGET, reason, "not writing to this bucket");
                 }
             }
-            Err(error) => state.found = Some((began, OwnershipVerdict::Unknown(error.to_string()))),
+            Err(error) => {
+                state.found = Some((began, OwnershipVerdict::Unknown(error.to_string())));
+                let Some(summary) = error.denial_summary() else { return };
+                state.denial = Some((began, summary));
+                if state.should_log_refusal(self.clock.monotonic()) {
+                    tracing::error!(target: LOG_TARGET, %error, "{DENIAL_ADVICE}");
+                }
+            }
         }
     }
 

@@ -180,6 +180,12 @@ impl Server {
         Ok(())
     }
 
+    /// Tells why the process is not ready, if an operator has to act.
+    pub fn unready_reason(&self) -> impl Fn() -> Option<String> + Send + Sync + use<> {
+        let ownership = self.ownership.clone();
+        move || ownership.as_ref()?.denial()
+    }
+
     async fn wait_for_topology(&self) {
         let mut topology = self.topology.subscribe();
         loop {

@@ -82,7 +82,8 @@ impl QueryScope<'_> {
             }
         }
         // A merge may have joined flushes of which only a later checkpoint has all.
-        self.match_any(&store.list(&self.snapshot.tenant).await.ok()?, plan).await
+        let listed = store.list(&self.snapshot.tenant).await.ok();
+        self.match_any(&listed.or_else(|| store.stale_list(&self.snapshot.tenant))?, plan).await
     }
 
     async fn match_any(self, ids: &[ManifestId], plan: &RollupPlan) -> Option<MatchedCheckpoint> {

@@ -22,6 +22,9 @@ use crate::merged_rollups::writer::merge_error;
 /// How long a list of a tenant's manifests is used. An old list makes queries slower, but never wrong.
 const LISTING_AGE_MAX: Duration = Duration::from_secs(5);
 
+/// How long a list is kept for an outage of the bucket, in which the caches may still have its runs.
+const STALE_LISTING_AGE_MAX: Duration = Duration::from_secs(3_600);
+
 /// Identifies one of the manifests of a tenant. The greatest is the latest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct ManifestId {
@@ -86,6 +89,11 @@ impl CheckpointStore {
         (self.clock.monotonic() < listed_at + LISTING_AGE_MAX).then_some(ids)
     }
 
+    /// The result of the last successful [`Self::list`].
+    pub(super) fn stale_list(&self, tenant: &TenantId) -> Option<Vec<ManifestId>> {
+        self.listings.lock().get(tenant).map(|(_, ids)| ids.clone())
+    }
+
     /// The manifests of a tenant, the latest first.
     pub(super) async fn list(&self, tenant: &TenantId) -> Result<Vec<ManifestId>, ServiceError> {
         let now = self.clock.monotonic();
@@ -100,7 +108,7 @@ impl CheckpointStore {
         );
         ids.sort_unstable_by(|a, b| b.cmp(a));
         let mut listings = self.listings.lock();
-        listings.retain(|_, (listed_at, _)| now < *listed_at + LISTING_AGE_MAX);
+        listings.retain(|_, (listed_at, _)| now < *listed_at + STALE_LISTING_AGE_MAX);
         listings.insert(tenant.clone(), (now, ids.clone()));
         Ok(ids)
     }

@@ -78,6 +78,8 @@ pub(super) struct SimulatedSystem {
     pub(super) faults: Vec<InjectedFault>,
     pub(super) now: Minute,
     pub(super) sums: BTreeMap<Minute, Rollup>,
+    /// Earlier minutes cannot be read, as in an outage of the bucket.
+    pub(super) readable_from: Minute,
     pub(super) minutes_read: AtomicUsize,
     pub(super) diagnoses: AtomicUsize,
     pub(super) ids: AtomicUsize,
@@ -310,6 +312,7 @@ impl WatchSource for SimulatedSystem {
             query.baseline.clone().unwrap_or(query.window.start - 60..query.window.start);
         let totals = [baseline, query.window.clone()].map(|minutes| {
             let mut rollup = self.read(&minutes, &ServiceSet::All);
+            rollup.retain_minutes(&(self.readable_from..Minute::MAX));
             rollup.retain_scope(&query.scope);
             SegmentRollup { rollup, segment: TimeSegment { minutes, step: 1 } }
         });
@@ -320,7 +323,7 @@ impl WatchSource for SimulatedSystem {
         };
         let mut diagnosis = diagnose(&input, &query, &ServiceSet::All);
         diagnosis.causes.iter_mut().for_each(|cause| cause.found.message = MESSAGE.to_owned());
-        Ok((diagnosis, false))
+        Ok((diagnosis, self.readable_from > 0))
     }
 
     async fn compute<T, F>(&self, work: F) -> Result<T, Infallible>

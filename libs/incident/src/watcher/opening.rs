@@ -78,6 +78,14 @@ fn is_baseline_too_short(cause: &Cause) -> bool {
     is_lag && (cause.normal_minutes.len() as f64) < 2.0 * lag_minutes
 }
 
+/// The cause of a diagnosis that best explains one that screening has found.
+fn confirming_cause<'a>(cause: &Cause, diagnosis: &'a Diagnosis) -> Option<&'a Cause> {
+    let fault = TrackedFault::new(cause);
+    let explaining =
+        diagnosis.causes.iter().filter(|of| of.kind != CauseKind::Mix && fault.is_explained_by(of));
+    explaining.min_by_key(|of| !fault.is_same(of))
+}
+
 impl<S: WatchSource> WatchStep<'_, S> {
     pub(super) async fn look_for_faults(&mut self) -> Result<(), S::Error> {
         let mut causes = self.screen_recent().await?;
@@ -97,6 +105,12 @@ impl<S: WatchSource> WatchStep<'_, S> {
             let number = diagnoses.iter().position(|of| of.0 == query).unwrap_or(diagnoses.len());
             if number == diagnoses.len() {
                 diagnoses.push((query.clone(), self.source.diagnose(query).await?));
+            }
+            if let (query, (diagnosis, true)) = &mut diagnoses[number]
+                && confirming_cause(cause, diagnosis).is_none()
+            {
+                // What it could not read may be the baseline, which is still in memory.
+                *diagnosis = self.diagnose_recent(query.clone()).await?;
             }
             let (query, (diagnosis, _)) = &diagnoses[number];
             match self.add_fault(cause, query, diagnosis) {
@@ -245,11 +259,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
         diagnosis: &Diagnosis,
     ) -> Option<(usize, IncidentEventKind)> {
         let mut fault = TrackedFault::new(cause);
-        let explaining = diagnosis
-            .causes
-            .iter()
-            .filter(|of| of.kind != CauseKind::Mix && fault.is_explained_by(of));
-        let confirmed = explaining.min_by_key(|of| !fault.is_same(of))?;
+        let confirmed = confirming_cause(cause, diagnosis)?;
         let at = self.incident_of(cause).or_else(|| self.incident_of(confirmed));
         if self.count_new_minutes(confirmed, at) < BAD_MINUTES_MIN
             || is_baseline_too_short(confirmed)

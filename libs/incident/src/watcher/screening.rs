@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use clew_diagnose::{
-    Cause, CauseKind, DiagnosisInput, DiagnosisQuery, QueueEdge, ScreeningResult, SegmentRollup,
-    TimeSegment, screen,
+    Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge,
+    ScreeningResult, SegmentRollup, TimeSegment, diagnose, screen,
 };
 use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceSet};
 
@@ -70,6 +70,28 @@ impl<S: WatchSource> WatchStep<'_, S> {
         parts.into_iter().for_each(|part| sums.rollup = part.rollup);
         self.watcher.sums = sums;
         Ok(causes)
+    }
+
+    /// A diagnosis from the recent sums alone, without evidence from spans.
+    pub(super) async fn diagnose_recent(
+        &mut self,
+        mut query: DiagnosisQuery,
+    ) -> Result<Diagnosis, S::Error> {
+        let sums = self.watcher.sums.take();
+        query.window.end = query.window.end.min(sums.minutes.end);
+        let job = move || {
+            let mut rollup = sums.rollup.clone();
+            rollup.retain_scope(&query.scope);
+            let totals = vec![by_minute(rollup, sums.minutes.clone())];
+            let input =
+                DiagnosisInput { totals, now: Some(sums.minutes.end), ..DiagnosisInput::default() };
+            (diagnose(&input, &query, &ServiceSet::All), sums)
+        };
+        let (mut diagnosis, sums) = self.source.compute(job).await?;
+        self.watcher.sums = sums;
+        // Some of these sums may have been partial too, so their counts say nothing about traffic.
+        diagnosis.causes.retain(|cause| cause.unit != CauseUnit::PerMinute);
+        Ok(diagnosis)
     }
 
     /// Returns the causes, and gives the sums back.

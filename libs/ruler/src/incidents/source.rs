@@ -46,10 +46,13 @@ impl ClusterSource<'_> {
         })
     }
 
-    fn check(&self, missing: &MissingSources) -> Result<(), ServiceError> {
+    /// Fails if it is worth trying again. A shard is back in seconds, but a bucket may not be.
+    async fn check(&self, missing: &MissingSources) -> Result<(), ServiceError> {
         match missing.message().filter(|_| lacks_sums(missing) && !self.allows_partial) {
-            Some(message) => Err(ServiceError::new(ErrorKind::Unavailable, "partial", message)),
-            None => Ok(()),
+            Some(message) if !self.ruler.coordinator.is_bucket_down().await => {
+                Err(ServiceError::new(ErrorKind::Unavailable, "partial", message))
+            }
+            _ => Ok(()),
         }
     }
 }
@@ -77,7 +80,7 @@ impl WatchSource for ClusterSource<'_> {
         names: bool,
     ) -> Result<Rollup, ServiceError> {
         let sums = self.run(Box::pin(read_sums(self.reader(), minutes, services, names))).await?;
-        self.check(&sums.missing)?;
+        self.check(&sums.missing).await?;
         Ok(sums.value)
     }
 
@@ -91,7 +94,7 @@ impl WatchSource for ClusterSource<'_> {
         let lags = lags.inspect_err(|error| {
             tracing::warn!(tenant = %self.tenant, reason = error.message, "cannot watch queues");
         })?;
-        self.check(&lags.missing)?;
+        self.check(&lags.missing).await?;
         Ok(lags.value)
     }
 

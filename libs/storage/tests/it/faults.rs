@@ -350,3 +350,27 @@ async fn garbled_bytes_pass_through_for_checksums_to_find() {
     assert_ne!(garbled, body().slice(..5));
     assert_eq!(garbled.len(), 5);
 }
+
+#[tokio::test]
+async fn requests_share_the_wait_for_a_store_that_hangs() {
+    let fixture = fixture();
+    let (clock, patience) = (&fixture.deps.clock, Duration::from_secs(2));
+    let bucket = fixture.bucket.clone().with_outage_detection(patience, "health");
+    fixture.run(bucket.put_new(KEY, body())).await.unwrap();
+    let hang = |requests: usize| {
+        let stall = StorageFault::Stall(Duration::from_secs(10));
+        (0..requests).for_each(|_| fixture.plan.inject(BucketOperation::Get, stall));
+    };
+    // One slow read is no outage, because the health check gets a response.
+    hang(1);
+    assert_eq!(fixture.run(bucket.get_range(KEY, 0..3)).await.unwrap(), "all");
+    hang(2);
+    let began = clock.monotonic();
+    for _ in 0..20 {
+        let error = fixture.run(bucket.get_range(KEY, 0..3)).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Unavailable);
+    }
+    assert_eq!((clock.monotonic() - began).as_secs(), 3, "the patience, and one health check");
+    fixture.time.advance(Duration::from_secs(3));
+    assert_eq!(fixture.run(bucket.get_range(KEY, 0..3)).await.unwrap(), "all");
+}

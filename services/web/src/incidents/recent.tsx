@@ -24,7 +24,8 @@ export async function loadRecentIncidents(
 
 export function RecentIncidents({ load: { value, error } }: { load: Loaded<IncidentsResponse> }) {
   const { incidents = [], total = 0, warning } = value ?? {};
-  if (total === 0 && !error) return null;
+  // That the watcher is switched off needs no reminder on every visit.
+  if (total === 0 && !error && (!warning || warning.includes('querier.incidents.enabled'))) return null;
   const hint = incidents.length < total && `${incidents.length} of ${total}`;
   return (
     <Card title="Incidents" hint={hint} actions={<a href={href('incidents')}>All incidents</a>} flush>
