@@ -99,9 +99,11 @@ impl IncidentMessages<'_> {
             .map(|line| line.chars().take(SLACK_CHARS_MAX).collect::<String>());
         let (mut blocks, mut text) = (Vec::new(), Vec::new());
         for line in &lines {
-            let plain = json!({"type": "plain_text", "text": escape_slack(line), "emoji": false});
+            // Slack makes links of URLs even in plain text.
+            let line = escape_slack(&neutralize_markup(line));
+            let plain = json!({"type": "plain_text", "text": line, "emoji": false});
             blocks.push(json!({"type": "section", "text": plain}));
-            text.push(escape_slack(&neutralize_markup(line)));
+            text.push(line);
         }
         if let Some(link) = self.link().as_deref().map(escape_slack) {
             let markup = json!({"type": "mrkdwn", "text": format!("<{link}|Open the incident>")});

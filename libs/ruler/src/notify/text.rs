@@ -36,6 +36,7 @@ pub(crate) fn neutralize_markup(text: &str) -> String {
         ("](", "]\u{200b}("),
         ("@", "@\u{200b}"),
         ("://", ":\u{200b}//"),
+        ("www.", "www\u{200b}."),
     ];
     let line = text.replace(char::is_control, " ");
     replacements.iter().fold(line, |text, (markup, inert)| text.replace(markup, inert))

@@ -118,12 +118,19 @@ fn remove_sensitive(headers: &mut HeaderMap) {
     }
 }
 
-/// Receivers accept a request with an empty body or, rarely, a word or some JSON. A redirect is how
+/// Receivers accept a request with an empty body or, rarely, a word, JSON or XML. A redirect is how
 /// proxies lead to their login, so any other text after one is taken for that.
 fn is_web_page(text: &str, is_redirected: bool) -> bool {
-    let is_plain_receipt =
-        text.is_empty() || text.starts_with('{') || text.eq_ignore_ascii_case("ok");
-    text.starts_with('<') || is_redirected && !is_plain_receipt
+    const HTML_TAGS: [&str; 7] =
+        ["<!doctype html", "<html", "<head>", "<body>", "<form ", "<meta ", "<script"];
+    let text = text.trim_start_matches('\u{feff}').to_ascii_lowercase();
+    let is_markup = text.starts_with('<');
+    let is_receipt = text.is_empty() || text.starts_with(['{', '[']) || text == "ok";
+    if is_markup {
+        HTML_TAGS.iter().any(|tag| text.contains(tag))
+    } else {
+        is_redirected && !is_receipt
+    }
 }
 
 async fn read_text(mut response: Response) -> String {
