@@ -1,5 +1,6 @@
 # The first tier of tail sampling, behind the agents. It sends all spans of a trace to the same collector
-# of the second tier. SAMPLERS is the headless service of the second tier.
+# of the second tier. SAMPLERS is the headless service of the second tier. Logs are not sampled, so they go
+# straight to CLEW_OTLP_ENDPOINT, host:4317 of Clew.
 extensions:
   health_check: {endpoint: "0.0.0.0:13133"}
 receivers:
@@ -24,8 +25,16 @@ exporters:
         sending_queue: {enabled: false}
     resolver:
       dns: {hostname: "${env:SAMPLERS}", port: "4317"}
+  # Without a queue too: the agents keep the records until Clew has them.
+  otlp:
+    endpoint: "${env:CLEW_OTLP_ENDPOINT}"
+    compression: zstd
+    tls: {insecure: true}
+    timeout: 30s
+    retry_on_failure: {enabled: false}
+    sending_queue: {enabled: false}
 service:
   extensions: [health_check]
   pipelines:
     traces: {receivers: [otlp], processors: [memory_limiter], exporters: [loadbalancing]}
-    logs: {receivers: [otlp], processors: [memory_limiter], exporters: [loadbalancing]}
+    logs: {receivers: [otlp], processors: [memory_limiter], exporters: [otlp]}

@@ -38,8 +38,8 @@ def without_missing_components(config: Config) -> Config:
     config["processors"].pop("k8sattributes", None)
     config.get("connectors", {}).pop("servicegraph", None)
     if balancer := config["exporters"].pop("loadbalancing", None):
-        config["exporters"]["otlp"] = {**balancer["protocol"]["otlp"], "endpoint": "${env:CLEW_OTLP_ENDPOINT}"}
-    replacements = {"k8sattributes": [], "servicegraph": [], "loadbalancing": ["otlp"]}
+        config["exporters"]["otlp/sampler"] = {**balancer["protocol"]["otlp"], "endpoint": "${env:SAMPLERS}"}
+    replacements = {"k8sattributes": [], "servicegraph": [], "loadbalancing": ["otlp/sampler"]}
     for pipeline in config["service"]["pipelines"].values():
         for kind, names in pipeline.items():
             pipeline[kind] = [new for name in names for new in replacements.get(name, [name])]

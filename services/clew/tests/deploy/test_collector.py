@@ -100,21 +100,30 @@ class Deployment(contextlib.ExitStack):
         self.callback(clew.close)
         self.clew = clew.start()
         *others, last = tiers
-        parts = [default_config(last)]
-        if isinstance(clew, SecureClew):
-            parts += [OVERLAYS[name] for name in ("tls", "token", "tenant")]
-            text = json.dumps([chart_config(SECURE_VALUES)] if last == "chart" else parts)
-            parts = json.loads(text.replace("/etc/", f"{clew.dir}/"))
-            env["CLEW_TOKEN"] = clew.write_token
+        parts = self.configs_for(last, env)
         if last == "chart":
             parts.append({"exporters": {"otlp": {"endpoint": clew.otlp_grpc}},
                           "extensions": {"file_storage/queue": {"directory": "${env:QUEUE_DIRECTORY}"}}})
         self.first = self.add_collector(*parts, *overlays, CLEW_OTLP_ENDPOINT=clew.otlp_grpc, CLEW_TENANT=TENANT, **env)
         for name in reversed(others):
-            self.first = self.add_collector(FILES[name], CLEW_OTLP_ENDPOINT=self.first.otlp_grpc)
+            if name == "tail-sampling-front":
+                env = {"CLEW_OTLP_ENDPOINT": clew.otlp_grpc, "CLEW_TENANT": TENANT, "SAMPLERS": self.first.otlp_grpc}
+                self.first = self.add_collector(*self.configs_for(name, env), **env)
+            else:
+                self.first = self.add_collector(FILES[name], CLEW_OTLP_ENDPOINT=self.first.otlp_grpc)
         self.ledger = Ledger(self.first)
         self.ledger.server = clew
         return self.ledger
+
+    def configs_for(self, name: str, env: dict[str, str]) -> list[Config]:
+        """The configurations of a tier that sends to Clew. Adds the variables that they need to `env`."""
+        parts = [default_config(name)]
+        if not isinstance(self.clew, SecureClew):
+            return parts
+        parts += [OVERLAYS[overlay] for overlay in ("tls", "token", "tenant")]
+        text = json.dumps([chart_config(SECURE_VALUES)] if name == "chart" else parts)
+        env["CLEW_TOKEN"] = self.clew.write_token
+        return json.loads(text.replace("/etc/", f"{self.clew.dir}/"))
 
     def add_collector(self, config: Config, *overlays: Config, **env: str) -> Collector:
         directory = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="clew-collector-")))

@@ -80,7 +80,7 @@ async fn a_missing_trace_is_404_in_v1_and_empty_in_v2() {
     assert_eq!((v1.status.as_u16(), v1.text()), (404, ""));
     let v2 = cluster.get("/api/v2/traces/abc").await;
     assert_eq!(v2.status, 200);
-    assert_eq!(v2.json()["trace"], json!({"resourceSpans": []}));
+    assert_eq!(v2.json()["trace"], json!({}));
     let v2 = cluster.get_with("/api/v2/traces/abc", &[("accept", "application/protobuf")]).await;
     // An empty trace rather than none, because Go clients dereference the pointer.
     assert!(v2.body.starts_with(b"\x0a\x00"));

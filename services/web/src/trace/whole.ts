@@ -25,7 +25,7 @@ export interface SentSpan {
 
 export interface Sent extends TraceResponse {
   trace: {
-    resourceSpans: {
+    resourceSpans?: {
       resource?: { attributes?: KeyValue[] };
       scopeSpans: {
         scope?: { name?: string; version?: string; attributes?: KeyValue[] };
@@ -60,7 +60,7 @@ export async function loadSpans(trace: string, ids: string[], abort: AbortSignal
 }
 
 export function* detailsOf(sent: Sent): Generator<Detail> {
-  for (const { resource, scopeSpans } of sent.trace.resourceSpans) {
+  for (const { resource, scopeSpans } of sent.trace.resourceSpans ?? []) {
     for (const { scope, spans } of scopeSpans) {
       const name = [scope?.name, scope?.version].filter(Boolean).join(' ');
       for (const span of spans)

@@ -30,11 +30,14 @@ pub(crate) fn trace_v2_json(
     missing: Option<&str>,
     out: &mut impl Write,
 ) -> io::Result<()> {
-    out.write_all(b"{\"trace\":{\"resourceSpans\":[")?;
+    out.write_all(b"{\"trace\":{")?;
+    // Tempo leaves out an empty list, and Perses tells an unknown trace by that.
     if let Some(trace) = trace {
+        out.write_all(b"\"resourceSpans\":[")?;
         stream_resource_spans_json(trace, IdStyle::Base64, out)?;
+        out.write_all(b"]")?;
     }
-    out.write_all(b"]},\"metrics\":{")?;
+    out.write_all(b"},\"metrics\":{")?;
     if inspected_bytes != 0 {
         write!(out, "\"inspectedBytes\":\"{inspected_bytes}\"")?;
     }
@@ -77,11 +80,11 @@ mod tests {
             assert_reads_as::<clew_api::trace::TraceResponse>(&out);
             String::from_utf8(out).unwrap()
         };
-        assert_eq!(encode(1, 0, None), r#"{"trace":{"resourceSpans":[]},"metrics":{}}"#);
+        assert_eq!(encode(1, 0, None), r#"{"trace":{},"metrics":{}}"#);
         assert_eq!(
             encode(10, 9, Some("a \"b\"")),
             concat!(
-                r#"{"trace":{"resourceSpans":[]},"metrics":{"inspectedBytes":"9"},"weight":10,"#,
+                r#"{"trace":{},"metrics":{"inspectedBytes":"9"},"weight":10,"#,
                 r#""status":"PARTIAL","message":"a \"b\""}"#
             )
         );
