@@ -5,16 +5,55 @@ use std::path::Path;
 
 use reqwest::header::HeaderMap;
 use reqwest::redirect::Policy;
-use reqwest::{Client, Identity};
+use reqwest::{Client, ClientBuilder, Identity, NoProxy, Proxy};
 use tokio::sync::OnceCell;
+
+/// Addresses of this machine, which mean another machine to a proxy.
+const LOOPBACK: &str = "localhost,127.0.0.0/8,::1,0.0.0.0,::";
+
+/// Whether a client uses the proxies that the environment names.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ProxyPolicy {
+    /// `HTTP_PROXY`, `HTTPS_PROXY` and `ALL_PROXY` apply, except to loopback and `NO_PROXY`.
+    #[default]
+    FromEnvironment,
+    /// For requests to Clew's own nodes.
+    Direct,
+}
+
+#[allow(clippy::disallowed_methods, reason = "these variables are a convention, not settings")]
+fn proxies_from_environment() -> Vec<Proxy> {
+    let variable = |name: &str| {
+        let value = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+        value(name).or_else(|| value(&name.to_ascii_lowercase()))
+    };
+    let excluded = variable("NO_PROXY").unwrap_or_default();
+    if excluded.split(',').any(|host| host.trim() == "*") {
+        return Vec::new();
+    }
+    let excluded = NoProxy::from_string(&format!("{LOOPBACK},{excluded}"));
+    let proxies = [
+        variable("HTTP_PROXY").map(Proxy::http),
+        variable("HTTPS_PROXY").map(Proxy::https),
+        variable("ALL_PROXY").map(Proxy::all),
+    ];
+    proxies.into_iter().flatten().flatten().map(|proxy| proxy.no_proxy(excluded.clone())).collect()
+}
 
 /// Builds a client, which reuses its connections. `certificate` is a PEM file with a client
 /// certificate and its key.
 ///
 /// # Errors
 /// A message for users.
-pub fn build_client(redirects: Policy, certificate: Option<&Path>) -> Result<Client, String> {
-    let mut builder = Client::builder().redirect(redirects);
+pub fn build_client(
+    redirects: Policy,
+    proxies: ProxyPolicy,
+    certificate: Option<&Path>,
+) -> Result<Client, String> {
+    let mut builder = Client::builder().redirect(redirects).no_proxy();
+    if proxies == ProxyPolicy::FromEnvironment {
+        builder = proxies_from_environment().into_iter().fold(builder, ClientBuilder::proxy);
+    }
     if let Some(path) = certificate {
         let wrong =
             |error: &dyn std::error::Error| format!("{}: {}", path.display(), causes(error));
@@ -27,13 +66,20 @@ pub fn build_client(redirects: Policy, certificate: Option<&Path>) -> Result<Cli
 /// The client of a node. It is built on first use, because most nodes never need it, and follows no
 /// redirects, which could take credentials elsewhere.
 #[derive(Debug, Default)]
-pub struct LazyClient(OnceCell<Client>);
+pub struct LazyClient {
+    client: OnceCell<Client>,
+    proxies: ProxyPolicy,
+}
 
 impl LazyClient {
+    pub fn new(proxies: ProxyPolicy) -> LazyClient {
+        LazyClient { client: OnceCell::new(), proxies }
+    }
+
     /// # Errors
     /// A message for the operator, if the client cannot be built.
     pub async fn get(&self) -> Result<&Client, String> {
-        self.0.get_or_try_init(async || build_client(Policy::none(), None)).await
+        self.client.get_or_try_init(async || build_client(Policy::none(), self.proxies, None)).await
     }
 }
 

@@ -17,7 +17,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use clew_api::import::ImportResponse;
 use clew_api::params::parse_bool;
-use clew_client::http::{LazyClient, causes};
+use clew_client::http::{LazyClient, ProxyPolicy, causes};
 use clew_client::import::{
     BatchSender, PushFailure, PushResponse, PushTransport, RetryLimits, describe_file,
     describe_totals, find_interval, import_file,
@@ -82,7 +82,7 @@ impl ImportService {
         let remote = config.querier.import_otlp_url.trim_end_matches('/');
         let remote = (!remote.is_empty()).then(|| DistributorRoute::Remote {
             base: remote.trim_end_matches(Signal::Traces.path()).to_owned(),
-            client: LazyClient::default(),
+            client: LazyClient::new(ProxyPolicy::Direct),
         });
         ImportService {
             is_enabled: config.querier.import_enabled,

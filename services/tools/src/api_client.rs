@@ -101,7 +101,11 @@ pub(crate) fn describe_error(status: u16, text: &str, caller: &CallerArgs) -> St
 }
 
 pub(crate) fn client(login: &LoginArgs) -> Result<Client, String> {
-    http::build_client(Policy::default(), login.certificate.as_deref())
+    http::build_client(
+        Policy::default(),
+        http::ProxyPolicy::FromEnvironment,
+        login.certificate.as_deref(),
+    )
 }
 
 pub(crate) fn without_credentials(url: &Url) -> Url {

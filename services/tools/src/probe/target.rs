@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use clew_client::http::{self, causes};
+use clew_client::http::{ProxyPolicy, build_client};
 use clew_client::port::RequiredPort;
 use clew_runtime::Clock;
+use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 use serde_json::Value;
 
@@ -83,14 +85,19 @@ impl ProbeTarget {
 /// Checks that `/ready` returns status 200.
 pub(super) async fn get_ready(base: &Url, login: &LoginArgs, clock: &Clock) -> Result<(), String> {
     let address = join_path(base, "/ready", &[]);
-    let client = api_client::client(login)?;
+    let client =
+        build_client(Policy::default(), ProxyPolicy::Direct, login.certificate.as_deref())?;
     let result = clock.timeout(READY_TIMEOUT, client.get(address.clone()).send()).await;
     let response = result.ok_or_else(|| format!("no response from {address}"))?;
     let response = response.map_err(|error| causes(&error))?;
     RequiredPort::API.check(response.headers())?;
     match response.status().as_u16() {
         200 => Ok(()),
-        status => Err(format!("{address} returned {status}")),
+        status => {
+            let text = clock.timeout(READY_TIMEOUT, response.text()).await.and_then(Result::ok);
+            let reason = text.as_deref().and_then(|text| text.trim_end().strip_prefix("not ready"));
+            Err(format!("{address} returned {status}{}", reason.unwrap_or_default().escape_debug()))
+        }
     }
 }
 
