@@ -44,6 +44,9 @@ pub struct UsageResponse {
     pub step_seconds: u32,
     pub spans: u64,
     pub logs: u64,
+    /// About so many more records were dropped, for lack of a trace ID or for their severity.
+    #[serde(default)]
+    pub filtered_logs: u64,
     /// Of all services, including those beyond `limit`.
     #[serde(flatten)]
     pub volume: UsageVolume,
@@ -85,6 +88,9 @@ pub struct ServiceUsage {
     pub scope: ScopeLabels,
     pub spans: u64,
     pub logs: u64,
+    /// About so many more records were dropped, for lack of a trace ID or for their severity.
+    #[serde(default)]
+    pub filtered_logs: u64,
     #[serde(flatten)]
     pub volume: UsageVolume,
     /// The part of `bytes` that is the spans themselves, without their resources and scopes.

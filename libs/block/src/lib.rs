@@ -59,7 +59,8 @@ pub use lookup::any_field::AnyFieldLookup;
 pub use lookup::row_values::{BorrowedValue, ValueRowsVisitor, ValueVisitor};
 pub use lookup::tags::{IndexedTagValue, TagName, TagValueSink, TagValuesEnd};
 pub use memtable::{
-    ROWS_MAX, RowSummary, SpanBatch, SpanTable, TRACES_PER_START_BOUND, TablePushStats,
+    FilteredLogUsage, ROWS_MAX, RowSummary, SpanBatch, SpanTable, TRACES_PER_START_BOUND,
+    TablePushStats,
 };
 pub use merge::{BlockMerger, MergeInputError, MergeStep, MergedTrace, PageRequest};
 pub use page::{

@@ -28,6 +28,7 @@ use self::logs::LogAdmission;
 pub use self::read::RowSummary;
 pub(crate) use self::read::TableView;
 pub use self::span_batch::SpanBatch;
+pub use self::usage::FilteredLogUsage;
 use self::usage::ReceivedRowSizes;
 use crate::columns::quantized_duration::QuantizedDuration;
 use crate::columns::start_seconds::to_second;
@@ -278,6 +279,7 @@ impl SpanTable {
             rejected,
         };
         if !pushed.rows.is_empty() {
+            self.received.add_filtered_logs(first_row, &batch.filtered_logs);
             self.batch_bytes += batch.bytes.max(chunk.len());
             self.chunks.push(chunk.as_slice().into());
         }

@@ -150,8 +150,8 @@ pub struct JobSpec {
 pub struct OrphanCheckSpec {
     /// The age of the youngest records.
     pub age: Duration,
-    /// The objects that may have or have had the spans, reduced to the relevant blocks. `None` if
-    /// one of them is damaged.
+    /// The objects that may have or have had the spans, or have recent records. They are reduced to
+    /// the relevant blocks. `None` if one of them is damaged.
     pub objects: Option<Vec<Arc<ObjectMeta>>>,
     /// The watermark of each shard, ascending by shard. Later spans are in none of the objects.
     pub watermarks: Vec<(ShardId, u64)>,

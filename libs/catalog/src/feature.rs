@@ -99,6 +99,8 @@ impl FeatureLevel {
     pub const JOINED_SAMPLING: FeatureLevel = FeatureLevel(7);
     /// Deletions can leave the texts of incidents alone. Earlier releases would drop them.
     pub const KEPT_TEXTS: FeatureLevel = FeatureLevel(7);
+    /// Usage counts the log records that were filtered out. Earlier releases cannot read these series.
+    pub const FILTERED_LOGS: FeatureLevel = FeatureLevel(7);
 
     /// The latest rules by which all nodes of a cluster at this level can count spans.
     pub fn counting_rules(self) -> CountingRules {

@@ -28,7 +28,7 @@ use crate::partial::missing::MissingSources;
 use crate::request::RequestRange;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
-use crate::split::logs::DetachedTraces;
+use crate::split::detached::DetachedTraces;
 
 pub(crate) const HOUR_NANOS: u64 = 3_600_000_000_000;
 

@@ -1,7 +1,7 @@
 //! Rewrites a request. `ResourceLogs` and `ScopeLogs` have the same fields as their counterparts
 //! for spans, so only the records change.
 
-use clew_model::logs::LogCarrier;
+use clew_model::logs::{LogCarrier, copied_name};
 use clew_model::otlp::envelope::{CHILDREN, MESSAGE, RESOURCES, SCHEMA_URL};
 use clew_model::otlp::view::{last_field, messages};
 use clew_model::otlp::{RejectReason, Rejections};
@@ -38,6 +38,10 @@ pub struct TranslatedLogs {
     /// For each carrier, how many bytes longer it is than its record.
     pub growth: Vec<isize>,
     pub rejected: Rejections,
+    /// The records that Clew does not want. Their sender has done nothing wrong.
+    pub filtered: Rejections,
+    /// For each resource, the number of its filtered records and their bytes.
+    pub filtered_sizes: Vec<(u64, u64)>,
 }
 
 /// An upper bound of the size of a request's carriers.
@@ -62,6 +66,7 @@ pub fn translate(
     let mut translator =
         LogTranslator { options, out: TranslatedLogs::default(), event: Vec::new() };
     for resource in messages(request, RESOURCES) {
+        translator.out.filtered_sizes.push((0, 0));
         translator.copy_envelope(RESOURCES, resource?, |translator, scope| {
             let logger = logger_name(scope);
             translator.copy_envelope(CHILDREN, scope, |translator, record| {
@@ -75,7 +80,7 @@ pub fn translate(
 
 /// Bridges from logging libraries name the scope after the logger. The scan rejects a broken scope.
 fn logger_name(scope_logs: &[u8]) -> &[u8] {
-    last_field(last_field(scope_logs, MESSAGE), 1)
+    copied_name(last_field(last_field(scope_logs, MESSAGE), 1))
 }
 
 struct LogTranslator {
@@ -114,7 +119,8 @@ impl LogTranslator {
     }
 
     fn add_record(&mut self, raw: &[u8], logger: &[u8]) {
-        let TranslatedLogs { carriers, keys, growth, rejected } = &mut self.out;
+        let TranslatedLogs { carriers, keys, growth, rejected, filtered, filtered_sizes } =
+            &mut self.out;
         let record = match LogRecordView::parse(raw) {
             Ok(record) => record,
             Err(error) => {
@@ -123,6 +129,12 @@ impl LogTranslator {
         };
         let trace_id = match check_record(&record, self.options.severity_min) {
             Ok(trace_id) => trace_id,
+            Err((reason @ (RejectReason::NoTraceId | RejectReason::LowSeverity), explanation)) => {
+                if let Some((records, bytes)) = filtered_sizes.last_mut() {
+                    (*records, *bytes) = (*records + 1, *bytes + raw.len() as u64);
+                }
+                return filtered.add(reason, &explanation);
+            }
             Err((reason, explanation)) => return rejected.add(reason, &explanation),
         };
         let time = if record.time == 0 { self.options.received.0 } else { record.time };

@@ -55,7 +55,7 @@ pub struct LogBlockMeta {
 pub struct OrphanCheck {
     /// How old the records were.
     pub age: Duration,
-    /// Whether every shard and block could be read.
+    /// Whether every shard and block could be read, and no trace without spans was still logging.
     pub is_complete: bool,
 }
 

@@ -7,6 +7,8 @@
 
 mod attach;
 
+use std::time::Duration;
+
 pub use self::attach::AttachedLogs;
 use crate::otlp::view::{SpanView, status};
 use crate::otlp::writer::SpanWriter;
@@ -31,11 +33,17 @@ pub const SERVICE: &str = "log.service";
 /// The span attribute that marks the stand-in for a trace without spans.
 pub const PLACEHOLDER: &str = "clew.placeholder";
 
+/// The header of an HTTP response with the number of records that were filtered out.
+pub const FILTERED_RECORDS_HEADER: &str = "x-clew-filtered-log-records";
+
 /// The lowest severity number of an error.
 pub const ERROR_SEVERITY: i32 = 17;
 
 /// The most dropped records of a trace that are counted.
 pub const DROPPED_COUNT_MAX: u32 = 100_000;
+
+/// The longest name that is copied into each record, in bytes. Its scope or resource has all of it.
+pub const COPIED_NAME_BYTES_MAX: usize = 256;
 
 const PLACEHOLDER_NAME: &str = "(logs without spans)";
 
@@ -91,6 +99,36 @@ pub fn empty_carrier(carrier: &[u8]) -> &[u8] {
         length = carrier.len() - reader.rest().len();
     }
     &carrier[..length]
+}
+
+/// The start of a name that many records repeat. It ends at the border of a character.
+pub fn copied_name(name: &[u8]) -> &[u8] {
+    let is_border = |at: &usize| name.get(*at).is_none_or(|byte| byte & 0xC0 != 0x80);
+    &name[..(0..=name.len().min(COPIED_NAME_BYTES_MAX)).rfind(is_border).unwrap_or(0)]
+}
+
+/// A trace without spans that has logged within this time may still be running, so its records
+/// stay. It is a little less than the horizon, at which records are first checked: otherwise any
+/// trace whose records are in two flushes would seem to be running.
+pub fn pause_max(horizon: Duration) -> Duration {
+    horizon / 8 * 7
+}
+
+/// Whether records may have been dropped as orphans, because the trace was silent for too long
+/// before its first span ended.
+pub fn may_have_lost_records(trace: &Trace, carriers: &Trace, horizon: Duration) -> bool {
+    let periods = |trace: &Trace| {
+        let views = trace.spans.iter().filter_map(|span| SpanView::parse(&span.bytes).ok());
+        Vec::from_iter(views.map(|view| view.period()).filter(|period| period.is_known()))
+    };
+    let spans = periods(trace);
+    let Some(start) = spans.iter().map(|span| span.start).min() else { return false };
+    let first_end = spans.iter().map(|span| span.end).min().unwrap_or(start).max(start);
+    let logged = periods(carriers).into_iter().map(|record| record.start.clamp(start, first_end));
+    let mut times = Vec::from_iter(logged.chain([start, first_end]));
+    times.sort_unstable();
+    Duration::from_nanos(first_end - start) > horizon
+        && times.windows(2).any(|pair| Duration::from_nanos(pair[1] - pair[0]) > pause_max(horizon))
 }
 
 /// Whether the record of a carrier is an error.

@@ -21,11 +21,13 @@ pub enum UsageItem {
     Itemized,
     /// An estimate of the occurrences of an attribute, and of their bytes.
     Attribute(AttributeOwner),
+    /// Log records without a trace ID or below the minimum severity, which were not stored.
+    FilteredLogs,
 }
 
 impl UsageItem {
     /// In the order of their numbers in storage and messages.
-    pub(crate) const ALL: [UsageItem; 8] = [
+    pub(crate) const ALL: [UsageItem; 9] = [
         UsageItem::SpanEnvelopes,
         UsageItem::Logs,
         UsageItem::Itemized,
@@ -34,6 +36,7 @@ impl UsageItem {
         UsageItem::Attribute(AttributeOwner::Event),
         UsageItem::Attribute(AttributeOwner::Link),
         UsageItem::Attribute(AttributeOwner::Log),
+        UsageItem::FilteredLogs,
     ];
 
     pub(crate) const fn number(self) -> u64 {
@@ -42,6 +45,7 @@ impl UsageItem {
             UsageItem::Logs => 1,
             UsageItem::Itemized => 2,
             UsageItem::Attribute(owner) => 3 + owner as u64,
+            UsageItem::FilteredLogs => 8,
         }
     }
 }

@@ -40,6 +40,8 @@ pub enum ProbeDepth {
     Bucket,
     /// Only what it has above this watermark, whatever the times.
     After(u64),
+    /// The same, and the log records in its head.
+    AfterWithLogs(u64),
 }
 
 /// Calls the node that leads a shard according to the topology. Cheap to clone.
@@ -115,13 +117,17 @@ impl ShardClient {
         }
         let mut leader = self.leader(shard)?;
         let (read_blocks, tenants) = (depth == ProbeDepth::Bucket, encode_probes(probes));
-        let watermark = if let ProbeDepth::After(index) = depth { Some(index) } else { None };
+        let watermark = match depth {
+            ProbeDepth::After(index) | ProbeDepth::AfterWithLogs(index) => Some(index),
+            ProbeDepth::Memory | ProbeDepth::Bucket => None,
+        };
         let probe = leader.probe(ProbeRequest {
             shard: shard.0,
             generation,
             read_blocks,
             tenants,
             watermark,
+            includes_logs: matches!(depth, ProbeDepth::AfterWithLogs(_)),
         });
         let response = self.clock.timeout(PROBE_TIMEOUT, probe).await.ok_or_else(timed_out)??;
         let may_hold = response.into_inner().may_hold;

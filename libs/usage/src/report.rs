@@ -63,6 +63,7 @@ impl UsageReport<'_> {
             step_seconds: step.saturating_mul(60),
             spans: round(services.values().map(|sums| sums.spans.count).sum()),
             logs: round(services.values().map(|sums| sums.logs.count).sum()),
+            filtered_logs: round(services.values().map(|sums| sums.filtered_logs.count).sum()),
             volume: self.volume(&received_by_all(self.totals), is_exact, previous),
             services: self.services(),
             services_total: self.senders().count(),
@@ -81,7 +82,10 @@ impl UsageReport<'_> {
     }
 
     fn senders(&self) -> impl Iterator<Item = (&ServiceIdentity, &ServiceSums)> {
-        self.totals.services.iter().filter(|(_, sums)| sums.spans.count + sums.logs.count > 0.0)
+        self.totals
+            .services
+            .iter()
+            .filter(|(_, sums)| sums.spans.count + sums.logs.count + sums.filtered_logs.count > 0.0)
     }
 
     fn volume(&self, series: &ByteSeries, is_exact: bool, previous: Option<f64>) -> UsageVolume {
@@ -124,6 +128,7 @@ impl UsageReport<'_> {
                 scope: labels(service),
                 spans: round(sums.spans.count),
                 logs: round(sums.logs.count),
+                filtered_logs: round(sums.filtered_logs.count),
                 volume: self.volume(&sums.received(), sums.is_exact(), self.previous().map(bytes)),
                 span_bytes: round(sums.spans.bytes()),
                 log_bytes: round(sums.logs.bytes()),

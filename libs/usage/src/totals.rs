@@ -66,6 +66,7 @@ pub(crate) struct ServiceSums {
     pub(crate) span_counts: Vec<f64>,
     pub(crate) envelopes: ByteSeries,
     pub(crate) logs: ByteSeries,
+    pub(crate) filtered_logs: ByteSeries,
     pub(crate) itemized: ByteSeries,
     pub(crate) operations: BTreeMap<Arc<str>, ByteSeries>,
     pub(crate) attributes: BTreeMap<AttributeKey, ByteSeries>,
@@ -148,6 +149,7 @@ impl UsageTotals {
                     RollupSeries::Usage { item, .. } => match *item {
                         UsageItem::SpanEnvelopes => &mut sums.envelopes,
                         UsageItem::Logs => &mut sums.logs,
+                        UsageItem::FilteredLogs => &mut sums.filtered_logs,
                         UsageItem::Itemized => &mut sums.itemized,
                         UsageItem::Attribute(owner) => {
                             sums.attributes.entry((owner, Arc::clone(name))).or_default()
@@ -167,7 +169,7 @@ impl UsageTotals {
     /// Approximate size in memory.
     pub fn memory_bytes(&self) -> usize {
         let entries =
-            self.services.values().map(|it| 5 + it.operations.len() + it.attributes.len());
+            self.services.values().map(|it| 6 + it.operations.len() + it.attributes.len());
         entries.sum::<usize>() * (ENTRY_BYTES + self.step_count() * size_of::<f64>())
     }
 }

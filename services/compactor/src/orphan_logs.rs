@@ -3,11 +3,13 @@
 //!
 //! Spans are in the home shard of their trace, or marked as split. Those that no listed object has
 //! are above the watermark of a home or a fallback. If anything cannot be read, records stay.
+//! They also stay while their trace goes on logging, because a span is only sent when it ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_catalog::{JobSpec, ObjectKey, ObjectMeta, OrphanCheckSpec, SharedTopology};
+use clew_model::logs::pause_max;
 use clew_model::{OrphanCheck, TenantId, TimeInterval, TraceId, inject_bug};
 use clew_ring::ShardId;
 use clew_shard_client::{PROBE_TRACES_MAX, ProbeDepth, TraceProbe};
@@ -65,11 +67,11 @@ impl CompactionWorker {
             let (Some(objects), tenant) = (objects, &tenant_spec.tenant) else { break };
             let search = SpanSearch { worker: self, spec, check, objects, topology, tenant };
             let detached = search.detached_traces().await?;
-            let orphans = search.orphans_among(&detached).await.unwrap_or_else(|error| {
+            let (orphans, is_final) = search.orphans_among(&detached).await.unwrap_or_else(|error| {
                 tracing::info!(job = %spec.job, %tenant, %error, "cannot check for orphan logs");
-                is_complete = false;
-                OrphanTraces::new()
+                (OrphanTraces::new(), false)
             });
+            is_complete &= is_final;
             let loses_records = |trace: &&DetachedTrace| {
                 orphans
                     .get(&trace.id)
@@ -116,35 +118,59 @@ impl SpanSearch<'_> {
         Ok(detached)
     }
 
+    /// The orphans, and whether no other trace is waiting for its first span.
     async fn orphans_among(
         &self,
         detached: &[DetachedTrace],
-    ) -> Result<OrphanTraces, CompactorError> {
+    ) -> Result<(OrphanTraces, bool), CompactorError> {
         let mut orphans: OrphanTraces =
             detached.iter().map(|trace| (trace.id, OrphanCause::NeverArrived)).collect();
         let (homes, candidates) = self.place(orphans.keys().copied().collect()).await?;
         // This comes first, while the flushes since the watermarks are still recent.
+        let mut running = BTreeSet::new();
         for (shard, watermark) in &self.check.watermarks {
             let Some(ids) = candidates.get(shard) else { continue };
-            for ids in ids.chunks(PROBE_TRACES_MAX) {
-                let may_hold = self.probe(*shard, *watermark, ids).await?;
-                for (id, _) in ids.iter().zip(may_hold).filter(|(_, may_hold)| *may_hold) {
-                    orphans.remove(id);
-                }
+            let active = self.probe(*shard, ProbeDepth::AfterWithLogs(*watermark), ids).await?;
+            for id in self.probe(*shard, ProbeDepth::After(*watermark), &active).await? {
+                orphans.remove(&id);
             }
+            running.extend(active);
         }
-        inject_bug!("bug::detached_is_orphan", return Ok(orphans));
+        inject_bug!("bug::detached_is_orphan", return Ok((orphans, true)));
         // A repetition would confirm the same matches again.
         let mut tables_left = if self.is_repetition() { 0 } else { TRACE_TABLES_MAX };
         for object in self.objects {
             if let Some(ids) = candidates.get(&object.shard()).filter(|_| !orphans.is_empty()) {
                 let is_home = homes.contains(&object.shard());
+                running.extend(self.recently_logged(object, Arc::clone(ids)).await?);
                 orphans = self
                     .search_object(object, is_home, Arc::clone(ids), orphans, &mut tables_left)
                     .await?;
             }
         }
-        Ok(orphans)
+        let count = orphans.len();
+        orphans.retain(|id, cause| *cause == OrphanCause::Sampled || !running.contains(id));
+        let is_final = orphans.len() == count;
+        Ok((orphans, is_final))
+    }
+
+    /// Those of the traces that have detached records in `object`, if it is recent.
+    async fn recently_logged(
+        &self,
+        object: &ObjectMeta,
+        ids: Arc<[TraceId]>,
+    ) -> Result<Vec<TraceId>, CompactorError> {
+        let last_arrival = self.spec.inputs.iter().map(|input| input.data_at).max();
+        let age =
+            self.check.age.saturating_sub(object.data_at.since(last_arrival.unwrap_or_default()));
+        let is_recent = age < pause_max(self.worker.config.trace_horizon.0);
+        let logs = object.block(self.tenant).and_then(|block| block.log_block());
+        let Some(logs) = logs.filter(|logs| is_recent && logs.splits > 0) else {
+            return Ok(Vec::new());
+        };
+        let input = InputBlock::open(&self.worker.bucket, object.key, logs).await?;
+        let detached = Arc::clone(input.block.split_ids());
+        self.compute(move || ids.iter().copied().filter(|id| detached.contains(id)).collect()).await
     }
 
     /// Whether all detached records have been through a complete check.
@@ -182,23 +208,24 @@ impl SpanSearch<'_> {
         .await
     }
 
+    /// Those of the traces that the shard may have.
     async fn probe(
         &self,
         shard: ShardId,
-        watermark: u64,
+        depth: ProbeDepth,
         ids: &[TraceId],
-    ) -> Result<Vec<bool>, CompactorError> {
+    ) -> Result<Vec<TraceId>, CompactorError> {
         let period = TimeInterval::default();
-        let probe = |&id| TraceProbe { shard, tenant: self.tenant.clone(), id, period };
-        let probes: Vec<_> = ids.iter().map(probe).collect();
         let generation = self.topology.generations.last().map_or(0, |last| last.map.generation());
-        let probed = self.worker.shards.probe_shard(
-            shard,
-            &probes,
-            generation,
-            ProbeDepth::After(watermark),
-        );
-        probed.await.map_err(|error| CompactorError::Shard { shard, error })
+        let mut found = Vec::new();
+        for ids in ids.chunks(PROBE_TRACES_MAX) {
+            let probe = |&id| TraceProbe { shard, tenant: self.tenant.clone(), id, period };
+            let probes: Vec<_> = ids.iter().map(probe).collect();
+            let probed = self.worker.shards.probe_shard(shard, &probes, generation, depth).await;
+            let may_hold = probed.map_err(|error| CompactorError::Shard { shard, error })?;
+            found.extend(ids.iter().zip(may_hold).filter_map(|(id, is)| is.then_some(*id)));
+        }
+        Ok(found)
     }
 
     /// Drops the traces that have spans in `object` from `orphans`, and marks those that were
@@ -211,7 +238,8 @@ impl SpanSearch<'_> {
         mut orphans: OrphanTraces,
         tables_left: &mut usize,
     ) -> Result<OrphanTraces, CompactorError> {
-        let (Some(entry), bucket) = (object.block(self.tenant), &self.worker.bucket) else {
+        let entry = object.block(self.tenant).filter(|block| !block.has_only_logs());
+        let (Some(entry), bucket) = (entry, &self.worker.bucket) else {
             return Ok(orphans);
         };
         let may_be_sampled = object.level > 0 && !self.spec.age.is_zero();

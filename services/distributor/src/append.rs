@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clew_model::otlp::{ScannedRequest, Signal};
 use clew_model::{ErrorKind, TenantId, UnixNanos};
+use clew_proto::shard::v1::FilteredLogs;
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_proto::shard::v1::{AppendFailure, AppendRequest, append_outcome};
 use clew_runtime::{CpuPhase, ServiceError};
@@ -39,6 +40,8 @@ pub(crate) struct AcceptedRequest {
     /// The body, resources and scopes. Its spans are in the parts.
     pub(crate) scan: ScannedRequest,
     pub(crate) sizes: RequestSizes,
+    /// The counts that its first batch takes along.
+    pub(crate) filtered_logs: Mutex<Vec<FilteredLogs>>,
     /// The generation of the shard map that it is routed by.
     pub(crate) generation: u64,
     /// Whether the shard map changed recently, so that its traces may have spans in other shards.

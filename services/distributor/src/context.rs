@@ -7,13 +7,14 @@ use std::time::Duration;
 use clew_logs::Severity;
 use clew_model::otlp::request::ScannedSpan;
 use clew_model::otlp::{ScanLimits, ScannedRequest, Signal};
-use clew_runtime::Deps;
+use clew_runtime::{Deps, RateLimitedLog};
 
 use crate::admission::AdmissionController;
 use crate::body::BodyLimits;
 use crate::combine::RequestCombiner;
 use crate::config::DistributorConfig;
 use crate::error::PushError;
+use crate::filtered_logs::FilteredLogCounter;
 use crate::metrics::IngestMetrics;
 use crate::plan::{self, NoWritableShard, RequestPart};
 use crate::rate::RateLimiter;
@@ -32,6 +33,8 @@ pub(crate) struct IngestContext {
     pub(crate) redaction: RedactionSource,
     pub(crate) rings: RingCache,
     pub(crate) severity_min: Severity,
+    pub(crate) filtered_logs: FilteredLogCounter,
+    pub(crate) warnings: RateLimitedLog,
     pub(crate) traces: SignalPipeline,
     pub(crate) logs: SignalPipeline,
 }

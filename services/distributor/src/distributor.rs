@@ -84,6 +84,8 @@ impl DistributorConfig {
         let ingest = IngestContext {
             redaction: RedactionSource::new(&self.redaction, &deps.metrics)?,
             severity_min: self.logs.parse_severity_min()?,
+            filtered_logs: Default::default(),
+            warnings: clew_runtime::RateLimitedLog::new(&deps.clock),
             traces: pipeline(
                 self.bytes_in_flight_max.0,
                 usize::MAX,

@@ -76,7 +76,7 @@ pub(crate) enum PushError {
     #[error("unsupported content type {0}: use application/x-protobuf or application/json")]
     UnknownType(String),
     /// A signal of OTLP that is never stored.
-    #[error("this server only stores traces and their logs: send {0} elsewhere")]
+    #[error("this server only stores traces and their logs: send {0} elsewhere{advice}", advice = other_signal_advice(.0))]
     OtherSignal(&'static str),
     /// Logs are turned off.
     #[error(
@@ -145,6 +145,11 @@ pub(crate) enum PushError {
     /// A bug in Clew.
     #[error("internal error: {0}")]
     Internal(String),
+}
+
+/// SDKs export metrics to the same endpoint as traces, unless they are told not to.
+fn other_signal_advice(signal: &str) -> &'static str {
+    if signal == "metrics" { ", or turn them off with OTEL_METRICS_EXPORTER=none" } else { "" }
 }
 
 impl PushError {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::State;
 use clew_model::TenantId;
+use clew_model::logs::FILTERED_RECORDS_HEADER;
 use clew_model::otlp::Signal;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
 use http::request::Parts;
@@ -135,7 +136,11 @@ fn success(format: Option<BodyFormat>, outcome: &PushOutcome) -> Response<Body> 
         Some(BodyFormat::Json(_)) => (JSON, response::success_json(outcome).to_string().into()),
         _ => (PROTOBUF, response::success_protobuf(outcome)),
     };
-    respond(StatusCode::OK, content_type, body)
+    let mut response = respond(StatusCode::OK, content_type, body);
+    if !outcome.filtered.is_empty() {
+        response.headers_mut().insert(FILTERED_RECORDS_HEADER, outcome.filtered.total().into());
+    }
+    response
 }
 
 /// A refusal in the encoding of the request, or as plain text where that is not known.

@@ -29,6 +29,7 @@ mod context;
 mod deliver;
 mod distributor;
 mod error;
+mod filtered_logs;
 mod grpc;
 mod http;
 mod jaeger;

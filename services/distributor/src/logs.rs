@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_logs::{TranslatedLogs, TranslationOptions, translate, translated_len_max};
-use clew_model::otlp::{Rejections, Signal};
+use clew_model::otlp::Signal;
 use clew_model::{ModelError, TenantId, UnixNanos};
 
 use crate::admission::{AdmissionController, AdmissionPermit};
@@ -26,27 +26,40 @@ impl IngestContext {
         Ok(&self.pipeline(signal).admission)
     }
 
-    /// Replaces `body`, which `permit` covers, with the redacted carriers of its records. Also
-    /// returns their [growth](TranslatedLogs::growth).
+    /// Replaces `body`, which `permit` covers, with the redacted carriers of its records.
     pub(crate) fn translate_logs(
         &self,
         tenant: &TenantId,
         body: Bytes,
         received: UnixNanos,
         permit: &mut AdmissionPermit,
-    ) -> Result<(Bytes, Vec<isize>, Rejections), PushError> {
+    ) -> Result<TranslatedLogs, PushError> {
         let limits = &self.logs.scan_limits;
         let bytes_max = limits.request_bytes_max;
         let reserved = translated_len_max(&body).min(bytes_max + body.len());
         permit.grow(reserved)?;
         let options = TranslationOptions { severity_min: self.severity_min, received, bytes_max };
-        let TranslatedLogs { carriers, keys, growth, rejected } = translate(&body, options)
+        let mut logs = translate(&body, options)
             .map_err(ModelError::Request)?
             .ok_or(PushError::TooLarge { form: "as it would be stored", bytes_max })?;
-        permit.shrink((body.len() + reserved).saturating_sub(carriers.len()));
+        permit.shrink((body.len() + reserved).saturating_sub(logs.carriers.len()));
         drop(body);
-        let mut carriers = Vec::from(self.redact(tenant, Signal::Logs, carriers.into(), permit)?);
-        keys.assign_ids(&mut carriers);
-        Ok((carriers.into(), growth, rejected))
+        let carriers = std::mem::take(&mut logs.carriers).into();
+        logs.carriers = self.redact(tenant, Signal::Logs, carriers, permit)?.into();
+        std::mem::take(&mut logs.keys).assign_ids(&mut logs.carriers);
+        self.count_filtered(tenant, &logs);
+        Ok(logs)
+    }
+
+    /// Senders are not told, because some log a partial success as an error, and export that too.
+    fn count_filtered(&self, tenant: &TenantId, logs: &TranslatedLogs) {
+        for (reason, records, advice) in logs.filtered.iter() {
+            if self.warnings.should_log(&format!("{reason} {tenant}")) {
+                tracing::warn!(%tenant, %reason, records, advice, "dropping log records");
+            }
+        }
+        if self.router.supports_filtered_logs() {
+            self.filtered_logs.add(tenant, &logs.carriers, &logs.filtered_sizes);
+        }
     }
 }

@@ -114,7 +114,7 @@ impl IngestMetrics {
             ),
             log_records_rejected: metrics.counters(
                 "clew_distributor_log_records_rejected_total",
-                "Log records that were rejected for good, by reason.",
+                "Log records that were rejected for good or filtered out, by reason.",
                 &["tenant", "reason"],
             ),
             log_requests_refused: metrics.counters(
@@ -220,13 +220,13 @@ impl IngestMetrics {
         tenant: &TenantId,
         bytes: u64,
         records: u64,
-        rejected: &Rejections,
+        dropped: [&Rejections; 2],
     ) {
         let tenant = self.tenant(tenant);
         let tenant = tenant.label.as_str();
         self.log_bytes_received.with_label_values(&[tenant]).inc_by(bytes);
         self.log_records_received.with_label_values(&[tenant]).inc_by(records);
-        for (reason, records, _) in rejected.iter() {
+        for (reason, records, _) in dropped.into_iter().flat_map(Rejections::iter) {
             self.log_records_rejected.with_label_values(&[tenant, reason.as_str()]).inc_by(records);
         }
     }

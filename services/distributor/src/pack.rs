@@ -149,7 +149,10 @@ fn make_batch(
     let first = &requests[planned.parts[0].0];
     let parts = || planned.parts.iter().map(|(at, pending)| (*at, pending.part.spans.as_slice()));
     let uncompressed = BatchReservation::new(first, planned.raw_bytes)?;
-    let (encoded, received_sizes) = encoder.encode(parts());
+    let (encoded, mut received_sizes) = encoder.encode(parts());
+    for (at, _) in &planned.parts {
+        received_sizes.filtered_logs.append(&mut requests[*at].filtered_logs.lock());
+    }
     let raw_bytes = encoded.len() as u64;
     let traces =
         compress(&encoded).map_err(|error| PushError::Internal(format!("zstd: {error}")))?;
@@ -244,7 +247,12 @@ fn received_sizes(spans: &[NumberedSpan<'_>]) -> ReceivedSizes {
     let firsts = (0u32..).zip(spans).filter(|(_, span)| span.envelope_bytes > 0);
     let (envelope_spans, envelope_bytes) =
         firsts.map(|(at, span)| (at, span.envelope_bytes)).unzip();
-    ReceivedSizes { envelope_spans, envelope_bytes, record_bytes: records.collect() }
+    ReceivedSizes {
+        envelope_spans,
+        envelope_bytes,
+        record_bytes: records.collect(),
+        filtered_logs: Vec::new(),
+    }
 }
 
 /// One request, and the numbers of those of its resources and scopes that were used so far.

@@ -41,13 +41,15 @@ pub struct PushOutcome {
     pub accepted: u64,
     /// Those that can never be stored, by reason.
     pub rejected: Rejections,
+    /// Log records that Clew does not keep, by reason. They are no reason for a partial success.
+    pub filtered: Rejections,
     /// Unknown fields that may have had spans.
     pub ignored: IgnoredFields,
 }
 
 impl PushOutcome {
     fn total(&self) -> u64 {
-        self.accepted + self.rejected.total()
+        self.accepted + self.rejected.total() + self.filtered.total()
     }
 }
 
@@ -170,14 +172,13 @@ impl IngestContext {
         let (rates, received_bytes) = (self.router.rates(&tenant), body.len() as u64);
         let now = self.deps.clock.monotonic();
         byte_rates.take(&tenant, rates.bytes(signal, &self.config), received_bytes, now)?;
-        let mut growth = Vec::new();
+        let (mut growth, mut filtered) = (Vec::new(), Rejections::default());
         let body = match signal {
             Signal::Traces => self.redact(&tenant, signal, body, &mut permit)?,
             Signal::Logs => {
-                let carriers;
-                (carriers, growth, untranslated) =
-                    self.translate_logs(&tenant, body, received, &mut permit)?;
-                carriers
+                let logs = self.translate_logs(&tenant, body, received, &mut permit)?;
+                (growth, untranslated, filtered) = (logs.growth, logs.rejected, logs.filtered);
+                logs.carriers.into()
             }
         };
         let mut scan = scan_repaired(body, limits, &mut permit)?;
@@ -189,6 +190,7 @@ impl IngestContext {
             signal,
             accepted: scan.spans.len() as u64,
             rejected: std::mem::take(&mut scan.rejected),
+            filtered,
             ignored,
         };
         match signal {
@@ -201,7 +203,7 @@ impl IngestContext {
                     &tenant,
                     received_bytes,
                     outcome.total(),
-                    &outcome.rejected,
+                    [&outcome.rejected, &outcome.filtered],
                 );
             }
         }
@@ -306,7 +308,12 @@ impl IngestContext {
         self.check_size(&parts)?;
         let generation = candidates.generation();
         let (is_settling, permit) = (self.router.is_settling(generation), Mutex::new(permit));
+        let filtered_logs = Mutex::new(match signal {
+            Signal::Traces => self.filtered_logs.take(&tenant),
+            Signal::Logs => Vec::new(),
+        });
         let request = AcceptedRequest {
+            filtered_logs,
             tenant,
             signal,
             received,

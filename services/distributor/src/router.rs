@@ -55,6 +55,11 @@ pub trait WriteRouter: Send + Sync + 'static {
         true
     }
 
+    /// Whether all nodes know the usage of log records that were filtered out.
+    fn supports_filtered_logs(&self) -> bool {
+        true
+    }
+
     /// Whether the cluster was created by a release that refused logs.
     fn predates_logs(&self) -> bool {
         false

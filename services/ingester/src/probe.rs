@@ -28,7 +28,8 @@ struct TenantProbe {
 impl Shard {
     /// Whether each trace of the request may have spans in this shard.
     pub(crate) async fn probe(&self, request: ProbeRequest) -> Result<Vec<bool>, IngesterError> {
-        let ProbeRequest { generation, read_blocks, tenants, watermark, .. } = request;
+        let ProbeRequest { generation, read_blocks, tenants, watermark, includes_logs, .. } =
+            request;
         if tenants.iter().map(|tenant| tenant.traces.len()).sum::<usize>() > PROBE_TRACES_MAX {
             return Err(invalid(format!("it has more than {PROBE_TRACES_MAX} traces")));
         }
@@ -45,7 +46,9 @@ impl Shard {
         let in_memory = move || -> Result<Vec<_>, IngesterError> {
             tenants
                 .iter()
-                .map(|tenant| probe_memory(tenant, &segments, &recent, flushes.as_deref(), now))
+                .map(|tenant| {
+                    probe_memory(tenant, &segments, &recent, flushes.as_deref(), includes_logs, now)
+                })
                 .collect()
         };
         let probes = self.deps.tasks.urgent().compute(in_memory).await??;
@@ -87,6 +90,7 @@ fn probe_memory(
     segments: &[Arc<HeadSegment>],
     recent: &RecentFlushes,
     only_flushes: Option<&[ObjectKey]>,
+    includes_logs: bool,
     now: UnixNanos,
 ) -> Result<TenantProbe, IngesterError> {
     let tenant = TenantId::parse(&request.tenant).map_err(|error| invalid(error.to_string()))?;
@@ -95,6 +99,7 @@ fn probe_memory(
         ids.collect::<Option<_>>().ok_or_else(|| invalid("a trace ID is invalid".to_owned()))?;
     let is_found = |id: &TraceId| {
         segments.iter().any(|segment| segment.holds(&tenant, id))
+            || includes_logs && segments.iter().any(|segment| segment.holds_logs(&tenant, id))
             || match only_flushes {
                 Some(flushes) => recent.may_hold_in(&tenant, id, flushes),
                 None => recent.may_hold(&tenant, id),

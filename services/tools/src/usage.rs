@@ -45,6 +45,12 @@ fn format_report(found: &UsageResponse, args: &UsageArgs) -> String {
         pluralize(found.logs, "log record"),
         pluralize(found.services_total as u64, "service"),
     )];
+    if found.filtered_logs > 0 {
+        let records = pluralize(found.filtered_logs, "log record");
+        lines.push(format!(
+            "Not stored, for lack of a trace ID or for a low severity: about {records}."
+        ));
+    }
     lines.extend(found.suggestion.clone());
     if !found.services.is_empty() {
         lines.push("Bytes are uncompressed OTLP, and ~ marks estimates. CHANGE compares with the range before.".to_owned());

@@ -132,6 +132,10 @@ impl clew_distributor::WriteRouter for ClusterRouter {
         now.saturating_sub(first_used) < self.horizon + Generation::SWITCH_MAX
     }
 
+    fn supports_filtered_logs(&self) -> bool {
+        self.topology.borrow().feature_level >= FeatureLevel::FILTERED_LOGS
+    }
+
     fn supports_logs(&self) -> bool {
         self.topology.borrow().feature_level >= FeatureLevel::LOGS
     }

@@ -6,6 +6,7 @@ use clew_model::TraceId;
 use clew_model::otlp::view::last_field;
 
 use super::batch_layout::{BatchLayout, BatchedSpan, ResourceScopeRef, read_batch_layout};
+use super::usage::FilteredLogUsage;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 
@@ -24,6 +25,7 @@ pub struct SpanBatch<'a> {
     /// The size of these spans, with their share of resources and scopes.
     pub(super) bytes: usize,
     pub(super) has_received_sizes: bool,
+    pub(super) filtered_logs: Vec<FilteredLogUsage>,
 }
 
 impl<'a> SpanBatch<'a> {
@@ -37,6 +39,7 @@ impl<'a> SpanBatch<'a> {
             spans,
             bytes: body.len(),
             has_received_sizes: false,
+            filtered_logs: Vec::new(),
         })
     }
 
@@ -55,6 +58,11 @@ impl<'a> SpanBatch<'a> {
             }
         }
         self.spans.iter_mut().zip(records).for_each(|(span, bytes)| span.record_bytes = *bytes);
+    }
+
+    /// Adds usage that has no rows of its own. It counts if some span of the batch is added to a table.
+    pub fn set_filtered_logs(&mut self, usage: impl IntoIterator<Item = FilteredLogUsage>) {
+        self.filtered_logs = usage.into_iter().collect();
     }
 
     pub fn is_empty(&self) -> bool {
@@ -95,7 +103,9 @@ impl<'a> SpanBatch<'a> {
         let spans: Vec<_> = self.spans.extract_if(.., is_moved).collect();
         let bytes = self.bytes.saturating_mul(size(&spans)) / total.max(1);
         self.bytes -= bytes;
-        SpanBatch { frames: Rc::clone(&self.frames), spans, bytes, ..*self }
+        let filtered_logs =
+            if self.is_empty() { std::mem::take(&mut self.filtered_logs) } else { Vec::new() };
+        SpanBatch { frames: Rc::clone(&self.frames), spans, bytes, filtered_logs, ..*self }
     }
 }
 

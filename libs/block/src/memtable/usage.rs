@@ -16,6 +16,17 @@ use self::attributes::AttributeEstimator;
 use super::batch_layout::BatchedSpan;
 use super::{SpanTable, SpanTableRow};
 
+/// Log records of a service that a distributor has filtered out.
+#[derive(Debug, Clone)]
+pub struct FilteredLogUsage {
+    pub service: ServiceIdentity,
+    pub records: u64,
+    pub bytes: u64,
+}
+
+/// The memory of an entry, with the names of a usual service.
+const FILTERED_LOG_USAGE_BYTES: usize = 192;
+
 /// The sizes in which the rows of a table have arrived.
 #[derive(Debug, Default)]
 pub(super) struct ReceivedRowSizes {
@@ -25,6 +36,8 @@ pub(super) struct ReceivedRowSizes {
     envelopes: Vec<(u32, u32)>,
     /// In a table of carriers, the size of each record from `first_row` on.
     records: Vec<u32>,
+    /// With the row that they came with, in whose minute they count.
+    filtered_logs: Vec<(u32, FilteredLogUsage)>,
 }
 
 impl ReceivedRowSizes {
@@ -38,12 +51,18 @@ impl ReceivedRowSizes {
         }
     }
 
+    pub(super) fn add_filtered_logs(&mut self, row: u32, usage: &[FilteredLogUsage]) {
+        self.filtered_logs.extend(usage.iter().map(|usage| (row, usage.clone())));
+    }
+
     pub(super) fn restart_at(&mut self, first_row: u32) {
         *self = ReceivedRowSizes { first_row, ..ReceivedRowSizes::default() };
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.envelopes.capacity() * 8 + self.records.capacity() * 4
+        self.envelopes.capacity() * 8
+            + self.records.capacity() * 4
+            + self.filtered_logs.len() * FILTERED_LOG_USAGE_BYTES
     }
 }
 
@@ -148,6 +167,11 @@ impl SpanTable {
             if estimator.is_itemized(at) {
                 add(minute, &rows.services[at], UsageItem::Itemized, Arc::default(), count, total);
             }
+        }
+        for (row, usage) in self.received.filtered_logs.iter().filter(|(row, _)| *row < rows_max) {
+            let minute = to_minute(self.rows[*row as usize].period.start);
+            let FilteredLogUsage { service, records, bytes } = usage;
+            add(minute, service, UsageItem::FilteredLogs, Arc::default(), *records, *bytes);
         }
         estimator.estimate(&mut add);
         usage.project(selection);

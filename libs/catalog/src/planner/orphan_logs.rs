@@ -48,7 +48,7 @@ impl CatalogState {
         let is_due = inputs.iter().any(|input| self.is_due_for_orphan_check(input, options, now));
         (is_due && age >= options.horizon && job.level != ROLLUP_LEVEL).then(|| OrphanCheckSpec {
             age,
-            objects: self.objects_near_logs(job, inputs, options),
+            objects: self.objects_near_logs(job, inputs, options, now),
             is_sampling_done: !inputs
                 .iter()
                 .any(|input| self.is_due_for_sampling(input, options, now)),
@@ -56,12 +56,14 @@ impl CatalogState {
         })
     }
 
-    /// The nearest objects whose spans happened or arrived within the horizon of the records.
+    /// The nearest objects whose spans happened or arrived within the horizon of the records, and
+    /// those of the same shard with recent records.
     fn objects_near_logs(
         &self,
         job: &CompactionJob,
         inputs: &[Arc<ObjectMeta>],
         options: &CompactionOptions,
+        now: impl AgeSource,
     ) -> Option<Vec<Arc<ObjectMeta>>> {
         let arrivals = || inputs.iter().map(|input| input.data_at);
         let (first, last) = (arrivals().min()?, arrivals().max()?);
@@ -78,12 +80,14 @@ impl CatalogState {
             }
             let objects = self.by_tenant.get(tenant).into_iter().flat_map(|own| own.values());
             for object in objects.filter(|object| !object.is_rollup_only()) {
-                let Some(block) = object.block(tenant).filter(|b| !b.has_only_logs()) else {
-                    continue;
-                };
+                let Some(block) = object.block(tenant) else { continue };
                 let distance = first.since(object.data_at).max(object.data_at.since(last));
-                let is_far = distance / 2 > options.horizon;
-                if !is_far || block.min_time <= high && block.time_bound() >= low {
+                let has_recent_logs = object.shard() == job.shard
+                    && block.logs.is_some()
+                    && now.age(object.data_at) < options.horizon;
+                let is_far = distance / 2 > options.horizon && !has_recent_logs;
+                let is_near = !is_far || block.min_time <= high && block.time_bound() >= low;
+                if has_recent_logs || is_near && !block.has_only_logs() {
                     candidates.push((
                         (is_far, object.shard() != job.shard, distance),
                         object,

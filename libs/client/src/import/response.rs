@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clew_api::import::ImportResponse;
 use clew_import::{ImportProblems, SpanBatch};
+use clew_model::logs::FILTERED_RECORDS_HEADER;
 use clew_model::otlp::Signal;
 use clew_model::wire::{ProtobufField, ProtobufReader};
 use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
@@ -81,7 +82,16 @@ impl PushResponse {
             retry_after: header(RETRY_AFTER).and_then(|s| s.parse().ok()).map(Duration::from_secs),
         };
         match (self.status.is_success(), is_protobuf) {
-            (true, true) => Ok(parse_partial_success(&self.body)),
+            (true, true) => {
+                let mut rejected = parse_partial_success(&self.body);
+                let filtered = self.headers.get(FILTERED_RECORDS_HEADER);
+                // Records without a trace ID are not sent.
+                if let Some(records) = filtered.and_then(|count| count.to_str().ok()?.parse().ok())
+                {
+                    rejected.add("rejected", records, "the server says: low_severity: the severity is below distributor.logs.severity_min");
+                }
+                Ok(rejected)
+            }
             // The login page of a proxy also has the status 200.
             (true, false) => parse_import_response(&self.body, batch)
                 .ok_or_else(|| failure("the response is not that of a server that stores spans")),

@@ -2,7 +2,9 @@
 //! time.
 
 use async_trait::async_trait;
-use clew_model::logs::{DROPPED_COUNT_MAX, TraceLogCap, cap_records, placeholder_trace};
+use clew_model::logs::{
+    DROPPED_COUNT_MAX, TraceLogCap, cap_records, may_have_lost_records, placeholder_trace,
+};
 use clew_model::{TenantId, Trace, TraceId};
 use clew_query::{SampleWeightSource, SpanPruner};
 use clew_runtime::ServiceError;
@@ -16,6 +18,9 @@ use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::RequestRange;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
+
+const GAP_NOTICE: &str = "early log records may have been dropped: before its first span ended, the \
+    trace logged nothing for about trace_horizon";
 
 /// The result of a look-up.
 #[derive(Debug, Default)]
@@ -68,11 +73,29 @@ impl SnapshotRead for TraceLookup {
             self.fetch(coordinator, snapshot, last, missing),
             of_logs.fetch(coordinator, &logs, last, &mut logs_missing),
         );
-        missing.merge(logs_missing);
         let mut found = (done!(spans?), done!(records?));
+        if let Some(range) = extend_to_spans(of_logs.range, &found.0.traces) {
+            let of_logs = TraceLookup { id: self.id, range };
+            let records = Box::pin(of_logs.fetch(coordinator, &logs, last, &mut logs_missing));
+            found.1 = done!(records.await?);
+        }
+        missing.merge(logs_missing);
         Box::pin(coordinator.add_trace_copies(snapshot, self.id, &mut found, missing)).await?;
         Ok(ReadStep::Done(found))
     }
+}
+
+/// A range that also covers the spans, if some of them reach beyond `range`.
+fn extend_to_spans(range: RequestRange, fragments: &[Trace]) -> Option<RequestRange> {
+    if range == RequestRange::ALL {
+        return None;
+    }
+    let summaries = fragments.iter().map(Trace::summary);
+    let extended = summaries.fold(range, |range, summary| RequestRange {
+        start: range.start.min(summary.start),
+        end: range.end.max(summary.end),
+    });
+    (extended != range).then_some(extended)
 }
 
 impl TraceLookup {
@@ -139,7 +162,7 @@ impl QueryCoordinator {
         let range = range.unwrap_or(RequestRange::ALL);
         let PartialResult { value: (fragments, logs), missing } =
             self.trace_fragments(tenants, id, range).await?;
-        let cap = self.config.log_cap;
+        let (cap, horizon) = (self.config.log_cap, self.config.trace_horizon.0);
         let limit = self.config.query.trace_bytes_max.0;
         let weight_source = SampleWeightSource::with_attribute(&self.config.query.weight_attribute);
         let inspected_bytes = fragments.inspected.bytes.saturating_add(logs.inspected.bytes);
@@ -147,6 +170,10 @@ impl QueryCoordinator {
             let mut trace = Trace::merge(fragments.traces.into_iter().filter(|t| t.id == id))
                 .filter(|trace| !trace.spans.is_empty());
             let carriers = Trace::merge(logs.traces.into_iter().filter(|t| t.id == id));
+            let has_gap = trace
+                .as_ref()
+                .zip(carriers.as_ref())
+                .is_some_and(|(trace, carriers)| may_have_lost_records(trace, carriers, horizon));
             if trace.is_none() && !fragments.too_large {
                 trace = carriers.as_ref().and_then(placeholder_trace);
             }
@@ -173,7 +200,8 @@ impl QueryCoordinator {
                 inspected_bytes,
                 left_out,
                 dropped_logs,
-                logs_notice: logs_notice(dropped_logs, logs.too_large, cap),
+                logs_notice: logs_notice(dropped_logs, logs.too_large, cap)
+                    .or_else(|| has_gap.then(|| GAP_NOTICE.to_owned())),
                 reservations,
             })
         };

@@ -2,8 +2,12 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
-use super::{DEFAULT_EVENT_NAME, EVENTS, SERVICE, SEVERITY_NUMBER, UNMATCHED_SPAN_ID, cap_records};
+use super::{
+    DEFAULT_EVENT_NAME, EVENTS, SERVICE, SEVERITY_NUMBER, UNMATCHED_SPAN_ID, cap_records,
+    copied_name,
+};
 use crate::Trace;
 use crate::id::to_hex;
 use crate::otlp::view::{AnyValueView, EventView, KeyValueView, SpanView, messages};
@@ -91,22 +95,29 @@ fn group_by_span<'a>(
     for (at, view) in &views {
         by_id.entry(view.span_id).or_insert((*at, *at)).1 = *at;
     }
+    // A resource may be large, so each is read once.
+    let mut services = BTreeMap::new();
+    let mut service_of = |record: &'a SpanRecord| {
+        let name = || record.resource.service_name().map(|name| copied_name(name.as_bytes()));
+        *services.entry(Arc::as_ptr(&record.resource)).or_insert_with(name)
+    };
+    let mut span_services = BTreeMap::new();
+    let mut is_same_service = |at: usize, service| {
+        let name = || spans[at].resource.service_name().map(|name| copied_name(name.as_bytes()));
+        *span_services.entry(at).or_insert_with(name) == service
+    };
     for carrier in carriers {
         let Ok(view) = SpanView::parse(&carrier.bytes) else { continue };
-        let service = || carrier.resource.service_name();
         let own = by_id.get(view.parent_span_id).map(|&(first, last)| {
-            if first == last || spans[first].resource.service_name() == service() {
-                first
-            } else {
-                last
-            }
+            if first == last || is_same_service(first, service_of(carrier)) { first } else { last }
         });
         let logs = groups.entry(own.unwrap_or(root)).or_default();
         match view.events().next() {
             Some(Ok(event)) if own.is_some() => logs.own.push(event),
             Some(Ok(event)) => {
                 let (mut marked, id) = (event.raw.to_vec(), to_hex(view.parent_span_id));
-                let marks = [(UNMATCHED_SPAN_ID, id.as_str()), (SERVICE, service().unwrap_or(""))];
+                let service = String::from_utf8_lossy(service_of(carrier).unwrap_or_default());
+                let marks = [(UNMATCHED_SPAN_ID, id.as_str()), (SERVICE, &*service)];
                 put_attributes(&mut marked, EVENT_ATTRIBUTES, marks);
                 logs.unmatched.push((event, marked));
             }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use clew_model::TraceId;
 use clew_proto::query::v1::extents_request::Traces;
 use clew_proto::query::v1::{ExtentsRequest, ExtentsResponse};
 use clew_runtime::memory_budget;
@@ -11,7 +12,7 @@ use clew_traceql::plan::Prefilter;
 use futures::stream::{self, StreamExt};
 
 use super::ranking::SplitExtents;
-use super::split_set::{SplitSet, decode_ids};
+use super::split_set::{SplitSet, decode_ids, encode_ids};
 use crate::engine::{LeafOutcome, QueryEngine, failures};
 use crate::select::candidates::{CandidateTrace, TraceSelection};
 use crate::{LogPlan, QueryError, SpanSource};
@@ -27,19 +28,26 @@ impl QueryEngine {
         sources: &[Arc<dyn SpanSource>],
         request: &ExtentsRequest,
     ) -> Result<LeafOutcome<ExtentsResponse>, QueryError> {
-        let (ids, logs) = &match &request.traces {
-            Some(Traces::TraceIds(ids)) => (SplitSet::from_iter(decode_ids(ids)?), None),
-            Some(Traces::LoggedForQuery(query)) => {
-                (SplitSet::default(), LogPlan::new(&clew_traceql::parse(query)?))
+        let mut failed = BTreeMap::new();
+        let (selections, continue_after) = match &request.traces {
+            Some(Traces::TraceIds(ids)) => {
+                (ExtentSelection::Traces(decode_ids(ids)?.into_iter().collect()), None)
             }
+            Some(Traces::LoggedForQuery(query)) => match LogPlan::new(&clew_traceql::parse(query)?)
+            {
+                Some(plan) => {
+                    let (ids, last) = self.detached_page(sources, request, &mut failed).await?;
+                    (ExtentSelection::Logged(plan, ids), last)
+                }
+                None => (ExtentSelection::Traces(SplitSet::default()), None),
+            },
             None => return Err(QueryError::bad_request("extents", "no traces are named")),
         };
+        let selections = &selections;
         let mut lists = stream::iter(0..sources.len())
-            .map(|at| async move {
-                (at, list_fragments(sources[at].as_ref(), ids, logs.as_deref()).await)
-            })
+            .map(|at| async move { (at, selections.list(at, sources[at].as_ref()).await) })
             .buffer_unordered(self.limits.probes_at_once(sources));
-        let (mut extents, mut failed) = (SplitExtents::default(), BTreeMap::new());
+        let mut extents = SplitExtents::default();
         let mut reservation = memory_budget::new_reservation();
         while let Some((at, list)) = lists.next().await {
             match list {
@@ -48,22 +56,67 @@ impl QueryEngine {
             }
             reservation.set(extents.memory_bytes() as u64).await?;
         }
-        let response = ExtentsResponse { extents: extents.into_messages() };
+        let continue_after = encode_ids(&continue_after).into();
+        let response = ExtentsResponse { extents: extents.into_messages(), continue_after };
         Ok(LeafOutcome { response, failed: failures(sources, failed) })
+    }
+
+    /// The detached traces of each source that are on the requested page, and the last ID of the
+    /// page if more follow.
+    async fn detached_page(
+        &self,
+        sources: &[Arc<dyn SpanSource>],
+        request: &ExtentsRequest,
+        failed: &mut BTreeMap<usize, QueryError>,
+    ) -> Result<(Vec<Vec<TraceId>>, Option<TraceId>), QueryError> {
+        let after = decode_ids(&request.after)?.pop();
+        let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
+        let mut lists = stream::iter(0..sources.len())
+            .map(|at| async move { (at, sources[at].split_ids().await) })
+            .buffer_unordered(self.limits.probes_at_once(sources));
+        let mut pages = vec![Vec::new(); sources.len()];
+        while let Some((at, list)) = lists.next().await {
+            match list {
+                Ok(ids) => {
+                    let rest = &ids[ids.partition_point(|id| Some(*id) <= after)..];
+                    // One more shows that the page is not the last.
+                    pages[at] = rest[..rest.len().min(limit.saturating_add(1))].to_vec();
+                }
+                Err(error) => drop(failed.insert(at, error.into_source_error()?)),
+            }
+        }
+        let all = SplitSet::from_iter(pages.iter().flatten().copied());
+        let last = all.ids().get(limit).map(|_| all.ids()[limit - 1]);
+        if let Some(last) = last {
+            pages.iter_mut().for_each(|ids| ids.retain(|id| *id <= last));
+        }
+        Ok((pages, last))
     }
 }
 
-async fn list_fragments(
-    source: &dyn SpanSource,
-    ids: &SplitSet,
-    logs: Option<&LogPlan>,
-) -> Result<Vec<CandidateTrace>, QueryError> {
-    let selection = match logs {
-        Some(logs) => logs.fragments(source.split_ids().await?.into_iter().collect()),
-        None => TraceSelection::fragments(source.possible_traces(ids).await?, Prefilter::All),
-    };
-    if selection.split.is_empty() {
-        return Ok(Vec::new());
+/// The traces to list.
+enum ExtentSelection {
+    Traces(SplitSet),
+    /// For each source, some traces. Only those with a record that the plan depends on are listed.
+    Logged(Arc<LogPlan>, Vec<Vec<TraceId>>),
+}
+
+impl ExtentSelection {
+    /// `source` is at position `at` among the sources.
+    async fn list(
+        &self,
+        at: usize,
+        source: &dyn SpanSource,
+    ) -> Result<Vec<CandidateTrace>, QueryError> {
+        let selection = match self {
+            ExtentSelection::Traces(ids) => {
+                TraceSelection::fragments(source.possible_traces(ids).await?, Prefilter::All)
+            }
+            ExtentSelection::Logged(plan, ids) => plan.fragments(ids[at].iter().copied().collect()),
+        };
+        if selection.split.is_empty() {
+            return Ok(Vec::new());
+        }
+        Ok(source.select(&Arc::new(selection)).await?.split)
     }
-    Ok(source.select(&Arc::new(selection)).await?.split)
 }

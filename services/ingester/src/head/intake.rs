@@ -5,10 +5,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use clew_block::FilteredLogUsage;
 use clew_block::{SpanBatch, SpanTable};
 use clew_model::{TenantId, TimeInterval, TraceId};
 use clew_proto::shard::v1::{Batch, LogEntry};
 use clew_raft::LogId;
+use clew_rollup::{ServiceIdentity, truncate_text};
 use parking_lot::Mutex;
 use prost::Message as _;
 use zstd::bulk::Decompressor;
@@ -76,6 +78,12 @@ impl EntryDestination<'_> {
             let envelopes =
                 sizes.envelope_spans.iter().copied().zip(sizes.envelope_bytes.iter().copied());
             spans.set_received_sizes(envelopes, &sizes.record_bytes);
+            spans.set_filtered_logs(sizes.filtered_logs.iter().map(|of| {
+                let [name, namespace, environment] =
+                    [&of.service, &of.namespace, &of.environment].map(|name| truncate_text(name));
+                let service = ServiceIdentity::new(name, namespace, environment);
+                FilteredLogUsage { service, records: of.records, bytes: of.bytes }
+            }));
         }
         self.intake.replay_filter.remove_flushed(&batch.tenant, self.log_id.index, &mut spans);
         self.remove_retries(batch, &mut spans);

@@ -159,6 +159,12 @@ impl HeadSegment {
         self.tenant(tenant).is_some_and(|table| table.table.read().find(trace).is_some())
     }
 
+    pub(crate) fn holds_logs(&self, tenant: &TenantId, trace: &TraceId) -> bool {
+        self.tenant(tenant).is_some_and(|table| {
+            table.logs.get().is_some_and(|logs| logs.read().find(trace).is_some())
+        })
+    }
+
     pub(crate) fn tenant_count(&self) -> usize {
         self.tenants.read().len()
     }

@@ -108,7 +108,11 @@ function Overview({ found }: { found: UsageResponse }) {
       <div class="stats">
         <Stat label="Received" value={sizeOf(found)} hint={trend && `${trend} on the range before`} />
         <Stat label="Spans" value={count(found.spans)} />
-        <Stat label="Log records" value={count(found.logs)} />
+        <Stat
+          label="Log records"
+          value={count(found.logs)}
+          hint={found.filtered_logs > 0 && `and ~${count(found.filtered_logs)} filtered out`}
+        />
         <Stat label="Services" value={count(found.services_total)} />
         <Stat
           label="Broken instrumentation"

@@ -24,7 +24,7 @@ use crate::request::metrics::MetricsRequest;
 use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 use crate::snapshot::block_ref::BlockRef;
 use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
-use crate::split::logs::DetachedTraces;
+use crate::split::detached::DetachedTraces;
 
 /// Number of blocks per querier that are read at a time. Their results are merged, and shown to
 /// streaming clients, before the next ones are read.

@@ -21,7 +21,7 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::progress::SearchProgress;
 use crate::shard_groups::{ShardQuery, TraceQuery};
-use crate::split::logs::DetachedTraces;
+use crate::split::detached::DetachedTraces;
 use crate::split::search::{LargeSplitTrace, SplitSearch};
 
 pub(crate) struct SearchScan {

@@ -28,7 +28,7 @@ use crate::partial::missing::MissingSources;
 use crate::request::{RequestRange, leaf_bounds};
 use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 use crate::split::batches::PendingSplitTraces;
-use crate::split::logs::DetachedTraces;
+use crate::split::detached::DetachedTraces;
 
 /// What differs between a request for names and one for values.
 #[async_trait]

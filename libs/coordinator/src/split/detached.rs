@@ -1,0 +1,179 @@
+//! Traces whose log records are in a source without their spans. Queries that depend on these
+//! records treat them as split.
+//!
+//! Senders that sample traces still send all their logs, so most detached traces have no spans
+//! anywhere. They are listed in pages, of which only the traces with spans are kept.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use clew_model::{TraceId, UnixNanos};
+use clew_proto::query::v1::extents_request::Traces;
+use clew_proto::query::v1::leaf_request::Question;
+use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::{ExtentsRequest, ExtentsResponse, SplitTraceExtent};
+use clew_query::{LeafOutcome, LogPlan, QueryEngine, QueryError, SpanSource, SplitSet, encode_ids};
+use clew_runtime::memory_budget;
+
+use crate::fanout::leaf_query::LeafQuery;
+use crate::fanout::run::{ReadStep, StepResult, done};
+use crate::fanout::scope::QueryScope;
+use crate::partial::missing::MissingSources;
+use crate::snapshot::tenant::TenantSnapshot;
+
+/// The number of traces whose spans one request looks for.
+const PROBED_IDS_MAX: usize = 1 << 16;
+
+/// A page has one trace for this many bytes of a query's memory, and takes about a quarter of that.
+const MEMORY_PER_LISTED_TRACE: u64 = 1_024;
+
+/// The bounds of the number of traces on a page.
+const PAGE_MIN: u64 = 1 << 10;
+const PAGE_MAX: u64 = 1 << 18;
+
+/// Traces with spans in the range of a scope, and with records elsewhere that a query depends on.
+#[derive(Debug, Default)]
+pub(crate) struct DetachedTraces {
+    pub(crate) ids: SplitSet,
+    /// Those of their spans.
+    pub(crate) extents: Vec<SplitTraceExtent>,
+}
+
+impl QueryScope<'_> {
+    pub(crate) async fn detached_traces(
+        self,
+        plan: Option<&LogPlan>,
+        missing: &mut MissingSources,
+    ) -> StepResult<DetachedTraces> {
+        match plan.filter(|_| self.has_logs()) {
+            Some(plan) => Box::pin(self.find_detached(&self.snapshot.logs(), plan, missing)).await,
+            None => Ok(ReadStep::Done(DetachedTraces::default())),
+        }
+    }
+
+    /// The traces with spans in this scope, and with detached records in `logs` that `plan` depends on.
+    pub(crate) async fn find_detached(
+        self,
+        logs: &TenantSnapshot,
+        plan: &LogPlan,
+        missing: &mut MissingSources,
+    ) -> StepResult<DetachedTraces> {
+        let page_size = (self.coordinator.reads.query_limit() / MEMORY_PER_LISTED_TRACE)
+            .clamp(PAGE_MIN, PAGE_MAX);
+        let blocks = self.with_snapshot(logs).marked_blocks();
+        let (mut rest, mut has_heads) = (blocks.as_slice(), true);
+        let (mut found, mut reservation) = (BTreeMap::new(), memory_budget::new_reservation());
+        // Each page reads all of its sources again, so small blocks share one, and large ones do not.
+        while has_heads || !rest.is_empty() {
+            let mut traces = 0;
+            let fitting = rest.iter().take_while(|it| {
+                traces += it.block.splits;
+                traces <= page_size
+            });
+            let group;
+            (group, rest) = rest.split_at(fitting.count().max(usize::from(!has_heads)));
+            let sources = logs.with_sources(group.to_vec(), |_| has_heads);
+            let limit = (page_size / sources.cuts.len().max(1) as u64).max(PAGE_MIN);
+            let mut after = None;
+            loop {
+                let query = ExtentsLeafQuery::Logged { plan, after, limit };
+                let of_logs = self.with_snapshot(&sources);
+                let pages = done!(of_logs.query_leaves(group, &query, missing).await?);
+                // Beyond this, the list of some leaf is incomplete.
+                after = pages.iter().filter_map(|it| TraceId::from_wire(&it.continue_after)).min();
+                let listed = pages.into_iter().flat_map(|page| page.extents);
+                let is_new =
+                    |id: &TraceId| after.is_none_or(|last| *id <= last) && !found.contains_key(id);
+                let ids = SplitSet::from_iter(listed.filter_map(|it| trace_id(&it)).filter(is_new));
+                found.extend(done!(self.extents_in_range(&ids, missing).await?));
+                reservation.set((2 * found.len() * size_of::<SplitTraceExtent>()) as u64).await?;
+                if after.is_none() {
+                    break;
+                }
+            }
+            has_heads = false;
+        }
+        let ids = found.keys().copied().collect();
+        Ok(ReadStep::Done(DetachedTraces { ids, extents: found.into_values().flatten().collect() }))
+    }
+
+    /// The extents of the spans of those traces that overlap the range.
+    async fn extents_in_range(
+        self,
+        ids: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> StepResult<BTreeMap<TraceId, Vec<SplitTraceExtent>>> {
+        let mut extents = BTreeMap::<_, Vec<_>>::new();
+        for ids in ids.ids().chunks(PROBED_IDS_MAX) {
+            let blocks = self.coordinator.blocks.candidate_blocks(&self.blocks(true, missing), ids);
+            let lists =
+                done!(self.query_leaves(&blocks, &ExtentsLeafQuery::Traces(ids), missing).await?);
+            for extent in lists.into_iter().flat_map(|list| list.extents) {
+                if let Some(id) = trace_id(&extent) {
+                    extents.entry(id).or_default().push(extent);
+                }
+            }
+        }
+        extents.retain(|_, parts| {
+            parts.iter().any(|part| UnixNanos(part.start_unix_nanos) <= self.range.end)
+                && parts.iter().any(|part| UnixNanos(part.end_unix_nanos) >= self.range.start)
+        });
+        Ok(ReadStep::Done(extents))
+    }
+}
+
+fn trace_id(extent: &SplitTraceExtent) -> Option<TraceId> {
+    TraceId::from_wire(&extent.trace_id)
+}
+
+enum ExtentsLeafQuery<'a> {
+    /// A page of the detached traces, reduced to those with a record that a query depends on.
+    Logged {
+        plan: &'a LogPlan,
+        after: Option<TraceId>,
+        limit: u64,
+    },
+    Traces(&'a [TraceId]),
+}
+
+impl ExtentsLeafQuery<'_> {
+    fn request(&self) -> ExtentsRequest {
+        match *self {
+            ExtentsLeafQuery::Logged { plan, after, limit } => ExtentsRequest {
+                traces: Some(Traces::LoggedForQuery(plan.query().to_owned())),
+                limit: u32::try_from(limit).unwrap_or(u32::MAX),
+                after: encode_ids(&after).into(),
+            },
+            ExtentsLeafQuery::Traces(ids) => ExtentsRequest {
+                traces: Some(Traces::TraceIds(encode_ids(ids).into())),
+                ..ExtentsRequest::default()
+            },
+        }
+    }
+}
+
+#[async_trait]
+impl LeafQuery for ExtentsLeafQuery<'_> {
+    type Response = ExtentsResponse;
+
+    fn message(&self) -> Question {
+        Question::Extents(self.request())
+    }
+
+    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
+        Ok(if let Answer::Extents(answer) = answer { Some(answer) } else { None })
+    }
+
+    async fn execute(
+        &self,
+        engine: &QueryEngine,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> Result<LeafOutcome<Self::Response>, QueryError> {
+        engine.extents(sources, &self.request()).await
+    }
+
+    fn has_legacy_rpc(&self) -> bool {
+        false
+    }
+}
