@@ -10,7 +10,7 @@ use clew_rollup::Minute;
 use serde_json::{Value, json};
 
 use super::alert::{AlertLabels, AlertState, complete_labels};
-use super::text::{escape_slack, neutralize_markup, ui_link};
+use super::text::{break_links, escape_slack, neutralize_markup, ui_link};
 use crate::config::RulerConfig;
 use crate::ruler::Ruler;
 
@@ -99,11 +99,10 @@ impl IncidentMessages<'_> {
             .map(|line| line.chars().take(SLACK_CHARS_MAX).collect::<String>());
         let (mut blocks, mut text) = (Vec::new(), Vec::new());
         for line in &lines {
-            // Slack makes links of URLs even in plain text.
-            let line = escape_slack(&neutralize_markup(line));
-            let plain = json!({"type": "plain_text", "text": line, "emoji": false});
+            let plain = escape_slack(&break_links(line));
+            let plain = json!({"type": "plain_text", "text": plain, "emoji": false});
             blocks.push(json!({"type": "section", "text": plain}));
-            text.push(line);
+            text.push(escape_slack(&neutralize_markup(line)));
         }
         if let Some(link) = self.link().as_deref().map(escape_slack) {
             let markup = json!({"type": "mrkdwn", "text": format!("<{link}|Open the incident>")});

@@ -35,11 +35,14 @@ pub(crate) fn neutralize_markup(text: &str) -> String {
         ("*", "∗"),
         ("](", "]\u{200b}("),
         ("@", "@\u{200b}"),
-        ("://", ":\u{200b}//"),
-        ("www.", "www\u{200b}."),
     ];
-    let line = text.replace(char::is_control, " ");
+    let line = break_links(&text.replace(char::is_control, " "));
     replacements.iter().fold(line, |text, (markup, inert)| text.replace(markup, inert))
+}
+
+/// Keeps chat programs from making links of URLs, which they do even in plain text.
+pub(super) fn break_links(text: &str) -> String {
+    text.replace("://", ":\u{200b}//").replace("www.", "www\u{200b}.")
 }
 
 /// Escapes Slack's three control characters.

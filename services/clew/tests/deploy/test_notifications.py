@@ -15,6 +15,7 @@ from proxy import Proxy
 from storefront import MARKUP, PRODUCTS, Storefront
 
 ACCEPT = [(200, {}, b"ok")] * 20
+ACCEPT_WITH_XML = [(200, {"Content-Type": "text/xml"}, b'<?xml version="1.0"?><Response><Id>7</Id></Response>')] * 20
 
 
 def bodies(webhook: Proxy) -> list[dict]:
@@ -25,7 +26,7 @@ def test_every_receiver_learns_of_an_incident_and_its_end_once(
     start: Callable[..., Clew], alertmanager: str, pager: tuple[list[dict], int]
 ) -> None:
     alerts, _ = pager
-    with Proxy("", [(503, {}, b"no /hooks/canary now"), *ACCEPT]) as webhook, Proxy("", ACCEPT) as slack:
+    with Proxy("", [(503, {}, b"no /hooks/canary now"), *ACCEPT_WITH_XML]) as webhook, Proxy("", ACCEPT) as slack:
         server = start(
             f"querier.incidents.alertmanagers={alertmanager}", "querier.slo.ui_url=https://clew.example",
             f"querier.incidents.webhook_url={webhook.url}/hooks/canary", "querier.slo.external_labels=cluster=eu",
@@ -47,6 +48,7 @@ def test_every_receiver_learns_of_an_incident_and_its_end_once(
         [message] = bodies(slack)
         *plain, button = (block["text"] for block in message["blocks"])
         assert {text["type"] for text in plain} == {"plain_text"} and "&lt;!channel&gt;" in plain[0]["text"]
+        assert "fix.example" in plain[0]["text"] and "://" not in json.dumps(plain)
         assert button["text"] == f"<{link}|Open the incident>"
         for text in (alerts[0]["annotations"]["summary"], message["text"]):
             assert "!channel" in text and not any(markup in text for markup in ("<", "](", "@here", "://fix")), text

@@ -20,6 +20,8 @@ class FaultyStore:
         self.faults = 0
         # Which requests are refused for good.
         self.denies = lambda request: False
+        # The body of a 400 for a request, or None.
+        self.rejects = lambda request: None
         # Which requests are told to slow down.
         self.throttles = lambda request: False
         # Headers that the store does not get to see.
@@ -76,6 +78,8 @@ class FaultyStore:
         body = request.rfile.read(int(request.headers.get("Content-Length") or 0))
         if self.denies(request):
             return answer(request, 403, {}, b"<Error><Code>AccessDenied</Code></Error>")
+        if rejection := self.rejects(request):
+            return answer(request, 400, {}, rejection)
         fault = self.fault()
         if fault == "refuse" or self.throttles(request):
             return answer(request, 503, {}, b"<Error><Code>SlowDown</Code></Error>")

@@ -92,8 +92,8 @@ def test_fields_become_attributes_without_replacing_any(server):
 def test_bad_records_are_rejected_alone_with_their_cause(server):
     partial = send(server, record("kept"), record("a", traceId=""), record("b", traceId="0" * 32),
                    record("c", traceId="?"), record("d", spanId="?")).json()["partialSuccess"]
-    assert partial["rejectedLogRecords"] == "4"
-    for cause in ["2 log records rejected, no_trace_id", "invalid_trace_id", "invalid_span_id"]:
+    assert partial["rejectedLogRecords"] == "2"
+    for cause in ["invalid_trace_id", "invalid_span_id"]:
         assert cause in partial["errorMessage"]
     assert post(server, "logs", protobuf("caf#").SerializeToString().replace(b"f#", b"f\xe9")).status == 200
     assert messages(server) == ["caf\ufffd", "kept"]
@@ -103,9 +103,31 @@ def test_bad_requests_are_refused(server):
     misdirected = post(server, "logs", {"resourceSpans": []})
     assert misdirected.status == 400 and "/v1/traces" in misdirected.text
     assert post(server, "logs", protobuf("cut").SerializeToString()[:-1]).status == 400
-    amplifying = protobuf(*["x"] * 10_000)
-    amplifying.resource_logs[0].scope_logs[0].scope.name = "x" * MIB
-    assert post(server, "logs", amplifying.SerializeToString()).status == 413
+    assert "OTEL_METRICS_EXPORTER=none" in post(server, "metrics", {}).text
+
+
+def test_a_long_logger_name_is_not_copied_into_every_record(server):
+    request = protobuf(*map(str, range(500)))
+    request.resource_logs[0].scope_logs[0].scope.name = "€" * MIB
+    assert post(server, "logs", request.SerializeToString()).status == 200
+    assert [event["log.logger"] for event in events(server)] == ["€" * 85] * 500
+
+
+def test_filtered_records_are_a_success_and_count_in_usage(clew):
+    server = clew("distributor.logs.severity_min=INFO")
+    records = [record("started", traceId=""), record("chatter", severityText="debug")]
+    resource = {"attributes": attributes(**{"service.name": "idle"})}
+    for _ in range(3):
+        response = post(server, "logs", {"resourceLogs": [{"resource": resource, "scopeLogs": [{"logRecords": records}]}]})
+        assert (response.status, response.json()) == (200, {})
+    assert server.metric("clew_distributor_log_records_rejected_total") == 6
+    assert server.log_text().count("dropping log records") == 2
+    assert events(server) == []
+    for _ in ("in the head", "in a block"):
+        usage = server.get("/api/usage", end=int(time.time()) + 60).json()
+        by_service = {row["service"]: row["filtered_logs"] for row in usage["services"] if row["filtered_logs"]}
+        assert (usage["filtered_logs"], usage["logs"], by_service) == (6, 0, {"idle": 6})
+        server.flush()
 
 
 def test_redaction_and_the_minimum_severity_apply(clew):
@@ -113,7 +135,7 @@ def test_redaction_and_the_minimum_severity_apply(clew):
     nested = {"kvlistValue": {"values": attributes(password="hunter2", user="ada")}}
     response = send(server, record("card-1234 declined", severityNumber=9, attributes=attributes(password="hunter2")),
                     record("", body=nested), record("chatter", severityText="debug"))
-    assert "1 log record rejected, low_severity" in response.text
+    assert response.json() == {} and response.headers["X-Clew-Filtered-Log-Records"] == "1"
     stored = json.dumps(events(server))
     assert [text for text in ["*** declined", "ada", "hunter2", "chatter"] if text in stored] == ["*** declined", "ada"]
     assert server.metric("clew_distributor_log_records_received_total") == 3

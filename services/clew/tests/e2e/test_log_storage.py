@@ -99,6 +99,26 @@ def test_without_spans_only_errors_stay_and_deletions_reach_them(clew: Start) ->
     wait_until(lambda: stored(server) == 1, "the rewrite")
 
 
+def test_a_long_job_keeps_its_records_or_says_that_it_may_have_lost_some(clew: Start) -> None:
+    server = clew(*FAST, "compactor.fan_in=100", "trace_horizon=3s")
+    start, lines = time.time_ns(), list[str]()
+    log(server, 2, "forgotten")
+
+    def is_silent_job_dropped() -> bool:
+        lines.append(f"line {len(lines):03}")
+        log(server, 1, lines[-1])
+        server.flush()
+        return server.metric("clew_compactor_dropped_log_records_total") > 0
+    wait_until(is_silent_job_dropped, "the orphan check")
+    log(server, 2, "done")
+    spans = [{"traceId": trace_id(trace), "spanId": SPAN, "name": "job", "startTimeUnixNano": start,
+              "endTimeUnixNano": time.time_ns()} for trace in (1, 2)]
+    assert post(server, "traces", {"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).status == 200
+    assert (shown(server, 1), shown(server, 2)) == (lines, ["done"])
+    logging, silent = (server.get(f"/api/v2/traces/{trace_id(trace)}").json() for trace in (1, 2))
+    assert "status" not in logging and "early log records may have been dropped" in silent["message"]
+
+
 def test_sampling_reads_records_and_removes_them_with_their_trace(clew: Start) -> None:
     rules = ['keep all when { event.message = "VIP" }', "keep none after 2s"]
     server = clew(*FAST, "trace_horizon=1s", "compactor.window=1s", "compactor.levels=1",

@@ -135,3 +135,31 @@ def test_an_unclear_deletion_of_series_is_refused(clew):
         assert http("POST", f"{server.url}/api/deletions?{parameters}").status == 400, parameters
     assert http("POST", f"{server.url}/api/deletions?dryRun=false", b"series=a&dryRun=true").status == 400
     assert server.get("/api/deletions").json()["deletions"] == []
+
+
+def test_a_name_that_was_made_from_attributes_finds_its_traces(clew):
+    server, ledger = start(clew)
+    send(ledger, 3, name="GET", http__request__method="GET", http__route="/user/jo@example.org")
+    send(ledger, 2, name="GET", http__request__method="GET", http__route="/")
+    server.flush()
+    done = delete(server, "--series", NAME, "--with-traces")
+    assert done.returncode == 0 and "deleted 3 traces" in done.stdout, done
+    wait_for_deletions(server)
+    assert len(server.found_ids("{}")) == 2 and NAME not in label_values(server, "span_name")
+
+
+def test_the_keys_of_a_deleted_trace_go_too(clew):
+    server, ledger = start(clew, "querier.merge_rollups_above=1")
+    key, trace = "acl.jo@example.org", ledger.random.randbytes(16)
+    send(ledger, 5, name="GET /", tier="gold")
+    assert ledger.send(request([span(trace, trace[:8], **{key: "x" * 5_000})]))
+    server.flush()
+
+    def places():
+        responses = {"usage": server.get("/api/usage", end=int(time.time()) + 60), "metrics": server.get("/metrics")}
+        return [name for name, response in responses.items() if key in response.text]
+    assert places() == ["usage", "metrics"]
+    assert delete(server, "--trace-id", trace.hex()).returncode == 0
+    wait_for_deletions(server)
+    wait_for(lambda: places() == [], "the key is gone", timeout=30)
+    assert "tier" in server.get("/api/usage", end=int(time.time()) + 60).text

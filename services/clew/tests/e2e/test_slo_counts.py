@@ -115,6 +115,24 @@ def test_estimates_do_not_replace_recorded_counts(clew):
     assert counts(server) == {"gold": (400, 400)}
 
 
+def test_a_deletion_does_not_lower_counts(clew):
+    server = clew(*FAST)
+    ledger = Ledger(server)
+    define(server, "gold", filter=BY_ATTRIBUTE)
+    send(ledger, 30)
+    send(ledger, 10, status=ERROR)
+    assert counts(server) == {"gold": (30, 40)}
+    done = run_clew("delete", "--api", server.url, "--query", "{ status = error }")
+    assert done.returncode == 0 and "deleted 10 traces" in done.stdout, done
+    assert counts(server) == {"gold": (30, 40)}
+    send(ledger, 5)
+    server.flush()
+    wait_until(lambda: counts(server) == {"gold": (35, 45)}, "later requests count as well")
+    server.kill9()
+    server.start()
+    assert counts(server) == {"gold": (35, 45)}
+
+
 def test_requests_that_stop_raise_an_alert(clew):
     server = clew()
     ledger = Ledger(server)

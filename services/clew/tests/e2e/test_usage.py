@@ -134,6 +134,10 @@ def test_rules_work_when_they_are_pasted(clew: Starter, tmp_path: Path) -> None:
         ledger.add("big", *(ledger.span(name="other") for _ in range(20)))
         ledger.add("second", *(ledger.span() for _ in range(200)))
         add_faults(ledger)
+        for _ in range(20):
+            failed = ledger.span(name="declined")
+            failed.status.code = 2
+            ledger.add("second", failed)
         return ledger
 
     settings = [*FAST, "multitenancy_enabled=true", "ingester.trace_horizon=1s", "compactor.window=1s"]
@@ -153,7 +157,8 @@ def test_rules_work_when_they_are_pasted(clew: Starter, tmp_path: Path) -> None:
         return len(ledger.server.found_ids(f"{{ {condition} }}", limit=500, start=ledger.end - 600, end=ledger.end))
 
     ledger.server.flush()
-    wait_for(lambda: max(count("span.body != nil"), count('resource.service.name = "second"')) < 50, "traces go")
+    wait_for(lambda: max(count("span.body != nil"), count('resource.service.name = "second"') - 20) < 50, "traces go")
+    assert count('name = "declined"') == 20
     assert count('name = "other"') == 20
     assert ledger.usage()["services"] == after["services"]
 
