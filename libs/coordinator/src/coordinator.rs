@@ -10,6 +10,7 @@ use clew_query::DiskCache;
 use clew_rollup::RollupOptions;
 use clew_runtime::{Clock, Deps, MemoryBudget, Rng, ServiceError};
 use clew_storage::Bucket;
+use futures::future::BoxFuture;
 
 use crate::checkpoints::store::CheckpointStore;
 use crate::config::{CoordinatorConfig, QueryConfig};
@@ -130,8 +131,8 @@ impl QueryCoordinator {
     ///
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
-    pub async fn preload_catalog(&self) -> Result<(), ServiceError> {
-        self.views.preload().await
+    pub fn preload_catalog(&self) -> BoxFuture<'_, Result<(), ServiceError>> {
+        Box::pin(async move { self.views.preload().await })
     }
 
     /// Whether the bucket fails to answer two reads in a row.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use clew_runtime::StopToken;
+use futures::future::BoxFuture;
 
 use crate::http_client::HttpClient;
 use crate::incidents::watcher;
@@ -13,16 +14,22 @@ use crate::slo::{alerts, recorder};
 
 impl Ruler {
     /// Watches for incidents and records SLOs until `stop`. With a `client`, it also sends alerts and metrics.
-    pub async fn run(self: &Arc<Self>, client: Option<Arc<dyn HttpClient>>, stop: &StopToken) {
-        let remote_write = remote_write::run(self, client.clone(), stop);
-        let notifications = Box::pin(notify::incidents::run(self, client.clone(), stop));
-        let watcher = Box::pin(watcher::run(self, stop));
-        futures::join!(
-            watcher,
-            notifications,
-            remote_write,
-            alerts::run(self, client, stop),
-            recorder::run(self, stop)
-        );
+    pub fn run<'a>(
+        self: &'a Arc<Self>,
+        client: Option<Arc<dyn HttpClient>>,
+        stop: &'a StopToken,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let remote_write = remote_write::run(self, client.clone(), stop);
+            let notifications = Box::pin(notify::incidents::run(self, client.clone(), stop));
+            let watcher = Box::pin(watcher::run(self, stop));
+            futures::join!(
+                watcher,
+                notifications,
+                remote_write,
+                alerts::run(self, client, stop),
+                recorder::run(self, stop)
+            );
+        })
     }
 }

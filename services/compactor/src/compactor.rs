@@ -10,6 +10,7 @@ use clew_ring::NodeId;
 use clew_runtime::{Deps, ServiceError, StopToken};
 use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use tokio::sync::watch;
 
@@ -87,11 +88,13 @@ impl CompactorConfig {
 
 impl Compactor {
     /// Runs until `stop`, and then abandons the jobs in progress.
-    pub async fn run(self, stop: StopToken) {
-        let worker = &self.worker;
-        let jobs = (0..worker.config.jobs_max).map(|_| worker.work(stop.clone()));
-        let indexes = Box::pin(worker.index_traces(&worker.node, stop.clone()));
-        futures::join!(join_all(jobs), worker.sweep(stop.clone()), indexes);
+    pub fn run(self, stop: StopToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let worker = &self.worker;
+            let jobs = (0..worker.config.jobs_max).map(|_| worker.work(stop.clone()));
+            let indexes = Box::pin(worker.index_traces(&worker.node, stop.clone()));
+            futures::join!(join_all(jobs), worker.sweep(stop.clone()), indexes);
+        })
     }
 }
 

@@ -18,6 +18,7 @@ use clew_runtime::disk::write_synced;
 use clew_runtime::{Deps, StopToken};
 use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use tokio::sync::watch;
 
@@ -75,38 +76,44 @@ impl IngesterConfig {
     ///
     /// # Errors
     /// [`IngesterError`] when the metastore refuses.
-    pub async fn build(self, deps: Deps, parts: IngesterDeps) -> Result<Ingester, IngesterError> {
-        if let Some(error) = self.validation_error() {
-            return Err(IngesterError::Config(error));
-        }
-        let metastore = MetastoreClient::new(parts.metastore.clone(), deps.clock.clone());
-        let mut registration = node_registration(&deps, &parts)?;
-        registration.join(&metastore).await?;
-        let config = Arc::new(self);
-        let metrics = IngesterMetrics::new(&deps.metrics);
-        let hosted = HostedShards::default();
-        let engine = QueryEngine::new(deps.tasks.clone(), QueryLimits::default());
-        let server = ShardServer::new(hosted.clone(), &deps, engine, metrics.clone());
-        let hosting = ShardHost {
-            replica: registration.replica()?,
-            registration,
-            host: parts.host,
-            peers: ShardClient::new(parts.pool, parts.topology.clone(), deps.clock.clone()),
-            map_history: Arc::default(),
-            budget: Arc::new(HeadMemory::new(config.head_bytes_max.as_usize())),
-            flush_tasks: deps.tasks.limited(parts.cores),
-            config,
-            deps,
-            bucket: parts.bucket,
-            metastore,
-            metrics,
-            topology: parts.topology,
-            hosted,
-            applied_revision: watch::Sender::new(None),
-            running: std::collections::BTreeMap::new(),
-            reopen: Arc::default(),
-        };
-        Ok(Ingester { hosting, server })
+    pub fn build(
+        self,
+        deps: Deps,
+        parts: IngesterDeps,
+    ) -> BoxFuture<'static, Result<Ingester, IngesterError>> {
+        Box::pin(async move {
+            if let Some(error) = self.validation_error() {
+                return Err(IngesterError::Config(error));
+            }
+            let metastore = MetastoreClient::new(parts.metastore.clone(), deps.clock.clone());
+            let mut registration = node_registration(&deps, &parts)?;
+            registration.join(&metastore).await?;
+            let config = Arc::new(self);
+            let metrics = IngesterMetrics::new(&deps.metrics);
+            let hosted = HostedShards::default();
+            let engine = QueryEngine::new(deps.tasks.clone(), QueryLimits::default());
+            let server = ShardServer::new(hosted.clone(), &deps, engine, metrics.clone());
+            let hosting = ShardHost {
+                replica: registration.replica()?,
+                registration,
+                host: parts.host,
+                peers: ShardClient::new(parts.pool, parts.topology.clone(), deps.clock.clone()),
+                map_history: Arc::default(),
+                budget: Arc::new(HeadMemory::new(config.head_bytes_max.as_usize())),
+                flush_tasks: deps.tasks.limited(parts.cores),
+                config,
+                deps,
+                bucket: parts.bucket,
+                metastore,
+                metrics,
+                topology: parts.topology,
+                hosted,
+                applied_revision: watch::Sender::new(None),
+                running: std::collections::BTreeMap::new(),
+                reopen: Arc::default(),
+            };
+            Ok(Ingester { hosting, server })
+        })
     }
 }
 
@@ -130,8 +137,10 @@ impl Ingester {
     }
 
     /// Serves until `stop`. Then it refuses batches, lets the waiting ones commit, and stops.
-    pub async fn run(self, stop: StopToken) {
-        self.hosting.run(stop).await;
+    pub fn run(self, stop: StopToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.hosting.run(stop).await;
+        })
     }
 }
 
@@ -142,19 +151,25 @@ impl IngesterHandle {
     ///
     /// # Errors
     /// [`IngesterError::Stopping`] when the ingester stops before.
-    pub async fn ready(&self) -> Result<(), IngesterError> {
-        let mut applied_revision = self.applied_revision.clone();
-        applied_revision.wait_for(Option::is_some).await.map_err(|_| IngesterError::Stopping)?;
-        loop {
-            let shards = self.hosted.all();
-            let serve = join_all(shards.iter().map(|(_, shard)| shard.wait_until_serving())).await;
-            if serve.iter().all(Result::is_ok) && !is_leaderless(&self.topology.borrow()) {
-                return Ok(());
+    pub fn ready(&self) -> BoxFuture<'_, Result<(), IngesterError>> {
+        Box::pin(async move {
+            let mut applied_revision = self.applied_revision.clone();
+            applied_revision
+                .wait_for(Option::is_some)
+                .await
+                .map_err(|_| IngesterError::Stopping)?;
+            loop {
+                let shards = self.hosted.all();
+                let serve =
+                    join_all(shards.iter().map(|(_, shard)| shard.wait_until_serving())).await;
+                if serve.iter().all(Result::is_ok) && !is_leaderless(&self.topology.borrow()) {
+                    return Ok(());
+                }
+                // A replica was closed in the meantime, because it moved away, its log was given up, or
+                // the process is stopping.
+                applied_revision.changed().await.map_err(|_| IngesterError::Stopping)?;
             }
-            // A replica was closed in the meantime, because it moved away, its log was given up, or
-            // the process is stopping.
-            applied_revision.changed().await.map_err(|_| IngesterError::Stopping)?;
-        }
+        })
     }
 
     /// The status of the local replicas, for heartbeats.
@@ -164,9 +179,11 @@ impl IngesterHandle {
 
     /// Transfers the leadership of every local shard to another node, if one accepts it, and stops
     /// taking part in elections as a candidate.
-    pub async fn step_down(&self) {
-        let shards = self.hosted.all();
-        join_all(shards.iter().map(|(_, shard)| shard.step_down())).await;
+    pub fn step_down(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let shards = self.hosted.all();
+            join_all(shards.iter().map(|(_, shard)| shard.step_down())).await;
+        })
     }
 }
 

@@ -14,6 +14,7 @@ use clew_proto::metastore::v1::{
 };
 use clew_raft::GroupId;
 use clew_runtime::{Deps, ServiceError};
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
@@ -56,39 +57,41 @@ impl MetastoreConfig {
     ///
     /// # Errors
     /// [`MetastoreError`] when the disk fails.
-    pub async fn check_needs_restore(
-        &self,
-        deps: &Deps,
-        parts: &MetastoreDeps,
-    ) -> Result<Option<AwaitingRestore>, MetastoreError> {
-        let store = parts.host.store();
-        install_recovered(&parts.data_dir, deps, store, &parts.addr).await?;
-        let held = store.groups_on_disk()?;
-        if held.iter().any(|(group, _)| *group == GroupId::metastore()) {
-            return Ok(None);
-        }
-        let mut polls = 0usize;
-        let is_bucket_in_use = loop {
-            match is_bucket_in_use(&parts.bucket).await {
-                Ok(is_bucket_in_use) => break is_bucket_in_use,
-                Err(error) if polls.is_multiple_of(POLLS_PER_WARNING) => {
-                    tracing::warn!(%error, "waiting for the bucket: a new metastore first has to \
-                                            know whether it is empty");
-                }
-                Err(_) => {}
+    pub fn check_needs_restore<'a>(
+        &'a self,
+        deps: &'a Deps,
+        parts: &'a MetastoreDeps,
+    ) -> BoxFuture<'a, Result<Option<AwaitingRestore>, MetastoreError>> {
+        Box::pin(async move {
+            let store = parts.host.store();
+            install_recovered(&parts.data_dir, deps, store, &parts.addr).await?;
+            let held = store.groups_on_disk()?;
+            if held.iter().any(|(group, _)| *group == GroupId::metastore()) {
+                return Ok(None);
             }
-            polls += 1;
-            deps.clock.sleep(POLL_INTERVAL).await;
-        };
-        let source = RestoreSource { deps: deps.clone(), bucket: parts.bucket.clone() };
-        Ok(is_bucket_in_use.then(|| {
-            AwaitingRestore(Arc::new(AwaitingRestoreInner {
-                source,
-                parts: parts.clone(),
-                done: tokio::sync::Mutex::default(),
-                restored_signal: watch::Sender::new(false),
+            let mut polls = 0usize;
+            let is_bucket_in_use = loop {
+                match is_bucket_in_use(&parts.bucket).await {
+                    Ok(is_bucket_in_use) => break is_bucket_in_use,
+                    Err(error) if polls.is_multiple_of(POLLS_PER_WARNING) => {
+                        tracing::warn!(%error, "waiting for the bucket: a new metastore first has to \
+                                            know whether it is empty");
+                    }
+                    Err(_) => {}
+                }
+                polls += 1;
+                deps.clock.sleep(POLL_INTERVAL).await;
+            };
+            let source = RestoreSource { deps: deps.clone(), bucket: parts.bucket.clone() };
+            Ok(is_bucket_in_use.then(|| {
+                AwaitingRestore(Arc::new(AwaitingRestoreInner {
+                    source,
+                    parts: parts.clone(),
+                    done: tokio::sync::Mutex::default(),
+                    restored_signal: watch::Sender::new(false),
+                }))
             }))
-        }))
+        })
     }
 }
 

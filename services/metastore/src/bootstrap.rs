@@ -15,6 +15,7 @@ use clew_proto::metastore::v1::member_service_client::MemberServiceClient;
 use clew_proto::metastore::v1::{HelloRequest, HelloResponse, JoinRequest};
 use clew_raft::{NodeAddr, ReplicaId};
 use clew_runtime::ServiceError;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 
 use crate::MetastoreError;
@@ -39,32 +40,34 @@ impl Metastore {
     ///
     /// # Errors
     /// [`MetastoreError`] when the replica fails.
-    pub async fn bootstrap(&self) -> Result<(), MetastoreError> {
-        let inner = &self.0;
-        self.check_not_superseded().await?;
-        let mut polls = 0usize;
-        // A single member initialized its group when it was opened.
-        while inner.members.len() > 1
-            && !inner.group.members().voters.contains_key(&inner.group.replica())
-        {
-            let waits_for = self.try_bootstrap().await?;
-            polls += 1;
-            if polls.is_multiple_of(POLLS_PER_WARNING) {
-                tracing::warn!(waits_for, "waiting for the other members of the metastore");
-            }
-            inner.deps.clock.sleep(POLL_INTERVAL).await;
-        }
-        loop {
-            match self.create_cluster().await {
-                Ok(()) => return self.0.check_level(),
-                Err(error) if error.is_final() => return Err(error),
-                Err(error) if error.kind() == ErrorKind::Unavailable => {
-                    tracing::warn!(%error, "waiting for a majority of the metastore");
-                    inner.deps.clock.sleep(POLL_INTERVAL).await;
+    pub fn bootstrap(&self) -> BoxFuture<'_, Result<(), MetastoreError>> {
+        Box::pin(async move {
+            let inner = &self.0;
+            self.check_not_superseded().await?;
+            let mut polls = 0usize;
+            // A single member initialized its group when it was opened.
+            while inner.members.len() > 1
+                && !inner.group.members().voters.contains_key(&inner.group.replica())
+            {
+                let waits_for = self.try_bootstrap().await?;
+                polls += 1;
+                if polls.is_multiple_of(POLLS_PER_WARNING) {
+                    tracing::warn!(waits_for, "waiting for the other members of the metastore");
                 }
-                Err(error) => return Err(error),
+                inner.deps.clock.sleep(POLL_INTERVAL).await;
             }
-        }
+            loop {
+                match self.create_cluster().await {
+                    Ok(()) => return self.0.check_level(),
+                    Err(error) if error.is_final() => return Err(error),
+                    Err(error) if error.kind() == ErrorKind::Unavailable => {
+                        tracing::warn!(%error, "waiting for a majority of the metastore");
+                        inner.deps.clock.sleep(POLL_INTERVAL).await;
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        })
     }
 
     /// Fails if the other members started again from a backup or from the disk of one member. The

@@ -10,6 +10,7 @@ use clew_catalog::{
     CatalogCommand, CatalogState, ForgetNode, NodeId, RoleSet, Topology, plan_placements,
 };
 use clew_runtime::StopToken;
+use futures::future::BoxFuture;
 
 use crate::MetastoreError;
 use crate::member::Metastore;
@@ -31,8 +32,10 @@ type SettledTopology = (u64, BTreeSet<NodeId>);
 
 impl Metastore {
     /// Maintains the timeline, and runs the controller whenever this member leads, until `stop`.
-    pub async fn run(&self, stop: StopToken) {
-        tokio::join!(self.lead(&stop), self.maintain_timeline(&stop));
+    pub fn run(&self, stop: StopToken) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            tokio::join!(self.lead(&stop), self.maintain_timeline(&stop));
+        })
     }
 
     async fn lead(&self, stop: &StopToken) {

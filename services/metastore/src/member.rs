@@ -9,6 +9,7 @@ use clew_net::rpc::ChannelPool;
 use clew_raft::{GroupId, GroupOptions, GroupSpec, NodeAddr, RaftGroup, RaftHost, ReplicaId};
 use clew_runtime::{Deps, StopToken};
 use clew_storage::Bucket;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::{HistogramVec, IntCounterVec, IntGauge};
 
@@ -88,73 +89,80 @@ impl MetastoreConfig {
     /// # Errors
     /// [`MetastoreError`] when the log cannot be opened, or is that of a cluster while the settings
     /// are those of a single process.
-    pub async fn build(
+    pub fn build(
         self,
         deps: Deps,
         parts: MetastoreDeps,
-    ) -> Result<Metastore, MetastoreError> {
-        let group = GroupId::metastore();
-        let is_alone = parts.members.len() <= 1;
-        let held = parts.host.store().groups_on_disk()?;
-        let held = held.into_iter().find(|(id, _)| *id == group).map(|(_, replica)| replica);
-        let replica = held.unwrap_or_else(|| match is_alone {
-            true => LONE_MEMBER,
-            false => ReplicaId(deps.rng.next_u64().max(LONE_MEMBER.0 + 1)),
-        });
-        let alone = std::collections::BTreeMap::from([(replica, NodeAddr(parts.addr.clone()))]);
-        let spec = GroupSpec {
-            group,
-            replica,
-            bootstrap: is_alone.then_some(alone),
-            options: GroupOptions {
-                snapshot_entries: self.snapshot_commands,
-                payload_bytes_max: clew_catalog::COMMAND_BYTES_MAX,
-                ..GroupOptions::default().with_heartbeat(self.raft_heartbeat.0)
-            },
-        };
-        let group = parts.host.open(spec, CatalogMachine::new(parts.features)).await?;
-        let voters: Vec<String> = group.members().voters.into_values().map(|addr| addr.0).collect();
-        if is_alone && self.members.is_empty() && voters.len() > 1 {
-            return Err(MetastoreError::MembersMissing { members: voters.join(", ") });
-        }
-        let metrics = MetastoreMetrics {
-            requests: deps.metrics.counters(
-                "clew_metastore_requests_total",
-                "Requests, by method and outcome.",
-                &["method", "outcome"],
-            ),
-            seconds: deps.metrics.seconds_by(
-                "clew_metastore_request_duration_seconds",
-                "Duration of requests, by method.",
-                &["method"],
-            ),
-            revision: deps
-                .metrics
-                .gauge("clew_metastore_revision", "Log index of the last applied command."),
-            objects: deps.metrics.gauge("clew_metastore_objects", "Objects in the catalog."),
-        };
-        Ok(Metastore(Arc::new(MetastoreInner {
-            group,
-            pool: parts.pool,
-            addr: parts.addr,
-            shard_count: self.shard_count(parts.members.len(), parts.cores),
-            members: parts.members,
-            timeout: self.timeout.0,
-            dead_after: self.dead_after.0,
-            heartbeats: Heartbeats::default(),
-            features: parts.features,
-            feature_level_max: self.feature_level_max,
-            began: Mutex::new(deps.clock.monotonic()),
-            stop: parts.stop,
-            backups: BackupScheduler::new(self.backup_interval.0, self.backups_kept, &deps.metrics),
-            time: ClusterTime::open(&parts.data_dir, deps.clock.monotonic(), &deps.metrics),
-            pause_gauge: PauseGauge::new(&deps.metrics),
-            deps,
-            metrics,
-            bucket: parts.bucket,
-            data_dir: parts.data_dir,
-            restart: parts.restart,
-        })))
+    ) -> BoxFuture<'static, Result<Metastore, MetastoreError>> {
+        Box::pin(async move {
+            let group = GroupId::metastore();
+            let is_alone = parts.members.len() <= 1;
+            let held = parts.host.store().groups_on_disk()?;
+            let held = held.into_iter().find(|(id, _)| *id == group).map(|(_, replica)| replica);
+            let replica = held.unwrap_or_else(|| match is_alone {
+                true => LONE_MEMBER,
+                false => ReplicaId(deps.rng.next_u64().max(LONE_MEMBER.0 + 1)),
+            });
+            let alone = std::collections::BTreeMap::from([(replica, NodeAddr(parts.addr.clone()))]);
+            let spec = GroupSpec {
+                group,
+                replica,
+                bootstrap: is_alone.then_some(alone),
+                options: GroupOptions {
+                    snapshot_entries: self.snapshot_commands,
+                    payload_bytes_max: clew_catalog::COMMAND_BYTES_MAX,
+                    ..GroupOptions::default().with_heartbeat(self.raft_heartbeat.0)
+                },
+            };
+            let group = parts.host.open(spec, CatalogMachine::new(parts.features)).await?;
+            let voters: Vec<String> =
+                group.members().voters.into_values().map(|addr| addr.0).collect();
+            if is_alone && self.members.is_empty() && voters.len() > 1 {
+                return Err(MetastoreError::MembersMissing { members: voters.join(", ") });
+            }
+            let metrics = MetastoreMetrics {
+                requests: deps.metrics.counters(
+                    "clew_metastore_requests_total",
+                    "Requests, by method and outcome.",
+                    &["method", "outcome"],
+                ),
+                seconds: deps.metrics.seconds_by(
+                    "clew_metastore_request_duration_seconds",
+                    "Duration of requests, by method.",
+                    &["method"],
+                ),
+                revision: deps
+                    .metrics
+                    .gauge("clew_metastore_revision", "Log index of the last applied command."),
+                objects: deps.metrics.gauge("clew_metastore_objects", "Objects in the catalog."),
+            };
+            Ok(Metastore(Arc::new(MetastoreInner {
+                group,
+                pool: parts.pool,
+                addr: parts.addr,
+                shard_count: self.shard_count(parts.members.len(), parts.cores),
+                members: parts.members,
+                timeout: self.timeout.0,
+                dead_after: self.dead_after.0,
+                heartbeats: Heartbeats::default(),
+                features: parts.features,
+                feature_level_max: self.feature_level_max,
+                began: Mutex::new(deps.clock.monotonic()),
+                stop: parts.stop,
+                backups: BackupScheduler::new(
+                    self.backup_interval.0,
+                    self.backups_kept,
+                    &deps.metrics,
+                ),
+                time: ClusterTime::open(&parts.data_dir, deps.clock.monotonic(), &deps.metrics),
+                pause_gauge: PauseGauge::new(&deps.metrics),
+                deps,
+                metrics,
+                bucket: parts.bucket,
+                data_dir: parts.data_dir,
+                restart: parts.restart,
+            })))
+        })
     }
 }
 

@@ -25,6 +25,7 @@ use clew_proto::metastore::v1::{
 use clew_raft::ReplicaId;
 use clew_runtime::ServiceError;
 use futures::Stream;
+use futures::future::BoxFuture;
 use tonic::{Request, Response, Status};
 
 use crate::MetastoreError;
@@ -61,23 +62,31 @@ impl Metastore {
     }
 
     /// Hands leadership to another member, if this one leads and there is one that can take it.
-    pub async fn step_down(&self, timeout: Duration) {
-        let group = &self.0.group;
-        group.set_elections(false);
-        let others: Vec<ReplicaId> =
-            group.members().voters.into_keys().filter(|voter| *voter != group.replica()).collect();
-        for other in others {
-            if !self.0.is_leader() {
-                return;
-            }
-            match group.transfer_leadership(other, timeout).await {
-                Ok(()) => {
-                    tracing::info!(to = %other, "handed over the leadership of the metastore")
+    pub fn step_down(&self, timeout: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let group = &self.0.group;
+            group.set_elections(false);
+            let others: Vec<ReplicaId> = group
+                .members()
+                .voters
+                .into_keys()
+                .filter(|voter| *voter != group.replica())
+                .collect();
+            for other in others {
+                if !self.0.is_leader() {
+                    return;
                 }
-                Err(error) => tracing::info!(to = %other, %error, "no other member has taken over \
-                                                                   the metastore"),
+                match group.transfer_leadership(other, timeout).await {
+                    Ok(()) => {
+                        tracing::info!(to = %other, "handed over the leadership of the metastore")
+                    }
+                    Err(error) => {
+                        tracing::info!(to = %other, %error, "no other member has taken over \
+                                                                   the metastore")
+                    }
+                }
             }
-        }
+        })
     }
 
     /// Reads the locally applied catalog without a read barrier, so it may be stale.

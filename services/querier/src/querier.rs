@@ -14,6 +14,7 @@ use clew_ruler::Ruler;
 use clew_ruler::http_client::HttpClient;
 use clew_runtime::{Deps, ServiceError, StopToken};
 use clew_storage::Bucket;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tower_http::compression::CompressionLayer;
 
@@ -146,24 +147,26 @@ impl Querier {
     /// Runs background work until `stop`: reports damaged blocks to the metastore, removes old
     /// files from the disk cache, merges rollups, and runs the ruler. Only the first call has an
     /// effect.
-    pub async fn run(&self, stop: StopToken) {
-        let background = self.background.lock().take();
-        let Some(BackgroundTasks { http_client, reporter, disk }) = background else {
-            return stop.stopped().await;
-        };
-        let upkeep = async {
-            if let Some(disk) = disk {
-                disk.run(stop.clone()).await;
-            }
-        };
-        let merger = RollupMerger::new(&self.api.coordinator).run(stop.clone());
-        futures::join!(
-            reporter.run(stop.clone()),
-            upkeep,
-            merger,
-            self.sum_rollups(stop.clone()),
-            self.api.ruler.run(http_client, &stop)
-        );
+    pub fn run(&self, stop: StopToken) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let background = self.background.lock().take();
+            let Some(BackgroundTasks { http_client, reporter, disk }) = background else {
+                return stop.stopped().await;
+            };
+            let upkeep = async {
+                if let Some(disk) = disk {
+                    disk.run(stop.clone()).await;
+                }
+            };
+            let merger = RollupMerger::new(&self.api.coordinator).run(stop.clone());
+            futures::join!(
+                reporter.run(stop.clone()),
+                upkeep,
+                merger,
+                self.sum_rollups(stop.clone()),
+                self.api.ruler.run(http_client, &stop)
+            );
+        })
     }
 
     /// The part of [`Querier::run`] that writes checkpoints of rollups.

@@ -9,6 +9,7 @@ use clew_runtime::ServiceError;
 use clew_traceql::Static;
 use clew_traceql::conditions::{NAMESPACE_FIELD, SERVICE_FIELD};
 use clew_traceql::series::{Exemplar, StepSeries};
+use futures::future::BoxFuture;
 
 use crate::coordinator::QueryCoordinator;
 use crate::progress::SeriesProgress;
@@ -48,48 +49,51 @@ impl QueryCoordinator {
     ///
     /// # Errors
     /// If nothing can be read.
-    pub async fn span_exemplars(
-        &self,
-        tenants: &[TenantId],
+    pub fn span_exemplars<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
         minute: Minute,
-    ) -> Result<Vec<SpanExemplar>, ServiceError> {
-        let start = u64::from(minute) * MINUTE_NANOS;
-        let schema = self.metric_schema();
-        let attributes = schema.dimensions().iter().map(|dimension| &dimension.attribute);
-        let by: String =
-            attributes.clone().map(|name| format!(", {}", unscoped_attribute(name))).collect();
-        let request = MetricsParams {
-            query: format!("{{}} | max_over_time(duration) by ({OPERATION}{by})"),
-            start: Some(start),
-            end: Some(start + MINUTE_NANOS),
-            step: Some(MINUTE_NANOS),
-            ..MetricsParams::default()
-        };
-        let mut request = request.check(&self.config.query, self.clock.now_unix())?;
-        request.sampling = MetricsSampling::Exemplars;
-        let response = self.metrics(tenants, &request, &SeriesProgress::default()).await?;
-        let series_exemplars = |series: &StepSeries| {
-            let labels = to_prometheus_labels(series, false);
-            let value = |attribute: &Arc<str>| {
-                let is_attribute =
-                    |field: &str| field.trim_start_matches('.').trim_matches('"') == &**attribute;
-                let found = series
-                    .labels
-                    .iter()
-                    .find(|(field, value)| is_attribute(field) && value.0 != Static::Nil);
-                found.map(|(_, value)| value.text().to_string()).unwrap_or_default()
+    ) -> BoxFuture<'a, Result<Vec<SpanExemplar>, ServiceError>> {
+        Box::pin(async move {
+            let start = u64::from(minute) * MINUTE_NANOS;
+            let schema = self.metric_schema();
+            let attributes = schema.dimensions().iter().map(|dimension| &dimension.attribute);
+            let by: String =
+                attributes.clone().map(|name| format!(", {}", unscoped_attribute(name))).collect();
+            let request = MetricsParams {
+                query: format!("{{}} | max_over_time(duration) by ({OPERATION}{by})"),
+                start: Some(start),
+                end: Some(start + MINUTE_NANOS),
+                step: Some(MINUTE_NANOS),
+                ..MetricsParams::default()
             };
-            let dimensions: Vec<String> = attributes.clone().map(value).collect();
-            let to_exemplar = |exemplar: &Exemplar| SpanExemplar {
-                labels: labels.clone(),
-                dimensions: dimensions.clone(),
-                trace_id: exemplar_label(exemplar, "trace:id"),
-                seconds: exemplar.value,
-                time: i64::try_from(exemplar.start / 1_000_000).unwrap_or(i64::MAX),
+            let mut request = request.check(&self.config.query, self.clock.now_unix())?;
+            request.sampling = MetricsSampling::Exemplars;
+            let response = self.metrics(tenants, &request, &SeriesProgress::default()).await?;
+            let series_exemplars = |series: &StepSeries| {
+                let labels = to_prometheus_labels(series, false);
+                let value = |attribute: &Arc<str>| {
+                    let is_attribute = |field: &str| {
+                        field.trim_start_matches('.').trim_matches('"') == &**attribute
+                    };
+                    let found = series
+                        .labels
+                        .iter()
+                        .find(|(field, value)| is_attribute(field) && value.0 != Static::Nil);
+                    found.map(|(_, value)| value.text().to_string()).unwrap_or_default()
+                };
+                let dimensions: Vec<String> = attributes.clone().map(value).collect();
+                let to_exemplar = |exemplar: &Exemplar| SpanExemplar {
+                    labels: labels.clone(),
+                    dimensions: dimensions.clone(),
+                    trace_id: exemplar_label(exemplar, "trace:id"),
+                    seconds: exemplar.value,
+                    time: i64::try_from(exemplar.start / 1_000_000).unwrap_or(i64::MAX),
+                };
+                series.exemplars.iter().map(to_exemplar).collect::<Vec<_>>()
             };
-            series.exemplars.iter().map(to_exemplar).collect::<Vec<_>>()
-        };
-        Ok(response.value.series.iter().flat_map(series_exemplars).collect())
+            Ok(response.value.series.iter().flat_map(series_exemplars).collect())
+        })
     }
 }
 

@@ -18,6 +18,7 @@ use clew_proto::query::v1 as query;
 use clew_query::{ExportPlan, ExportedSpan, envelope_bytes, merge_traces, traces_bytes};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
+use futures::future::BoxFuture;
 
 use self::listing::TraceListing;
 use self::policy::ExportPolicy;
@@ -150,49 +151,53 @@ impl QueryCoordinator {
     ///
     /// # Errors
     /// [`ServiceError`] if anything cannot be read: an export is never partial.
-    pub async fn advance_export(
-        &self,
-        cursor: &mut ExportCursor,
-    ) -> Result<ExportStep, ServiceError> {
-        let memory_share = self.reads.limit() / MEMORY_DIVISOR;
-        let Some(listing) = cursor.listing.as_mut().filter(|listing| !listing.is_finished()) else {
-            let Some(tenant) = cursor.tenants.front() else { return Ok(ExportStep::Finished) };
-            cursor.listing = Some(self.start_listing(tenant, cursor).await?);
-            cursor.tenants.pop_front();
-            return Ok(ExportStep::Listed);
-        };
-        // The rate of a sample is only known once everything has been listed.
-        let is_sample = cursor.policy.traces_max().is_some();
-        let has_room = is_sample || listing.listed_bytes() < LISTED_BYTES.min(memory_share);
-        if listing.has_blocks() && has_room {
-            self.list_blocks(listing).await?;
-            return Ok(ExportStep::Listed);
-        }
-        loop {
-            let count = cursor.batch_traces.min(listing.next_ids().len());
-            match self.read_batch(listing, count).await {
-                Ok((batch, bytes)) => {
-                    listing.advance(count);
-                    let fitting = BATCH_BYTES.min(memory_share) * count as u64 / bytes.max(1);
-                    let fitting = usize::try_from(fitting).unwrap_or(usize::MAX);
-                    // Growth is limited, because later traces may be larger.
-                    cursor.batch_traces = fitting.clamp(1, cursor.batch_traces.max(count * 4));
-                    return Ok(ExportStep::Batch(batch));
-                }
-                Err(error) if exceeds_fetch_limit(&error) && count > 1 => {
-                    cursor.batch_traces = count / 2;
-                }
-                Err(error) if exceeds_fetch_limit(&error) => {
-                    let id = listing.next_ids().first().map(ToString::to_string);
-                    let message = format!("trace {}: {}", id.unwrap_or_default(), error.message);
-                    let error = ServiceError { message, ..error };
-                    cursor.policy.skip_source("cut", "large traces".to_owned(), error)?;
-                    listing.advance(count);
-                    return Ok(ExportStep::Listed);
-                }
-                Err(error) => return Err(error),
+    pub fn advance_export<'a>(
+        &'a self,
+        cursor: &'a mut ExportCursor,
+    ) -> BoxFuture<'a, Result<ExportStep, ServiceError>> {
+        Box::pin(async move {
+            let memory_share = self.reads.limit() / MEMORY_DIVISOR;
+            let Some(listing) = cursor.listing.as_mut().filter(|listing| !listing.is_finished())
+            else {
+                let Some(tenant) = cursor.tenants.front() else { return Ok(ExportStep::Finished) };
+                cursor.listing = Some(self.start_listing(tenant, cursor).await?);
+                cursor.tenants.pop_front();
+                return Ok(ExportStep::Listed);
+            };
+            // The rate of a sample is only known once everything has been listed.
+            let is_sample = cursor.policy.traces_max().is_some();
+            let has_room = is_sample || listing.listed_bytes() < LISTED_BYTES.min(memory_share);
+            if listing.has_blocks() && has_room {
+                self.list_blocks(listing).await?;
+                return Ok(ExportStep::Listed);
             }
-        }
+            loop {
+                let count = cursor.batch_traces.min(listing.next_ids().len());
+                match self.read_batch(listing, count).await {
+                    Ok((batch, bytes)) => {
+                        listing.advance(count);
+                        let fitting = BATCH_BYTES.min(memory_share) * count as u64 / bytes.max(1);
+                        let fitting = usize::try_from(fitting).unwrap_or(usize::MAX);
+                        // Growth is limited, because later traces may be larger.
+                        cursor.batch_traces = fitting.clamp(1, cursor.batch_traces.max(count * 4));
+                        return Ok(ExportStep::Batch(batch));
+                    }
+                    Err(error) if exceeds_fetch_limit(&error) && count > 1 => {
+                        cursor.batch_traces = count / 2;
+                    }
+                    Err(error) if exceeds_fetch_limit(&error) => {
+                        let id = listing.next_ids().first().map(ToString::to_string);
+                        let message =
+                            format!("trace {}: {}", id.unwrap_or_default(), error.message);
+                        let error = ServiceError { message, ..error };
+                        cursor.policy.skip_source("cut", "large traces".to_owned(), error)?;
+                        listing.advance(count);
+                        return Ok(ExportStep::Listed);
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        })
     }
 
     /// The spans of the next `count` listed traces, and the size of these traces.

@@ -18,6 +18,7 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use clew_traceql::ast::{MetricsExpr, MetricsQuery, Query, QueryBody};
 use clew_traceql::series::StepSeries;
+use futures::future::BoxFuture;
 
 use self::scan::{MetricsScan, MetricsSum, with_grid};
 use super::search::{QueryExplanation, SearchExtent};
@@ -176,46 +177,50 @@ impl QueryCoordinator {
     ///
     /// # Errors
     /// [`ServiceError`] if a limit is exceeded, or if nothing can be read.
-    pub async fn count_spans(
-        &self,
-        tenant: &TenantId,
-        queries: &[SpanCountQuery],
+    pub fn count_spans<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        queries: &'a [SpanCountQuery],
         grid: StepGrid,
-    ) -> Result<PartialResult<Vec<Vec<f64>>>, ServiceError> {
-        let duration = |op: &str| format!(" && duration {op} {LONG_SPAN_NANOS}ns");
-        let classes = match self.router.feature_level() >= FeatureLevel::PARTITIONED_ROLLUPS {
-            true => vec![(duration("<="), false), (duration(">"), true)],
-            false => vec![(String::new(), false)],
-        };
-        let mut parts = Vec::new();
-        for SpanCountQuery { condition, as_stored } in queries {
-            for (class, by_end) in &classes {
-                let request = query::MetricsRequest {
-                    query: format!("{{ ({condition}){class} }} | count_over_time()"),
-                    series_max: 1,
-                    as_stored: *as_stored,
-                    by_end: *by_end,
-                    ..Default::default()
-                };
-                parts.push(self.compile_subquery(request, grid)?);
+    ) -> BoxFuture<'a, Result<PartialResult<Vec<Vec<f64>>>, ServiceError>> {
+        Box::pin(async move {
+            let duration = |op: &str| format!(" && duration {op} {LONG_SPAN_NANOS}ns");
+            let classes = match self.router.feature_level() >= FeatureLevel::PARTITIONED_ROLLUPS {
+                true => vec![(duration("<="), false), (duration(">"), true)],
+                false => vec![(String::new(), false)],
+            };
+            let mut parts = Vec::new();
+            for SpanCountQuery { condition, as_stored } in queries {
+                for (class, by_end) in &classes {
+                    let request = query::MetricsRequest {
+                        query: format!("{{ ({condition}){class} }} | count_over_time()"),
+                        series_max: 1,
+                        as_stored: *as_stored,
+                        by_end: *by_end,
+                        ..Default::default()
+                    };
+                    parts.push(self.compile_subquery(request, grid)?);
+                }
             }
-        }
-        let read = MetricsRead {
-            parts: &parts,
-            range: RequestRange::from_grid(grid),
-            sampling: MetricsSampling::Never,
-        };
-        let (all_partials, missing) = self.run(std::slice::from_ref(tenant), &read).await?;
-        let partials =
-            all_partials.into_iter().flat_map(|tenant_partials| tenant_partials.partials);
-        let mut sums = vec![vec![0.0; grid.count() as usize]; queries.len()];
-        for (at, partial) in partials.enumerate() {
-            for series in partial.finish(grid.step()).map_err(to_service_error)? {
-                let steps = sums[at / classes.len()].iter_mut().zip(series.values);
-                steps.filter(|(_, count)| !count.is_nan()).for_each(|(sum, count)| *sum += count);
+            let read = MetricsRead {
+                parts: &parts,
+                range: RequestRange::from_grid(grid),
+                sampling: MetricsSampling::Never,
+            };
+            let (all_partials, missing) = self.run(std::slice::from_ref(tenant), &read).await?;
+            let partials =
+                all_partials.into_iter().flat_map(|tenant_partials| tenant_partials.partials);
+            let mut sums = vec![vec![0.0; grid.count() as usize]; queries.len()];
+            for (at, partial) in partials.enumerate() {
+                for series in partial.finish(grid.step()).map_err(to_service_error)? {
+                    let steps = sums[at / classes.len()].iter_mut().zip(series.values);
+                    steps
+                        .filter(|(_, count)| !count.is_nan())
+                        .for_each(|(sum, count)| *sum += count);
+                }
             }
-        }
-        Ok(PartialResult { value: sums, missing })
+            Ok(PartialResult { value: sums, missing })
+        })
     }
 
     fn subquery_for(

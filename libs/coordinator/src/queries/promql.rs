@@ -9,6 +9,7 @@ use clew_promql::{
 use clew_rollup::RollupSelection;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
+use futures::future::BoxFuture;
 
 use super::budgeted::BudgetedState;
 use crate::config::{CoordinatorConfig, QueryConfig};
@@ -111,15 +112,17 @@ impl QueryCoordinator {
     ///
     /// # Errors
     /// If it is invalid.
-    pub async fn compile_promql(
+    pub fn compile_promql(
         &self,
         query: String,
         grid: EvalGrid,
-    ) -> Result<PromqlPlan, ServiceError> {
-        let schema = self.metric_schema();
-        self.compute(move || PromqlPlan::with_schema(&query, grid, schema))
-            .await?
-            .map_err(promql_error)
+    ) -> BoxFuture<'_, Result<PromqlPlan, ServiceError>> {
+        Box::pin(async move {
+            let schema = self.metric_schema();
+            self.compute(move || PromqlPlan::with_schema(&query, grid, schema))
+                .await?
+                .map_err(promql_error)
+        })
     }
 
     /// The labels and histogram bounds that the settings give to series.

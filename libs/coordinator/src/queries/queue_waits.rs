@@ -8,6 +8,7 @@ use clew_query::{ConsumedMessage, MessageOrigin};
 use clew_rollup::{ServiceIdentity, ServiceSet};
 use clew_runtime::ServiceError;
 use clew_traceql::conditions::{all_of, any_of, service_equals};
+use futures::future::BoxFuture;
 
 use super::messages::{ConsumerSearch, HAS_LINK, MessageSampler, SampledMessage};
 use crate::coordinator::QueryCoordinator;
@@ -24,33 +25,37 @@ const TRACES: u64 = 256;
 impl QueryCoordinator {
     /// A sample of the messages that `consumers` received in a range of milliseconds since 1970.
     /// Sources that cannot be read only make it smaller.
-    pub async fn sample_queue_waits(
-        &self,
-        tenants: &[TenantId],
-        consumers: &ServiceSet,
+    pub fn sample_queue_waits<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
+        consumers: &'a ServiceSet,
         millis: Range<i64>,
-    ) -> Result<QueueWaitSample, ServiceError> {
-        let nanos = |millis: i64| u64::try_from(millis).unwrap_or(0).saturating_mul(1_000_000);
-        let (start, end) = (nanos(millis.start), nanos(millis.end.min(self.now_millis() + 1)));
-        let range = RequestRange { start: UnixNanos(start), end: UnixNanos(end) };
-        let linked_queues = |message: &ConsumedMessage| {
-            let is_linked = matches!(message.origin, MessageOrigin::Link(..));
-            (is_linked && !message.queue_nodes.is_empty()).then(|| message.queue_nodes.clone())
-        };
-        let (searches, mut sampler) =
-            (slice_searches(consumers, start..end), MessageSampler::new(self, tenants));
-        sampler.search(&searches, range, linked_queues, &mut MissingSources::default()).await?;
-        let mut sample = QueueWaitSample::default();
-        for SampledMessage { edge: names, consumed, lag_nanos, .. } in sampler.take(range).await? {
-            let time = i64::try_from(consumed.consumed_at / 1_000_000).unwrap_or(i64::MAX);
-            sample.add(
-                names.into_iter().map(ServiceIdentity::named),
-                &consumed.consumer,
-                time,
-                lag_nanos,
-            );
-        }
-        Ok(sample)
+    ) -> BoxFuture<'a, Result<QueueWaitSample, ServiceError>> {
+        Box::pin(async move {
+            let nanos = |millis: i64| u64::try_from(millis).unwrap_or(0).saturating_mul(1_000_000);
+            let (start, end) = (nanos(millis.start), nanos(millis.end.min(self.now_millis() + 1)));
+            let range = RequestRange { start: UnixNanos(start), end: UnixNanos(end) };
+            let linked_queues = |message: &ConsumedMessage| {
+                let is_linked = matches!(message.origin, MessageOrigin::Link(..));
+                (is_linked && !message.queue_nodes.is_empty()).then(|| message.queue_nodes.clone())
+            };
+            let (searches, mut sampler) =
+                (slice_searches(consumers, start..end), MessageSampler::new(self, tenants));
+            sampler.search(&searches, range, linked_queues, &mut MissingSources::default()).await?;
+            let mut sample = QueueWaitSample::default();
+            for SampledMessage { edge: names, consumed, lag_nanos, .. } in
+                sampler.take(range).await?
+            {
+                let time = i64::try_from(consumed.consumed_at / 1_000_000).unwrap_or(i64::MAX);
+                sample.add(
+                    names.into_iter().map(ServiceIdentity::named),
+                    &consumed.consumer,
+                    time,
+                    lag_nanos,
+                );
+            }
+            Ok(sample)
+        })
     }
 }
 

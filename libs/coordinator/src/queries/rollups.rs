@@ -14,6 +14,7 @@ use clew_query::{RollupPlan, RollupSum, SplitSet};
 use clew_rollup::{PeerDirectory, Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
+use futures::future::BoxFuture;
 
 pub use self::scoped::PEER_LOOKBACK;
 use crate::coordinator::QueryCoordinator;
@@ -55,20 +56,25 @@ pub(crate) fn request_range(plan: &RollupPlan) -> RequestRange {
     RequestRange { start, end }
 }
 
+/// A selection, or a part of one, with its result.
+type RollupPart = (RollupSelection, PartialResult<TenantRollups>);
+
 impl QueryCoordinator {
     /// The selected part of the rollups of `tenants`.
     ///
     /// # Errors
     /// [`ServiceError`] if a limit is exceeded, or if nothing can be read.
-    pub async fn rollups(
-        &self,
-        tenants: &[TenantId],
-        selection: &RollupSelection,
-    ) -> Result<PartialResult<TenantRollups>, ServiceError> {
-        match &selection.scope {
-            Some(scope) => Box::pin(self.scoped_rollups(tenants, selection, scope)).await,
-            None => self.rollups_as_counted(tenants, selection).await,
-        }
+    pub fn rollups<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
+        selection: &'a RollupSelection,
+    ) -> BoxFuture<'a, Result<PartialResult<TenantRollups>, ServiceError>> {
+        Box::pin(async move {
+            match &selection.scope {
+                Some(scope) => Box::pin(self.scoped_rollups(tenants, selection, scope)).await,
+                None => self.rollups_as_counted(tenants, selection).await,
+            }
+        })
     }
 
     async fn rollups_as_counted(
@@ -101,21 +107,23 @@ impl QueryCoordinator {
     ///
     /// # Errors
     /// As [`QueryCoordinator::rollups`].
-    pub async fn next_rollups(
-        &self,
-        tenants: &[TenantId],
-        pending: &mut Vec<RollupSelection>,
-    ) -> Result<Option<(RollupSelection, PartialResult<TenantRollups>)>, ServiceError> {
-        while let Some(selection) = pending.pop() {
-            match self.rollups(tenants, &selection).await {
-                Ok(read) => return Ok(Some((selection, read))),
-                Err(error) if memory_budget::is_too_large(&error) => {
-                    pending.extend(halve_selection(&selection).ok_or(error)?.into_iter().rev());
+    pub fn next_rollups<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
+        pending: &'a mut Vec<RollupSelection>,
+    ) -> BoxFuture<'a, Result<Option<RollupPart>, ServiceError>> {
+        Box::pin(async move {
+            while let Some(selection) = pending.pop() {
+                match self.rollups(tenants, &selection).await {
+                    Ok(read) => return Ok(Some((selection, read))),
+                    Err(error) if memory_budget::is_too_large(&error) => {
+                        pending.extend(halve_selection(&selection).ok_or(error)?.into_iter().rev());
+                    }
+                    Err(error) => return Err(error),
                 }
-                Err(error) => return Err(error),
             }
-        }
-        Ok(None)
+            Ok(None)
+        })
     }
 
     /// Computes the rollup of one snapshot.

@@ -11,6 +11,7 @@ use clew_proto::tempopb;
 use clew_query::{SearchAfter, SearchPlan, SortOrder, merge_search};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
+use futures::future::BoxFuture;
 
 use self::scan::{PartialSearch, SearchScan};
 use crate::coordinator::QueryCoordinator;
@@ -109,57 +110,60 @@ impl QueryCoordinator {
     ///
     /// # Errors
     /// [`ServiceError`] if the query is invalid, or if nothing can be read.
-    pub async fn search(
-        &self,
-        tenants: &[TenantId],
-        search: &SearchRequest,
-        progress: &SearchProgress,
-    ) -> Result<PartialResult<SearchResult>, ServiceError> {
-        if let Some(page) = search.page {
-            self.check_sorting_supported(page.order)?;
-        }
-        let request = to_leaf_request(search, &self.config.query);
-        let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
-        self.check_query_supported(&search.query)?;
-        if plan.is_empty() {
-            let response = tempopb::SearchResponse {
-                metrics: Some(tempopb::SearchMetrics::default()),
-                ..tempopb::SearchResponse::default()
+    pub fn search<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
+        search: &'a SearchRequest,
+        progress: &'a SearchProgress,
+    ) -> BoxFuture<'a, Result<PartialResult<SearchResult>, ServiceError>> {
+        Box::pin(async move {
+            if let Some(page) = search.page {
+                self.check_sorting_supported(page.order)?;
+            }
+            let request = to_leaf_request(search, &self.config.query);
+            let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
+            self.check_query_supported(&search.query)?;
+            if plan.is_empty() {
+                let response = tempopb::SearchResponse {
+                    metrics: Some(tempopb::SearchMetrics::default()),
+                    ..tempopb::SearchResponse::default()
+                };
+                let explanation = QueryExplanation { plan: plan.explain(), steps: Vec::new() };
+                let value = SearchResult { response, explanation, ..SearchResult::default() };
+                return Ok(PartialResult { value, missing: MissingSources::default() });
+            }
+            let (found, missing) =
+                self.run(tenants, &SearchRead { plan, search, progress }).await?;
+            let mut blocks = SearchExtent::default();
+            let mut explanation = QueryExplanation { plan: plan.explain(), steps: Vec::new() };
+            let mut large_split_traces = Vec::new();
+            let (mut responses, mut reservations) = (Vec::new(), Vec::new());
+            for TenantSearchResult { response, reservation, extent, costs, large } in found {
+                large_split_traces.extend(large);
+                blocks.add(extent);
+                responses.push(response);
+                reservations.push(reservation);
+                explanation.steps.extend(costs);
+            }
+            let mut merged = match <[_; 1]>::try_from(responses) {
+                Ok([of_one_tenant]) => of_one_tenant,
+                Err(responses) => merge_search(responses, plan),
             };
-            let explanation = QueryExplanation { plan: plan.explain(), steps: Vec::new() };
-            let value = SearchResult { response, explanation, ..SearchResult::default() };
-            return Ok(PartialResult { value, missing: MissingSources::default() });
-        }
-        let (found, missing) = self.run(tenants, &SearchRead { plan, search, progress }).await?;
-        let mut blocks = SearchExtent::default();
-        let mut explanation = QueryExplanation { plan: plan.explain(), steps: Vec::new() };
-        let mut large_split_traces = Vec::new();
-        let (mut responses, mut reservations) = (Vec::new(), Vec::new());
-        for TenantSearchResult { response, reservation, extent, costs, large } in found {
-            large_split_traces.extend(large);
-            blocks.add(extent);
-            responses.push(response);
-            reservations.push(reservation);
-            explanation.steps.extend(costs);
-        }
-        let mut merged = match <[_; 1]>::try_from(responses) {
-            Ok([of_one_tenant]) => of_one_tenant,
-            Err(responses) => merge_search(responses, plan),
-        };
-        let has_next_page = merged.traces.len() > search.limit as usize;
-        merged.traces.truncate(search.limit as usize);
-        let last = merged.traces.last().filter(|_| has_next_page);
-        let next_page = last.and_then(|last| plan.page().order.position(last));
-        let response = to_tempo_response(merged, blocks);
-        Ok(PartialResult {
-            value: SearchResult {
-                response,
-                explanation,
-                reservations,
-                large_split_traces,
-                next_page,
-            },
-            missing,
+            let has_next_page = merged.traces.len() > search.limit as usize;
+            merged.traces.truncate(search.limit as usize);
+            let last = merged.traces.last().filter(|_| has_next_page);
+            let next_page = last.and_then(|last| plan.page().order.position(last));
+            let response = to_tempo_response(merged, blocks);
+            Ok(PartialResult {
+                value: SearchResult {
+                    response,
+                    explanation,
+                    reservations,
+                    large_split_traces,
+                    next_page,
+                },
+                missing,
+            })
         })
     }
 

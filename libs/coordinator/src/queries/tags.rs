@@ -10,6 +10,7 @@ use clew_proto::query::v1::{
 use clew_proto::tempopb;
 use clew_query::{TagField, merge_tag_names, merge_tag_values, tag_query_needs_traces};
 use clew_runtime::ServiceError;
+use futures::future::BoxFuture;
 
 use self::scan::TagScan;
 use crate::coordinator::QueryCoordinator;
@@ -105,45 +106,48 @@ impl QueryCoordinator {
     ///
     /// # Errors
     /// [`ServiceError`] if the request is invalid, or if nothing can be read.
-    pub async fn tag_names(
-        &self,
-        tenants: &[TenantId],
-        tags_query: &TagNamesQuery,
-    ) -> Result<PartialResult<TagNamesResult>, ServiceError> {
-        self.check_query_supported(&tags_query.query)?;
-        let (found, mut missing) = self.run(tenants, &TagNamesRead(tags_query)).await?;
-        let merged = merge_tag_names(found, tags_query.limit);
-        let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
-        let scope = |scope: clew_proto::query::v1::tag_names_response::Scope| {
-            tempopb::SearchTagsV2Scope { name: scope.name, tags: scope.tags }
-        };
-        let scopes = merged.scopes.into_iter().map(scope).collect();
-        let value = TagNamesResult { scopes, metrics };
-        Ok(PartialResult { value, missing })
+    pub fn tag_names<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
+        tags_query: &'a TagNamesQuery,
+    ) -> BoxFuture<'a, Result<PartialResult<TagNamesResult>, ServiceError>> {
+        Box::pin(async move {
+            self.check_query_supported(&tags_query.query)?;
+            let (found, mut missing) = self.run(tenants, &TagNamesRead(tags_query)).await?;
+            let merged = merge_tag_names(found, tags_query.limit);
+            let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
+            let scope = |scope: clew_proto::query::v1::tag_names_response::Scope| {
+                tempopb::SearchTagsV2Scope { name: scope.name, tags: scope.tags }
+            };
+            let scopes = merged.scopes.into_iter().map(scope).collect();
+            let value = TagNamesResult { scopes, metrics };
+            Ok(PartialResult { value, missing })
+        })
     }
 
     /// The values of an attribute on spans of `tenants`.
     ///
     /// # Errors
     /// [`ServiceError`] if the request is invalid, or if nothing can be read.
-    pub async fn tag_values(
-        &self,
-        tenants: &[TenantId],
-        tags_query: &TagValuesQuery,
-    ) -> Result<PartialResult<TagValuesResult>, ServiceError> {
-        self.check_query_supported(&tags_query.query)?;
-        self.check_query_supported(&format!("{{}} | select({})", tags_query.tag))?;
-        let (found, mut missing) = self.run(tenants, &TagValuesRead(tags_query)).await?;
-        let merged =
-            merge_tag_values(found, tags_query.limit, self.config.query.tag_values_bytes_max.0);
-        let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
-        let value = |value: clew_proto::query::v1::tag_values_response::Value| tempopb::TagValue {
-            r#type: value.r#type,
-            value: value.value,
-        };
-        let values = merged.values.into_iter().map(value).collect();
-        let value = TagValuesResult { values, metrics };
-        Ok(PartialResult { value, missing })
+    pub fn tag_values<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
+        tags_query: &'a TagValuesQuery,
+    ) -> BoxFuture<'a, Result<PartialResult<TagValuesResult>, ServiceError>> {
+        Box::pin(async move {
+            self.check_query_supported(&tags_query.query)?;
+            self.check_query_supported(&format!("{{}} | select({})", tags_query.tag))?;
+            let (found, mut missing) = self.run(tenants, &TagValuesRead(tags_query)).await?;
+            let merged =
+                merge_tag_values(found, tags_query.limit, self.config.query.tag_values_bytes_max.0);
+            let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
+            let value = |value: clew_proto::query::v1::tag_values_response::Value| {
+                tempopb::TagValue { r#type: value.r#type, value: value.value }
+            };
+            let values = merged.values.into_iter().map(value).collect();
+            let value = TagValuesResult { values, metrics };
+            Ok(PartialResult { value, missing })
+        })
     }
 
     /// The metrics of a response, including whether it was truncated.

@@ -9,6 +9,7 @@ use clew_model::{TenantId, Trace, TraceId};
 use clew_query::{SampleWeightSource, SpanPruner};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
+use futures::future::BoxFuture;
 
 use crate::coordinator::QueryCoordinator;
 use crate::error::to_service_error;
@@ -152,61 +153,65 @@ impl QueryCoordinator {
     ///
     /// # Errors
     /// [`ServiceError`] if nothing can be read.
-    pub async fn trace(
-        &self,
-        tenants: &[TenantId],
+    pub fn trace<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
         id: TraceId,
         range: Option<RequestRange>,
         prune: Option<SpanPruner>,
-    ) -> Result<PartialResult<TraceLookupResult>, ServiceError> {
-        let range = range.unwrap_or(RequestRange::ALL);
-        let PartialResult { value: (fragments, logs), missing } =
-            self.trace_fragments(tenants, id, range).await?;
-        let (cap, horizon) = (self.config.log_cap, self.config.trace_horizon.0);
-        let limit = self.config.query.trace_bytes_max.0;
-        let weight_source = SampleWeightSource::with_attribute(&self.config.query.weight_attribute);
-        let inspected_bytes = fragments.inspected.bytes.saturating_add(logs.inspected.bytes);
-        let finish = move || {
-            let mut trace = Trace::merge(fragments.traces.into_iter().filter(|t| t.id == id))
-                .filter(|trace| !trace.spans.is_empty());
-            let carriers = Trace::merge(logs.traces.into_iter().filter(|t| t.id == id));
-            let has_gap = trace
-                .as_ref()
-                .zip(carriers.as_ref())
-                .is_some_and(|(trace, carriers)| may_have_lost_records(trace, carriers, horizon));
-            if trace.is_none() && !fragments.too_large {
-                trace = carriers.as_ref().and_then(placeholder_trace);
-            }
-            let (dropped_logs, log_bytes) = trace
-                .as_mut()
-                .zip(carriers)
-                .map_or((0, 0), |(to, logs)| attach(to, logs, cap, limit));
-            let (mut too_large, mut left_out) = (fragments.too_large, 0);
-            let mut weight = fragments.weights.get(&id).copied().unwrap_or(1);
-            if let Some(trace) = &mut trace {
-                weight = weight.saturating_mul(weight_source.weight_from_spans(trace));
-                trace.unshare_span_ids();
-                if let Some(prune) = prune {
-                    left_out = prune.apply(trace)?;
+    ) -> BoxFuture<'a, Result<PartialResult<TraceLookupResult>, ServiceError>> {
+        Box::pin(async move {
+            let range = range.unwrap_or(RequestRange::ALL);
+            let PartialResult { value: (fragments, logs), missing } =
+                self.trace_fragments(tenants, id, range).await?;
+            let (cap, horizon) = (self.config.log_cap, self.config.trace_horizon.0);
+            let limit = self.config.query.trace_bytes_max.0;
+            let weight_source =
+                SampleWeightSource::with_attribute(&self.config.query.weight_attribute);
+            let inspected_bytes = fragments.inspected.bytes.saturating_add(logs.inspected.bytes);
+            let finish = move || {
+                let mut trace = Trace::merge(fragments.traces.into_iter().filter(|t| t.id == id))
+                    .filter(|trace| !trace.spans.is_empty());
+                let carriers = Trace::merge(logs.traces.into_iter().filter(|t| t.id == id));
+                let has_gap =
+                    trace.as_ref().zip(carriers.as_ref()).is_some_and(|(trace, carriers)| {
+                        may_have_lost_records(trace, carriers, horizon)
+                    });
+                if trace.is_none() && !fragments.too_large {
+                    trace = carriers.as_ref().and_then(placeholder_trace);
                 }
-                too_large |= limit > 0 && truncate_trace(trace, limit.saturating_add(log_bytes));
-            }
-            let mut reservations = fragments.reservations;
-            reservations.extend(logs.reservations);
-            Ok(TraceLookupResult {
-                trace,
-                weight,
-                too_large,
-                inspected_bytes,
-                left_out,
-                dropped_logs,
-                logs_notice: logs_notice(dropped_logs, logs.too_large, cap)
-                    .or_else(|| has_gap.then(|| GAP_NOTICE.to_owned())),
-                reservations,
-            })
-        };
-        let value = self.blocks.compute(finish).await?.map_err(to_service_error)?;
-        Ok(PartialResult { value, missing })
+                let (dropped_logs, log_bytes) = trace
+                    .as_mut()
+                    .zip(carriers)
+                    .map_or((0, 0), |(to, logs)| attach(to, logs, cap, limit));
+                let (mut too_large, mut left_out) = (fragments.too_large, 0);
+                let mut weight = fragments.weights.get(&id).copied().unwrap_or(1);
+                if let Some(trace) = &mut trace {
+                    weight = weight.saturating_mul(weight_source.weight_from_spans(trace));
+                    trace.unshare_span_ids();
+                    if let Some(prune) = prune {
+                        left_out = prune.apply(trace)?;
+                    }
+                    too_large |=
+                        limit > 0 && truncate_trace(trace, limit.saturating_add(log_bytes));
+                }
+                let mut reservations = fragments.reservations;
+                reservations.extend(logs.reservations);
+                Ok(TraceLookupResult {
+                    trace,
+                    weight,
+                    too_large,
+                    inspected_bytes,
+                    left_out,
+                    dropped_logs,
+                    logs_notice: logs_notice(dropped_logs, logs.too_large, cap)
+                        .or_else(|| has_gap.then(|| GAP_NOTICE.to_owned())),
+                    reservations,
+                })
+            };
+            let value = self.blocks.compute(finish).await?.map_err(to_service_error)?;
+            Ok(PartialResult { value, missing })
+        })
     }
 }
 
