@@ -2800,7 +2800,7 @@ components:
       properties:
         incidents: {"type":"array","items":{"$ref":"#/components/schemas/IncidentReport"},"description":"The open ones by their onset, then the others by their end; the latest first."}
         total: {"type":"integer","format":"int64","minimum":0,"description":"How many match, including those beyond the limit."}
-        warning: {"type":"string","description":"Why incidents are neither opened nor ended at present."}
+        warning: {"type":"string","description":"Why incidents may be missing or out of date at present."}
       required: ["incidents","total"]
       description: "The incidents that match. Those after the first 20 come without texts from spans."
     InstantSeries:
@@ -3404,6 +3404,7 @@ components:
         environment: {"type":"string"}
         spans: {"type":"integer","format":"int64","minimum":0}
         logs: {"type":"integer","format":"int64","minimum":0}
+        filtered_logs: {"type":"integer","format":"int64","minimum":0,"description":"About so many more records were dropped, for lack of a trace ID or for their severity."}
         bytes: {"type":"integer","format":"int64","minimum":0}
         estimated: {"type":"boolean","description":"Whether the bytes are an estimate. Those of attributes always are."}
         series: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The bytes in each step."}
@@ -3411,7 +3412,7 @@ components:
         span_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The part of `bytes` that is the spans themselves, without their resources and scopes."}
         log_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The part that is log records, with their resources and scopes."}
         rule: {"$ref":"#/components/schemas/SuggestedRule"}
-      required: ["service","spans","logs","bytes","estimated","series","span_bytes","log_bytes"]
+      required: ["service","spans","logs","filtered_logs","bytes","estimated","series","span_bytes","log_bytes"]
       description: "What tells a service from others of its name."
     SessionResponse:
       type: "object"
@@ -3677,6 +3678,7 @@ components:
         step_seconds: {"type":"integer","format":"int64","minimum":0,"description":"Steps begin at multiples of this since 1970, so the range may cut the first and the last one."}
         spans: {"type":"integer","format":"int64","minimum":0}
         logs: {"type":"integer","format":"int64","minimum":0}
+        filtered_logs: {"type":"integer","format":"int64","minimum":0,"description":"About so many more records were dropped, for lack of a trace ID or for their severity."}
         bytes: {"type":"integer","format":"int64","minimum":0}
         estimated: {"type":"boolean","description":"Whether the bytes are an estimate. Those of attributes always are."}
         series: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The bytes in each step."}
@@ -3691,7 +3693,7 @@ components:
         suggestion: {"type":"string","description":"What to try instead, if the service, the scope or the tenant has no spans at all."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
-      required: ["start","end","step_seconds","spans","logs","bytes","estimated","series","services","services_total","operations","attributes","findings","findings_total","inspected_spans"]
+      required: ["start","end","step_seconds","spans","logs","filtered_logs","bytes","estimated","series","services","services_total","operations","attributes","findings","findings_total","inspected_spans"]
       description: "Services, operations and attributes are listed with the most bytes first."
     VersionCount:
       type: "object"

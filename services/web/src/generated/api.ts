@@ -897,7 +897,7 @@ incidents: Array<IncidentReport>,
  */
 total: number,
 /**
- * Why incidents are neither opened nor ended at present.
+ * Why incidents may be missing or out of date at present.
  */
 warning?: string, };
 
@@ -1740,6 +1740,10 @@ export type ServiceSpanCounts = { spanCount: number, errorCount?: number, };
 
 export type ServiceUsage = { service: string, spans: number, logs: number,
 /**
+ * About so many more records were dropped, for lack of a trace ID or for their severity.
+ */
+filtered_logs: number,
+/**
  * The part of `bytes` that is the spans themselves, without their resources and scopes.
  */
 span_bytes: number,
@@ -2158,7 +2162,11 @@ export type UsageResponse = { start: string, end: string,
 /**
  * Steps begin at multiples of this since 1970, so the range may cut the first and the last one.
  */
-step_seconds: number, spans: number, logs: number, services: Array<ServiceUsage>, services_total: number, operations: Array<OperationUsage>, attributes: Array<AttributeUsage>,
+step_seconds: number, spans: number, logs: number,
+/**
+ * About so many more records were dropped, for lack of a trace ID or for their severity.
+ */
+filtered_logs: number, services: Array<ServiceUsage>, services_total: number, operations: Array<OperationUsage>, attributes: Array<AttributeUsage>,
 /**
  * The first of each kind of fault come first, so that `limit` hides no kind.
  */
