@@ -91,10 +91,13 @@ impl Dimensions {
         self.0.len()
     }
 
-    /// Replaces the string values for which `replace` returns another one.
+    /// Replaces the strings and integers for which `replace` returns a text.
     #[must_use]
     pub fn replace_values(&self, replace: impl Fn(&str) -> Option<&'static str>) -> Dimensions {
-        let entry = |(key, value): (&str, &str)| match value.strip_prefix('s').and_then(&replace) {
+        let replacement = |key: &str, value: &str| {
+            value.strip_prefix(['s', 'i']).filter(|_| key != WEIGHT_KEY).and_then(&replace)
+        };
+        let entry = |(key, value): (&str, &str)| match replacement(key, value) {
             Some(other) => format!("{key}{END_OF_KEY}s{other}{END_OF_ENTRY}"),
             None => format!("{key}{END_OF_KEY}{value}{END_OF_ENTRY}"),
         };
