@@ -99,6 +99,8 @@ impl FeatureLevel {
     pub const JOINED_SAMPLING: FeatureLevel = FeatureLevel(7);
     /// Deletions can leave the texts of incidents alone. Earlier releases would drop them.
     pub const KEPT_TEXTS: FeatureLevel = FeatureLevel(7);
+    /// The topology tells distributors of deletions.
+    pub const DELETIONS_IN_TOPOLOGY: FeatureLevel = FeatureLevel(7);
     /// Usage counts the log records that were filtered out. Earlier releases cannot read these series.
     pub const FILTERED_LOGS: FeatureLevel = FeatureLevel(7);
 

@@ -33,7 +33,7 @@ pub struct Topology {
     pub shards: BTreeMap<ShardId, ShardPlacement>,
     /// The tenants with limit overrides.
     pub limits: BTreeMap<TenantId, TenantLimits>,
-    /// The ID of the latest deletion of each tenant that has one.
+    /// The ID of the latest deletion of each tenant that has one. Empty below feature level 7.
     pub latest_deletions: BTreeMap<TenantId, u64>,
 }
 

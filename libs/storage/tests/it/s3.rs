@@ -304,8 +304,8 @@ async fn a_store_that_does_not_read_ranges_is_refused() {
     bucket.probe("cluster/trial").await.unwrap();
     store.0.lock().quirks.always =
         Some(("403 Forbidden", "<Error><Code>AccessDenied</Code></Error>"));
-    let error = bucket.probe("cluster/trial").await.unwrap_err().to_string();
-    assert!(error.starts_with("the object store does not accept objects: "), "{error}");
+    let denial = bucket.probe("cluster/trial").await.unwrap_err().denial_summary();
+    assert_eq!(denial.as_deref(), Some("the object store denies put requests (AccessDenied)"));
     store.0.lock().quirks.always = Some(("503 Slow Down", "<Error><Code>SlowDown</Code></Error>"));
     let bucket = bucket.with_throttled_time_max(std::time::Duration::ZERO);
     let error = bucket.probe("cluster/trial").await.unwrap_err();

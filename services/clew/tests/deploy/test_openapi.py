@@ -216,7 +216,8 @@ def test_errors_are_described(server):
     check(server, "exportTraces", headers={"Content-Type": "text/csv"}, status=415)
     invalid = {**trace(1)[0], "traceId": "0" * 32}
     assert check(server, "exportTraces", body=export([*trace(1), invalid]))["partialSuccess"]
-    assert check(server, "exportLogs", body={"resourceLogs": [{"scopeLogs": [{"logRecords": [{}]}]}]})["partialSuccess"]
+    logs = {"resourceLogs": [{"scopeLogs": [{"logRecords": [{"traceId": "ab"}]}]}]}
+    assert check(server, "exportLogs", body=logs)["partialSuccess"]
 
 
 def test_changes_match_their_schemas(start):
