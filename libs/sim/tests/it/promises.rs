@@ -47,8 +47,7 @@ fn run_twice(layout: ClusterLayout) -> [SimReport; 2] {
 fn a_single_node_repeats_its_events() {
     let [first, second] = run_twice(ClusterLayout::Single);
     assert!(first.events > 500, "{first:?}");
-    // The hash also covers how often tasks are polled. Here that varies, for an unknown reason.
-    assert_eq!(first, SimReport { hash: first.hash, ..second });
+    assert_eq!(first, second);
 }
 
 mod long {
