@@ -13,8 +13,10 @@ pub(crate) enum DeletedValues {
 }
 
 impl DeletedValues {
-    /// `json` is the stored form of an incident's texts. If it cannot be read, it counts as a quote.
-    pub(super) fn are_quoted_in(&self, json: &[u8]) -> bool {
+    /// `stored` has the texts of an incident: a byte for the version, and JSON. If that cannot be
+    /// read, it counts as a quote.
+    pub(super) fn are_quoted_in(&self, stored: &[u8]) -> bool {
+        let json = stored.get(1..).unwrap_or_default();
         let Ok(document) = serde_json::from_slice::<Value>(json) else { return true };
         let mut texts = QuotedTexts(Vec::new());
         texts.collect(&document);
@@ -106,6 +108,7 @@ mod tests {
     #[test]
     fn texts_quote_a_query_if_they_have_its_values() {
         let texts = br#"{"verdict":"ledger fails","causes":[{"message":"no \"jo@example.org\" in order 8123"}]}"#;
+        let texts = &[&[1], &texts[..]].concat();
         for (query, is_quoted) in [
             (r#"{ span.user = "jo@example.org" }"#, true),
             (r#"{ span.user = "o@example.org" }"#, false),

@@ -51,7 +51,7 @@ def test_recent_sums_are_complete_while_the_bucket_is_down(clew: Start, proxy: F
     try:
         assert ledger.send(request([span(ids(16), ids(8), start=(now - 60) * 10**9, status=2) for _ in range(7)]))
         recent = {"start": now - 120, "end": now}
-        for path in ("/api/service-graph", "/api/services", "/api/errors"):
+        for path in ("/api/service-graph", "/api/service-health", "/api/errors"):
             response = server.get(path, **recent)
             assert response.status == 200 and "status" not in response.json(), response
         assert [group["count"] for group in response.json()["groups"]] == [7]

@@ -206,7 +206,7 @@ def test_the_feature_level_rises_by_itself_and_dead_nodes_can_be_forgotten(clust
     level = wait_until(lambda: (found := cluster.status()["feature_level"])["level"] == 7 and found,
                        "level 7")
     assert level == {"level": 7, "next": 7, "held_by": []}
-    assert all(node["feature_levels"] == {"oldest": 1, "newest": 6}
+    assert all(node["feature_levels"] == {"oldest": 1, "newest": 7}
                for node in cluster.status()["nodes"])
     addr = cluster.nodes[0].rpc_addr
     assert "level 7\n" in run_clew("cluster", "status", "--addr", addr).stdout

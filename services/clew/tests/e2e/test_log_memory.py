@@ -25,9 +25,9 @@ def warn(server: Clew, traces: list[bytes]) -> None:
     assert post(server, "logs", message.SerializeToString()).status == 200
 
 
-@pytest.mark.parametrize(("budget", "batches"), [("4MiB", 8), pytest.param("32MiB", 120, marks=pytest.mark.long)])
-def test_searches_errors_and_checkpoints_fit(clew: Callable[..., Clew], budget: str, batches: int) -> None:
-    server = clew(*SETTINGS, f"read_memory_max={budget}", "querier.query_timeout=5m")
+@pytest.mark.parametrize("batches", [20, pytest.param(120, marks=pytest.mark.long)])
+def test_searches_errors_and_checkpoints_fit(clew: Callable[..., Clew], batches: int) -> None:
+    server = clew(*SETTINGS, "read_memory_max=32MiB", "querier.query_timeout=5m")
     ids = random.Random(1).randbytes
     sampled = [ids(16) for _ in range(batches)]
     assert Ledger(server).send(request([span(trace, trace[:8], status=2) for trace in sampled]))

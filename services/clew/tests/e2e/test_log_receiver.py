@@ -61,7 +61,7 @@ def test_a_retry_counts_once_in_any_protocol(server):
     with grpc.insecure_channel(server.otlp_grpc) as channel:
         metadata = [(name.lower(), value) for name, value in server.headers.items()]
         response = logs_service_pb2_grpc.LogsServiceStub(channel).Export(protobuf("grpc", "all"), metadata=metadata)
-    assert response.partial_success.rejected_log_records == 1
+    assert not response.HasField("partial_success"), "the record without a trace ID is filtered out"
     assert messages(server) == ["all", "grpc", "http", "json"]
 
 

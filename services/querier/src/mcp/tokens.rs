@@ -57,6 +57,12 @@ pub(super) fn shorten_text(text: &str, tokens: usize) -> String {
     }
 }
 
+/// For a name that many rows repeat. They are only cut to the size of a response after all are made.
+pub(super) fn shorten_name(name: &str) -> String {
+    const NAME_TOKENS_MAX: usize = 120;
+    shorten_text(name, NAME_TOKENS_MAX)
+}
+
 /// Shortens the texts and lists in a value until it has at most `tokens`.
 pub(super) fn shorten_value(value: &Value, tokens: usize) -> Value {
     let mut attempts =

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::call::{ToolCall, incomplete_note};
 use super::report::ToolReport;
+use super::tokens::shorten_name;
 use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
 
@@ -148,6 +149,7 @@ impl<'a> TimedOutline<'a> {
     /// The fields that identify a span.
     pub(super) fn identify(&self, row: usize) -> Value {
         let (service, name) = self.operation(row);
+        let [service, name] = [service, name].map(shorten_name);
         json!({ "span_id": self.outline.id[row].to_string(), "service": service, "name": name })
     }
 }
