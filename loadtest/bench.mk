@@ -96,3 +96,9 @@ chaos: test-build python ## Cause faults in a cluster under load, and check its 
 .PHONY: soak-compaction
 soak-compaction: test-build python ## Kill compactors at every step while spans arrive, expire and are deleted (MINUTES=10)
 	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/soak_life.py --minutes $(MINUTES)
+
+FIRST_SEED ?= 0
+
+.PHONY: score-diagnose
+score-diagnose: system ## Score diagnoses on random systems with random faults (SEEDS=1000 FIRST_SEED=0)
+	SEEDS=$(SEEDS) FIRST_SEED=$(FIRST_SEED) .ci/cargo test $(DEV_BUILD) --test scenarios -- --ignored --nocapture

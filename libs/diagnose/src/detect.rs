@@ -11,7 +11,7 @@ mod volume;
 use std::sync::Arc;
 
 use self::backlog::QueueBacklog;
-use crate::diagnosis::{CauseKind, CauseUnit};
+use crate::diagnosis::{CauseKind, CauseUnit, SlowTail};
 use crate::input::DiagnosisInput;
 use crate::stats::{FaultPeriod, Proportion, ratio};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
@@ -30,6 +30,7 @@ pub(crate) struct CauseCandidate {
     /// The value before and during the fault.
     pub(crate) each: (f64, f64),
     pub(crate) unit: CauseUnit,
+    pub(crate) slow_tail: Option<SlowTail>,
     /// Number of visits, calls or messages that are slower, failed, additional or missing.
     pub(crate) affected: f64,
     /// The time that all of them added.
@@ -54,6 +55,7 @@ impl CauseCandidate {
             period,
             each: (0.0, 0.0),
             unit,
+            slow_tail: None,
             affected: 0.0,
             added_ms: 0.0,
             impact: 0.0,

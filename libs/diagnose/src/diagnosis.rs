@@ -93,6 +93,14 @@ pub struct CauseExtent {
     pub upstream: Vec<Arc<str>>,
 }
 
+/// A few visits or calls that take far longer than the others. Their mean would hide that.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct SlowTail {
+    pub(crate) share: f64,
+    /// How long a typical one of them takes.
+    pub(crate) ms: f64,
+}
+
 /// Something that made requests slower, or fail.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cause {
@@ -145,6 +153,7 @@ pub struct Cause {
     pub each: (f64, f64),
     /// The unit of `each`.
     pub unit: CauseUnit,
+    pub(crate) slow_tail: Option<SlowTail>,
     pub extent: CauseExtent,
     pub found: SpanEvidence,
     /// The release with which this began. The caller fills it in.
@@ -181,6 +190,7 @@ impl Cause {
             series: None,
             each: (0.0, 0.0),
             unit: CauseUnit::Ms,
+            slow_tail: None,
             release: None,
             extent: CauseExtent::default(),
             found: SpanEvidence::default(),

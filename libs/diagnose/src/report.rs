@@ -155,6 +155,7 @@ pub(crate) fn describe(
         series,
         each,
         unit,
+        slow_tail: candidate.slow_tail,
         extent: extent::measure_extent(table, candidate),
         ..Cause::new(kind, name(Some(culprit)))
     }

@@ -7,6 +7,7 @@ mod fault;
 mod long_texts;
 mod production;
 mod rng;
+pub mod scenario;
 mod shape;
 mod span;
 mod topology;

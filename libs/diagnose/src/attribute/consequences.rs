@@ -8,7 +8,7 @@ use super::{accounts_for, failed_calls};
 use crate::detect::CauseCandidate;
 use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::stats::ratio;
-use crate::table::{DiagnosisTable, FaultSite, added_failures, added_ms};
+use crate::table::{CallCells, DiagnosisTable, FaultSite, added_failures, added_ms};
 use crate::thresholds::{
     BRIEF_STEPS, GROWTH_MIN, MAJOR_SHARE, MINOR_SHARE, OCCUPIED_WORKERS_MIN, REPEATED_FAILURES_MAX,
     STORM_GROWTH,
@@ -38,8 +38,9 @@ struct CandidatePair<'a> {
 type ConsequenceRule = fn(&CandidatePair<'_>) -> Option<ConsequenceKind>;
 
 /// What one rule has removed explains nothing in the next, so two changes never cancel each other.
-const RULES: [ConsequenceRule; 9] = [
+const RULES: [ConsequenceRule; 10] = [
     lost_traffic,
+    circuit_breaker,
     retries,
     repeated_failures,
     time_to_fail,
@@ -139,6 +140,26 @@ fn is_refused(table: &DiagnosisTable<'_>, failing: &CauseCandidate, drop: &Cause
     let [address, name] = [failing, drop].map(|of| &table.identity(of.culprit).name);
     failing.culprit == drop.culprit
         || (!table.is_traced(failing.culprit) && mentions(address, name))
+}
+
+/// A service whose calls keep failing may stop making them, and fail at once instead.
+fn circuit_breaker(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
+    let CandidatePair { table, cause, effect, .. } = *pair;
+    if effect.kind != CauseKind::Error || effect.site.is_call || cause.culprit == effect.culprit {
+        return None;
+    }
+    let visits = effect.period.totals(table.cells(effect.site));
+    let is_cut_off = |(server, calls): (&usize, &CallCells<'_>)| {
+        let [before, now] = effect.period.totals(calls.sent());
+        let missing = ratio(before.count, visits[0].count) * visits[1].count - now.count;
+        now.failures().rate() >= MAJOR_SHARE
+            && missing >= MAJOR_SHARE * effect.affected
+            && table.downstream([*server]).contains(&cause.culprit)
+    };
+    let follows = (cause.kind == CauseKind::Error || cause.is_slowdown())
+        && pair.cause_began_first()
+        && table.services[effect.site.service].calls.iter().any(is_cut_off);
+    follows.then_some(ConsequenceKind::Symptom)
 }
 
 /// Each retry or fallback follows a failed call. A storm of retries is still reported, and comes

@@ -8,13 +8,13 @@ use clew_rollup::OVERFLOW_NAME;
 
 use super::tail_counts::{TailChange, TailCounts};
 use super::{CauseCandidate, best_per_period, delay_harm};
-use crate::diagnosis::{CauseKind, CauseUnit};
+use crate::diagnosis::{CauseKind, CauseUnit, SlowTail};
 use crate::stats::{FaultPeriod, largest, ratio, score_needed};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepCell, added_ms, durations};
 use crate::thresholds::{
-    BRIEF_STEPS, CLEAR_GROWTH, DRASTIC_GROWTH, DRASTIC_SIGNIFICANCE, DRASTIC_TRACES_MIN,
-    GROWTH_MIN, JITTER_MS, MAJOR_SHARE, MINOR_SHARE, NOTICEABLE_MS, SIGNIFICANCE,
-    STRATUM_SAMPLES_MIN, TRACES_MIN,
+    BRIEF_STEPS, CLEAR_GROWTH, CLEAR_SCORE, DRASTIC_GROWTH, DRASTIC_SIGNIFICANCE,
+    DRASTIC_TRACES_MIN, GROWTH_MIN, JITTER_MS, MAJOR_SHARE, MINOR_SHARE, NOTICEABLE_MS,
+    SIGNIFICANCE, STRATUM_SAMPLES_MIN, TRACES_MIN,
 };
 
 /// Maximum number of change points of a site that are measured: of those that last, and of the rest.
@@ -36,6 +36,8 @@ struct StratumSlowdown<'a> {
     /// The factor by which the typical one of these grew, and the time that it added.
     growth: f64,
     delay_ms: f64,
+    /// How long that one takes now.
+    typical_ms: f64,
     /// The time that the requests of its class would have taken without the fault.
     usual_ms: f64,
 }
@@ -116,18 +118,72 @@ impl SlowdownSearch<'_> {
         TailCounts::new(&stratum.cells, self.table.timeline.len(), self.weight)
     }
 
+    /// The requests of a class, or all.
+    fn requests(&self, class: Option<u32>) -> &[StepCell<'_>] {
+        match class {
+            Some(class) => &self.table.classes[class as usize].requests,
+            None => &self.table.requests(self.site.service).cells,
+        }
+    }
+
+    /// Whether the slowest requests of a class got clearly slower, and the site has the time that they
+    /// added. Such a delay can be too rare to change the mean.
+    fn explains_tail(
+        &self,
+        class: Option<u32>,
+        parts: &[StratumSlowdown<'_>],
+        period: &FaultPeriod,
+    ) -> bool {
+        let (quantile, sides) = (self.table.query.quantile, period.cells(self.requests(class)));
+        let slowest = (1.0 - quantile) * SeriesTotals::of(sides[1].iter().copied()).count;
+        let [Some(before), Some(now)] = sides.map(|cells| durations(cells).quantile_ms(quantile))
+        else {
+            return false;
+        };
+        let (mut added_ms, mut request_ms_max) = (0.0, 0.0);
+        for part in parts.iter().filter(|part| part.stratum.class == class) {
+            added_ms += part.typical_added_ms();
+            request_ms_max += part.delay_ms * part.totals[1].per_trace();
+        }
+        now >= f64::max(CLEAR_GROWTH * before, before + 2.0 * NOTICEABLE_MS)
+            && f64::min(request_ms_max, added_ms / slowest) >= MAJOR_SHARE * (now - before)
+    }
+
+    /// An estimate of the additional requests that took as long as the slowest `share` of some
+    /// samples. It is 0 if such requests are common, or if nobody waits for these samples.
+    fn count_slow_requests<'c>(
+        &self,
+        cells: impl IntoIterator<Item = &'c StepCell<'c>>,
+        class: Option<u32>,
+        period: &FaultPeriod,
+        share: f64,
+    ) -> f64 {
+        let [_, during] = period.cells(cells);
+        let Some(slow_ms) = durations(during).quantile_ms(1.0 - share / 2.0) else { return 0.0 };
+        let [before, now] = period
+            .cells(self.requests(class))
+            .map(|cells| durations(cells).above(slow_ms / GROWTH_MIN).unweighted(self.weight));
+        if now.score_over(before, 0.0) >= CLEAR_SCORE { now.excess_over(before) } else { 0.0 }
+    }
+
     /// Searches the whole site, which finds a few slow samples that are spread over its strata, and
     /// each stratum, so that a fault in a rare one is not diluted.
     fn find_changes(&self) -> Vec<TailChange> {
         let timeline = &self.table.timeline;
         let (search, mut whole) = (timeline.search(self.drastic_score_min), TailCounts::default());
         self.strata.iter().for_each(|stratum| whole.merge(self.counts(stratum)));
-        let mut found = whole.search(&search, &self.table.site_totals(self.site), &whole);
+        let in_all = |period: &FaultPeriod, share| {
+            self.count_slow_requests(self.table.cells(self.site), None, period, share)
+        };
+        let mut found = whole.search(&search, &self.table.site_totals(self.site), &whole, in_all);
         for stratum in self.strata.iter().filter(|_| self.strata.len() > 1) {
             found.extend(self.counts(stratum).search(
                 &search,
                 &timeline.by_step(&stratum.cells),
                 &whole,
+                |period, share| {
+                    self.count_slow_requests(&stratum.cells, stratum.class, period, share)
+                },
             ));
         }
         found.retain(|change| {
@@ -192,6 +248,7 @@ impl SlowdownSearch<'_> {
             share,
             growth: (to? + JITTER_MS) / (from? + JITTER_MS),
             delay_ms: to? - from?,
+            typical_ms: to?,
             usual_ms: requests[0].mean_ms().max(totals[0].mean_ms()) * served.max(totals[1].traces),
         })
     }
@@ -223,7 +280,8 @@ impl SlowdownSearch<'_> {
         let is_drastic = log_growth >= DRASTIC_GROWTH.ln()
             && affected >= MAJOR_SHARE * sum(|of| of.totals[1].count)
             && typical_ms / affected >= 2.0 * NOTICEABLE_MS;
-        let is_noticeable = typical_ms / requests * impact >= NOTICEABLE_MS;
+        let is_noticeable = typical_ms / requests * impact >= NOTICEABLE_MS
+            || classes.keys().any(|class| self.explains_tail(*class, &parts, &change.period));
         let is_certain = change.score >= self.score_min && change.traces >= TRACES_MIN;
         // Single bad minutes are common, and a step or two have not shown how bad they get.
         let is_unknown = change.period.baseline().count() <= BRIEF_STEPS;
@@ -237,6 +295,10 @@ impl SlowdownSearch<'_> {
         let candidate = CauseCandidate {
             operation: Arc::clone(most.stratum.operation),
             each: (most.totals[0].mean_ms(), most.totals[1].mean_ms()),
+            slow_tail: (most.share < MINOR_SHARE && most.growth >= DRASTIC_GROWTH).then(|| {
+                let [_, all] = change.period.totals(self.table.cells(self.site));
+                SlowTail { share: ratio(affected, all.count), ms: most.typical_ms }
+            }),
             affected,
             // Outliers in the baseline may cancel out the growth of the mean.
             added_ms: sum(|of| added_ms(of.totals)).max(MAJOR_SHARE * typical_ms),

@@ -96,11 +96,14 @@ impl TailCounts {
         self.level(level).map_or(1.0, |counts| dispersion(counts, period))
     }
 
+    /// `slow_requests` says in about how many requests the slowest samples of a period are, given
+    /// their share.
     pub(super) fn search(
         &self,
         search: &ChangePointSearch<'_>,
         totals: &[SeriesTotals],
         site: &TailCounts,
+        slow_requests: impl Fn(&FaultPeriod, f64) -> f64,
     ) -> Vec<TailChange> {
         let mut found = Vec::new();
         for (level, counts) in self.0.iter().enumerate().skip(1) {
@@ -114,8 +117,13 @@ impl TailCounts {
                 let is_correlated = common.max(site.dispersion(SLOWEST_HALF, period))
                     > CORRELATED_DISPERSION
                     || !shows_correlation(totals, period);
-                let together =
+                let mut together =
                     if is_correlated { period.sum_steps(totals)[1].design_effect() } else { 1.0 };
+                if together > 1.0 && level > SLOWEST_EIGHTH {
+                    // Unless their time shows in so many requests that they cannot be in a few.
+                    let [_, slow] = period.split(counts);
+                    together = together.min(slow.hits / slow_requests(period, slow.rate()));
+                }
                 let unseen = if level > SLOWEST_EIGHTH { common } else { 1.0 };
                 unseen.max(together).max(repetition_growth(totals, period))
             };

@@ -5,7 +5,7 @@ use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
 use clew_rollup::Minute;
 
-use crate::diagnosis::{Cause, CauseKind, CauseUnit};
+use crate::diagnosis::{Cause, CauseKind, CauseUnit, SlowTail};
 use crate::evidence::AttributeOwner;
 
 /// The number of characters of a message or a statement: in a headline, and in a summary.
@@ -113,9 +113,16 @@ impl Cause {
     /// Who does what. `failure` says how spans fail.
     pub(super) fn statement(&self, failure: String) -> String {
         let Cause { operation, callee, queue, found, .. } = self;
-        let ([service, caller], change) = (self.labels(), self.change());
         let tense =
             |present: &'static str, past: &'static str| if self.is_over { past } else { present };
+        let [service, caller] = self.labels();
+        let change = match self.slow_tail {
+            Some(SlowTail { share, ms }) => {
+                let (share, take) = (format_percent(share), tense("take", "took"));
+                format!("{share} of the calls {take} {}", format_ms(ms))
+            }
+            None => self.change(),
+        };
         let (wait, waits, take) =
             (tense("wait", "waited"), tense("waits", "waited"), tense("take", "took"));
         let (fail, fails, gets) =
