@@ -1,6 +1,7 @@
 //! Scores diagnoses on [random systems with random faults](clew_workload::scenario).
 //!
 //! `make score-diagnose` runs more seeds, and prints the score by kind of fault and each miss.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

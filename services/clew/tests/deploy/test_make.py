@@ -37,7 +37,8 @@ def test_clean_removes_only_what_the_checkout_made(tmp_path, made_by_cargo):
 
 def make(*arguments, cwd=ROOT):
     env = {name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "TEST_REPORT", "THOROUGH")}
-    return subprocess.run(["make", "--no-print-directory", *arguments], cwd=cwd, env=env, capture_output=True, text=True)
+    return subprocess.run(["make", "--no-print-directory", *arguments], cwd=cwd, env=env, capture_output=True,
+                          text=True)
 
 
 def test_each_list_has_its_own_targets():

@@ -55,7 +55,8 @@ def test_recent_sums_are_complete_while_the_bucket_is_down(clew: Start, proxy: F
             response = server.get(path, **recent)
             assert response.status == 200 and "status" not in response.json(), response
         assert [group["count"] for group in response.json()["groups"]] == [7]
-        assert server.get("/prometheus/api/v1/query", query="sum(rate(traces_spanmetrics_calls_total[2m]))").status == 200
+        rate = server.get("/prometheus/api/v1/query", query="sum(rate(traces_spanmetrics_calls_total[2m]))")
+        assert rate.status == 200 and rate.json()["data"]["result"], rate
         assert "bucket does not respond" in server.get("/api/incidents").json()["warning"]
     finally:
         proxy.throttles = lambda _: False
@@ -92,7 +93,8 @@ def test_a_bucket_that_is_down_does_not_keep_a_node_unready(clew: Start, proxy: 
 
 
 def test_object_lock_gets_checksums_and_loopback_gets_no_proxy(clew: Start, proxy: FaultyStore) -> None:
-    proxy.rejects = lambda sent: NO_CHECKSUM if sent.command == "PUT" and "x-amz-checksum-sha256" not in sent.headers else None
+    checksum = "x-amz-checksum-sha256"
+    proxy.rejects = lambda sent: NO_CHECKSUM if sent.command == "PUT" and checksum not in sent.headers else None
     with contextlib.closing(FaultyStore(0)) as http_proxy:
         proxied = []
         http_proxy.denies = lambda sent: proxied.append(sent.path) or True

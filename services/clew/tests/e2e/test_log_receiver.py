@@ -117,8 +117,9 @@ def test_filtered_records_are_a_success_and_count_in_usage(clew):
     server = clew("distributor.logs.severity_min=INFO")
     records = [record("started", traceId=""), record("chatter", severityText="debug")]
     resource = {"attributes": attributes(**{"service.name": "idle"})}
+    request = {"resourceLogs": [{"resource": resource, "scopeLogs": [{"logRecords": records}]}]}
     for _ in range(3):
-        response = post(server, "logs", {"resourceLogs": [{"resource": resource, "scopeLogs": [{"logRecords": records}]}]})
+        response = post(server, "logs", request)
         assert (response.status, response.json()) == (200, {})
     assert server.metric("clew_distributor_log_records_rejected_total") == 6
     assert server.log_text().count("dropping log records") == 2

@@ -42,7 +42,8 @@ def spans(count: int) -> list[Json]:
 
 def send_spans(server: Clew, tenant: str, field: str) -> None:
     resource, scope = OTLP_FIELDS[field]
-    post(server.otlp_http, tenant, dump({"resourceSpans": [resource | {"scopeSpans": [scope | {"spans": spans(ITEMS)}]}]}))
+    post(server.otlp_http, tenant,
+         dump({"resourceSpans": [resource | {"scopeSpans": [scope | {"spans": spans(ITEMS)}]}]}))
 
 
 def send_logs(server: Clew, tenant: str, field: str) -> None:
@@ -103,7 +104,7 @@ def test_a_large_shared_field_is_not_copied_for_each_item(
     assert total(server, "clew_ingester_head_bytes") - head < 8 * MIB
     for _ in ("in the head", "in a block"):
         for route in QUERIES:
-            with bounded_memory(server), query(server, route, tenant) as connection, receive_head(connection) as response:
+            with bounded_memory(server), query(server, route, tenant) as stream, receive_head(stream) as response:
                 body = response.read()
             assert response.status < 500 or b"of memory" in body, (route, body[:300])
         with bounded_memory(server):
