@@ -14,6 +14,8 @@ from harness import Clew, http, run_clew
 from ledger import Ledger, request, span
 from stores import moto, s3_settings
 from test_checkpoints import SETTINGS, flush_and_sum
+from test_slo_counts import BY_ATTRIBUTE, define, send
+from test_slos import slos
 
 Start = Callable[..., Clew]
 NO_KEY = b"<Error><Code>KMS.NotFoundException</Code><Message>Invalid keyId</Message></Error>"
@@ -62,6 +64,28 @@ def test_recent_sums_are_complete_while_the_bucket_is_down(clew: Start, proxy: F
         proxy.throttles = lambda _: False
         is_back.set()
     wait_until(lambda: len(server.get("/api/search", q="{}").json().get("traces", [])) == 8, "the bucket is back")
+
+
+@pytest.mark.long
+def test_an_slo_alert_goes_out_while_the_bucket_hangs(clew: Start, proxy: FaultyStore) -> None:
+    with contextlib.closing(FaultyStore(0)) as alertmanager:
+        posts, is_back = list[str](), threading.Event()
+        alertmanager.denies = lambda sent: posts.append(sent.path) or True
+        server = start(clew, proxy, *SETTINGS, f"querier.slo.alertmanagers=[http://127.0.0.1:{alertmanager.port}]")
+        ledger = Ledger(server)
+        define(server, "rollups")
+        define(server, "spans", filter=BY_ATTRIBUTE)
+        for minutes_ago in (40, 20, 1):
+            send(ledger, 100, minutes_ago=minutes_ago)
+        flush_and_sum(server)
+        assert posts == []
+        proxy.throttles = lambda _: not is_back.wait(300)
+        try:
+            send(ledger, 100, minutes_ago=1, status=2)
+            wait_until(lambda: posts, "an alert", timeout=180)
+            assert {name: slo["page"] for name, slo in slos(server).items()} == {"rollups": True, "spans": True}
+        finally:
+            is_back.set()
 
 
 @pytest.mark.parametrize("fault", ["secret", "put", "kms"])
