@@ -298,7 +298,8 @@ def send_logs(deployment: Deployment) -> None:
 def test_logs_reach_their_span(deployment: Deployment, tiers: list[str]) -> None:
     deployment.start(SecureClew(), tiers)
     send_logs(deployment)
-    deployment.wait_for("the rejection", lambda: "Partial success" in deployment.collectors[0].log.read_text())
+    deployment.wait_for("the filter", lambda: deployment.clew.metric("clew_distributor_log_records_rejected_total"))
+    assert not any("Partial success" in collector.log.read_text() for collector in deployment.collectors)
 
 
 def test_logs_without_a_trace_go_elsewhere(deployment: Deployment, tmp_path: pathlib.Path) -> None:
