@@ -1,14 +1,17 @@
 //! Random systems with random faults, to score diagnoses on cases that nobody has designed.
 //!
 //! A seed gives a [`RandomSystem`], up to two [`ScenarioFault`]s and the traffic. Spans are only
-//! skeletons, without IDs and attributes, so that a thousand cases take minutes.
+//! skeletons, without IDs and attributes, so that a thousand cases take minutes. A
+//! [`ScenarioEncoder`] turns those that are needed into OTLP.
 
+mod encoder;
 mod fault;
 mod system;
 mod traffic;
 
 use std::ops::Range;
 
+pub use self::encoder::ScenarioEncoder;
 pub use self::fault::{FaultEffect, FaultTarget, ScenarioFault};
 pub use self::system::{NodeKind, RandomSystem, SystemNode};
 pub use self::traffic::{FaultImpact, SkeletonSpan};

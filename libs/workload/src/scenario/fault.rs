@@ -40,14 +40,19 @@ pub enum FaultTarget {
     Visits(f64),
     /// All visits of this share of the requests, as for one customer.
     Customer(f64),
-    /// The visits to the first so many replicas, as for one pod or a new version.
+    /// The visits to the first so many replicas.
     Replicas(u64),
+    /// The same, because these get a new version when the fault begins.
+    Version(u64),
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScenarioFault {
     /// The position of the culprit among the nodes.
     pub node: usize,
+    /// Whether it is on the way to the node. A call that hangs there never arrives, and one that fails
+    /// there loses its response.
+    pub is_on_link: bool,
     pub effect: FaultEffect,
     pub target: FaultTarget,
     /// From the start of the scenario.
@@ -72,23 +77,40 @@ impl ScenarioFault {
             7 if is_inner && system.nodes[node].kind.is_traced() => FaultEffect::WithoutTelemetry,
             _ => FaultEffect::SlowerByMs(log_uniform(rng, 5.0, 3_000.0)),
         };
-        let target = match rng.below(6) {
+        let is_traced = system.nodes[node].kind.is_traced();
+        let is_on_link = is_inner
+            && is_traced
+            && matches!(
+                effect,
+                FaultEffect::SlowerByMs(_) | FaultEffect::Hangs | FaultEffect::FailsAtOnce
+            )
+            && rng.chance(300);
+        let replicas = rng.between(1, system.nodes[node].replicas.div_ceil(2));
+        let target = match rng.below(7) {
             0 => FaultTarget::Customer(log_uniform(rng, 0.01, 0.3)),
-            1 => FaultTarget::Replicas(rng.between(1, system.nodes[node].replicas.div_ceil(2))),
+            1 => FaultTarget::Replicas(replicas),
+            3 if is_traced && !is_on_link => FaultTarget::Version(replicas),
             2 => FaultTarget::Visits(1.0),
             _ => FaultTarget::Visits(log_uniform(rng, 0.01, 1.0)),
         };
         let [first, end] = [window.start, window.end].map(|minute| 60.0 * f64::from(minute));
         let start = first + rng.unit() * (end - first - 180.0);
         let end = if rng.chance(250) { end.min(start + 300.0) } else { end };
-        ScenarioFault { node, effect, target, seconds: start..end, is_gradual: rng.chance(200) }
+        ScenarioFault {
+            node,
+            is_on_link,
+            effect,
+            target,
+            seconds: start..end,
+            is_gradual: rng.chance(200),
+        }
     }
 
-    /// The effect on a visit at `second`, of a request whose `customer` is a number from 0 to 1.
+    /// The effect on a visit to a `replica` at `second`, of a request whose `customer` is a number from 0 to 1.
     pub(super) fn effect_on(
         &self,
         rng: &mut WorkloadRng,
-        replicas: u64,
+        replica: u64,
         second: f64,
         customer: f64,
     ) -> Option<FaultEffect> {
@@ -96,7 +118,7 @@ impl ScenarioFault {
         let is_hit = match self.target {
             FaultTarget::Visits(share) => rng.unit() < share,
             FaultTarget::Customer(share) => customer < share,
-            FaultTarget::Replicas(count) => rng.below(replicas) < count,
+            FaultTarget::Replicas(count) | FaultTarget::Version(count) => replica < count,
         };
         let strength = if self.is_gradual { (second - start) / (end - start) } else { 1.0 };
         match self.effect {

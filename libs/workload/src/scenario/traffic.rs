@@ -30,6 +30,12 @@ pub struct SkeletonSpan {
     pub nanos: u64,
     pub is_error: bool,
     pub is_sent: bool,
+    /// Whether a fault has acted on this very span.
+    pub is_hit: bool,
+    /// The replica of its node.
+    pub replica: u64,
+    /// Who sent the request, in thousandths of all requests.
+    pub customer: u16,
 }
 
 /// What the faults did to users, compared with the same requests without them.
@@ -129,8 +135,9 @@ impl Scenario {
                         spans,
                         is_hit: false,
                     };
-                    let outcome =
-                        request.visit((system.entry(), endpoint), None, kind::SERVER, 0.0);
+                    let (target, replica) =
+                        ((system.entry(), endpoint), request.choose_replica(system.entry()));
+                    let outcome = request.visit(target, replica, None, kind::SERVER, 0.0);
                     (outcome, request.is_hit)
                 };
                 let (now, is_hit) = run(Some(&mut fault_rng), &mut breakers, &mut spans);
@@ -152,15 +159,18 @@ impl Scenario {
 }
 
 impl SimulatedRequest<'_> {
-    fn effect(&mut self, node: usize) -> Option<FaultEffect> {
-        let replicas = self.scenario.system.nodes[node].replicas;
+    fn effect(&mut self, node: usize, replica: u64, is_on_link: bool) -> Option<FaultEffect> {
         let (rng, second, customer) = (self.fault_rng.as_deref_mut()?, self.second, self.customer);
-        let faults = self.scenario.faults.iter();
+        let faults = self.scenario.faults.iter().filter(|of| of.is_on_link == is_on_link);
         let effect = faults
             .filter(|fault| fault.node == node && fault.seconds.contains(&second))
-            .find_map(|fault| fault.effect_on(rng, replicas, second, customer));
+            .find_map(|fault| fault.effect_on(rng, replica, second, customer));
         self.is_hit |= effect.is_some();
         effect
+    }
+
+    fn choose_replica(&mut self, node: usize) -> u64 {
+        self.rng.below(self.scenario.system.nodes[node].replicas)
     }
 
     /// `at_ms` counts from the start of the request.
@@ -174,7 +184,10 @@ impl SimulatedRequest<'_> {
     ) -> usize {
         let start = to_nanos(1_000.0 * self.second + at_ms);
         let is_sent = parent.is_none_or(|at| self.spans[at].node != node || self.spans[at].is_sent);
-        let (nanos, is_error) = (0, false);
+        let (nanos, is_error, is_hit) = (0, false, false);
+        let replica = parent.map_or(0, |at| self.spans[at].replica);
+        #[allow(clippy::cast_possible_truncation, reason = "it is below 1,000")]
+        let customer = (1_000.0 * self.customer) as u16;
         self.spans.push(SkeletonSpan {
             parent,
             node,
@@ -184,6 +197,9 @@ impl SimulatedRequest<'_> {
             nanos,
             is_error,
             is_sent,
+            is_hit,
+            replica,
+            customer,
         });
         self.spans.len() - 1
     }
@@ -197,12 +213,17 @@ impl SimulatedRequest<'_> {
     fn visit(
         &mut self,
         target: (usize, usize),
+        replica: u64,
         parent: Option<usize>,
         kind: i32,
         at_ms: f64,
     ) -> CallOutcome {
         let node = &self.scenario.system.nodes[target.0];
-        let (operation, effect) = (&node.operations[target.1], self.effect(target.0));
+        let (operation, effect) =
+            (&node.operations[target.1], self.effect(target.0, replica, false));
+        if let Some(call) = parent.filter(|_| effect.is_some()) {
+            self.spans[call].is_hit = true;
+        }
         let own_ms = self.speeds[target.0] * operation.own_time.sample_ms(&mut self.rng, self.size);
         let mut is_error = self.rng.unit() < node.error_rate;
         let mut ms = match effect {
@@ -218,7 +239,9 @@ impl SimulatedRequest<'_> {
             return CallOutcome { ms, is_error: is_error || fails_late };
         }
         let span = self.open(target.0, target, parent, kind, at_ms);
-        self.spans[span].is_sent = effect != Some(FaultEffect::WithoutTelemetry);
+        let SkeletonSpan { is_sent, is_hit, replica: own, .. } = &mut self.spans[span];
+        (*is_sent, *is_hit, *own) =
+            (effect != Some(FaultEffect::WithoutTelemetry), effect.is_some(), replica);
         for stage in &operation.stages {
             if is_error {
                 break;
@@ -275,17 +298,27 @@ impl SimulatedRequest<'_> {
 
     fn call(&mut self, parent: usize, call: &OutgoingCall, at_ms: f64) -> CallOutcome {
         let (caller, target) = (self.spans[parent].node, (call.node, call.operation));
-        let network_ms = 0.2 + 0.6 * self.rng.unit();
+        let (mut network_ms, replica) =
+            (0.2 + 0.6 * self.rng.unit(), self.choose_replica(call.node));
         if call.is_message {
             let span = self.open(caller, target, Some(parent), kind::PRODUCER, at_ms);
             let waited_ms = 2.0 + 20.0 * self.rng.unit();
-            self.visit(target, Some(span), kind::CONSUMER, at_ms + waited_ms);
+            self.visit(target, replica, Some(span), kind::CONSUMER, at_ms + waited_ms);
             return self.close(span, CallOutcome { ms: network_ms, is_error: false });
         }
         let span = self.open(caller, target, Some(parent), kind::CLIENT, at_ms);
-        let served = self.visit(target, Some(span), kind::SERVER, at_ms + network_ms / 2.0);
+        let on_link = self.effect(call.node, replica, true);
+        self.spans[span].is_hit = on_link.is_some();
+        if let Some(FaultEffect::SlowerByMs(ms)) = on_link {
+            network_ms += ms;
+        }
+        let served = match on_link {
+            Some(FaultEffect::Hangs) => CallOutcome { ms: HANG_MS, is_error: true },
+            _ => self.visit(target, replica, Some(span), kind::SERVER, at_ms + network_ms / 2.0),
+        };
         let ms = served.ms + network_ms;
-        let is_error = served.is_error || ms > call.timeout_ms;
+        let is_error =
+            served.is_error || ms > call.timeout_ms || on_link == Some(FaultEffect::FailsAtOnce);
         let outcome = self.close(span, CallOutcome { ms: ms.min(call.timeout_ms), is_error });
         let not_found_rate = self.scenario.system.nodes[call.node].not_found_rate;
         self.spans[span].is_error |= self.rng.unit() < not_found_rate;
