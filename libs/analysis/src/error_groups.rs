@@ -181,15 +181,16 @@ pub async fn group_errors(
         }
     };
     let (grouper, history) = Box::pin(scan.read_history(grouper, &baseline)).await?;
-    let timeline = ErrorTimeline {
+    let mut timeline = ErrorTimeline {
         window: active,
         baseline_minutes: active_before.len(),
         is_baseline_chosen: request.baseline.is_some(),
         history_minutes: history.minutes.len(),
         step: counting_step,
+        groups: 0,
     };
     let scope = request.scope.clone();
-    let judge = move || (judge_groups(grouper, &timeline, &scope), timeline);
+    let judge = move || (judge_groups(grouper, &mut timeline, &scope), timeline);
     let (mut groups, timeline) = reader.compute(judge).await?;
     let total = groups.iter().map(|reported| reported.group.stats.count()).sum();
     for ReportedGroup { group, is_sampled, .. } in &mut groups {
@@ -254,9 +255,11 @@ impl<'a> ErrorScan<'a> {
 
 fn judge_groups(
     grouper: ErrorGrouper,
-    timeline: &ErrorTimeline,
+    timeline: &mut ErrorTimeline,
     scope: &ServiceScope,
 ) -> Vec<ReportedGroup> {
+    let groups = grouper.finish();
+    timeline.groups = groups.len();
     let judge = |group: ErrorGroup| ReportedGroup {
         trend: if timeline.is_new(&group) { ErrorTrend::New } else { timeline.rate_trend(&group) },
         group,
@@ -265,7 +268,7 @@ fn judge_groups(
         may_have_namesake: false,
         failures: Vec::new(),
     };
-    let mut groups = Vec::from_iter(grouper.finish().into_iter().map(judge));
+    let mut groups = Vec::from_iter(groups.into_iter().map(judge));
     mark_namesakes(&mut groups, scope);
     rank(&mut groups);
     groups

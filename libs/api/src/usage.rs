@@ -175,6 +175,7 @@ pub enum InstrumentationFault {
     Secret,
     MissingErrorStatus,
     LostContext,
+    MissingServerSpan,
     MissingParent,
     UnknownService,
     ClockSkew,

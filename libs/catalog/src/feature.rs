@@ -103,10 +103,14 @@ impl FeatureLevel {
     pub const DELETIONS_IN_TOPOLOGY: FeatureLevel = FeatureLevel(7);
     /// Usage counts the log records that were filtered out. Earlier releases cannot read these series.
     pub const FILTERED_LOGS: FeatureLevel = FeatureLevel(7);
+    /// Every node knows version 3 of the counting rules.
+    pub const COUNTING_RULES_V3: FeatureLevel = FeatureLevel(7);
 
     /// The latest rules by which all nodes of a cluster at this level can count spans.
     pub fn counting_rules(self) -> CountingRules {
-        if self >= FeatureLevel::COUNTING_RULES_V2 {
+        if self >= FeatureLevel::COUNTING_RULES_V3 {
+            CountingRules::V3
+        } else if self >= FeatureLevel::COUNTING_RULES_V2 {
             CountingRules::V2
         } else if self >= FeatureLevel::PARTITIONED_ROLLUPS {
             CountingRules::V1

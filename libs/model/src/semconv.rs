@@ -25,8 +25,9 @@ pub use peer::{
     url_authority,
 };
 pub use purpose::{
-    CALL_STEP_NAMES, CONNECT_WORDS, MESSAGING_OPERATIONS, QUERY_PART_NAMES, SpanPurpose,
-    is_connect_name, is_health_check, is_http_method, names_endpoint,
+    CALL_STEP_NAMES, CONNECT_WORDS, MESSAGING_OPERATIONS, MYSQL_CONNECT_NAME, MYSQL_DRIVER_SCOPE,
+    MYSQL_QUERY_PREFIX, QUERY_PART_NAMES, SpanPurpose, is_connect_name, is_health_check,
+    is_http_method, names_endpoint,
 };
 pub use resource::{
     ENVIRONMENT_ATTRIBUTES, HOST_ATTRIBUTES, ResourceAttributes, SERVICE_NAME, SERVICE_NAMESPACE,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clew_model::otlp::SpanView;
 use clew_model::semconv::{
-    self, ErrorFingerprint, LogRecordDigest, ResourceAttributes, SpanErrorDigest,
+    self, CountingRules, ErrorFingerprint, LogRecordDigest, ResourceAttributes, SpanErrorDigest,
 };
 use clew_model::{SpanId, Trace, TraceId};
 
@@ -57,6 +57,7 @@ pub(crate) struct FailedSpan {
 #[derive(Debug)]
 pub struct TraceErrors {
     pub trace_id: TraceId,
+    rules: CountingRules,
     /// By position.
     pub(crate) failed: Vec<FailedSpan>,
     /// Each with the span that logged it.
@@ -64,8 +65,8 @@ pub struct TraceErrors {
 }
 
 impl TraceErrors {
-    pub const fn new(trace_id: TraceId) -> TraceErrors {
-        TraceErrors { trace_id, failed: Vec::new(), records: Vec::new() }
+    pub const fn new(trace_id: TraceId, rules: CountingRules) -> TraceErrors {
+        TraceErrors { trace_id, rules, failed: Vec::new(), records: Vec::new() }
     }
 
     /// Adds a failed span with its encoded resource. Positions must ascend.
@@ -75,7 +76,7 @@ impl TraceErrors {
         let version = truncate_text(&version).to_owned();
         self.failed.push(FailedSpan {
             position,
-            error: SpanErrorDigest::describe(span).0,
+            error: SpanErrorDigest::describe(span, self.rules).0,
             version,
         });
         // A trace that was fetched from Clew and sent again has its records as events.
@@ -93,8 +94,8 @@ impl TraceErrors {
 
     /// Adds the log records among the events of `holder`.
     pub fn add_records(&mut self, span: SpanId, holder: &SpanView<'_>) {
-        let records =
-            holder.events().map_while(Result::ok).filter_map(|event| LogRecordDigest::read(&event));
+        let (events, rules) = (holder.events().map_while(Result::ok), self.rules);
+        let records = events.filter_map(|event| LogRecordDigest::read(&event, rules));
         self.records.extend(records.map(|record| (span, record)));
     }
 }

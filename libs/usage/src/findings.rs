@@ -16,6 +16,9 @@ use crate::totals::ServiceSums;
 /// The findings of one kind that a service gets.
 const PER_KIND_MAX: usize = 5;
 
+/// Fewer spans that are traced twice, or lack their server, may be chance.
+const REPEATS_MIN: u64 = 3;
+
 /// The labels of a host name that show that it is not a public one.
 const PRIVATE_LABELS: [&str; 5] = ["svc", "local", "internal", "consul", "default"];
 
@@ -49,7 +52,7 @@ impl UsageReport<'_> {
             let Some(sample) = self.sample.services.get(service) else { continue };
             let mut faults = span_faults(service, sample, sums);
             faults.extend(self.secrets(sample));
-            faults.extend(self.lost_contexts(service, sample));
+            faults.extend(self.unanswered_calls(service, sample));
             faults.extend(skews.remove(service));
             faults.sort_by_key(|fault| (fault.kind, std::cmp::Reverse(fault.count.faulty)));
             let kinds = faults.chunk_by(|a, b| a.kind == b.kind);
@@ -111,8 +114,9 @@ impl UsageReport<'_> {
         faults
     }
 
-    /// A call has lost its context if its trace ends there, while its server starts traces.
-    fn lost_contexts(
+    /// A call has lost its context if its trace ends there, while its server starts traces. If
+    /// the server only has spans for other calls, it has lost some.
+    fn unanswered_calls(
         &self,
         client: &ServiceIdentity,
         sample: &ServiceSample,
@@ -126,11 +130,18 @@ impl UsageReport<'_> {
                 _ => server.environment == client.environment && is_named_by(server, address),
             });
             if let Some((server, _)) = server.filter(|(_, roots)| **roots >= calls.faulty / 2) {
-                servers.entry(server).or_default().merge(calls);
+                servers.entry((server, true)).or_default().merge(calls);
+            } else if let Some(Some(seen)) = seen.filter(|_| calls.faulty >= REPEATS_MIN) {
+                servers.entry((&**seen, false)).or_default().merge(calls);
             }
         }
-        let describe = |(server, calls): (&ServiceIdentity, _)| {
+        let describe = |((server, starts_traces), calls): ((&ServiceIdentity, bool), _)| {
             let server = printable(&server.name);
+            if !starts_traces {
+                let summary =
+                    format!("Calls to {server} succeed, but its spans for them are missing.");
+                return ObservedFault::new(InstrumentationFault::MissingServerSpan, calls, summary);
+            }
             let summary = format!(
                 "Calls to {server} lose their context: the trace ends there, and {server} starts a new one."
             );
@@ -197,7 +208,10 @@ fn span_faults(
     if sample.missing_parents.is_systematic() {
         add(MissingParent, sample.missing_parents, "Spans have a parent that never arrived.");
     }
-    for (libraries, count) in &sample.repeated_spans {
+    // Two spans may look alike by chance.
+    for (libraries, count) in
+        sample.repeated_spans.iter().filter(|(_, of)| of.faulty >= REPEATS_MIN)
+    {
         add(
             TracedTwice,
             *count,
@@ -240,6 +254,10 @@ const fn remedy(kind: InstrumentationFault) -> &'static str {
         InstrumentationFault::LostContext => {
             "Give both services the same OTEL_PROPAGATORS, and check that the client sends the \
              header traceparent and that no proxy removes it."
+        }
+        InstrumentationFault::MissingServerSpan => {
+            "Check that every instance of that service exports to Clew, drops no spans, and uses a \
+             parentbased sampler."
         }
         InstrumentationFault::MissingParent => {
             "Check that the caller exports to Clew, ends its spans and drops none, and that all \

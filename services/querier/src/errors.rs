@@ -132,7 +132,7 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
         exception_type: error.and_then(|error| error.error_type.clone()).unwrap_or_default(),
         message: reported.template(),
         example_message: reported.example().map(|error| error.message.clone()).unwrap_or_default(),
-        frames: error.map(|error| error.frames.clone()).unwrap_or_default(),
+        frames: error.map(|error| error.locations.clone()).unwrap_or_default(),
         unavailable: reported.example().is_none(),
         count: round_count(stats.count()),
         baseline_count: round_count(stats.baseline_count),

@@ -10,7 +10,7 @@ use clew_diagnose::errors::{ErrorSite, ErrorTimeline, ErrorTrend, MessageVariati
 use clew_model::Trace;
 use clew_model::otlp::SpanView;
 use clew_model::otlp::view::status;
-use clew_model::semconv::{ErrorDescription, ErrorSource, LogRecordDigest};
+use clew_model::semconv::{CountingRules, ErrorDescription, ErrorSource, LogRecordDigest};
 use clew_runtime::ServiceError;
 
 use super::filters::site_filter;
@@ -95,7 +95,9 @@ fn logged_templates(trace: &Trace, service: &str) -> Option<BTreeSet<String>> {
         .filter(|span| span.resource.service_name().unwrap_or_default() == service);
     let spans = Vec::from_iter(own.filter_map(|span| SpanView::parse(&span.bytes).ok()));
     let events = spans.iter().flat_map(|span| span.events().map_while(Result::ok));
-    let templates = events.filter_map(|event| Some(LogRecordDigest::describe(&event)?.1.template));
+    let templates = events.filter_map(|event| {
+        Some(LogRecordDigest::describe(&event, CountingRules::LATEST)?.1.template)
+    });
     spans
         .iter()
         .all(|span| span.status_code != status::ERROR)
@@ -120,6 +122,7 @@ fn rename(reported: &mut ReportedGroup, successes: &SuccessLogs) {
         .map(|record| (record.message.clone(), record.template.clone(), record.message_field))
         .unwrap_or_default();
     error.frames.clear();
+    error.locations.clear();
     newest.is_logged_elsewhere = true;
     reported.failures.truncate(1);
     reported.group.variation = MessageVariation::Nothing;

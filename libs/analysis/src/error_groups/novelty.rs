@@ -1,11 +1,13 @@
 //! Makes sure that a group which the baseline lacks has not been seen for a week.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use clew_coordinator::request::SearchRequest;
 use clew_diagnose::errors::{ErrorGrouper, ErrorPeriod, ErrorTimeline, ErrorTrend};
-use clew_model::TraceId;
 use clew_model::semconv::CountingRules;
+use clew_model::{Trace, TraceId};
+use clew_query::locate_failures;
 use clew_rollup::{Minute, ServiceSet};
 use clew_runtime::ServiceError;
 
@@ -21,6 +23,9 @@ const NAMED_SERVICES_MAX: usize = 64;
 
 /// Number of groups for which a search checks what the counts may have missed.
 const CONFIRMATIONS_MAX: usize = 20;
+
+/// Number of groups for which a trace shows whether an upgrade has renamed them.
+const RENAMED_MAX: usize = 100;
 
 impl ErrorScan<'_> {
     /// Marks the errors that occurred in the week before the window, unless the caller chose the
@@ -70,7 +75,13 @@ impl ErrorScan<'_> {
         groups.sort_by_key(|reported| !is_doubtful(reported));
         let doubtful = groups.partition_point(is_doubtful);
         self.read_examples(&mut groups[..doubtful.min(CONFIRMATIONS_MAX)]).await?;
+        let renamed = self.find_renamed(groups).await?;
         for (at, reported) in groups.iter_mut().enumerate() {
+            if renamed.contains(&at) {
+                // Its earlier failures are counted under another fingerprint.
+                reported.trend = ErrorTrend::Steady;
+                continue;
+            }
             let mut is_new = !self.has_unknown_failures();
             if is_new && at < doubtful {
                 is_new = at < CONFIRMATIONS_MAX && !self.is_late();
@@ -90,6 +101,38 @@ impl ErrorScan<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The positions of the groups that the previous counting rules knew by another fingerprint.
+    async fn find_renamed(&self, groups: &[ReportedGroup]) -> Result<Vec<usize>, ServiceError> {
+        let options = self.reader.rollup_options();
+        let candidates =
+            groups.iter().enumerate().filter_map(|(at, ReportedGroup { group, .. })| {
+                let example = group
+                    .stats
+                    .examples
+                    .first()
+                    .filter(|_| !group.earlier_fingerprints.is_empty())?;
+                Some((*example, at))
+            });
+        let candidates = BTreeMap::from_iter(candidates.take(RENAMED_MAX));
+        if options.rules < CountingRules::V3 || candidates.is_empty() {
+            return Ok(Vec::new());
+        }
+        let ids = candidates.keys().map(|example| example.trace_id).collect();
+        let previous = options.with_rules(CountingRules::V2);
+        let extract = move |trace: &Trace| locate_failures(trace, &previous).unwrap_or_default();
+        let found = self
+            .reader
+            .scan_traces_with_logs(ids, time_range(&self.request.window), extract)
+            .await?;
+        let renamed = found.iter().filter_map(|found| {
+            let at = *candidates.get(&found.exemplar)?;
+            let (group, former) = (&groups[at].group, found.series.fingerprint?);
+            (!group.fingerprints.contains(&former) && group.earlier_fingerprints.contains(&former))
+                .then_some(at)
+        });
+        Ok(renamed.collect())
     }
 
     fn has_unknown_failures(&self) -> bool {

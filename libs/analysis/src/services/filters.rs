@@ -5,12 +5,14 @@
 
 use clew_api::services::{NodeKind, ServiceNodeId, TrafficUnit};
 use clew_model::semconv::PeerRole::{
-    self, Address, Database, DatabaseSystem, MessagingOperation, MessagingSystem, Port, Queue,
-    QueueTemplate, RpcService, Service, SocketAddress, SocketPort, Statement, TemporaryFlag, Url,
+    self, Address, ConnectionString, Database, DatabaseSystem, MessagingOperation, MessagingSystem,
+    Port, Queue, QueueTemplate, RpcService, Service, SocketAddress, SocketPort, Statement,
+    TemporaryFlag, Url,
 };
 use clew_model::semconv::{
-    CONNECT_WORDS, CountingRules, LOCAL_HOSTS, MESSAGING_OPERATIONS, QUERY_PART_NAMES, RABBITMQ,
-    SpanPurpose, TEMPORARY_PREFIXES, TEMPORARY_QUEUE, split_authority,
+    CONNECT_WORDS, CountingRules, LOCAL_HOSTS, MESSAGING_OPERATIONS, MYSQL_DRIVER_SCOPE,
+    MYSQL_QUERY_PREFIX, QUERY_PART_NAMES, RABBITMQ, SpanPurpose, TEMPORARY_PREFIXES,
+    TEMPORARY_QUEUE, split_authority,
 };
 use clew_rollup::{RollupOptions, TEXT_BYTES_MAX};
 use clew_traceql::Static;
@@ -145,7 +147,17 @@ impl PeerFilters {
             Vec::from_iter(QUERY_PART_NAMES.iter().map(|name| escape_regex(name))).join("|");
         let names = format!("([^ /]*[.-])?(?i:{})|{parts}", CONNECT_WORDS.join("|"));
         let empty = self.fields(&[Statement]).into_iter().map(|field| equals(&field, ""));
-        let accompanies = any_of(empty.chain([matches("name", &names)]));
+        let step = (self.0.rules >= CountingRules::V3).then(|| {
+            let is_query = starts_with("name", &[MYSQL_QUERY_PREFIX]);
+            let is_nested = any_of(
+                self.fields(&[DatabaseSystem]).iter().map(|of| has_name(&format!("parent.{of}"))),
+            );
+            all_of([
+                equals("instrumentation:name", MYSQL_DRIVER_SCOPE),
+                any_of([not(&is_query), is_nested]),
+            ])
+        });
+        let accompanies = any_of(empty.chain([matches("name", &names)]).chain(step));
         self.has_v2_rules().then(|| any_of([not(&accompanies), "status = error".to_owned()]))
     }
 
@@ -268,6 +280,11 @@ impl PeerFilters {
                 },
                 self.has_none(&[Database]),
             ]));
+        }
+        if self.0.rules >= CountingRules::V3 && !self.0.prefers_address {
+            let url = format!("jdbc:[^?;]*/{}([?;].*)?", escape_regex(name));
+            let in_url = self.first_matches(&[ConnectionString], None, |of| matches(of, &url));
+            cases.push(all_of([in_url, self.has_none(&[Database])]));
         }
         cases.push(all_of([self.database_host(name, &[DatabaseSystem, Database]), is_vague]));
         all_of([self.first_is(&[Service], name, Some(any_of(cases))), self.has_any(DATABASE_ROLES)])

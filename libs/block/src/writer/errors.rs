@@ -2,6 +2,7 @@
 //! trace.
 
 use clew_model::otlp::SpanView;
+use clew_model::semconv::CountingRules;
 use clew_model::{Trace, TraceId};
 use clew_rollup::{RollupOptions, RollupSelection, TraceErrors};
 
@@ -12,17 +13,16 @@ use crate::term::{kind_byte, status_byte};
 
 /// The errors of the traces with failed spans.
 pub(super) struct BlockErrors {
-    /// Whether the block's rollup counts failures.
-    is_enabled: bool,
+    /// The rules of the block's rollup, if that counts failures.
+    rules: Option<CountingRules>,
     /// Ordered by ID.
     traces: Vec<TraceErrors>,
 }
 
 impl BlockErrors {
     pub(super) fn new(options: Option<&RollupOptions>) -> BlockErrors {
-        let is_enabled =
-            options.is_some_and(|options| RollupSelection::STORED.counts_failures(options));
-        BlockErrors { is_enabled, traces: Vec::new() }
+        let options = options.filter(|options| RollupSelection::STORED.counts_failures(options));
+        BlockErrors { rules: options.map(|options| options.rules), traces: Vec::new() }
     }
 
     /// Adds the failed span at a position in the last trace, or in a new one.
@@ -33,9 +33,11 @@ impl BlockErrors {
         span: &[u8],
         resource: &[u8],
     ) -> Result<(), BlockError> {
-        if self.is_enabled {
-            let mut errors =
-                self.traces.pop_if(|last| last.trace_id == id).unwrap_or(TraceErrors::new(id));
+        if let Some(rules) = self.rules {
+            let mut errors = self
+                .traces
+                .pop_if(|last| last.trace_id == id)
+                .unwrap_or(TraceErrors::new(id, rules));
             errors.add_span(position, &SpanView::parse(span)?, resource);
             self.traces.push(errors);
         }
@@ -50,7 +52,7 @@ impl BlockErrors {
         resource: &[u8],
     ) -> Result<(), BlockError> {
         match span.stored {
-            _ if !self.is_enabled => Ok(()),
+            _ if self.rules.is_none() => Ok(()),
             StoredSpan::Encoded(bytes) => self.add_encoded(id, position, bytes, resource),
             StoredSpan::Interned(interned) => {
                 let bytes = interned.encode(&ColumnarFields {

@@ -222,8 +222,9 @@ fn assert_same_bytes(written: &[u8], golden: &[u8]) {
 
 #[test]
 fn version_3_has_a_value_dictionary() {
+    let rollup = Some(RollupOptions::DEFAULT.with_rules(CountingRules::V2));
     assert_same_bytes(
-        &write_small_batches(&BlockOptions { text_index: false, ..OPTIONS }),
+        &write_small_batches(&BlockOptions { text_index: false, rollup, ..OPTIONS }),
         VERSION_3,
     );
     let (block, stored) = Block::open_without_resources(&Bytes::from_static(VERSION_3)).unwrap();

@@ -73,6 +73,8 @@ pub struct ErrorGroup {
     /// The fingerprints of its failures, in ascending order.
     pub fingerprints: Vec<ErrorFingerprint>,
     pub variation: MessageVariation,
+    /// The fingerprints that its site had before the window.
+    pub earlier_fingerprints: Arc<[ErrorFingerprint]>,
     /// Whether there are too many groups around it to tell them apart, so that a rare one means
     /// nothing.
     pub is_crowded: bool,

@@ -14,6 +14,7 @@ use super::group::{
     EntryPoint, ErrorGroup, ErrorSite, GroupStats, add_to_breakdown, name_without_ids,
 };
 use super::variants::{MessageVariation, SiteErrors, combine, join_variants};
+use crate::stats::to_count;
 
 /// Further fingerprints are summed by service.
 pub(super) const FINGERPRINTS_MAX: usize = 40_000;
@@ -21,7 +22,7 @@ pub(super) const FINGERPRINTS_MAX: usize = 40_000;
 /// Beyond this many groups in the window, the rarest of a site become one.
 const SITE_GROUPS_MAX: usize = 100;
 
-/// A group with at most this many spans is rare.
+/// A group with at most this many spans is rare, however few groups there are.
 const RARE_OBSERVED_MAX: u64 = 3;
 
 /// If this many rare groups occur only in the baseline, it is usual for rare groups to come and go.
@@ -179,6 +180,11 @@ impl ErrorGrouper {
             vanished += absent.iter().filter(|group| is_rare(group)).count();
             let overflow = self.overflow.get(&site.service).or(nameless);
             let is_crowded = overflow.is_some() || present.len() + absent.len() > SITE_GROUPS_MAX;
+            let earlier = present.iter().chain(&absent);
+            let earlier =
+                earlier.filter(|of| of.stats.baseline_count > 0.0 || of.stats.is_in_history);
+            let earlier: Arc<[_]> =
+                earlier.flat_map(|of| of.fingerprints.iter().copied()).collect();
             let is_incomplete = overflow.is_some_and(|stats| stats.observed > 0);
             if present.len() > SITE_GROUPS_MAX {
                 present.sort_by_key(|group| Reverse(group.stats.observed));
@@ -189,12 +195,15 @@ impl ErrorGrouper {
             groups.extend(present.into_iter().map(|group| ErrorGroup {
                 site: site.clone(),
                 is_crowded,
+                earlier_fingerprints: Arc::clone(&earlier),
                 is_incomplete,
                 ..group
             }));
         }
+        let sporadic_max = sporadic_size(&groups);
         for group in &mut groups {
-            group.is_sporadic = vanished >= VANISHED_GROUPS_MIN && is_rare(group);
+            group.is_sporadic =
+                vanished >= VANISHED_GROUPS_MIN && group.stats.observed <= sporadic_max;
         }
         let sums = self.overflow.into_iter().filter(|(_, stats)| !stats.minutes.is_empty());
         groups.extend(sums.map(|(service, stats)| ErrorGroup {
@@ -205,4 +214,15 @@ impl ErrorGrouper {
         }));
         groups
     }
+}
+
+/// Up to how many spans a group may have that comes and goes by chance. Among those that the baseline
+/// lacks, each further span is taken to be as unlikely as the second. Bursts may double the result.
+fn sporadic_size(groups: &[ErrorGroup]) -> u64 {
+    let unseen = groups.iter().filter(|group| group.stats.baseline_count == 0.0);
+    let single = unseen.clone().filter(|group| group.stats.observed == 1).count() as f64;
+    let double = unseen.filter(|group| group.stats.observed == 2).count() as f64;
+    let further = (double / (single + double + 1.0)).min(0.5);
+    let largest = if further > 0.0 { 1.0 - single.max(1.0).ln() / further.ln() } else { 0.0 };
+    to_count(2.0 * largest).max(RARE_OBSERVED_MAX)
 }

@@ -18,6 +18,9 @@ const RATIO_MIN: f64 = 2.0;
 /// Without a baseline, a group is new if a steady one would begin so late at most this often.
 const LATE_START_CHANCE_MAX: f64 = 0.002;
 
+/// Both limits hold for up to this many groups. With more, they are stricter in proportion.
+const FEW_GROUPS: f64 = 10.0;
+
 /// The first and the last minute with data are incomplete, so shorter periods prove nothing.
 const QUIET_MINUTES_MIN: usize = 5;
 
@@ -41,6 +44,8 @@ pub struct ErrorTimeline {
     pub history_minutes: usize,
     /// The minutes in a step of the groups' counts.
     pub step: u32,
+    /// The number of groups that are judged.
+    pub groups: usize,
 }
 
 impl ErrorTimeline {
@@ -48,6 +53,11 @@ impl ErrorTimeline {
     fn has_baseline(&self) -> bool {
         let needed = if self.is_baseline_chosen { 1 } else { self.window.len().div_ceil(2).max(1) };
         self.baseline_minutes + self.history_minutes >= needed
+    }
+
+    /// How many times as often as a few groups all of them have a change by chance.
+    fn multiplicity(&self) -> f64 {
+        (self.groups as f64 / FEW_GROUPS).max(1.0)
     }
 
     fn total_minutes(&self) -> usize {
@@ -83,7 +93,7 @@ impl ErrorTimeline {
         let independent = stats.observed.min(3 * minutes) as f64;
         (self.has_baseline() && !group.is_sporadic)
             || (quiet >= self.quiet_minutes_min()
-                && later_share.powf(independent) <= LATE_START_CHANCE_MAX)
+                && later_share.powf(independent) * self.multiplicity() <= LATE_START_CHANCE_MAX)
     }
 
     /// The part of the window in which a new group must not occur, besides the baseline. A sample
@@ -97,6 +107,10 @@ impl ErrorTimeline {
     /// The direction of the clearest change of the group's rate, at the start of the window or in
     /// it. This is never [`ErrorTrend::New`].
     pub fn rate_trend(&self, group: &ErrorGroup) -> ErrorTrend {
+        // Which failures exceed a limit differs from one period to the next.
+        if group.key.is_none() {
+            return ErrorTrend::Steady;
+        }
         let stats = &group.stats;
         let total = stats.count() + stats.baseline_count;
         // Weights add to the counts, but not to the evidence.
@@ -112,7 +126,7 @@ impl ErrorTimeline {
             true => self.quiet_minutes_min().min(self.baseline_minutes.max(1)),
             false => self.quiet_minutes_min(),
         };
-        let mut best = (EVIDENCE_MIN, ErrorTrend::Steady);
+        let mut best = (EVIDENCE_MIN + 2.0 * self.multiplicity().ln(), ErrorTrend::Steady);
         for (minutes_before, before) in splits {
             let (minutes_after, after) = (self.total_minutes() - minutes_before, total - before);
             if minutes_before == 0 || minutes_after == 0 {

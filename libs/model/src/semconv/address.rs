@@ -25,6 +25,14 @@ pub(super) fn authority(url: &str) -> Option<&str> {
     Some(&rest[start..end]).filter(|found| !found.is_empty())
 }
 
+/// The database in a URL such as `jdbc:mysql://db:3306/shop?useSSL=false`.
+pub(super) fn jdbc_database(url: &str) -> Option<&str> {
+    let (_, rest) = indexed_prefix(url).strip_prefix("jdbc:")?.split_once("://")?;
+    let (_, name) = rest.split(['?', ';']).next()?.split_once('/')?;
+    // A password may have a slash in it.
+    Some(name).filter(|name| !name.is_empty() && !name.contains(['/', '@', ':']))
+}
+
 /// Divides `shop:80` or `[::1]:80` into host and port.
 pub fn split_authority(authority: &str) -> (&str, Option<&str>) {
     if let Some((host, rest)) = authority.strip_prefix('[').and_then(|rest| rest.split_once(']')) {

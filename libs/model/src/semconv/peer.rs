@@ -4,13 +4,15 @@
 use std::borrow::Cow;
 
 use PeerRole::{
-    Address, BatchSize, Database, DatabaseSystem, MessagingOperation, MessagingSystem, Path, Port,
-    Queue, QueueTemplate, Route, RpcService, Service, SocketAddress, SocketPort, Statement,
-    TemporaryFlag, Url,
+    Address, BatchSize, ConnectionString, Database, DatabaseSystem, MessagingOperation,
+    MessagingSystem, Path, Port, Queue, QueueTemplate, Route, RpcService, Service, SocketAddress,
+    SocketPort, Statement, TemporaryFlag, Url,
 };
 
-use super::CountingRules::{self, V0, V1, V2};
-use super::address::{LOCAL_HOSTS, authority, indexed_prefix, join_authority, split_authority};
+use super::CountingRules::{self, V0, V1, V2, V3};
+use super::address::{
+    LOCAL_HOSTS, authority, indexed_prefix, jdbc_database, join_authority, split_authority,
+};
 use super::purpose::{is_catch_all, is_health_check};
 use crate::otlp::{AnyValueView, SpanView};
 
@@ -55,6 +57,7 @@ pub const PEER_ATTRIBUTES: &[PeerAttribute] = &[
     attribute("http.route", Route, V2),
     attribute("url.path", Path, V2),
     attribute("http.target", Path, V2),
+    attribute("db.connection_string", ConnectionString, V3),
 ];
 
 /// The system whose consumers append their queue to the destination `exchange:key`.
@@ -104,13 +107,15 @@ pub enum PeerRole {
     Route,
     /// It only counts if it is that of a health check.
     Path,
+    /// Only the database in a URL of JDBC counts. A driver that is still connecting tells no more.
+    ConnectionString,
 }
 
 impl PeerRole {
     /// The roles that name a queue, the most specific first.
     pub const QUEUE_NAMES: [PeerRole; 3] = [QueueTemplate, Queue, MessagingSystem];
 
-    const COUNT: usize = Path as usize + 1;
+    const COUNT: usize = ConnectionString as usize + 1;
 
     /// The names of the attributes that have this role under some rules, by priority.
     pub fn attributes(self, rules: CountingRules) -> impl Iterator<Item = &'static str> + Clone {
@@ -146,6 +151,7 @@ impl PeerRole {
             Url => !has(Address),
             SocketAddress | SocketPort => !has(Address) && (has(DatabaseSystem) || has(Database)),
             Path => !has(Route),
+            ConnectionString => has(DatabaseSystem) && !has(Database),
             _ => true,
         }
     }
@@ -293,9 +299,14 @@ impl PeerNaming {
                 |name: &str| name == service || name.bytes().all(|byte| byte.is_ascii_digit());
             let host = || self.host(&value, PeerKind::Database);
             let named = |at: Option<usize>| at.map(PeerName::Attribute);
+            let in_url = || jdbc_database(value(first(ConnectionString)?)?);
             let name = match database.and_then(&value) {
                 Some(name) if is_vague(name) => host().or_else(|| named(system.or(database))),
-                None if self.rules >= V2 => host().or_else(|| named(system)),
+                None if self.rules >= V2 => in_url()
+                    .filter(|name| !is_vague(name) && !self.prefers_address)
+                    .map(|name| PeerName::Derived(name.to_owned()))
+                    .or_else(host)
+                    .or_else(|| named(system)),
                 _ if self.prefers_address => host().or_else(|| named(database.or(system))),
                 _ => named(database.or(system)),
             };

@@ -79,6 +79,16 @@ pub const CONNECT_WORDS: &[&str] = &["connect", "dial", "acquire", "getConnectio
 /// The spans that `otelsql` adds to that of a query.
 pub const QUERY_PART_NAMES: &[&str] = &["sql.rows", "sql.conn.prepare", "sql.conn.reset_session"];
 
+/// The instrumentation scope of MySQL's driver for Java, which has a span for each step of its
+/// protocol. These three are part of the rules from [`V3`](super::CountingRules::V3) on.
+pub const MYSQL_DRIVER_SCOPE: &str = "MySQL Connector/J";
+
+/// The start of the names of its steps that are queries.
+pub const MYSQL_QUERY_PREFIX: &str = "Execute ";
+
+/// The step in which it connects.
+pub const MYSQL_CONNECT_NAME: &str = "Create connection";
+
 /// The client spans that Node and Go's `otelhttptrace` add below that of a call.
 pub const CALL_STEP_NAMES: &[&str] = &[
     "dns.lookup",

@@ -3,7 +3,7 @@
 /// A version of the rules that turn spans into the series of rollups.
 ///
 /// Traces are subtracted from stored rollups by counting them again, so a released version never
-/// changes. V0 to V2 are released: a new rule needs V3 and feature level 7, unless it can be applied
+/// changes. V0 to V2 are released: a new rule belongs to V3, unless it can be applied
 /// when sums are read. The feature level of a cluster decides which version it writes. The numbers
 /// are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -15,10 +15,14 @@ pub enum CountingRules {
     /// Services have an environment, and all series a weight. Routes name requests, more attributes
     /// name peers, and spans that only accompany a query or a message are no calls.
     V2 = 2,
+    /// A span that names its own service as its peer is no call, and neither are the steps that
+    /// MySQL's driver reports. Fingerprints have the frames of more languages, and fewer of libraries.
+    V3 = 3,
 }
 
 impl CountingRules {
-    pub const ALL: [CountingRules; 3] = [CountingRules::V0, CountingRules::V1, CountingRules::V2];
+    pub const ALL: [CountingRules; 4] =
+        [CountingRules::V0, CountingRules::V1, CountingRules::V2, CountingRules::V3];
     pub const LATEST: CountingRules = CountingRules::ALL[CountingRules::ALL.len() - 1];
 
     pub const fn number(self) -> u8 {

@@ -40,6 +40,7 @@ fn every_peer_attribute_counts_from_its_rules_on() {
             PeerRole::SocketPort => {
                 (format!("db.system=redis net.peer.ip=::1 {name}=1"), "redis:1")
             }
+            PeerRole::ConnectionString => (format!("db.system=mysql {name}=jdbc:mysql://h/x"), "x"),
             PeerRole::MessagingOperation
             | PeerRole::BatchSize
             | PeerRole::Statement

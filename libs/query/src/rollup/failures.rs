@@ -33,8 +33,12 @@ pub struct LocatedFailure {
 type VisitRecords = BTreeMap<LogRecordDigest, (usize, ErrorDescription)>;
 
 /// The IDs of the spans, and what the failed ones say.
-pub(super) fn read_errors(trace: &Trace, view: &TraceView<'_>) -> (Vec<SpanId>, TraceErrors) {
-    let mut errors = TraceErrors::new(trace.id);
+pub(super) fn read_errors(
+    trace: &Trace,
+    view: &TraceView<'_>,
+    builder: &RollupBuilder,
+) -> (Vec<SpanId>, TraceErrors) {
+    let mut errors = builder.new_errors(trace.id);
     for (at, span) in
         view.spans().iter().enumerate().filter(|(_, span)| span.status_code == status::ERROR)
     {
@@ -68,21 +72,21 @@ pub fn locate_failures(
     }
     let families = FamilySet::from_slice(&[SeriesFamily::Failures]);
     // Earlier rules count no failures.
-    let options = options.with_rules(options.rules.max(CountingRules::V2));
+    let rules = options.rules.max(CountingRules::V2);
     let mut builder = RollupBuilder::new(RollupSelection { families, ..RollupSelection::STORED })
-        .with_options(options);
+        .with_options(options.with_rules(rules));
     let spans = rollup_spans(trace, &view, &mut builder);
-    let (ids, mut errors) = read_errors(trace, &view);
+    let (ids, mut errors) = read_errors(trace, &view, &builder);
     for (id, span) in
         ids.iter().zip(view.spans()).filter(|(_, span)| span.status_code != status::ERROR)
     {
         errors.add_records(*id, span);
     }
     let origins = builder.add_failed_trace(&spans, &ids, &errors);
-    let (records, mut logs) = (read_records(&view, &builder), BTreeMap::new());
+    let (records, mut logs) = (read_records(&view, &builder, rules), BTreeMap::new());
     let locate = |origin: &FailureOrigin| {
         let (visit, series) = (builder.visit_of(origin.span), builder.failure_series(origin));
-        let (digest, own) = SpanErrorDigest::describe(&view.spans()[origin.span]);
+        let (digest, own) = SpanErrorDigest::describe(&view.spans()[origin.span], rules);
         let record = origin.record.and_then(|record| records.get(&visit)?.get(&record));
         let error = match record.map(|(_, logged)| logged.clone()) {
             Some(logged) if logged.source == ErrorSource::LoggedMessage => ErrorDescription {
@@ -111,13 +115,14 @@ pub fn locate_failures(
 fn read_records(
     view: &TraceView<'_>,
     builder: &RollupBuilder,
+    rules: CountingRules,
 ) -> BTreeMap<Option<u32>, VisitRecords> {
     let mut records: BTreeMap<_, VisitRecords> = BTreeMap::new();
     for (at, span) in view.spans().iter().enumerate() {
         let described = span
             .events()
             .map_while(Result::ok)
-            .filter_map(|event| LogRecordDigest::describe(&event));
+            .filter_map(|event| LogRecordDigest::describe(&event, rules));
         records
             .entry(builder.visit_of(at))
             .or_default()

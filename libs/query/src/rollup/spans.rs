@@ -37,7 +37,7 @@ pub fn count_trace_with_logs(
     let view = TraceView::new(trace)?;
     let spans = rollup_spans(trace, &view, builder);
     if builder.needs_errors(&spans) {
-        let (ids, mut errors) = read_errors(trace, &view);
+        let (ids, mut errors) = read_errors(trace, &view, builder);
         carriers.into_iter().for_each(|carriers| errors.add_carriers(carriers));
         builder.add_failed_trace(&spans, &ids, &errors);
     } else {

@@ -6,10 +6,13 @@
 
 use std::cmp::Reverse;
 
-use clew_model::semconv::{CountingRules, SpanPurpose};
+use clew_model::semconv::{
+    CountingRules, MYSQL_CONNECT_NAME, MYSQL_DRIVER_SCOPE, MYSQL_QUERY_PREFIX, SpanPurpose,
+};
 
 use super::RollupBuilder;
 use super::names::NameCategory;
+use crate::selection::service_hash;
 use crate::series::ConnectionType;
 use crate::span::{CLIENT, CONSUMER, ERROR, INTERNAL, RollupParent, RollupSpan, ancestors};
 
@@ -37,11 +40,27 @@ impl RollupBuilder {
         if self.trace_rules < CountingRules::V2 {
             return;
         }
-        let mut has_messaging_steps = false;
+        let is_v3 = self.trace_rules >= CountingRules::V3;
+        let driver = is_v3.then(|| service_hash(MYSQL_DRIVER_SCOPE));
+        let (mut has_messaging_steps, mut failed_queries) = (false, Vec::new());
         for (at, span) in trace.spans.iter_mut().enumerate() {
             match span.peer.map(|peer| peer.connection) {
                 Some(ConnectionType::Messaging) => {
                     has_messaging_steps |= span.traits.purpose != SpanPurpose::Ordinary
+                }
+                Some(ConnectionType::Database) if Some(span.traits.library) == driver => {
+                    let parent = ancestors(sent, at).next();
+                    match parent.filter(|parent| sent[*parent].calls_database()) {
+                        Some(query) => {
+                            span.kind = INTERNAL;
+                            failed_queries.extend(span.failed().then_some(query));
+                        }
+                        None => match &**self.resolve_text(span.name) {
+                            MYSQL_CONNECT_NAME => trace.connects.push(at),
+                            name if name.starts_with(MYSQL_QUERY_PREFIX) => trace.queries.push(at),
+                            _ => span.traits.purpose = SpanPurpose::Auxiliary,
+                        },
+                    }
                 }
                 _ if span.kind == CLIENT
                     && self.name_category(span.name) == NameCategory::CallStep
@@ -65,10 +84,39 @@ impl RollupBuilder {
                 _ => {}
             }
         }
+        failed_queries.into_iter().for_each(|query| trace.spans[query].status = ERROR);
+        if is_v3 {
+            self.remove_own_peers(&mut trace.spans);
+        }
         self.remove_duplicates(sent, trace);
         trace.remove_connects(sent);
         if has_messaging_steps {
             normalize_messaging(sent, &mut trace.spans);
+        }
+    }
+
+    /// A span that names its own service as its peer is that service's work, unless a server answers.
+    fn remove_own_peers(&self, spans: &mut [RollupSpan]) {
+        let names_itself = |span: &RollupSpan| {
+            span.kind == CLIENT
+                && span.peer.is_some_and(|peer| {
+                    peer.connection == ConnectionType::Virtual
+                        && peer.name == self.service_names(span.service).0
+                })
+        };
+        if !spans.iter().any(names_itself) {
+            return;
+        }
+        let mut is_answered = vec![false; spans.len()];
+        for at in 0..spans.len() {
+            if let Some(parent) = ancestors(spans, at).next() {
+                is_answered[parent] |= spans[parent].starts_new_visit(&spans[at]);
+            }
+        }
+        for (span, is_answered) in spans.iter_mut().zip(is_answered) {
+            if !is_answered && names_itself(span) {
+                span.kind = INTERNAL;
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Counts the failures of a trace, each in the span where it began.
 
-use clew_model::SpanId;
 use clew_model::semconv::LogRecordDigest;
+use clew_model::{SpanId, TraceId};
 
 use super::origins::parent_of;
 use super::{InternedSeries, RollupBuilder};
@@ -32,6 +32,11 @@ fn counting_time(span: &RollupSpan) -> u64 {
 }
 
 impl RollupBuilder {
+    /// An empty record of the errors of a trace, for the rules of this builder.
+    pub const fn new_errors(&self, trace_id: TraceId) -> TraceErrors {
+        TraceErrors::new(trace_id, self.options.rules)
+    }
+
     /// Whether these spans must be counted [with their errors](RollupBuilder::add_failed_trace).
     pub fn needs_errors(&self, spans: &[RollupSpan]) -> bool {
         self.selection.counts_failures(&self.options) && spans.iter().any(RollupSpan::failed)

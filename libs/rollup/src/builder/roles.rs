@@ -14,7 +14,7 @@ use crate::identity::{RequestClass, ServiceIdentity};
 use crate::options::RollupOptions;
 use crate::selection::RollupSelection;
 use crate::series::ConnectionType;
-use crate::span::{RollupParent, RollupSpan, SpanTraits};
+use crate::span::{RollupParent, RollupSpan, SpanTraits, ancestors};
 
 /// What the spans of one trace stand for, by their positions.
 #[derive(Debug)]
@@ -63,6 +63,17 @@ impl TraceRoles {
     pub fn duplicate_of(&self, at: usize) -> Option<usize> {
         let duplicates = &self.trace.duplicates;
         Some(duplicates[duplicates.binary_search_by_key(&at, |(outer, _)| *outer).ok()?].1)
+    }
+
+    /// Whether a span was sent as a call to a database, but is only a step of the query above it.
+    pub fn is_query_step(&self, at: usize) -> bool {
+        let spans = &self.trace.spans;
+        spans.get(at).is_some_and(|span| {
+            span.has_connection(ConnectionType::Database)
+                && !span.is_call()
+                && !self.is_connect(at)
+                && ancestors(spans, at).next().is_some_and(|parent| spans[parent].calls_database())
+        })
     }
 
     /// The database, queue or address that a span names.

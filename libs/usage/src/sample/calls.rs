@@ -111,7 +111,10 @@ impl UsageSample {
             let twin = at.checked_sub(1).filter(|before| {
                 roles.duplicate_of(*before).is_none() && are_twins(&spans[*before], span)
             });
-            if let Some(other) = roles.duplicate_of(at).or(outer).or(twin) {
+            let query = local_parent.filter(|parent| {
+                roles.is_query_step(at) && library(&spans[*parent]) != library(span)
+            });
+            if let Some(other) = roles.duplicate_of(at).or(outer).or(twin).or(query) {
                 let mut names = [library(span), library(&spans[other])];
                 names.sort_unstable();
                 let repeated = entry(&mut service.repeated_spans, &names.join(" and "));

@@ -117,6 +117,10 @@ def add_faults(ledger: UsageLedger) -> set[tuple[str, str]]:
         root("leaks", user__password=SECRETS[0], note=f"with {SECRETS[1]}", dsn=f"postgres://a:{SECRETS[2]}@db/x")
         ledger.add("forgets", ledger.span(root("forgets"), kind=3, url__full="http://stock.shop.svc:8080/items"))
         root("stock")
+        if number % 2:
+            call("calls-lossy", root("calls-lossy"), "lossy")
+        else:
+            ledger.add("calls-lossy", ledger.span(root("calls-lossy"), kind=3, server__address="lossy"))
         outer = ledger.span(root("twice"), name="GET", kind=3, server__address="behind-twice")
         ledger.add("twice", outer, library="requests")
         call("twice", outer, "behind-twice")
@@ -133,4 +137,4 @@ def add_faults(ledger: UsageLedger) -> set[tuple[str, str]]:
     root("leaks", name=f"GET /login?token={SECRETS[0]}")
     return {("orphans", "missing_parent"), ("unknown_service:java", "unknown_service"), ("ids", "ids_in_names"),
             ("swallows", "missing_error_status"), ("leaks", "secret"), ("forgets", "lost_context"),
-            ("twice", "traced_twice"), ("skewed", "clock_skew")}
+            ("twice", "traced_twice"), ("skewed", "clock_skew"), ("calls-lossy", "missing_server_span")}

@@ -131,7 +131,7 @@ fn list_errors(trace: &Trace, outline: &TraceOutline) -> Vec<OutlineError> {
         if span.status_code != status::ERROR && error.exception().is_none() {
             return None;
         }
-        let ErrorDescription { error_type, message, frames, .. } = error.describe();
+        let ErrorDescription { error_type, message, locations: frames, .. } = error.describe();
         (error_type.is_some() || !message.is_empty()).then(|| OutlineError {
             span: HexSpanId(*id),
             error_type: error_type.unwrap_or_default(),

@@ -10,6 +10,7 @@ const FAULTS: Record<InstrumentationFault, [string, Tone]> = {
   secret: ['Secret', 'bad'],
   missing_error_status: ['No error status', 'warn'],
   lost_context: ['Lost context', 'warn'],
+  missing_server_span: ['Missing server spans', 'warn'],
   missing_parent: ['Missing parents', 'warn'],
   unknown_service: ['No service name', 'warn'],
   clock_skew: ['Clock skew', 'warn'],

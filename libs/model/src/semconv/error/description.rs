@@ -1,14 +1,18 @@
 //! An error as its group shows it.
 
 use super::fingerprint::ErrorFingerprint;
-use super::stack::ApplicationStack;
+use super::stack::{ApplicationStack, innermost_exception};
 use super::template::{MessageTemplate, truncate_name};
 use super::terms::repeats_status;
 use super::{ErrorField, ErrorRole, SpanError, code_text};
 use crate::otlp::AnyValueView;
+use crate::semconv::CountingRules;
 
 /// Only the start of a longer message is kept.
 const MESSAGE_CHARS_MAX: usize = 1_000;
+
+/// The attributes with the class of the code that a span is about.
+const CODE_ATTRIBUTES: &[&str] = &["code.namespace", "code.function.name"];
 
 /// Where the description of an error comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,8 +42,10 @@ pub struct ErrorDescription {
     pub message: String,
     /// The [template](super::message_template) of the message.
     pub template: String,
-    /// The top frames of the application, the innermost first.
+    /// The top frames of the application as the fingerprint has them, the innermost first.
     pub frames: Vec<String>,
+    /// The same frames with their files and lines, for people.
+    pub locations: Vec<String>,
     pub fingerprint: ErrorFingerprint,
     pub source: ErrorSource,
     /// Where the type was found, and in which form.
@@ -50,6 +56,15 @@ pub struct ErrorDescription {
 
 impl<'a> SpanError<'a> {
     pub fn describe(&self) -> ErrorDescription {
+        self.describe_by(CountingRules::LATEST)
+    }
+
+    /// The type and the message of the innermost exception that this one wraps.
+    pub fn root_cause(&self) -> Option<(&'a str, &'a str)> {
+        innermost_exception(self.stacktrace()?.1)
+    }
+
+    pub(super) fn describe_by(&self, rules: CountingRules) -> ErrorDescription {
         let type_value = self.error_type();
         let error_type = type_value.as_ref().map(|value| truncate_name(&value.text));
         let (message, stacktrace) = (self.message(), self.stacktrace());
@@ -60,7 +75,7 @@ impl<'a> SpanError<'a> {
             Some((field, stack)) => (Some(field), stack),
             None => (message.as_ref().map(|message| message.field), text),
         };
-        let stack = ApplicationStack::parse(stack);
+        let stack = ApplicationStack::parse(stack, self.span.first_string(CODE_ATTRIBUTES), rules);
         let end =
             (text.len() > MESSAGE_CHARS_MAX).then(|| text.char_indices().nth(MESSAGE_CHARS_MAX));
         let has_message = || {
@@ -85,6 +100,7 @@ impl<'a> SpanError<'a> {
             message: end.flatten().map_or(text, |(end, _)| &text[..end]).to_owned(),
             template: template.text,
             frames: stack.frames,
+            locations: stack.locations,
             type_field: type_value.and_then(|value| match value.stored {
                 AnyValueView::String(text) => {
                     Some((value.field, StoredErrorType::Text(truncate_name(text))))

@@ -8,6 +8,7 @@ use super::{EXCEPTION_MARKS, SpanError};
 use crate::logs::{ERROR_SEVERITY, SEVERITY_NUMBER};
 use crate::otlp::view::kind;
 use crate::otlp::{EventView, SpanView};
+use crate::semconv::CountingRules;
 
 /// The lowest severity number of `WARN`.
 const WARNING_SEVERITY: i64 = 13;
@@ -52,13 +53,16 @@ pub struct LogRecordDigest {
 
 impl LogRecordDigest {
     /// Reads an event that is a log record, unless it does not belong to its span.
-    pub fn describe(event: &EventView<'_>) -> Option<(LogRecordDigest, ErrorDescription)> {
-        LogRecordDigest::read_from(event, i64::MIN)
+    pub fn describe(
+        event: &EventView<'_>,
+        rules: CountingRules,
+    ) -> Option<(LogRecordDigest, ErrorDescription)> {
+        LogRecordDigest::read_from(event, i64::MIN, rules)
     }
 
     /// The same for records that can name a failure: exceptions, warnings and errors.
-    pub fn read(event: &EventView<'_>) -> Option<LogRecordDigest> {
-        LogRecordDigest::read_from(event, WARNING_SEVERITY).map(|(digest, _)| digest)
+    pub fn read(event: &EventView<'_>, rules: CountingRules) -> Option<LogRecordDigest> {
+        LogRecordDigest::read_from(event, WARNING_SEVERITY, rules).map(|(digest, _)| digest)
     }
 
     /// A TraceQL filter for these records.
@@ -71,10 +75,12 @@ impl LogRecordDigest {
     fn read_from(
         event: &EventView<'_>,
         severity_min: i64,
+        rules: CountingRules,
     ) -> Option<(LogRecordDigest, ErrorDescription)> {
         let record = SpanError::from_event(event)?;
         let (severity, has_exception) = (record.event.severity()?, record.event_has_exception);
-        let description = (has_exception || severity >= severity_min).then(|| record.describe())?;
+        let description =
+            (has_exception || severity >= severity_min).then(|| record.describe_by(rules))?;
         let digest = LogRecordDigest {
             is_error: severity >= i64::from(ERROR_SEVERITY) || severity == 0 && has_exception,
             has_exception,
@@ -88,9 +94,12 @@ impl LogRecordDigest {
 
 impl SpanErrorDigest {
     /// Reads what a span says itself, without log records.
-    pub fn describe(span: &SpanView<'_>) -> (SpanErrorDigest, ErrorDescription) {
+    pub fn describe(
+        span: &SpanView<'_>,
+        rules: CountingRules,
+    ) -> (SpanErrorDigest, ErrorDescription) {
         let error = SpanError::read_events(span, |severity| severity.is_none());
-        let description = error.describe();
+        let description = error.describe_by(rules);
         let is_call = matches!(span.kind, kind::CLIENT | kind::PRODUCER);
         let is_internal = !is_call && !matches!(span.kind, kind::SERVER | kind::CONSUMER);
         let digest = SpanErrorDigest {

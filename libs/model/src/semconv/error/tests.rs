@@ -1,9 +1,10 @@
 //! Templates, frames and fingerprints of errors as libraries and runtimes write them.
 
-use super::stack::ApplicationStack;
+use super::stack::{ApplicationStack, innermost_exception};
 use super::*;
 use crate::otlp::view::status;
 use crate::otlp::writer::SpanWriter;
+use crate::semconv::CountingRules;
 
 fn describe(write: impl FnOnce(&mut SpanWriter) -> &mut SpanWriter) -> ErrorDescription {
     let bytes = write(&mut SpanWriter::new([1; 16], [1; 8])).finish();
@@ -96,10 +97,78 @@ fn the_frames_of_the_application_are_found() {
             "",
         ),
     ] {
-        let found = ApplicationStack::parse(stack);
-        assert_eq!(found.frames, frames);
-        assert_eq!(found.detail, detail);
+        for rules in [CountingRules::V2, CountingRules::V3] {
+            let found = ApplicationStack::parse(stack, None, rules);
+            assert_eq!(found.frames, frames);
+            assert_eq!(found.detail, detail);
+        }
     }
+}
+
+#[test]
+fn people_see_files_and_lines_but_fingerprints_do_not() {
+    for (stack, locations) in [
+        (
+            "\tat app//shop.Cart.total(Cart.java:41) ~[app.jar:1]",
+            &["shop.Cart.total (Cart.java:41)"][..],
+        ),
+        (
+            "   at Shop.Cart.Load(Int32 id) in C:\\src\\Cart.cs:line 41",
+            &["Shop.Cart.Load (Cart.cs:41)"],
+        ),
+        (
+            "    at total (/srv/cart.js:41:9)\n    at /srv/main.js:8:1",
+            &["total (cart.js:41)", "main.js:8"],
+        ),
+        ("  File \"/srv/pay.py\", line 41, in pay\n    post(card)", &["pay (pay.py:41)"]),
+        ("main.total(0x1)\n\t/src/main.go:41 +0x2", &["main.total (main.go:41)"]),
+        (
+            "/app/models/cart.rb:41:in 'block in Cart#total': undefined method (NoMethodError)\n\
+             \tfrom /usr/local/bundle/gems/rack-3/lib/rack.rb:7:in `call'\n\tfrom /app/web.rb:8:in `show'",
+            &["Cart#total (cart.rb:41)", "show (web.rb:8)"],
+        ),
+        (
+            "TypeError: no in /app/Cart.php:41\nStack trace:\n#0 /app/vendor/laravel/Route.php(7): App\\Cart->total(3)\n\
+             #1 /app/index.php(8): Illuminate\\Route->run()\n#2 {main}",
+            &["App\\Cart->total (Cart.php:41)", "index.php:8"],
+        ),
+        (
+            "\tat Illuminate.Database.Connection.run(Connection.php:7)\n\tat App.Cart.total(Cart.php:41)",
+            &["App.Cart.total (Cart.php:41)"],
+        ),
+    ] {
+        assert_eq!(ApplicationStack::parse(stack, None, CountingRules::V3).locations, locations);
+        assert_eq!(fingerprint("", stack), fingerprint("", &stack.replace("41", "52")), "{stack}");
+    }
+}
+
+#[test]
+fn an_unknown_library_does_not_hide_the_application() {
+    let library = "at io.odd.A.a(A.java:1)\nat io.odd.A.b(A.java:2)\nat io.odd.A.c(A.java:3)\n";
+    let own = "at com.shop.Cart.total(Cart.java:4)\nat com.shop.Web.get(Web.java:5)";
+    let frames = |stack: &str, code, rules| ApplicationStack::parse(stack, code, rules).frames;
+    let expected = ["com.shop.Cart.total", "com.shop.Web.get"];
+    let plain = format!("{library}{own}");
+    assert_eq!(frames(&plain, None, CountingRules::V2).len(), 3);
+    assert_eq!(frames(&plain, None, CountingRules::V3)[3..], expected[..1]);
+    assert_eq!(frames(&plain, Some("com.shop.Web"), CountingRules::V3), expected);
+    let proxied =
+        format!("{library}at jdk.proxy2/jdk.proxy2.$Proxy7.execute(Unknown Source)\n{own}");
+    assert_eq!(frames(&proxied, None, CountingRules::V3), expected);
+}
+
+#[test]
+fn the_innermost_exception_is_found() {
+    for stack in [
+        "a.Outer: no\n\tat a.B.c(B.java:1)\nCaused by: a.Middle: no\nCaused by: Denied: no access\n\t... 3 more",
+        "System.Exception: no\r\n ---> Denied (0x80004005): no access\r\n   at A.B()",
+        "Traceback (most recent call last):\n  File \"a.py\", line 1, in b\n    c()\nDenied: no access\n\n\
+         The above exception was the direct cause of the following exception:\n\nTraceback:\nOuter: no",
+        "Error: no\n    at a (b.js:1:1) {\n  [cause]: Denied: no access\n      at c (d.js:1:1)",
+    ] {
+        assert_eq!(innermost_exception(stack), Some(("Denied", "no access")), "{stack}");
+    }
+    assert_eq!(innermost_exception("a.Outer: no\n\tat a.B.c(B.java:1)"), None);
 }
 
 #[test]
@@ -146,7 +215,7 @@ fn opentracing_logs_and_odd_statuses_are_read() {
 
 proptest::proptest! {
     #[test]
-    fn any_text_has_a_fingerprint(text in r#"(at |File "|", line |, in |\.go:|code|é|1062|[ \n"'(){:=,|*\\])*"#) {
+    fn any_text_has_a_fingerprint(text in r#"(at |File "|", line |, in |\.go:|\.rb:|:in |#0 |\.php| in |\$Proxy|code|é|1062|[ \n"'(){:=,|*\\])*"#) {
         let found = fingerprint(&text, &text);
         assert_eq!(ErrorFingerprint::parse(&found.to_string()), Some(found));
     }

@@ -278,3 +278,40 @@ fn a_long_span_counts_once_by_either_clock() {
         assert_eq!(cells, [(minute, 3)]);
     }
 }
+
+#[test]
+fn a_span_that_names_its_own_service_is_no_call_unless_it_is_answered() {
+    let rows = [
+        ("shop", "buy", kind::SERVER, None, 0, 100),
+        ("store", "SELECT", kind::CLIENT, Some(0), 0, 30),
+        ("shop", "GET", kind::CLIENT, Some(0), 40, 90),
+        ("shop", "price", kind::SERVER, Some(2), 41, 89),
+    ];
+    let found = count(&rows, |builder, spans| {
+        set_peer(builder, &mut spans[1], ConnectionType::Virtual, "store");
+        set_peer(builder, &mut spans[2], ConnectionType::Virtual, "shop");
+    });
+    assert_eq!(edges(&found), [("shop to shop Direct", 1), ("shop to store Direct", 1)]);
+    assert_eq!(found["buy: store in SELECT"], (1, 0, 30));
+}
+
+#[test]
+fn the_steps_of_a_driver_are_no_queries() {
+    let rows = [
+        ("shop", "buy", kind::INTERNAL, None, 0, 100),
+        ("shop", "Ping", kind::CLIENT, Some(0), 0, 5),
+        ("shop", "SELECT carts", kind::CLIENT, Some(0), 10, 30),
+        ("shop", "Execute prepared statement", kind::CLIENT, Some(2), 11, 29),
+        ("shop", "Execute statement", kind::CLIENT, Some(0), 40, 50),
+    ];
+    let found = count(&rows, |builder, spans| {
+        for (at, span) in spans.iter_mut().enumerate().skip(1) {
+            set_peer(builder, span, ConnectionType::Database, "db");
+            let scope = if at == 2 { "jdbc" } else { clew_model::semconv::MYSQL_DRIVER_SCOPE };
+            span.traits.library = crate::service_hash(scope);
+        }
+    });
+    assert_eq!(edges(&found), [("shop to db Database", 2)]);
+    assert_eq!(found["buy: shop to db SELECT carts"], (1, 0, 20));
+    assert_eq!(found["buy: shop to db Ping"], (1, 0, 5));
+}
