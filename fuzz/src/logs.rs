@@ -1,6 +1,7 @@
 //! OTLP logs, in JSON and protobuf.
 
-use clew_logs::{Severity, TranslationOptions, translate, translated_len_max};
+use clew_logs::{TranslationOptions, translate, translated_len_max};
+use clew_model::logs::Severity;
 use clew_model::logs::placeholder_trace;
 use clew_model::otlp::{RejectReason, ScanLimits, Signal, scan, transcode_json};
 use clew_model::{Trace, UnixNanos};

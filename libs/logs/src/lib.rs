@@ -6,10 +6,8 @@
 
 mod identity;
 mod record;
-mod severity;
 mod translate;
 
 pub use identity::RecordKeys;
 pub use record::LogRecordView;
-pub use severity::Severity;
 pub use translate::{TranslatedLogs, TranslationOptions, translate, translated_len_max};

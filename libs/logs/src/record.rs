@@ -2,7 +2,7 @@
 
 use clew_model::TraceId;
 use clew_model::logs::{
-    DEFAULT_EVENT_NAME, ERROR_SEVERITY, LEVEL, LOGGER, MESSAGE, SEVERITY_NUMBER,
+    DEFAULT_EVENT_NAME, ERROR_SEVERITY, LEVEL, LOGGER, MESSAGE, SEVERITY_NUMBER, Severity,
 };
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::{last_field, messages, parse_short_key_value};
@@ -11,8 +11,6 @@ use clew_model::translated::logs::{DISPLACED_PREFIX, SEVERITY_TEXT};
 use clew_model::wire::{
     ProtobufReader, WireError, put_bytes_field, put_fixed64_field, put_varint_field,
 };
-
-use crate::severity::Severity;
 
 const TIME: u32 = 1;
 const OBSERVED_TIME: u32 = 11;

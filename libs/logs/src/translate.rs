@@ -1,7 +1,7 @@
 //! Rewrites a request. `ResourceLogs` and `ScopeLogs` have the same fields as their counterparts
 //! for spans, so only the records change.
 
-use clew_model::logs::{LogCarrier, copied_name};
+use clew_model::logs::{ArrivalOrder, LogCarrier, Severity, copied_name};
 use clew_model::otlp::envelope::{CHILDREN, MESSAGE, RESOURCES, SCHEMA_URL};
 use clew_model::otlp::view::{last_field, messages};
 use clew_model::otlp::{RejectReason, Rejections};
@@ -10,7 +10,6 @@ use clew_model::{SpanId, TraceId, UnixNanos};
 
 use crate::identity::RecordKeys;
 use crate::record::LogRecordView;
-use crate::severity::Severity;
 
 /// The IDs, times, names and lengths that a carrier adds to a record, at most.
 const CARRIER_BYTES_MAX: usize = 256;
@@ -64,7 +63,7 @@ pub fn translate(
     options: TranslationOptions,
 ) -> Result<Option<TranslatedLogs>, WireError> {
     let mut translator =
-        LogTranslator { options, out: TranslatedLogs::default(), event: Vec::new() };
+        LogTranslator { options, out: TranslatedLogs::default(), event: Vec::new(), last_time: 0 };
     for resource in messages(request, RESOURCES) {
         translator.out.filtered_sizes.push((0, 0));
         translator.copy_envelope(RESOURCES, resource?, |translator, scope| {
@@ -88,6 +87,7 @@ struct LogTranslator {
     out: TranslatedLogs,
     /// The current event. A field, so that the allocation is reused.
     event: Vec<u8>,
+    last_time: u64,
 }
 
 impl LogTranslator {
@@ -138,6 +138,9 @@ impl LogTranslator {
             Err((reason, explanation)) => return rejected.add(reason, &explanation),
         };
         let time = if record.time == 0 { self.options.received.0 } else { record.time };
+        // An order takes space, and a precise clock has no need for it.
+        let may_be_tied = time.is_multiple_of(1_000) || time == self.last_time;
+        self.last_time = time;
         self.event.clear();
         record.encode_event(time, logger, &mut self.event);
         let carrier = LogCarrier {
@@ -146,6 +149,7 @@ impl LogTranslator {
             span_id: SpanId::from_wire(record.span_id),
             time,
             is_error: record.is_error(),
+            arrival: may_be_tied.then(|| ArrivalOrder::new(self.options.received, growth.len())),
             event: &self.event,
         };
         let start = begin_message(carriers, CHILDREN);

@@ -6,18 +6,24 @@
 //! duplicates.
 
 mod attach;
+mod severity;
+mod template;
 
 use std::time::Duration;
 
 pub use self::attach::AttachedLogs;
+pub use self::severity::Severity;
+pub use self::template::render_template;
 use crate::otlp::view::{SpanView, status};
 use crate::otlp::writer::SpanWriter;
 use crate::trace::SpanRecord;
-use crate::wire::{ProtobufReader, put_bytes_field};
-use crate::{SpanId, Trace, TraceId};
+use crate::wire::{ProtobufReader, put_bytes_field, put_fixed32_field};
+use crate::{SpanId, Trace, TraceId, UnixNanos};
 
 /// The name of the event of a record without one.
 pub const DEFAULT_EVENT_NAME: &str = "log";
+/// The attributes that name an event if its SDK has no field for that.
+pub const EVENT_NAME_ATTRIBUTES: [&str; 2] = ["event.name", "otel.event.name"];
 /// The event attribute with the body of a record.
 pub const MESSAGE: &str = "message";
 /// The event attribute with its severity as text.
@@ -30,6 +36,8 @@ pub const LOGGER: &str = "log.logger";
 pub const UNMATCHED_SPAN_ID: &str = "log.unmatched_span_id";
 /// On such a record: the service that logged it.
 pub const SERVICE: &str = "log.service";
+/// On records of several spans that have the same time: their order, from 0.
+pub const SEQUENCE: &str = "log.sequence";
 /// The span attribute that marks the stand-in for a trace without spans.
 pub const PLACEHOLDER: &str = "clew.placeholder";
 
@@ -49,6 +57,8 @@ const PLACEHOLDER_NAME: &str = "(logs without spans)";
 
 /// The field number of the events of a span.
 const EVENTS: u32 = 11;
+/// The field number of the flags of a span. A carrier has its [`ArrivalOrder`] there.
+const FLAGS: u32 = 16;
 
 /// The most records that a trace keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +67,33 @@ pub struct TraceLogCap(pub u32);
 impl Default for TraceLogCap {
     fn default() -> TraceLogCap {
         TraceLogCap(1_000)
+    }
+}
+
+/// Orders records with the same time. It counts in steps of 100 ns, and wraps every seven minutes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ArrivalOrder(u32);
+
+impl ArrivalOrder {
+    /// That of the record at `position` in its request.
+    pub fn new(received: UnixNanos, position: usize) -> ArrivalOrder {
+        let [a, b, c, d, ..] = (received.0 / 100).wrapping_add(position as u64).to_le_bytes();
+        ArrivalOrder(u32::from_le_bytes([a, b, c, d]))
+    }
+
+    /// Of two versions of a carrier, a merge keeps the one whose bytes are greater. These are greater
+    /// for the first attempt, so that a retry does not move a record.
+    const fn to_flags(self) -> u32 {
+        (!self.0).swap_bytes()
+    }
+
+    fn from_carrier(carrier: &[u8]) -> Option<ArrivalOrder> {
+        let flags = ProtobufReader::new(carrier).map_while(Result::ok).find(|f| f.number == FLAGS);
+        Some(ArrivalOrder(!flags?.fixed32().ok()?.swap_bytes()))
+    }
+
+    const fn since(self, other: ArrivalOrder) -> i32 {
+        self.0.wrapping_sub(other.0).cast_signed()
     }
 }
 
@@ -71,6 +108,8 @@ pub struct LogCarrier<'a> {
     /// In nanoseconds since the epoch, and never zero.
     pub time: u64,
     pub is_error: bool,
+    /// Without one, it comes first among the records of its time.
+    pub arrival: Option<ArrivalOrder>,
     /// The record as an encoded `Span.Event`.
     pub event: &'a [u8],
 }
@@ -87,6 +126,9 @@ impl LogCarrier<'_> {
         put_bytes_field(out, EVENTS, self.event);
         if self.is_error {
             put_bytes_field(out, STATUS, &CODE_ERROR);
+        }
+        if let Some(arrival) = self.arrival {
+            put_fixed32_field(out, FLAGS, arrival.to_flags());
         }
     }
 }

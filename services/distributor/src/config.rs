@@ -1,7 +1,7 @@
 //! Settings of the distributor, with their defaults and validation.
 
 use clew_config::Secret;
-use clew_logs::Severity;
+use clew_model::logs::Severity;
 use clew_model::otlp::ScanLimits;
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
 use clew_redaction::{RedactionRuleError, RedactionRuleSet};

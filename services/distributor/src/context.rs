@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_logs::Severity;
+use clew_model::logs::Severity;
 use clew_model::otlp::request::ScannedSpan;
 use clew_model::otlp::{ScanLimits, ScannedRequest, Signal};
 use clew_runtime::{Deps, RateLimitedLog};

@@ -2,6 +2,7 @@ import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { AnyValue } from '../src/api.ts';
+import { logMessage } from '../src/trace/span/events.ts';
 import { hasConversation } from '../src/trace/span/genai.ts';
 import { formatJson } from '../src/trace/span/json.ts';
 import { readMessages, readUsage } from '../src/trace/span/messages.ts';
@@ -167,4 +168,49 @@ test('token counts have current and older names', () => {
     ['Input tokens', 12],
     ['Output tokens', 0],
   ]);
+});
+
+const logRecord = (fields: Record<string, AnyValue>) => ({
+  name: 'log',
+  attributes: Object.entries({ 'log.severity_number': { intValue: 9 }, ...fields }).map(([key, value]) => ({
+    key,
+    value,
+  })),
+});
+const mapOf = (fields: Record<string, AnyValue>): AnyValue => ({
+  kvlistValue: { values: Object.entries(fields).map(([key, value]) => ({ key, value })) },
+});
+
+test('a log record shows its message with its values', () => {
+  const shown = (message?: string) =>
+    logMessage(logRecord({ Id: { intValue: 8123 }, ...(message && { message: { stringValue: message } }) }));
+  assert.equal(shown('Order {Id:D4} of {Who} {{x}}'), 'Order 8123 of {Who} {x}');
+  assert.equal(shown('{"a": {"b": 1}}'), '{"a": {"b": 1}}');
+  assert.equal(shown(), '{"Id": 8123}');
+});
+
+test('events of a model may be log records that an attribute names', () => {
+  const answer = mapOf({
+    finish_reason: { stringValue: 'stop' },
+    message: mapOf({ content: { stringValue: 'Yes' } }),
+  });
+  const events = [
+    logRecord({
+      'event.name': { stringValue: 'gen_ai.user.message' },
+      message: mapOf({ content: { stringValue: 'Is it?' } }),
+    }),
+    logRecord({ 'otel.event.name': { stringValue: 'gen_ai.choice' }, message: answer }),
+  ];
+  assert.ok(hasConversation({ spanId: '', events }));
+  assert.deepEqual(
+    readMessages({ spanId: '', events }).map(({ role, parts, finishReason }) => [
+      role,
+      parts[0]?.text,
+      finishReason,
+    ]),
+    [
+      ['user', 'Is it?', undefined],
+      ['assistant', 'Yes', 'stop'],
+    ],
+  );
 });

@@ -19,6 +19,7 @@ pub(super) fn render() -> String {
         ("ERROR_TYPE", ErrorRole::Type.attributes().collect()),
         ("ERROR_MESSAGE", ErrorRole::Message.attributes().collect()),
         ("HTTP_CODE", ErrorRole::HttpCode.attributes().collect()),
+        ("EVENT_NAME", json!(logs::EVENT_NAME_ATTRIBUTES)),
         ("LOG_LEVEL", json!(logs::LEVEL)),
         ("LOG_MESSAGE", json!(logs::MESSAGE)),
         ("LOG_SEVERITY", json!(logs::SEVERITY_NUMBER)),

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::{
-    DEFAULT_EVENT_NAME, EVENTS, SERVICE, SEVERITY_NUMBER, UNMATCHED_SPAN_ID, cap_records,
-    copied_name,
+    ArrivalOrder, DEFAULT_EVENT_NAME, EVENTS, SEQUENCE, SERVICE, SEVERITY_NUMBER,
+    UNMATCHED_SPAN_ID, cap_records, copied_name, empty_carrier,
 };
 use crate::Trace;
 use crate::id::to_hex;
@@ -36,6 +36,9 @@ impl Trace {
         if carriers.spans.len() > records_max {
             cap_records(carriers.to_mut(), records_max, usize::MAX);
         }
+        if has_equal_times(&carriers.spans) {
+            order_by_arrival(&mut carriers.to_mut().spans);
+        }
         let mut total = AttachedLogs::default();
         for (at, logs) in group_by_span(&self.spans, &carriers.spans) {
             // A damaged span stays as it is, and is reported by whatever reads it.
@@ -59,6 +62,39 @@ impl Trace {
             self.spans[at].bytes = bytes.into();
         }
     }
+}
+
+fn time_and_span(carrier: &SpanRecord) -> Option<(u64, &[u8])> {
+    SpanView::parse(&carrier.bytes).ok().map(|view| (view.start_unix_nanos, view.parent_span_id))
+}
+
+fn has_equal_time(a: &SpanRecord, b: &SpanRecord) -> bool {
+    time_and_span(a).zip(time_and_span(b)).is_some_and(|(a, b)| a.0 == b.0)
+}
+
+fn has_equal_times(carriers: &[SpanRecord]) -> bool {
+    carriers.windows(2).any(|pair| has_equal_time(&pair[0], &pair[1]))
+}
+
+/// A merge orders records with the same time by their IDs, which are hashes.
+fn order_by_arrival(carriers: &mut [SpanRecord]) {
+    for tied in carriers.chunk_by_mut(has_equal_time) {
+        let arrival = |carrier: &SpanRecord| ArrivalOrder::from_carrier(&carrier.bytes);
+        let Some(origin) = tied.iter().find_map(arrival) else { continue };
+        tied.sort_by_cached_key(|carrier| arrival(carrier).map(|order| order.since(origin)));
+        // The events of one span are a list, but only an attribute can order those of several.
+        if tied.windows(2).any(|pair| time_and_span(&pair[0]) != time_and_span(&pair[1])) {
+            tied.iter_mut().zip(0..).for_each(|(carrier, at)| add_sequence(carrier, at));
+        }
+    }
+}
+
+fn add_sequence(carrier: &mut SpanRecord, sequence: i64) {
+    let Some(Ok(event)) = messages(&carrier.bytes, EVENTS).next() else { return };
+    let (mut event, mut bytes) = (event.to_vec(), empty_carrier(&carrier.bytes).to_vec());
+    put_attributes(&mut event, EVENT_ATTRIBUTES, [(SEQUENCE, AnyValueView::Int(sequence))]);
+    put_bytes_field(&mut bytes, EVENTS, &event);
+    carrier.bytes = bytes.into();
 }
 
 /// The records that one span shows.

@@ -26,8 +26,16 @@ fn carrier(span_id: u8, time: u8, is_error: bool, attributes: &[(&str, &str)]) -
     let event = messages(&with_event, EVENTS).next().unwrap().unwrap();
     let (record_id, span_id) = (SpanId([time; 8]), SpanId::from_wire(&[span_id; 8]));
     let mut out = Vec::new();
-    LogCarrier { trace_id: ID, record_id, span_id, time: time.into(), is_error, event }
-        .encode_into(&mut out);
+    LogCarrier {
+        trace_id: ID,
+        record_id,
+        span_id,
+        time: time.into(),
+        is_error,
+        arrival: None,
+        event,
+    }
+    .encode_into(&mut out);
     out
 }
 
@@ -105,4 +113,37 @@ fn only_errors_get_a_placeholder() {
     assert_eq!(placeholder_trace(&trace([carrier(1, 5, false, &[])])), None);
     let placeholder = placeholder_trace(&trace([carrier(1, 5, true, &[])])).unwrap().summary();
     assert_eq!((placeholder.span_count, placeholder.error_count), (1, 0));
+}
+
+#[test]
+fn records_of_the_same_time_keep_their_order_despite_a_retry() {
+    let record = |id: u8, span_id: u8, received: u64, position: usize| {
+        let with_event = span(1, 0).event(7, "log", [(MESSAGE, id.to_string().as_str())]).finish();
+        let mut out = Vec::new();
+        LogCarrier {
+            trace_id: ID,
+            record_id: SpanId([id; 8]),
+            span_id: SpanId::from_wire(&[span_id; 8]),
+            time: 7,
+            is_error: false,
+            arrival: Some(ArrivalOrder::new(UnixNanos(received), position)),
+            event: messages(&with_event, EVENTS).next().unwrap().unwrap(),
+        }
+        .encode_into(&mut out);
+        out
+    };
+    let (first, second, retry) = (1_000_000, 2_000_000, 9_000_000_000);
+    let logs = trace([
+        record(9, 1, first, 0),
+        record(3, 1, first, 1),
+        record(8, 2, second, 0),
+        record(5, 1, second, 1),
+        record(9, 1, retry, 0),
+        record(3, 1, retry, 1),
+    ]);
+    let mut spans = trace([span(1, 0).finish(), span(2, 1).finish()]);
+    spans.attach_logs(&logs, 9);
+    let all = |key| Vec::from_iter(events(&spans, 0).iter().flat_map(|event| values(event, key)));
+    assert_eq!(all(MESSAGE), ["9", "3", "5"].map(AnyValueView::String));
+    assert_eq!(all(SEQUENCE), [0, 1, 3].map(AnyValueView::Int));
 }

@@ -3,8 +3,11 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use clew_model::logs::{DEFAULT_EVENT_NAME, LEVEL, LOGGER, MESSAGE, SERVICE, SEVERITY_NUMBER};
-use clew_model::otlp::plain_json::format_value;
+use clew_model::logs::{
+    DEFAULT_EVENT_NAME, EVENT_NAME_ATTRIBUTES, LEVEL, LOGGER, MESSAGE, SEQUENCE, SERVICE,
+    SEVERITY_NUMBER, render_template,
+};
+use clew_model::otlp::plain_json::{format_attributes, format_value};
 use clew_model::otlp::{AnyValueView, EventView, SpanView};
 use clew_model::semconv::ErrorRole;
 use clew_model::wire::WireError;
@@ -48,7 +51,7 @@ pub fn list_logs<'a>(
             logs.push(LoggedEvent { span, severity, span_service, event });
         }
     }
-    logs.sort_by_key(LoggedEvent::time);
+    logs.sort_by_cached_key(|log| (log.time(), log.sequence()));
     Ok(logs)
 }
 
@@ -68,6 +71,13 @@ impl LoggedEvent<'_> {
         self.event.time_unix_nanos
     }
 
+    fn sequence(&self) -> i64 {
+        match attribute(&self.event, SEQUENCE) {
+            Some(AnyValueView::Int(sequence)) => sequence,
+            _ => 0,
+        }
+    }
+
     pub fn service(&self) -> String {
         self.text(SERVICE, NAME_CHARS_MAX)
             .unwrap_or_else(|| shorten(self.span_service, NAME_CHARS_MAX))
@@ -81,10 +91,36 @@ impl LoggedEvent<'_> {
         self.text(LOGGER, NAME_CHARS_MAX)
     }
 
-    /// The body or, without one, the name of the event.
+    /// The body, with the values of its placeholders. Without one, it is the name of the event, or
+    /// else the fields that were logged.
     pub fn message(&self) -> String {
-        let name = if self.event.name == DEFAULT_EVENT_NAME { "" } else { self.event.name };
-        self.text(MESSAGE, MESSAGE_CHARS_MAX).unwrap_or_else(|| shorten(name, NAME_CHARS_MAX))
+        let Some(body) = self.text(MESSAGE, MESSAGE_CHARS_MAX) else {
+            return self.name().or_else(|| self.own_fields()).unwrap_or_default();
+        };
+        let is_text = matches!(attribute(&self.event, MESSAGE), Some(AnyValueView::String(_)));
+        if !is_text {
+            return self.name().map(|name| format!("{name} {body}")).unwrap_or(body);
+        }
+        let value_of = |name: &str| {
+            attribute(&self.event, name)
+                .map(|_| self.text(name, MESSAGE_CHARS_MAX).unwrap_or_default())
+        };
+        let rendered = render_template(&body, value_of, 4 * MESSAGE_CHARS_MAX);
+        rendered.map_or(body, |message| shorten(&message, MESSAGE_CHARS_MAX))
+    }
+
+    fn name(&self) -> Option<String> {
+        let own = Some(self.event.name).filter(|name| *name != DEFAULT_EVENT_NAME);
+        own.map(|name| shorten(name, NAME_CHARS_MAX))
+            .or_else(|| EVENT_NAME_ATTRIBUTES.iter().find_map(|key| self.text(key, NAME_CHARS_MAX)))
+    }
+
+    fn own_fields(&self) -> Option<String> {
+        let is_own = |key: &str| key != LEVEL && key != MESSAGE && !key.starts_with("log.");
+        let own =
+            self.event.attributes().filter(|pair| pair.as_ref().is_ok_and(|pair| is_own(pair.key)));
+        let fields = format_attributes(own).ok().filter(|fields| fields != "{}")?;
+        Some(shorten(&fields, MESSAGE_CHARS_MAX))
     }
 
     /// The type and the message of its exception.

@@ -10,6 +10,7 @@ export const EXCEPTION_EVENTS = ["exception","error"];
 export const ERROR_TYPE = ["exception.type","error.type","error.kind","error.class"];
 export const ERROR_MESSAGE = ["exception.message","error.message","error.msg"];
 export const HTTP_CODE = ["http.response.status_code","http.status_code"];
+export const EVENT_NAME = ["event.name","otel.event.name"];
 export const LOG_LEVEL = "level";
 export const LOG_MESSAGE = "message";
 export const LOG_SEVERITY = "log.severity_number";

@@ -1,5 +1,6 @@
 // Recognises spans of language models, without the code that reads their messages.
 import type { SentSpan } from '../whole.ts';
+import { eventName } from './events.ts';
 
 const MESSAGE_ATTRIBUTE =
   /^gen_ai\.((input|output)\.messages$|system_instructions$|(prompt|completion)($|\.\d+\.))/;
@@ -12,7 +13,7 @@ export function hasConversation({ attributes = [], events = [] }: SentSpan): boo
     attributes.some(({ key }) => isMessageAttribute(key) || /^gen_ai\.usage\..*tokens$/.test(key)) ||
     events.some(
       event =>
-        MESSAGE_EVENT.test(event.name ?? '') || event.attributes?.some(({ key }) => isMessageAttribute(key)),
+        MESSAGE_EVENT.test(eventName(event)) || event.attributes?.some(({ key }) => isMessageAttribute(key)),
     )
   );
 }

@@ -1,7 +1,9 @@
 // Reads the messages of a language model's span, in the forms that the `gen_ai` conventions have had.
 import { type Node, type ParseError, parseTree } from 'jsonc-parser';
 import { type KeyValue, textOf } from '../../api.ts';
+import { LOG_MESSAGE, LOG_SEVERITY } from '../../generated/attributes.ts';
 import type { SentSpan } from '../whole.ts';
+import { eventName } from './events.ts';
 import { MESSAGE_EVENT } from './genai.ts';
 import { attribute, jsonOf, rawText } from './values.ts';
 
@@ -168,11 +170,13 @@ function readFields(fields: KeyValue[], role: string, isOutput: boolean): Messag
 export function readMessages({ attributes = [], events = [] }: SentSpan): Message[] {
   const all = [...attributes, ...events.flatMap(event => event.attributes ?? [])];
   const text = (key: string) => rawText(attribute(all, `gen_ai.${key}`));
-  const ofEvents = events.flatMap(({ name = '', attributes: fields = [] }) => {
-    const found = MESSAGE_EVENT.exec(name);
+  const ofEvents = events.flatMap(event => {
+    const [found, fields] = [MESSAGE_EVENT.exec(eventName(event)), event.attributes ?? []];
     if (!found) return [];
     const [role, isOutput] = [found[1] ?? 'assistant', !found[1]];
-    const body = rawText(attribute(fields, 'gen_ai.event.content'));
+    // In a log record, `message` is the whole body. In a span's event, it is a field of the body.
+    const recordBody = attribute(fields, LOG_SEVERITY) && attribute(fields, LOG_MESSAGE);
+    const body = rawText(attribute(fields, 'gen_ai.event.content') ?? recordBody);
     return body ? readMessage(Json.parse(body), role, isOutput) : readFields(fields, role, isOutput);
   });
   // An instrumentation may write the same messages in several forms; the newest one counts.

@@ -6,7 +6,6 @@ import {
   ERROR_TYPE,
   EXCEPTION_EVENTS,
   LOG_LEVEL,
-  LOG_MESSAGE,
   LOG_SEVERITY,
   LOG_UNMATCHED,
 } from '../../generated/attributes.ts';
@@ -27,6 +26,7 @@ import { severityTone } from '../severity.ts';
 import { select, type View } from '../view.ts';
 import { type Detail, loadSpans, type SentEvent } from '../whole.ts';
 import { Attributes } from './attributes.tsx';
+import { logMessage } from './events.ts';
 import { hasConversation, isMessageAttribute } from './genai.ts';
 import { LongText } from './text.tsx';
 import { firstText } from './values.ts';
@@ -220,7 +220,7 @@ function SpanEvent({ event, startedAt, offset }: { event: SentEvent; startedAt: 
   const { name = '', timeUnixNano, attributes = [] } = event;
   const isException = hasException(event);
   const severity = firstText(attributes, [LOG_SEVERITY]);
-  const [level, message] = [LOG_LEVEL, LOG_MESSAGE].map(key => severity && firstText(attributes, [key]));
+  const [level, message] = severity ? [firstText(attributes, [LOG_LEVEL]), logMessage(event)] : [];
   const isOpen = useSignal(isException);
   const since = Number(timeUnixNano ?? 0) + offset - startedAt * 1e6;
   const type = isException && firstText(attributes, ERROR_TYPE);
