@@ -13,6 +13,17 @@ const NO_PARENT: i64 = -1;
 #[derive(Debug)]
 pub(crate) struct TraceStructure {
     nodes: Vec<NestedSetNode>,
+    /// The trees below missing parents are numbered after this.
+    last_reachable: i64,
+}
+
+/// The place of a span among all that have arrived. All numbers are 0 in and below a cycle.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct NestedSet {
+    pub(crate) left: i64,
+    pub(crate) right: i64,
+    /// The left number of its parent. It is -1 for a root, and unique if the parent is missing.
+    pub(crate) parent_left: i64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +52,23 @@ impl TraceStructure {
             nodes[root].parent_left = NO_PARENT;
             number_tree(root, &children, &mut nodes, &mut number);
         }
-        TraceStructure { nodes }
+        let last_reachable = number;
+        for orphan in (0..parents.len()).filter(|at| parents[*at] == SpanParent::Missing) {
+            number += 1;
+            nodes[orphan].parent_left = number;
+            number_tree(orphan, &children, &mut nodes, &mut number);
+        }
+        TraceStructure { nodes, last_reachable }
+    }
+
+    pub(crate) fn nested_set(&self, at: usize) -> NestedSet {
+        let NestedSetNode { left, right, parent_left, .. } = self.nodes[at];
+        NestedSet { left, right, parent_left }
+    }
+
+    /// Tempo has no numbers for unreachable spans, and Traces Drilldown relies on that.
+    const fn shown(&self, number: i64) -> i64 {
+        if number > self.last_reachable { UNREACHABLE } else { number }
     }
 
     pub(crate) fn child_count(&self, at: usize) -> i64 {
@@ -50,17 +77,17 @@ impl TraceStructure {
 
     /// 0 for an unreachable span.
     pub(crate) fn left(&self, at: usize) -> i64 {
-        self.nodes[at].left
+        self.shown(self.nodes[at].left)
     }
 
     /// 0 for an unreachable span.
     pub(crate) fn right(&self, at: usize) -> i64 {
-        self.nodes[at].right
+        self.shown(self.nodes[at].right)
     }
 
     /// The parent's left number: -1 for a root, 0 for an unreachable span.
     pub(crate) fn parent_left(&self, at: usize) -> i64 {
-        self.nodes[at].parent_left
+        self.shown(self.nodes[at].parent_left)
     }
 
     pub(crate) fn span_parent(&self, at: usize) -> SpanParent {

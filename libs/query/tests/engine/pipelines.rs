@@ -132,12 +132,12 @@ impl ReferenceEvaluator<'_> {
         self.0.spans.iter().position(|span| span.id == parent.id)
     }
 
-    /// The ancestors, nearest first, if they lead to a root.
+    /// The ancestors, nearest first, unless they form a cycle.
     fn ancestors(&self, at: usize) -> Option<Vec<usize>> {
         let mut chain = Vec::new();
         let mut next = at;
-        while self.span(next).parent != 0 {
-            next = self.parent(next)?;
+        while let Some(parent) = self.parent(next) {
+            next = parent;
             if chain.contains(&next) {
                 return None;
             }
@@ -156,7 +156,10 @@ impl ReferenceEvaluator<'_> {
             "<<" => above_a.contains(&b),
             ">" => above_b.first() == Some(&a),
             "<" => above_a.first() == Some(&b),
-            "~" => a != b && above_a.first() == above_b.first(),
+            "~" => {
+                let are_roots = self.span(a).parent == 0 && self.span(b).parent == 0;
+                a != b && above_a.first() == above_b.first() && (are_roots || !above_a.is_empty())
+            }
             other => unreachable!("{other}"),
         }
     }

@@ -1,16 +1,15 @@
 //! Structural operators on two lists of spans. They use nested sets, so the work depends on the
 //! length of the lists, not on the size of the trace.
 //!
-//! Spans that are unreachable from a root have no position in the tree, and no relations. A negated
-//! operator keeps the spans on its right that are not related to any on its left, which includes
-//! unreachable ones.
+//! Spans below a missing parent keep their relations to each other. Those in or below a cycle have
+//! none. A negated operator keeps the spans on its right that are not related to any on its left.
 
 use std::collections::HashMap;
 
 use clew_traceql::ast::{Relation, StructuralForm};
 
 use super::{StructuralOp, TraceSpans};
-use crate::eval::structure::{SpanParent, TraceStructure};
+use crate::eval::structure::{NestedSet, SpanParent, TraceStructure};
 
 /// If less than one span in this many is on the right, it is cheaper to walk up from each than to
 /// compute the whole structure.
@@ -85,8 +84,10 @@ fn walk_ancestors(
             path.push(at);
             match trace.parent(at) {
                 Some(SpanParent::Span(next)) => at = next,
-                Some(SpanParent::Root) => break AncestorState { connected: true, left: false },
-                Some(SpanParent::Missing) | None => break AncestorState::default(),
+                Some(SpanParent::Root | SpanParent::Missing) => {
+                    break AncestorState { connected: true, left: false };
+                }
+                None => break AncestorState::default(),
             }
         };
         while let Some(span) = path.pop() {
@@ -107,7 +108,7 @@ fn walk_ancestors(
 /// The memoized result of walking up from a span.
 #[derive(Clone, Copy, Default)]
 struct AncestorState {
-    /// Whether its ancestors lead to a root.
+    /// False in and below a cycle.
     connected: bool,
     /// Whether the span or an ancestor is in the left operand.
     left: bool,
@@ -142,13 +143,15 @@ impl<'a> RelativeLookup<'a> {
         relation: Relation,
         structure: &'a TraceStructure,
     ) -> RelativeLookup<'a> {
-        let connected =
-            spans.iter().map(|span| *span as usize).filter(|at| structure.left(*at) > 0);
+        let connected = spans
+            .iter()
+            .map(|span| structure.nested_set(*span as usize))
+            .filter(|set| set.left > 0);
         let mut ends = Vec::new();
         let mut keys: Vec<i64> = match relation {
             Relation::Descendant => {
                 let mut sets: Vec<(i64, i64)> =
-                    connected.map(|at| (structure.left(at), structure.right(at))).collect();
+                    connected.map(|set| (set.left, set.right)).collect();
                 sets.sort_unstable();
                 let mut largest = 0;
                 for (_, right) in &sets {
@@ -157,12 +160,8 @@ impl<'a> RelativeLookup<'a> {
                 }
                 sets.into_iter().map(|(left, _)| left).collect()
             }
-            Relation::Ancestor | Relation::Child => {
-                connected.map(|at| structure.left(at)).collect()
-            }
-            Relation::Parent | Relation::Sibling => {
-                connected.map(|at| structure.parent_left(at)).collect()
-            }
+            Relation::Ancestor | Relation::Child => connected.map(|set| set.left).collect(),
+            Relation::Parent | Relation::Sibling => connected.map(|set| set.parent_left).collect(),
         };
         keys.sort_unstable();
         RelativeLookup { structure, relation, keys, ends, spans }
@@ -170,12 +169,11 @@ impl<'a> RelativeLookup<'a> {
 
     /// Whether `span` is related to any of the spans.
     fn has_relative(&self, span: u32) -> bool {
-        let at = span as usize;
-        let (left, right) = (self.structure.left(at), self.structure.right(at));
+        let NestedSet { left, right, parent_left: parent } =
+            self.structure.nested_set(span as usize);
         if left <= 0 {
             return false;
         }
-        let parent = self.structure.parent_left(at);
         match self.relation {
             // Sets are either nested or disjoint. A set that begins before this one and ends after
             // it contains it.
