@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::params::TimeRangeParams;
 use crate::stats::{ExplainedQuery, QueryStats};
 use crate::{ApiQuery, KeyValue, PartialNotice, Uint64};
 
@@ -101,12 +102,17 @@ pub struct SearchErrorEvent {
 
 /// Translate the search syntax to TraceQL
 ///
-/// No spans are read. TraceQL is returned as it is, unchecked.
+/// TraceQL is returned as it is, unchecked. The time range decides which attributes a key in `by (…)` or
+/// `select(…)` stands for, and what is suggested.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct TranslateQuery {
     /// Words, phrases and conditions, such as `timeout service=cart -status=4xx`.
     pub q: Option<String>,
+    #[serde(flatten)]
+    pub range: TimeRangeParams,
+    /// Whether to look for reasons why the search finds nothing.
+    pub suggest: Option<bool>,
 }
 
 impl ApiQuery for TranslateQuery {
@@ -130,6 +136,9 @@ pub struct TranslateResponse {
     /// Says what was left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+    /// With `suggest`: the keys, services and environments that no span has, and similar ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suggestions: Option<Vec<String>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -1,17 +1,22 @@
 //! The fields that the key of `key=value` stands for.
 
 use clew_model::logs;
-use clew_model::semconv::SERVICE_NAME;
+use clew_model::semconv::{ErrorRole, SERVICE_NAME};
 use clew_traceql::conditions::{SERVICE_FIELD, VERSION_FIELD, environment_fields};
 use clew_traceql::{AttributeScope, FieldRef, parse_field};
 
+use crate::levels::is_level_key;
 use crate::lexer::{split_key, split_quoted, split_while};
+use crate::stored::AttributeNames;
 
 /// The namespaces of the semantic conventions that describe an operation or the process that runs it.
 /// `db.system=redis duration>1s` asks for slow calls, not for all slow spans of traces with a call.
 const SPAN_NAMESPACES: &str = "aws azure cloud code component container db deployment dns error exception \
     faas gcp gen_ai graphql grpc host http k8s messaging net network os otel peer process rpc server service \
     telemetry thread tls url";
+
+/// Those of them that log records have, too. Reading events costs more, so others are not looked for there.
+const LOGGED_NAMESPACES: &str = "code error gen_ai thread";
 
 /// The namespaces of attributes that are usually those of events or log records.
 const EVENT_NAMESPACES: [&str; 2] = ["exception.", "log."];
@@ -24,30 +29,66 @@ pub enum AttributeReach {
     Trace,
 }
 
-/// The field to group by or to select for a key. `None` if the text is no key.
-pub fn field_of_key(key: &str, reach: AttributeReach) -> Option<FieldRef> {
-    let (key, _) = split_key(key.trim(), true).filter(|(_, rest)| rest.is_empty())?;
-    fields_of_key(key, reach).into_iter().next()
+/// The fields to group by or to select for a key: those that `stored` has, or else the most likely
+/// one. There are none if the text is no key.
+pub fn group_fields(key: &str, reach: AttributeReach, stored: &AttributeNames) -> Vec<FieldRef> {
+    let all = candidate_fields(key, reach);
+    let mut found = Vec::from_iter(all.iter().filter(|field| stored.has_field(field)).cloned());
+    // A span has one value of its own, but may log many.
+    if found.first().is_some_and(|first| !first.is_event()) {
+        found.retain(|field| !field.is_event());
+    }
+    if found.is_empty() { all.into_iter().take(1).collect() } else { found }
 }
 
-/// The fields that a key may mean, the most likely first.
+/// Whether the result of [`group_fields`] depends on which attributes are stored.
+pub fn is_ambiguous_key(key: &str) -> bool {
+    candidate_fields(key, AttributeReach::Span).len() > 1
+}
+
+fn candidate_fields(key: &str, reach: AttributeReach) -> Vec<FieldRef> {
+    let key = split_key(key.trim(), true).filter(|(_, rest)| rest.is_empty());
+    key.map(|(key, _)| fields_of_key(key, reach)).unwrap_or_default()
+}
+
+/// The fields that a key may mean, the most likely first. There is at least one.
 pub(crate) fn fields_of_key(key: &str, reach: AttributeReach) -> Vec<FieldRef> {
     if let Some(fields) = known_fields(key) {
         return fields;
     }
-    let own = FieldRef::attribute(None, key);
+    let own = |name: &str| FieldRef::attribute(None, name);
+    let logged = |name: &str| FieldRef::attribute(Some(AttributeScope::Event), name);
+    // Datadog marks attributes with an `@`, and has the older name for the status of HTTP.
+    if let Some(name) = key.strip_prefix('@').filter(|name| name.starts_with(char::is_alphabetic)) {
+        let mut fields = fields_of_key(name, reach);
+        if ErrorRole::HttpCode.attributes().any(|code| code == name) {
+            fields.extend(ErrorRole::HttpCode.attributes().filter(|code| *code != name).map(own));
+        }
+        fields.push(own(key));
+        return fields;
+    }
     let namespace = key.split('.').next().unwrap_or(key);
-    if EVENT_NAMESPACES.iter().any(|prefix| key.starts_with(prefix))
+    let is_in = |namespaces: &str| namespaces.split_whitespace().any(|known| known == namespace);
+    if key != logs::LEVEL && is_level_key(key) {
+        vec![logged(logs::LEVEL), logged(key), own(key)]
+    } else if key == "body" {
+        vec![own(key), logged(key), logged(logs::MESSAGE)]
+    } else if EVENT_NAMESPACES.iter().any(|prefix| key.starts_with(prefix))
         || [logs::LEVEL, logs::MESSAGE].contains(&key)
     {
-        vec![FieldRef::attribute(Some(AttributeScope::Event), key), own]
-    } else if reach == AttributeReach::Span
-        || SPAN_NAMESPACES.split(' ').any(|known| known == namespace)
-    {
-        vec![own]
+        vec![logged(key), own(key)]
+    } else if is_in(SPAN_NAMESPACES) {
+        [own(key)].into_iter().chain(is_in(LOGGED_NAMESPACES).then(|| logged(key))).collect()
+    } else if reach == AttributeReach::Span {
+        vec![own(key), logged(key)]
     } else {
-        vec![FieldRef::AnySpan(key.into())]
+        vec![FieldRef::AnySpan(key.into()), logged(key)]
     }
+}
+
+/// Whether it is a name such as `service` or `level`, which rarely means anything else.
+pub(crate) fn is_short_key(key: &str) -> bool {
+    known_fields(key).is_some() && !key.contains('.') || key == SERVICE_NAME || is_level_key(key)
 }
 
 /// The fields of a short key, or of one that is written as in TraceQL.
@@ -57,6 +98,10 @@ pub(crate) fn known_fields(key: &str) -> Option<Vec<FieldRef>> {
     let names = match lower.as_str() {
         "service" | SERVICE_NAME => vec![SERVICE_FIELD.to_owned()],
         "operation" => vec!["name".to_owned()],
+        "servicename" | "service_name" => vec![SERVICE_FIELD.to_owned(), format!(".{key}")],
+        "operation_name" | "resource_name" | "span_name" => {
+            vec!["name".to_owned(), format!(".{key}")]
+        }
         "status" | "kind" | "duration" => vec![lower.clone()],
         "env" | "environment" => [environment_fields(), vec![format!(".{lower}")]].concat(),
         "version" => or_own(VERSION_FIELD),
@@ -70,8 +115,11 @@ pub(crate) fn known_fields(key: &str) -> Option<Vec<FieldRef>> {
     names.iter().map(|name| parse_field(name).ok()).collect()
 }
 
-/// Replaces the keys in `by (…)` and `select(…)` with their fields.
-pub(crate) fn resolve_stage_keys(stages: &str, reach: AttributeReach) -> String {
+/// Replaces the keys in `by (…)` and `select(…)` with the fields that `fields_of` returns.
+pub(crate) fn resolve_stage_keys(
+    stages: &str,
+    mut fields_of: impl FnMut(&str) -> Vec<FieldRef>,
+) -> String {
     let (mut resolved, mut rest, mut is_in_list) = (String::new(), stages, false);
     let is_separator = |c: char| c.is_whitespace() || "(),|\"".contains(c);
     while let Some(character) = rest.chars().next() {
@@ -87,8 +135,9 @@ pub(crate) fn resolve_stage_keys(stages: &str, reach: AttributeReach) -> String 
             && !is_separator(character)
             && !after.starts_with('"')
             && !resolved.ends_with('"');
-        match is_key.then(|| field_of_key(part, reach)).flatten() {
-            Some(field) => resolved.push_str(&field.to_string()),
+        match is_key.then(|| fields_of(part)).filter(|fields| !fields.is_empty()) {
+            Some(fields) => resolved
+                .push_str(&Vec::from_iter(fields.iter().map(FieldRef::to_string)).join(", ")),
             None => resolved.push_str(part),
         }
         is_in_list = matches!(part, "by" | "select") || is_in_list && part != ")";

@@ -2,13 +2,12 @@
 
 use std::ops::Range;
 
-use clew_traceql::{AttributeScope, Intrinsic};
+use clew_traceql::AttributeScope;
+
+use crate::comparison::{Comparison, split_comparison};
 
 /// Anything longer is a word. The translation repeats a key for each reading of each value.
 const KEY_BYTES_MAX: usize = 512;
-
-/// Longer ones first, so that the first that fits is the longest.
-const OPERATORS: [&str; 9] = ["!=", "=~", "!~", "<=", ">=", "==", "<", ">", "="];
 
 /// The functions that start a stage, besides those that end with `_over_time`.
 const STAGES: [&str; 10] =
@@ -37,28 +36,25 @@ pub(crate) enum Term<'a> {
     Comparison(Comparison<'a>),
 }
 
-#[derive(Debug, PartialEq)]
-pub(crate) struct Comparison<'a> {
-    pub(crate) key: &'a str,
-    /// As TraceQL writes it.
-    pub(crate) operator: &'static str,
-    /// Whether it was written as `key:value`.
-    pub(crate) has_colon: bool,
-    /// Several for `key=(a OR b)`.
-    pub(crate) values: Vec<ComparedValue>,
-}
-
-#[derive(Debug, PartialEq)]
-pub(crate) struct ComparedValue {
-    pub(crate) text: String,
-    pub(crate) is_quoted: bool,
+/// What a text is taken for, which decides how `a: b` and `a contains b` are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TextKind {
+    Conditions,
+    /// It has words, so it may be a pasted message.
+    Message,
 }
 
 /// The tokens, and the offset of the stages that follow them.
 pub(crate) fn tokenize(text: &str) -> (Vec<Token<'_>>, usize) {
+    let (tokens, end) = tokenize_as(text, TextKind::Conditions);
+    let has_words = tokens.iter().any(|token| matches!(token.kind, TokenKind::Term(Term::Word(_))));
+    if has_words { tokenize_as(text, TextKind::Message) } else { (tokens, end) }
+}
+
+fn tokenize_as(text: &str, text_kind: TextKind) -> (Vec<Token<'_>>, usize) {
     let (mut tokens, mut rest) = (Vec::new(), text.trim_start());
     while !rest.is_empty() && !starts_stages(rest) {
-        let (kind, after) = split_token(rest);
+        let (kind, after) = split_token(rest, text_kind);
         let range = text.len() - rest.len()..text.len() - after.len();
         tokens.extend(kind.map(|kind| Token { kind, range }));
         rest = after.trim_start();
@@ -101,7 +97,7 @@ fn keyword(word: &str) -> Option<TokenKind<'static>> {
 }
 
 /// Takes at least one character. Mere punctuation gives no token.
-fn split_token(text: &str) -> (Option<TokenKind<'_>>, &str) {
+fn split_token(text: &str, text_kind: TextKind) -> (Option<TokenKind<'_>>, &str) {
     if let Some(rest) = text.strip_prefix('(') {
         return (Some(TokenKind::Open), rest);
     }
@@ -119,7 +115,7 @@ fn split_token(text: &str) -> (Option<TokenKind<'_>>, &str) {
     if let Some(kind) = keyword(word).filter(|_| is_whole) {
         return (Some(kind), rest);
     }
-    if let Some((comparison, rest)) = split_comparison(text) {
+    if let Some((comparison, rest)) = split_comparison(text, text_kind) {
         return (Some(TokenKind::Term(Term::Comparison(comparison))), rest);
     }
     let (word, rest) = split_bare(text);
@@ -133,7 +129,7 @@ fn can_be_negated(text: &str) -> bool {
     text.starts_with('(')
         || text.chars().take(3).filter(|c| c.is_alphabetic()).count() == 3
         || split_quoted(text).is_some()
-        || split_comparison(text).is_some()
+        || split_comparison(text, TextKind::Message).is_some()
 }
 
 /// Removes what surrounds a word of a pasted message, but may not do so in the stored text.
@@ -157,7 +153,7 @@ fn starts_stages(text: &str) -> bool {
 }
 
 /// Up to white space, the stages, or a `)` that it has not opened.
-fn split_bare(text: &str) -> (&str, &str) {
+pub(crate) fn split_bare(text: &str) -> (&str, &str) {
     let mut depth = 0usize;
     for (at, character) in text.char_indices() {
         match character {
@@ -246,82 +242,5 @@ pub(crate) fn split_key(text: &str, colons: bool) -> Option<(&str, &str)> {
             Some(Some((_, after))) => rest = after,
             _ => return Some(text.split_at(length)),
         }
-    }
-}
-
-fn split_comparison(text: &str) -> Option<(Comparison<'_>, &str)> {
-    let (key, rest) = split_key(text, true)?;
-    // `duration:>1s` is a comparison, but `error: <nil>` is none.
-    let (key, rest) = key.strip_suffix(':').map_or((key, rest.trim_start()), |key| (key, rest));
-    let written = OPERATORS.into_iter().find(|operator| rest.starts_with(operator));
-    let (key, operator, rest) = match written {
-        Some(operator) => (
-            key,
-            if operator == "==" { "=" } else { operator },
-            rest[operator.len()..].trim_start(),
-        ),
-        None => {
-            let mut scoped = Intrinsic::all().filter_map(Intrinsic::scoped_name);
-            let intrinsic = scoped.find_map(|name| Some((name, text.strip_prefix(name)?)));
-            let (key, rest) = intrinsic.or_else(|| split_key(text, false))?;
-            // Not a URL, a path of Windows, or a name in C++.
-            let is_value = |rest: &&str| !rest.starts_with("//") && !rest.starts_with(['\\', ':']);
-            (key, "=", rest.strip_prefix(':').filter(is_value)?)
-        }
-    };
-    let list = (operator == "=").then(|| split_alternatives(rest)).flatten();
-    let (values, rest) =
-        list.or_else(|| split_value(rest).map(|(value, rest)| (vec![value], rest)))?;
-    let mut comparison = Comparison { key, operator, has_colon: written.is_none(), values };
-    let rest = append_time_unit(&mut comparison, rest).unwrap_or(rest);
-    Some((comparison, rest))
-}
-
-fn split_value(text: &str) -> Option<(ComparedValue, &str)> {
-    if let Some((text, rest)) = split_quoted(text) {
-        return Some((ComparedValue { text, is_quoted: true }, rest));
-    }
-    let (bare, rest) = split_bare(text);
-    let text = bare.strip_suffix([',', ';']).filter(|text| !text.is_empty()).unwrap_or(bare);
-    (!text.is_empty()).then(|| (ComparedValue { text: text.to_owned(), is_quoted: false }, rest))
-}
-
-/// `(a OR b)`
-fn split_alternatives(text: &str) -> Option<(Vec<ComparedValue>, &str)> {
-    let (mut values, mut rest) = (Vec::new(), text.strip_prefix('(')?);
-    loop {
-        // Another list ends this one, so that no text is read more than twice.
-        let (value, after) = split_value(rest.trim_start())
-            .filter(|(value, _)| value.is_quoted || !value.text.contains('('))?;
-        values.push(value);
-        let (word, after) = split_bare(after.trim_start());
-        if keyword(&word.to_ascii_uppercase()) != Some(TokenKind::Or) {
-            let after = after.strip_prefix(')').filter(|_| word.is_empty() && values.len() > 1)?;
-            return Some((values, after));
-        }
-        rest = after;
-    }
-}
-
-/// Takes the unit of `duration > 2 sec` from `rest`.
-fn append_time_unit<'a>(comparison: &mut Comparison<'_>, rest: &'a str) -> Option<&'a str> {
-    let value = comparison
-        .values
-        .first_mut()
-        .filter(|value| !value.is_quoted && value.text.parse::<f64>().is_ok())?;
-    let (word, rest) = split_bare(rest.trim_start());
-    let unit = time_unit(word).filter(|_| comparison.key.to_lowercase().ends_with("duration"))?;
-    value.text.push_str(unit);
-    Some(rest)
-}
-
-/// A unit of time as TraceQL writes it.
-pub(crate) fn time_unit(word: &str) -> Option<&str> {
-    match word {
-        "ns" | "us" | "µs" | "ms" => Some(word),
-        "s" | "sec" | "secs" | "second" | "seconds" => Some("s"),
-        "m" | "min" | "mins" | "minute" | "minutes" => Some("m"),
-        "h" | "hour" | "hours" => Some("h"),
-        _ => None,
     }
 }

@@ -1,18 +1,23 @@
 //! The search syntax for those who do not write TraceQL: words, "phrases" and `key=value`, with `OR`,
 //! `NOT` and parentheses. `docs/reference/search-syntax.md` has the grammar.
 //!
-//! Pure: a text always has the same translation, whatever spans there are.
+//! Pure: a filter always has the same translation. Only the keys of groups depend on what is stored.
 
 mod comparison;
 mod keys;
+mod levels;
 mod lexer;
+mod numbers;
 mod parser;
+mod readings;
+mod stored;
 mod writer;
 
 use clew_traceql::{ParseError, QUERY_BYTES_MAX};
 
-pub use self::comparison::Condition;
-pub use self::keys::{AttributeReach, field_of_key};
+pub use self::keys::{AttributeReach, group_fields, is_ambiguous_key};
+pub use self::readings::Condition;
+pub use self::stored::{AttributeNames, required_environment, required_service};
 use self::writer::FilterWriter;
 
 /// What a text means in TraceQL.
@@ -25,6 +30,8 @@ pub struct Translation {
     pub stages: String,
     /// Says what was left out.
     pub note: Option<String>,
+    /// Whether `stages` depends on which attributes are stored.
+    pub has_ambiguous_keys: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +64,11 @@ pub fn is_traceql(text: &str) -> bool {
 ///
 /// # Errors
 /// [`ParseError`] with a position in `text`, if it is malformed or exceeds a limit.
-pub fn translate(text: &str, reach: AttributeReach) -> Result<Translation, ParseError> {
+pub fn translate(
+    text: &str,
+    reach: AttributeReach,
+    stored: &AttributeNames,
+) -> Result<Translation, ParseError> {
     if is_traceql(text) {
         return Ok(Translation { query: text.to_owned(), ..Translation::default() });
     }
@@ -69,7 +80,11 @@ pub fn translate(text: &str, reach: AttributeReach) -> Result<Translation, Parse
     let nodes = parser::parse(text, &tokens)?;
     let writer = FilterWriter::new(text, &tokens, reach);
     let (starts, clauses): (Vec<usize>, Vec<Clause>) = writer.clauses(&nodes).into_iter().unzip();
-    let stages = keys::resolve_stage_keys(text[stages_start..].trim_end(), reach);
+    let mut has_ambiguous_keys = false;
+    let stages = keys::resolve_stage_keys(text[stages_start..].trim_end(), |key| {
+        has_ambiguous_keys |= is_ambiguous_key(key);
+        group_fields(key, reach, stored)
+    });
     // Where each part starts in the query, in characters, and in the text.
     let (mut query, mut length, mut origins) = (String::new(), 0, Vec::new());
     let mut append = |part: String, origin: usize| {
@@ -86,5 +101,5 @@ pub fn translate(text: &str, reach: AttributeReach) -> Result<Translation, Parse
         let part = origins.iter().rfind(|(start, _)| line > 1 || *start < col);
         return Err(ParseError::at(text, part.map_or(0, |(_, origin)| *origin), message));
     }
-    Ok(Translation { query, clauses, stages, note: writer.note() })
+    Ok(Translation { query, clauses, stages, note: writer.note(), has_ambiguous_keys })
 }

@@ -32,7 +32,7 @@ pub(crate) fn parse<'a>(
     let mut values = 0;
     for Token { kind, range } in tokens {
         let TokenKind::Term(Term::Comparison(comparison)) = kind else { continue };
-        values += comparison.values.len();
+        values += comparison.test.value_count();
         if values > VALUES_MAX {
             return Err(ParseError::at(
                 text,

@@ -4,14 +4,16 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use clew_traceql::conditions::{all_of, any_of};
+use clew_model::logs::{SEVERITY_NUMBER, Severity};
+use clew_traceql::conditions::{all_of, any_of, escape_regex};
 use clew_traceql::{PATTERNS_MAX, Static};
 
 use crate::Clause;
-use crate::comparison::{Condition, is_number, write_reading};
 use crate::keys::AttributeReach;
 use crate::lexer::{Term, Token, TokenKind, trim_punctuation};
+use crate::numbers::is_number;
 use crate::parser::{Node, NodeKind};
+use crate::readings::{ClauseContext, Condition, write_reading};
 
 /// Of a long message, only this many words are searched for. That leaves room for other patterns.
 const WORDS_MAX: usize = PATTERNS_MAX / 2;
@@ -63,13 +65,14 @@ impl<'a> FilterWriter<'a> {
     pub(crate) fn clauses(&self, nodes: &[Node<'a>]) -> Vec<(usize, Clause)> {
         // A condition on its own selects the spans that have the attribute.
         let reach = if nodes.len() > 1 { self.reach } else { AttributeReach::Span };
+        let context = ClauseContext { reach, is_negated: false };
         let mut seen = BTreeSet::new();
         let clause = |node: &Node<'a>| {
-            let expression = self.write(node, reach).filter(|new| seen.insert(new.clone()))?;
+            let expression = self.write(node, context).filter(|new| seen.insert(new.clone()))?;
             let text = self.text[node.range.clone()].to_owned();
             Some((
                 node.range.start,
-                Clause { text, expression, condition: self.condition(node, reach) },
+                Clause { text, expression, condition: self.condition(node, context) },
             ))
         };
         nodes.iter().filter_map(clause).collect()
@@ -86,36 +89,45 @@ impl<'a> FilterWriter<'a> {
         }
     }
 
-    fn condition(&self, node: &Node<'a>, reach: AttributeReach) -> Option<Condition> {
+    fn condition(&self, node: &Node<'a>, context: ClauseContext) -> Option<Condition> {
         match &node.kind {
-            NodeKind::Term(Term::Comparison(comparison)) if comparison.values.len() == 1 => {
+            NodeKind::Term(Term::Comparison(comparison))
+                if comparison.test.single().is_some() && !comparison.is_negated =>
+            {
                 let [only] =
-                    <[_; 1]>::try_from(comparison.readings(reach).into_iter().next()?).ok()?;
+                    <[_; 1]>::try_from(comparison.readings(context).into_iter().next()?).ok()?;
                 Some(only)
             }
             NodeKind::Not(inner) => {
-                let excluded =
-                    self.condition(inner, self.reach).filter(|inner| inner.operator == "=")?;
-                Some(Condition { operator: "!=", ..excluded })
+                let excluded = self.condition(inner, self.negated(context));
+                Some(Condition {
+                    operator: "!=",
+                    ..excluded.filter(|inner| inner.operator == "=")?
+                })
             }
             _ => None,
         }
     }
 
+    const fn negated(&self, context: ClauseContext) -> ClauseContext {
+        ClauseContext { reach: self.reach, is_negated: !context.is_negated }
+    }
+
     /// An operand of `&&`, or `None` if all words of the node are left out.
-    fn write(&self, node: &Node<'a>, reach: AttributeReach) -> Option<String> {
-        let write_each = |nodes: &[Node<'a>], reach| {
-            Some(Vec::from_iter(nodes.iter().filter_map(|node| self.write(node, reach))))
+    fn write(&self, node: &Node<'a>, context: ClauseContext) -> Option<String> {
+        let write_each = |nodes: &[Node<'a>], context| {
+            Some(Vec::from_iter(nodes.iter().filter_map(|node| self.write(node, context))))
                 .filter(|all| !all.is_empty())
         };
         match &node.kind {
-            NodeKind::Term(term) => self.alternatives(term, &node.range, reach).map(any_of),
-            NodeKind::Any(nodes) => write_each(nodes, reach).map(any_of),
+            NodeKind::Term(term) => self.alternatives(term, &node.range, context).map(any_of),
+            NodeKind::Any(nodes) => write_each(nodes, context).map(any_of),
             NodeKind::All(nodes) => {
-                write_each(nodes, if nodes.len() > 1 { self.reach } else { reach }).map(all_of)
+                let reach = if nodes.len() > 1 { self.reach } else { context.reach };
+                write_each(nodes, ClauseContext { reach, ..context }).map(all_of)
             }
             NodeKind::Not(inner) => {
-                let operand = self.write(inner, self.reach)?;
+                let operand = self.write(inner, self.negated(context))?;
                 // The alternatives of these are in parentheses already.
                 let is_text = matches!(inner.kind, NodeKind::Term(Term::Word(_) | Term::Phrase(_)));
                 Some(if is_text { format!("!{operand}") } else { format!("!({operand})") })
@@ -127,7 +139,7 @@ impl<'a> FilterWriter<'a> {
         &self,
         term: &Term<'a>,
         range: &Range<usize>,
-        reach: AttributeReach,
+        context: ClauseContext,
     ) -> Option<Vec<String>> {
         let word = self.as_word(term, range);
         if word.is_some_and(|word| self.words.iter().take(WORDS_MAX).all(|kept| *kept != word)) {
@@ -135,29 +147,70 @@ impl<'a> FilterWriter<'a> {
         }
         Some(match term {
             Term::Phrase(text) => vec![phrase(text)],
-            Term::Word(word) => self.word_alternatives(word),
-            Term::Comparison(comparison) => comparison
-                .readings(reach)
-                .iter()
-                .map(write_reading)
-                .chain(word.map(phrase))
-                .collect(),
+            Term::Word(word) => self.word_alternatives(word, context),
+            Term::Comparison(comparison) => {
+                let context = if comparison.is_negated { self.negated(context) } else { context };
+                let mut all =
+                    Vec::from_iter(comparison.readings(context).iter().map(write_reading));
+                if comparison.is_negated {
+                    all = vec![format!("!({})", any_of(all))];
+                }
+                all.into_iter().chain(word.map(phrase)).collect()
+            }
         })
     }
 
-    /// A word may also be an ID or a number.
-    fn word_alternatives(&self, word: &str) -> Vec<String> {
+    /// A word may also be an ID, a number or a pattern.
+    fn word_alternatives(&self, word: &str, context: ClauseContext) -> Vec<String> {
+        if let Some(all) = wildcard_alternatives(word) {
+            return all;
+        }
         let text = phrase(word);
         let is_id = |digits| {
             (14..=digits).contains(&word.len()) && word.bytes().all(|byte| byte.is_ascii_hexdigit())
         };
         let mut all = Vec::from_iter(is_id(16).then(|| format!("span:id = {text}")));
         all.extend(is_id(32).then(|| format!("trace:id = {text}")));
-        all.extend(is_number(word).then(|| format!(".* = {word}")));
+        if is_number(word) {
+            all.push(format!(".* = {word}"));
+            all.extend((!context.is_negated).then(|| logged_number(word)));
+        }
         // As a substring, a short number is in nearly every address and name of a pod.
-        let is_whole_value = is_number(word) && word.len() < 4 && self.words.len() == 1;
-        all.push(if is_whole_value { format!(".* = {text}") } else { text });
+        if is_number(word) && word.len() < 4 && self.words.len() == 1 {
+            all.push(format!(".* = {text}"));
+            all.extend((!context.is_negated).then(|| format!("event.* = {text}")));
+        } else {
+            all.push(text);
+        }
         all
+    }
+}
+
+/// A number among the attributes of an event, but not the severity that every log record has.
+fn logged_number(number: &str) -> String {
+    let is_severity =
+        number.parse().is_ok_and(|number| (0..=Severity::HIGHEST.number()).contains(&number));
+    let other = is_severity.then(|| format!("!(event.{SEVERITY_NUMBER} = {number})"));
+    all_of([format!("event.* = {number}")].into_iter().chain(other))
+}
+
+/// `Timeout*` and `Read*Error`. Other words with a star, such as `count(*)`, are text.
+fn wildcard_alternatives(word: &str) -> Option<Vec<String>> {
+    let is_plain = word.chars().all(|c| c.is_alphanumeric() || "*._-/@".contains(c));
+    let parts = Vec::from_iter(word.split('*').filter(|part| !part.is_empty()));
+    match parts[..] {
+        _ if !is_plain || !word.contains('*') || word.len() > PHRASE_CHARACTERS_MAX => None,
+        // A phrase may begin and end within a word.
+        [only] => Some(vec![phrase(only)]),
+        _ => {
+            let pattern = Vec::from_iter(parts.into_iter().map(escape_regex)).join(r"\S*");
+            let pattern = Static::string(&format!("(?i).*{pattern}.*"));
+            Some(
+                ["name", "statusMessage", ".*", "event.*"]
+                    .map(|of| format!("{of} =~ {pattern}"))
+                    .into(),
+            )
+        }
     }
 }
 

@@ -4,13 +4,16 @@
 
 #[path = "../../../fuzz/src/search_syntax.rs"]
 mod fuzz;
+#[path = "translations/meanings.rs"]
+mod meanings;
 
-use clew_search_syntax::{AttributeReach, Condition, Translation, translate};
+use clew_search_syntax::{AttributeNames, AttributeReach, Condition, Translation, translate};
 use clew_traceql::parse;
 use proptest::prelude::*;
 
 fn translated(text: &str) -> Translation {
-    translate(text, AttributeReach::Trace).unwrap_or_else(|error| panic!("{text}: {error}"))
+    translate(text, AttributeReach::Trace, &AttributeNames::default())
+        .unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
 #[test]
@@ -47,7 +50,7 @@ fn mistakes_are_refused_at_their_position() {
         ("slow | rate(1)", 6, "unexpected"),
         (&format!("{}a", "(".repeat(10_000)), 34, "nested deeper"),
     ] {
-        let error = translate(text, AttributeReach::Trace).unwrap_err();
+        let error = translate(text, AttributeReach::Trace, &AttributeNames::default()).unwrap_err();
         assert!(error.col == col && error.message.contains(message), "{text}: {error}");
     }
 }
@@ -75,7 +78,7 @@ fn clauses_have_their_text_and_condition() {
 
 proptest! {
     #[test]
-    fn spliced_texts_translate_to_valid_queries(pieces in prop::collection::vec((0..5usize, 0..80usize, 1..12usize), 1..8)) {
+    fn spliced_texts_translate_to_valid_queries(pieces in prop::collection::vec((0..fuzz::SEEDS.len(), 0..80usize, 1..12usize), 1..8)) {
         let piece = |(seed, start, length): (usize, usize, usize)| fuzz::SEEDS[seed].chars().skip(start).take(length);
         fuzz::check_text(&String::from_iter(pieces.into_iter().flat_map(piece)));
     }

@@ -125,7 +125,7 @@ impl ServerHandler for McpServer {
         };
         let run = async {
             let arguments = request.arguments.unwrap_or_default();
-            let call = ToolCall::new(&self.api, head, tool, arguments)?;
+            let call = ToolCall::new(&self.api, head, tool, arguments).await?;
             Ok((tool.run)(&call).await?.render())
         };
         // The call has a task of its own, which would outlive a client that has gone.

@@ -131,6 +131,8 @@ def test_indexes_decide(server: Clew, is_flushed: bool) -> None:
     everything = decoded_bytes("/api/search", "{ duration + 1 > 0 }", limit=1_000)
     assert decoded_bytes("/api/search", '{ any.customer.id = "c-1" && name = "pay" }', limit=1_000) == 0
     assert decoded_bytes("/api/metrics/query", '{ name = "pay" } | rate() by (any.customer.id)') == 0
+    assert decoded_bytes("/api/search", translate(server, "customer.id=c-1 operation=pay"), limit=1_000) == 0
+    assert decoded_bytes("/api/metrics/query", translate(server, "customer.id=c-1 status>=500 | rate()")) == 0
     assert 0 < decoded_bytes("/api/search", '{ name = "pay" }', sort="span_duration", limit=3) < everything / 8
 
 
@@ -154,7 +156,8 @@ def test_the_command_line_and_assistants_understand_the_syntax_but_q_stays_trace
 
 def test_other_spans_wait_for_the_feature_level(clew: Callable[..., Clew]) -> None:
     server = clew("metastore.feature_level_max=5")
-    assert translate(server, "customer.id=a kind=server") == '{ .customer.id = "a" && kind = server }'
+    assert translate(server, "customer.id=a kind=server") == (
+        '{ (.customer.id = "a" || event.customer.id = "a") && kind = server }')
     for answer in [server.get("/api/search", q="{ any.a = 1 }"),
                    server.get("/api/search", q="{}", sort="span_duration"),
                    server.get("/api/metrics/query", q="{} | rate() by (any.a)"),

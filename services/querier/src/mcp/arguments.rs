@@ -12,8 +12,6 @@ use serde_json::{Map, Value, json};
 use super::tokens::shorten_text;
 use super::tools::{ParameterType, ToolDefinition};
 use crate::http::error::ApiError;
-use crate::search_syntax::translate;
-use crate::state::QuerierState;
 
 /// Names that the HTTP API or other servers use, in lower case and without separators.
 const ALIASES: [(&str, &str); 10] = [
@@ -141,17 +139,10 @@ impl ToolArguments {
         ScopeQuery { environment, namespace }
     }
 
-    /// Turns `query` into TraceQL: a bare condition gets its braces, and the search syntax is
-    /// translated.
-    pub(super) fn translate_query(mut self, api: &QuerierState) -> Result<Self, ApiError> {
-        if let Some(query) = self.values.get_mut("query") {
-            let text = query.trim();
-            let wrapped = format!("{{ {text} }}");
-            // A minus is a sign in TraceQL, but excludes in the search syntax.
-            let is_bare = !text.starts_with('-') && clew_traceql::parse(&wrapped).is_ok();
-            *query = if is_bare { wrapped } else { translate(api, text)?.query };
+    pub(super) fn set_query(&mut self, query: String) {
+        if let Some(given) = self.values.get_mut("query") {
+            *given = query;
         }
-        Ok(self)
     }
 
     pub(super) fn query(&self) -> Option<String> {

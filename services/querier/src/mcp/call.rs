@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use clew_api::search::TranslateQuery;
 use clew_coordinator::PartialResult;
 use clew_model::TenantId;
 use http::StatusCode;
@@ -33,21 +34,40 @@ pub(super) struct ToolCall {
 }
 
 impl ToolCall {
-    pub(super) fn new(
+    pub(super) async fn new(
         api: &Arc<QuerierState>,
-
         head: &Parts,
         tool: &ToolDefinition,
         arguments: Map<String, Value>,
     ) -> Result<ToolCall, ApiError> {
-        Ok(ToolCall {
+        let mut call = ToolCall {
             api: Arc::clone(api),
             tenants: request_tenants(&head.headers, &api.config)?,
-            arguments: ToolArguments::parse(tool, arguments, api.deps.clock.now_unix())?
-                .translate_query(api)?,
+            arguments: ToolArguments::parse(tool, arguments, api.deps.clock.now_unix())?,
             partial: PartialResponsePolicy::from_headers(&head.headers, &api.config)?,
             ui_url: ui_base_url(head, &api.config.slo.ui_url, &api.config.http_api_prefix),
-        })
+        };
+        if let Some(text) = call.arguments.query() {
+            let query = call.to_traceql(text.trim()).await?;
+            call.arguments.set_query(query);
+        }
+        Ok(call)
+    }
+
+    /// A bare condition of TraceQL gets its braces, and the search syntax is translated.
+    async fn to_traceql(&self, text: &str) -> Result<String, ApiError> {
+        let wrapped = format!("{{ {text} }}");
+        // A minus is a sign in TraceQL, but excludes in the search syntax.
+        if !text.starts_with('-') && clew_traceql::parse(&wrapped).is_ok() {
+            return Ok(wrapped);
+        }
+        if clew_search_syntax::is_traceql(text) {
+            return Ok(text.to_owned());
+        }
+        let range =
+            if text.contains('|') { self.arguments.window()?.range() } else { Default::default() };
+        let query = TranslateQuery { q: Some(text.to_owned()), range, suggest: None };
+        Ok(self.query(query).await?.0.query)
     }
 
     /// Runs a query as its route does. Returns the response, and a note if it is incomplete.

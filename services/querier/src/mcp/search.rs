@@ -1,5 +1,6 @@
 //! The tool `search_traces`.
 
+use clew_api::search::TranslateQuery;
 use clew_coordinator::SearchProgress;
 use clew_proto::common::v1::KeyValue;
 use clew_proto::tempopb::{Span, SpanSet, TraceSearchMetadata};
@@ -64,12 +65,24 @@ pub(super) async fn search_traces(call: &ToolCall) -> Result<ToolReport, ApiErro
         .with_limit(limit)
         .with_total((traces.len() < requested).then_some(traces.len()))
         .with_advice("Pass the start and end of this result, so that the list does not move.");
+    let suggestions = if traces.is_empty() { suggest_changes(call, &query).await } else { None };
     let mut fields = window.to_json();
     fields["query"] = query.into();
     Ok(ToolReport::new(fields, call.link("search", Some(window), &filters))
         .with_list(list)
         .with_notes(incomplete)
-        .with_notes(if traces.is_empty() { suggest_names(call).await } else { None }))
+        .with_notes(suggestions))
+}
+
+/// What the names that no span has may have meant.
+async fn suggest_changes(call: &ToolCall, query: &str) -> Option<String> {
+    if let Some(suggestion) = suggest_names(call).await {
+        return Some(suggestion);
+    }
+    let range = call.arguments.window().ok()?.range();
+    let request = TranslateQuery { q: Some(query.to_owned()), range, suggest: Some(true) };
+    let suggestions = call.query(request).await.ok()?.0.suggestions?;
+    (!suggestions.is_empty()).then(|| suggestions.join(" "))
 }
 
 fn build_query(call: &ToolCall) -> Result<String, ApiError> {

@@ -3,6 +3,7 @@
 
 use clew_model::semconv::SERVICE_NAME;
 use clew_traceql::{AttributeScope, CompareOp, FieldExpr, FieldRef, Intrinsic, Static};
+use serde_json::Value;
 
 pub(crate) fn compare(field: FieldRef, op: CompareOp, value: Static) -> FieldExpr {
     let (left, right) = (FieldExpr::Field(field), FieldExpr::Literal(value));
@@ -27,11 +28,26 @@ pub(crate) fn is_service(name: &str) -> FieldExpr {
     }
 }
 
-/// Whether an attribute is this text, or the number or boolean that the text spells.
+/// Whether an attribute is this text, or the number, boolean or array that the text spells.
 pub(crate) fn equals_text(field: FieldRef, text: &str) -> FieldExpr {
-    let values = [Some(Static::string(text)), parse_scalar(text)].into_iter().flatten();
-    let fields = std::iter::repeat(field);
-    FieldExpr::or(values.zip(fields).map(|(value, field)| compare(field, CompareOp::Eq, value)))
+    let equals = |value| compare(field.clone(), CompareOp::Eq, value);
+    let scalars = [Some(Static::string(text)), parse_scalar(text)].into_iter().flatten();
+    // TraceQL can only ask whether an array has an element.
+    let has_elements = parse_array(text).map(|all| FieldExpr::and(all.into_iter().map(equals)));
+    FieldExpr::or(scalars.map(equals).chain(has_elements))
+}
+
+/// The first elements of an array of scalars in JSON, as tags show it.
+fn parse_array(text: &str) -> Option<Vec<Static>> {
+    const ELEMENTS_MAX: usize = 16;
+    let elements: Vec<Value> = serde_json::from_str(text).ok()?;
+    let scalar = |element: &Value| match element {
+        Value::String(text) => Some(Static::string(text)),
+        other => parse_scalar(&other.to_string()),
+    };
+    let scalars: Vec<Static> =
+        elements.iter().take(ELEMENTS_MAX).map(scalar).collect::<Option<_>>()?;
+    (!scalars.is_empty()).then_some(scalars)
 }
 
 /// IDs such as `007` or `1e5` are not taken for numbers.
@@ -51,6 +67,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn an_array_is_found_by_the_text_that_shows_it() {
+        let filter = equals_text(FieldRef::attribute(None, "a"), r#"["r-77",5]"#);
+        assert_eq!(filter.to_string(), r#".a = "[\"r-77\",5]" || (.a = "r-77" && .a = 5)"#);
+    }
 
     proptest! {
         #[test]

@@ -54,17 +54,34 @@ impl<'a> QueryClient<'a> {
     }
 
     /// A query in TraceQL. The server translates the search syntax, as it does for the web UI.
-    pub(super) async fn translate(&self, text: &str) -> Result<String, QueryCommandError> {
+    pub(super) async fn translate(
+        &self,
+        text: &str,
+        range: &[(String, String)],
+    ) -> Result<String, QueryCommandError> {
         if text.trim().is_empty() || clew_search_syntax::is_traceql(text) {
             return Ok(text.to_owned());
         }
-        let parameters = [("q", Some(text.to_owned()))];
+        let mut parameters = vec![("q", Some(text.to_owned()))];
+        // Only the keys of stages depend on what is stored.
+        let range = range.iter().filter(|_| text.contains('|'));
+        parameters.extend(range.map(|(name, time)| (name.as_str(), Some(time.clone()))));
         let TranslateResponse { query, note, .. } =
             self.get(TranslateQuery::PATH, &parameters, "translating").await?;
         if let Some(note) = note {
             print_note(&escape_lines(&note));
         }
         Ok(query)
+    }
+
+    /// What the names in a query that finds nothing may have meant. Older servers suggest nothing.
+    pub(super) async fn suggest(&self, query: &str, range: &[(String, String)]) -> Vec<String> {
+        let mut parameters =
+            vec![("q", Some(query.to_owned())), ("suggest", Some("true".to_owned()))];
+        parameters.extend(range.iter().map(|(name, time)| (name.as_str(), Some(time.clone()))));
+        let response =
+            self.get::<TranslateResponse>(TranslateQuery::PATH, &parameters, "comparing names");
+        response.await.ok().and_then(|response| response.suggestions).unwrap_or_default()
     }
 
     /// Runs until it is dropped, which clears the spinner. Draws only on a terminal.

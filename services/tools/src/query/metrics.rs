@@ -32,14 +32,14 @@ pub async fn run(
 ) -> Result<ResultStatus, QueryCommandError> {
     let clock = Clock::system();
     let client = QueryClient::new(&metrics.api, clock.clone())?;
-    let query = client.translate(&metrics.query).await?;
+    let range = metrics.range.resolve(clock.now_unix(), QueryCommandError::Invalid)?.parameters();
+    let query = client.translate(&metrics.query, &range).await?;
     if is_metrics_query(&query) == Some(false) {
         let message = "the query has no metrics function: add one, such as `| rate()`, or use \
                        `clew search`";
         return Err(QueryCommandError::Invalid(message.to_owned()));
     }
     let is_range = metrics.step.is_some();
-    let range = metrics.range.resolve(clock.now_unix(), QueryCommandError::Invalid)?.parameters();
     let mut parameters = vec![("q", Some(query)), ("step", metrics.step.map(format_duration))];
     parameters.extend(range.iter().map(|(name, time)| (name.as_str(), Some(time.clone()))));
     parameters.extend(metrics.scope.parameters());

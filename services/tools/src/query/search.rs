@@ -26,7 +26,7 @@ pub async fn run(
     let clock = Clock::system();
     let range = search.range.resolve(clock.now_unix(), QueryCommandError::Invalid)?.closed()?;
     let client = QueryClient::new(&search.api, clock)?;
-    let query = client.translate(&search.query).await?;
+    let query = client.translate(&search.query, &range.parameters()).await?;
     if is_metrics_query(&query) == Some(true) {
         let message = "this is a metrics query, which returns series: use `clew metrics`";
         return Err(QueryCommandError::Invalid(message.to_owned()));
@@ -55,7 +55,7 @@ pub async fn run(
             options.push(format!("--cursor {}", cursor.escape_debug()));
             print_note(&format!("more traces match; for the next page, add {}", options.join(" ")));
         }
-        None if printer.count == 0 => print_note("no traces match"),
+        None if printer.count == 0 => pages.explain_empty_result().await,
         None => {}
     }
     Ok(if missing.is_empty() { ResultStatus::Complete } else { ResultStatus::Partial })
@@ -72,6 +72,16 @@ struct SearchPages<'a> {
 }
 
 impl SearchPages<'_> {
+    async fn explain_empty_result(&self) {
+        print_note("no traces match");
+        if self.query != self.search.query {
+            print_note(&format!("searched for {}", escape(&self.query)));
+        }
+        for suggestion in self.client.suggest(&self.query, &self.range).await {
+            print_note(&escape(&suggestion));
+        }
+    }
+
     /// The page at `cursor`, with up to `wanted` traces. Earlier pages had `found` traces.
     async fn fetch(
         &self,

@@ -9,6 +9,7 @@ import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { partsOf, type Span } from '../time.ts';
 import { SERVICE_FIELD } from '../traceql/compose.ts';
 import { type Condition, narrow } from '../traceql/conditions.ts';
+import { suggestNames } from '../traceql/keys.ts';
 import { isComplete, pipe, quote } from '../traceql/syntax.ts';
 import { type Cached, requestKey, useCached } from './cache.ts';
 import { ComparisonCard } from './comparison.tsx';
@@ -198,14 +199,28 @@ function List({ found }: { found: TraceSearch }) {
   );
 }
 
+const SHOWN_QUERY_CHARS_MAX = 600;
+
 function NoTraces({ input, range, response }: { input: Input; range: Span; response: SearchResponse }) {
   const { text, query, selection } = input;
   const wider = acrossSpans(selection);
   const mayBeMessage = query !== text && !text.startsWith('"') && /\s-|[=<>]|\bNOT\b/.test(text);
+  const suggested = useCached(query ? ['suggestions', query, range] : undefined, abort =>
+    suggestNames(query, range, abort),
+  );
   return (
     <Card>
       <Lacking of={response} />
       <Empty title="No traces match">
+        {!suggested.isStale && suggested.value?.map(suggestion => <p key={suggestion}>{suggestion}</p>)}
+        {query !== text && (
+          <p class="faint wrap">
+            Searched for{' '}
+            <code>
+              {query.length > SHOWN_QUERY_CHARS_MAX ? `${query.slice(0, SHOWN_QUERY_CHARS_MAX)}…` : query}
+            </code>
+          </p>
+        )}
         <p class="faint">
           All words and conditions must hold for the same span, within the time range. Only attributes with{' '}
           <code>any.</code> may be on another one.

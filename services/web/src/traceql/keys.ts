@@ -1,6 +1,8 @@
 // The names of fields: as TraceQL writes them, and as people type them in `key=value`.
-import { json } from '../api.ts';
+import { json, seconds } from '../api.ts';
 import type { TranslateResponse } from '../generated/api.ts';
+import { span } from '../route.ts';
+import type { Span } from '../time.ts';
 
 /** An attribute as TraceQL writes it. */
 export function fieldName(scope: string, tag: string): string {
@@ -9,14 +11,25 @@ export function fieldName(scope: string, tag: string): string {
   return `${scope}.${plain ? tag : JSON.stringify(tag)}`;
 }
 
-export function translate(q: string, signal?: AbortSignal): Promise<TranslateResponse> {
-  return json('api/search/translate', { q }, { signal });
+/** With `readsNames`, a key stands for the attributes that spans of the page's time range have. */
+export function translate(q: string, signal?: AbortSignal, readsNames = q.includes('|')) {
+  return json<TranslateResponse>(
+    'api/search/translate',
+    { q, ...(readsNames && seconds(span())) },
+    { signal },
+  );
+}
+
+/** What the keys, services and environments in a search without results may have meant. */
+export async function suggestNames(q: string, range: Span, signal: AbortSignal): Promise<string[]> {
+  const parameters = { q, suggest: true, ...seconds(range) };
+  return (await json<TranslateResponse>('api/search/translate', parameters, { signal })).suggestions ?? [];
 }
 
 /** The field that a key such as `service` or `customer.id` most likely means. */
 export async function fieldOfKey(key: string, signal?: AbortSignal): Promise<string> {
   // If this fails, so will the query with the field, which then shows why.
-  return (await translate(key, signal).catch(() => undefined))?.field ?? fieldName('', key);
+  return (await translate(key, signal, true).catch(() => undefined))?.field ?? fieldName('', key);
 }
 
 /** An attribute of the span as one of any span of the trace. Other fields stay as they are. */
