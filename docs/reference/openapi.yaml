@@ -754,11 +754,41 @@ paths:
         "429": {"$ref":"#/components/responses/TooManyRequests"}
         "503": {"$ref":"#/components/responses/Unavailable"}
         default: {"$ref":"#/components/responses/Error"}
+  /api/operation-tree:
+    get:
+      operationId: "getOperationTree"
+      summary: "Show where the requests to an endpoint spend their time"
+      description: "All figures are those of a sample of at most 200 traces from each period."
+      tags: ["Metrics"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"baseline_start","in":"query","required":false,"description":"The start of a normal time to compare with; by default, at least the hour before the range.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"baseline_end","in":"query","required":false,"description":"Its end. Required with `baseline_start`.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"service","in":"query","required":true,"description":"The service that handles the requests.","schema":{"type":"string"}}
+        - {"name":"operation","in":"query","required":false,"description":"The name of its spans. By default, that of the requests which take most time in all.","schema":{"type":"string"}}
+        - {"name":"slowest","in":"query","required":false,"description":"Only the slowest 5 % of the requests of each period.","schema":{"type":"boolean"}}
+        - {"name":"compare","in":"query","required":false,"description":"Whether to add the period of the same length before. A baseline implies this.","schema":{"type":"boolean"}}
+      responses:
+        "200": {"description":"The operations of an endpoint.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/OperationTreeResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
   /api/search/translate:
     get:
       operationId: "translateSearch"
       summary: "Translate the search syntax to TraceQL"
-      description: "No spans are read. TraceQL is returned as it is, unchecked."
+      description: "TraceQL is returned as it is, unchecked. The time range decides which attributes a key in `by (…)` or `select(…)` stands for, and what is suggested."
       tags: ["Search"]
       x-permission: "read"
       parameters:
@@ -766,6 +796,10 @@ paths:
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
         - {"name":"q","in":"query","required":false,"description":"Words, phrases and conditions, such as `timeout service=cart -status=4xx`.","schema":{"type":"string"}}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"suggest","in":"query","required":false,"description":"Whether to look for reasons why the search finds nothing.","schema":{"type":"boolean"}}
       responses:
         "200": {"description":"What a text in the search syntax means.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/TranslateResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
@@ -2373,12 +2407,15 @@ components:
         since: {"type":"string","format":"date-time"}
         until: {"type":"string","format":"date-time"}
         ended: {"type":"boolean","description":"True if it ended at `until`, before the end of the time range."}
+        headline: {"type":"string","description":"This cause in at most 100 characters."}
         summary: {"type":"string","description":"This cause and its evidence in one sentence."}
         advice: {"type":"string","description":"Where to look for the reason, such as `its connection pool`, if the evidence tells."}
         callee: {"type":"string","description":"For `wait`, the service whose calls are waited for."}
         queue: {"type":"string","description":"For `queue`, its name."}
         ms_per_request: {"type":"number","format":"double","description":"The mean time that the cause adds to a request."}
         exclusive_ms_per_request: {"type":"number","format":"double","description":"The part of `ms_per_request` that belongs to no other cause."}
+        requests_hit: {"type":"integer","format":"int64","minimum":0,"description":"An estimate of the requests that were slower, failed, late or missing because of it."}
+        spans_missing: {"type":"boolean","description":"For `traffic`, true if the calls to the service still succeed, and only its spans are missing."}
         share: {"type":"number","format":"double","description":"The share of the total change."}
         exclusive_share: {"type":"number","format":"double","description":"The part of `share` that belongs to no other cause. Those of one `about` add up to at most 1."}
         affected: {"$ref":"#/components/schemas/CauseImpact"}
@@ -2398,6 +2435,8 @@ components:
         exception: {"type":"string"}
         status: {"type":"string"}
         message: {"type":"string","description":"The message of the exception in a typical failure."}
+        root_cause: {"type":"string","description":"The innermost exception that `exception` wraps, with its message."}
+        frame: {"type":"string","description":"Where that failure began: the top frame of the application, with its file and line."}
         retried: {"type":"boolean","description":"Whether the calls are repeated after they have failed."}
         timeout_ms: {"type":"number","format":"double","description":"The duration after which the failed spans give up, if they time out."}
         slow_span: {"type":"string","description":"The name of a span within the visit or call that has most of the added time."}
@@ -2409,7 +2448,7 @@ components:
         examples: {"$ref":"#/components/schemas/CauseExamples"}
         slow_traces: {"type":"array","items":{"type":"string"}}
         normal_traces: {"type":"array","items":{"type":"string"}}
-      required: ["service","kind","operation","caller","since","until","summary","share","change","only","combination","query","examples","slow_traces","normal_traces"]
+      required: ["service","kind","operation","caller","since","until","headline","summary","share","change","only","combination","query","examples","slow_traces","normal_traces"]
       description: "A cause with its evidence. One pair of `from_` and `to_` has the value before and now, where it is worst."
     CauseUnit:
       oneOf:
@@ -2419,6 +2458,13 @@ components:
         - {"type":"string","const":"rate","description":"Share of the visits or calls that fail."}
         - {"type":"string","const":"per_minute","description":"Requests per minute."}
       description: "The unit of a figure that has changed."
+    ChangeBreakdown:
+      type: "object"
+      properties:
+        services: {"type":"array","items":{"$ref":"#/components/schemas/ServiceShare"},"description":"The largest first."}
+        unplaced: {"type":"number","format":"double","description":"The share that none of them has."}
+      required: ["services","unplaced"]
+      description: "Divides the added time or failures of requests among services. Unlike a cause, a share need not be significant."
     ChangesResponse:
       type: "object"
       properties:
@@ -2578,7 +2624,9 @@ components:
         changed: {"$ref":"#/components/schemas/RequestChange"}
         causes: {"type":"array","items":{"$ref":"#/components/schemas/CauseReport"},"description":"The most harmful first, and those that are over last. Empty if nothing stands out."}
         explained: {"type":"number","format":"double","description":"The share of the change that the causes explain."}
-        verdict: {"type":"string","description":"The result in one sentence."}
+        headline: {"type":"string","description":"The result as an engineer would say it, in at most 100 characters."}
+        verdict: {"type":"string","description":"The result in one sentence, with its most telling details and a second fault."}
+        breakdown: {"description":"Where the change in `changed` is, if requests got slower or failed more often.","$ref":"#/components/schemas/ChangeBreakdown"}
         environment: {"type":"string","description":"The one that `verdict` and `changed` are about, if there are several."}
         suggestion: {"type":"string","description":"What may have been meant, if the service, the scope or the tenant has no spans."}
         estimated: {"type":"boolean","description":"True if counts are estimates, because senders sample."}
@@ -2587,7 +2635,7 @@ components:
         silent_since: {"type":"string","description":"Only if all traffic has stopped.","format":"date-time"}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
-      required: ["start","end","changed","causes","explained","verdict"]
+      required: ["start","end","changed","causes","explained","headline","verdict"]
       description: "What changed, and why."
     DiffRequest:
       type: "object"
@@ -2768,6 +2816,7 @@ components:
         tenant: {"type":"string","description":"Only with multitenancy."}
         environment: {"type":"string","description":"Empty if the spans name none."}
         state: {"$ref":"#/components/schemas/IncidentState"}
+        headline: {"type":"string","description":"What happened, in at most 100 characters."}
         verdict: {"type":"string","description":"What happened, in one sentence."}
         onset: {"type":"string","format":"date-time"}
         end: {"type":"string","description":"Absent while it is open.","format":"date-time"}
@@ -2781,7 +2830,7 @@ components:
         slos: {"type":"array","items":{"type":"string"},"description":"The SLOs that are involved, each as `SERVICE/NAME`."}
         timeline: {"type":"array","items":{"$ref":"#/components/schemas/IncidentTimelineEntry"},"description":"The earliest first."}
         notes: {"type":"array","items":{"type":"string"},"description":"What is missing from this report, as sentences."}
-      required: ["id","environment","state","verdict","onset","duration_seconds","baseline_start","baseline_end","causes","endpoints","requests_hit","slos","timeline","notes"]
+      required: ["id","environment","state","headline","verdict","onset","duration_seconds","baseline_start","baseline_end","causes","endpoints","requests_hit","slos","timeline","notes"]
       description: "A fault, with its causes and its impact."
     IncidentState:
       oneOf:
@@ -2811,7 +2860,7 @@ components:
       required: ["labels","value"]
     InstrumentationFault:
       type: "string"
-      enum: ["secret","missing_error_status","lost_context","missing_parent","unknown_service","clock_skew","ids_in_names","traced_twice"]
+      enum: ["secret","missing_error_status","lost_context","missing_server_span","missing_parent","unknown_service","clock_skew","ids_in_names","traced_twice"]
       description: "From the most to the least urgent."
     InstrumentationFinding:
       type: "object"
@@ -2962,6 +3011,47 @@ components:
         - {"type":"number"}
         - {"type":"string"}
       description: "A number or a string."
+    OperationFigures:
+      type: "object"
+      properties:
+        calls_per_request: {"type":"number","format":"double"}
+        mean_ms: {"type":"number","format":"double","description":"The mean duration of one of these spans."}
+        error_rate: {"type":"number","format":"double","description":"The share of these spans that failed."}
+        critical_ms: {"type":"number","format":"double","description":"The time for which a request waits for these spans themselves, and not for those below."}
+        critical_share: {"type":"number","format":"double","description":"The same as a share of the time of the requests. Those of all nodes add up to 1."}
+        subtree_share: {"type":"number","format":"double","description":"Their share of the critical path together with the spans below them."}
+      required: ["calls_per_request","mean_ms","error_rate","critical_ms","critical_share","subtree_share"]
+      description: "Means over the requests of a sample."
+    OperationNode:
+      type: "object"
+      properties:
+        depth: {"type":"integer","format":"int64","minimum":0,"description":"0 for the endpoint."}
+        service: {"type":"string"}
+        operation: {"type":"string","description":"`*` stands for IDs."}
+        callee: {"type":"string","description":"Where these spans call, if they do. Their own time is then spent on the way, or in a server that sends no spans."}
+        calls_per_request: {"type":"number","format":"double"}
+        mean_ms: {"type":"number","format":"double","description":"The mean duration of one of these spans."}
+        error_rate: {"type":"number","format":"double","description":"The share of these spans that failed."}
+        critical_ms: {"type":"number","format":"double","description":"The time for which a request waits for these spans themselves, and not for those below."}
+        critical_share: {"type":"number","format":"double","description":"The same as a share of the time of the requests. Those of all nodes add up to 1."}
+        subtree_share: {"type":"number","format":"double","description":"Their share of the critical path together with the spans below them."}
+        baseline: {"$ref":"#/components/schemas/OperationFigures"}
+      required: ["depth","service","operation","calls_per_request","mean_ms","error_rate","critical_ms","critical_share","subtree_share"]
+      description: "The spans with the same service and name, below the same operations."
+    OperationTreeResponse:
+      type: "object"
+      properties:
+        service: {"type":"string"}
+        operation: {"type":"string"}
+        sample: {"$ref":"#/components/schemas/RequestSample"}
+        baseline: {"$ref":"#/components/schemas/RequestSample"}
+        nodes: {"type":"array","items":{"$ref":"#/components/schemas/OperationNode"},"description":"Depth first, and siblings in the order in which they usually start."}
+        truncated: {"type":"boolean","description":"True if there were too many operations, so that the time of some counts for their parents."}
+        suggestion: {"type":"string","description":"What may have been meant, if there are no such requests."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["service","operation","sample","nodes"]
+      description: "The operations of an endpoint."
     OperationUsage:
       type: "object"
       properties:
@@ -3214,6 +3304,17 @@ components:
         - {"type":"string","const":"lag","description":"How long messages wait for their consumer."}
         - {"type":"string","const":"per_minute","description":"The number of requests per minute."}
       description: "A number that describes requests."
+    RequestSample:
+      type: "object"
+      properties:
+        start: {"type":"string","format":"date-time"}
+        end: {"type":"string","format":"date-time"}
+        requests: {"type":"integer","format":"int64","minimum":0,"description":"Their number."}
+        total_requests: {"type":"integer","format":"int64","minimum":0,"description":"The number of all requests to the endpoint in the period."}
+        mean_ms: {"type":"number","format":"double"}
+        min_ms: {"type":"number","format":"double","description":"The least duration of a request that counts among the slowest, if only those were read."}
+      required: ["start","end","requests","total_requests","mean_ms"]
+      description: "The requests that were read from one period."
     RetentionStatus:
       type: "object"
       properties:
@@ -3390,6 +3491,13 @@ components:
         environment: {"type":"string"}
       required: ["kind","name"]
       description: "A queue or a database may have the name of a service. It is in the environment of those that use it, and has no namespace."
+    ServiceShare:
+      type: "object"
+      properties:
+        service: {"type":"string"}
+        share: {"type":"number","format":"double"}
+      required: ["service","share"]
+      description: "The share of a change that is in a service, or on the way to it."
     ServiceSpanCounts:
       type: "object"
       properties:
@@ -3658,6 +3766,7 @@ components:
         stages: {"type":"string","description":"The stages after the clauses, from the `|` on, in TraceQL."}
         field: {"type":"string","description":"If the text is a single key, such as `service`: the field to group by or to select."}
         note: {"type":"string","description":"Says what was left out."}
+        suggestions: {"type":"array","items":{"type":"string"},"description":"With `suggest`: the keys, services and environments that no span has, and similar ones."}
       required: ["query","clauses","stages"]
       description: "What a text in the search syntax means."
     TypedValue:

@@ -11,7 +11,7 @@ mod watch;
 use clew_coordinator::request::RequestRange;
 use clew_coordinator::{MissingSources, PartialResult};
 pub use clew_diagnose::DiagnosisQuery;
-use clew_diagnose::{Diagnosis, DiagnosisInput, diagnose, find_suspects};
+use clew_diagnose::{Diagnosis, DiagnosisInput, diagnose, find_suspects, note_shared_hosts};
 use clew_model::UnixNanos;
 use clew_rollup::{MINUTE_NANOS, Minute, ServiceSet, to_minute};
 use clew_runtime::ServiceError;
@@ -61,6 +61,7 @@ pub async fn run_diagnosis(
     );
     missing.merge(explained.missing);
     diagnosis.causes = explained.value;
+    note_shared_hosts(&mut diagnosis.causes);
     let releases = releases?;
     for cause in &mut diagnosis.causes {
         cause.release = releases.iter().find(|release| cause.began_with(release)).cloned();
@@ -125,7 +126,7 @@ async fn find_causes(
 }
 
 /// The time range from the start of minute `from` to the start of minute `to`.
-fn time_range(from: Minute, to: Minute) -> RequestRange {
+pub(crate) fn time_range(from: Minute, to: Minute) -> RequestRange {
     let nanos = |minute: Minute| u64::from(minute) * MINUTE_NANOS;
     RequestRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) }
 }

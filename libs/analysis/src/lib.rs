@@ -7,6 +7,7 @@ pub mod changes;
 pub mod diagnose;
 pub mod error_groups;
 mod expiry;
+pub mod operation_tree;
 mod reader;
 pub mod services;
 pub mod usage;

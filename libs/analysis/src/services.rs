@@ -20,6 +20,7 @@ mod suggestion;
 mod totals;
 mod traffic;
 
+pub(crate) use self::totals::is_request;
 pub use directory::{list_scopes, list_services};
 pub use graph::{ServiceGraphRequest, service_graph};
 pub use history::{ServiceHistoryRequest, service_history};

@@ -51,8 +51,14 @@ pub struct DiagnoseResponse {
     pub causes: Vec<CauseReport>,
     /// The share of the change that the causes explain.
     pub explained: f64,
-    /// The result in one sentence.
+    /// The result as an engineer would say it, in at most 100 characters.
+    #[serde(default)]
+    pub headline: String,
+    /// The result in one sentence, with its most telling details and a second fault.
     pub verdict: String,
+    /// Where the change in `changed` is, if requests got slower or failed more often.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub breakdown: Option<ChangeBreakdown>,
     /// The one that `verdict` and `changed` are about, if there are several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
@@ -74,6 +80,25 @@ pub struct DiagnoseResponse {
     pub silent_since: Option<String>,
     #[serde(flatten)]
     pub partial: PartialNotice,
+}
+
+/// Divides the added time or failures of requests among services. Unlike a cause, a share need not be
+/// significant.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ChangeBreakdown {
+    /// The largest first.
+    pub services: Vec<ServiceShare>,
+    /// The share that none of them has.
+    pub unplaced: f64,
+}
+
+/// The share of a change that is in a service, or on the way to it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ServiceShare {
+    pub service: String,
+    pub share: f64,
 }
 
 /// The symptom to explain.
@@ -144,6 +169,9 @@ pub struct CauseReport {
     /// True if it ended at `until`, before the end of the time range.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<bool>,
+    /// This cause in at most 100 characters.
+    #[serde(default)]
+    pub headline: String,
     /// This cause and its evidence in one sentence.
     #[serde(default)]
     pub summary: String,
@@ -162,6 +190,12 @@ pub struct CauseReport {
     /// The part of `ms_per_request` that belongs to no other cause.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exclusive_ms_per_request: Option<f64>,
+    /// An estimate of the requests that were slower, failed, late or missing because of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests_hit: Option<u64>,
+    /// For `traffic`, true if the calls to the service still succeed, and only its spans are missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spans_missing: Option<bool>,
     /// The share of the total change.
     pub share: f64,
     /// The part of `share` that belongs to no other cause. Those of one `about` add up to at most
@@ -203,6 +237,12 @@ pub struct CauseReport {
     /// The message of the exception in a typical failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The innermost exception that `exception` wraps, with its message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub root_cause: Option<String>,
+    /// Where that failure began: the top frame of the application, with its file and line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub frame: Option<String>,
     /// Whether the calls are repeated after they have failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retried: Option<bool>,

@@ -71,6 +71,9 @@ pub struct IncidentReport {
     /// Empty if the spans name none.
     pub environment: String,
     pub state: IncidentState,
+    /// What happened, in at most 100 characters.
+    #[serde(default)]
+    pub headline: String,
     /// What happened, in one sentence.
     pub verdict: String,
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]

@@ -23,6 +23,7 @@ pub mod errors;
 pub mod import;
 pub mod incidents;
 pub mod metrics;
+pub mod operation_tree;
 pub mod pins;
 pub mod sampling;
 pub mod search;
@@ -57,6 +58,7 @@ const MODULES: &[fn(&mut generate::ApiDescription)] = &[
     import::describe,
     incidents::describe,
     metrics::describe,
+    operation_tree::describe,
     pins::describe,
     sampling::describe,
     search::describe,

@@ -31,6 +31,8 @@ pub(crate) fn attribute(
     });
     candidates.sort_by(|a, b| b.harm.total_cmp(&a.harm));
     candidates.truncate(CANDIDATES_MAX);
+    let faults = Vec::from_iter(candidates.iter().map(|of| of.period.clone()));
+    candidates.retain(|of| !faults.iter().any(|fault| artifacts::is_recovery(&of.period, fault)));
     consequences::remove_consequences(table, &mut candidates);
     candidates.retain(is_wanted);
     blame::group_by_culprit(table, candidates)

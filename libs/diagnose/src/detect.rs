@@ -1,8 +1,9 @@
-//! The first stage: finds what has changed. Each detector looks at one kind of series, knows
-//! nothing of the others, and returns [candidates](CauseCandidate).
+//! The first stage: finds what has changed. Each detector looks at one kind of series, and returns
+//! [candidates](CauseCandidate).
 
 pub(crate) mod backlog;
 pub(crate) mod failures;
+pub(crate) mod requests;
 mod slowdown;
 mod tail_counts;
 pub(crate) mod traffic;
@@ -11,7 +12,7 @@ mod volume;
 use std::sync::Arc;
 
 use self::backlog::QueueBacklog;
-use crate::diagnosis::{CauseKind, CauseUnit, SlowTail};
+use crate::diagnosis::{CauseKind, CauseUnit, SlowTail, TrafficLoss};
 use crate::input::DiagnosisInput;
 use crate::stats::{FaultPeriod, Proportion, ratio};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
@@ -33,6 +34,8 @@ pub(crate) struct CauseCandidate {
     pub(crate) slow_tail: Option<SlowTail>,
     /// Number of visits, calls or messages that are slower, failed, additional or missing.
     pub(crate) affected: f64,
+    /// The number of requests that have these.
+    pub(crate) requests: f64,
     /// The time that all of them added.
     pub(crate) added_ms: f64,
     /// The share that this adds to the time of the endpoint that suffers most. For failures, the
@@ -40,6 +43,10 @@ pub(crate) struct CauseCandidate {
     pub(crate) impact: f64,
     /// The number of failed requests that would be as bad.
     pub(crate) harm: f64,
+    /// Whether it is a delay that only shows in a percentile of an endpoint.
+    pub(crate) is_faint: bool,
+    /// What the callers of a service saw while it lost traffic.
+    pub(crate) loss: TrafficLoss,
     /// The queue in which messages wait, if it is known.
     pub(crate) queue: Option<usize>,
     pub(crate) backlog: Option<QueueBacklog>,
@@ -57,6 +64,9 @@ impl CauseCandidate {
             unit,
             slow_tail: None,
             affected: 0.0,
+            requests: 0.0,
+            is_faint: false,
+            loss: TrafficLoss::Unexplained,
             added_ms: 0.0,
             impact: 0.0,
             harm: 0.0,

@@ -22,6 +22,12 @@ pub struct RequestChange {
     pub now: Option<f64>,
     /// Number of requests during the fault.
     pub requests: u64,
+    /// Whether the change is more than chance.
+    pub is_significant: bool,
+    /// Whether it ended before the window did.
+    pub is_over: bool,
+    /// `None` unless the figure has grown.
+    pub breakdown: Option<ChangeBreakdown>,
 }
 
 /// The requests that suffer most from a cause.
@@ -101,6 +107,28 @@ pub(crate) struct SlowTail {
     pub(crate) ms: f64,
 }
 
+/// What the callers of a service saw while it reported fewer requests.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum TrafficLoss {
+    /// They send no spans.
+    #[default]
+    Unexplained,
+    /// They did not call it.
+    NotCalled,
+    /// Their calls failed.
+    Refused,
+    /// Their calls succeeded, so only its telemetry is lost.
+    SpansMissing,
+}
+
+/// Where the added time or failures of all requests are.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ChangeBreakdown {
+    /// Each with its share, the largest first.
+    pub services: Vec<(Arc<str>, f64)>,
+    pub unplaced: f64,
+}
+
 /// Something that made requests slower, or fail.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cause {
@@ -154,6 +182,13 @@ pub struct Cause {
     /// The unit of `each`.
     pub unit: CauseUnit,
     pub(crate) slow_tail: Option<SlowTail>,
+    /// The share of the visits or calls of its site that is affected.
+    pub(crate) site_share: f64,
+    /// The requests per minute before and during a delay, if they have clearly grown.
+    pub(crate) load: Option<(f64, f64)>,
+    /// Whether it is a delay that only shows in a percentile of an endpoint.
+    pub is_faint: bool,
+    pub loss: TrafficLoss,
     pub extent: CauseExtent,
     pub found: SpanEvidence,
     /// The release with which this began. The caller fills it in.
@@ -191,6 +226,10 @@ impl Cause {
             each: (0.0, 0.0),
             unit: CauseUnit::Ms,
             slow_tail: None,
+            site_share: 0.0,
+            load: None,
+            is_faint: false,
+            loss: TrafficLoss::Unexplained,
             release: None,
             extent: CauseExtent::default(),
             found: SpanEvidence::default(),
@@ -200,6 +239,11 @@ impl Cause {
     /// The symptom that this cause explains.
     pub const fn about(&self) -> Symptom {
         self.kind.symptom()
+    }
+
+    /// An estimate of the requests that were slower, failed, late or missing.
+    pub fn requests_hit(&self) -> u64 {
+        crate::stats::to_count(self.extent.requests)
     }
 
     /// Whether a service with the name of this one, or of its caller, is that very service.

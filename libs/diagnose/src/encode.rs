@@ -2,16 +2,17 @@
 
 use clew_api::changes::Release;
 use clew_api::diagnose::{
-    CauseExamples, CauseImpact, CauseKind, CauseReport, CauseUnit, DiagnoseResponse,
-    DistinctiveValue, FigureSeries, RequestChange, Symptom,
+    CauseExamples, CauseImpact, CauseKind, CauseReport, CauseUnit, ChangeBreakdown,
+    DiagnoseResponse, DistinctiveValue, FigureSeries, RequestChange, ServiceShare, Symptom,
 };
+use clew_api::text::join_parts;
 use clew_api::{PartialNotice, ScopeLabels, SpanReference};
 use clew_model::time::format_rfc3339;
 use clew_model::{TraceId, UnixNanos};
 use clew_rollup::Minute;
 
 use crate::changes::ServiceRelease;
-use crate::diagnosis::{AffectedRequests, Cause, Diagnosis, RequestMetricSeries};
+use crate::diagnosis::{AffectedRequests, Cause, Diagnosis, RequestMetricSeries, TrafficLoss};
 use crate::evidence::{DistinguishingAttribute, SpanLocation};
 
 /// Rounds a number for humans. More digits would not be significant.
@@ -62,7 +63,15 @@ pub fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> Diagnose
         },
         causes: causes.iter().map(cause_report).collect(),
         explained: rounded(diagnosis.explained, 2),
+        headline: diagnosis.headline(),
         verdict: diagnosis.verdict(),
+        breakdown: changed.breakdown.as_ref().map(|of| ChangeBreakdown {
+            services: Vec::from_iter(of.services.iter().map(|(service, share)| ServiceShare {
+                service: service.to_string(),
+                share: rounded(*share, 2),
+            })),
+            unplaced: rounded(of.unplaced, 2),
+        }),
         environment: overview.environment.as_deref().map(str::to_owned),
         suggestion: overview.suggestion.clone(),
         estimated: overview.is_weighted.then_some(true),
@@ -89,7 +98,10 @@ pub fn cause_report(cause: &Cause) -> CauseReport {
         since: time(cause.minutes.start),
         until: time(cause.minutes.end),
         ended: cause.is_over.then_some(true),
+        headline: cause.headline(),
         summary: cause.sentence(),
+        requests_hit: Some(cause.requests_hit()),
+        spans_missing: (cause.loss == TrafficLoss::SpansMissing).then_some(true),
         advice: cause.advice().map(str::to_owned),
         callee: (cause.kind == CauseKind::Wait).then(|| cause.callee.to_string()),
         queue: (cause.kind == CauseKind::Queue).then(|| cause.queue.to_string()),
@@ -115,6 +127,11 @@ pub fn cause_report(cause: &Cause) -> CauseReport {
         exception: has_failures.then(|| found.exception.clone()),
         status: has_failures.then(|| found.status.clone()),
         message: has_failures.then(|| found.message.clone()),
+        root_cause: found
+            .root_cause
+            .as_ref()
+            .map(|(class, message)| join_parts(&[("", class), ("", message)], ": ")),
+        frame: found.frame.clone(),
         retried: has_failures.then_some(found.retried),
         timeout_ms: found.timeout_ms.map(|ms| rounded(ms, 2)),
         slow_span: found.slow_span.as_deref().map(str::to_owned),

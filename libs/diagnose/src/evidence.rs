@@ -12,18 +12,20 @@ mod breakdown;
 mod contrast;
 mod examples;
 mod exceptions;
+mod hosts;
 mod observation;
 mod query;
 mod sample;
 mod statements;
 mod table;
-mod tree;
+pub(crate) mod tree;
 
 use std::sync::Arc;
 
 pub use clew_api::diagnose::AttributeOwner;
 use clew_model::{SpanId, TraceId};
 
+pub use self::hosts::note_shared_hosts;
 pub use self::observation::{SpanObservation, observe};
 pub use self::query::{candidate_query, suspect_query};
 pub use self::sample::EvidenceSample;
@@ -63,6 +65,14 @@ pub struct SpanEvidence {
     pub exception: String,
     /// Its message in a typical failure.
     pub message: String,
+    /// The type and the message of the innermost exception that it wraps.
+    pub root_cause: Option<(String, String)>,
+    /// The top frame of the application in its stack trace, with file and line.
+    pub frame: Option<String>,
+    /// The host that nearly all affected spans ran on.
+    pub host: Option<Arc<str>>,
+    /// The same with the number of services that got slower there, if there are several.
+    pub shared_host: Option<(Arc<str>, usize)>,
     /// The status message or code of that failure.
     pub status: String,
     /// Its status code, such as `HTTP 429`.
@@ -109,6 +119,8 @@ pub fn add_evidence(cause: &mut Cause, sample: &EvidenceSample) {
     let finding = contrast::find_attributes(cause.sampled_kind(), sample, &groups);
     // From here on, only those count that the finding explains. The rest are outliers.
     groups.affected.retain(|observation| finding.covers(observation));
+    cause.found.host = hosts::common_host(&groups.affected);
+    exceptions::describe_hangs(cause, &groups.affected);
     statements::name_statement(cause, &mut groups);
     let location = breakdown::locate_added_time(&groups);
     examples::choose_examples(cause, &groups, location.as_ref());

@@ -2,8 +2,10 @@
 //!
 //! A diagnosis is one pipeline: [`detect`] changes in [rollups](clew_rollup), [`attribute`] them,
 //! [`rank`] the causes by their harm, find [`evidence`] in a sample of traces, and [`report`].
+//! Detectors decide whether a change is real, and the [`account`] of the requests says where it is.
 //! This crate reads nothing itself. [`find_suspects`] tells its caller what is worth reading.
 
+mod account;
 mod attribute;
 pub mod changes;
 mod detect;
@@ -12,6 +14,7 @@ pub mod encode;
 pub mod errors;
 mod evidence;
 mod input;
+pub mod operation_tree;
 mod rank;
 mod report;
 mod segments;
@@ -25,14 +28,16 @@ use clew_rollup::ServiceSet;
 pub use detect::backlog::{LagHistory, QueueBacklog, QueueEdge};
 pub use diagnosis::{
     AffectedRequests, Cause, CauseExtent, CauseKind, CauseUnit, Diagnosis, RequestChange,
-    RequestMetric, RequestMetricSeries, RequestOverview, Symptom,
+    RequestMetric, RequestMetricSeries, RequestOverview, Symptom, TrafficLoss,
 };
 pub use evidence::{
     AttributeOwner, DistinguishingAttribute, EvidenceSample, SpanEvidence, SpanLocation,
-    SpanObservation, add_evidence, candidate_query, observe, suspect_query,
+    SpanObservation, add_evidence, candidate_query, note_shared_hosts, observe, suspect_query,
 };
 pub use input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
+pub use report::headline_of;
 pub use segments::TimeSegment;
+pub use stats::is_significant_rise;
 pub use suspects::{DiagnosisSuspects, LastingFailure, find_suspects};
 pub use watch::{ScreeningResult, screen};
 

@@ -3,6 +3,7 @@
 mod affected;
 mod evidence;
 mod extent;
+mod headline;
 mod sentences;
 mod verdict;
 
@@ -12,19 +13,30 @@ use std::sync::Arc;
 use clew_rollup::{Minute, OVERFLOW_NAME};
 
 use self::affected::RequestGroup;
+pub use self::headline::headline_of;
+use crate::account::{AccountedRequests, ChangeLedger};
 use crate::detect::CauseCandidate;
 use crate::detect::failures::lasting_failures;
+use crate::detect::requests::find_request_slowdowns;
 use crate::detect::traffic::SystemActivity;
 use crate::diagnosis::{
-    Cause, CauseKind, Diagnosis, RequestChange, RequestMetric, RequestOverview, Symptom,
+    Cause, CauseKind, ChangeBreakdown, Diagnosis, RequestChange, RequestMetric, RequestOverview,
+    Symptom,
 };
+use crate::evidence::SpanEvidence;
 use crate::input::DiagnosisInput;
-use crate::stats::{FaultPeriod, largest, ratio, score_needed, to_count};
+use crate::stats::{FaultPeriod, largest, median, poisson_deviance, ratio, score_needed, to_count};
 use crate::table::{DiagnosisTable, SelectedRequests, SeriesTotals, added_ms, durations};
-use crate::thresholds::{BRIEF_STEPS, CLEAR_GROWTH, MINOR_SHARE, SIGNIFICANCE, STEPS_ENOUGH};
+use crate::thresholds::{
+    BRIEF_STEPS, CLEAR_GROWTH, CLEAR_SCORE, DRASTIC_TRACES_MIN, MAJOR_SHARE, MINOR_SHARE,
+    NEGLIGIBLE_SHARE, SIGNIFICANCE, STEPS_ENOUGH, VISIBLE_GROWTH,
+};
 
 /// Normal traces come from at most this many steps before a fault.
 const NORMAL_STEPS_MAX: usize = 30;
+
+/// Maximum number of services among which a change is divided.
+const BREAKDOWN_SERVICES_MAX: usize = 5;
 
 pub(crate) fn report(
     table: &DiagnosisTable<'_>,
@@ -45,10 +57,16 @@ pub(crate) fn report(
         !matches!(of.kind, CauseKind::Queue | CauseKind::Traffic)
             && Some(&table.identity(of.culprit).environment) == environment
     });
-    let (about, period) = match lead {
-        Some(lead) => (lead.kind.symptom(), lead.period.clone()),
-        None => unexplained_change(table, requests),
+    let accounted = environment.and_then(|name| AccountedRequests::in_environment(table, name));
+    let (about, period, is_significant) = match lead {
+        Some(lead) => (lead.kind.symptom(), lead.period.clone(), true),
+        None => unexplained_change(table, requests, accounted.clone()),
     };
+    let mut changed =
+        RequestChange { is_significant, ..request_change(table, requests, about, &period) };
+    if changed.now.zip(changed.before).is_some_and(|(now, before)| now > VISIBLE_GROWTH * before) {
+        changed.breakdown = accounted.map(|of| break_down(table, &of, about, &period));
+    }
     let figure = match query.quantile {
         _ if query.about == Some(Symptom::Traffic) && input.now.is_some() => {
             RequestMetric::PerMinute
@@ -81,12 +99,49 @@ pub(crate) fn report(
     };
     let explaining = causes.iter().filter(|of| of.about() == about && of.kind != CauseKind::Queue);
     let explained = explaining.fold(0.0, |sum, of| sum + of.exclusive_share);
-    Diagnosis {
-        changed: request_change(table, requests, about, &period),
-        causes,
-        explained,
-        overview,
+    Diagnosis { changed, causes, explained, overview }
+}
+
+fn break_down(
+    table: &DiagnosisTable<'_>,
+    requests: &AccountedRequests<'_>,
+    about: Symptom,
+    period: &FaultPeriod,
+) -> ChangeBreakdown {
+    let mut shares = ChangeLedger::new(table, requests, about, period).by_service();
+    shares.retain(|(_, share)| *share >= NEGLIGIBLE_SHARE);
+    shares.truncate(BREAKDOWN_SERVICES_MAX);
+    // Other services may have got faster.
+    let placed: f64 = shares.iter().map(|(_, share)| share).sum();
+    let named =
+        |(at, share): (usize, f64)| (Arc::clone(&table.identity(at).name), share / placed.max(1.0));
+    ChangeBreakdown {
+        services: shares.into_iter().map(named).collect(),
+        unplaced: (1.0 - placed).max(0.0),
     }
+}
+
+/// The traces per minute that visit the site of a delay before and during it, if they have clearly
+/// grown.
+fn grown_load(table: &DiagnosisTable<'_>, delay: &CauseCandidate) -> Option<(f64, f64)> {
+    let totals = table.site_totals(delay.site);
+    let rate = |at: usize| totals[at].traces / table.timeline.count_minutes([at]);
+    let before = median(delay.period.baseline().map(rate));
+    let now = median(delay.period.steps.clone().map(rate));
+    let is_grown =
+        now >= CLEAR_GROWTH * before && poisson_deviance(now, before) >= 2.0 * CLEAR_SCORE;
+    (before > 0.0 && is_grown).then_some((before, now))
+}
+
+/// Whether the slow calls to a service that sends spans are those for which it has sent none.
+fn is_unanswered(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> bool {
+    let calls = table.calls(cause.site).filter(|_| cause.kind == CauseKind::Call);
+    calls.is_some_and(|calls| {
+        let [before, now] = cause.period.totals(&calls.unanswered);
+        table.is_traced(cause.site.service)
+            && before.count < cause.period.totals(&calls.answered)[0].count
+            && now.count >= MAJOR_SHARE * cause.affected
+    })
 }
 
 pub(crate) fn describe(
@@ -156,6 +211,16 @@ pub(crate) fn describe(
         each,
         unit,
         slow_tail: candidate.slow_tail,
+        site_share: ratio(candidate.affected, period.totals(table.cells(site))[1].count).min(1.0),
+        load: (candidate.is_slowdown() && input.now.is_some())
+            .then(|| grown_load(table, candidate))
+            .flatten(),
+        is_faint: candidate.is_faint,
+        loss: candidate.loss,
+        found: SpanEvidence {
+            is_unanswered: is_unanswered(table, candidate),
+            ..SpanEvidence::default()
+        },
         extent: extent::measure_extent(table, candidate),
         ..Cause::new(kind, name(Some(culprit)))
     }
@@ -197,11 +262,12 @@ fn normal_minutes(table: &DiagnosisTable<'_>, period: &FaultPeriod) -> Range<Min
     timeline.minutes_of(&(end - count..end - usize::from(count > BRIEF_STEPS)))
 }
 
-/// What to compare if no cause says so.
+/// What to compare if no cause says so, and whether that has changed by more than chance.
 fn unexplained_change(
     table: &DiagnosisTable<'_>,
     requests: &SelectedRequests<'_>,
-) -> (Symptom, FaultPeriod) {
+    accounted: Option<AccountedRequests<'_>>,
+) -> (Symptom, FaultPeriod, bool) {
     let (query, timeline) = (table.query, &table.timeline);
     let failures = Vec::from_iter(requests.by_step.iter().map(SeriesTotals::failures));
     let risen =
@@ -212,7 +278,11 @@ fn unexplained_change(
             },
         );
     if let Some(risen) = risen {
-        return (Symptom::Errors, risen.period);
+        return (Symptom::Errors, risen.period, true);
+    }
+    let slower = accounted.filter(|_| query.is_about(Symptom::Latency));
+    if let Some(slow) = find_request_slowdowns(table, Vec::from_iter(slower)).into_iter().next() {
+        return (Symptom::Latency, slow.period, true);
     }
     let mut period = timeline.window();
     let earlier = period.baseline().count();
@@ -220,7 +290,12 @@ fn unexplained_change(
     {
         period.steps.start = timeline.baseline_start.midpoint(timeline.len());
     }
-    (query.about.filter(|of| *of == Symptom::Errors).unwrap_or(Symptom::Latency), period)
+    // Error groups call these new, so they are not passed over in silence.
+    let [before, now] = period.sum_steps(&requests.by_step);
+    let has_first_failures =
+        before.count > 0.0 && before.errors == 0.0 && now.failed_samples >= DRASTIC_TRACES_MIN;
+    let is_about_errors = query.about.map_or(has_first_failures, |of| of == Symptom::Errors);
+    (if is_about_errors { Symptom::Errors } else { Symptom::Latency }, period, false)
 }
 
 fn request_change(
@@ -239,7 +314,18 @@ fn request_change(
     } else {
         table.timeline.minutes_of(&period.steps)
     };
-    RequestChange { about, minutes, quantile, before, now, requests: to_count(totals[1].count) }
+    let (requests, is_over) = (to_count(totals[1].count), table.timeline.is_over(period));
+    RequestChange {
+        about,
+        minutes,
+        quantile,
+        before,
+        now,
+        requests,
+        is_over,
+        is_significant: false,
+        breakdown: None,
+    }
 }
 
 /// The service with most failures of those that were never seen healthy, and its failure rate.

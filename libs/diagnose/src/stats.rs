@@ -11,6 +11,8 @@ pub(crate) use self::change_point::{ChangePoint, ChangePointSearch, FaultPeriod,
 pub(crate) use self::fisher::{ContingencyTable, p_value};
 pub(crate) use self::proportion::{Proportion, poisson_deviance};
 
+use crate::thresholds::SIGNIFICANCE;
+
 pub(crate) const NANOS_PER_MS: f64 = 1e6;
 
 #[inline]
@@ -53,6 +55,13 @@ pub(crate) fn score_needed(series: usize, significance: f64) -> f64 {
     (series.max(1) as f64 / significance).ln()
 }
 
+/// Whether a rate has risen by more than chance would make one of so many series rise. Each period is
+/// given by its hits and its trials.
+pub fn is_significant_rise(before: (f64, f64), now: (f64, f64), series: usize) -> bool {
+    let [before, now] = [before, now].map(|(hits, trials)| Proportion { hits, trials });
+    before.trials > 0.0 && now.score_over(before, 0.0) >= score_needed(series, SIGNIFICANCE)
+}
+
 /// The sum of histograms whose samples have different weights.
 pub(crate) struct WeightedDurations {
     /// Milliseconds in ascending order, each with its weight.
@@ -81,6 +90,20 @@ impl WeightedDurations {
             seen >= quantile * self.total
         });
         reached.or(self.values.last()).map(|(ms, _)| *ms)
+    }
+
+    /// What a quantile would be if a random `share` of the samples took `delay_ms` longer.
+    pub(crate) fn delayed_quantile_ms(
+        &self,
+        quantile: f64,
+        share: f64,
+        delay_ms: f64,
+    ) -> Option<f64> {
+        let usual = self.values.iter().map(|(ms, weight)| (*ms, (1.0 - share) * weight));
+        let delayed = self.values.iter().map(|(ms, weight)| (ms + delay_ms, share * weight));
+        let mut values = Vec::from_iter(usual.chain(delayed));
+        values.sort_by(|a, b| a.0.total_cmp(&b.0));
+        WeightedDurations { values, total: self.total }.quantile_ms(quantile)
     }
 
     pub(crate) fn above(&self, limit_ms: f64) -> Proportion {

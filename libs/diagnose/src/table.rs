@@ -135,7 +135,7 @@ impl<'a> DiagnosisTable<'a> {
     }
 
     /// Whether requests to a service are those that the query is about.
-    fn is_entry(&self, service: usize) -> bool {
+    pub(crate) fn is_entry(&self, service: usize) -> bool {
         match self.query.service {
             Some(_) => self.is_named(service),
             None => self.services[service].is_selected,
@@ -168,11 +168,11 @@ impl<'a> DiagnosisTable<'a> {
     pub(crate) fn operations(
         &self,
         site: FaultSite,
-    ) -> impl Iterator<Item = (&Arc<str>, &Vec<StepCell<'a>>)> {
+    ) -> impl Iterator<Item = (&Arc<str>, &Vec<StepCell<'a>>)> + Clone {
         self.sites.get(&site).into_iter().flatten()
     }
 
-    pub(crate) fn cells(&self, site: FaultSite) -> impl Iterator<Item = &StepCell<'a>> {
+    pub(crate) fn cells(&self, site: FaultSite) -> impl Iterator<Item = &StepCell<'a>> + Clone {
         self.operations(site).flat_map(|(_, cells)| cells)
     }
 
@@ -229,10 +229,26 @@ impl<'a> DiagnosisTable<'a> {
 
     /// Some services, and all that they depend on.
     pub(crate) fn downstream(&self, services: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
+        self.reach(services, |_| true)
+    }
+
+    /// Some services, and all that they wait for. No producer waits for a consumer.
+    pub(crate) fn awaited(&self, services: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
+        self.reach(services, |calls| !calls.is_messaging || !calls.answered.is_empty())
+    }
+
+    fn reach(
+        &self,
+        services: impl IntoIterator<Item = usize>,
+        is_followed: impl Fn(&CallCells<'a>) -> bool,
+    ) -> BTreeSet<usize> {
         let (mut reached, mut next) = (BTreeSet::new(), Vec::from_iter(services));
         while let Some(service) = next.pop() {
             if reached.insert(service) {
-                next.extend(self.services[service].calls.keys());
+                let calls = self.services[service].calls.iter();
+                next.extend(
+                    calls.filter(|(_, calls)| is_followed(calls)).map(|(server, _)| server),
+                );
             }
         }
         reached

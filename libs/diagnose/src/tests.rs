@@ -168,7 +168,7 @@ fn assert_first_cause(found: &Diagnosis, kind: CauseKind, service: &str, caller:
 fn no_service_is_blamed_without_a_fault() {
     let found = diagnose_case(|_| {});
     assert!(found.causes.is_empty(), "{found:#?}");
-    assert!(found.verdict().starts_with("nothing got worse: p99 went from"), "{}", found.verdict());
+    assert!(found.verdict().starts_with("nothing got worse: p99 "), "{}", found.verdict());
 }
 
 #[test]

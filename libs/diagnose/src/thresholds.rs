@@ -6,9 +6,6 @@
 /// The probability that chance alone makes any series of one detector significant.
 pub(crate) const SIGNIFICANCE: f64 = 0.001;
 
-/// The same for failures. They are searched once, and durations at about ten levels.
-pub(crate) const FAILURE_SIGNIFICANCE: f64 = 0.01;
-
 /// The same for a [drastic](DRASTIC_GROWTH) slowdown in a few minutes of data. A rank test
 /// ignores the size of a change, so a dozen samples never reach the usual significance level.
 pub(crate) const DRASTIC_SIGNIFICANCE: f64 = 0.5;
@@ -17,11 +14,9 @@ pub(crate) const DRASTIC_SIGNIFICANCE: f64 = 0.5;
 /// about 3.5 standard deviations.
 pub(crate) const CLEAR_SCORE: f64 = 6.0;
 
-/// From this score on, a rise in failures is worth testing for each kind of failure.
+/// From this score on, something is worth a closer look. A fault that is over was chosen from more
+/// periods than one that lasts, and needs this much more.
 pub(crate) const DOUBTFUL_SCORE: f64 = 2.0;
-
-/// A fault that is over was chosen from more periods than one that lasts, and needs this much more.
-pub(crate) const RECOVERY_PENALTY: f64 = 2.0;
 
 /// With fewer affected traces, one odd client may be all there is to it.
 pub(crate) const TRACES_MIN: f64 = 5.0;
@@ -40,9 +35,6 @@ pub(crate) const TRACES_ENOUGH: f64 = 100.0;
 /// The weight, in steps, of the assumption that a series has no bursts.
 pub(crate) const PRIOR_STEPS: f64 = 6.0;
 
-/// From this dispersion on, the samples of a trace are not taken to be independent.
-pub(crate) const CORRELATED_DISPERSION: f64 = 1.2;
-
 /// From this dispersion on, a series has bursts. Requests always do, because they come in sessions.
 pub(crate) const BURSTY_DISPERSION: f64 = 2.0;
 
@@ -59,6 +51,9 @@ pub(crate) const RECURRENCES_MAX: usize = 2;
 pub(crate) const STRATUM_SAMPLES_MIN: f64 = 60.0;
 
 // Size
+
+/// Users notice if the time of their requests, or its p50 or p99, grows by this factor.
+pub(crate) const VISIBLE_GROWTH: f64 = 1.1;
 
 /// With enough requests, every difference is significant. A value must also grow by this factor.
 pub(crate) const GROWTH_MIN: f64 = 1.25;
@@ -79,8 +74,8 @@ pub(crate) const NOTICEABLE_RATE: f64 = 0.001;
 /// reach this: 10 ms that double the time, or 100 ms that add a tenth.
 pub(crate) const NOTICEABLE_MS: f64 = 10.0;
 
-/// More calls, or more expensive requests, must add this share to the time of requests.
-pub(crate) const VOLUME_IMPACT_MIN: f64 = 0.05;
+/// Nobody sets a shorter timeout.
+pub(crate) const TIMEOUT_MS_MIN: f64 = 100.0;
 
 /// From this failure rate on, something that has not changed lately is still not healthy.
 pub(crate) const UNHEALTHY_RATE: f64 = 0.02;
@@ -93,14 +88,8 @@ pub(crate) const MINOR_SHARE: f64 = 0.25;
 /// This share of an amount explains it. It is less than half because both are estimates.
 pub(crate) const MAJOR_SHARE: f64 = 0.4;
 
-/// If both ends of slow calls explain nearly the same, the called service is to blame.
-pub(crate) const CALLER_WEIGHT: f64 = 0.8;
-
 /// A delay can make other requests queue up if it occupies this many workers (Little's law).
 pub(crate) const OCCUPIED_WORKERS_MIN: f64 = 0.1;
-
-/// Retries that multiply the calls by this factor are a problem of their own.
-pub(crate) const STORM_GROWTH: f64 = 2.0;
 
 /// Up to this share of additional calls may fail without a fault of their own.
 pub(crate) const REPEATED_FAILURES_MAX: f64 = 0.05;

@@ -81,6 +81,7 @@ impl Incident {
             causes: self.reports(&diagnosis),
             diagnosed_until,
         };
+        self.count_requests(&diagnosis);
         for cause in &mut diagnosis.causes {
             cause.remove_texts();
             if cause.kind != CauseKind::Wait {
@@ -100,6 +101,21 @@ impl Incident {
             .collect();
         self.diagnosed_until = diagnosed_until;
         texts
+    }
+
+    /// A diagnosis counts better than the screening of each minute, and its figures are shown beside
+    /// this count. Only a fault that came back has more requests than its latest cause.
+    fn count_requests(&mut self, diagnosis: &Diagnosis) {
+        for fault in &mut self.faults {
+            let explaining = diagnosis.causes.iter().filter(|cause| fault.is_explained_by(cause));
+            let whole = explaining.filter(|cause| cause.minutes.start <= fault.minutes.start + 1);
+            if let Some(cause) = whole.min_by_key(|cause| !fault.is_same(cause)) {
+                fault.requests_hit = cause.requests_hit();
+                let last = cause.extent.bad_minutes.last().map_or(0, |minute| minute + 1);
+                fault.counted_until = last.max(fault.minutes.end);
+                self.requests_hit = 0;
+            }
+        }
     }
 
     /// A known cause stays with its examples, of which copies are kept, and with its release.

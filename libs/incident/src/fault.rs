@@ -28,6 +28,9 @@ pub struct TrackedFault {
     /// From its first to its last bad minute.
     pub minutes: Range<Minute>,
     pub requests_hit: u64,
+    /// A diagnosis has counted the requests up to this minute, which may be after the last known one.
+    #[serde(default)]
+    pub counted_until: Minute,
 }
 
 /// The number of bad minutes from `first` on.
@@ -49,6 +52,7 @@ impl TrackedFault {
             symptom: cause.about(),
             minutes: cause.minutes.start..cause.minutes.start,
             requests_hit: 0,
+            counted_until: 0,
         };
         fault.extend(cause);
         fault
@@ -58,7 +62,7 @@ impl TrackedFault {
     #[allow(clippy::cast_possible_truncation, reason = "the conversion saturates")]
     pub(crate) fn extend(&mut self, cause: &Cause) {
         let Some(last) = cause.extent.bad_minutes.last() else { return };
-        let share = count_bad_minutes(cause, self.minutes.end) as f64
+        let share = count_bad_minutes(cause, self.minutes.end.max(self.counted_until)) as f64
             / cause.extent.bad_minutes.len() as f64;
         let added = (share * cause.extent.requests).round() as u64;
         self.requests_hit = self.requests_hit.saturating_add(added);

@@ -110,6 +110,13 @@ impl Incident {
         self.timeline.iter().any(|event| event.kind == IncidentEventKind::Accepted)
     }
 
+    /// What happened, in at most 100 characters.
+    pub fn headline(&self) -> String {
+        // Earlier releases stored none.
+        let stored = self.causes.first().map(|lead| &lead.headline).filter(|of| !of.is_empty());
+        stored.cloned().unwrap_or_else(|| clew_diagnose::headline_of(&self.verdict))
+    }
+
     /// That of its latest event.
     pub fn sequence(&self) -> u32 {
         self.timeline.last().map_or(0, |event| event.sequence)

@@ -22,7 +22,7 @@ pub(crate) struct Cli {
 const COMMAND_GROUPS: [(&str, &[&str]); 7] = [
     ("Run a server", &["serve", "config", "migrate-config", "token"]),
     ("Query traces", &["search", "trace", "metrics", "explain"]),
-    ("Investigate", &["incidents", "diagnose", "errors", "changes", "slo"]),
+    ("Investigate", &["incidents", "diagnose", "operations", "errors", "changes", "slo"]),
     ("Manage data", &["usage", "import", "export", "pin", "delete", "tenant", "sampling"]),
     ("Operate a cluster", &["cluster", "health", "probe", "check-rollback"]),
     ("Inspect and repair storage", &["block", "analyse", "fsck", "catalog", "log"]),
@@ -84,6 +84,8 @@ pub(crate) enum ClewCommand {
     Incidents(clew_tools::cli::IncidentsArgs),
     /// Find out why requests are slow, or fail
     Diagnose(DiagnoseArgs),
+    /// Show where the requests to an endpoint spend their time
+    Operations(clew_tools::cli::OperationsArgs),
     /// Show what is failing, and which failures are new
     Errors(clew_tools::cli::ErrorsArgs),
     /// Show who sends the most bytes, and whose instrumentation is broken

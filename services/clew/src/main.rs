@@ -80,6 +80,9 @@ fn main() -> ExitCode {
         ClewCommand::Incidents(args) => {
             run_and_print(async |_| clew_tools::incidents::run(args).await)
         }
+        ClewCommand::Operations(args) => {
+            run_and_print(async |_| clew_tools::operations::run(args).await)
+        }
         ClewCommand::Errors(args) => run_and_print(async |_| clew_tools::errors::run(args).await),
         ClewCommand::Usage(args) => run_and_print(async |_| clew_tools::usage::run(args).await),
         ClewCommand::Export(command) => {

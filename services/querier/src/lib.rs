@@ -25,6 +25,7 @@ mod jaeger;
 mod limits;
 mod mcp;
 mod metrics;
+mod operation_tree;
 mod prometheus;
 mod querier;
 mod routes;

@@ -11,6 +11,7 @@ use clew_api::ApiQuery as _;
 use clew_api::changes::ChangesQuery;
 use clew_api::diagnose::DiagnoseQuery;
 use clew_api::errors::ErrorsQuery;
+use clew_api::operation_tree::OperationTreeQuery;
 use clew_api::search::TranslateQuery;
 use clew_api::services::{ScopesQuery, ServiceGraphQuery, ServiceHealthQuery, ServiceHistoryQuery};
 use clew_api::usage::UsageQuery;
@@ -37,6 +38,7 @@ fn http_routes() -> impl Iterator<Item = ApiRoute> {
         Route::new(ServiceHistoryQuery::PATH, READ, any(handle::<ServiceHistoryQuery>)),
         Route::new(ScopesQuery::PATH, READ, any(handle::<ScopesQuery>)),
         Route::new(TranslateQuery::PATH, READ, any(handle::<TranslateQuery>)),
+        Route::new(OperationTreeQuery::PATH, READ, any(handle::<OperationTreeQuery>)),
         Route::new(UsageQuery::PATH, READ, any(handle::<UsageQuery>)),
         // Its tools only read.
         Route::new("/api/mcp", READ, any(mcp::respond)),

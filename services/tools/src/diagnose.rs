@@ -55,7 +55,10 @@ fn format_diagnosis(
 ) -> String {
     let DiagnoseResponse { start, end, changed, causes, verdict, .. } = response;
     let RequestChange { since, until, requests, .. } = changed;
-    let mut lines = vec![response.suggestion.clone().unwrap_or_else(|| headline(verdict, causes))];
+    let mut lines = match &response.suggestion {
+        Some(suggestion) => vec![suggestion.clone()],
+        None => format_result(&response.headline, verdict, causes),
+    };
     // Older servers do not return the window.
     let (start, end) = if start.is_empty() { (since, until) } else { (start, end) };
     let range = [("from", start.as_str()), ("to", end.as_str())];
@@ -97,8 +100,14 @@ pub(crate) fn format_rows(rows: Vec<(&str, String)>) -> impl Iterator<Item = Str
     given.map(|(label, text)| format!("   {label:<10}{text}"))
 }
 
-/// The verdict as a sentence. A name at its beginning keeps its case.
-pub(crate) fn headline(verdict: &str, causes: &[CauseReport]) -> String {
+/// The headline, and the verdict if that says more. Older servers only have the verdict.
+pub(crate) fn format_result(headline: &str, verdict: &str, causes: &[CauseReport]) -> Vec<String> {
+    let headline = (!verdict.starts_with(headline)).then_some(headline);
+    headline.into_iter().chain([verdict]).map(|text| to_sentence(text, causes)).collect()
+}
+
+/// A name at the beginning keeps its case.
+pub(crate) fn to_sentence(verdict: &str, causes: &[CauseReport]) -> String {
     let mut names = causes.iter().flat_map(|cause| {
         [&*cause.service, &*cause.scope.namespace, &*cause.caller, &*cause.operation]
     });
@@ -116,6 +125,7 @@ pub(crate) fn headline(verdict: &str, causes: &[CauseReport]) -> String {
 fn kind_label(cause: &CauseReport) -> &'static str {
     match cause.kind {
         CauseKind::Error if cause.ended == Some(true) => "failed",
+        CauseKind::Traffic if cause.spans_missing == Some(true) => "spans missing",
         CauseKind::Call if cause.waits_for_server == Some(true) => "requests wait for it",
         CauseKind::Call if cause.statement.is_some() => "slow query",
         CauseKind::OwnTime => "slow itself",
@@ -151,13 +161,22 @@ fn cause_rows(cause: &CauseReport) -> Vec<(&'static str, String)> {
     let mut rows = vec![
         ("where", join_parts(&place, ", ")),
         ("statement", cause.statement.clone().unwrap_or_default()),
-        ("change", cause.change.clone()),
+        (
+            "change",
+            if cause.from_ms.is_some() && cause.kind != CauseKind::Queue {
+                format!("mean {}", cause.change)
+            } else {
+                cause.change.clone()
+            },
+        ),
         ("since", cause.since.clone()),
         ("ended", if cause.ended == Some(true) { cause.until.clone() } else { String::new() }),
         ("share", format_share(cause).unwrap_or_default()),
         ("affects", cause.affected.as_ref().map(CauseImpact::to_string).unwrap_or_default()),
         ("", cause.series.as_ref().and_then(format_chart).unwrap_or_default()),
         ("exception", join_parts(&[("", exception), ("", message)], ": ")),
+        ("caused by", cause.root_cause.clone().unwrap_or_default()),
+        ("at", cause.frame.clone().unwrap_or_default()),
         ("status", status.to_owned()),
         ("look at", cause.advice.clone().unwrap_or_default()),
         ("release", cause.release.as_ref().map(format_release).unwrap_or_default()),

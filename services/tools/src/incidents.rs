@@ -10,7 +10,7 @@ use reqwest::Method;
 use crate::api_client::{ApiClient, NO_PARAMETERS, ui_link};
 use crate::cli::{ApiArgs, IncidentsArgs};
 use crate::comparison::fetch_report;
-use crate::diagnose::{format_causes, format_rows, headline};
+use crate::diagnose::{format_causes, format_result, format_rows};
 use crate::query::QueryCommandError;
 use crate::terminal::{escape, escape_lines, format_pretty_json};
 
@@ -82,7 +82,8 @@ fn format_incident(incident: &IncidentReport, api: &ApiArgs) -> String {
         ("hit", format!("about {} requests", incident.requests_hit)),
     ];
     rows.extend(endpoints.iter().map(|endpoint| ("", endpoint.to_string())));
-    let mut lines = vec![headline(verdict, causes), String::new(), format!("Incident {id}")];
+    let mut lines = format_result(&incident.headline, verdict, causes);
+    lines.extend([String::new(), format!("Incident {id}")]);
     lines.extend(format_rows(rows));
     lines.extend(format_causes(causes, &[], &link));
     lines.extend([String::new(), "Timeline".to_owned()]);

@@ -60,7 +60,8 @@ impl BadRequestSample {
     /// Finds the causes, and moves the traces that have the first one to the front of the sample.
     ///
     /// The rollups of the SLO's service come first, because they are exact even for a rare fault. If
-    /// the fault is lost among the service's other requests, a sample of the SLO's own may show it.
+    /// their causes miss most bad requests, all services are asked, and then a sample of the SLO's own
+    /// requests, among which the fault is not lost.
     pub async fn diagnose(
         &mut self,
         reader: TenantReader<'_>,
@@ -76,22 +77,37 @@ impl BadRequestSample {
             environment: own.environment.or(query.scope.environment),
             namespace: own.namespace.or(query.scope.namespace),
         };
+        let is_asked = query.about.is_some();
         let query = DiagnosisQuery { about: query.about.or(self.symptom), service, scope, ..query };
         let mut request = DiagnoseRequest { query, filter: None };
-        let from_rollups = self.find_own_causes(reader, slo, &request).await?;
-        if !from_rollups.value.causes.is_empty() {
+        let (from_rollups, covered) = self.find_own_causes(reader, slo, &request).await?;
+        if !from_rollups.value.causes.is_empty() && 2 * covered >= self.trace_ids.len() {
             return Ok(from_rollups);
         }
-        (request.query.service, request.filter) = (None, Some(slo.total.text().to_owned()));
-        self.find_own_causes(reader, slo, &request).await
+        // Most bad requests have another cause, which may be of another symptom.
+        let symptom = request.query.about.take().filter(|_| is_asked);
+        (request.query.about, request.query.service) = (symptom, None);
+        let mut best = (from_rollups, covered);
+        for filter in [None, Some(slo.total.text().to_owned())] {
+            if best.0.value.causes.is_empty() || 2 * best.1 < self.trace_ids.len() {
+                let about = if filter.is_some() { symptom.or(self.symptom) } else { symptom };
+                (request.query.about, request.filter) = (about, filter);
+                let found = self.find_own_causes(reader, slo, &request).await?;
+                if best.0.value.causes.is_empty() || found.1 > best.1 {
+                    best = found;
+                }
+            }
+        }
+        Ok(best.0)
     }
 
+    /// The diagnosis, and how many traces of the sample have its first cause.
     async fn find_own_causes(
         &mut self,
         reader: TenantReader<'_>,
         slo: &Slo,
         request: &DiagnoseRequest,
-    ) -> Result<PartialResult<Diagnosis>, ServiceError> {
+    ) -> Result<(PartialResult<Diagnosis>, usize), ServiceError> {
         let PartialResult { mut value, mut missing } =
             run_diagnosis(reader, request).boxed().await?;
         missing.merge(self.missing.clone());
@@ -105,14 +121,20 @@ impl BadRequestSample {
             let traces = traces.await?.unwrap_or_default();
             own.extend((!traces.is_empty()).then_some((cause, traces)));
         }
-        own.sort_by_key(|(_, traces)| Reverse(traces.len()));
+        // The sample has the newest bad requests, and each cause as many of its own minutes.
+        let in_sample =
+            |traces: &[String]| traces.iter().filter(|id| self.trace_ids.contains(id)).count();
+        own.sort_by_cached_key(|(cause, traces)| {
+            Reverse((in_sample(traces), !cause.is_over, traces.len()))
+        });
+        let covered = own.first().map_or(0, |(_, traces)| in_sample(traces));
         if let Some((_, traces)) = own.first() {
             self.trace_ids.sort_by_key(|id| !traces.contains(id));
         }
         value.causes = own.into_iter().map(|(cause, _)| cause).collect();
         let explained = value.causes.iter().fold(0.0, |sum, cause| sum + cause.exclusive_share);
         value.explained = value.explained.min(explained);
-        Ok(PartialResult { value, missing })
+        Ok((PartialResult { value, missing }, covered))
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clew_api::PartialNotice;
 use clew_api::services::{
-    NodeKind, RequestHealth, ServiceEdge, ServiceGraphResponse, ServiceNode, ServiceNodeId,
+    Health, NodeKind, RequestHealth, ServiceEdge, ServiceGraphResponse, ServiceNode, ServiceNodeId,
     TrafficUnit,
 };
 use clew_coordinator::{MissingSources, PartialResult, QueryConfig};
@@ -19,7 +19,7 @@ use clew_runtime::{Clock, ServiceError, memory_budget};
 use super::directory::{ServiceDirectory, identity_of, read_counts};
 use super::edges::{NodeSelector, TrafficGraph};
 use super::filters::PeerFilters;
-use super::health::HealthAssessment;
+use super::health::HealthCriteria;
 use super::list::{assess, assess_operations};
 use super::not_found::NotFoundCounter;
 use super::queues::{MessageCounter, QueueTraffic, add_linked_waits};
@@ -68,7 +68,7 @@ pub async fn service_graph(
 ) -> Result<PartialResult<ServiceGraphResponse>, ServiceError> {
     let stored = reader.stored_range(&request.minutes).await?;
     let request = ServiceGraphRequest { minutes: stored.minutes, ..request };
-    let (mut totals, directory) = Box::pin(read_rollups(reader, &request)).await?;
+    let (mut totals, directory, criteria) = Box::pin(read_rollups(reader, &request)).await?;
     totals.missing.merge(stored.missing);
     let lacks_queues =
         totals.has_earlier_rules || reader.rollup_options().rules < CountingRules::V2;
@@ -99,7 +99,7 @@ pub async fn service_graph(
     let ServiceGraphRequest { minutes, name, scope, .. } = request.clone();
     let connect = move || {
         let graph = TrafficGraph::new(&totals, &directory, from_spans, request.selector());
-        GraphReport { request, totals, directory, filters, graph }
+        GraphReport { request, totals, directory, criteria, filters, graph }
     };
     let mut report = reader.compute(connect).await?;
     let counter = NotFoundCounter { reader, limits, minutes: minutes.clone() };
@@ -126,10 +126,11 @@ fn failure_of(outcome: Option<Result<(), ServiceError>>) -> Option<String> {
 async fn read_rollups(
     reader: TenantReader<'_>,
     request: &ServiceGraphRequest,
-) -> Result<(TrafficTotals, ServiceDirectory), ServiceError> {
+) -> Result<(TrafficTotals, ServiceDirectory, HealthCriteria), ServiceError> {
     let (selector, name) = (request.selector(), request.name.as_deref());
     let all = read_counts(reader, request.minutes.clone(), &[Operations, Requests]).await?;
-    let directory = ServiceDirectory::new(&all);
+    let (directory, criteria) =
+        (ServiceDirectory::new(&all), HealthCriteria::read(reader, &all).await?);
     let mut totals = TrafficTotals::new(request.minutes.clone(), &request.scope);
     totals.has_earlier_rules = all.has_earlier_rules;
     totals.health_checks = all.health_checks;
@@ -141,7 +142,7 @@ async fn read_rollups(
     } else if selector.allows(NodeKind::Queue) {
         totals = totals.read(reader, select(&[Calls], name)).await?;
     }
-    let Some(name) = name else { return Ok((totals, directory)) };
+    let Some(name) = name else { return Ok((totals, directory, criteria)) };
     totals = totals.read_calls_to(reader, name, FamilySet::ALL).await?;
     let to_peer = totals.calls.keys().filter(|call| {
         let (_, to) = directory.ends_of(call, &totals.peers);
@@ -161,7 +162,7 @@ async fn read_rollups(
             )
             .await?;
     }
-    Ok((totals, directory))
+    Ok((totals, directory, criteria))
 }
 
 /// The scopes whose spans have to be counted, each with its services between which rollups have messages
@@ -191,6 +192,7 @@ struct GraphReport {
     request: ServiceGraphRequest,
     totals: TrafficTotals,
     directory: ServiceDirectory,
+    criteria: HealthCriteria,
     filters: PeerFilters,
     graph: TrafficGraph,
 }
@@ -225,7 +227,7 @@ impl GraphReport {
     }
 
     fn list_nodes(&self, missing: &mut MissingSources) -> Vec<ServiceNode> {
-        let GraphReport { request, totals, directory, filters, graph } = self;
+        let GraphReport { request, totals, directory, criteria, filters, graph } = self;
         let mut assessed = Vec::from_iter(graph.nodes.iter().map(|(id, node)| {
             let own = self.own_spans(id);
             let (unit, traffic) = match (own, id.kind) {
@@ -244,7 +246,10 @@ impl GraphReport {
             judged.add(&node.unanswered);
             let latency = own.map_or(&node.at_clients, |(_, traffic)| traffic);
             let waits = totals.waits.get(&identity_of(id)).filter(|_| id.kind == NodeKind::Service);
-            (HealthAssessment::new(&judged, Some(latency), waits), id, node, unit, traffic)
+            let service = own.map(|_| identity_of(id));
+            let mut assessment = criteria.assess(&judged, Some(latency), waits, service.as_ref());
+            assessment.add_unanswered(&node.unanswered, traffic.counts.figures().mean_ms);
+            (assessment, id, node, unit, traffic)
         }));
         assessed.sort_by(|(a, ..), (b, ..)| a.by_concern(b));
         let nodes = assessed.into_iter().map(|(assessment, id, node, unit, traffic)| {
@@ -278,7 +283,9 @@ impl GraphReport {
     fn list_operations(&self, id: &ServiceNodeId) -> Vec<RequestHealth> {
         let node = identity_of(id);
         match id.kind {
-            NodeKind::Service => assess_operations(&self.totals, |service| *service == node),
+            NodeKind::Service => {
+                assess_operations(&self.criteria, &self.totals, |service| *service == node)
+            }
             NodeKind::Queue => Vec::new(),
             NodeKind::Database | NodeKind::Host => {
                 let mut by_name = BTreeMap::<&str, RangeTraffic>::new();
@@ -288,9 +295,10 @@ impl GraphReport {
                     }
                 }
                 assess(
+                    &self.criteria,
                     by_name
                         .iter()
-                        .map(|(name, traffic)| (&node, *name, (TrafficUnit::Calls, traffic))),
+                        .map(|(name, traffic)| (&node, Some(*name), (TrafficUnit::Calls, traffic))),
                 )
             }
         }
@@ -298,13 +306,19 @@ impl GraphReport {
 
     /// Leaves out the edges of nodes for which the response has no room.
     fn list_edges(&self, listed: &[ServiceNode], missing: &mut MissingSources) -> Vec<ServiceEdge> {
-        let GraphReport { request, totals, directory, filters, graph } = self;
+        let GraphReport { request, totals, directory, criteria, filters, graph } = self;
+        let failing = listed.iter().filter(|node| node.health == Health::Failing);
+        let failing = BTreeSet::from_iter(failing.map(|node| &node.id));
         let listed = BTreeSet::from_iter(listed.iter().map(|node| &node.id));
         let is_cut = |id: &ServiceNodeId| graph.nodes.contains_key(id) && !listed.contains(id);
         let edges = graph.edges.iter().filter(|((from, to), _)| !is_cut(from) && !is_cut(to));
         let mut assessed = Vec::from_iter(edges.map(|(ends, edge)| {
             let judged = edge.traffic.counts.without_failures(edge.not_found);
-            (HealthAssessment::new(&judged, None, None), ends, edge)
+            let mut assessment = criteria.assess(&judged, None, None, None);
+            if failing.contains(&ends.1) {
+                assessment.add_failing_server(&judged);
+            }
+            (assessment, ends, edge)
         }));
         assessed.sort_by(|(a, ..), (b, ..)| a.by_concern(b));
         let edges = assessed.into_iter().map(|(assessment, (from, to), edge)| {

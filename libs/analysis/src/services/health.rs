@@ -1,16 +1,34 @@
 //! When requests are failing, slower or lagging.
 //!
 //! These are states of one service or peer, whatever their cause. A diagnosis looks for causes, and
-//! finds much smaller changes.
+//! finds much smaller changes. In a large system, some always have a few failures or a slow quarter
+//! of an hour, so there a state must also be [unusual](HealthCriteria).
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 use clew_api::services::{Health, LatencyShift};
+use clew_diagnose::is_significant_rise;
+use clew_rollup::{SeriesFamily, ServiceIdentity};
+use clew_runtime::ServiceError;
 
+use super::directory::read_counts;
+use super::totals::TrafficTotals;
 use super::traffic::{RangePart, RangeTraffic, RequestCounts};
+use crate::TenantReader;
+use crate::expiry::HOUR;
 
 const FAILED_SPANS_MIN: f64 = 5.0;
 const ERROR_RATE_MIN: f64 = 0.01;
+
+/// From this many services on, their median tells what is usual, and chance picks some of them.
+const LARGE_SYSTEM_SERVICES: usize = 20;
+
+/// An error rate of this many times that median is never usual, and neither is the second one.
+const UNUSUAL_ERROR_RATE: (f64, f64) = (5.0, 0.25);
+
+/// The spans of a request are slow together, so at most this many of a minute count as independent.
+const INDEPENDENT_PER_MINUTE: f64 = 5.0;
 
 /// Unlike the mean, it does not follow a single outlier.
 const COMPARED_QUANTILE: f64 = 0.9;
@@ -29,17 +47,65 @@ pub(super) struct HealthAssessment {
     requests: f64,
 }
 
-impl HealthAssessment {
-    /// `waits` are those of the messages that a service has consumed.
-    pub(super) fn new(
+/// What is unusual in one system.
+#[derive(Debug, Default)]
+pub(super) struct HealthCriteria {
+    /// The number of services in a large system, and otherwise 0.
+    services: usize,
+    /// A lower error rate only counts if it has risen.
+    usual_error_rate_max: f64,
+    minutes: f64,
+    /// The requests of each service in the hour before, if they are needed.
+    earlier: BTreeMap<ServiceIdentity, RequestCounts>,
+}
+
+impl HealthCriteria {
+    /// `all` has the counts of all services.
+    pub(super) async fn read(
+        reader: TenantReader<'_>,
+        all: &TrafficTotals,
+    ) -> Result<Self, ServiceError> {
+        let counts = |totals: &TrafficTotals| {
+            let services = totals.services.iter();
+            BTreeMap::from_iter(
+                services.map(|(service, of)| (service.clone(), of.judged().1.counts())),
+            )
+        };
+        let mut criteria = HealthCriteria::new(counts(all).values(), all.minutes.len());
+        if criteria.usual_error_rate_max > ERROR_RATE_MIN {
+            let before = all.minutes.start.saturating_sub(HOUR)..all.minutes.start;
+            criteria.earlier =
+                counts(&read_counts(reader, before, &[SeriesFamily::Operations]).await?);
+        }
+        Ok(criteria)
+    }
+
+    fn new<'a>(services: impl Iterator<Item = &'a RequestCounts>, minutes: usize) -> Self {
+        let mut rates = Vec::from_iter(services.map(|of| of.failures / of.requests.max(1.0)));
+        if rates.len() < LARGE_SYSTEM_SERVICES {
+            return HealthCriteria::default();
+        }
+        rates.sort_by(f64::total_cmp);
+        let usual_error_rate_max =
+            (UNUSUAL_ERROR_RATE.0 * rates[rates.len() / 2]).min(UNUSUAL_ERROR_RATE.1);
+        let (services, minutes) = (rates.len(), minutes as f64);
+        HealthCriteria { services, usual_error_rate_max, minutes, earlier: BTreeMap::new() }
+    }
+
+    /// `traffic` has the same requests over time, and `waits` those of the messages that a service has
+    /// consumed. `service` is given if they are all of its requests.
+    pub(super) fn assess(
+        &self,
         counts: &RequestCounts,
-        latency: Option<&RangeTraffic>,
+        traffic: Option<&RangeTraffic>,
         waits: Option<&RangeTraffic>,
+        service: Option<&ServiceIdentity>,
     ) -> HealthAssessment {
-        let slowdown = latency.and_then(|latency| find_rise(latency, SLOWDOWN_MS_MIN));
-        let lag = waits.and_then(|waits| find_rise(waits, LAG_MS_MIN));
+        let slowdown = traffic.and_then(|traffic| self.find_rise(traffic, SLOWDOWN_MS_MIN));
+        let lag = waits.and_then(|waits| self.find_rise(waits, LAG_MS_MIN));
+        let earlier = service.and_then(|service| self.earlier.get(service));
         let findings = [
-            is_failing(counts).then_some((Health::Failing, counts.failures)),
+            self.is_failing(counts, traffic, earlier).then_some((Health::Failing, counts.failures)),
             lag.map(|(_, affected)| (Health::Lagging, affected)),
             slowdown.as_ref().map(|(_, affected)| (Health::Slower, *affected)),
         ];
@@ -51,13 +117,83 @@ impl HealthAssessment {
         }
     }
 
+    fn is_failing(
+        &self,
+        counts: &RequestCounts,
+        traffic: Option<&RangeTraffic>,
+        earlier: Option<&RequestCounts>,
+    ) -> bool {
+        let has_risen = |before: &RequestCounts, now: &RequestCounts| {
+            let [before, now] =
+                [before, now].map(|of| (of.failures / of.requests.max(1.0) * of.spans, of.spans));
+            now.0 * before.1 >= SLOWDOWN_FACTOR_MIN * before.0 * now.1
+                && is_significant_rise(before, now, self.services)
+        };
+        let within = traffic.is_some_and(|of| {
+            has_risen(
+                &of.part(RangePart::FirstHalf).counts,
+                &of.part(RangePart::LastQuarter).counts,
+            )
+        });
+        has_many_failures(counts)
+            && (proven_error_rate(counts) >= self.usual_error_rate_max
+                || within
+                || earlier.is_some_and(|earlier| has_risen(earlier, counts)))
+    }
+
+    /// A rise from the first half of the range to its last quarter, and how many requests it has hit
+    /// at least.
+    fn find_rise(&self, traffic: &RangeTraffic, rise_ms_min: f64) -> Option<(LatencyShift, f64)> {
+        let [early, late] =
+            [RangePart::FirstHalf, RangePart::LastQuarter].map(|at| traffic.part(at));
+        if early.counts.spans.min(late.counts.spans) < COMPARED_SPANS_MIN {
+            return None;
+        }
+        let before_ms = early.quantile_ms(COMPARED_QUANTILE)?;
+        let after_ms = late.quantile_ms(COMPARED_QUANTILE)?;
+        let is_unusual = || {
+            let [before, now] = [(early, 2.0), (late, 4.0)].map(|(part, parts)| {
+                let draws = part.counts.spans.min(INDEPENDENT_PER_MINUTE * self.minutes / parts);
+                (draws * part.share_above(before_ms), draws)
+            });
+            after_ms >= before_ms * SLOWDOWN_FACTOR_MIN.powi(4)
+                || is_significant_rise(before, now, self.services)
+        };
+        let affected = late.counts.requests * (1.0 - COMPARED_QUANTILE);
+        let has_risen =
+            after_ms >= before_ms * SLOWDOWN_FACTOR_MIN && after_ms - before_ms >= rise_ms_min;
+        (has_risen && (self.services == 0 || is_unusual()))
+            .then_some((LatencyShift { before_ms, after_ms }, affected))
+    }
+}
+
+impl HealthAssessment {
+    /// Marks a service whose calls get no answer, and take far longer than they usually do.
+    pub(super) fn add_unanswered(&mut self, unanswered: &RequestCounts, usual_ms: Option<f64>) {
+        let hang_ms = LAG_MS_MIN.max(SLOWDOWN_FACTOR_MIN.powi(4) * usual_ms.unwrap_or(0.0));
+        let hangs = unanswered.spans >= FAILED_SPANS_MIN
+            && unanswered.requests >= ERROR_RATE_MIN * self.requests
+            && unanswered.figures().mean_ms.is_some_and(|ms| ms >= hang_ms);
+        if hangs {
+            self.health = Health::Failing;
+            self.affected = self.affected.max(unanswered.requests);
+        }
+    }
+
+    /// Marks the calls to something that fails, if they have many of its failures.
+    pub(super) fn add_failing_server(&mut self, counts: &RequestCounts) {
+        if has_many_failures(counts) {
+            (self.health, self.affected) = (Health::Failing, counts.failures);
+        }
+    }
+
     /// Those with the most requests that suffer come first, then the busiest.
     pub(super) fn by_concern(&self, other: &HealthAssessment) -> Ordering {
         other.affected.total_cmp(&self.affected).then(other.requests.total_cmp(&self.requests))
     }
 }
 
-pub(super) fn is_failing(counts: &RequestCounts) -> bool {
+pub(super) fn has_many_failures(counts: &RequestCounts) -> bool {
     counts.failed_spans >= FAILED_SPANS_MIN && proven_error_rate(counts) >= ERROR_RATE_MIN
 }
 
@@ -70,25 +206,42 @@ fn proven_error_rate(counts: &RequestCounts) -> f64 {
     (failures + Z * Z / 2.0 - spread) / (counts.spans + Z * Z)
 }
 
-/// A rise from the first half of the range to its last quarter, and how many requests it has hit at
-/// least.
-fn find_rise(traffic: &RangeTraffic, rise_ms_min: f64) -> Option<(LatencyShift, f64)> {
-    let [early, late] = [RangePart::FirstHalf, RangePart::LastQuarter].map(|at| traffic.part(at));
-    if early.counts.spans.min(late.counts.spans) < COMPARED_SPANS_MIN {
-        return None;
-    }
-    let before_ms = early.quantile_ms(COMPARED_QUANTILE)?;
-    let after_ms = late.quantile_ms(COMPARED_QUANTILE)?;
-    let affected = late.counts.requests * (1.0 - COMPARED_QUANTILE);
-    (after_ms >= before_ms * SLOWDOWN_FACTOR_MIN && after_ms - before_ms >= rise_ms_min)
-        .then_some((LatencyShift { before_ms, after_ms }, affected))
-}
-
 #[cfg(test)]
 mod tests {
     use clew_rollup::SeriesStats;
 
     use super::*;
+
+    fn counts(count: u64, errors: u64) -> RequestCounts {
+        RequestCounts::new(&SeriesStats { count, errors, ..SeriesStats::default() }, 1.0)
+    }
+
+    #[test]
+    fn in_a_large_system_only_unusual_failures_count() {
+        let mut criteria = HealthCriteria::new([counts(10_000, 300); 1_000].iter(), 60);
+        let service = ServiceIdentity::named("cart");
+        criteria.earlier.insert(service.clone(), counts(10_000, 300));
+        let health =
+            |errors| criteria.assess(&counts(10_000, errors), None, None, Some(&service)).health;
+        assert_eq!([health(330), health(900)], [Health::Healthy, Health::Failing]);
+        let unknown = |errors| criteria.assess(&counts(10_000, errors), None, None, None).health;
+        assert_eq!([unknown(900), unknown(2_000)], [Health::Healthy, Health::Failing]);
+        let small = HealthCriteria::new([counts(10_000, 300); 5].iter(), 60);
+        assert_eq!(small.assess(&counts(10_000, 300), None, None, None).health, Health::Failing);
+    }
+
+    #[test]
+    fn a_service_whose_calls_hang_is_failing() {
+        for (seconds, expected) in [(0.05, Health::Healthy), (10.0, Health::Failing)] {
+            let mut assessment =
+                HealthCriteria::default().assess(&counts(900, 0), None, None, None);
+            assessment.add_unanswered(
+                &RequestCounts { nanos: 60.0 * seconds * 1e9, ..counts(60, 0) },
+                Some(40.0),
+            );
+            assert_eq!(assessment.health, expected);
+        }
+    }
 
     #[test]
     fn failing_needs_enough_spans_to_prove_it() {
@@ -101,7 +254,7 @@ mod tests {
         ] {
             let stats = SeriesStats { count, errors, ..SeriesStats::default() };
             assert_eq!(
-                is_failing(&RequestCounts::new(&stats, weight)),
+                has_many_failures(&RequestCounts::new(&stats, weight)),
                 expected,
                 "{errors} of {count}"
             );

@@ -15,7 +15,7 @@ use clew_runtime::ServiceError;
 
 use super::directory::{ServiceDirectory, labels_of, read_counts};
 use super::filters::service_filter;
-use super::health::HealthAssessment;
+use super::health::HealthCriteria;
 use super::suggestion::suggest;
 use super::totals::{CallKey, TrafficTotals, elapsed_seconds, select};
 use super::traffic::RangeTraffic;
@@ -45,12 +45,14 @@ pub async fn service_health(
     let seconds = elapsed_seconds(&minutes, reader.now());
     let mut totals = TrafficTotals::new(minutes.clone(), &scope).read(reader, selection).await?;
     totals.missing.merge(missing);
-    let directory = match scope.environment {
-        Some(_) => ServiceDirectory::new(
-            &read_counts(reader, minutes.clone(), &[SeriesFamily::Operations]).await?,
-        ),
-        None => ServiceDirectory::new(&totals),
+    let all = match scope.environment.is_some() || service.is_some() {
+        true => Some(read_counts(reader, minutes.clone(), &[SeriesFamily::Operations]).await?),
+        false => None,
     };
+    let criteria = HealthCriteria::read(reader, all.as_ref().unwrap_or(&totals)).await?;
+    let directory = ServiceDirectory::new(
+        all.as_ref().filter(|_| scope.environment.is_some()).unwrap_or(&totals),
+    );
     let suggestion = match totals.services.keys().any(|service| scope.contains(service)) {
         true => None,
         false => suggest(reader, minutes, service.as_deref(), &scope).await?,
@@ -58,7 +60,7 @@ pub async fn service_health(
     let respond = move || {
         let selected = || totals.services.iter().filter(|(service, _)| scope.contains(service));
         let services =
-            assess(selected().map(|(service, spans)| (service, &*service.name, spans.judged())));
+            assess(&criteria, selected().map(|(service, spans)| (service, None, spans.judged())));
         let with_filter = |summary: RequestHealth| ServiceHealth {
             filter: directory.restrict(service_filter(&summary.name, summary.unit), &summary.scope),
             summary,
@@ -67,7 +69,7 @@ pub async fn service_health(
         let value = ServiceHealthResponse {
             seconds,
             services: services.into_iter().map(with_filter).collect(),
-            operations: assess_operations(&totals, |service| scope.contains(service)),
+            operations: assess_operations(&criteria, &totals, |service| scope.contains(service)),
             environments: Vec::from_iter(BTreeSet::from_iter(
                 environments.filter(|name| !name.is_empty()),
             )),
@@ -82,24 +84,30 @@ pub async fn service_health(
 
 /// The operations by which some services are judged.
 pub(super) fn assess_operations(
+    criteria: &HealthCriteria,
     totals: &TrafficTotals,
     is_selected: impl Fn(&ServiceIdentity) -> bool,
 ) -> Vec<RequestHealth> {
     let selected = totals.operations.iter().filter(|((service, _), spans)| {
         is_selected(service) && totals.services[service].judged().0 == spans.judged().0
     });
-    assess(selected.map(|((service, name), spans)| (service, &**name, spans.judged())))
+    assess(
+        criteria,
+        selected.map(|((service, name), spans)| (service, Some(&**name), spans.judged())),
+    )
 }
 
-/// Each row has its service, its name and its requests. Those that need attention come first.
+/// Each row has its service, perhaps an operation, and its requests. Those that need attention come first.
 pub(super) fn assess<'a>(
-    rows: impl Iterator<Item = (&'a ServiceIdentity, &'a str, (TrafficUnit, &'a RangeTraffic))>,
+    criteria: &HealthCriteria,
+    rows: impl Iterator<Item = (&'a ServiceIdentity, Option<&'a str>, (TrafficUnit, &'a RangeTraffic))>,
 ) -> Vec<RequestHealth> {
     let mut rows = Vec::from_iter(rows.map(|(service, name, (unit, traffic))| {
         let whole = traffic.whole();
-        let assessment = HealthAssessment::new(&whole.counts, Some(traffic), None);
+        let assessment =
+            criteria.assess(&whole.counts, Some(traffic), None, name.is_none().then_some(service));
         let row = RequestHealth {
-            name: name.to_owned(),
+            name: name.unwrap_or(&service.name).to_owned(),
             scope: labels_of(service),
             unit,
             traffic: whole.counts.figures(),

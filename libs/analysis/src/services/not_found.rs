@@ -20,7 +20,7 @@ use clew_traceql::conditions::{NAMESPACE_FIELD, SERVICE_FIELD, any_of, equals};
 use super::directory::{identity_of, read_counts};
 use super::edges::TrafficGraph;
 use super::filters::PeerFilters;
-use super::health::is_failing;
+use super::health::has_many_failures;
 use super::totals::start_of;
 use crate::TenantReader;
 
@@ -44,7 +44,7 @@ impl NotFoundCounter<'_> {
         let mut failing = Vec::from_iter(graph.edges.iter_mut().filter(|((_, to), edge)| {
             matches!(to.kind, NodeKind::Service | NodeKind::Host)
                 && edge.has_requests
-                && is_failing(&edge.traffic.counts)
+                && has_many_failures(&edge.traffic.counts)
         }));
         if failing.is_empty() {
             return Ok(());

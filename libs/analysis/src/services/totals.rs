@@ -45,7 +45,7 @@ impl SpanTraffic {
     }
 }
 
-pub(super) fn is_request(span_kind: u8) -> bool {
+pub(crate) fn is_request(span_kind: u8) -> bool {
     matches!(i32::from(span_kind), kind::SERVER | kind::CONSUMER)
 }
 

@@ -146,6 +146,12 @@ impl PeriodTraffic {
         self.durations.extend(&other.durations);
     }
 
+    pub(super) fn share_above(&self, ms: f64) -> f64 {
+        let above = self.durations.iter().filter(|(nanos, _)| *nanos as f64 / NANOS_PER_MILLI > ms);
+        let all: f64 = self.durations.iter().map(|(_, count)| count).sum();
+        above.map(|(_, count)| count).sum::<f64>() / all.max(f64::MIN_POSITIVE)
+    }
+
     pub(super) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
         let mut durations = self.durations.clone();
         durations.sort_by_key(|(nanos, _)| *nanos);

@@ -1,11 +1,14 @@
 //! Recognises changes in the measurement, as opposed to the system.
 
 use super::{accounts_for, failed_calls};
+use crate::account::lacks_time;
 use crate::detect::CauseCandidate;
 use crate::diagnosis::CauseKind;
-use crate::stats::{length, ratio};
-use crate::table::{DiagnosisTable, FaultSite, added_ms};
-use crate::thresholds::{BRIEF_STEPS, CLEAR_SCORE, GROWTH_MIN, MINOR_SHARE, SHORT_WINDOW_STEPS};
+use crate::stats::{FaultPeriod, ratio};
+use crate::table::{DiagnosisTable, FaultSite, added_failures, added_ms};
+use crate::thresholds::{
+    BRIEF_STEPS, DRASTIC_GROWTH, GROWTH_MIN, MAJOR_SHARE, MINOR_SHARE, SHORT_WINDOW_STEPS,
+};
 
 pub(super) fn is_artifact(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool {
     is_recounted(table, candidate)
@@ -14,7 +17,7 @@ pub(super) fn is_artifact(table: &DiagnosisTable<'_>, candidate: &CauseCandidate
             CauseKind::MoreCalls => {
                 has_only_moved(table, candidate) || awaits_consumers(table, candidate)
             }
-            CauseKind::Call => awaits_spans(table, candidate),
+            CauseKind::Call => lacks_server_spans(table, candidate),
             _ => false,
         }
 }
@@ -39,14 +42,27 @@ fn is_recounted(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool 
     is_renamed || (is_a_count && old_steps <= SHORT_WINDOW_STEPS)
 }
 
-/// Until the server's span arrives, the whole call counts as time in transit.
-fn awaits_spans(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool {
+/// Whether a change begins as a fault ends, and is only one if that fault is taken for normal: the
+/// calls that failing requests did not make are back.
+pub(super) fn is_recovery(change: &FaultPeriod, fault: &FaultPeriod) -> bool {
+    let during = change.baseline().filter(|step| fault.steps.contains(step)).count();
+    fault.steps.end.abs_diff(change.steps.start) <= BRIEF_STEPS
+        && fault.baseline().count() > BRIEF_STEPS
+        && fault.baseline().filter(|step| change.is_baseline(*step)).count()
+            < during.min(BRIEF_STEPS)
+}
+
+/// Without the server's span, the whole call counts as time on the way, although it is no longer.
+fn lacks_server_spans(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool {
     let Some(calls) = table.calls(slow.site) else { return false };
     let [answered, unanswered] =
         [&calls.answered, &calls.unanswered].map(|of| slow.period.totals(of));
-    slow.period.steps.start + BRIEF_STEPS >= table.timeline.len()
-        && answered[0].count > unanswered[0].count
+    let whole = slow.period.totals(calls.sent());
+    answered[0].count > unanswered[0].count
         && accounts_for(unanswered[1].count, slow.affected)
+        && (added_ms(whole) < MAJOR_SHARE * slow.added_ms
+            && added_failures(whole) < MINOR_SHARE * slow.affected
+            || slow.delay_ms() < DRASTIC_GROWTH * whole[0].mean_ms())
 }
 
 /// Until the consumer's span arrives, a message counts as a call to its queue, and is missing from
@@ -71,21 +87,9 @@ fn awaits_consumers(table: &DiagnosisTable<'_>, more_calls: &CauseCandidate) -> 
 fn has_only_moved(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool {
     let (service, period) = (candidate.site.observer(), &candidate.period);
     let served = table.timeline.by_step(table.served(service));
-    let [before, now] = period.sum_steps(&served);
     let [_, visits] = period.totals(table.cells(FaultSite::visits(service)));
-    let steps = Vec::from_iter(period.baseline().map(|at| served[at]).filter(|of| of.count > 0.0));
-    if steps.len() <= BRIEF_STEPS
-        || GROWTH_MIN * now.count < visits.count
-        || table.services[service].calls.is_empty()
-        || failed_calls(table, service, period) >= 1.0
-    {
-        return false;
-    }
-    let squares = steps.iter().map(|of| of.count * (of.mean_ms() - before.mean_ms()).powi(2));
-    let variance = squares.sum::<f64>() / (length(&steps) - 1.0)
-        * now.count
-        * (1.0 + now.count / before.count);
-    let grown = added_ms([before, now]);
-    grown < MINOR_SHARE * candidate.added_ms
-        && (candidate.added_ms - grown).powi(2) > 2.0 * CLEAR_SCORE * variance
+    GROWTH_MIN * period.sum_steps(&served)[1].count >= visits.count
+        && !table.services[service].calls.is_empty()
+        && failed_calls(table, service, period) < 1.0
+        && lacks_time(&served, period, candidate.added_ms)
 }

@@ -7,7 +7,7 @@ use crate::detect::CauseCandidate;
 use crate::diagnosis::CauseKind;
 use crate::stats::largest;
 use crate::table::DiagnosisTable;
-use crate::thresholds::{CALLER_WEIGHT, MINOR_SHARE};
+use crate::thresholds::{GROWTH_MIN, MINOR_SHARE};
 
 /// Whether calls between other services got slower at the same time, by a comparable delay.
 pub(super) fn is_alike(slow: &CauseCandidate, other: &CauseCandidate) -> bool {
@@ -59,8 +59,9 @@ fn take_worst(
             continue;
         }
         let caller = suspect_caller(table, candidate, open).filter(|of| *of != candidate.culprit);
+        // If both ends of slow calls explain nearly the same, the called service is to blame.
         for (service, weight) in
-            caller.map(|of| (of, CALLER_WEIGHT)).into_iter().chain([(candidate.culprit, 1.0)])
+            caller.map(|of| (of, 1.0 / GROWTH_MIN)).into_iter().chain([(candidate.culprit, 1.0)])
         {
             let (harm, members) = suspects.entry(service).or_default();
             *harm += weight * candidate.harm;
@@ -70,12 +71,19 @@ fn take_worst(
     let (culprit, (_, members)) = largest(suspects, |(_, (harm, _))| *harm)?;
     let members = Vec::from_iter(members.into_iter().rev().map(|at| open.remove(at)));
     let sum = |amount: fn(&CauseCandidate) -> f64| members.iter().map(amount).sum::<f64>();
+    let most = largest(&members, |of| of.harm)?;
     Some(CauseCandidate {
         culprit,
+        // A request may be delayed in several places, but fails in one.
+        requests: match most.kind {
+            CauseKind::Error => sum(|of| of.requests),
+            _ => largest(&members, |of| of.requests)?.requests,
+        },
+        is_faint: members.iter().all(|of| of.is_faint),
         affected: sum(|of| of.affected),
         added_ms: sum(|of| of.added_ms),
         impact: sum(|of| of.impact),
         harm: sum(|of| of.harm),
-        ..largest(&members, |of| of.harm)?.clone()
+        ..most.clone()
     })
 }

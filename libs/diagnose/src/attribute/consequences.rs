@@ -10,8 +10,8 @@ use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::stats::ratio;
 use crate::table::{CallCells, DiagnosisTable, FaultSite, added_failures, added_ms};
 use crate::thresholds::{
-    BRIEF_STEPS, GROWTH_MIN, MAJOR_SHARE, MINOR_SHARE, OCCUPIED_WORKERS_MIN, REPEATED_FAILURES_MAX,
-    STORM_GROWTH,
+    BRIEF_STEPS, CLEAR_GROWTH, GROWTH_MIN, HALF_FAILURE_MS, MAJOR_SHARE, MINOR_SHARE,
+    NOTICEABLE_MS, OCCUPIED_WORKERS_MIN, REPEATED_FAILURES_MAX, TIMEOUT_MS_MIN,
 };
 
 const MS_PER_MINUTE: f64 = 60_000.0;
@@ -124,6 +124,8 @@ fn lost_traffic(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     if is_failure && is_refused(table, cause, effect) {
         return (cause.culprit == effect.culprit).then_some(ConsequenceKind::Secondary);
     }
+    // Callers stop calling what hangs.
+    let hangs = cause.culprit == effect.culprit && cause.delay_ms() >= HALF_FAILURE_MS;
     let is_cut_off = is_failure
         && cause.affected >= MINOR_SHARE * effect.affected
         && !table.is_named(effect.culprit)
@@ -132,7 +134,7 @@ fn lost_traffic(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let is_held_up = effect.each.1 > 0.0
         && effect.impact >= MAJOR_SHARE
         && pair.depends_on(effect.site.observer(), cause.culprit);
-    (is_cut_off || is_held_up).then_some(ConsequenceKind::SideEffect)
+    (hangs || is_cut_off || is_held_up).then_some(ConsequenceKind::SideEffect)
 }
 
 /// Whether the calls that fail are meant for the service that lost its traffic.
@@ -156,20 +158,24 @@ fn circuit_breaker(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
             && missing >= MAJOR_SHARE * effect.affected
             && table.downstream([*server]).contains(&cause.culprit)
     };
-    let follows = (cause.kind == CauseKind::Error || cause.is_slowdown())
+    let follows = (cause.kind == CauseKind::Error
+        || cause.is_slowdown() && cause.delay_ms() >= TIMEOUT_MS_MIN)
         && pair.cause_began_first()
         && table.services[effect.site.service].calls.iter().any(is_cut_off);
     follows.then_some(ConsequenceKind::Symptom)
 }
 
-/// Each retry or fallback follows a failed call. A storm of retries is still reported, and comes
-/// first if they succeed: users then only notice that they take time.
+/// Each retry or fallback follows a failed call. If their time does harm of its own, they are still
+/// reported, and come first if they succeed: users then only notice that they take time.
 fn retries(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     let is_storm = |more: &CauseCandidate| {
-        let is_failing =
-            |of: &CauseCandidate| of.kind == CauseKind::Error && of.culprit == more.culprit;
-        more.each.1 >= STORM_GROWTH * more.each.0 && pair.all.iter().any(is_failing)
+        pair.all.iter().any(|of| {
+            (of.kind, of.culprit) == (CauseKind::Error, more.culprit)
+                && more.each.1 >= CLEAR_GROWTH * more.each.0
+                && 1.0 + more.impact >= CLEAR_GROWTH
+                && more.added_ms >= NOTICEABLE_MS * more.affected
+        })
     };
     match pair.kinds() {
         (CauseKind::Error, CauseKind::MoreCalls) if !is_storm(effect) => {
@@ -207,7 +213,7 @@ fn time_to_fail(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     if !effect.site.is_call {
         failed += failed_calls(table, effect.culprit, &effect.period);
     }
-    accounts_for(failed, effect.affected).then_some(ConsequenceKind::SideEffect)
+    accounts_for(failed, effect.affected).then_some(ConsequenceKind::Symptom)
 }
 
 /// A call that times out is the fault of whatever its server was waiting for.
@@ -215,8 +221,19 @@ fn timeouts(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     let is_delay = cause.is_slowdown() || cause.kind == CauseKind::Error;
     let is_on_path = pair.is_below_effect() || cause.site == effect.site;
-    if effect.kind != CauseKind::Error || !is_delay || !is_on_path {
+    if effect.kind != CauseKind::Error
+        || !is_delay
+        || !is_on_path
+        || cause.delay_ms() < TIMEOUT_MS_MIN
+    {
         return None;
+    }
+    if !effect.site.is_call {
+        // A caller may cancel a call that hangs, and not mark it as failed.
+        let gives_up = cause.site.caller == Some(effect.culprit)
+            && cause.delay_ms() >= HALF_FAILURE_MS
+            && cause.affected >= MAJOR_SHARE * effect.affected;
+        return gives_up.then_some(ConsequenceKind::Secondary);
     }
     let [before, now] = effect.period.totals(table.calls(effect.site)?.sent());
     let follows = before.count > 0.0

@@ -2,7 +2,7 @@
 
 use crate::detect::CauseCandidate;
 use crate::detect::traffic::SystemActivity;
-use crate::diagnosis::CauseKind;
+use crate::diagnosis::{CauseKind, TrafficLoss};
 use crate::stats::{FaultPeriod, largest, poisson_deviance, ratio, score_needed};
 use crate::table::{DiagnosisTable, FaultSite, StepCell};
 use crate::thresholds::{BRIEF_STEPS, DRASTIC_GROWTH, MAJOR_SHARE, REMAINING_MAX, SIGNIFICANCE};
@@ -163,6 +163,14 @@ pub(super) fn locate(
     let has_lasted = activity.complete_minutes(period) >= minutes_needed as f64 + unfinished;
     drop.impact = ratio(comparison.missing_requests(), usual - now);
     (drop.site.caller, drop.queue) = (caller, queue);
+    drop.loss = match () {
+        () if explains(missing.refused) => TrafficLoss::Refused,
+        () if explains(missing.unmatched) && queue.is_none() => TrafficLoss::SpansMissing,
+        () if table.services[service].callers.iter().any(|at| table.is_traced(*at)) => {
+            TrafficLoss::NotCalled
+        }
+        () => TrafficLoss::Unexplained,
+    };
     if queue.is_some() {
         // These messages have been waiting for minutes.
         (drop.kind, drop.harm) = (CauseKind::Queue, drop.affected);

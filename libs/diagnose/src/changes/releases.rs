@@ -12,11 +12,12 @@ use super::timeline::{
     sum_counts,
 };
 use super::versions::{VersionTable, VersionTraffic};
+use crate::stats::{ContingencyTable, p_value, to_count};
 
 /// The accepted probability that any version was absent by chance.
 const SIGNIFICANCE: f64 = 0.001;
 
-/// The same for one version that replaced all others at once. Jobs have too few runs for more.
+/// The same for one that replaced all others at once, or was promoted. Jobs have too few runs for more.
 const SIGNIFICANCE_OF_REPLACEMENT: f64 = 0.02;
 
 /// Requests come in bursts, so at most this many per step count as independent.
@@ -89,7 +90,7 @@ pub fn find_releases(timeline: &ChangeTimeline, table: &VersionTable) -> Vec<Ser
             let mut runs = find_runs(&seen, threshold);
             runs.retain(|run| is_in_window(run.start));
             if runs.is_empty() {
-                runs.extend(find_promotion(&seen).filter(|run| is_in_window(run.start)));
+                runs.extend(find_promotion(&seen, threshold).filter(|run| is_in_window(run.start)));
             }
             releases
                 .extend(runs.into_iter().filter_map(|run| history.release(version, &seen, run)));
@@ -97,6 +98,11 @@ pub fn find_releases(timeline: &ChangeTimeline, table: &VersionTable) -> Vec<Ser
     }
     releases.sort_by_key(|release| std::cmp::Reverse(release.minutes.start));
     releases
+}
+
+/// The threshold for a version that takes over, given that for one that appears.
+fn lenient(threshold: f64) -> f64 {
+    threshold * SIGNIFICANCE_OF_REPLACEMENT / SIGNIFICANCE
 }
 
 /// The ranges of `seen` in which a version ran after an absence that was not by chance.
@@ -129,7 +135,7 @@ fn find_runs(seen: &[ObservedTraffic], threshold: f64) -> Vec<Range<usize>> {
             let is_replacement = at == first
                 && at < last
                 && seen[at + 1..].iter().all(|seen| seen.count == seen.traffic);
-            let threshold = if is_replacement { SIGNIFICANCE_OF_REPLACEMENT } else { threshold };
+            let threshold = if is_replacement { lenient(threshold) } else { threshold };
             by_requests.max(by_steps) < threshold
         };
         if !absence.is_empty() && is_significant() {
@@ -142,7 +148,7 @@ fn find_runs(seen: &[ObservedTraffic], threshold: f64) -> Vec<Range<usize>> {
 }
 
 /// The range of `seen` in which a version that was there before has taken over.
-fn find_promotion(seen: &[ObservedTraffic]) -> Option<Range<usize>> {
+fn find_promotion(seen: &[ObservedTraffic], threshold: f64) -> Option<Range<usize>> {
     let end = seen.iter().rposition(|seen| seen.count > 0)? + 1;
     // The cumulative excess over half of the traffic is lowest where the majority changes.
     let excess = seen[..end].iter().scan(0, |sum: &mut i128, seen| {
@@ -155,7 +161,17 @@ fn find_promotion(seen: &[ObservedTraffic]) -> Option<Range<usize>> {
         totals.steps >= PROMOTION_MIN.0 && totals.traffic >= PROMOTION_MIN.1
     };
     let has_moved = before.share() < PROMOTION_SHARES.0 && after.share() > PROMOTION_SHARES.1;
-    (has_moved && is_enough(&before) && is_enough(&after)).then_some(start..end)
+    let is_significant = || {
+        let [(controls_with, controls), (cases_with, cases)] = [&before, &after].map(|totals| {
+            let draws = totals.traffic.min(INDEPENDENT_PER_STEP * totals.steps);
+            let draws = (to_count(totals.share() * draws as f64), draws);
+            <[u64; 2]>::from(draws).map(|count| usize::try_from(count).unwrap_or(usize::MAX)).into()
+        });
+        // The step of the change was chosen among all.
+        let chance = p_value([ContingencyTable { cases, cases_with, controls, controls_with }]);
+        chance * end as f64 <= lenient(threshold)
+    };
+    (has_moved && is_enough(&before) && is_enough(&after) && is_significant()).then_some(start..end)
 }
 
 /// The traffic of one service.

@@ -142,6 +142,7 @@ pub(super) fn find_backlogs(
         Some(CauseCandidate {
             each: backlog.lag_ms,
             affected,
+            requests: affected,
             added_ms,
             harm: added_ms / (ratio(added_ms, affected) + HALF_FAILURE_LAG_MS),
             queue: site.caller.filter(|source| !table.is_traced(*source)),
@@ -219,7 +220,7 @@ impl LagHistory {
         self.lags.range(..minute).next_back().map(|(minute, _)| *minute)
     }
 
-    /// How many times the threshold for late messages the highest lag in the window is. A few
+    /// The highest lag in the window, divided by the threshold for late messages. A few
     /// messages are enough to tell whether a larger sample is worth reading.
     pub fn suspicion(&self, query: &DiagnosisQuery) -> f64 {
         let highest = self.by_minute(1.0);

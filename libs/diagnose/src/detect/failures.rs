@@ -12,8 +12,8 @@ use crate::input::{DiagnosisInput, SegmentRollup};
 use crate::stats::{ChangePoint, FaultPeriod, Proportion, largest, ratio, score_needed, to_f64};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, added_failures, added_ms};
 use crate::thresholds::{
-    CLEAR_GROWTH, DOUBTFUL_SCORE, FAILURE_SIGNIFICANCE, INDIRECT_HARM, MINOR_SHARE,
-    NOTICEABLE_RATE, SIGNIFICANCE, STEPS_ENOUGH, TRACES_MIN, UNHEALTHY_RATE,
+    CLEAR_GROWTH, DOUBTFUL_SCORE, INDIRECT_HARM, MINOR_SHARE, NOTICEABLE_RATE, SIGNIFICANCE,
+    STEPS_ENOUGH, TRACES_MIN, UNHEALTHY_RATE,
 };
 
 /// The failures of a site, or of a part of it, in each step.
@@ -118,7 +118,7 @@ pub(super) fn find_failures(
     let tried =
         operations.filter(|(_, cells)| SeriesTotals::of(*cells).failed_samples >= TRACES_MIN);
     let groups = error_groups(table, input);
-    let score_min = score_needed(tried.count() + groups.len(), FAILURE_SIGNIFICANCE);
+    let score_min = score_needed(tried.count() + groups.len(), SIGNIFICANCE);
     let mut found = Vec::new();
     let has_failures = |site: &&FaultSite| table.cells(**site).any(|cell| cell.stats.errors > 0);
     for &site in sites.iter().filter(has_failures) {
@@ -132,7 +132,8 @@ pub(super) fn find_failures(
         }
         for (service, failures) in &groups {
             if changes.is_empty() && *service == site.observer() {
-                changes = whole.of_group(failures).search(table, score_min);
+                // Groups are only read where all failures together have risen, too.
+                changes = whole.of_group(failures).search(table, score_min - DOUBTFUL_SCORE);
             }
         }
         let rated =
@@ -182,16 +183,19 @@ fn measure(
     }));
     let affected: f64 = operations.iter().map(|(_, added, _)| added).sum();
     let (operation, _, totals) = largest(operations, |of| of.1).filter(|_| affected > 0.0)?;
-    let requests = affected.min(whole[1].traces);
+    let visited = whole[1].traces_with(affected);
     let reaching_users = table.cells_by_class(site).into_iter().map(|(class, cells)| {
         let failed = table.class_requests(site.service, class, &period)[1].errors;
         period.totals(&cells)[1].errors.min(failed)
     });
-    let felt = reaching_users.sum::<f64>().min(requests);
+    let felt = reaching_users.sum::<f64>().min(affected).min(whole[1].traces);
+    let requests = visited.max(felt);
     Some(CauseCandidate {
         operation: Arc::clone(operation),
         each: totals.map(|of| of.failures().rate()).into(),
         affected,
+        // Retries make several failures of one, so those of the requests are the better count.
+        requests: if felt >= MINOR_SHARE * visited { felt } else { visited },
         added_ms: added_ms(whole),
         impact: ratio(felt, requests),
         harm: felt + INDIRECT_HARM * (requests - felt),

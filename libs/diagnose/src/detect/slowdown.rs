@@ -1,20 +1,23 @@
-//! Finds the services and calls that got slower. Samples are ranked within their operation and
-//! class of requests, so that another mix of requests changes nothing.
+//! Finds the services and calls that got slower: those whose own samples prove it, and those that have
+//! the time which an endpoint has gained. Samples are ranked within their operation and class of
+//! requests, so that another mix of requests changes nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_rollup::OVERFLOW_NAME;
 
-use super::tail_counts::{TailChange, TailCounts};
+use super::requests::{RequestSlowdown, find_request_slowdowns};
+use super::tail_counts::{TailChange, TailCounts, typical_ms};
 use super::{CauseCandidate, best_per_period, delay_harm};
-use crate::diagnosis::{CauseKind, CauseUnit, SlowTail};
+use crate::account::{AccountedRequests, ChangeLedger};
+use crate::diagnosis::{CauseKind, CauseUnit, SlowTail, Symptom};
 use crate::stats::{FaultPeriod, largest, ratio, score_needed};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepCell, added_ms, durations};
 use crate::thresholds::{
-    BRIEF_STEPS, CLEAR_GROWTH, CLEAR_SCORE, DRASTIC_GROWTH, DRASTIC_SIGNIFICANCE,
-    DRASTIC_TRACES_MIN, GROWTH_MIN, JITTER_MS, MAJOR_SHARE, MINOR_SHARE, NOTICEABLE_MS,
-    SIGNIFICANCE, STRATUM_SAMPLES_MIN, TRACES_MIN,
+    BRIEF_STEPS, CLEAR_GROWTH, DRASTIC_GROWTH, DRASTIC_SIGNIFICANCE, DRASTIC_TRACES_MIN,
+    GROWTH_MIN, JITTER_MS, MAJOR_SHARE, MINOR_SHARE, NOTICEABLE_MS, SIGNIFICANCE,
+    STRATUM_SAMPLES_MIN, TRACES_MIN, VISIBLE_GROWTH,
 };
 
 /// Maximum number of change points of a site that are measured: of those that last, and of the rest.
@@ -42,6 +45,27 @@ struct StratumSlowdown<'a> {
     usual_ms: f64,
 }
 
+/// What a significant slowdown does to the requests of one class.
+#[derive(Default)]
+struct ClassDelay {
+    added_ms: f64,
+    /// The time that they would have taken without it.
+    usual_ms: f64,
+    requests: f64,
+}
+
+/// How much a significant slowdown matters.
+#[derive(Clone, Copy, PartialEq)]
+enum DelaySize {
+    Negligible,
+    /// It adds a tenth to the p50 or p99 of an endpoint. So does a busy host, but in many places.
+    Faint,
+    Plain,
+}
+
+/// A slowdown, how well it describes its fault, and its size.
+type RatedSlowdown = (f64, CauseCandidate, DelaySize);
+
 impl StratumSlowdown<'_> {
     fn affected(&self) -> f64 {
         self.share * self.totals[1].count
@@ -63,12 +87,67 @@ pub(super) fn find_slowdowns(
         true => score_needed(table.sites.len(), DRASTIC_SIGNIFICANCE),
         false => score_min,
     };
-    let search = |&site: &FaultSite| {
-        let (strata, weight) =
-            (stratify(table, site), SeriesTotals::of(table.cells(site)).mean_weight());
-        SlowdownSearch { table, site, strata, weight, score_min, drastic_score_min }.run()
+    let search = |site: FaultSite, strata| {
+        let weight = SeriesTotals::of(table.cells(site)).mean_weight();
+        SlowdownSearch { table, site, strata, weight, score_min, drastic_score_min }
     };
-    sites.iter().flat_map(search).collect()
+    let rated = sites.iter().flat_map(|site| search(*site, stratify(table, *site)).run());
+    let mut found = select(rated.collect());
+    for slow in find_request_slowdowns(table, AccountedRequests::by_endpoint(table)) {
+        let ledger = ChangeLedger::new(table, &slow.requests, Symptom::Latency, &slow.period);
+        for (site, _) in ledger.sites.into_iter().take_while(|(_, share)| *share >= MAJOR_SHARE) {
+            let is_known =
+                |of: &CauseCandidate| of.site == site && of.period.overlaps(&slow.period);
+            if sites.contains(&site) && !found.iter().any(is_known) {
+                let strata = stratify_by_class(table, site, &slow.period);
+                found.extend(search(site, strata).explain(&slow));
+            }
+        }
+    }
+    found
+}
+
+/// Keeps the best view of each fault that matters. A faint one must have most of the time that all
+/// sites have added meanwhile.
+fn select(rated: Vec<RatedSlowdown>) -> Vec<CauseCandidate> {
+    let views = |is_wanted: &dyn Fn(&RatedSlowdown) -> bool| {
+        let sites = rated.chunk_by(|a, b| a.1.site == b.1.site).flat_map(|views| {
+            best_per_period(
+                views.iter().filter(|of| is_wanted(of)).map(|of| (of.0, of.1.clone())).collect(),
+            )
+        });
+        Vec::from_iter(sites)
+    };
+    let all = views(&|_| true);
+    let stands_out = |faint: &CauseCandidate| {
+        let others = all
+            .iter()
+            .filter(|of| of.culprit != faint.culprit && of.period.overlaps(&faint.period));
+        others.map(|of| of.added_ms).sum::<f64>() < MINOR_SHARE * faint.added_ms
+    };
+    let mut found = views(&|(_, _, size)| *size == DelaySize::Plain);
+    let is_new = |faint: &CauseCandidate| {
+        !found.iter().any(|of| of.site == faint.site && of.period.overlaps(&faint.period))
+    };
+    found.extend(views(&|(_, of, size)| *size == DelaySize::Faint && is_new(of) && stands_out(of)));
+    found
+}
+
+/// Ignores operations, because calls that get no answer have another name than those that do. Each
+/// stratum is named after the operation that has gained most time.
+fn stratify_by_class<'a>(
+    table: &'a DiagnosisTable<'a>,
+    site: FaultSite,
+    period: &FaultPeriod,
+) -> Vec<LatencyStratum<'a>> {
+    let strata = table.cells_by_class(site).into_iter().filter_map(|(class, mut cells)| {
+        let (operation, _) = largest(table.operations(site), |(_, cells)| {
+            added_ms(period.totals(cells.iter().filter(|cell| cell.class == class)))
+        })?;
+        cells.retain(|cell| cell.step >= table.timeline.baseline_start);
+        Some(LatencyStratum { operation, class, cells })
+    });
+    strata.collect()
 }
 
 fn stratify<'a>(table: &'a DiagnosisTable<'_>, site: FaultSite) -> Vec<LatencyStratum<'a>> {
@@ -118,52 +197,50 @@ impl SlowdownSearch<'_> {
         TailCounts::new(&stratum.cells, self.table.timeline.len(), self.weight)
     }
 
-    /// The requests of a class, or all.
-    fn requests(&self, class: Option<u32>) -> &[StepCell<'_>] {
-        match class {
+    /// Whether a delay would add a tenth to the p50 or p99 of the requests of a class.
+    fn is_visible(&self, class: Option<u32>, delay: &ClassDelay, period: &FaultPeriod) -> bool {
+        let requests = match class {
             Some(class) => &self.table.classes[class as usize].requests,
             None => &self.table.requests(self.site.service).cells,
-        }
-    }
-
-    /// Whether the slowest requests of a class got clearly slower, and the site has the time that they
-    /// added. Such a delay can be too rare to change the mean.
-    fn explains_tail(
-        &self,
-        class: Option<u32>,
-        parts: &[StratumSlowdown<'_>],
-        period: &FaultPeriod,
-    ) -> bool {
-        let (quantile, sides) = (self.table.query.quantile, period.cells(self.requests(class)));
-        let slowest = (1.0 - quantile) * SeriesTotals::of(sides[1].iter().copied()).count;
-        let [Some(before), Some(now)] = sides.map(|cells| durations(cells).quantile_ms(quantile))
-        else {
-            return false;
         };
-        let (mut added_ms, mut request_ms_max) = (0.0, 0.0);
-        for part in parts.iter().filter(|part| part.stratum.class == class) {
-            added_ms += part.typical_added_ms();
-            request_ms_max += part.delay_ms * part.totals[1].per_trace();
+        let delay_ms = ratio(delay.added_ms, delay.requests);
+        if delay_ms < NOTICEABLE_MS / 2.0 {
+            return false;
         }
-        now >= f64::max(CLEAR_GROWTH * before, before + 2.0 * NOTICEABLE_MS)
-            && f64::min(request_ms_max, added_ms / slowest) >= MAJOR_SHARE * (now - before)
+        let [before, now] = period.cells(requests);
+        let (usual, share) =
+            (durations(before), ratio(delay.requests, SeriesTotals::of(now).count));
+        [0.5, self.table.query.quantile].into_iter().any(|quantile| {
+            let delayed = usual.delayed_quantile_ms(quantile, share.min(1.0), delay_ms);
+            delayed
+                .zip(usual.quantile_ms(quantile))
+                .is_some_and(|(to, from)| to >= VISIBLE_GROWTH * from)
+        })
     }
 
-    /// An estimate of the additional requests that took as long as the slowest `share` of some
-    /// samples. It is 0 if such requests are common, or if nobody waits for these samples.
-    fn count_slow_requests<'c>(
-        &self,
-        cells: impl IntoIterator<Item = &'c StepCell<'c>>,
-        class: Option<u32>,
-        period: &FaultPeriod,
-        share: f64,
-    ) -> f64 {
-        let [_, during] = period.cells(cells);
-        let Some(slow_ms) = durations(during).quantile_ms(1.0 - share / 2.0) else { return 0.0 };
-        let [before, now] = period
-            .cells(self.requests(class))
-            .map(|cells| durations(cells).above(slow_ms / GROWTH_MIN).unweighted(self.weight));
-        if now.score_over(before, 0.0) >= CLEAR_SCORE { now.excess_over(before) } else { 0.0 }
+    /// The slowdown of this site, if it has a part in that of some requests.
+    fn explain(&self, slow: &RequestSlowdown<'_>) -> Option<CauseCandidate> {
+        let measure = |stratum| {
+            let counts = self.counts(stratum);
+            let views = counts.score_levels(&slow.period).filter_map(|(level, score)| {
+                Some((score, self.measure(stratum, &counts, level, &slow.period)?))
+            });
+            // A slight drift of all samples may be clearer than the stalls that have the time.
+            Some(largest(views, |(score, part)| score * part.typical_added_ms())?.1)
+        };
+        let is_of_requests = |of: &&LatencyStratum<'_>| {
+            slow.requests.class.is_none_or(|class| of.class == Some(class))
+        };
+        let mut parts =
+            Vec::from_iter(self.strata.iter().filter(is_of_requests).filter_map(measure));
+        // Other endpoints only count if they suffer as much.
+        let delay_ms = largest(&parts, |part| part.typical_added_ms())?.delay_ms;
+        let others = self.strata.iter().filter(|of| !is_of_requests(of)).filter_map(measure);
+        parts.extend(others.filter(|part| part.delay_ms >= MAJOR_SHARE * delay_ms));
+        let (period, score) = (slow.period.clone(), slow.score.max(self.score_min));
+        let (_, candidate, size) =
+            self.rate(TailChange { level: 0, period, score, traces: slow.count }, parts)?;
+        (size != DelaySize::Negligible).then_some(candidate)
     }
 
     /// Searches the whole site, which finds a few slow samples that are spread over its strata, and
@@ -172,18 +249,15 @@ impl SlowdownSearch<'_> {
         let timeline = &self.table.timeline;
         let (search, mut whole) = (timeline.search(self.drastic_score_min), TailCounts::default());
         self.strata.iter().for_each(|stratum| whole.merge(self.counts(stratum)));
-        let in_all = |period: &FaultPeriod, share| {
-            self.count_slow_requests(self.table.cells(self.site), None, period, share)
-        };
-        let mut found = whole.search(&search, &self.table.site_totals(self.site), &whole, in_all);
+        let (cells, totals) = (self.table.cells(self.site), self.table.site_totals(self.site));
+        let mut found = whole.search(&search, cells, &totals, &whole);
         for stratum in self.strata.iter().filter(|_| self.strata.len() > 1) {
+            let totals = timeline.by_step(&stratum.cells);
             found.extend(self.counts(stratum).search(
                 &search,
-                &timeline.by_step(&stratum.cells),
+                stratum.cells.iter(),
+                &totals,
                 &whole,
-                |period, share| {
-                    self.count_slow_requests(&stratum.cells, stratum.class, period, share)
-                },
             ));
         }
         found.retain(|change| {
@@ -203,7 +277,7 @@ impl SlowdownSearch<'_> {
         kept.concat()
     }
 
-    fn run(&self) -> Vec<CauseCandidate> {
+    fn run(&self) -> Vec<RatedSlowdown> {
         let changes = self.find_changes();
         let mut measured = Vec::from_iter(changes.iter().map(|_| Vec::new()));
         for stratum in self.strata.iter().filter(|_| !changes.is_empty()) {
@@ -213,7 +287,7 @@ impl SlowdownSearch<'_> {
             }
         }
         let rated = changes.into_iter().zip(measured);
-        best_per_period(rated.filter_map(|(change, parts)| self.rate(change, parts)).collect())
+        rated.filter_map(|(change, parts)| self.rate(change, parts)).collect()
     }
 
     fn measure<'a>(
@@ -237,59 +311,66 @@ impl SlowdownSearch<'_> {
             return None;
         }
         // The typical affected sample, against the same quantile before.
-        let [from, to] = period
-            .cells(&stratum.cells)
-            .map(|cells| durations(cells).quantile_ms(1.0 - share / 2.0));
+        let (from, to) = typical_ms(&stratum.cells, period, share);
         let totals = period.totals(&stratum.cells);
         let served = if stratum.class.is_some() { requests[1].count } else { totals[1].traces };
         Some(StratumSlowdown {
             stratum,
             totals,
             share,
-            growth: (to? + JITTER_MS) / (from? + JITTER_MS),
-            delay_ms: to? - from?,
-            typical_ms: to?,
+            growth: (to + JITTER_MS) / (from + JITTER_MS),
+            delay_ms: to - from,
+            typical_ms: to,
             usual_ms: requests[0].mean_ms().max(totals[0].mean_ms()) * served.max(totals[1].traces),
         })
     }
 
-    /// The candidate with its rating. `None` if the change is too small to matter.
+    /// `None` if the change may be chance.
     fn rate(
         &self,
         change: TailChange,
         mut parts: Vec<StratumSlowdown<'_>>,
-    ) -> Option<(f64, CauseCandidate)> {
+    ) -> Option<RatedSlowdown> {
         let shifted: f64 = parts.iter().map(StratumSlowdown::affected).sum();
         parts.retain(|part| part.growth >= GROWTH_MIN);
         let sum = |amount: fn(&StratumSlowdown<'_>) -> f64| parts.iter().map(amount).sum::<f64>();
-        let (affected, typical_ms) = (sum(|of| of.affected()), sum(|of| of.typical_added_ms()));
+        let (affected, delayed_ms) = (sum(|of| of.affected()), sum(|of| of.typical_added_ms()));
         if affected < f64::max((DRASTIC_TRACES_MIN - 1.0) * self.weight, MINOR_SHARE * shifted) {
             return None;
         }
         let log_growth = sum(|of| of.affected() * of.growth.ln()) / affected;
-        let requests = sum(|of| of.affected().min(of.totals[1].traces));
-        let mut classes = BTreeMap::<_, (f64, f64)>::new();
+        let mut classes = BTreeMap::<_, ClassDelay>::new();
         for part in &parts {
-            let (added, usual) = classes.entry(part.stratum.class).or_default();
-            let shared = if part.stratum.class.is_some() { 0.0 } else { *usual };
-            (*added, *usual) = (*added + part.typical_added_ms(), shared + part.usual_ms);
+            let (class, delay) =
+                (part.stratum.class, classes.entry(part.stratum.class).or_default());
+            delay.added_ms += part.typical_added_ms();
+            delay.usual_ms = if class.is_some() { 0.0 } else { delay.usual_ms } + part.usual_ms;
+            // A request may have several operations of the site.
+            let all = self.table.class_requests(self.site.service, class, &change.period)[1].count;
+            let more = part.totals[1].traces_with(part.affected());
+            delay.requests += more * (1.0 - ratio(delay.requests, all)).max(0.0);
         }
-        let impact =
-            classes.values().map(|(added, usual)| added * ratio(*added, *usual)).sum::<f64>()
-                / typical_ms;
+        let requests: f64 = classes.values().map(|of| of.requests).sum();
+        let impacts = classes.values().map(|of| of.added_ms * ratio(of.added_ms, of.usual_ms));
+        let impact = impacts.sum::<f64>() / delayed_ms;
         let is_drastic = log_growth >= DRASTIC_GROWTH.ln()
             && affected >= MAJOR_SHARE * sum(|of| of.totals[1].count)
-            && typical_ms / affected >= 2.0 * NOTICEABLE_MS;
-        let is_noticeable = typical_ms / requests * impact >= NOTICEABLE_MS
-            || classes.keys().any(|class| self.explains_tail(*class, &parts, &change.period));
+            && delayed_ms / affected >= 2.0 * NOTICEABLE_MS;
         let is_certain = change.score >= self.score_min && change.traces >= TRACES_MIN;
         // Single bad minutes are common, and a step or two have not shown how bad they get.
         let is_unknown = change.period.baseline().count() <= BRIEF_STEPS;
         let may_be_outlier = change.period.steps.len() == 1
             && (change.traces < TRACES_MIN || (is_unknown && 1.0 + impact < CLEAR_GROWTH));
-        if may_be_outlier || !(is_drastic || (is_noticeable && is_certain)) {
+        if may_be_outlier || !(is_drastic || is_certain) {
             return None;
         }
+        let size = if is_drastic || delayed_ms / requests * impact >= NOTICEABLE_MS {
+            DelaySize::Plain
+        } else if classes.iter().any(|(class, of)| self.is_visible(*class, of, &change.period)) {
+            DelaySize::Faint
+        } else {
+            DelaySize::Negligible
+        };
         let most = largest(&parts, |part| part.typical_added_ms())?;
         let kind = if self.site.is_call { CauseKind::Call } else { CauseKind::OwnTime };
         let candidate = CauseCandidate {
@@ -300,13 +381,15 @@ impl SlowdownSearch<'_> {
                 SlowTail { share: ratio(affected, all.count), ms: most.typical_ms }
             }),
             affected,
+            requests,
+            is_faint: size == DelaySize::Faint,
             // Outliers in the baseline may cancel out the growth of the mean.
-            added_ms: sum(|of| added_ms(of.totals)).max(MAJOR_SHARE * typical_ms),
+            added_ms: sum(|of| added_ms(of.totals)).max(MAJOR_SHARE * delayed_ms),
             impact,
-            harm: delay_harm(requests, typical_ms),
+            harm: delay_harm(requests, delayed_ms),
             ..CauseCandidate::new(kind, CauseUnit::Ms, self.site, change.period)
         };
         // A slight drift may be more significant than the fault.
-        Some((change.score * log_growth, candidate))
+        Some((change.score * log_growth, candidate, size))
     }
 }

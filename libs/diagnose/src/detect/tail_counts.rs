@@ -7,8 +7,8 @@ use super::{count_traces, repetition_growth, shows_correlation};
 use crate::stats::{
     ChangePoint, ChangePointSearch, FaultPeriod, Proportion, dispersion, to_count, to_f64,
 };
-use crate::table::{SeriesTotals, StepCell};
-use crate::thresholds::{CORRELATED_DISPERSION, DRASTIC_TRACES_MIN};
+use crate::table::{SeriesTotals, StepCell, durations};
+use crate::thresholds::{DRASTIC_TRACES_MIN, GROWTH_MIN, JITTER_MS};
 
 const SLOWEST_HALF: usize = 2;
 
@@ -96,14 +96,21 @@ impl TailCounts {
         self.level(level).map_or(1.0, |counts| dispersion(counts, period))
     }
 
-    /// `slow_requests` says in about how many requests the slowest samples of a period are, given
-    /// their share.
-    pub(super) fn search(
+    /// Each level, with the score of its rise in a period.
+    pub(super) fn score_levels(&self, period: &FaultPeriod) -> impl Iterator<Item = (usize, f64)> {
+        self.0.iter().enumerate().skip(1).map(|(level, counts)| {
+            let [before, now] = period.split(counts);
+            (level, now.score_over(before, 0.0))
+        })
+    }
+
+    /// These are the counts of `cells`, which are all or a part of those of `site`.
+    pub(super) fn search<'a>(
         &self,
         search: &ChangePointSearch<'_>,
+        cells: impl Iterator<Item = &'a StepCell<'a>> + Clone,
         totals: &[SeriesTotals],
         site: &TailCounts,
-        slow_requests: impl Fn(&FaultPeriod, f64) -> f64,
     ) -> Vec<TailChange> {
         let mut found = Vec::new();
         for (level, counts) in self.0.iter().enumerate().skip(1) {
@@ -114,17 +121,18 @@ impl TailCounts {
                 let common = self.dispersion(SLOWEST_EIGHTH, period);
                 // If the samples of a trace are slow together, they are worth no more than one. The
                 // whole site shows that best, and one large trace cannot fill its slowest half.
-                let is_correlated = common.max(site.dispersion(SLOWEST_HALF, period))
-                    > CORRELATED_DISPERSION
+                let is_correlated = common.max(site.dispersion(SLOWEST_HALF, period)) > GROWTH_MIN
                     || !shows_correlation(totals, period);
-                let mut together =
+                let together =
                     if is_correlated { period.sum_steps(totals)[1].design_effect() } else { 1.0 };
-                if together > 1.0 && level > SLOWEST_EIGHTH {
-                    // Unless their time shows in so many requests that they cannot be in a few.
-                    let [_, slow] = period.split(counts);
-                    together = together.min(slow.hits / slow_requests(period, slow.rate()));
+                // Rare samples do not show their own bursts, so they get those of the common ones.
+                // But the further they are from all that was usual, the less can a burst explain.
+                let mut unseen = if level > SLOWEST_EIGHTH { common } else { 1.0 };
+                if unseen > together {
+                    let (from, to) =
+                        typical_ms(cells.clone(), period, period.split(counts)[1].rate());
+                    unseen /= ((to + JITTER_MS) / (from + JITTER_MS)).max(1.0).powi(2);
                 }
-                let unseen = if level > SLOWEST_EIGHTH { common } else { 1.0 };
                 unseen.max(together).max(repetition_growth(totals, period))
             };
             // Without bursts in the baseline, the calls of a fan-out are slow one at a time.
@@ -137,4 +145,14 @@ impl TailCounts {
         }
         found
     }
+}
+
+/// The time of a typical one among the slowest `share` of some samples, before and during a fault.
+pub(super) fn typical_ms<'a>(
+    cells: impl IntoIterator<Item = &'a StepCell<'a>>,
+    period: &FaultPeriod,
+    share: f64,
+) -> (f64, f64) {
+    let quantile = |cells| durations(cells).quantile_ms(1.0 - share / 2.0).unwrap_or(0.0);
+    period.cells(cells).map(quantile).into()
 }

@@ -217,6 +217,7 @@ pub(super) fn find_drops(table: &DiagnosisTable<'_>) -> Vec<CauseCandidate> {
             operation: Arc::clone(operation),
             each: drop.rates,
             affected: drop.missing,
+            requests: drop.missing,
             harm: INDIRECT_HARM * drop.missing,
             ..CauseCandidate::new(CauseKind::Traffic, CauseUnit::PerMinute, site, drop.period)
         })

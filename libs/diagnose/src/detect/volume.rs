@@ -11,8 +11,8 @@ use crate::stats::{
 };
 use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepCell, durations};
 use crate::thresholds::{
-    BRIEF_STEPS, BURSTY_DISPERSION, CLEAR_GROWTH, CLEAR_SCORE, CORRELATED_DISPERSION,
-    DOUBTFUL_SCORE, GROWTH_MIN, NOTICEABLE_MS, SIGNIFICANCE, TRACES_MIN, VOLUME_IMPACT_MIN,
+    BRIEF_STEPS, BURSTY_DISPERSION, CLEAR_GROWTH, CLEAR_SCORE, DOUBTFUL_SCORE, GROWTH_MIN,
+    NOTICEABLE_MS, SIGNIFICANCE, TRACES_MIN, VISIBLE_GROWTH,
 };
 
 /// A visit can make any number of calls. With this many trials for each expected call, the binomial
@@ -50,7 +50,7 @@ pub(super) fn find_more_calls(
         let whole = counts_of(&classes);
         // One visit may make many calls and another none, unless a long baseline shows otherwise.
         let bursts = |period: &FaultPeriod| match dispersion(&whole, period) {
-            ..=CORRELATED_DISPERSION if shows_correlation(&totals, period) => 1.0,
+            ..=GROWTH_MIN if shows_correlation(&totals, period) => 1.0,
             seen => period.sum_steps(&totals)[1].design_effect().max(seen),
         };
         let mut changes = search.run(&whole, bursts);
@@ -122,7 +122,7 @@ fn measure_calls(
     let each = (ratio(calls.hits - affected, calls.trials), calls.rate());
     if !is_felt
         || affected < TRACES_MIN
-        || impact < VOLUME_IMPACT_MIN
+        || 1.0 + impact < VISIBLE_GROWTH
         || each.1 < GROWTH_MIN * each.0
     {
         return None;
@@ -136,6 +136,7 @@ fn measure_calls(
         operation: Arc::clone(operation),
         each,
         affected,
+        requests: affected.min(visits[1].traces),
         added_ms: affected * call_ms,
         impact,
         harm: delay_harm(affected.min(calls.trials), affected * call_ms),
@@ -195,11 +196,12 @@ fn measure_mix(
     // Its share also grows if other requests stay away.
     let is_more = own[1].count * table.timeline.count_minutes(period.baseline())
         >= CLEAR_GROWTH * own[0].count * table.timeline.count_minutes(period.steps.clone());
-    let matters = impact >= VOLUME_IMPACT_MIN && delay_ms * impact >= NOTICEABLE_MS;
+    let matters = 1.0 + impact >= VISIBLE_GROWTH && delay_ms * impact >= NOTICEABLE_MS;
     (is_more && matters && each.1 >= CLEAR_GROWTH * each.0).then(|| CauseCandidate {
         operation: Arc::clone(&class.operation),
         each,
         affected,
+        requests: affected,
         added_ms: affected * delay_ms,
         impact,
         harm: delay_harm(affected, affected * delay_ms),

@@ -24,8 +24,14 @@ const VALUES_MAX: usize = 600;
 /// Longer names and values are ignored.
 const TEXT_BYTES_MAX: usize = 160;
 
-/// An attribute with one of these words in its name describes the symptom, and not its cause.
-const SYMPTOM_WORDS: [&str; 24] = [
+/// An attribute with one of these words in its name, or as its value, describes the symptom and not its
+/// cause.
+const SYMPTOM_WORDS: [&str; 29] = [
+    "fatal",
+    "severity",
+    "warn",
+    "warning",
+    "cancelled",
     "error",
     "errors",
     "exception",
@@ -188,7 +194,8 @@ impl<'a> AttributeReader<'a> {
                     AnyValueView::Int(number) => (Static::Int(number).to_string().into(), false),
                     _ => continue,
                 };
-                if pair.key.len() > TEXT_BYTES_MAX || restates_symptom(pair.key) {
+                let is_symptom = SYMPTOM_WORDS.iter().any(|word| word.eq_ignore_ascii_case(&text));
+                if pair.key.len() > TEXT_BYTES_MAX || is_symptom || restates_symptom(pair.key) {
                     continue;
                 }
                 let (service, span, name) = (service.clone(), name.clone(), pair.key.into());

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use clew_model::SpanId;
 use clew_model::semconv::{
-    ErrorDescription, ErrorField, ErrorValue, LogRecordDigest, SpanError, SpanErrorDigest,
-    is_connect_name, message_template,
+    CountingRules, ErrorDescription, ErrorField, ErrorValue, LogRecordDigest, SpanError,
+    SpanErrorDigest, is_connect_name, message_template,
 };
 use clew_rollup::truncate_text;
 
@@ -14,8 +14,8 @@ use super::observation::SpanObservation;
 use super::sample::{EvidenceSample, SampleGroups, percentile, share, worst_per_request};
 use super::tree::SpanTree;
 use crate::diagnosis::{Cause, CauseKind};
-use crate::stats::to_f64;
-use crate::thresholds::{MAJOR_SHARE, NEGLIGIBLE_SHARE};
+use crate::stats::{NANOS_PER_MS, to_f64};
+use crate::thresholds::{MAJOR_SHARE, NEGLIGIBLE_SHARE, TIMEOUT_MS_MIN};
 
 const TIMEOUT_WORDS: [&str; 4] = ["timeout", "timed out", "timedout", "deadline"];
 
@@ -41,7 +41,9 @@ pub(super) fn logged_records(
     let events =
         tree.visit(at).iter().flat_map(|at| tree.spans[*at].view.events().map_while(Result::ok));
     let mut records = Vec::from_iter(
-        events.filter_map(|event| LogRecordDigest::describe(&event)).take(RECORDS_MAX.0),
+        events
+            .filter_map(|event| LogRecordDigest::describe(&event, CountingRules::LATEST))
+            .take(RECORDS_MAX.0),
     );
     records.sort_by_key(|(digest, _)| std::cmp::Reverse(*digest));
     records.dedup_by(|a, b| a.1.fingerprint == b.1.fingerprint);
@@ -58,6 +60,9 @@ pub(super) struct SpanFailure {
     /// The span that recorded the exception.
     pub(super) span_id: SpanId,
     message: Arc<str>,
+    /// The type and the message of the innermost exception that it wraps.
+    root_cause: Option<(Arc<str>, Arc<str>)>,
+    frame: Option<String>,
     status: Arc<str>,
     code: Arc<str>,
     nanos: u64,
@@ -87,6 +92,10 @@ impl SpanFailure {
         let mut failure = SpanFailure {
             code: text(code),
             exception_field: exception.as_ref().map(|of| of.field).filter(|_| thrower == at),
+            root_cause: thrown.root_cause().map(|(class, message)| {
+                (truncate_text(class).into(), truncate_text(message).into())
+            }),
+            frame: thrown.describe().locations.into_iter().next(),
             exception: text(exception),
             span_id: tree.spans[thrower].id(),
             message: text(thrown.message().filter(|of| of.field != ErrorField::StatusMessage)),
@@ -100,10 +109,13 @@ impl SpanFailure {
         if failure.exception.is_empty()
             && let Some((digest, record)) = logged_records(tree, at).into_iter().next()
             && let Some(exception) = record.error_type
-            && SpanErrorDigest::describe(&span.view).0.yields_to(&digest, false)
+            && SpanErrorDigest::describe(&span.view, CountingRules::LATEST)
+                .0
+                .yields_to(&digest, false)
         {
             (failure.exception, failure.message) =
                 (exception.into(), truncate_text(&record.message).into());
+            failure.frame = record.locations.into_iter().next();
         }
         failure
     }
@@ -193,6 +205,13 @@ pub(super) fn describe_failures<'a>(
     let found = &mut cause.found;
     found.exception = typical.exception.to_string();
     found.message = typical.message.to_string();
+    // A wrapper often repeats the message of what it wraps.
+    let root_cause = typical.root_cause.as_ref().filter(|(class, message)| {
+        *class != typical.exception
+            && (message.is_empty() || !typical.message.starts_with(&**message))
+    });
+    found.root_cause = root_cause.map(|(class, message)| (class.to_string(), message.to_string()));
+    found.frame.clone_from(&typical.frame);
     found.status = typical.status.to_string();
     found.code = typical.code.to_string();
     if found.exception.is_empty() && found.message.is_empty() {
@@ -209,6 +228,14 @@ pub(super) fn describe_failures<'a>(
         || (repeated(&failures) >= REPEATED_SHARES.0
             && repeated(&groups.comparable_normal()) <= REPEATED_SHARES.1);
     groups.affected = failures;
+}
+
+/// Fills in how long calls wait that get no answer.
+pub(super) fn describe_hangs(cause: &mut Cause, affected: &[&SpanObservation]) {
+    if cause.kind == CauseKind::Call && cause.found.is_unanswered {
+        let mut durations = Vec::from_iter(affected.iter().map(|call| call.value));
+        cause.found.timeout_ms = percentile(&mut durations, 50).map(|nanos| nanos / NANOS_PER_MS);
+    }
 }
 
 /// The most severe message that failing requests log, and others do not.
@@ -250,8 +277,8 @@ fn timeout_nanos(failures: &[&SpanFailure]) -> Option<f64> {
     let (first, median) = (failures.first()?, median?);
     let spread = match first.mentions_timeout() {
         true => TIMEOUT_SPREAD.0,
-        // Nobody sets a timeout of a few milliseconds, but refused connections all take as long.
-        false if first.is_call && median >= 1e8 => TIMEOUT_SPREAD.1,
+        // Refused connections all take as long, too.
+        false if first.is_call && median >= TIMEOUT_MS_MIN * NANOS_PER_MS => TIMEOUT_SPREAD.1,
         false => return None,
     };
     (failures.len() >= TIMEOUTS_MIN && high? < low? * spread).then_some(median)

@@ -9,6 +9,8 @@ use clew_model::otlp::view::kind;
 use clew_model::semconv::ErrorDescription;
 use clew_rollup::{OVERFLOW_NAME, RollupOptions, without_ids};
 
+use clew_traceql::AttributeScope;
+
 use super::attributes::{AttributeReader, AttributeValue};
 use super::breakdown::{TimeSlice, own_time_slices, transit_slices};
 use super::exceptions::{SpanFailure, logged_records};
@@ -80,7 +82,7 @@ impl SpanObservation {
     /// Whether it has any value of that attribute. Otherwise, every attribute of a span that
     /// only affected requests have would look like a cause.
     pub(super) fn could_have(&self, value: &AttributeValue) -> bool {
-        value.owner != AttributeOwner::Trace
+        (value.owner != AttributeOwner::Trace && value.scope != AttributeScope::Event)
             || self.attributes.iter().any(|own| own.is_same_attribute(value))
     }
 
@@ -115,7 +117,7 @@ pub fn observe(
     starts: &Range<u64>,
     options: &RollupOptions,
 ) -> Vec<SpanObservation> {
-    let tree = SpanTree::new(trace, cause, options);
+    let tree = SpanTree::new(trace, options).with_addresses(&cause.addresses, &cause.service);
     if tree.request.kind.is_background() && !cause.is_background {
         return Vec::new();
     }

@@ -88,7 +88,10 @@ impl SpanQuery {
             caller: cause.caller.clone(),
             callee: cause.service.clone(),
             operation: cause.operation.clone(),
-            has_server_span: seen.map_or(cause.is_traced, |edge| edge.has_server_span),
+            has_server_span: match cause.kind {
+                CauseKind::Call if cause.found.is_unanswered => false,
+                _ => seen.map_or(cause.is_traced, |edge| edge.has_server_span),
+            },
         };
         match (cause.sampled_kind(), seen) {
             (CauseKind::Mix, _) => {

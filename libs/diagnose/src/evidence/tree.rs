@@ -11,60 +11,59 @@ use clew_model::{SpanId, TimeInterval, Trace, TraceId};
 use clew_rollup::{RequestClass, RollupOptions, ServiceIdentity, TraceRoles, truncate_text};
 
 use super::SpanLocation;
-use crate::diagnosis::Cause;
 
 /// Maximum number of nested client spans that stand for one call.
 const WRAPPERS_MAX: usize = 4;
 
 /// A span with its place in the trace. Other spans are given by their positions.
-pub(super) struct SpanNode<'a> {
-    pub(super) view: SpanView<'a>,
-    pub(super) record: &'a SpanRecord,
-    pub(super) service: &'a str,
-    pub(super) identity: ServiceIdentity,
+pub(crate) struct SpanNode<'a> {
+    pub(crate) view: SpanView<'a>,
+    pub(crate) record: &'a SpanRecord,
+    pub(crate) service: &'a str,
+    pub(crate) identity: ServiceIdentity,
     /// Whether it gets a connection.
-    pub(super) is_connect: bool,
+    pub(crate) is_connect: bool,
     is_call: bool,
-    pub(super) period: TimeInterval,
-    pub(super) parent: Option<usize>,
-    pub(super) children: Vec<usize>,
+    pub(crate) period: TimeInterval,
+    pub(crate) parent: Option<usize>,
+    pub(crate) children: Vec<usize>,
     /// The first span of its visit.
-    pub(super) entry: usize,
+    pub(crate) entry: usize,
     /// The name that rollups give to the server of a call if it sends no spans.
     peer: Arc<str>,
     id: SpanId,
 }
 
 impl SpanNode<'_> {
-    pub(super) const fn is_call(&self) -> bool {
+    pub(crate) const fn is_call(&self) -> bool {
         self.is_call
     }
 
-    pub(super) const fn failed(&self) -> bool {
+    pub(crate) const fn failed(&self) -> bool {
         self.view.status_code == status::ERROR
     }
 
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         truncate_text(self.view.name)
     }
 
-    pub(super) const fn id(&self) -> SpanId {
+    pub(crate) const fn id(&self) -> SpanId {
         self.id
     }
 }
 
-pub(super) struct SpanTree<'a> {
-    pub(super) trace_id: TraceId,
-    pub(super) request: RequestClass,
+pub(crate) struct SpanTree<'a> {
+    pub(crate) trace_id: TraceId,
+    pub(crate) request: RequestClass,
     /// By start time.
-    pub(super) spans: Vec<SpanNode<'a>>,
+    pub(crate) spans: Vec<SpanNode<'a>>,
     /// The spans of each visit by start time, at the position of its entry span.
     visits: Vec<Vec<usize>>,
 }
 
 impl<'a> SpanTree<'a> {
     /// Damaged spans are left out.
-    pub(super) fn new(trace: &'a Trace, cause: &Cause, options: &RollupOptions) -> SpanTree<'a> {
+    pub(crate) fn new(trace: &'a Trace, options: &RollupOptions) -> SpanTree<'a> {
         let mut services = BTreeMap::new();
         let mut spans = Vec::new();
         for record in &trace.spans {
@@ -107,11 +106,18 @@ impl<'a> SpanTree<'a> {
         for (at, span) in tree.spans.iter_mut().enumerate() {
             (span.is_call, span.is_connect) = (roles.is_call(at), roles.is_connect(at));
             if let Some((_, peer)) = roles.peer(at) {
-                span.peer =
-                    Arc::clone(if cause.addresses.contains(peer) { &cause.service } else { peer });
+                span.peer = Arc::clone(peer);
             }
         }
         SpanTree { request: roles.request().clone(), ..tree }
+    }
+
+    /// Gives the calls to some addresses the name of the service that usually answers there.
+    pub(crate) fn with_addresses(mut self, addresses: &[Arc<str>], service: &Arc<str>) -> Self {
+        for span in self.spans.iter_mut().filter(|span| addresses.contains(&span.peer)) {
+            span.peer = Arc::clone(service);
+        }
+        self
     }
 
     /// Walks down from the spans without a parent. Spans whose parents form a cycle stay unlinked.
@@ -145,31 +151,31 @@ impl<'a> SpanTree<'a> {
         }
     }
 
-    pub(super) fn location(&self, at: usize) -> SpanLocation {
+    pub(crate) fn location(&self, at: usize) -> SpanLocation {
         SpanLocation { trace_id: self.trace_id, span_id: self.spans[at].id }
     }
 
-    pub(super) fn is_entry(&self, at: usize) -> bool {
+    pub(crate) fn is_entry(&self, at: usize) -> bool {
         self.spans[at].entry == at
     }
 
     /// The spans of the visit that a span belongs to.
-    pub(super) fn visit(&self, at: usize) -> &[usize] {
+    pub(crate) fn visit(&self, at: usize) -> &[usize] {
         &self.visits[self.spans[at].entry]
     }
 
     /// The parent of a span, its parent, and so on.
-    pub(super) fn ancestors(&self, at: usize) -> impl Iterator<Item = usize> {
+    pub(crate) fn ancestors(&self, at: usize) -> impl Iterator<Item = usize> {
         std::iter::successors(self.spans[at].parent, |at| self.spans[*at].parent)
     }
 
     /// The entry spans directly below a span.
-    pub(super) fn servers(&self, at: usize) -> impl Iterator<Item = usize> {
+    pub(crate) fn servers(&self, at: usize) -> impl Iterator<Item = usize> {
         self.spans[at].children.iter().copied().filter(|child| self.is_entry(*child))
     }
 
     /// The service that a call goes to, and the operation. The first is empty if it is unknown.
-    pub(super) fn call_target(&self, call: usize) -> (&str, &str) {
+    pub(crate) fn call_target(&self, call: usize) -> (&str, &str) {
         let mut at = call;
         // A library may wrap the span that has the peer in one of its own.
         for _ in 0..WRAPPERS_MAX {
@@ -185,7 +191,7 @@ impl<'a> SpanTree<'a> {
     }
 
     /// Whether two calls go to the same place. One that timed out may have no span of the server.
-    pub(super) fn is_same_target(&self, a: usize, b: usize) -> bool {
+    pub(crate) fn is_same_target(&self, a: usize, b: usize) -> bool {
         let has_server = |at| self.servers(at).next().is_some();
         self.spans[a].peer == self.spans[b].peer
             && (has_server(a) != has_server(b) || self.call_target(a) == self.call_target(b))
@@ -193,7 +199,7 @@ impl<'a> SpanTree<'a> {
 
     /// The spans during which a visit waits for other services, by start time. If only the server
     /// reports a call, its span stands for it.
-    pub(super) fn waits(&self, entry: usize) -> Vec<usize> {
+    pub(crate) fn waits(&self, entry: usize) -> Vec<usize> {
         let mut waits = Vec::new();
         for &at in self.visit(entry) {
             if self.spans[at].is_call() {
@@ -208,7 +214,7 @@ impl<'a> SpanTree<'a> {
     }
 
     /// The service and the operation that one of the [waits](Self::waits) of a visit is for.
-    pub(super) fn wait_target(&self, wait: usize) -> (&str, &str) {
+    pub(crate) fn wait_target(&self, wait: usize) -> (&str, &str) {
         let span = &self.spans[wait];
         if span.is_call() {
             self.call_target(wait)

@@ -11,7 +11,7 @@ use crate::diagnosis::{
 };
 use crate::stats::{FaultPeriod, largest, ratio, to_count};
 use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepCell, durations};
-use crate::thresholds::{CLEAR_GROWTH, NEGLIGIBLE_SHARE};
+use crate::thresholds::{CLEAR_GROWTH, NEGLIGIBLE_SHARE, VISIBLE_GROWTH};
 
 /// Maximum number of values in a series.
 const POINTS_MAX: u32 = 120;
@@ -21,9 +21,6 @@ const ENDPOINTS_MAX: usize = 10;
 
 /// A series begins at least this many minutes before the onset, so that the change is visible.
 const LEAD_MINUTES: u32 = 15;
-
-/// A figure has moved if it grew by this factor.
-const VISIBLE_GROWTH: f64 = 1.1;
 
 /// Figures of durations, each with the number of requests that it needs in both periods. The first
 /// that has clearly grown is shown, because it speaks for most requests.

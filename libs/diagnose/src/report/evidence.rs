@@ -33,14 +33,14 @@ impl DistinguishingAttribute {
         self.attribute.split_once('.').map_or(&self.attribute, |(_, name)| name)
     }
 
-    fn noun(&self) -> Option<&'static str> {
+    pub(super) fn noun(&self) -> Option<&'static str> {
         let is_resource = self.attribute.starts_with("resource.");
         let known = ATTRIBUTE_NOUNS.iter().find(|(name, _)| is_resource && *name == self.name());
         known.map(|(_, noun)| *noun)
     }
 
     /// Such as `version 2.3` or `customer.id = 7`.
-    fn phrase(&self) -> String {
+    pub(super) fn phrase(&self) -> String {
         match self.noun() {
             Some(noun) => format!("{noun} {}", self.value),
             None => format!("{} = {}", self.name(), self.value),
@@ -48,7 +48,12 @@ impl DistinguishingAttribute {
     }
 }
 
-fn shorten(text: &str, chars_max: usize) -> String {
+/// The name of a class without its package.
+pub(super) fn class_name(exception: &str) -> &str {
+    exception.rsplit(['.', '\\']).next().unwrap_or_default()
+}
+
+pub(super) fn shorten(text: &str, chars_max: usize) -> String {
     let line = Vec::from_iter(text.split_whitespace()).join(" ");
     match line.char_indices().nth(chars_max) {
         Some((end, _)) => format!("{}...", &line[..end]),
@@ -58,7 +63,23 @@ fn shorten(text: &str, chars_max: usize) -> String {
 
 impl Cause {
     pub(crate) fn evidence_clause(&self) -> String {
-        format!("{}{}{}", self.retry_clause(), self.time_clause(), self.attribute_clause())
+        let root = self.found.root_cause.as_ref().filter(|_| self.kind == CauseKind::Error);
+        let root = root.map(|(class, message)| {
+            let (class, message) =
+                (class_name(class), shorten(&message_headline(message), 2 * MESSAGE_CHARS_MAX));
+            if message.is_empty() {
+                format!(", caused by {class}")
+            } else {
+                format!(", caused by {class} (\"{message}\")")
+            }
+        });
+        let clauses = [
+            root.unwrap_or_default(),
+            self.retry_clause(),
+            self.time_clause(),
+            self.attribute_clause(),
+        ];
+        clauses.concat()
     }
 
     /// Such as ` with HTTP 429`.
@@ -71,7 +92,7 @@ impl Cause {
         let text =
             message_headline(if found.message.is_empty() { &found.status } else { &found.message });
         // Statuses often begin with the name of the exception, which is shown anyway.
-        let class = found.exception.rsplit('.').next().unwrap_or_default();
+        let class = class_name(&found.exception);
         let text = shorten(text.strip_prefix(&format!("{class}: ")).unwrap_or(&text), chars_max);
         let shows_code = class.is_empty() || (!self.caller.is_empty() && class != found.code);
         let names = [class, if shows_code { &found.code } else { "" }];
@@ -159,17 +180,18 @@ impl Cause {
             (None, _) if values.len() > 1 => {
                 format!(", for {} = {}", first.name(), values.join(" or "))
             }
-            (_, Some(shares)) if shares.1 < shares.0 => {
+            (_, Some(shares)) if shares.1 < shares.0 && self.kind == CauseKind::Traffic => {
                 format!("; {} became less frequent: {}", first.phrase(), change(shares))
             }
-            (Some("version"), Some(shares)) => {
+            (Some("version"), Some(shares)) if shares.1 > shares.0 => {
                 let state = if shares.1 < ROLLED_OUT_SHARE { "is being" } else { "was" };
                 let version = first.phrase();
                 format!(", on {version}{owner}, which {state} rolled out ({})", change(shares))
             }
             (Some(noun), _) => format!(", on one {noun}{owner} ({})", first.value),
             (None, Some(shares))
-                if first.on == AttributeOwner::Trace || shares.0 >= ORDINARY_SHARE_MIN =>
+                if shares.1 > shares.0
+                    && (first.on == AttributeOwner::Trace || shares.0 >= ORDINARY_SHARE_MIN) =>
             {
                 format!("; {} became more frequent: {}", first.phrase(), change(shares))
             }

@@ -11,12 +11,12 @@ use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
 use crate::thresholds::MINOR_SHARE;
 
 pub(super) fn measure_extent(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> CauseExtent {
-    let [_, at_site] = cause.period.totals(table.cells(cause.site));
     let [_, all] = cause.period.sum_steps(&table.requests(cause.culprit).by_step);
     let requests = match cause.kind {
-        CauseKind::Queue | CauseKind::Traffic | CauseKind::Mix => cause.affected,
-        // A request may have several affected visits or calls.
-        _ => cause.affected / at_site.per_trace().max(1.0),
+        // Messages and requests that never came are not among those that were counted.
+        CauseKind::Queue | CauseKind::Traffic => cause.requests,
+        _ if all.count > 0.0 => cause.requests.min(all.count),
+        _ => cause.requests,
     };
     let steps = bad_steps(table, cause).into_iter();
     CauseExtent {

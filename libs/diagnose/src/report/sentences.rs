@@ -5,10 +5,11 @@ use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
 use clew_rollup::Minute;
 
-use crate::diagnosis::{Cause, CauseKind, CauseUnit, SlowTail};
+use crate::diagnosis::{Cause, CauseKind, CauseUnit, SlowTail, TrafficLoss};
 use crate::evidence::AttributeOwner;
+use crate::thresholds::MAJOR_SHARE;
 
-/// The number of characters of a message or a statement: in a headline, and in a summary.
+/// The number of characters of a message or a statement: in a verdict, and in a summary.
 const QUOTE_CHARS_MAX: (usize, usize) = (70, 200);
 
 const DAY_MINUTES: u32 = 24 * 60;
@@ -58,14 +59,36 @@ impl Cause {
     /// What happened with all that is known about it, without a full stop.
     pub fn sentence(&self) -> String {
         let what = self.statement(self.failure_clause(QUOTE_CHARS_MAX.1));
-        let (period, query) =
-            (self.period_clause(self.minutes.start), self.statement_clause(QUOTE_CHARS_MAX.1));
+        let (start, query) = (self.minutes.start, self.statement_clause(QUOTE_CHARS_MAX.1));
+        let period = match self.is_over {
+            true => self.period_clause(start),
+            false => {
+                format!(" since {} UTC", format_time(start, self.minutes.end.saturating_sub(1)))
+            }
+        };
         let advice = self.advice().map(|place| format!(": look at {place}")).unwrap_or_default();
-        format!("{what}{query}{period}{}{advice}{}", self.evidence_clause(), self.release_clause())
+        let (evidence, context) = (self.evidence_clause(), self.context_clause());
+        format!("{what}{query}{period}{evidence}{context}{advice}{}", self.release_clause())
     }
 
-    /// What happened, with the one detail that tells most.
-    pub(super) fn headline(&self) -> String {
+    /// What happened around it, and may be the reason.
+    fn context_clause(&self) -> String {
+        let load = self.load.map(|(before, now)| {
+            let growth = match now / before {
+                1.8..2.5 => "doubled".to_owned(),
+                2.5..3.5 => "tripled".to_owned(),
+                factor => format!("grew {factor:.1}-fold"),
+            };
+            format!(", while its traffic {growth} ({before:.0} -> {now:.0} a minute)")
+        });
+        let host = self.found.shared_host.as_ref().map(|(host, services)| {
+            format!(", as one of {services} services that got slower on host {host}")
+        });
+        load.into_iter().chain(host).collect()
+    }
+
+    /// What happened, with the details that tell most.
+    pub(super) fn brief(&self) -> String {
         let what = self.statement(self.failure_clause(QUOTE_CHARS_MAX.0));
         // A shift on other spans may explain why calls are made, and rarely anything else.
         let is_circumstantial =
@@ -85,7 +108,7 @@ impl Cause {
                 .filter(|clause| clause.len() <= QUOTE_CHARS_MAX.0 && !is_circumstantial)
                 .unwrap_or_default(),
         };
-        what + &detail
+        what + &detail + &self.context_clause()
     }
 
     /// When it happened, if it is over.
@@ -100,7 +123,7 @@ impl Cause {
     }
 
     /// The service and the caller, with their namespaces if their names alone would mislead.
-    fn labels(&self) -> [String; 2] {
+    pub(super) fn labels(&self) -> [String; 2] {
         [(&self.service, self.ambiguous.first()), (&self.caller, self.ambiguous.last())].map(
             |(name, identity)| match identity.filter(|of| self.shows_namespaces && of.name == *name)
             {
@@ -121,7 +144,11 @@ impl Cause {
                 let (share, take) = (format_percent(share), tense("take", "took"));
                 format!("{share} of the calls {take} {}", format_ms(ms))
             }
-            None => self.change(),
+            None => match (self.kind, self.unit) {
+                (CauseKind::Queue, CauseUnit::Ms) => format!("lag {} at worst", self.change()),
+                (_, CauseUnit::Ms) => format!("mean {}", self.change()),
+                _ => self.change(),
+            },
         };
         let (wait, waits, take) =
             (tense("wait", "waited"), tense("waits", "waited"), tense("take", "took"));
@@ -141,6 +168,10 @@ impl Cause {
                 format!("{service} {waits} for its pool of connections to {callee}")
             }
             CauseKind::Wait => format!("{service} {waits} before its calls to {callee}"),
+            CauseKind::Call if found.is_unanswered && !caller.is_empty() => {
+                let (hang, time) = (tense("hang", "hung"), format_ms(self.slow_ms()));
+                format!("calls from {caller} to {service} {hang} for {time} without an answer")
+            }
             CauseKind::Call if self.is_server_unknown => {
                 format!("the {operation} calls of {service} {take} longer")
             }
@@ -184,11 +215,21 @@ impl Cause {
                 };
                 format!("messages {wait} in {queue} for consumer {service}{state} ({change})")
             }
-            CauseKind::Traffic if self.each.1 == 0.0 => {
+            CauseKind::Traffic if self.loss == TrafficLoss::SpansMissing => {
+                let (are, succeed) = (tense("are", "were"), tense("succeed", "succeeded"));
                 format!(
-                    "{service} {} no requests ({change})",
-                    tense("has vanished: it reports", "reported")
+                    "spans of {service} {are} missing ({change}), although calls to it {succeed}"
                 )
+            }
+            CauseKind::Traffic if self.each.1 == 0.0 => {
+                let state = match self.loss {
+                    TrafficLoss::Refused => {
+                        tense("has vanished: calls to it fail", "was gone: calls to it failed")
+                    }
+                    TrafficLoss::NotCalled => tense("is no longer called", "was not called"),
+                    _ => tense("reports no requests", "reported no requests"),
+                };
+                format!("{service} {state} ({change})")
             }
             CauseKind::Traffic if caller.is_empty() => {
                 format!("{service} {gets} fewer requests ({change})")
@@ -201,6 +242,12 @@ impl Cause {
             }
             CauseKind::Error if self.is_server_unknown => {
                 format!("the {operation} calls of {service} {fail}{failure}")
+            }
+            CauseKind::Error if found.is_unanswered && self.site_share < 1.0 - MAJOR_SHARE => {
+                let (get, share) = (tense("get", "got"), format_percent(self.site_share));
+                format!(
+                    "{share} of the calls from {caller} to {service} {get} no answer, and {fail}{failure}"
+                )
             }
             CauseKind::Error if found.is_unanswered => {
                 format!(
@@ -216,11 +263,20 @@ impl Cause {
         }
     }
 
+    /// How long a typical affected visit or call takes.
+    pub(super) fn slow_ms(&self) -> f64 {
+        let of_sums = self.slow_tail.map_or(self.each.1, |tail| tail.ms);
+        self.found.timeout_ms.unwrap_or(of_sums)
+    }
+
     /// Where to look for the reason, if the evidence points somewhere and has not named it already.
     pub(crate) fn advice(&self) -> Option<&'static str> {
         match self.kind {
             _ if self.found.slow_span.is_some() => None,
             CauseKind::Call if self.found.waits_for_server => Some("its workers or its event loop"),
+            CauseKind::Traffic if self.loss == TrafficLoss::SpansMissing => {
+                Some("its exporter and the collector")
+            }
             CauseKind::Wait => Some("its connection pool"),
             CauseKind::OwnTime if !self.callee.is_empty() => {
                 Some("its connection pool, and at its own code")

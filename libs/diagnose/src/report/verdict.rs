@@ -1,15 +1,26 @@
 //! Says the result in one short sentence, for the engineer on call.
 
+use super::headline::{fit, headline_of};
 use super::sentences::{format_ms, format_percent, format_time};
 use crate::diagnosis::{Cause, Diagnosis, RequestChange, Symptom};
 use crate::thresholds::{
-    GROWTH_MIN, MAJOR_SHARE, NEGLIGIBLE_SHARE, NOTICEABLE_MS, NOTICEABLE_RATE,
+    GROWTH_MIN, MAJOR_SHARE, NEGLIGIBLE_SHARE, NOTICEABLE_MS, NOTICEABLE_RATE, VISIBLE_GROWTH,
 };
 
 /// A second cause is only named if the verdict stays within this many characters.
 const VERDICT_CHARS_MAX: usize = 240;
 
 impl Diagnosis {
+    /// The result in at most 100 characters, without a full stop.
+    pub fn headline(&self) -> String {
+        let Some(first) = self.causes.first() else {
+            return headline_of(&self.verdict_without_cause());
+        };
+        let environment = self.overview.environment.as_ref();
+        let placed = environment.map(|name| format!("{} (in {name})", first.headline()));
+        fit(placed.into_iter().chain([first.headline()]))
+    }
+
     /// The first cause and, if there is room, the next independent one. It has no full stop.
     pub fn verdict(&self) -> String {
         let environment = self
@@ -29,7 +40,7 @@ impl Diagnosis {
             }
             _ => first.period_clause(today),
         };
-        let verdict = format!("{}{period}{environment}", first.headline());
+        let verdict = format!("{}{period}{environment}", first.brief());
         let is_worth_naming = |other: &&Cause| {
             let is_slow_and_failing = matches!(
                 (first.about(), other.about()),
@@ -37,11 +48,12 @@ impl Diagnosis {
             );
             let is_peer = !first.is_traced || !other.is_traced;
             // An earlier fault may be what the reader was called for.
-            let share = if other.is_over && other.about() == Symptom::Errors {
-                NEGLIGIBLE_SHARE
-            } else {
-                MAJOR_SHARE
-            };
+            let is_earlier = other.is_over && other.about() == Symptom::Errors;
+            // So may one that explains most of another symptom.
+            let is_other_symptom = is_slow_and_failing
+                && other.service != first.service
+                && other.exclusive_share >= MAJOR_SHARE;
+            let share = if is_earlier || is_other_symptom { NEGLIGIBLE_SHARE } else { MAJOR_SHARE };
             other.harm >= share * first.harm
                 && other.environment == first.environment
                 && (other.namespace == first.namespace || is_peer)
@@ -100,11 +112,54 @@ impl Diagnosis {
                 NOTICEABLE_MS,
             ),
         };
-        match now > f64::max(before * GROWTH_MIN, before + noticeable) {
-            true => format!(
-                "no single cause: {figure} went from {from} to {to}, but no service stands out"
-            ),
-            false => format!("nothing got worse: {figure} went from {from} to {to}"),
+        if from == to {
+            return format!("nothing got worse: {figure} stayed at {to}");
         }
+        let change = format!("{figure} went from {from} to {to}{}", self.change_period());
+        let growth = if self.changed.is_significant { VISIBLE_GROWTH } else { GROWTH_MIN };
+        if now <= f64::max(before * growth, before + noticeable) && !self.has_first_failures() {
+            return format!("nothing got worse: {change}");
+        }
+        let doubt = if self.changed.is_significant { "" } else { ", which may be chance" };
+        format!("no single cause: {change}{doubt}; {}", self.place_change())
+    }
+
+    fn has_first_failures(&self) -> bool {
+        let RequestChange { about, before, now, .. } = self.changed;
+        about == Symptom::Errors && before == Some(0.0) && now > Some(0.0)
+    }
+
+    /// The minutes of the change, unless they are those that were asked about.
+    fn change_period(&self) -> String {
+        let (window, minutes) = (&self.overview.window, &self.changed.minutes);
+        let start = format_time(minutes.start, window.end.saturating_sub(1));
+        if self.changed.is_over || self.overview.silence.is_some() {
+            format!(" between {start} and {} UTC", format_time(minutes.end, minutes.start))
+        } else if minutes.start != window.start {
+            format!(" since {start} UTC")
+        } else {
+            String::new()
+        }
+    }
+
+    /// Where most of the change is, and how much of it cannot be placed.
+    fn place_change(&self) -> String {
+        let (what, verb) = match self.changed.about {
+            Symptom::Errors => ("the added failures", "began"),
+            _ => ("the added time", if self.changed.is_over { "was" } else { "is" }),
+        };
+        let breakdown = self.changed.breakdown.clone().unwrap_or_default();
+        let mut services = breakdown.services.iter().take(2);
+        let Some((first, share)) = services.next() else {
+            return format!("{what} cannot be placed in any service");
+        };
+        let mut text = format!("{} of {what} {verb} in {first}", format_percent(*share));
+        text.extend(
+            services.map(|(name, share)| format!(", {} in {name}", format_percent(*share))),
+        );
+        if breakdown.unplaced >= VISIBLE_GROWTH - 1.0 {
+            text += &format!(", and {} cannot be placed", format_percent(breakdown.unplaced));
+        }
+        text
     }
 }

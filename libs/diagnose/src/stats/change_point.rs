@@ -12,7 +12,7 @@ use clew_rollup::Minute;
 use super::episodes::{find_episodes, has_recovered};
 use super::{Proportion, largest};
 use crate::thresholds::{
-    BURSTY_DISPERSION, MINOR_SHARE, PRIOR_STEPS, RECOVERY_PENALTY, SHORT_WINDOW_STEPS, STEPS_ENOUGH,
+    BURSTY_DISPERSION, DOUBTFUL_SCORE, MINOR_SHARE, PRIOR_STEPS, SHORT_WINDOW_STEPS, STEPS_ENOUGH,
 };
 
 /// The steps of a fault. All earlier ones are its baseline, unless they are excluded.
@@ -108,7 +108,7 @@ impl ChangePointSearch<'_> {
                 // If the baseline loses its worst steps, so does the fault.
                 score = score.max(self.score(counts, &period, true, dispersion_min(&period)));
             }
-            score -= if is_over { RECOVERY_PENALTY } else { 0.0 };
+            score -= if is_over { DOUBTFUL_SCORE } else { 0.0 };
             (score >= self.score_min).then_some(ChangePoint { period, score })
         };
         runs.into_iter().filter_map(test).collect()

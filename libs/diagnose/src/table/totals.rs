@@ -71,6 +71,12 @@ impl SeriesTotals {
         self.count.max(1.0) / self.traces.max(1.0)
     }
 
+    /// An estimate of the traces that have some `affected` samples, if these are spread at random.
+    pub(crate) fn traces_with(&self, affected: f64) -> f64 {
+        let spared = (1.0 - ratio(affected, self.count)).max(0.0).powf(self.per_trace());
+        (self.traces * (1.0 - spared)).min(affected)
+    }
+
     /// How many times more variance the samples have than independent ones, if those of a trace are
     /// alike. Their number is taken to be distributed geometrically.
     pub(crate) fn design_effect(&self) -> f64 {

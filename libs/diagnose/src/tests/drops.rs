@@ -29,9 +29,7 @@ fn a_service_that_refuses_calls_has_vanished_at_once() {
             minute.gaps(["web", address], load * 3, true);
         });
         assert_eq!((&*found[0].service, found.len()), ("cart", 2));
-        assert!(
-            sentences(&found).contains(&"cart has vanished: it reports no requests".to_owned())
-        );
+        assert!(sentences(&found).contains(&"cart has vanished: calls to it fail".to_owned()));
     }
 }
 
@@ -42,7 +40,9 @@ fn late_spans_are_no_drop_but_missing_ones_are() {
         minute.gaps(["web", "cart"], load, false);
     };
     assert_eq!(causes_from(WINDOW.end - 3, unmatched), []);
-    assert_eq!(causes_from(WINDOW.end - 4, unmatched).len(), 1);
+    assert_eq!(sentences(&causes_from(WINDOW.end - 4, unmatched)), ["spans of cart are missing"]);
+    let uncalled = causes_from(ONSET, |minute, load| minute.shop(load, 0));
+    assert_eq!(uncalled[0].headline(), "cart is no longer called");
 }
 
 #[test]

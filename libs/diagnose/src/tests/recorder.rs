@@ -127,6 +127,8 @@ pub(super) fn causes_from(
 }
 
 pub(super) fn sentences(causes: &[Cause]) -> Vec<String> {
-    let sentence = |cause: &Cause| cause.sentence().split(" (").next().unwrap().to_owned();
+    let sentence = |cause: &Cause| {
+        cause.sentence().split(" since ").next().unwrap().split(" (").next().unwrap().to_owned()
+    };
     causes.iter().map(sentence).collect()
 }

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_diagnose::{Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisQuery, Symptom};
+use clew_diagnose::{Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisQuery, Symptom, TrafficLoss};
 use clew_rollup::{Minute, ServiceSet};
 
 use super::screening::{ServiceFocus, by_minute};
@@ -167,6 +167,9 @@ impl<S: WatchSource> WatchStep<'_, S> {
             && cause.extent.requests
                 >= if is_marginal { MARGINAL_REQUESTS_MIN } else { REQUESTS_MIN }
             && !is_tracked
+            // Nobody is woken for a few milliseconds, or for a broken exporter.
+            && !cause.is_faint
+            && cause.loss != TrafficLoss::SpansMissing
             && !(has_whole_history && is_baseline_too_short(cause))
             && !self.watcher.dismissed.iter().any(|dismissed| dismissed.covers(cause))
     }

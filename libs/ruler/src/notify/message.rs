@@ -77,6 +77,7 @@ impl IncidentMessages<'_> {
             "time": format_rfc3339(UnixNanos::from_seconds(event.at)),
             "onset": format_rfc3339(start_of(*onset)),
             "end": end.filter(|_| is_end(event)).map(|end| format_rfc3339(start_of(end))),
+            "headline": self.headline(event),
             "verdict": self.verdict(event),
             "impact": self.impact(),
             "link": self.link(),
@@ -94,8 +95,9 @@ impl IncidentMessages<'_> {
         let mut labels = self.labels(event);
         labels.retain(|name, _| !["alertname", "severity"].contains(&name.as_str()));
         let labels = Vec::from_iter(labels.iter().map(|(name, value)| format!("{name}: {value}")));
-        let headline = format!("{}: {}", title(event), self.verdict(event));
-        let lines = [headline, self.impact(), labels.join(" · ")]
+        let headline = format!("{}: {}", title(event), self.headline(event));
+        let details = format!("{}. {}", self.verdict(event), self.impact());
+        let lines = [headline, details, labels.join(" · ")]
             .map(|line| line.chars().take(SLACK_CHARS_MAX).collect::<String>());
         let (mut blocks, mut text) = (Vec::new(), Vec::new());
         for line in &lines {
@@ -135,10 +137,25 @@ impl IncidentMessages<'_> {
         if is_latest { &self.incident.verdict } else { &event.verdict }
     }
 
+    fn headline(self, event: &IncidentEvent) -> String {
+        match self.incident.sequence() == event.sequence {
+            true => self.incident.headline(),
+            false => clew_diagnose::headline_of(&event.verdict),
+        }
+    }
+
     fn impact(self) -> String {
-        let Incident { onset, requests_hit, endpoints, slos, partial, .. } = self.incident;
-        let since = format_rfc3339(start_of(*onset));
-        let mut impact = format!("About {requests_hit} requests were hit since {since}");
+        let Incident { onset, end, requests_hit, endpoints, causes, slos, partial, .. } =
+            self.incident;
+        let time = |minute: Minute| format_rfc3339(start_of(minute));
+        let period = match end {
+            Some(end) => format!("from {} to {}", time(*onset), time(*end)),
+            None => format!("since {}", time(*onset)),
+        };
+        let mut impact = format!("About {requests_hit} requests were hit {period}");
+        if let Some(frame) = causes.first().and_then(|lead| lead.frame.as_ref()) {
+            impact += &format!(". The failure begins at {frame}");
+        }
         let endpoints = Vec::from_iter(endpoints.iter().map(ToString::to_string));
         for (label, names) in [("Endpoints", &endpoints), ("SLOs", slos)] {
             let (named, rest) = names.split_at(names.len().min(NAMES_MAX));

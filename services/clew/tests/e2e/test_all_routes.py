@@ -41,6 +41,7 @@ SELECT = "{} | select(instrumentation:name)"
 SERIES = "traces_spanmetrics_calls_total"
 API_PARAMETERS = {
     "/api/search": {"q": SELECT, "spss": 100}, "/api/export": {"q": SELECT},
+    "/api/operation-tree": {"service": "shop"},
     "/api/metrics": {"q": "{} | rate() by (instrumentation:name)"},
     "/prometheus": {"query": SERIES, "match[]": SERIES, "step": 60}}
 BODIES = {

@@ -3,6 +3,7 @@
 import collections
 import json
 import os
+import re
 import subprocess
 import time
 
@@ -133,6 +134,6 @@ def test_the_command_says_it_in_plain_words(shop):
     at = ["--url", shop.server.url, "--tenant", "healthy"]
     done = run_clew("diagnose", *at, "--start", str(shop.start), "--end", str(shop.end))
     assert done.returncode == 0, done.stderr
-    assert done.stdout.startswith("Nothing got worse: p99 went from"), done.stdout
+    assert re.match(r"Nothing got worse: p99 (went from|stayed at) \d", done.stdout), done.stdout
     wrong = run_clew("diagnose", *at, "--start", "soon")
     assert wrong.returncode != 0 and "invalid start" in wrong.stderr

@@ -22,14 +22,16 @@ ROUTES: dict[str, dict[str, Any]] = {
     "/api/search": {"q": "{} > {}", "limit": 100}, "/api/metrics/query": {"q": BY_NAME},
     "/api/metrics/query_range": {"q": BY_NAME}, "/api/search/tags": {}, "/api/v2/search/tags": {},
     "/api/search/tag/{*rest}": {}, "/api/v2/search/tag/{*rest}": {}, "/api/usage": {},
+    "/api/operation-tree": {"service": "api"},
 }
 TESTED_APART = {"/api/deletions", "/api/mcp", "/api/scopes", "/api/search/translate", "/api/service-history",
                 "/api/incidents"}
 # These are about one trace, incident or SLO, a whole tenant or the server.
 UNSCOPED_ROUTES = r"/api/(echo|import|openapi.yaml|pins.*|sampling|session|tenant|(incidents|slos|status|.*traces)/.*)"
 COMMANDS = {"search": ["--limit=100"], "metrics": [BY_NAME], "diagnose": [], "errors": [], "changes": [],
-            "export": ["{ status = error }"], "usage": []}
-TOOL_ARGUMENTS = {"service_health": {"service": "api"}, "metrics": {"query": BY_NAME},
+            "export": ["{ status = error }"], "usage": [], "operations": ["--service=api"]}
+TOOL_ARGUMENTS = {"service_health": {"service": "api"}, "operation_tree": {"service": "api"},
+                  "metrics": {"query": BY_NAME},
                   "attribute_values": {"attribute": "name"}, "search_traces": {"errors_only": True, "limit": 15}}
 
 

@@ -30,7 +30,8 @@ pub(super) fn format_markdown(report: &IncidentReport, ui_url: &str) -> String {
         ("SLOs", escape_markdown(&report.slos.join(", "))),
         ("Baseline", format!("{} to {}", report.baseline_start, report.baseline_end)),
     ]);
-    let mut blocks = vec![format!("# {}", escape_markdown(verdict)), facts];
+    let mut blocks =
+        vec![format!("# {}", escape_markdown(&report.headline)), escape_markdown(verdict), facts];
     blocks.extend(report.notes.iter().cloned());
     for (number, cause) in (1..).zip(causes) {
         let service = escape_markdown(&cause.scope.qualify(&cause.service));
@@ -58,6 +59,8 @@ fn format_cause(cause: &CauseReport, link: LinkBuilder<'_>) -> String {
         ("Operation", code(&cause.operation)),
         ("Change", escape_markdown(&cause.change)),
         ("Exception", code(&join_parts(&[("", exception), ("", message)], ": "))),
+        ("Caused by", code(cause.root_cause.as_deref().unwrap_or_default())),
+        ("At", code(cause.frame.as_deref().unwrap_or_default())),
         ("Statement", code(statement)),
         ("Query", code(&cause.query)),
         ("Example traces", Vec::from_iter(examples).join(", ")),

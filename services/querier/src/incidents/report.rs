@@ -43,6 +43,7 @@ pub(super) fn build_report(
             .chain(incident.partial.then_some(PARTIAL_NOTE))
             .map(str::to_owned)
             .collect(),
+        headline: incident.headline(),
         environment: incident.environment,
         verdict: incident.verdict,
         causes: incident.causes,

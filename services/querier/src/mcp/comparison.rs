@@ -1,8 +1,10 @@
-//! The tools that compare a time range with a baseline: `diagnose`, `error_groups` and `changes`.
+//! The tools that compare a time range with a baseline: `diagnose`, `error_groups`, `changes` and
+//! `operation_tree`.
 
 use clew_api::changes::{ChangesQuery, ComparedRelease, PresenceEvent};
 use clew_api::diagnose::{CauseReport, DiagnoseQuery, DiagnoseResponse};
 use clew_api::errors::{ErrorGroupSummary, ErrorsQuery};
+use clew_api::operation_tree::OperationTreeQuery;
 use clew_api::{ComparisonQuery, ESTIMATE_NOTE, PartialNotice, parse_variant};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -156,6 +158,33 @@ pub(super) async fn list_changes(call: &ToolCall) -> Result<ToolReport, ApiError
     Ok(lists.into_iter().fold(report, |report, (list, total)| {
         report.with_list(list.with_total(Some(total)).with_advice(NARROW))
     }))
+}
+
+pub(super) async fn show_operation_tree(call: &ToolCall) -> Result<ToolReport, ApiError> {
+    let query = OperationTreeQuery {
+        comparison: comparison(call)?,
+        scope: call.arguments.scope(),
+        service: service(call).unwrap_or_default(),
+        operation: call.arguments.text("operation").map(str::to_owned),
+        slowest: Some(call.arguments.is_true("slowest")),
+        compare: Some(call.arguments.is_true("compare")),
+    };
+    let (found, incomplete) = call.query(query).await?;
+    let fields =
+        json!({ "operation": found.operation, "sample": found.sample, "baseline": found.baseline });
+    let link = call.link(&service_page(call, ""), Some(call.arguments.window()?), &[]);
+    let truncated = found
+        .truncated
+        .map(|_| "The time of the deepest or rarest spans counts for their parents.");
+    Ok(ToolReport::new(compact(&fields), link)
+        .with_list(ReportList::page("nodes", &found.nodes, call.arguments.offset(), compact))
+        .with_notes(incomplete)
+        .with_notes(found.suggestion)
+        .with_notes(truncated)
+        .with_notes([
+            "Figures are means of a sample. critical_share is the share of a request's time \
+             that it waits for this node itself.",
+        ]))
 }
 
 fn comparison(call: &ToolCall) -> Result<ComparisonQuery, ApiError> {

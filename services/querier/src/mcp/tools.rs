@@ -217,6 +217,23 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
         run: |call| services::list_dependencies(call).boxed(),
     },
     ToolDefinition {
+        name: "operation_tree",
+        description: "Where does an endpoint spend its time? Lists the tree of its operations with \
+            calls per request and their share of the critical path.",
+        parameters: &[
+            required("service", "The name of the service."),
+            optional("operation", Text, "The name of its spans. Default: the busiest."),
+            optional("slowest", Flag, "Only the slowest 5 % of the requests."),
+            optional("compare", Flag, "Adds the figures of the time before."),
+            ENVIRONMENT,
+            NAMESPACE,
+            START,
+            END,
+            OFFSET,
+        ],
+        run: |call| comparison::show_operation_tree(call).boxed(),
+    },
+    ToolDefinition {
         name: "search_traces",
         description: "Finds example traces, each with its first matching spans. Give either \
             service, operation, text, errors_only and min_duration, which one span must all \

@@ -63,6 +63,22 @@ pub struct DiagnoseArgs {
     pub(crate) comparison: ComparisonArgs,
 }
 
+/// Whose operations to show.
+#[derive(Debug, Clone, Args)]
+#[command(mut_arg("service", |arg| arg.required(true).help("The service")))]
+pub struct OperationsArgs {
+    /// The name of the endpoint's spans; default: the one whose requests take most time in all
+    pub(crate) operation: Option<String>,
+    /// Only the slowest 5 % of the requests
+    #[arg(long)]
+    pub(crate) slowest: bool,
+    /// Compare with the period before
+    #[arg(long)]
+    pub(crate) compare: bool,
+    #[command(flatten)]
+    pub(crate) comparison: ComparisonArgs,
+}
+
 /// Which failures to show.
 #[derive(Debug, Clone, Args)]
 pub struct ErrorsArgs {

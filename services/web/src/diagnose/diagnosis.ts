@@ -36,18 +36,29 @@ const KIND_LABELS: Record<string, string> = {
   traffic: 'Less traffic',
 };
 
-export const kindLabel = ({ kind, ended }: CauseReport) => (ended ? 'Over' : (KIND_LABELS[kind] ?? kind));
+export function kindLabel({ kind, ended, spans_missing }: CauseReport): string {
+  if (ended) return 'Over';
+  return spans_missing ? 'Spans missing' : (KIND_LABELS[kind] ?? kind);
+}
 
-/** The verdict as a sentence. A name at its beginning keeps its case. */
-export function headline({
-  causes: [first],
-  verdict,
-  suggestion,
-}: Pick<DiagnoseResponse, 'causes' | 'verdict' | 'suggestion'>): string {
-  if (suggestion) return suggestion;
-  const names = [first?.service, first?.namespace, first?.caller, first?.operation];
-  const startsWithName = names.some(name => name && verdict.startsWith(name));
-  return sentence(startsWithName ? verdict : verdict.charAt(0).toUpperCase() + verdict.slice(1));
+type Conclusion = Pick<DiagnoseResponse, 'causes' | 'headline' | 'verdict' | 'suggestion'>;
+
+/** A name at the beginning keeps its case. */
+function capitalise(text: string, [first]: CauseReport[]): string {
+  const { service, namespace, caller, operation, affected } = first ?? {};
+  const names = [service, namespace, caller, operation, affected?.service, affected?.operation];
+  const startsWithName = names.some(name => name && text.startsWith(name));
+  return sentence(startsWithName ? text : text.charAt(0).toUpperCase() + text.slice(1));
+}
+
+/** Older servers, and the incidents that they recorded, only have the verdict. */
+export function headline({ causes, headline, verdict, suggestion }: Conclusion): string {
+  return suggestion ?? capitalise(headline || verdict, causes);
+}
+
+/** The verdict, if it says more than the headline. */
+export function verdictDetails({ causes, headline, verdict, suggestion }: Conclusion): string {
+  return suggestion || !headline || headline === verdict ? '' : capitalise(verdict, causes);
 }
 
 export function toneOf({ kind, ended }: CauseReport) {

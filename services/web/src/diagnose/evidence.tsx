@@ -36,7 +36,7 @@ export function Evidence({ cause, within }: { cause: CauseReport; within: Query 
       )}
       <Fact label="Change there">{formatOwnChange(cause)}</Fact>
       {cause.since && (
-        <Fact label="Since">
+        <Fact label={cause.ended ? 'Began' : 'Since'}>
           <Since time={cause.since} />
         </Fact>
       )}
@@ -59,6 +59,16 @@ export function Evidence({ cause, within }: { cause: CauseReport; within: Query 
       {failure && (
         <Fact label="Error">
           <code class="bad">{failure}</code>
+        </Fact>
+      )}
+      {cause.root_cause && (
+        <Fact label="Caused by">
+          <code class="bad">{cause.root_cause}</code>
+        </Fact>
+      )}
+      {cause.frame && (
+        <Fact label="Thrown at">
+          <code>{cause.frame}</code>
         </Fact>
       )}
       {cause.advice && <Fact label="Look at">{cause.advice}</Fact>}

@@ -1,10 +1,10 @@
 // Why requests are slow, or fail: the verdict, its causes, and the evidence for the selected one.
-import type { DiagnoseResponse } from '../generated/api.ts';
+import type { ChangeBreakdown, DiagnoseResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, href, place } from '../route.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
-import { short } from '../time.ts';
+import { percent, short } from '../time.ts';
 import { CauseDetails, CauseTiles } from './cause.tsx';
 import { FigureChart } from './chart.tsx';
 import { causeKey, diagnose, figureLabel, type Subject } from './diagnosis.ts';
@@ -87,6 +87,7 @@ function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; sel
           )}
         </Verdict>
         <CauseTiles causes={causes} selected={selected} />
+        {diagnosis.breakdown && <Breakdown {...diagnosis.breakdown} />}
       </Card>
       {selected && <CauseDetails cause={selected} isOnly={causes.length === 1} />}
       {selected && <Examples key={causeKey(selected)} cause={selected} />}
@@ -97,4 +98,10 @@ function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; sel
       )}
     </>
   );
+}
+
+function Breakdown({ services, unplaced }: ChangeBreakdown) {
+  const parts = services.map(({ service, share }) => `${percent(share)} in ${service}`);
+  if (unplaced >= 0.01) parts.push(`${percent(unplaced)} not placed`);
+  return <p class="faint diagnose-breakdown">Where the change is: {parts.join(', ')}.</p>;
 }

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import type { DiagnoseResponse } from '../generated/api.ts';
 import { Icon } from '../shell/icon.tsx';
-import { headline, toneOf } from './diagnosis.ts';
+import { headline, toneOf, verdictDetails } from './diagnosis.ts';
 
 function toneOfDiagnosis({ causes, changed, status, silent_since }: DiagnoseResponse) {
   if (silent_since) return 'bad';
@@ -19,6 +19,7 @@ export function Verdict({
   diagnosis: DiagnoseResponse;
   children?: ComponentChildren;
 }) {
+  const details = verdictDetails(diagnosis);
   return (
     <div class={`verdict tone-${toneOfDiagnosis(diagnosis)}`}>
       <span class="verdict-icon">
@@ -26,6 +27,7 @@ export function Verdict({
       </span>
       <div>
         <h2 aria-live="polite">{headline(diagnosis)}</h2>
+        {details && <p class="verdict-details">{details}</p>}
         {children && <p class="faint">{children}</p>}
       </div>
     </div>

@@ -99,6 +99,10 @@ caller: string, about?: Symptom, since: string, until: string,
  */
 ended?: boolean,
 /**
+ * This cause in at most 100 characters.
+ */
+headline: string,
+/**
  * This cause and its evidence in one sentence.
  */
 summary: string,
@@ -123,6 +127,14 @@ ms_per_request?: number,
  */
 exclusive_ms_per_request?: number,
 /**
+ * An estimate of the requests that were slower, failed, late or missing because of it.
+ */
+requests_hit?: number,
+/**
+ * For `traffic`, true if the calls to the service still succeed, and only its spans are missing.
+ */
+spans_missing?: boolean,
+/**
  * The share of the total change.
  */
 share: number,
@@ -139,6 +151,14 @@ change: string, release?: Release, exception?: string, status?: string,
  * The message of the exception in a typical failure.
  */
 message?: string,
+/**
+ * The innermost exception that `exception` wraps, with its message.
+ */
+root_cause?: string,
+/**
+ * Where that failure began: the top frame of the application, with its file and line.
+ */
+frame?: string,
 /**
  * Whether the calls are repeated after they have failed.
  */
@@ -176,6 +196,20 @@ namespace?: string, environment?: string, };
  * The unit of a figure that has changed.
  */
 export type CauseUnit = "ms" | "calls" | "share" | "rate" | "per_minute";
+
+/**
+ * Divides the added time or failures of requests among services. Unlike a cause, a share need not be
+ * significant.
+ */
+export type ChangeBreakdown = {
+/**
+ * The largest first.
+ */
+services: Array<ServiceShare>,
+/**
+ * The share that none of them has.
+ */
+unplaced: number, };
 
 /**
  * List releases, and what appeared or vanished
@@ -444,9 +478,17 @@ causes: Array<CauseReport>,
  */
 explained: number,
 /**
- * The result in one sentence.
+ * The result as an engineer would say it, in at most 100 characters.
+ */
+headline: string,
+/**
+ * The result in one sentence, with its most telling details and a second fault.
  */
 verdict: string,
+/**
+ * Where the change in `changed` is, if requests got slower or failed more often.
+ */
+breakdown?: ChangeBreakdown,
 /**
  * The one that `verdict` and `changed` are about, if there are several.
  */
@@ -785,6 +827,10 @@ tenant?: string,
  */
 environment: string, state: IncidentState,
 /**
+ * What happened, in at most 100 characters.
+ */
+headline: string,
+/**
  * What happened, in one sentence.
  */
 verdict: string, onset: string,
@@ -906,7 +952,7 @@ export type InstantSeries = { labels: Array<KeyValue>, value: Double, };
 /**
  * From the most to the least urgent.
  */
-export type InstrumentationFault = "secret" | "missing_error_status" | "lost_context" | "missing_parent" | "unknown_service" | "clock_skew" | "ids_in_names" | "traced_twice";
+export type InstrumentationFault = "secret" | "missing_error_status" | "lost_context" | "missing_server_span" | "missing_parent" | "unknown_service" | "clock_skew" | "ids_in_names" | "traced_twice";
 
 /**
  * A fault in the instrumentation of a service.
@@ -1027,6 +1073,145 @@ export type NodeKind = "service" | "database" | "queue" | "host";
  * A number or a string.
  */
 export type NumberOrText = number | string;
+
+/**
+ * Means over the requests of a sample.
+ */
+export type OperationFigures = { calls_per_request: number,
+/**
+ * The mean duration of one of these spans.
+ */
+mean_ms: number,
+/**
+ * The share of these spans that failed.
+ */
+error_rate: number,
+/**
+ * The time for which a request waits for these spans themselves, and not for those below.
+ */
+critical_ms: number,
+/**
+ * The same as a share of the time of the requests. Those of all nodes add up to 1.
+ */
+critical_share: number,
+/**
+ * Their share of the critical path together with the spans below them.
+ */
+subtree_share: number, };
+
+/**
+ * The spans with the same service and name, below the same operations.
+ */
+export type OperationNode = {
+/**
+ * 0 for the endpoint.
+ */
+depth: number, service: string,
+/**
+ * `*` stands for IDs.
+ */
+operation: string,
+/**
+ * Where these spans call, if they do. Their own time is then spent on the way, or in a server
+ * that sends no spans.
+ */
+callee?: string, baseline?: OperationFigures, calls_per_request: number,
+/**
+ * The mean duration of one of these spans.
+ */
+mean_ms: number,
+/**
+ * The share of these spans that failed.
+ */
+error_rate: number,
+/**
+ * The time for which a request waits for these spans themselves, and not for those below.
+ */
+critical_ms: number,
+/**
+ * The same as a share of the time of the requests. Those of all nodes add up to 1.
+ */
+critical_share: number,
+/**
+ * Their share of the critical path together with the spans below them.
+ */
+subtree_share: number, };
+
+/**
+ * Show where the requests to an endpoint spend their time
+ *
+ * All figures are those of a sample of at most 200 traces from each period.
+ */
+export type OperationTreeQuery = {
+/**
+ * The service that handles the requests.
+ */
+service: string,
+/**
+ * The name of its spans. By default, that of the requests which take most time in all.
+ */
+operation?: string,
+/**
+ * Only the slowest 5 % of the requests of each period.
+ */
+slowest?: boolean,
+/**
+ * Whether to add the period of the same length before. A baseline implies this.
+ */
+compare?: boolean,
+/**
+ * The start of a normal time to compare with; by default, at least the hour before the range.
+ */
+baseline_start?: string,
+/**
+ * Its end. Required with `baseline_start`.
+ */
+baseline_end?: string,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
+
+/**
+ * The operations of an endpoint.
+ */
+export type OperationTreeResponse = { service: string, operation: string, sample: RequestSample, baseline?: RequestSample,
+/**
+ * Depth first, and siblings in the order in which they usually start.
+ */
+nodes: Array<OperationNode>,
+/**
+ * True if there were too many operations, so that the time of some counts for their parents.
+ */
+truncated?: boolean,
+/**
+ * What may have been meant, if there are no such requests.
+ */
+suggestion?: string,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
 
 /**
  * The spans of one name, without their resources, scopes and log records.
@@ -1325,6 +1510,23 @@ mean_ms: number | null, };
  * A number that describes requests.
  */
 export type RequestMetric = "p50" | "p90" | "p99" | "mean" | "error_rate" | "lag" | "per_minute";
+
+/**
+ * The requests that were read from one period.
+ */
+export type RequestSample = { start: string, end: string,
+/**
+ * Their number.
+ */
+requests: number,
+/**
+ * The number of all requests to the endpoint in the period.
+ */
+total_requests: number, mean_ms: number,
+/**
+ * The least duration of a request that counts among the slowest, if only those were read.
+ */
+min_ms?: number, };
 
 export type RetentionStatus = { paused: boolean, paused_since: string | null, };
 
@@ -1736,6 +1938,11 @@ export type ServiceNodeId = { kind: NodeKind, name: string,
  */
 namespace?: string, environment?: string, };
 
+/**
+ * The share of a change that is in a service, or on the way to it.
+ */
+export type ServiceShare = { service: string, share: number, };
+
 export type ServiceSpanCounts = { spanCount: number, errorCount?: number, };
 
 export type ServiceUsage = { service: string, spans: number, logs: number,
@@ -2078,13 +2285,30 @@ export type TrafficUnit = "requests" | "spans" | "calls" | "messages_sent" | "me
 /**
  * Translate the search syntax to TraceQL
  *
- * No spans are read. TraceQL is returned as it is, unchecked.
+ * TraceQL is returned as it is, unchecked. The time range decides which attributes a key in `by (…)` or
+ * `select(…)` stands for, and what is suggested.
  */
 export type TranslateQuery = {
 /**
  * Words, phrases and conditions, such as `timeout service=cart -status=4xx`.
  */
-q?: string, };
+q?: string,
+/**
+ * Whether to look for reasons why the search finds nothing.
+ */
+suggest?: boolean,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string, };
 
 /**
  * What a text in the search syntax means.
@@ -2109,7 +2333,11 @@ field?: string,
 /**
  * Says what was left out.
  */
-note?: string, };
+note?: string,
+/**
+ * With `suggest`: the keys, services and environments that no span has, and similar ones.
+ */
+suggestions?: Array<string>, };
 
 export type TypedValue = { type: string, value: string, };
 

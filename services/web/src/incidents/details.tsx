@@ -2,7 +2,14 @@
 import { useMemo } from 'preact/hooks';
 import { address, json, Refusal, request } from '../api.ts';
 import { CauseDetails, CauseTiles } from '../diagnose/cause.tsx';
-import { causeKey, figureLabel, formatChange, headline, sentence } from '../diagnose/diagnosis.ts';
+import {
+  causeKey,
+  figureLabel,
+  formatChange,
+  headline,
+  sentence,
+  verdictDetails,
+} from '../diagnose/diagnosis.ts';
 import { Examples } from '../diagnose/examples.tsx';
 import { Affected } from '../errors/affected.tsx';
 import type { IncidentReport } from '../generated/api.ts';
@@ -64,6 +71,7 @@ function Report({ incident, markdown }: { incident: IncidentReport; markdown: st
           </div>
         </header>
         <h1>{headline(incident)}</h1>
+        {verdictDetails(incident) && <p class="verdict-details">{verdictDetails(incident)}</p>}
         <Figures incident={incident} />
         <CauseTiles causes={causes} selected={cause} />
       </Card>

@@ -27,6 +27,7 @@ import { Examples } from './examples.tsx';
 import { type ComparedHistories, loadHistories } from './history.ts';
 import { LagCard } from './lag.tsx';
 import { Neighbours } from './neighbours.tsx';
+import { OperationTreeCard } from './operation-tree.tsx';
 import { Overview } from './overview.tsx';
 import { ReleaseCard } from './release-card.tsx';
 import { loadReleases } from './releases.ts';
@@ -194,6 +195,7 @@ function ServiceSections({ subject, histories }: SectionProps) {
       <Lacking of={changes.value} />
       <ReleaseCard releases={releases} />
       <OperationsCard subject={subject} />
+      {subject.unit !== 'spans' && <OperationTreeCard subject={subject} />}
       <Neighbours subject={subject} />
     </>
   );

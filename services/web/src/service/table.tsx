@@ -13,8 +13,8 @@ const FIRST_ROWS = 8;
 const MORE_ROWS = 50;
 
 /** The first rows, and a button for more if there are any. */
-export function useRowLimit<T>(rows: T[]): [T[], ComponentChildren] {
-  const limit = useSignal(FIRST_ROWS);
+export function useRowLimit<T>(rows: T[], firstRows = FIRST_ROWS): [T[], ComponentChildren] {
+  const limit = useSignal(firstRows);
   const hidden = rows.length - limit.value;
   const showMore = () => {
     limit.value += MORE_ROWS;

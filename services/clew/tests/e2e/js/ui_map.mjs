@@ -117,6 +117,10 @@ await run({
       callers: await latencies(card(page, 'Callers')),
       dependencies: await latencies(card(page, 'Dependencies')),
     };
+    const tree = card(page, 'Where the time goes');
+    await tree.getByRole('row', { name: /redis/ }).waitFor();
+    await tree.getByRole('button', { name: 'Slowest 5%' }).click();
+    await tree.getByText(/requests that took at least/).waitFor();
     await card(page, 'Error groups').getByRole('button', { name: 'GET /cart' }).click();
     await page.getByRole('link', { name: 'Open an example' }).waitFor();
     await assertNoOverflow(page);

@@ -1,0 +1,197 @@
+//! Reads a bounded sample of the requests to an endpoint, for the tree of its operations.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_api::PartialNotice;
+use clew_api::operation_tree::{OperationTreeResponse, RequestSample, SLOWEST_SHARE};
+use clew_coordinator::queries::export::ExportStep;
+use clew_coordinator::request::SearchRequest;
+use clew_coordinator::{MissingSources, PartialResult};
+use clew_diagnose::encode::{rounded, time};
+use clew_diagnose::operation_tree::{EndpointSelector, OperationTree, SampledPeriod};
+use clew_model::Trace;
+use clew_rollup::{
+    FamilySet, Minute, OVERFLOW_NAME, RollupSelection, RollupSeries, SeriesFamily, SeriesStats,
+    ServiceScope, ServiceSet, id_pattern, without_ids,
+};
+use clew_runtime::{ServiceError, memory_budget};
+use clew_traceql::Static;
+use clew_traceql::conditions::{all_of, equals, service_equals};
+
+use crate::TenantReader;
+use crate::diagnose::time_range;
+use crate::services::{is_request, suggest};
+
+/// Maximum number of traces from a period. A sample of large ones ends after the second number of spans.
+const TRACES_MAX: usize = 200;
+const SPANS_MAX: usize = 100_000;
+
+#[derive(Debug, Clone)]
+pub struct OperationTreeRequest {
+    pub window: Range<Minute>,
+    pub baseline: Option<Range<Minute>>,
+    pub service: String,
+    pub scope: ServiceScope,
+    /// By default, the requests that take most time in all.
+    pub operation: Option<String>,
+    pub is_slowest: bool,
+}
+
+/// The sums of the operations of a service, and whether they are requests.
+type OperationTotals = BTreeMap<Arc<str>, (bool, SeriesStats)>;
+
+/// # Errors
+/// [`ServiceError`] if a limit is exceeded, or if nothing can be read.
+pub async fn read_operation_tree(
+    reader: TenantReader<'_>,
+    request: &OperationTreeRequest,
+) -> Result<PartialResult<OperationTreeResponse>, ServiceError> {
+    let mut scan = EndpointScan { reader, request, missing: MissingSources::default() };
+    let totals = scan.read_totals(&request.window).await?;
+    let named = totals.iter().filter(|(name, _)| ***name != *OVERFLOW_NAME);
+    let longest = named.max_by_key(|(_, (is_request, stats))| (*is_request, stats.nanos));
+    let operation: Arc<str> = match &request.operation {
+        Some(name) => without_ids(name).into(),
+        None => longest.map(|(name, _)| Arc::clone(name)).unwrap_or_default(),
+    };
+    let (service, scope) = (request.service.as_str().into(), request.scope.clone());
+    let tree =
+        OperationTree::new(EndpointSelector { service, scope, operation: Arc::clone(&operation) });
+    let (mut tree, sample) =
+        scan.add_period(tree, &operation, &totals, &request.window, false).await?;
+    let mut baseline = None;
+    if let Some(minutes) = &request.baseline {
+        let earlier = scan.read_totals(minutes).await?;
+        let added = scan.add_period(tree, &operation, &earlier, minutes, true).await?;
+        (tree, baseline) = (added.0, Some(added.1));
+    }
+    let suggestion = match longest {
+        _ if sample.requests > 0 => None,
+        Some((name, _)) if !totals.contains_key(&operation) => Some(format!(
+            "{} has no operation {operation:?} in this time. Its busiest is {name:?}.",
+            request.service
+        )),
+        _ => {
+            suggest(reader, request.window.clone(), Some(&request.service), &request.scope).await?
+        }
+    };
+    let value = OperationTreeResponse {
+        service: request.service.clone(),
+        operation: operation.to_string(),
+        sample,
+        baseline,
+        nodes: tree.to_nodes(),
+        truncated: tree.is_truncated.then_some(true),
+        suggestion,
+        partial: PartialNotice::new(scan.missing.message()),
+    };
+    Ok(PartialResult { value, missing: scan.missing })
+}
+
+struct EndpointScan<'a> {
+    reader: TenantReader<'a>,
+    request: &'a OperationTreeRequest,
+    missing: MissingSources,
+}
+
+impl EndpointScan<'_> {
+    async fn read_totals(
+        &mut self,
+        minutes: &Range<Minute>,
+    ) -> Result<OperationTotals, ServiceError> {
+        let families = FamilySet::NONE.with(SeriesFamily::Operations);
+        let selection = RollupSelection {
+            minutes: minutes.clone(),
+            step: RollupSelection::WHOLE_RANGE,
+            families,
+            histograms: if self.request.is_slowest { families } else { FamilySet::NONE },
+            services: ServiceSet::Named(vec![self.request.service.as_str().into()]),
+            ..RollupSelection::ALL
+        };
+        let read = self.reader.rollups(&selection.in_scope(&self.request.scope)).await?;
+        self.missing.merge(read.missing);
+        let mut totals = OperationTotals::new();
+        for (series, stats) in read.value.rollup.minutes().flat_map(|(_, cells)| cells) {
+            if let RollupSeries::Operation { name, kind, .. } = series {
+                let (is_served, sum) = totals.entry(without_ids(name).into()).or_default();
+                // A client's span may have the name of the request that it serves.
+                if is_request(*kind) && !*is_served {
+                    (*is_served, *sum) = (true, SeriesStats::default());
+                }
+                if is_request(*kind) == *is_served {
+                    sum.merge(stats);
+                }
+            }
+        }
+        Ok(totals)
+    }
+
+    async fn add_period(
+        &mut self,
+        mut tree: OperationTree,
+        operation: &str,
+        totals: &OperationTotals,
+        minutes: &Range<Minute>,
+        is_baseline: bool,
+    ) -> Result<(OperationTree, RequestSample), ServiceError> {
+        let EndpointScan { reader, request, .. } = *self;
+        let (is_served, stats) = totals.get(operation).cloned().unwrap_or_default();
+        let rank = (stats.durations.total() as f64 * (1.0 - SLOWEST_SHARE)).floor();
+        let mut seen = 0.0;
+        // The lower end of the bucket, so that a sample of equal durations is not empty.
+        let slowest = stats.durations.buckets().find(|(.., count)| {
+            seen += *count as f64;
+            seen > rank
+        });
+        let nanos_min = slowest.map(|(low, ..)| low).filter(|_| request.is_slowest);
+        let name = match id_pattern(operation) {
+            Some(pattern) => format!("name =~ {}", Static::string(&pattern)),
+            None => equals("name", operation),
+        };
+        let duration = nanos_min.map(|nanos| format!("duration >= {nanos}ns"));
+        let conditions = [service_equals(&request.service), name].into_iter();
+        let query = format!(
+            "{{ {} }}",
+            all_of(conditions.chain(request.scope.condition()).chain(duration))
+        );
+        let range = time_range(minutes.start, minutes.end);
+        let starts = range.start.0..range.end.0.saturating_add(1);
+        let period =
+            SampledPeriod { is_baseline, is_served, starts, nanos_min: nanos_min.unwrap_or(0) };
+        let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
+        let (mut cursor, mut spans) = (reader.start_sample(&search, TRACES_MAX)?, 0);
+        let mut reservation = memory_budget::new_reservation();
+        while spans < SPANS_MAX {
+            reservation.set(cursor.memory_bytes()).await?;
+            let batch = match reader.advance_sample(&mut cursor).await? {
+                ExportStep::Listed => continue,
+                ExportStep::Finished => break,
+                ExportStep::Batch(batch) => batch,
+            };
+            spans += batch.traces.iter().map(|(_, spans)| spans.len()).sum::<usize>();
+            let (period, options) = (period.clone(), reader.rollup_options());
+            let add = move || {
+                for (id, spans) in batch.traces {
+                    let spans = spans.into_iter().map(|span| span.span).collect();
+                    tree.add(&Trace { id, spans }, &period, &options);
+                }
+                tree
+            };
+            tree = reader.compute(add).await?;
+        }
+        self.missing.merge(cursor.take_missing());
+        reader.span_coverage(range, &mut self.missing).await?.report(&mut self.missing);
+        let (requests, mean_ms) = tree.requests(is_baseline);
+        let sample = RequestSample {
+            start: time(minutes.start),
+            end: time(minutes.end),
+            requests,
+            total_requests: stats.count.max(requests),
+            mean_ms,
+            min_ms: nanos_min.map(|nanos| rounded(nanos as f64 / 1e6, 3)),
+        };
+        Ok((tree, sample))
+    }
+}

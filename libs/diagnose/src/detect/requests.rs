@@ -1,0 +1,56 @@
+//! Finds the endpoints that got slower for their users. Requests are independent of each other, so
+//! this notices delays that cannot be proven in a site whose samples come in groups.
+
+use super::tail_counts::{TailCounts, typical_ms};
+use crate::account::AccountedRequests;
+use crate::stats::{FaultPeriod, ratio, score_needed};
+use crate::table::{DiagnosisTable, SeriesTotals};
+use crate::thresholds::{SIGNIFICANCE, TRACES_MIN, VISIBLE_GROWTH};
+
+/// Maximum number of slowdowns of endpoints that are accounted for.
+const SLOWDOWNS_MAX: usize = 8;
+
+/// Steps in which some requests took longer.
+pub(crate) struct RequestSlowdown<'a> {
+    pub(crate) requests: AccountedRequests<'a>,
+    pub(crate) period: FaultPeriod,
+    pub(super) score: f64,
+    /// The number of requests that were slower.
+    pub(super) count: f64,
+}
+
+/// The significant ones, the clearest first. Those of the same requests do not overlap.
+pub(crate) fn find_request_slowdowns<'a>(
+    table: &DiagnosisTable<'_>,
+    groups: Vec<AccountedRequests<'a>>,
+) -> Vec<RequestSlowdown<'a>> {
+    let timeline = &table.timeline;
+    // The sites are searched for the same faults, and share the error rate.
+    let search = timeline.search(score_needed(groups.len() + table.sites.len(), SIGNIFICANCE));
+    let mut found = Vec::new();
+    for requests in groups {
+        let cells = requests.cells.iter().filter(|cell| cell.step >= timeline.baseline_start);
+        let (cells, first) = (Vec::from_iter(cells.copied()), found.len());
+        let counts =
+            TailCounts::new(&cells, timeline.len(), SeriesTotals::of(&cells).mean_weight());
+        let mut changes = counts.search(&search, cells.iter(), &timeline.by_step(&cells), &counts);
+        changes.sort_by(|a, b| b.score.total_cmp(&a.score));
+        for change in changes {
+            let is_known = |of: &RequestSlowdown<'_>| of.period.overlaps(&change.period);
+            let Some(level) = counts.level(change.level) else { continue };
+            if found[first..].iter().any(is_known) {
+                continue;
+            }
+            let [before, now] = change.period.split(level);
+            let count = now.excess_over(before);
+            let (from, to) = typical_ms(&cells, &change.period, ratio(count, now.trials));
+            if count >= TRACES_MIN && to >= VISIBLE_GROWTH * from {
+                let (requests, period, score) = (requests.clone(), change.period, change.score);
+                found.push(RequestSlowdown { requests, period, score, count });
+            }
+        }
+    }
+    found.sort_by(|a, b| b.score.total_cmp(&a.score));
+    found.truncate(SLOWDOWNS_MAX);
+    found
+}

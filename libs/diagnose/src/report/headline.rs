@@ -1,0 +1,197 @@
+//! Says a cause as an engineer would, in a few words.
+
+use clew_model::semconv::message_headline;
+
+use super::evidence::{class_name, shorten};
+use super::sentences::{format_ms, format_percent};
+use crate::diagnosis::{Cause, CauseKind, CauseUnit, RequestMetric, TrafficLoss};
+use crate::evidence::AttributeOwner;
+
+/// Maximum number of characters in a headline.
+const HEADLINE_CHARS_MAX: usize = 100;
+
+/// A longer name is cut, so that there is room for what happened to it.
+const NAME_CHARS_MAX: usize = 36;
+
+/// The first of some wordings that is short enough, or else the start of the last.
+pub(super) fn fit(wordings: impl IntoIterator<Item = String>) -> String {
+    let mut last = String::new();
+    for wording in wordings {
+        if wording.chars().count() <= HEADLINE_CHARS_MAX {
+            return wording;
+        }
+        last = wording;
+    }
+    shorten(&last, HEADLINE_CHARS_MAX - "...".len())
+}
+
+/// A verdict that has no headline of its own, cut to the length of one.
+pub fn headline_of(verdict: &str) -> String {
+    fit([verdict, verdict.split(';').next().unwrap_or_default()].map(str::to_owned))
+}
+
+impl Cause {
+    /// What happened in at most 100 characters, without a full stop.
+    pub fn headline(&self) -> String {
+        let (period, detail) = (self.period_clause(self.minutes.start), self.headline_detail());
+        let subjects = self.headline_subjects();
+        let dated = subjects.iter().flat_map(|subject| {
+            [format!("{subject}{detail}{period}"), format!("{subject}{period}")]
+        });
+        fit(dated.chain(subjects.iter().cloned()))
+    }
+
+    /// The release, the load or the value that goes with it.
+    fn headline_detail(&self) -> String {
+        let since = if self.is_over { "after" } else { "since" };
+        let own = self.found.only.first().filter(|only| {
+            only.on != AttributeOwner::Trace
+                && !self.found.combination
+                && *only.value != *self.service
+                && self.kind != CauseKind::Traffic
+                && self.found.only.iter().filter(|of| of.attribute == only.attribute).count() == 1
+        });
+        match (&self.release, &self.found.shared_host, own, self.load) {
+            (Some(release), ..) if release.is_rollback => {
+                format!(" {since} the rollback to {}", release.version)
+            }
+            (Some(release), ..) => format!(" {since} release {}", release.version),
+            (_, Some((host, _)), ..) => format!(", like others on host {host}"),
+            (.., Some(only), _) if only.noun().is_some() => format!(" on {}", only.phrase()),
+            (.., Some((before, now))) => format!(" under {:.1} times the traffic", now / before),
+            (.., Some(only), _) if self.found.statement.is_empty() => {
+                format!(" for {}", only.phrase())
+            }
+            _ => String::new(),
+        }
+    }
+
+    /// Who does what, the most telling wording first.
+    fn headline_subjects(&self) -> Vec<String> {
+        let name = |name: &str| shorten(name, NAME_CHARS_MAX);
+        let [service, caller] = self.labels().map(|label| name(&label));
+        let tense =
+            |present: &'static str, past: &'static str| if self.is_over { past } else { present };
+        let (is, take, (before, now)) = (tense("is", "was"), tense("take", "took"), self.each);
+        let (added, slow) = (format_ms((now - before).max(0.0)), format_ms(self.slow_ms()));
+        let calls = match &*caller {
+            _ if self.is_server_unknown => format!("{} calls of {service}", name(&self.operation)),
+            "" if self.kind == CauseKind::Call => format!("calls to and from {service}"),
+            "" => format!("requests to {service}"),
+            caller => format!("calls from {caller} to {service}"),
+        };
+        let wording = match (self.kind, self.slow_tail) {
+            (CauseKind::Error, _) => return self.failure_subjects(&service, &calls),
+            (CauseKind::Call, _) if self.found.is_unanswered => {
+                format!("{calls} {} for {slow}", tense("hang", "hung"))
+            }
+            (CauseKind::Wait, _) => {
+                format!(
+                    "{service} {} {added} longer before its calls to {}",
+                    tense("waits", "waited"),
+                    name(&self.callee)
+                )
+            }
+            (CauseKind::OwnTime | CauseKind::Call, Some(tail)) => {
+                format!("{} of the {calls} {take} {slow}", format_percent(tail.share))
+            }
+            (CauseKind::OwnTime, _) => format!("{service} {is} {added} slower"),
+            (CauseKind::Call, _) if self.found.waits_for_server => {
+                format!(
+                    "requests {} {added} longer for {service} to start",
+                    tense("wait", "waited")
+                )
+            }
+            (CauseKind::Call, _) => format!("{calls} {take} {added} longer"),
+            (CauseKind::MoreCalls, _) => {
+                format!(
+                    "{caller} {} {service} {now:.1} times per request, up from {before:.1}",
+                    tense("calls", "called")
+                )
+            }
+            (CauseKind::Mix, _) => {
+                let [from, to] = [before, now].map(format_percent);
+                format!("{} {is} {to} of the requests, up from {from}", name(&self.operation))
+            }
+            (CauseKind::Queue, _) => {
+                let queue =
+                    if self.queue.is_empty() { "its queue".to_owned() } else { name(&self.queue) };
+                match self.unit {
+                    CauseUnit::Ms => format!("{service} {is} {} behind on {queue}", format_ms(now)),
+                    _ if now == 0.0 => {
+                        format!("{service} {} consuming {queue}", tense("has stopped", "stopped"))
+                    }
+                    _ => format!("{service} {} behind on {queue}", tense("falls", "fell")),
+                }
+            }
+            (CauseKind::Traffic, _) => match self.loss {
+                TrafficLoss::SpansMissing => {
+                    format!(
+                        "{service} {}, but its spans {} missing",
+                        tense("works", "worked"),
+                        tense("are", "were")
+                    )
+                }
+                _ if now > 0.0 => {
+                    let fewer = format_percent(1.0 - now / before);
+                    format!("{service} {} {fewer} fewer requests", tense("gets", "got"))
+                }
+                TrafficLoss::Refused => format!("{service} {is} down"),
+                TrafficLoss::NotCalled => {
+                    format!("{service} {}", tense("is no longer called", "was not called"))
+                }
+                TrafficLoss::Unexplained => {
+                    format!("{service} {} no requests", tense("reports", "reported"))
+                }
+            },
+        };
+        vec![wording]
+    }
+
+    fn failure_subjects(&self, service: &str, calls: &str) -> Vec<String> {
+        let (found, fail) = (&self.found, if self.is_over { "failed" } else { "fail" });
+        let (exception, message) = match &found.root_cause {
+            Some((class, message)) => (class, message),
+            None if found.message.is_empty() => (&found.exception, &found.status),
+            None => (&found.exception, &found.message),
+        };
+        let name = match (found.timeout_ms, class_name(exception)) {
+            (Some(ms), _) if found.root_cause.is_none() => {
+                format!("timeout after {}", format_ms(ms))
+            }
+            (_, "") => found.code.clone(),
+            _ if found.is_unanswered && !found.code.is_empty() => found.code.clone(),
+            (_, class) => shorten(class, NAME_CHARS_MAX),
+        };
+        let message = Some(message_headline(message)).filter(|text| !name.contains(text.as_str()));
+        let quoted = message.map(|text| format!("\"{}\"", shorten(&text, NAME_CHARS_MAX)));
+        let reasons = match &quoted {
+            Some(quoted) if name.is_empty() => vec![quoted.clone()],
+            Some(quoted) => vec![format!("{name} {quoted}"), name],
+            None => Vec::from_iter(Some(name).filter(|name| !name.is_empty())),
+        };
+        let endpoint =
+            self.extent.endpoints.first().filter(|of| of.figure == RequestMetric::ErrorRate);
+        let (subject, place) = match endpoint {
+            Some(of) => {
+                let requests = shorten(
+                    if of.operation.is_empty() { &of.service } else { &of.operation },
+                    NAME_CHARS_MAX,
+                );
+                let is_on_way = self.is_traced && !self.caller.is_empty();
+                let place = if is_on_way {
+                    format!(" in calls to {service}")
+                } else {
+                    format!(" in {service}")
+                };
+                (format!("{} of {requests} requests {fail}", format_percent(of.now)), place)
+            }
+            None => (
+                format!("{} of the {calls} {fail}", format_percent(self.site_share)),
+                String::new(),
+            ),
+        };
+        let explained = reasons.iter().map(|reason| format!("{subject}: {reason}{place}"));
+        explained.chain([format!("{subject}{place}"), format!("{calls} {fail}")]).collect()
+    }
+}
