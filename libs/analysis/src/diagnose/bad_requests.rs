@@ -5,10 +5,10 @@ use std::cmp::Reverse;
 use std::ops::Range;
 
 use clew_api::diagnose::CauseReport;
-use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::{Diagnosis, DiagnosisQuery, Symptom, candidate_query};
-use clew_model::UnixNanos;
+use clew_model::{TimeRange, UnixNanos};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_rollup::{Minute, ServiceScope, ServiceSet};
 use clew_runtime::ServiceError;
@@ -131,6 +131,8 @@ impl BadRequestSample {
         if let Some((_, traces)) = own.first() {
             self.trace_ids.sort_by_key(|id| !traces.contains(id));
         }
+        // It divides the change of all requests, and not of those that the SLO counts.
+        value.changed.breakdown = None;
         value.causes = own.into_iter().map(|(cause, _)| cause).collect();
         let explained = value.causes.iter().fold(0.0, |sum, cause| sum + cause.exclusive_share);
         value.explained = value.explained.min(explained);
@@ -185,7 +187,7 @@ async fn partition_bad_traces(
     // Traces that arrive between the two searches would displace those of the first from the second.
     // So the last seconds are left out if there are enough traces without them.
     let settled = UnixNanos(reader.now().0.saturating_sub(SETTLED_NANOS));
-    let mut range = RequestRange { end: whole.end.min(settled.max(whole.start)), ..whole };
+    let mut range = TimeRange { end: whole.end.min(settled.max(whole.start)), ..whole };
     let mut all = search(reader, slo.bad_filter(), range, missing).await?;
     if all.len() < TRACES_MAX as usize && range.end < whole.end {
         range = whole;
@@ -200,7 +202,7 @@ async fn partition_bad_traces(
 async fn search(
     reader: TenantReader<'_>,
     query: String,
-    range: RequestRange,
+    range: TimeRange,
     missing: &mut MissingSources,
 ) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
     let request = SearchRequest {

@@ -148,7 +148,7 @@ def test_the_command_names_a_vanished_service_and_links_to_the_ui(server):
     assert (cause["kind"], cause["to_per_minute"], cause["exclusive_share"]) == ("traffic", 0, 1)
     assert cause["from_per_minute"] == pytest.approx(60 / PERIOD, abs=1)
     done = run_clew("diagnose", "--url", server.url, "--tenant", "vanished")
-    assert done.stdout.startswith(r"ads\u{1b}[2J has vanished") and "\x1b" not in done.stdout, done
+    assert done.stdout.startswith(r"ads\u{1b}[2J is no longer called") and "\x1b" not in done.stdout, done
     assert f"{server.url}/#/diagnose?from=" in done.stdout and "/api/" not in done.stdout, done.stdout
 
 

@@ -85,7 +85,7 @@ def test_groups_separate_bugs_and_only_bugs(server: Clew) -> None:
     hashes = ["".join(requests.random.choices(string.ascii_letters + string.digits + "-_", k=8)) for _ in range(40)]
     requests.send(spans + [requests.thrown(f"Unable to preload CSS for /assets/index-{each}.css") for each in hashes])
     assert sorted(count for _, count in requests.counts()) == [*range(2, len(bugs) + 2), 40]
-    assert (["couponOf (cart.js)"], 3) in requests.counts("frames")
+    assert any(([f"couponOf (cart.js:{line})"], 3) in requests.counts("frames") for line in range(3))
     requests.assert_queries_find_their_spans()
 
 

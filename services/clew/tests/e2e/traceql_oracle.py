@@ -27,11 +27,11 @@ def parent_of(span):
 
 
 def ancestors(span):
-    """From the parent to the root; None for a span that no root leads to."""
+    """From the parent to the topmost span that arrived; None in and below a cycle."""
     chain = []
-    while span.parent:
+    while span.parent and parent_of(span) is not None:
         span = parent_of(span)
-        if span is None or span in chain:
+        if span in chain:
             return None
         chain.append(span)
     return chain
@@ -47,7 +47,8 @@ def related(relation, left, right):
         "<<": right in above_left,
         ">": above_right[:1] == [left],
         "<": above_left[:1] == [right],
-        "~": left is not right and above_left[:1] == above_right[:1],
+        "~": left is not right and above_left[:1] == above_right[:1]
+        and bool(above_left or not (left.parent or right.parent)),
     }[relation]
 
 

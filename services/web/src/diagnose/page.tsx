@@ -103,5 +103,5 @@ function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; sel
 function Breakdown({ services, unplaced }: ChangeBreakdown) {
   const parts = services.map(({ service, share }) => `${percent(share)} in ${service}`);
   if (unplaced >= 0.01) parts.push(`${percent(unplaced)} not placed`);
-  return <p class="faint diagnose-breakdown">Where the change is: {parts.join(', ')}.</p>;
+  return <p class="faint wrap diagnose-breakdown">Where the change is: {parts.join(', ')}.</p>;
 }

@@ -27,7 +27,7 @@ export function Verdict({
       </span>
       <div>
         <h2 aria-live="polite">{headline(diagnosis)}</h2>
-        {details && <p class="verdict-details">{details}</p>}
+        {details && <p>{details}</p>}
         {children && <p class="faint">{children}</p>}
       </div>
     </div>

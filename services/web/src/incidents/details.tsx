@@ -71,7 +71,7 @@ function Report({ incident, markdown }: { incident: IncidentReport; markdown: st
           </div>
         </header>
         <h1>{headline(incident)}</h1>
-        {verdictDetails(incident) && <p class="verdict-details">{verdictDetails(incident)}</p>}
+        {verdictDetails(incident) && <p class="wrap">{verdictDetails(incident)}</p>}
         <Figures incident={incident} />
         <CauseTiles causes={causes} selected={cause} />
       </Card>

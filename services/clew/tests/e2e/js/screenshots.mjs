@@ -23,7 +23,7 @@ await run({
     await page.getByRole('region', { name: 'Evidence' }).getByText('onset').waitFor();
     await save('diagnosis');
 
-    await openIncident(/^payments/);
+    await openIncident(/ in payments/);
     await page.setViewportSize({ width: 1280, height: 760 });
     await page.getByRole('region', { name: 'Failed trace' }).getByRole('link', { name: 'Open trace' }).click();
     await page.getByRole('region', { name: 'Evidence' }).waitFor({ state: 'detached' });

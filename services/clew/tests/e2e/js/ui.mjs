@@ -71,7 +71,7 @@ const scenarios = {
   async diagnose(page) {
     await here(page, '#/service/shop');
     await page.getByRole('link', { name: 'Why is it slow' }).click();
-    await page.getByRole('heading', { name: 'stock itself got slower' }).first().waitFor();
+    await page.getByRole('heading', { name: /^stock is \d+ ms slower/ }).first().waitFor();
     await page.getByRole('link', { name: 'Compare traces' }).click();
     await page.getByRole('heading', { name: 'longer' }).waitFor();
     await page.locator('.changes').getByText('stock').first().waitFor();

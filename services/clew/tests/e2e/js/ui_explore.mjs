@@ -55,7 +55,7 @@ await run({
     await assertNoOverflow(page);
 
     await visit(page, 'service/orders');
-    await page.getByRole('link', { name: /sales/ }).filter({ hasNotText: /SELECT|INSERT/ }).first().click();
+    await page.getByRole('region', { name: 'Dependencies' }).getByRole('link', { name: /sales/ }).first().click();
     const link = page.getByRole('link', { name: /^SELECT country/ });
     const text = await link.textContent();
     await link.click();

@@ -18,11 +18,12 @@ await run({
     await items.nth(1).waitFor();
     assert.equal(await page.locator('main .card').first().getAttribute('aria-label'), 'Incidents');
     const listed = (await items.allInnerTexts()).join(' ');
-    assert.match(listed, /^orders fails.*Declined.*Open.*about 150.*search itself was slower.*Ended.*after 6 min/s);
+    assert.match(listed, /^50% of POST.*Declined in orders.*Open.*about 150.*search was \d+ ms slower.*Ended.*after 6 min/s);
     await page.getByText('likely cause').first().waitFor();
     assert.equal(await card('Diagnosis').getByRole('listitem').filter({ hasText: /Declined|slower/ }).count(), 0);
     await items.first().click();
-    await page.getByRole('heading', { level: 1, name: /^orders fails/ }).waitFor();
+    await page.getByRole('heading', { level: 1, name: /^50% of POST.* fail/ }).waitFor();
+    await page.getByText(/^orders fails/).first().waitFor();
     await card('Evidence').getByText('onset').waitFor();
     await card('Affected endpoints').getByText('0% → 50%').waitFor();
     await card('Failed trace').getByRole('treeitem', { selected: true }).waitFor();
@@ -31,14 +32,14 @@ await run({
     assert.equal(new URLSearchParams(spans).get('from'), data.onset);
     await assertNoOverflow(page);
 
-    assert.match(await copy('Copy as Markdown'), /^# orders fails.*about 150.*## Timeline/s);
+    assert.match(await copy('Copy as Markdown'), /^# 50 % of POST.*orders fails.*about 150.*## Timeline/s);
     assert.equal(await copy('Copy link'), `${address}/#/incidents/${data.id}`);
     await press('Accept as normal');
     await press('Accept and end the incident');
     await card('Timeline').getByText('Accepted as the new normal').waitFor();
 
     await here(page, '#/incidents?state=ended');
-    await card('1 incident').getByText('search itself was slower').waitFor();
+    await card('1 incident').getByText(/search was \d+ ms slower/).waitFor();
     await here(page, `#/incidents/${'0'.repeat(16)}`);
     await page.getByText('No such incident').waitFor();
 

@@ -32,7 +32,7 @@ await run({
     await status(page, /^2 traces · 2 matching spans/);
     assert.equal(
       await region(page, 'TraceQL that ran').locator('code').textContent(),
-      '{ (any.customer.id = 42 || any.customer.id = "42") && status = error }',
+      '{ (any.customer.id = 42 || any.customer.id = "42" || event.customer.id = 42 || event.customer.id = "42") && status = error }',
     );
 
     await type(page, data.message);
