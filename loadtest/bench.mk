@@ -45,11 +45,11 @@ bench-production: $(PRODUCTION_BUILD) ## Compare the cost of dashboards and SLOs
 
 .PHONY: bench-cost
 bench-cost: $(PRODUCTION_BUILD) python ## Measure what a span of production traffic costs (ARGS="--nodes 3 --live")
-	CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/e2e/span_cost.py $(ARGS)
+	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/span_cost.py $(ARGS)
 
 .PHONY: bench-watch
 bench-watch: $(PRODUCTION_BUILD) python ## Compare the CPU time of watching for incidents with that of ingest (ARGS="--rate 2500")
-	CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(VENV)/bin/python services/clew/tests/e2e/watch_cost.py $(ARGS)
+	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(VENV)/bin/python services/clew/tests/bench/watch_cost.py $(ARGS)
 
 .PHONY: incident-drill
 incident-drill: SERVICES = 1000

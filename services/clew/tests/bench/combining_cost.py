@@ -1,7 +1,8 @@
 """Measures how fast a collector without batching sends its backlog to 48 shards, beside senders on a timer.
 
     make build python collector
-    CLEW_BINARY=path/to/clew ~/.cache/clew/venv/bin/python services/clew/tests/e2e/combining_cost.py [SETTING]...
+    PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=path/to/clew \\
+        ~/.cache/clew/venv/bin/python services/clew/tests/bench/combining_cost.py [SETTING]...
 """
 
 import contextlib
