@@ -316,7 +316,7 @@ paths:
           schema: {type: integer, minimum: 0}
         - name: sort
           in: query
-          description: What to sort whole traces by. `span_duration` is that of the matching spans, and needs feature level 6. Ties go to the smaller trace ID.
+          description: What to sort whole traces by. `span_duration` is that of the matching spans. Ties go to the smaller trace ID.
           schema: {type: string, enum: [start, duration, spans, span_duration], default: start}
         - name: order
           in: query
@@ -341,7 +341,6 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "409": {$ref: "#/components/responses/Error", description: "`sort`, `order` and `cursor` need feature level 5."}
         "422": {$ref: "#/components/responses/Error", description: "Partial results are not allowed, and a retry cannot help."}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}

@@ -1,7 +1,7 @@
 //! The search syntax. The property tests of `clew-search-syntax` include this file, too.
 
-use clew_search_syntax::{AttributeNames, AttributeReach, group_fields, is_traceql, translate};
-use clew_traceql::{FieldExpr, FieldRef, parse, referenced_fields};
+use clew_search_syntax::{AttributeNames, group_fields, is_traceql, translate};
+use clew_traceql::{FieldExpr, parse};
 
 pub(crate) const SEEDS: [&str; 7] = [
     r#"-service=a NOT (status=5xx OR key:value) AND "a \"b\u00e9" 'c d' “e”"#,
@@ -15,21 +15,17 @@ pub(crate) const SEEDS: [&str; 7] = [
 
 /// Panics if the text breaks the translation, or a value gets out of its clause.
 pub(crate) fn check_text(text: &str) {
-    for reach in [AttributeReach::Span, AttributeReach::Trace] {
-        let stored = AttributeNames::default();
-        let _fields = group_fields(text, reach, &stored);
-        let translation = match translate(text, reach, &stored) {
-            Ok(_) if is_traceql(text) => return,
-            Ok(translation) => translation,
-            Err(error) => return assert!(error.col <= text.len() + 1 && !error.message.is_empty()),
-        };
-        let query = parse(&translation.query).unwrap();
-        let reads_others = referenced_fields(&query).iter().any(FieldRef::is_any_span);
-        assert!(!reads_others || reach == AttributeReach::Trace || text.contains("any."));
-        let clauses = FieldExpr::and(translation.clauses.iter().map(|clause| {
-            assert!(text.contains(&clause.text));
-            parse(&format!("{{ {} }}", clause.expression)).unwrap().as_filter().unwrap().clone()
-        }));
-        assert!(!translation.stages.is_empty() || query.as_filter() == Some(&clauses), "{query}");
-    }
+    let stored = AttributeNames::default();
+    let _fields = group_fields(text, &stored);
+    let translation = match translate(text, &stored) {
+        Ok(_) if is_traceql(text) => return,
+        Ok(translation) => translation,
+        Err(error) => return assert!(error.col <= text.len() + 1 && !error.message.is_empty()),
+    };
+    let query = parse(&translation.query).unwrap();
+    let clauses = FieldExpr::and(translation.clauses.iter().map(|clause| {
+        assert!(text.contains(&clause.text));
+        parse(&format!("{{ {} }}", clause.expression)).unwrap().as_filter().unwrap().clone()
+    }));
+    assert!(!translation.stages.is_empty() || query.as_filter() == Some(&clauses), "{query}");
 }

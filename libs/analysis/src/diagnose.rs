@@ -8,11 +8,10 @@ mod rollups;
 mod sample;
 mod watch;
 
-use clew_coordinator::request::RequestRange;
 use clew_coordinator::{MissingSources, PartialResult};
 pub use clew_diagnose::DiagnosisQuery;
 use clew_diagnose::{Diagnosis, DiagnosisInput, diagnose, find_suspects, note_shared_hosts};
-use clew_model::UnixNanos;
+use clew_model::{TimeRange, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute, ServiceSet, to_minute};
 use clew_runtime::ServiceError;
 use futures::FutureExt;
@@ -126,7 +125,7 @@ async fn find_causes(
 }
 
 /// The time range from the start of minute `from` to the start of minute `to`.
-pub(crate) fn time_range(from: Minute, to: Minute) -> RequestRange {
+pub(crate) fn time_range(from: Minute, to: Minute) -> TimeRange {
     let nanos = |minute: Minute| u64::from(minute) * MINUTE_NANOS;
-    RequestRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) }
+    TimeRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) }
 }

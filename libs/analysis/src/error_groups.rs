@@ -15,20 +15,19 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_coordinator::request::RequestRange;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::errors::{
     ErrorGroup, ErrorGrouper, ErrorPeriod, ErrorSite, ErrorTimeline, ErrorTrend,
 };
-use clew_model::UnixNanos;
 use clew_model::semconv::{ErrorDescription, TraceFailure};
+use clew_model::time::HOUR_MINUTES;
+use clew_model::{TimeRange, UnixNanos};
 use clew_rollup::{FailureSeries, MINUTE_NANOS, Minute, ServiceIdentity, ServiceScope};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use self::filters::{group_filter, within_traces};
 use self::sample::SamplingStratum;
-use crate::expiry::HOUR;
 use crate::reader::TenantReader;
 
 /// The default baseline is as long as the window, but at least this many minutes.
@@ -38,7 +37,7 @@ const BASELINE_MINUTES_MIN: u32 = 60;
 const STEPS_MAX: u32 = 150;
 
 /// A longer period is read from hourly sums, whose cost does not depend on the number of blocks.
-const BY_MINUTE_MAX: usize = 49 * HOUR as usize;
+const BY_MINUTE_MAX: usize = 49 * HOUR_MINUTES as usize;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ErrorsRequest {
@@ -228,7 +227,7 @@ async fn readable_period(
     minutes: &Range<Minute>,
 ) -> Result<(Range<Minute>, u32), ServiceError> {
     let stored = reader.stored_range(minutes).await?;
-    let resolution = if minutes.len() > BY_MINUTE_MAX { HOUR } else { stored.resolution() };
+    let resolution = if minutes.len() > BY_MINUTE_MAX { HOUR_MINUTES } else { stored.resolution() };
     Ok((stored.minutes.start / resolution * resolution..stored.minutes.end, resolution))
 }
 
@@ -296,8 +295,8 @@ fn rank(groups: &mut [ReportedGroup]) {
     });
 }
 
-fn time_range(minutes: &Range<Minute>) -> RequestRange {
+fn time_range(minutes: &Range<Minute>) -> TimeRange {
     let [start, end] =
         [minutes.start, minutes.end].map(|at| u64::from(at).saturating_mul(MINUTE_NANOS));
-    RequestRange { start: UnixNanos(start), end: UnixNanos(end.saturating_sub(1).max(1)) }
+    TimeRange { start: UnixNanos(start), end: UnixNanos(end.saturating_sub(1).max(1)) }
 }

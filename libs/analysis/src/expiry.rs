@@ -3,16 +3,13 @@
 
 use std::ops::Range;
 
-use clew_coordinator::request::RequestRange;
 use clew_coordinator::{EXPIRED, MissingSources};
-use clew_model::UnixNanos;
-use clew_model::time::format_rfc3339;
+use clew_model::time::{HOUR_MINUTES, format_rfc3339};
+use clew_model::{TimeRange, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute, to_minute};
 use clew_runtime::ServiceError;
 
 use crate::TenantReader;
-
-pub(crate) const HOUR: u32 = 60;
 
 /// The minutes for which rollups can answer in place of the requested ones.
 #[derive(Debug)]
@@ -27,7 +24,7 @@ pub(crate) struct StoredRange {
 impl StoredRange {
     /// Steps must be a multiple of this many minutes.
     pub(crate) const fn resolution(&self) -> u32 {
-        if self.expired_until.is_some() { HOUR } else { 1 }
+        if self.expired_until.is_some() { HOUR_MINUTES } else { 1 }
     }
 
     /// The end of the last hour with expired spans, or 0.
@@ -37,8 +34,8 @@ impl StoredRange {
 }
 
 fn hour_of(nanos: u64) -> Range<Minute> {
-    let start = to_minute(nanos) / HOUR * HOUR;
-    start..start + HOUR
+    let start = to_minute(nanos) / HOUR_MINUTES * HOUR_MINUTES;
+    start..start + HOUR_MINUTES
 }
 
 impl TenantReader<'_> {
@@ -49,8 +46,8 @@ impl TenantReader<'_> {
     ) -> Result<StoredRange, ServiceError> {
         let time = |minute: Minute| UnixNanos(u64::from(minute).saturating_mul(MINUTE_NANOS));
         // A range with the first minute of an hour has the whole sum of that hour.
-        let end = requested.end.next_multiple_of(HOUR);
-        let range = RequestRange { start: UnixNanos(time(requested.start).0 + 1), end: time(end) };
+        let end = requested.end.next_multiple_of(HOUR_MINUTES);
+        let range = TimeRange { start: UnixNanos(time(requested.start).0 + 1), end: time(end) };
         let (mut minutes, mut missing) = (requested.clone(), MissingSources::default());
         let expired = Box::pin(self.expired_spans(range, &mut missing)).await?.expired;
         if expired.is_known() {

@@ -6,13 +6,13 @@ use std::time::Duration;
 use clew_block::StepGrid;
 use clew_coordinator::queries::export::{ExportCursor, ExportStep};
 use clew_coordinator::queries::messages::MessageSampler;
+use clew_coordinator::request::SearchRequest;
 use clew_coordinator::request::metrics::MetricsRequest;
-use clew_coordinator::request::{RequestRange, SearchRequest};
 use clew_coordinator::{
     MetricsOutput, MissingSources, PartialResult, QueryCoordinator, SearchProgress, SearchResult,
     SeriesProgress, SpanCountQuery, SpanCoverage, TenantRollups,
 };
-use clew_model::{TenantId, Trace, TraceId, UnixNanos};
+use clew_model::{TenantId, TimeRange, Trace, TraceId, UnixNanos};
 use clew_promql::QueueWaitSample;
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{RollupOptions, RollupSelection, ServiceSet};
@@ -89,7 +89,7 @@ impl TenantReader<'_> {
     /// Counts some traces, each of which is given with the range to look in.
     pub(crate) async fn roll_up_traces(
         self,
-        traces: &[(TraceId, RequestRange)],
+        traces: &[(TraceId, TimeRange)],
         plan: &RollupPlan,
         missing: &mut MissingSources,
     ) -> Result<Vec<PartialRollup>> {
@@ -142,7 +142,7 @@ impl TenantReader<'_> {
     /// Where in `range` retention has removed spans. Unlike [`Self::span_coverage`], it reads no block.
     pub(crate) async fn expired_spans(
         self,
-        range: RequestRange,
+        range: TimeRange,
         missing: &mut MissingSources,
     ) -> Result<SpanCoverage> {
         self.coordinator.expired_spans(self.tenants, range, missing).await
@@ -151,7 +151,7 @@ impl TenantReader<'_> {
     /// Where in `range` retention or sampling has removed spans.
     pub(crate) async fn span_coverage(
         self,
-        range: RequestRange,
+        range: TimeRange,
         missing: &mut MissingSources,
     ) -> Result<SpanCoverage> {
         self.coordinator.span_coverage(self.tenants, range, missing).await
@@ -164,7 +164,7 @@ impl<'a> TenantReader<'a> {
     pub(crate) async fn scan_traces<T: Send + 'static>(
         self,
         ids: Vec<TraceId>,
-        range: RequestRange,
+        range: TimeRange,
         extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
     ) -> Result<Vec<T>> {
         self.coordinator.scan_traces(self.tenants, ids, range, extract).await
@@ -174,7 +174,7 @@ impl<'a> TenantReader<'a> {
     pub(crate) async fn scan_traces_with_logs<T: Send + 'static>(
         self,
         ids: Vec<TraceId>,
-        range: RequestRange,
+        range: TimeRange,
         extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
     ) -> Result<Vec<T>> {
         self.coordinator.scan_traces_with_logs(self.tenants, ids, range, extract).await

@@ -8,9 +8,9 @@ use std::time::Duration;
 use clew_api::PartialNotice;
 use clew_api::usage::UsageResponse;
 use clew_coordinator::queries::export::ExportStep;
-use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_model::{Trace, UnixNanos};
+use clew_model::{TimeRange, Trace, UnixNanos};
 use clew_rollup::{
     CallSide, FamilySet, Minute, RollupSelection, RollupSeries, SeriesFamily, ServiceIdentity,
     ServiceScope, ServiceSet, USER_SERVICE,
@@ -169,7 +169,7 @@ impl UsageScan<'_> {
         SampleRequest { query, nanos, traces_max, is_typical }: SampleRequest,
         reservation: &mut MemoryReservation,
     ) -> Result<UsageSample> {
-        let range = RequestRange { start: UnixNanos(nanos.start), end: UnixNanos(nanos.end) };
+        let range = TimeRange { start: UnixNanos(nanos.start), end: UnixNanos(nanos.end) };
         let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
         let (mut cursor, mut spans) = (self.reader.start_sample(&search, traces_max)?, 0);
         while spans < SAMPLE_SPANS_MAX && self.has_time() {

@@ -6,7 +6,7 @@ mod tenant;
 mod time;
 
 pub use self::number::{LimitBounds, parse_bool, parse_integer};
-pub use self::range::{DEFAULT_LOOKBACK, TimeBounds, TimeRange, TimeRangeParams};
+pub use self::range::{DEFAULT_LOOKBACK, TimeBounds, TimeRangeParams, require_length};
 pub use self::tenant::{TenantPolicy, TenantsError, parse_tenants};
 pub use self::time::{TimeExpr, format_duration, format_time, parse_duration, parse_step};
 

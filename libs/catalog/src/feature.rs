@@ -14,7 +14,7 @@
 //! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::AcquireLease`]; traces that are sampled by age; [`crate::SetTenantLimits`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
 //! | 5 | the current format of rollups, and merged rollups; sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased; phrases and wildcards in TraceQL; the text index; partitions of groups in metrics; sorted searches; trace indexes |
 //! | 6 | block format 3; blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2; [`crate::PutIncident`] |
-//! | 7 | sampling counts a trace with parts in several blocks as a whole; deletions that keep the texts of incidents |
+//! | 7 | sampling counts a trace with parts in several blocks as a whole; deletions that keep the texts of incidents; the counting rules V3 |
 
 use clew_model::semconv::CountingRules;
 
@@ -29,8 +29,6 @@ impl FeatureLevel {
     pub const LEVEL_ENFORCEMENT: FeatureLevel = FeatureLevel(2);
     /// Quarantines can be lifted, and compactions carry quarantined blocks over as they are.
     pub const QUARANTINE_LIFTING: FeatureLevel = FeatureLevel(3);
-    /// Every node answers `LeafRequest`.
-    pub const UNIFIED_LEAF_REQUEST: FeatureLevel = FeatureLevel(4);
     /// Rollups are kept after their spans have expired.
     pub const ROLLUP_RETENTION: FeatureLevel = FeatureLevel(4);
     /// Nodes can hold [leases](crate::AcquireLease).
@@ -49,14 +47,10 @@ impl FeatureLevel {
     pub const SAMPLING_API: FeatureLevel = FeatureLevel(4);
     /// A gap is cleared when its missing entries are flushed again.
     pub const GAP_FILLING: FeatureLevel = FeatureLevel(4);
-    /// Leaves count a partition of the groups of a metrics query.
-    pub const GROUP_PARTITIONS: FeatureLevel = FeatureLevel(5);
     /// Members of the metastore honour a [`crate::RetentionPause`].
     pub const RETENTION_PAUSE: FeatureLevel = FeatureLevel(5);
     /// Blocks have a text index.
     pub const TEXT_INDEX: FeatureLevel = FeatureLevel(5);
-    /// Leaves sort the results of a search as requested, and continue after a cursor.
-    pub const SORTED_SEARCH: FeatureLevel = FeatureLevel(5);
     /// Series of rollups can be deleted by name.
     pub const SERIES_DELETION: FeatureLevel = FeatureLevel(5);
     /// Rollups are stored in chunks, with dimensions, and leaves select services and details.
@@ -69,20 +63,10 @@ impl FeatureLevel {
     pub const DRAINING_SEGMENTS: FeatureLevel = FeatureLevel(6);
     /// Shards mark the traces that have moved away from them, and respond to probes.
     pub const TRACE_PROBES: FeatureLevel = FeatureLevel(6);
-    /// Leaves count a sample of the traces that they would have to decode.
-    pub const SAMPLED_METRICS: FeatureLevel = FeatureLevel(6);
     /// The catalog stores incidents, and shards report which tenants have new spans.
     pub const INCIDENTS: FeatureLevel = FeatureLevel(6);
-    /// Queriers evaluate groups of shards for each other.
-    pub const SHARD_GROUPS: FeatureLevel = FeatureLevel(6);
     /// Merges wait for checkpoints of rollups, and record the deletions that they apply.
     pub const ROLLUP_CHECKPOINTS: FeatureLevel = FeatureLevel(6);
-    /// Every node understands phrases and wildcards in TraceQL.
-    pub const TEXT_SEARCH: FeatureLevel = FeatureLevel(5);
-    /// Every node understands `any.name` in TraceQL.
-    pub const ANY_SPAN_FIELDS: FeatureLevel = FeatureLevel(6);
-    /// Leaves sort traces by the durations of their matching spans.
-    pub const SORTED_SPANS: FeatureLevel = FeatureLevel(6);
     /// Blocks store the size of each span. Earlier releases would subtract estimates from the exact
     /// sums in their rollups.
     pub const SPAN_SIZES: FeatureLevel = FeatureLevel(6);

@@ -2,7 +2,6 @@
 
 pub(crate) mod deletion;
 mod incidents;
-mod lease;
 mod name_query;
 mod orphan_logs;
 mod sampling;

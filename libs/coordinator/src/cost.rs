@@ -2,8 +2,6 @@
 
 use clew_proto::query::v1::Inspected;
 
-use crate::coordinator::QueryCoordinator;
-
 /// The cost of one step of a query, summed over all sources.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StepCost {
@@ -39,16 +37,6 @@ impl StepCost {
         ] {
             *sum = sum.saturating_add(more);
         }
-    }
-}
-
-impl QueryCoordinator {
-    /// Runs a step, and measures its duration in nanoseconds.
-    pub(crate) async fn timed<T>(&self, step: impl Future<Output = T>) -> (T, u64) {
-        let began = self.clock.monotonic();
-        let output = step.await;
-        let took = self.clock.monotonic().saturating_sub(began);
-        (output, u64::try_from(took.as_nanos()).unwrap_or(u64::MAX))
     }
 }
 

@@ -11,6 +11,37 @@ const PROMQL_EVALUATION: &str = "promql_evaluation";
 /// The error reason for a PromQL query with more series than [`TenantLimit::Series`] allows.
 const PROMQL_SERIES: &str = "promql_series";
 
+/// Why a step of a query has no result.
+#[derive(Debug)]
+pub(crate) enum ReadError {
+    /// A head was rebuilt, or had no memory to keep a flushed segment. The query has to start again
+    /// with a new snapshot.
+    Restart,
+    Failed(ServiceError),
+}
+
+pub(crate) type ReadResult<T> = Result<T, ReadError>;
+
+impl<E: Into<ServiceError>> From<E> for ReadError {
+    fn from(error: E) -> ReadError {
+        ReadError::Failed(error.into())
+    }
+}
+
+/// `None` if the query has to start again.
+pub(crate) fn unless_restarted<T>(result: ReadResult<T>) -> Result<Option<T>, ServiceError> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(ReadError::Restart) => Ok(None),
+        Err(ReadError::Failed(error)) => Err(error),
+    }
+}
+
+/// Whether the request itself was rejected, as opposed to a source that could not be read.
+pub(crate) fn is_request_error(error: &ServiceError) -> bool {
+    matches!(error.kind, ErrorKind::Invalid | ErrorKind::Overloaded)
+}
+
 /// A limit that can be set per tenant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TenantLimit {

@@ -28,13 +28,13 @@ impl QueryCoordinator {
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn catalog_revision(&self, tenant: &TenantId) -> Result<u64, ServiceError> {
-        Ok(self.views.refresh(tenant).await?.revision)
+        Ok(self.context.snapshots.views.refresh(tenant).await?.revision)
     }
 
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn evidence(&self, tenant: &TenantId) -> Result<Arc<TenantEvidence>, ServiceError> {
-        Ok(self.views.refresh(tenant).await?.evidence.tenant(tenant))
+        Ok(self.context.snapshots.views.refresh(tenant).await?.evidence.tenant(tenant))
     }
 
     /// Removes a pin, if there is one.

@@ -4,13 +4,10 @@
 pub(crate) mod block_placer;
 pub(crate) mod block_set;
 pub(crate) mod blocks;
+pub(crate) mod context;
 mod filter_cache;
 pub(crate) mod heads;
 mod leaf;
 pub(crate) mod leaf_query;
-pub(crate) mod leaf_service;
-mod legacy_rpc;
 pub(crate) mod local_blocks;
-pub(crate) mod run;
 pub(crate) mod scope;
-pub(crate) mod shard_clients;

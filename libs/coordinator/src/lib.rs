@@ -1,35 +1,44 @@
 //! The query coordinator: plans a query, fans it out to the leaves, and merges their responses. It
 //! knows nothing of HTTP.
 //!
+//! Each of these modules only uses those before it:
+//!
 //! - [`request`]: what the APIs ask for.
+//! - `partial`: records what could not be read, in [`MissingSources`]. So a response is either
+//!   complete, or says what is missing.
+//! - `routing`: finds and calls the leaders of shards.
 //! - `snapshot`: fixes what a query reads. These are the objects in one view of the catalog and,
 //!   from the log of every shard, the entries after that view's watermark, up to an index that the
 //!   leader returned. No wall clock decides where data is read.
 //! - `fanout`: sends a leaf query to the leaders of shards, and to the queriers that cache the
 //!   blocks.
-//! - `split`: evaluates traces that have spans in several sources.
+//! - `split`: fetches traces that have spans in several sources.
 //! - `shard_groups`: divides a query with many such traces by shard and by time.
-//! - `checkpoints`: keeps running sums of the rollups of the last hours.
-//! - `merged_rollups`: keeps the sums of the rollups of all blocks, by hour and by day.
-//! - `evidence`: keeps copies of traces, for incidents and pins.
-//! - [`queries`]: one module per kind of query, which puts these steps together.
-//! - `partial`: records what could not be read, in [`MissingSources`]. So a response is either
-//!   complete, or says what is missing.
+//! - `rollup_scan`: adds up the rollups of blocks and heads.
+//! - `rollup_cache`: keeps these sums in the bucket, and reads them from there.
+//! - `coordinator` and `run`: hold all this together, and run a query for each tenant.
+//! - [`queries`]: one module per kind of query.
+//! - `evidence` and `admin`: keep copies of traces, and change the catalog.
+//! - `leaf_service`: serves the coordinators of other queriers.
 
 mod admin;
-mod checkpoints;
 mod config;
 mod coordinator;
 mod cost;
 mod error;
 mod evidence;
 mod fanout;
-mod merged_rollups;
+mod leaf_service;
+mod lease;
 mod metrics;
 mod partial;
 mod progress;
 pub mod queries;
 pub mod request;
+mod rollup_cache;
+mod rollup_scan;
+mod routing;
+mod run;
 mod shard_groups;
 mod snapshot;
 mod split;
@@ -39,15 +48,12 @@ mod trace_index;
 pub use admin::deletion::{DeletionHook, DeletionResult};
 pub use admin::series_deletion::SeriesDeletionRequest;
 pub use admin::slos::{RecountBounds, StoredRecords};
-pub use checkpoints::checkpointer::RollupCheckpointer;
 pub use config::{CoordinatorConfig, QueryConfig};
 pub use coordinator::QueryCoordinator;
 pub use cost::StepCost;
 pub use error::{TenantLimit, is_evaluation_error, promql_error};
-pub use fanout::block_placer::PeerQuerier;
-pub use fanout::leaf_service::LeafService;
-pub use fanout::shard_clients::{LeaderConnection, ReadRouter};
-pub use merged_rollups::merger::RollupMerger;
+pub use leaf_service::LeafService;
+pub use lease::TaskLease;
 pub use partial::missing::{ESTIMATED, EXPIRED, MissingSources, PartialResult, THINNED};
 pub use partial::quarantine::DamageReporter;
 pub use progress::{ProgressUpdate, SearchProgress, SeriesProgress};
@@ -56,4 +62,6 @@ pub use queries::rollups::{PEER_LOOKBACK, TenantRollups};
 pub use queries::search::{QueryExplanation, SearchResult, search_metrics};
 pub use queries::tags::{TagNamesResult, TagValuesResult};
 pub use queries::trace_by_id::TraceLookupResult;
+pub use rollup_cache::RollupCacheWriter;
+pub use routing::{LeaderConnection, PeerQuerier, ReadRouter};
 pub use snapshot::coverage::SpanCoverage;

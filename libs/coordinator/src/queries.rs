@@ -1,9 +1,9 @@
 //! One module per kind of query. Each fans out leaf queries and merges their responses.
 
 pub mod budgeted;
+mod coverage;
 pub mod exemplars;
 pub mod export;
-mod language;
 pub mod messages;
 pub(crate) mod metrics;
 pub mod promql;

@@ -5,54 +5,23 @@ pub mod metrics;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clew_block::StepGrid;
-use clew_model::{TraceId, UnixNanos};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1 as query;
 use clew_query::SearchPage;
 
 use crate::config::QueryConfig;
 
-/// A time range, including both ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RequestRange {
-    pub start: UnixNanos,
-    pub end: UnixNanos,
+/// The time that the steps of a grid cover.
+pub(crate) fn grid_range(grid: StepGrid) -> TimeRange {
+    TimeRange { start: UnixNanos(grid.after().saturating_add(1)), end: UnixNanos(grid.until()) }
 }
 
-impl RequestRange {
-    pub const ALL: RequestRange = RequestRange { start: UnixNanos(0), end: UnixNanos(u64::MAX) };
+pub(crate) const fn decode_range(period: query::Period) -> TimeRange {
+    TimeRange { start: UnixNanos(period.start_unix_nanos), end: UnixNanos(period.end_unix_nanos) }
+}
 
-    /// The time that the steps of a grid cover.
-    pub(crate) fn from_grid(grid: StepGrid) -> RequestRange {
-        RequestRange {
-            start: UnixNanos(grid.after().saturating_add(1)),
-            end: UnixNanos(grid.until()),
-        }
-    }
-
-    /// Whether the range overlaps the period from `min` to `max`, including both ends.
-    pub fn overlaps(&self, min: UnixNanos, max: UnixNanos) -> bool {
-        min <= self.end && self.start <= max
-    }
-
-    pub(crate) fn from_message(period: query::Period) -> RequestRange {
-        RequestRange {
-            start: UnixNanos(period.start_unix_nanos),
-            end: UnixNanos(period.end_unix_nanos),
-        }
-    }
-
-    pub(crate) fn to_message(self) -> query::Period {
-        query::Period { start_unix_nanos: self.start.0, end_unix_nanos: self.end.0 }
-    }
-
-    /// Extends the range by `margin` nanoseconds at both ends.
-    #[must_use]
-    pub fn widened(&self, margin: u64) -> RequestRange {
-        RequestRange {
-            start: UnixNanos(self.start.0.saturating_sub(margin)),
-            end: UnixNanos(self.end.0.saturating_add(margin)),
-        }
-    }
+pub(crate) const fn encode_range(range: TimeRange) -> query::Period {
+    query::Period { start_unix_nanos: range.start.0, end_unix_nanos: range.end.0 }
 }
 
 /// A search by query or by tags. With neither, it finds all traces.
@@ -63,7 +32,7 @@ pub struct SearchRequest {
     pub min_duration_nanos: u64,
     /// 0 for none.
     pub max_duration_nanos: u64,
-    pub range: Option<RequestRange>,
+    pub range: Option<TimeRange>,
     pub limit: u32,
     pub spans_per_spanset: u32,
     /// Whether split traces may be left out if they only match in blocks outside of the range. Then
@@ -139,7 +108,7 @@ impl TagScope {
 pub struct TagNamesQuery {
     pub scope: TagScope,
     pub query: String,
-    pub range: Option<RequestRange>,
+    pub range: Option<TimeRange>,
     /// Maximum number of names per scope, or 0 for all.
     pub limit: u32,
 }
@@ -152,13 +121,13 @@ pub struct TagValuesQuery {
     /// The name decoded a second time, in case the client encoded it twice, as Grafana does.
     pub decoded_again: Option<String>,
     pub query: String,
-    pub range: Option<RequestRange>,
+    pub range: Option<TimeRange>,
     /// 0 for all.
     pub limit: u32,
 }
 
 /// The bounds of a range in leaf requests, where 0 for both means no range.
-pub(crate) fn leaf_bounds(range: Option<RequestRange>) -> (u64, u64) {
+pub(crate) fn leaf_bounds(range: Option<TimeRange>) -> (u64, u64) {
     range.map_or((0, 0), |range| (range.start.0, range.end.0))
 }
 

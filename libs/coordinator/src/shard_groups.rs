@@ -4,15 +4,15 @@
 //! shards like a small cluster of its own. It *defers* the few traces that may be in several shards:
 //! to the root, it is a leaf for which only these are split.
 
-mod cross_shard;
+pub(crate) mod cross_shard;
 mod remote;
 mod time_slices;
 
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use clew_catalog::FeatureLevel;
-use clew_model::TraceId;
+use clew_model::time::HOUR_NANOS;
+use clew_model::{TimeRange, TraceId};
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
 use clew_query::{LogPlan, SplitSet};
@@ -21,16 +21,13 @@ use futures::stream::{self, StreamExt};
 
 use self::cross_shard::CrossShardQuery;
 use crate::cost::StepCost;
-use crate::fanout::block_placer::PeerQuerier;
-use crate::fanout::run::{ReadStep, StepResult, done};
+use crate::error::{ReadError, ReadResult, unless_restarted};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::request::RequestRange;
+use crate::routing::PeerQuerier;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::detached::DetachedTraces;
-
-pub(crate) const HOUR_NANOS: u64 = 3_600_000_000_000;
 
 /// A query whose results for groups of shards can be merged.
 #[async_trait]
@@ -47,7 +44,7 @@ pub(crate) trait ShardQuery: Sync {
         scope: QueryScope<'_>,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Partial>;
+    ) -> ReadResult<Self::Partial>;
 
     async fn merge(
         &self,
@@ -83,7 +80,7 @@ pub(crate) trait TraceQuery: ShardQuery {
         partial: Self::Partial,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Partial>;
+    ) -> ReadResult<Self::Partial>;
 }
 
 /// Removes the candidates that are not `deferred`, and returns them.
@@ -104,59 +101,53 @@ impl QueryScope<'_> {
         query: &Q,
         at_root: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Q::Partial> {
-        let detached = done!(self.detached_traces(query.log_plan(), missing).await?);
+    ) -> ReadResult<Q::Partial> {
+        let detached = self.detached_traces(query.log_plan(), missing).await?;
         let at_root = &at_root.union(&detached.ids);
         let (groups, mut deferred) = (self.shard_groups(), at_root.clone());
         let mut partial = if groups.len() < 2 {
-            done!(query.evaluate(self, &deferred, missing).await?)
+            query.evaluate(self, &deferred, missing).await?
         } else {
-            deferred = done!(
-                self.evaluate_groups(&groups, &CrossShardQuery, &SplitSet::default(), missing)
-                    .await?
-            )
-            .union(at_root);
-            let (partial, nanos) = self
-                .coordinator
-                .timed(self.evaluate_groups(&groups, query, &deferred, missing))
-                .await;
+            deferred = self
+                .evaluate_groups(&groups, &CrossShardQuery, &SplitSet::default(), missing)
+                .await?
+                .union(at_root);
+            let (partial, nanos) =
+                self.context.timed(self.evaluate_groups(&groups, query, &deferred, missing)).await;
             let kept = deferred.ids().len() as u64;
             self.record(StepCost {
                 kept,
                 nanos,
                 ..StepCost::new("evaluate groups of shards", groups.len())
             });
-            done!(partial?)
+            partial?
         };
         if !detached.ids.is_empty() {
             query.add_detached(&mut partial, detached);
         }
         match deferred.is_empty() {
-            true => Ok(ReadStep::Done(partial)),
+            true => Ok(partial),
             false => query.join(self, partial, &SplitSet::default(), missing).await,
         }
     }
 
     /// The period in which the traces of the range are gathered. A trace may go on beyond the first
     /// horizon, and expired spans count at the start of their hour.
-    pub(crate) fn reach(self) -> RequestRange {
-        self.range.widened(self.coordinator.horizon().saturating_mul(2).max(HOUR_NANOS))
+    pub(crate) fn reach(self) -> TimeRange {
+        self.range.widened(self.context.horizon().saturating_mul(2).max(HOUR_NANOS))
     }
 
     /// Groups with a limited number of marks each. Empty if the query need not or cannot be divided.
     fn shard_groups(self) -> Vec<ShardGroup> {
-        let QueryScope { coordinator, snapshot, .. } = self;
-        let marks_max = coordinator.config.split_set_max;
+        let QueryScope { context, snapshot, .. } = self;
+        let marks_max = context.config.split_set_max;
         let heads = snapshot.head_split_ids.iter();
         let mut marks =
             BTreeMap::from_iter(heads.map(|(shard, ids)| (*shard, ids.ids().len() as u64)));
         for block in self.marked_blocks() {
             *marks.entry(block.object.shard().0).or_default() += block.block.splits;
         }
-        if marks.values().sum::<u64>() <= marks_max
-            || coordinator.router.feature_level() < FeatureLevel::SHARD_GROUPS
-            || snapshot.view.map_guessed
-        {
+        if marks.values().sum::<u64>() <= marks_max || snapshot.view.map_guessed {
             return Vec::new();
         }
         let mut blocks: BTreeMap<u32, Vec<BlockRef>> =
@@ -166,9 +157,7 @@ impl QueryScope<'_> {
         }
         let shards = Vec::from_iter(blocks.keys().copied());
         let assigned =
-            coordinator
-                .placer
-                .assign(&coordinator.router.queriers(), &shards, |shard| (*shard).into());
+            context.placer.assign(&context.router.queriers(), &shards, |shard| (*shard).into());
         let mut groups = Vec::new();
         for (peer, shards) in assigned.unwrap_or_else(|| vec![(None, shards)]) {
             for (turn, shards) in pack_shards(&shards, &marks, marks_max).into_iter().enumerate() {
@@ -189,18 +178,18 @@ impl QueryScope<'_> {
         query: &Q,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Q::Partial> {
+    ) -> ReadResult<Q::Partial> {
         let known = missing.clone();
         let runs = Vec::from_iter(
             groups
                 .iter()
                 .map(|group| Box::pin(self.evaluate_group(group, query, deferred, &known))),
         );
-        let queriers = self.coordinator.router.queriers().len().max(1);
+        let queriers = self.context.router.queriers().len().max(1);
         let mut runs = stream::iter(runs).buffer_unordered(Q::GROUPS_AT_ONCE * queriers);
         let (mut sum, mut reservation) = (None, memory_budget::new_reservation());
         while let Some(run) = runs.next().await {
-            let (mut partial, of_group) = done!(run?);
+            let (mut partial, of_group) = run?;
             missing.merge(of_group);
             if let Some(earlier) = sum.take() {
                 reservation.grow(Q::bytes(&partial)).await?;
@@ -210,7 +199,7 @@ impl QueryScope<'_> {
             sum = Some(partial);
         }
         match sum {
-            Some(sum) => Ok(ReadStep::Done(sum)),
+            Some(sum) => Ok(sum),
             None => query.evaluate(self, deferred, missing).await,
         }
     }
@@ -222,17 +211,18 @@ impl QueryScope<'_> {
         query: &Q,
         deferred: &SplitSet,
         known: &MissingSources,
-    ) -> StepResult<(Q::Partial, MissingSources)> {
+    ) -> ReadResult<(Q::Partial, MissingSources)> {
         let scope = self.with_snapshot(&group.snapshot);
         let local = async {
             let mut missing = known.clone();
-            self.coordinator.metrics.shard_groups.inc();
-            let partial = done!(query.evaluate(scope, deferred, &mut missing).await?);
-            Ok(ReadStep::Done((partial, missing)))
+            self.context.metrics.shard_groups.inc();
+            let partial = query.evaluate(scope, deferred, &mut missing).await?;
+            Ok((partial, missing))
         };
         let Some(peer) = &group.peer else { return local.await };
         let remote = |client| scope.evaluate_remotely(client, query, deferred, known);
-        self.coordinator.call_hedged(peer, remote, local).await
+        let local = async { unless_restarted(local.await) };
+        self.context.call_hedged(peer, remote, local).await?.ok_or(ReadError::Restart)
     }
 }
 

@@ -4,4 +4,3 @@ pub(crate) mod batches;
 pub(crate) mod detached;
 pub(crate) mod fetch;
 pub(crate) mod logs;
-pub(crate) mod search;

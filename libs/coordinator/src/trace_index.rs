@@ -18,7 +18,7 @@ use moka::sync::Cache;
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 
-use crate::coordinator::QueryCoordinator;
+use crate::fanout::context::QueryContext;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -58,22 +58,23 @@ enum PageFailure {
     Unavailable,
 }
 
-impl QueryCoordinator {
+impl TraceIndexReader {
     /// Those of `blocks` that may contain the trace.
     pub(crate) async fn blocks_with_trace(
         &self,
+        context: &QueryContext,
         snapshot: &TenantSnapshot,
         blocks: &[BlockRef],
         id: TraceId,
     ) -> Vec<BlockRef> {
-        let blocks = self.blocks.candidate_blocks(blocks, &[id]);
+        let blocks = context.blocks.candidate_blocks(blocks, &[id]);
         let filter_bytes = |block: &BlockRef| {
             block.block.traces.saturating_mul(FILTER_BYTES_PER_TRACE).max(FILTER_BYTES_MIN)
         };
         let bytes = blocks.iter().map(filter_bytes).fold(0, u64::saturating_add);
         let is_cheap = blocks.len() <= FILTERS_MAX
-            && bytes <= self.config.filter_cache_bytes.0 / FILTER_CACHE_SHARE;
-        let is_supported = self.router.feature_level() >= FeatureLevel::TRACE_INDEX;
+            && bytes <= context.config.filter_cache_bytes.0 / FILTER_CACHE_SHARE;
+        let is_supported = context.router.feature_level() >= FeatureLevel::TRACE_INDEX;
         let Some(cluster) = snapshot.cluster().filter(|_| is_supported && !is_cheap) else {
             return blocks;
         };
@@ -82,12 +83,10 @@ impl QueryCoordinator {
         for block in blocks {
             by_shard.entry(block.object.shard()).or_default().push(block);
         }
-        let narrow = |(shard, blocks)| self.trace_indexes.narrow(shard, seed, blocks, id);
+        let narrow = |(shard, blocks)| self.narrow(shard, seed, blocks, id);
         join_all(by_shard.into_iter().map(narrow)).await.into_iter().flatten().collect()
     }
-}
 
-impl TraceIndexReader {
     pub(crate) fn new(bucket: Bucket, deps: &Deps) -> TraceIndexReader {
         let weigh = |_: &_, page: &Arc<TraceIndexPage>| {
             u32::try_from(page.memory_bytes()).unwrap_or(u32::MAX)

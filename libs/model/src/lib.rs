@@ -32,5 +32,5 @@ pub use error::{ErrorKind, ModelError};
 pub use id::{IdError, SpanId, TraceId};
 pub use injected_bug::is_bug_injected;
 pub use tenant::{TENANT_HEADER, TenantError, TenantId};
-pub use time::{TimeInterval, UnixNanos};
+pub use time::{TimeInterval, TimeRange, UnixNanos};
 pub use trace::{Trace, TraceSummary};

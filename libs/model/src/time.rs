@@ -6,6 +6,16 @@ mod timestamp;
 pub use self::duration::{DurationError, parse_duration};
 pub use self::timestamp::{TimestampError, format_rfc3339, format_rfc3339_with, parse_timestamp};
 
+pub const SECOND_NANOS: u64 = 1_000_000_000;
+pub const MINUTE_NANOS: u64 = MINUTE_SECONDS * SECOND_NANOS;
+pub const HOUR_NANOS: u64 = HOUR_SECONDS * SECOND_NANOS;
+pub const DAY_NANOS: u64 = 24 * HOUR_NANOS;
+pub const MINUTE_MILLIS: i64 = 60_000;
+pub const MINUTE_SECONDS: u64 = 60;
+pub const HOUR_SECONDS: u64 = 60 * MINUTE_SECONDS;
+pub const HOUR_MINUTES: u32 = 60;
+pub const DAY_MINUTES: u32 = 24 * HOUR_MINUTES;
+
 /// Nanoseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct UnixNanos(pub u64);
@@ -39,7 +49,43 @@ impl UnixNanos {
     }
 }
 
-/// A time range in nanoseconds since the epoch. Senders may omit times: a start of zero means
+/// The time that a request is about, including both ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TimeRange {
+    pub start: UnixNanos,
+    pub end: UnixNanos,
+}
+
+impl TimeRange {
+    pub const ALL: TimeRange = TimeRange { start: UnixNanos(0), end: UnixNanos(u64::MAX) };
+
+    /// The range of a message, where an end of zero means no limit.
+    pub const fn from_request(start: u64, end: u64) -> TimeRange {
+        let end = if end == 0 { u64::MAX } else { end };
+        TimeRange { start: UnixNanos(start), end: UnixNanos(end) }
+    }
+
+    /// Zero if the range ends before it starts.
+    pub const fn length(self) -> std::time::Duration {
+        self.end.since(self.start)
+    }
+
+    /// Whether the period from `start` to `end` overlaps the range.
+    pub fn overlaps(&self, start: UnixNanos, end: UnixNanos) -> bool {
+        start <= self.end && self.start <= end
+    }
+
+    /// Extends the range by `margin` nanoseconds at both ends.
+    #[must_use]
+    pub const fn widened(&self, margin: u64) -> TimeRange {
+        TimeRange {
+            start: UnixNanos(self.start.0.saturating_sub(margin)),
+            end: UnixNanos(self.end.0.saturating_add(margin)),
+        }
+    }
+}
+
+/// The time that some spans cover, in nanoseconds since the epoch. Senders may omit times: a start of zero means
 /// unknown, as in [`TimeInterval::default`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TimeInterval {

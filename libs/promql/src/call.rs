@@ -2,6 +2,7 @@
 
 use std::f64::consts::PI;
 
+use clew_model::time::MINUTE_MILLIS;
 use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{Call, Expr};
 
@@ -14,7 +15,7 @@ use crate::math::MathFunction;
 use crate::metric::all_metrics;
 use crate::objective::names_slo_series;
 use crate::over_time::RangeFunction;
-use crate::plan::{ArithmeticOperator, CounterWindow, MINUTE, PlanNode};
+use crate::plan::{ArithmeticOperator, CounterWindow, PlanNode};
 use crate::reduce::Reducer;
 use crate::relabel::RelabelRule;
 use crate::row::format_value;
@@ -205,8 +206,8 @@ fn exact_window(function: RangeFunction, range: i64) -> Option<CounterWindow> {
         RangeFunction::Rate => Some(CounterWindow::Rate(range)),
         RangeFunction::Increase | RangeFunction::Delta => Some(CounterWindow::Increase(range)),
         // Rollups have a resolution of one minute, so the last minute is the latest change.
-        RangeFunction::InstantRate => Some(CounterWindow::Rate(range.min(MINUTE))),
-        RangeFunction::InstantDelta => Some(CounterWindow::Increase(range.min(MINUTE))),
+        RangeFunction::InstantRate => Some(CounterWindow::Rate(range.min(MINUTE_MILLIS))),
+        RangeFunction::InstantDelta => Some(CounterWindow::Increase(range.min(MINUTE_MILLIS))),
         _ => None,
     }
 }

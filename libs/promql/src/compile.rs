@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
+use clew_model::time::MINUTE_MILLIS;
 use promql_parser::parser::token::{self, TokenType};
 use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{
@@ -17,8 +18,7 @@ use crate::over_time::RangeSamples;
 use crate::pattern::RegexCompiler;
 use crate::plan::{
     ArithmeticOperator, BinaryOperator, ComparisonOperator, CounterWindow, GroupModifier, Grouping,
-    MINUTE, PlanNode, PlanRoot, PromqlPlan, RankingOperator, SeriesSelection, SetOperator,
-    VectorMatching,
+    PlanNode, PlanRoot, PromqlPlan, RankingOperator, SeriesSelection, SetOperator, VectorMatching,
 };
 use crate::reduce::Reducer;
 use crate::schema::MetricSchema;
@@ -220,13 +220,14 @@ impl PromqlCompiler {
                     matrix.vs.at.as_ref(),
                     matrix.vs.offset.as_ref(),
                 )?;
-                let samples = samples(ends, millis(matrix.range)?, MINUTE)?;
+                let samples = samples(ends, millis(matrix.range)?, MINUTE_MILLIS)?;
                 let selector = self.selector(&matrix.vs)?;
                 Ok((self.select(selector, samples.grid, window), samples))
             }
             Expr::Subquery(SubqueryExpr { expr, offset, at, range, step }) => {
                 let ends = self.apply_time_modifiers(grid, at.as_ref(), offset.as_ref())?;
-                let samples = samples(ends, millis(range)?, step.map_or(Ok(MINUTE), millis)?)?;
+                let samples =
+                    samples(ends, millis(range)?, step.map_or(Ok(MINUTE_MILLIS), millis)?)?;
                 Ok((self.node(*expr, samples.grid)?, samples))
             }
             _ => Err(PromqlError::Syntax("a range such as [5m] is needed".to_owned())),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use clew_model::time::MINUTE_MILLIS;
 use clew_rollup::{Rollup, RollupSelection, RollupSeries};
 
 use crate::budget::QueryBudget;
@@ -11,7 +12,7 @@ use crate::histogram::BUCKET_LABEL;
 use crate::labels::{Labels, NAME};
 use crate::metric::{MetricDefinition, all_metrics};
 use crate::objective::{SloObjective, selects};
-use crate::plan::{Grouping, MINUTE};
+use crate::plan::Grouping;
 use crate::pushdown::{self, LabelDemand};
 use crate::rollup_selection::rollups_between;
 use crate::schema::{ExposedMetric, LazySeriesLabels, MetricSchema};
@@ -107,8 +108,8 @@ impl LabelListing {
             }
         }
         // A list has every series of the minutes that it overlaps.
-        let end = end.saturating_add(MINUTE - 1);
-        let edges = [start, end].map(|time| time.saturating_sub(time.rem_euclid(MINUTE)));
+        let end = end.saturating_add(MINUTE_MILLIS - 1);
+        let edges = [start, end].map(|time| time.saturating_sub(time.rem_euclid(MINUTE_MILLIS)));
         let details = pushdown::by_family(details);
         details.iter().flat_map(|detail| rollups_between(&edges, now, detail)).collect()
     }

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use clew_model::time::MINUTE_MILLIS;
 use clew_rollup::{Minute, Rollup, RollupSelection, RollupSeries, ServiceSet};
 
 use crate::budget::QueryBudget;
@@ -11,7 +12,7 @@ use crate::limits::{LimitUsage, PromqlLimits};
 use crate::lost_detail::LostDetail;
 use crate::objective::SloObjective;
 use crate::objective_set::ObjectiveSet;
-use crate::plan::{CounterWindow, LOOKBACK_DELTA, MINUTE, PromqlPlan, SeriesSelection};
+use crate::plan::{CounterWindow, LOOKBACK_DELTA, PromqlPlan, SeriesSelection};
 use crate::pushdown;
 use crate::queue_wait::QueueWaitSample;
 use crate::rollup_selection::rollups_between;
@@ -316,8 +317,8 @@ impl SeriesSource for SeriesLoader {
 
 /// The time over which the counts of `length` minutes are spread evenly. The current ones end now.
 fn period(first: Minute, length: u32, now: i64) -> Range<i64> {
-    let start = i64::from(first) * MINUTE;
-    let whole = start + i64::from(length) * MINUTE;
+    let start = i64::from(first) * MINUTE_MILLIS;
+    let whole = start + i64::from(length) * MINUTE_MILLIS;
     start..if (start + 1..whole).contains(&now) { now } else { whole }
 }
 

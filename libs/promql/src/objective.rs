@@ -226,10 +226,10 @@ pub(crate) fn selects(selector: &SeriesSelector, labels: &Labels) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use clew_model::time::MINUTE_MILLIS;
     use clew_rollup::{Rollup, SeriesDetail, ServiceIdentity};
 
     use super::*;
-    use crate::plan::MINUTE;
     use crate::{EvalGrid, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader};
 
     /// Counts all spans. Those without an error are good.
@@ -268,7 +268,7 @@ mod tests {
             let stats = rollup.stats_mut(minute, &series);
             (0..100).for_each(|at| stats.count(1_000, at < 10, 0));
         }
-        let now = 1_010 * MINUTE;
+        let now = 1_010 * MINUTE_MILLIS;
         let objective = SloObjective {
             service: "shop".to_owned(),
             name: "orders".to_owned(),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
 
+use clew_model::time::MINUTE_MILLIS;
 use clew_rollup::{
     FamilySet, Minute, Rollup, RollupSelection, RollupSeries, SeriesFamily, ServiceSet, SpanClock,
 };
@@ -16,7 +17,7 @@ use crate::limits::LimitUsage;
 use crate::objective::{
     Indicator, IndicatorCounts, SloMeasure, SloObjective, names_slo_series, selects,
 };
-use crate::plan::{MINUTE, SeriesSelection};
+use crate::plan::SeriesSelection;
 use crate::row::SeriesRow;
 use crate::timeline::{CellIncreases, TimePartition};
 
@@ -277,7 +278,7 @@ impl ObjectiveSet {
                 budget.spend(30 * grid.count() * objective.windows(*measure).len())?;
                 let value_at = |time: i64| {
                     objective.value(*measure, |minutes| {
-                        let start = time.saturating_sub(i64::from(minutes) * MINUTE);
+                        let start = time.saturating_sub(i64::from(minutes) * MINUTE_MILLIS);
                         let (from, until) = (timeline.position(start), timeline.position(time));
                         (good[until] - good[from], total[until] - total[from])
                     })
@@ -333,7 +334,7 @@ impl SelectedObjective {
 fn lookbacks(objective: &SloObjective, series: &[(Labels, SloMeasure)]) -> Vec<i64> {
     let windows = series.iter().flat_map(|(_, measure)| objective.windows(*measure));
     let mut lookbacks: Vec<i64> =
-        windows.flat_map(|minutes| [0, i64::from(minutes) * MINUTE]).collect();
+        windows.flat_map(|minutes| [0, i64::from(minutes) * MINUTE_MILLIS]).collect();
     lookbacks.sort_unstable();
     lookbacks.dedup();
     lookbacks

@@ -1,5 +1,7 @@
 //! A compiled query: what to read, and how to evaluate it.
 
+use clew_model::time::MINUTE_MILLIS;
+
 use crate::grid::EvalGrid;
 use crate::histogram::HistogramFunction;
 use crate::labels::{Labels, NAME};
@@ -10,11 +12,9 @@ use crate::relabel::RelabelRule;
 use crate::schema::MetricSchema;
 use crate::selector::SeriesSelector;
 
-pub(crate) const MINUTE: i64 = 60_000;
-
 /// A series exists at a time if anything was counted in it within this many milliseconds before,
 /// like the lookback delta of Prometheus.
-pub(crate) const LOOKBACK_DELTA: i64 = 15 * MINUTE;
+pub(crate) const LOOKBACK_DELTA: i64 = 15 * MINUTE_MILLIS;
 
 #[derive(Debug, Clone)]
 pub struct PromqlPlan {

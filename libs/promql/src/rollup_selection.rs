@@ -3,9 +3,8 @@
 
 use std::ops::Range;
 
+use clew_model::time::MINUTE_MILLIS;
 use clew_rollup::{Minute, RollupSelection, ServiceSet};
-
-use crate::plan::MINUTE;
 
 /// Rollups are available in steps of this many minutes.
 const STEPS: [u32; 3] = [24 * 60, 60, 1];
@@ -34,7 +33,7 @@ pub(crate) fn rollups_between(
     let mut marks: Vec<Minute> = Vec::new();
     for edge in edges {
         // The minute that contains an edge is read separately.
-        marks.extend([minute(*edge), minute(edge.saturating_add(MINUTE - 1))]);
+        marks.extend([minute(*edge), minute(edge.saturating_add(MINUTE_MILLIS - 1))]);
     }
     marks.iter_mut().for_each(|mark| *mark = (*mark).min(latest));
     marks.sort_unstable();
@@ -149,7 +148,7 @@ pub fn halve_selection(selection: &RollupSelection) -> Option<[RollupSelection; 
 }
 
 fn minute(time: i64) -> Minute {
-    Minute::try_from(time.div_euclid(MINUTE).max(0)).unwrap_or(Minute::MAX)
+    Minute::try_from(time.div_euclid(MINUTE_MILLIS).max(0)).unwrap_or(Minute::MAX)
 }
 
 /// Divides `minutes` into parts with the longest steps that fit.
@@ -175,8 +174,8 @@ mod tests {
     const WHOLE: u32 = RollupSelection::WHOLE_RANGE;
 
     fn parts(edges: &[i64], now: i64) -> Vec<(Range<Minute>, u32)> {
-        let edges: Vec<i64> = edges.iter().map(|minutes| minutes * MINUTE).collect();
-        let wanted = rollups_between(&edges, now * MINUTE, &RollupSelection::ALL);
+        let edges: Vec<i64> = edges.iter().map(|minutes| minutes * MINUTE_MILLIS).collect();
+        let wanted = rollups_between(&edges, now * MINUTE_MILLIS, &RollupSelection::ALL);
         wanted.into_iter().map(|wanted| (wanted.minutes, wanted.step)).collect()
     }
 

@@ -57,7 +57,7 @@ pub use search::merge::{merge_search, merge_traces};
 pub use search::order::{SearchAfter, SearchPage, SortField, SortOrder};
 pub use search::search_traces;
 pub use search::trace_match::{multiply_weights, to_any_value};
-pub use select::candidates::{CandidateTrace, SelectedTraces, TimeRange, TraceSelection};
+pub use select::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
 pub use source::block::{
     BlockCache, BlockLocation, BlockReader, BlockSource, DiskCache, DiskCacheOptions,
     MetricsCacheSlot,

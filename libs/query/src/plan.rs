@@ -5,7 +5,7 @@ mod legacy;
 
 use std::sync::Arc;
 
-use clew_model::TraceId;
+use clew_model::{TimeRange, TraceId};
 use clew_proto::query::v1::SearchRequest;
 use clew_traceql::ast::{self, PipelineStage, Query, QueryBody, SpansetExpr};
 use clew_traceql::eval::{EventLinkCursor, Highlighter, SpanFilter, SpanValues};
@@ -18,7 +18,7 @@ use crate::eval::pipeline::{CompiledPipeline, fragment_prefilter};
 use crate::eval::sample_weights::SampleWeightSource;
 use crate::search::order::SearchPage;
 use crate::search::value_budget::ValueBudget;
-use crate::select::candidates::{TimeRange, TraceSelection};
+use crate::select::candidates::TraceSelection;
 use crate::select::is_unscoped;
 use crate::split::split_set::{SplitSet, decode_ids};
 use crate::{LogPlan, QueryError};

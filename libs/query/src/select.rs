@@ -18,10 +18,10 @@ mod top_traces;
 use std::sync::Arc;
 
 use clew_block::{BlockError, RowSet};
-use clew_model::UnixNanos;
+use clew_model::{TimeRange, UnixNanos};
 use clew_traceql::SpanFilter;
 
-use self::candidates::{SelectedTraces, TimeRange, TraceSelection};
+use self::candidates::{SelectedTraces, TraceSelection};
 pub(crate) use self::index::{FilterRows, IndexReader, RowIndex, TraceRows};
 pub(crate) use self::matching::{MatchingRows, matching_rows};
 pub(crate) use self::partial_match::{PartialMatchDraft, PartialMatchDrafts, build_drafts};

@@ -1,10 +1,10 @@
 //! The unit of time in rollups.
 
+pub use clew_model::time::MINUTE_NANOS;
+
 /// Minutes since 1970. Like the steps of TraceQL metrics, they include their end but not their
 /// beginning.
 pub type Minute = u32;
-
-pub const MINUTE_NANOS: u64 = 60_000_000_000;
 
 /// The minute of a time in nanoseconds since 1970.
 #[inline]

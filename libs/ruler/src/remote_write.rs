@@ -13,7 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_coordinator::TaskLease;
 use clew_model::TenantId;
+use clew_model::time::MINUTE_SECONDS;
 use clew_rollup::Minute;
 use clew_runtime::{Backoff, ServiceError, StopToken};
 use futures::future::join_all;
@@ -46,8 +48,6 @@ const MEMORY_SHARE: u64 = 4;
 const CONFLICT_ADVICE: &str = ", because another sender writes the same series: set \
     querier.remote_write.external_labels for each cluster, or querier.remote_write.tenant_label";
 
-const MINUTE_SECONDS: u64 = 60;
-
 /// The lag in seconds and the memory in bytes of each tenant that this querier sends.
 type SenderStats = Mutex<BTreeMap<TenantId, (u64, usize)>>;
 
@@ -76,7 +76,11 @@ pub(crate) async fn run(
         let sender = RemoteWriter {
             ruler: Arc::clone(ruler),
             receiver: RemoteWriteClient::new(ruler, &http_client, &tenant),
-            lease: format!("remote-write/{tenant}"),
+            lease: ruler.coordinator.lease(
+                &format!("remote-write/{tenant}"),
+                LEASE_DURATION,
+                RENEW_INTERVAL,
+            ),
             tenant,
             external_labels,
             bytes_max,
@@ -97,7 +101,7 @@ struct RemoteWriter {
     external_labels: BTreeMap<String, String>,
     /// Memory for the tenant's series.
     bytes_max: usize,
-    lease: String,
+    lease: TaskLease,
     state: Option<LeaseState>,
     /// Number of consecutive failures.
     failures: u32,
@@ -118,10 +122,6 @@ struct LeaseState {
     is_retry: bool,
     /// Whether a refusal of that minute was logged.
     is_refusal_logged: bool,
-    /// When the lease was last renewed, on the monotonic clock.
-    renewed_at: Duration,
-    /// Whether `next` is stored in the catalog.
-    is_progress_stored: bool,
 }
 
 impl RemoteWriter {
@@ -133,14 +133,7 @@ impl RemoteWriter {
                 break;
             }
         }
-        if let Some(state) = &self.state {
-            // Release the lease, so that another querier can continue immediately.
-            let _ = self
-                .ruler
-                .coordinator
-                .acquire_lease(&self.lease, Duration::ZERO, progress(state))
-                .await;
-        }
+        self.lease.release(self.state.as_ref().map_or(0, progress)).await;
     }
 
     /// Logs a failure, and returns how long to wait.
@@ -192,24 +185,14 @@ impl RemoteWriter {
 
     /// Acquires or renews the lease. Returns whether this querier holds it.
     async fn hold_lease(&mut self) -> Result<bool, ServiceError> {
-        let now = self.ruler.deps.clock.monotonic();
-        let is_held = |state: &LeaseState| {
-            state.is_progress_stored && now.saturating_sub(state.renewed_at) < RENEW_INTERVAL
-        };
-        if self.state.as_ref().is_some_and(is_held) {
-            return Ok(true);
-        }
         let known = self.state.as_ref().map_or(0, progress);
-        let Some(known) =
-            self.ruler.coordinator.acquire_lease(&self.lease, LEASE_DURATION, known).await?
-        else {
+        let Some(known) = self.lease.hold(known).await? else {
             self.state = None;
             return Ok(false);
         };
         // While this querier was paused, another one may have sent further minutes.
         self.state.take_if(|state| progress(state) < known);
-        if let Some(state) = &mut self.state {
-            (state.renewed_at, state.is_progress_stored) = (now, true);
+        if self.state.is_some() {
             return Ok(true);
         }
         tracing::info!(tenant = %self.tenant, "this node now sends the tenant's metrics by remote write");
@@ -223,8 +206,6 @@ impl RemoteWriter {
             batch: None,
             is_retry: false,
             is_refusal_logged: false,
-            renewed_at: now,
-            is_progress_stored: is_handover,
         });
         Ok(true)
     }
@@ -249,7 +230,6 @@ impl RemoteWriter {
             state.next = state.next.saturating_add(1);
             (state.batch, state.is_handover, state.is_refusal_logged) = (None, false, false);
             // The progress has to be stored in the catalog before another querier takes over.
-            state.is_progress_stored = false;
             return Ok(Duration::ZERO);
         };
         let is_retry = std::mem::replace(&mut state.is_retry, true);

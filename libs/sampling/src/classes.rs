@@ -4,11 +4,10 @@
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use clew_model::time::HOUR_NANOS;
 use clew_rollup::without_ids;
 
 use crate::facts::WholeTraceFacts;
-
-const HOUR_NANOS: u64 = 3_600_000_000_000;
 
 /// The number of leading segments that form the pattern of a name, as in `GET /user`.
 const PATTERN_SEGMENTS: usize = 2;

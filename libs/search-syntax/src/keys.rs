@@ -23,7 +23,7 @@ const EVENT_NAMESPACES: [&str; 2] = ["exception.", "log."];
 
 /// Where an attribute of the application, such as `customer.id`, is looked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AttributeReach {
+pub(crate) enum AttributeReach {
     Span,
     /// On any span of the trace, with `any.name`.
     Trace,
@@ -31,8 +31,8 @@ pub enum AttributeReach {
 
 /// The fields to group by or to select for a key: those that `stored` has, or else the most likely
 /// one. There are none if the text is no key.
-pub fn group_fields(key: &str, reach: AttributeReach, stored: &AttributeNames) -> Vec<FieldRef> {
-    let all = candidate_fields(key, reach);
+pub fn group_fields(key: &str, stored: &AttributeNames) -> Vec<FieldRef> {
+    let all = candidate_fields(key);
     let mut found = Vec::from_iter(all.iter().filter(|field| stored.has_field(field)).cloned());
     // A span has one value of its own, but may log many.
     if found.first().is_some_and(|first| !first.is_event()) {
@@ -43,12 +43,12 @@ pub fn group_fields(key: &str, reach: AttributeReach, stored: &AttributeNames) -
 
 /// Whether the result of [`group_fields`] depends on which attributes are stored.
 pub fn is_ambiguous_key(key: &str) -> bool {
-    candidate_fields(key, AttributeReach::Span).len() > 1
+    candidate_fields(key).len() > 1
 }
 
-fn candidate_fields(key: &str, reach: AttributeReach) -> Vec<FieldRef> {
+fn candidate_fields(key: &str) -> Vec<FieldRef> {
     let key = split_key(key.trim(), true).filter(|(_, rest)| rest.is_empty());
-    key.map(|(key, _)| fields_of_key(key, reach)).unwrap_or_default()
+    key.map(|(key, _)| fields_of_key(key, AttributeReach::Trace)).unwrap_or_default()
 }
 
 /// The fields that a key may mean, the most likely first. There is at least one.

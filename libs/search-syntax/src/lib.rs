@@ -15,7 +15,7 @@ mod writer;
 
 use clew_traceql::{ParseError, QUERY_BYTES_MAX};
 
-pub use self::keys::{AttributeReach, group_fields, is_ambiguous_key};
+pub use self::keys::{group_fields, is_ambiguous_key};
 pub use self::readings::Condition;
 pub use self::stored::{AttributeNames, required_environment, required_service};
 use self::writer::FilterWriter;
@@ -64,11 +64,7 @@ pub fn is_traceql(text: &str) -> bool {
 ///
 /// # Errors
 /// [`ParseError`] with a position in `text`, if it is malformed or exceeds a limit.
-pub fn translate(
-    text: &str,
-    reach: AttributeReach,
-    stored: &AttributeNames,
-) -> Result<Translation, ParseError> {
+pub fn translate(text: &str, stored: &AttributeNames) -> Result<Translation, ParseError> {
     if is_traceql(text) {
         return Ok(Translation { query: text.to_owned(), ..Translation::default() });
     }
@@ -78,12 +74,12 @@ pub fn translate(
     }
     let (tokens, stages_start) = lexer::tokenize(text);
     let nodes = parser::parse(text, &tokens)?;
-    let writer = FilterWriter::new(text, &tokens, reach);
+    let writer = FilterWriter::new(text, &tokens);
     let (starts, clauses): (Vec<usize>, Vec<Clause>) = writer.clauses(&nodes).into_iter().unzip();
     let mut has_ambiguous_keys = false;
     let stages = keys::resolve_stage_keys(text[stages_start..].trim_end(), |key| {
         has_ambiguous_keys |= is_ambiguous_key(key);
-        group_fields(key, reach, stored)
+        group_fields(key, stored)
     });
     // Where each part starts in the query, in characters, and in the text.
     let (mut query, mut length, mut origins) = (String::new(), 0, Vec::new());

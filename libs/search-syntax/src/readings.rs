@@ -43,6 +43,12 @@ pub(crate) struct ClauseContext {
     pub(crate) is_negated: bool,
 }
 
+impl ClauseContext {
+    pub(crate) const fn negated(self) -> ClauseContext {
+        ClauseContext { reach: AttributeReach::Trace, is_negated: !self.is_negated }
+    }
+}
+
 /// The first digit of a class of status codes, such as `5xx`.
 fn status_class(text: &str) -> Option<u32> {
     match text.as_bytes() {

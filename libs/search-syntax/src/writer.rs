@@ -23,7 +23,6 @@ const PHRASE_CHARACTERS_MAX: usize = 500;
 
 pub(crate) struct FilterWriter<'a> {
     text: &'a str,
-    reach: AttributeReach,
     has_words: bool,
     /// The distinct words, the longest first.
     words: Vec<&'a str>,
@@ -31,11 +30,11 @@ pub(crate) struct FilterWriter<'a> {
 }
 
 impl<'a> FilterWriter<'a> {
-    pub(crate) fn new(text: &'a str, tokens: &'a [Token<'a>], reach: AttributeReach) -> Self {
+    pub(crate) fn new(text: &'a str, tokens: &'a [Token<'a>]) -> Self {
         let has_words =
             tokens.iter().any(|token| matches!(token.kind, TokenKind::Term(Term::Word(_))));
         let mut writer =
-            FilterWriter { text, reach, has_words, words: Vec::new(), has_long_phrase: false };
+            FilterWriter { text, has_words, words: Vec::new(), has_long_phrase: false };
         for token in tokens {
             let TokenKind::Term(term) = &token.kind else { continue };
             let word = writer.as_word(term, &token.range);
@@ -64,7 +63,7 @@ impl<'a> FilterWriter<'a> {
     /// The distinct clauses, each with its offset in the text.
     pub(crate) fn clauses(&self, nodes: &[Node<'a>]) -> Vec<(usize, Clause)> {
         // A condition on its own selects the spans that have the attribute.
-        let reach = if nodes.len() > 1 { self.reach } else { AttributeReach::Span };
+        let reach = if nodes.len() > 1 { AttributeReach::Trace } else { AttributeReach::Span };
         let context = ClauseContext { reach, is_negated: false };
         let mut seen = BTreeSet::new();
         let clause = |node: &Node<'a>| {
@@ -99,7 +98,7 @@ impl<'a> FilterWriter<'a> {
                 Some(only)
             }
             NodeKind::Not(inner) => {
-                let excluded = self.condition(inner, self.negated(context));
+                let excluded = self.condition(inner, context.negated());
                 Some(Condition {
                     operator: "!=",
                     ..excluded.filter(|inner| inner.operator == "=")?
@@ -107,10 +106,6 @@ impl<'a> FilterWriter<'a> {
             }
             _ => None,
         }
-    }
-
-    const fn negated(&self, context: ClauseContext) -> ClauseContext {
-        ClauseContext { reach: self.reach, is_negated: !context.is_negated }
     }
 
     /// An operand of `&&`, or `None` if all words of the node are left out.
@@ -123,11 +118,11 @@ impl<'a> FilterWriter<'a> {
             NodeKind::Term(term) => self.alternatives(term, &node.range, context).map(any_of),
             NodeKind::Any(nodes) => write_each(nodes, context).map(any_of),
             NodeKind::All(nodes) => {
-                let reach = if nodes.len() > 1 { self.reach } else { context.reach };
+                let reach = if nodes.len() > 1 { AttributeReach::Trace } else { context.reach };
                 write_each(nodes, ClauseContext { reach, ..context }).map(all_of)
             }
             NodeKind::Not(inner) => {
-                let operand = self.write(inner, self.negated(context))?;
+                let operand = self.write(inner, context.negated())?;
                 // The alternatives of these are in parentheses already.
                 let is_text = matches!(inner.kind, NodeKind::Term(Term::Word(_) | Term::Phrase(_)));
                 Some(if is_text { format!("!{operand}") } else { format!("!({operand})") })
@@ -149,7 +144,7 @@ impl<'a> FilterWriter<'a> {
             Term::Phrase(text) => vec![phrase(text)],
             Term::Word(word) => self.word_alternatives(word, context),
             Term::Comparison(comparison) => {
-                let context = if comparison.is_negated { self.negated(context) } else { context };
+                let context = if comparison.is_negated { context.negated() } else { context };
                 let mut all =
                     Vec::from_iter(comparison.readings(context).iter().map(write_reading));
                 if comparison.is_negated {

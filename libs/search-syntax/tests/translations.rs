@@ -7,13 +7,12 @@ mod fuzz;
 #[path = "translations/meanings.rs"]
 mod meanings;
 
-use clew_search_syntax::{AttributeNames, AttributeReach, Condition, Translation, translate};
+use clew_search_syntax::{AttributeNames, Condition, Translation, translate};
 use clew_traceql::parse;
 use proptest::prelude::*;
 
 fn translated(text: &str) -> Translation {
-    translate(text, AttributeReach::Trace, &AttributeNames::default())
-        .unwrap_or_else(|error| panic!("{text}: {error}"))
+    translate(text, &AttributeNames::default()).unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
 #[test]
@@ -50,7 +49,7 @@ fn mistakes_are_refused_at_their_position() {
         ("slow | rate(1)", 6, "unexpected"),
         (&format!("{}a", "(".repeat(10_000)), 34, "nested deeper"),
     ] {
-        let error = translate(text, AttributeReach::Trace, &AttributeNames::default()).unwrap_err();
+        let error = translate(text, &AttributeNames::default()).unwrap_err();
         assert!(error.col == col && error.message.contains(message), "{text}: {error}");
     }
 }

@@ -1,16 +1,17 @@
 //! Detects that the requests of an SLO have stopped. Without requests no budget burns, so nothing
 //! else would notice.
 
+use clew_model::time::DAY_MINUTES;
 use clew_rollup::Minute;
 
 use crate::counts::StepCounts;
-use crate::history::{DAY, SloHistory};
+use crate::history::SloHistory;
 
 /// A shorter silence is never reported, because spans may be late.
 const SILENCE_MIN: u32 = 10;
 
 /// How long a silence is reported, and how much of the time before it shows what is usual.
-const LOOKBACK: u32 = 3 * DAY;
+const LOOKBACK: u32 = 3 * DAY_MINUTES;
 
 /// Fewer minutes with requests do not show what is usual.
 const ACTIVE_MINUTES_MIN: u64 = 5;
@@ -30,7 +31,7 @@ impl SloHistory {
         let mut steps: Vec<(Minute, Minute, u64)> = self.steps().map(active).collect();
         steps.sort_unstable();
         // A step of a day is older than the lookback, although its end may not be.
-        let (_, end, _) = *steps.last().filter(|(start, end, _)| end - start < DAY)?;
+        let (_, end, _) = *steps.last().filter(|(start, end, _)| end - start < DAY_MINUTES)?;
         steps.retain(|(start, ..)| *start >= end.saturating_sub(LOOKBACK));
         // The last minute of a history has only begun.
         let silence = self.until.saturating_sub(end.saturating_add(1));
@@ -58,7 +59,7 @@ mod tests {
     use super::*;
     use crate::history::levels;
 
-    const LAST: Minute = 20_000 * DAY + 77;
+    const LAST: Minute = 20_000 * DAY_MINUTES + 77;
 
     /// The silences after which requests count as absent, if there were some so many minutes before
     /// the last one.
@@ -68,12 +69,12 @@ mod tests {
         history.steps[0].extend(minutes_before.map(|before| (LAST - before, counts)));
         let is_absent = |silence: &u32| {
             history.until = LAST + 2 + silence;
-            history.merge_old(&levels(30 * DAY, history.until));
+            history.merge_old(&levels(30 * DAY_MINUTES, history.until));
             let has_requests = history.since().is_some();
             assert!(*silence < LOOKBACK || history.silent_since().is_some() == has_requests);
             history.absent_since().is_some()
         };
-        (0..4 * DAY).filter(is_absent).collect()
+        (0..4 * DAY_MINUTES).filter(is_absent).collect()
     }
 
     #[test]
@@ -88,7 +89,7 @@ mod tests {
     fn usual_pauses_are_no_absence() {
         assert!(alerting(0..0).is_empty() && alerting(0..1).is_empty());
         assert!(alerting((0..12).map(|run| run * 20))[0] > 120);
-        let office_hours = (0..3 * DAY).filter(|before| before % DAY < 600);
-        assert!(alerting(office_hours)[0] > DAY - 600);
+        let office_hours = (0..3 * DAY_MINUTES).filter(|before| before % DAY_MINUTES < 600);
+        assert!(alerting(office_hours)[0] > DAY_MINUTES - 600);
     }
 }

@@ -7,18 +7,17 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_rollup::{Minute, Rollup, RollupSeries, SeriesStats, ServiceSet};
 
 use crate::counts::{RequestCounts, StepCounts};
 use crate::definition::{MINUTES_MAX, Slo};
 use crate::indicator::RollupIndicator;
 
-pub(crate) const HOUR: u32 = 60;
-pub(crate) const DAY: u32 = 24 * HOUR;
-
 /// For each level, finest first: the length of its steps, and how far back it reaches at least.
 /// Both are in minutes.
-pub(crate) const LEVELS: [(u32, u32); 3] = [(1, 6 * HOUR), (HOUR, 3 * DAY), (DAY, MINUTES_MAX)];
+pub(crate) const LEVELS: [(u32, u32); 3] =
+    [(1, 6 * HOUR_MINUTES), (HOUR_MINUTES, 3 * DAY_MINUTES), (DAY_MINUTES, MINUTES_MAX)];
 
 /// Minutes that are read again every time, because their spans may still be arriving.
 pub(crate) const LATE_ARRIVAL_MINUTES: u32 = 15;
@@ -228,9 +227,9 @@ pub(crate) fn levels(window: u32, until: Minute) -> [Range<Minute>; LEVELS.len()
         let minute = until.saturating_sub(back);
         minute - minute % length
     };
-    let minutes = begin(LEVELS[0].1, HOUR);
-    let hours = begin(LEVELS[1].1, DAY);
-    let days = begin(window.max(30 * DAY), DAY);
+    let minutes = begin(LEVELS[0].1, HOUR_MINUTES);
+    let hours = begin(LEVELS[1].1, DAY_MINUTES);
+    let days = begin(window.max(30 * DAY_MINUTES), DAY_MINUTES);
     [minutes..until, hours..minutes, days..hours]
 }
 
@@ -324,7 +323,7 @@ mod tests {
         let now = 29_000_000;
         let read =
             |parts: Vec<MinuteRange>| parts.iter().map(|part| part.end - part.start).sum::<u32>();
-        assert!(read(update_history(&mut history, &traffic, now)) >= 30 * DAY);
+        assert!(read(update_history(&mut history, &traffic, now)) >= 30 * DAY_MINUTES);
         assert_eq!(read(update_history(&mut history, &traffic, now + 1)), LATE_ARRIVAL_MINUTES + 1);
         assert_eq!(history.since(), None);
         // Spans arrive late: soon in one case, much later in the other.
@@ -335,6 +334,6 @@ mod tests {
         assert_eq!(history.last(360), RequestCounts { good: 7, total: 8 });
         assert_eq!(history.since(), Some(now - 100));
         // A clock that was wrong for a while.
-        assert!(read(update_history(&mut history, &traffic, now - 5_000)) >= 30 * DAY);
+        assert!(read(update_history(&mut history, &traffic, now - 5_000)) >= 30 * DAY_MINUTES);
     }
 }

@@ -8,12 +8,13 @@ mod tests;
 use std::collections::BTreeMap;
 
 use clew_model::inject_bug;
+use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_rollup::Minute;
 
 use crate::counts::{RequestCounts, StepCounts};
 use crate::definition::MINUTES_MAX;
 use crate::history::{
-    DAY, HOUR, LATE_ARRIVAL_MINUTES, LEVELS, MinuteRange, READ_AGAIN_AFTER, SloHistory, levels,
+    LATE_ARRIVAL_MINUTES, LEVELS, MinuteRange, READ_AGAIN_AFTER, SloHistory, levels,
 };
 
 /// The clock of the node that wrote a record may be this many minutes ahead.
@@ -133,10 +134,10 @@ impl RecordedHistory {
     /// The same in ranges of at most a day.
     fn days(&self) -> impl Iterator<Item = MinuteRange> {
         self.all_ranges().flat_map(|MinuteRange { start, end, step }| {
-            let starts = (start..end).step_by(DAY as usize).rev();
+            let starts = (start..end).step_by(DAY_MINUTES as usize).rev();
             starts.map(move |start| MinuteRange {
                 start,
-                end: end.min(start.saturating_add(DAY)),
+                end: end.min(start.saturating_add(DAY_MINUTES)),
                 step,
             })
         })
@@ -297,7 +298,8 @@ impl RecordedHistory {
         step: u32,
         rollups: &'a SloHistory,
     ) -> impl Iterator<Item = (Minute, StepCounts)> + 'a {
-        let length = if step == 1 && minute.is_multiple_of(HOUR) { HOUR } else { 1 };
+        let length =
+            if step == 1 && minute.is_multiple_of(HOUR_MINUTES) { HOUR_MINUTES } else { 1 };
         let later = self.history.steps[0].range(minute + 1..minute + length);
         let later = later.map(|(minute, counts)| (*minute, *counts));
         later.filter(|(minute, _)| !rollups.steps[0].contains_key(minute))
@@ -306,7 +308,7 @@ impl RecordedHistory {
     /// Notes that a range was counted.
     fn finish(&mut self, part: &MinuteRange) {
         let [.., days] = &mut self.history.steps;
-        while days.len() > (MINUTES_MAX / DAY) as usize {
+        while days.len() > (MINUTES_MAX / DAY_MINUTES) as usize {
             days.pop_first();
         }
         if part.end >= self.from {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use clew_model::time::SECOND_NANOS;
 use clew_model::wire;
 use serde::{Deserialize, Serialize};
 
@@ -12,18 +13,17 @@ use super::span::{GeneratedSpan, GeneratedTrace};
 use super::topology::ServiceTopology;
 use super::wave::{REQUEST_SPANS_MAX, TraceWave};
 
-const SECOND: u64 = 1_000_000_000;
 /// The default of the batch span processor in OpenTelemetry's SDKs.
-const EXPORT_INTERVAL: u64 = 5 * SECOND;
+const EXPORT_INTERVAL: u64 = 5 * SECOND_NANOS;
 /// The default of the batch processor in the OpenTelemetry Collector.
-const COLLECTOR_TIMEOUT: u64 = SECOND / 5;
+const COLLECTOR_TIMEOUT: u64 = SECOND_NANOS / 5;
 const CONTINUED_PER_MILLE: u64 = 20;
-const QUEUE_WAIT_NANOS_MIN: u64 = 60 * SECOND;
+const QUEUE_WAIT_NANOS_MIN: u64 = 60 * SECOND_NANOS;
 /// The longest time after which a trace continues.
-pub const QUEUE_WAIT_NANOS_MAX: u64 = 600 * SECOND;
+pub const QUEUE_WAIT_NANOS_MAX: u64 = 600 * SECOND_NANOS;
 /// One in this many requests is sent again, as if its response was lost.
 const RETRY_EVERY: u64 = 100;
-const RETRY_DELAY_MAX: u64 = 30 * SECOND;
+const RETRY_DELAY_MAX: u64 = 30 * SECOND_NANOS;
 /// Waves use the RNG streams from zero upwards.
 const RETRY_STREAM: u64 = u64::MAX - 2;
 
@@ -185,7 +185,7 @@ impl<'a, T> SimulatedCollector<'a, T> {
         if self.requests.is_multiple_of(RETRY_EVERY) {
             let first = request.arrival_unix_nanos;
             let end = self.data_set.production.and_then(|traffic| traffic.end_unix_nanos);
-            let again = first + self.rng.between(SECOND, RETRY_DELAY_MAX);
+            let again = first + self.rng.between(SECOND_NANOS, RETRY_DELAY_MAX);
             let again = again.min(end.unwrap_or(u64::MAX)).max(first);
             self.pending_at(again, request.tenant).retries.push(request.body.clone());
         }
@@ -227,8 +227,8 @@ mod tests {
         for number in 0..data_set.waves() {
             for trace in TraceWave::new(&topology, &data_set, number).traces {
                 let duration = trace.end() - trace.start();
-                assert!(duration < 610 * SECOND);
-                continued += u32::from(duration > 60 * SECOND);
+                assert!(duration < 610 * SECOND_NANOS);
+                continued += u32::from(duration > 60 * SECOND_NANOS);
                 for span in trace.spans {
                     by_service[topology.resources[span.resource].service] += 1;
                     pods.insert(span.resource);
@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn spans_arrive_on_the_timers_of_their_pods_and_some_arrive_twice() {
-        let end = DataSet::reference(1).base_unix_nanos + 200 * SECOND;
+        let end = DataSet::reference(1).base_unix_nanos + 200 * SECOND_NANOS;
         let data_set = data_set(2000, 20, Some(end));
         let topology = data_set.topology();
         let mut collector = SimulatedCollector::new(&topology, &data_set);
@@ -260,7 +260,7 @@ mod tests {
         }
         requests.extend(collector.finish());
         assert!(requests.is_sorted_by_key(|request| request.arrival_unix_nanos));
-        assert!(requests.last().unwrap().arrival_unix_nanos < end + 10 * SECOND);
+        assert!(requests.last().unwrap().arrival_unix_nanos < end + 10 * SECOND_NANOS);
 
         let (retries, first): (Vec<_>, Vec<_>) = requests.iter().partition(|r| r.spans == 0);
         assert_eq!(retries.len(), first.len().div_ceil(100));
@@ -272,8 +272,8 @@ mod tests {
             assert_eq!(traces.iter().map(|trace| trace.spans.len()).sum::<usize>(), request.spans);
             let arrival = request.arrival_unix_nanos;
             for (pod, end) in request.exports.iter().flatten() {
-                assert!((end - SECOND / 100..end + 5_210_000_000).contains(&arrival));
-                let phase = arrival % (5 * SECOND);
+                assert!((end - SECOND_NANOS / 100..end + 5_210_000_000).contains(&arrival));
+                let phase = arrival % (5 * SECOND_NANOS);
                 assert_eq!(*phases.entry(pod).or_insert(phase), phase);
             }
         }

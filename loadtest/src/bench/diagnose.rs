@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use clew_api::diagnose::DiagnoseResponse;
+use clew_model::time::SECOND_NANOS;
 use clew_runtime::Deps;
 use clew_workload::DataSet;
 use serde::Serialize;
@@ -17,7 +18,6 @@ use crate::target::SecondsRange;
 
 /// The length of the fault, and of the time before it.
 const WINDOW_SECONDS: u64 = 600;
-const SECOND: u64 = 1_000_000_000;
 const CULPRIT: &str = "checkout";
 /// The highest acceptable CPU milliseconds for a million spans in the window.
 const CPU_MAX: f64 = 300.0;
@@ -77,8 +77,8 @@ pub async fn run_diagnose(
     let fault = format!("slow-service,service={CULPRIT},from={WINDOW_SECONDS}s");
     let usual = build_data_set(options);
     let data_set = DataSet {
-        base_unix_nanos: usual.base_unix_nanos.next_multiple_of(60 * SECOND),
-        interval_nanos: (WINDOW_SECONDS * SECOND / options.traces.max(1)).max(1),
+        base_unix_nanos: usual.base_unix_nanos.next_multiple_of(60 * SECOND_NANOS),
+        interval_nanos: (WINDOW_SECONDS * SECOND_NANOS / options.traces.max(1)).max(1),
         traces: options.traces.saturating_mul(2),
         faults: vec![fault.parse().map_err(LoadtestError::Usage)?],
         ..usual
@@ -100,7 +100,7 @@ pub async fn run_diagnose(
 impl BenchRun<'_> {
     async fn measure_diagnoses(&self, server: &LocalServer) -> Result<DiagnoseCost, LoadtestError> {
         self.wait_until_idle(server).await?;
-        let start = self.data_set.base_unix_nanos / SECOND + WINDOW_SECONDS;
+        let start = self.data_set.base_unix_nanos / SECOND_NANOS + WINDOW_SECONDS;
         let window = SecondsRange { start, end: start + WINDOW_SECONDS };
         let (tempo, mut cost) = (self.tempo(server)?, DiagnoseCost::default());
         for _ in 0..=self.options.repeats.queries.max(1) {

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use clew_model::time::SECOND_NANOS;
 use clew_workload::{
     DataSet, GeneratedSpan, GeneratedTrace, GeneratedValue, ServiceTopology, TraceWave, find,
 };
 
 use super::filter::{OracleComparison, OracleField, OracleFilter, SpanInContext};
-
-const SECOND: u64 = 1_000_000_000;
 
 /// The aggregation of a metrics query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -140,7 +139,7 @@ impl SeriesClass {
                 && let Some(series) = self.series_key(topology, span)
             {
                 let seconds = expected_durations.entry(series).or_default();
-                let durations = seconds.entry(span.start.div_ceil(SECOND)).or_default();
+                let durations = seconds.entry(span.start.div_ceil(SECOND_NANOS)).or_default();
                 durations.push(span.end - span.start);
             }
         }

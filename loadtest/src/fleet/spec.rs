@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use clew_model::time::HOUR_SECONDS;
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadtestError;
@@ -12,7 +13,6 @@ use crate::error::LoadtestError;
 pub const EDGES_PER_SERVICE: u64 = 10;
 /// The number of distinct span names above which the server replaces the IDs of a service.
 const SPAN_NAMES_MAX: u64 = 1000;
-const HOUR_SECONDS: u64 = 3600;
 
 /// Everything that the spans of a fleet depend on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 
 use clew_model::otlp::view::{kind, status};
+use clew_model::time::MINUTE_NANOS;
 use clew_workload::{GeneratedSpan, GeneratedValue, ServiceTopology, TraceWave};
 
 use super::slos::{LATE_MINUTES_MAX, SLO_SERVICES, THRESHOLD_MILLIS};
 use crate::fleet::promql::TotalsByLabels;
-
-const MINUTE_NANOS: u64 = 60_000_000_000;
 
 /// The minute since the epoch that contains a time. It is named after its end, which it includes.
 pub(super) fn minute_of(unix_nanos: u64) -> u64 {

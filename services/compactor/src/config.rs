@@ -2,6 +2,7 @@
 
 use clew_model::TenantId;
 use clew_model::logs::TraceLogCap;
+use clew_model::time::HOUR_SECONDS;
 use clew_proto::metastore::v1::{CompactionOptions, SamplingAges};
 use clew_query::SearchPlan;
 use clew_rollup::RollupOptions;
@@ -97,10 +98,8 @@ pub struct SamplingConfig {
     pub rare_kinds_max: usize,
 }
 
-const HOUR: u64 = 3_600;
-
 fn hour() -> HumanDuration {
-    HumanDuration::seconds(HOUR)
+    HumanDuration::seconds(HOUR_SECONDS)
 }
 
 impl Default for CompactorConfig {
@@ -113,7 +112,7 @@ impl Default for CompactorConfig {
             fan_in: 24,
             input_bytes_max: ByteSize::mebi(336),
             levels: 2,
-            window: HumanDuration::seconds(24 * HOUR),
+            window: HumanDuration::seconds(24 * HOUR_SECONDS),
             settle: HumanDuration::seconds(600),
             own_object_bytes: ByteSize::mebi(64),
             object_bytes_max: ByteSize::mebi(128),
@@ -121,16 +120,16 @@ impl Default for CompactorConfig {
             block_bytes_max: ByteSize::mebi(768),
             zstd_level: 6,
             retention: RetentionConfig {
-                age: HumanDuration::seconds(14 * 24 * HOUR),
+                age: HumanDuration::seconds(14 * 24 * HOUR_SECONDS),
                 bytes: ByteSize(0),
-                rollups: HumanDuration::seconds(90 * 24 * HOUR),
+                rollups: HumanDuration::seconds(90 * 24 * HOUR_SECONDS),
             },
             sampling: SamplingConfig::default(),
             deletion_delay: HumanDuration::seconds(600),
             grace: HumanDuration::seconds(2_400),
-            orphan_interval: HumanDuration::seconds(HOUR),
+            orphan_interval: HumanDuration::seconds(HOUR_SECONDS),
             log_cap: TraceLogCap::default(),
-            trace_horizon: HumanDuration::seconds(HOUR),
+            trace_horizon: HumanDuration::seconds(HOUR_SECONDS),
             rollups: RollupOptions::DEFAULT,
         }
     }

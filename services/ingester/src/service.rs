@@ -12,10 +12,7 @@ use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServ
 use clew_proto::shard::v1::{
     AppendFailure, AppendOutcome, AppendRequest, AppendResponse, ArrivalsRequest, ArrivalsResponse,
     CutRequest, CutResponse, FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch,
-    ShardFetchRequest, ShardFetchResponse, ShardSearchRequest, ShardSearchResponse,
-    ShardTagNamesRequest, ShardTagNamesResponse, ShardTagValuesRequest, ShardTagValuesResponse,
-    TooOld, append_outcome, cut_response, flush_response, shard_fetch_response,
-    shard_search_response, shard_tag_names_response, shard_tag_values_response,
+    append_outcome, cut_response, flush_response,
 };
 use clew_query::{LeafOutcome, QueryEngine, encode_ids};
 use clew_ring::ShardId;
@@ -181,24 +178,6 @@ fn query_label(question: &Question) -> &'static str {
     }
 }
 
-/// Serves a call from the release before `Ask`: executes it as a leaf query, and converts the
-/// response.
-macro_rules! legacy_response {
-    ($self:ident, $message:ident, $kind:ident, $module:ident) => {{
-        let question = $message.request.map(Question::$kind);
-        let tenant = match &question {
-            Some(Question::$kind(request)) => request.tenant.clone(),
-            _ => String::new(),
-        };
-        match $self.execute(&tenant, $message.cut, question).await? {
-            Answer::$kind(response) => Ok($module::Answer::Result(response)),
-            // The caller fetches a new view and starts again.
-            Answer::Moved(_) => Ok($module::Answer::TooOld(TooOld { watermark: 0 })),
-            _ => Err(Status::internal("the response belongs to another request")),
-        }
-    }};
-}
-
 #[tonic::async_trait]
 impl ShardService for ShardServer {
     async fn append(
@@ -258,42 +237,6 @@ impl ShardService for ShardServer {
         };
         let answer = Some(self.execute(&tenant, cut, question).await?);
         Ok(Response::new(LeafResponse { answer, failed: Vec::new() }))
-    }
-
-    async fn search(
-        &self,
-        request: Request<ShardSearchRequest>,
-    ) -> Result<Response<ShardSearchResponse>, Status> {
-        let message = request.into_inner();
-        let answer = legacy_response!(self, message, Search, shard_search_response)?;
-        Ok(Response::new(ShardSearchResponse { answer: Some(answer) }))
-    }
-
-    async fn fetch(
-        &self,
-        request: Request<ShardFetchRequest>,
-    ) -> Result<Response<ShardFetchResponse>, Status> {
-        let message = request.into_inner();
-        let answer = legacy_response!(self, message, Fetch, shard_fetch_response)?;
-        Ok(Response::new(ShardFetchResponse { answer: Some(answer) }))
-    }
-
-    async fn tag_names(
-        &self,
-        request: Request<ShardTagNamesRequest>,
-    ) -> Result<Response<ShardTagNamesResponse>, Status> {
-        let message = request.into_inner();
-        let answer = legacy_response!(self, message, TagNames, shard_tag_names_response)?;
-        Ok(Response::new(ShardTagNamesResponse { answer: Some(answer) }))
-    }
-
-    async fn tag_values(
-        &self,
-        request: Request<ShardTagValuesRequest>,
-    ) -> Result<Response<ShardTagValuesResponse>, Status> {
-        let message = request.into_inner();
-        let answer = legacy_response!(self, message, TagValues, shard_tag_values_response)?;
-        Ok(Response::new(ShardTagValuesResponse { answer: Some(answer) }))
     }
 
     async fn arrivals(

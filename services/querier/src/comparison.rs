@@ -4,10 +4,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use clew_api::ComparisonQuery;
-use clew_api::params::{DEFAULT_LOOKBACK, TimeBounds, TimeRange, TimeRangeParams};
+use clew_api::params::{DEFAULT_LOOKBACK, TimeBounds, TimeRangeParams};
 use clew_coordinator::QueryConfig;
 use clew_coordinator::request::metrics::{check_length, check_range};
-use clew_model::UnixNanos;
+use clew_model::{TimeRange, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute};
 
 use crate::http::error::ApiError;

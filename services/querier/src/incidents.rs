@@ -12,11 +12,11 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use clew_access::{Credential, OPERATE, READ, Route};
 use clew_api::incidents::{INCIDENTS_LIMIT, IncidentReport, IncidentsQuery, IncidentsResponse};
-use clew_api::params::{ParamError, TimeBounds, TimeRange};
+use clew_api::params::{ParamError, TimeBounds, require_length};
 use clew_api::{ApiQuery as _, parse_variant};
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_incident::{Incident, IncidentId};
-use clew_model::{TenantId, UnixNanos};
+use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute, ServiceScope};
 use futures::future::join_all;
 use http::request::Parts;
@@ -78,7 +78,7 @@ impl QueryHandler for IncidentsQuery {
         let scope = resolve_scope(&self.scope)?;
         let bounds = self.range.bounds(api.deps.clock.now_unix());
         if let TimeBounds { start: Some(start), end: Some(end) } = bounds {
-            TimeRange { start, end }.non_empty()?;
+            require_length(TimeRange { start, end })?;
         }
         let limit = self.limit.unwrap_or(INCIDENTS_LIMIT.default).min(INCIDENTS_LIMIT.max);
         let (mut found, mut total) = (Vec::new(), 0);

@@ -162,8 +162,8 @@ fn own_series_max(own: &[TenantLimits]) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use clew_coordinator::LeaderConnection;
-    use clew_coordinator::request::RequestRange;
     use clew_model::ErrorKind;
+    use clew_model::TimeRange;
     use clew_ring::ShardId;
 
     use super::*;
@@ -227,7 +227,7 @@ mod tests {
         };
         let refused = check("a", None).unwrap_err();
         assert!(refused.message.contains("1m at most (search_range_max)"), "{refused:?}");
-        assert!(check("a", Some(RequestRange::ALL)).is_ok());
+        assert!(check("a", Some(TimeRange::ALL)).is_ok());
         assert!(check("b", None).is_ok() && check("free", None).is_ok());
     }
 

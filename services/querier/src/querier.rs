@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
-use clew_coordinator::{
-    DamageReporter, LeafService, QueryCoordinator, ReadRouter, RollupCheckpointer, RollupMerger,
-};
+use clew_coordinator::{DamageReporter, LeafService, QueryCoordinator, ReadRouter};
 use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_server::BlockServiceServer;
 use clew_proto::tempopb::streaming_querier_server::StreamingQuerierServer;
@@ -158,12 +156,11 @@ impl Querier {
                     disk.run(stop.clone()).await;
                 }
             };
-            let merger = RollupMerger::new(&self.api.coordinator).run(stop.clone());
+            let sums = self.api.coordinator.rollup_cache_writer();
             futures::join!(
                 reporter.run(stop.clone()),
                 upkeep,
-                merger,
-                self.sum_rollups(stop.clone()),
+                sums.run(stop.clone()),
                 self.api.ruler.run(http_client, &stop)
             );
         })
@@ -171,7 +168,7 @@ impl Querier {
 
     /// The part of [`Querier::run`] that writes checkpoints of rollups.
     pub async fn sum_rollups(&self, stop: StopToken) {
-        Box::pin(RollupCheckpointer::new(&self.api.coordinator).run(stop)).await;
+        self.api.coordinator.rollup_cache_writer().run_checkpoints(stop).await;
     }
 }
 

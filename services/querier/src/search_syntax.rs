@@ -3,13 +3,13 @@
 use clew_analysis::TenantReader;
 use clew_analysis::services::suggest;
 use clew_api::ScopeQuery;
-use clew_api::params::{DEFAULT_LOOKBACK, TimeRange, TimeRangeParams};
+use clew_api::params::{DEFAULT_LOOKBACK, TimeRangeParams};
 use clew_api::search::{SearchClause, SearchCondition, TranslateQuery, TranslateResponse};
 use clew_coordinator::PartialResult;
-use clew_coordinator::request::{RequestRange, TagNamesQuery, TagScope};
-use clew_model::TenantId;
+use clew_coordinator::request::{TagNamesQuery, TagScope};
+use clew_model::{TenantId, TimeRange};
 use clew_search_syntax::{
-    AttributeNames, AttributeReach, Clause, Condition, Translation, group_fields, is_ambiguous_key,
+    AttributeNames, Clause, Condition, Translation, group_fields, is_ambiguous_key,
     required_environment, required_service,
 };
 use clew_traceql::{AttributeScope, tag_filter};
@@ -38,7 +38,7 @@ impl QueryHandler for TranslateQuery {
         tenants: &[TenantId],
     ) -> QueryOutcome<TranslateResponse> {
         let (text, suggests) = (self.q.unwrap_or_default(), self.suggest == Some(true));
-        let mut translation = translate(api, &text, &AttributeNames::default())?;
+        let mut translation = translate(&text, &AttributeNames::default())?;
         // Any single word may be a key, so that is only looked up for a caller that gives a range.
         let is_key = self.range != TimeRangeParams::default() && is_ambiguous_key(&text);
         let mut stored = None;
@@ -46,7 +46,7 @@ impl QueryHandler for TranslateQuery {
             stored = Box::pin(read_attribute_names(api, tenants, self.range)).await;
         }
         // With further fields, a query may have too many groups.
-        if let Some(exact) = stored.as_ref().and_then(|stored| translate(api, &text, stored).ok()) {
+        if let Some(exact) = stored.as_ref().and_then(|stored| translate(&text, stored).ok()) {
             translation = exact;
         }
         let Translation { query, clauses, stages, note, .. } = translation;
@@ -58,7 +58,7 @@ impl QueryHandler for TranslateQuery {
             all.extend(stored.iter().flat_map(|stored| stored.suggest_keys(&filter)));
             suggestions = Some(all);
         }
-        let fields = group_fields(&text, reach(api), &stored.unwrap_or_default());
+        let fields = group_fields(&text, &stored.unwrap_or_default());
         let field = fields.first().map(ToString::to_string);
         let clauses = clauses.into_iter().map(encode_clause).collect();
         let value = TranslateResponse { query, clauses, stages, field, note, suggestions };
@@ -66,12 +66,8 @@ impl QueryHandler for TranslateQuery {
     }
 }
 
-fn translate(
-    api: &QuerierState,
-    text: &str,
-    stored: &AttributeNames,
-) -> Result<Translation, ApiError> {
-    clew_search_syntax::translate(text, reach(api), stored)
+fn translate(text: &str, stored: &AttributeNames) -> Result<Translation, ApiError> {
+    clew_search_syntax::translate(text, stored)
         .map_err(|error| ApiError::bad_request(format!("invalid query: {error}")))
 }
 
@@ -82,7 +78,7 @@ async fn read_attribute_names(
     range: TimeRangeParams,
 ) -> Option<AttributeNames> {
     let TimeRange { start, end } = range.resolve(api.deps.clock.now_unix(), DEFAULT_LOOKBACK);
-    let range = Some(RequestRange { start, end });
+    let range = Some(TimeRange { start, end });
     let request = TagNamesQuery { scope: TagScope::All, query: String::new(), range, limit: 0 };
     let PartialResult { value, missing } =
         api.coordinator.tag_names(tenants, &request).await.ok()?;
@@ -107,11 +103,6 @@ async fn suggest_names(
     let (minutes, scope) =
         (resolve_minutes(range, api, tenants).ok()?, resolve_scope(&scope).ok()?);
     suggest(TenantReader::new(&api.coordinator, tenants), minutes, service, &scope).await.ok()?
-}
-
-/// Until an upgrade is complete, all conditions are about one span.
-fn reach(api: &QuerierState) -> AttributeReach {
-    if api.coordinator.supports_any_span() { AttributeReach::Trace } else { AttributeReach::Span }
 }
 
 fn encode_clause(Clause { text, expression, condition }: Clause) -> SearchClause {

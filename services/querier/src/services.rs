@@ -7,14 +7,14 @@ use clew_analysis::services::{
     ServiceGraphRequest, ServiceHealthRequest, ServiceHistoryRequest, list_scopes, service_graph,
     service_health, service_history,
 };
-use clew_api::params::{DEFAULT_LOOKBACK, ParamError, TimeRange, TimeRangeParams};
+use clew_api::params::{DEFAULT_LOOKBACK, ParamError, TimeRangeParams};
 use clew_api::parse_variant;
 use clew_api::services::{
     HISTORY_NAMES_MAX, HISTORY_STEPS, NodeKind, ScopesQuery, ServiceGraphQuery, ServiceHealthQuery,
     ServiceHistoryQuery,
 };
 use clew_coordinator::request::metrics::check_range;
-use clew_model::TenantId;
+use clew_model::{TenantId, TimeRange};
 use clew_rollup::{Minute, truncate_text};
 
 use crate::comparison::overlapped_minutes;

@@ -7,11 +7,11 @@ pub(crate) mod services;
 use std::time::Duration;
 
 use clew_coordinator::request::metrics::check_length;
-use clew_coordinator::request::{RequestRange, SearchRequest, TagValuesQuery};
+use clew_coordinator::request::{SearchRequest, TagValuesQuery};
 use clew_coordinator::{
     MissingSources, PartialResult, QueryConfig, SearchProgress, TraceLookupResult,
 };
-use clew_model::{TenantId, Trace, TraceId, UnixNanos};
+use clew_model::{TenantId, TimeRange, Trace, TraceId, UnixNanos};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_runtime::memory_budget::MemoryReservation;
 use clew_traceql::{FieldExpr, FieldRef};
@@ -43,7 +43,7 @@ pub(crate) struct TraceReader<'a> {
 pub(crate) struct TraceSearch {
     /// In TraceQL.
     pub(crate) query: String,
-    pub(crate) range: RequestRange,
+    pub(crate) range: TimeRange,
     /// With 0, nothing is found.
     pub(crate) limit: u32,
 }
@@ -65,7 +65,7 @@ pub(crate) struct FetchedTrace {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TraceLocation {
     id: TraceId,
-    range: Option<RequestRange>,
+    range: Option<TimeRange>,
 }
 
 impl<'a> TraceReader<'a> {
@@ -77,10 +77,10 @@ impl<'a> TraceReader<'a> {
 
     /// The range of a search that names no start: `lookback` before `end`, or as much as the limit
     /// allows.
-    pub(crate) fn default_range(&self, end: UnixNanos, lookback: Duration) -> RequestRange {
+    pub(crate) fn default_range(&self, end: UnixNanos, lookback: Duration) -> TimeRange {
         let longest = self.limits.search_range_max.0;
         let lookback = if longest.is_zero() { lookback } else { lookback.min(longest) };
-        RequestRange { start: end.saturating_sub(lookback), end }
+        TimeRange { start: end.saturating_sub(lookback), end }
     }
 
     /// The values of a field on all stored spans that match `filter`, sorted.
@@ -118,7 +118,7 @@ impl<'a> TraceReader<'a> {
     pub(crate) async fn fetch_traces(
         &self,
         ids: &[TraceId],
-        range: Option<RequestRange>,
+        range: Option<TimeRange>,
     ) -> Result<PartialResult<Vec<FetchedTrace>>, ApiError> {
         self.collect_traces(ids.iter().map(|id| TraceLocation { id: *id, range }).collect()).await
     }
@@ -132,7 +132,7 @@ impl<'a> TraceReader<'a> {
         let request = SearchRequest {
             query: search.query.clone(),
             // Leaves read an end of 0 as no range at all.
-            range: Some(RequestRange { end: search.range.end.max(UnixNanos(1)), ..search.range }),
+            range: Some(TimeRange { end: search.range.end.max(UnixNanos(1)), ..search.range }),
             limit: search.limit,
             spans_per_spanset: 1,
             ..SearchRequest::default()
@@ -173,7 +173,7 @@ impl<'a> TraceReader<'a> {
         let horizon = saturating_nanos(self.api.config.trace_horizon.0);
         let start = found.start_time_unix_nano;
         let end = start.saturating_add((u64::from(found.duration_ms) + 1) * 1_000_000);
-        let range = RequestRange {
+        let range = TimeRange {
             start: UnixNanos(start.saturating_sub(horizon)),
             end: UnixNanos(end.saturating_add(horizon)),
         };

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::{
     Cause, CauseKind, EvidenceSample, SpanObservation, add_evidence, candidate_query, observe,
     suspect_query,
 };
-use clew_model::{Trace, TraceId, UnixNanos};
+use clew_model::{TimeRange, Trace, TraceId, UnixNanos};
 use clew_rollup::Minute;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -39,7 +39,7 @@ const TRACE_SPANS_MAX: u64 = 20_000;
 struct PeriodSampler<'a> {
     reader: TenantReader<'a>,
     cause: &'a Cause,
-    range: RequestRange,
+    range: TimeRange,
     read: BTreeSet<TraceId>,
     reservations: Vec<MemoryReservation>,
     missing: MissingSources,
@@ -196,11 +196,11 @@ impl PeriodSampler<'_> {
 }
 
 /// Divides a range evenly, up to the present. The last slice has the rest.
-fn slices(range: RequestRange, now: UnixNanos) -> impl Iterator<Item = RequestRange> {
+fn slices(range: TimeRange, now: UnixNanos) -> impl Iterator<Item = TimeRange> {
     let end = if now > range.start { now.min(range.end) } else { range.end };
     let (count, start) = (u64::from(SLICES), range.start.0);
     let length = (end.0 - start) / count;
-    (0..count).map(move |at| RequestRange {
+    (0..count).map(move |at| TimeRange {
         start: UnixNanos(start + at * length),
         end: if at + 1 == count { range.end } else { UnixNanos(start + (at + 1) * length) },
     })

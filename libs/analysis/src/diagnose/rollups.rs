@@ -7,6 +7,7 @@ use clew_coordinator::MissingSources;
 use clew_diagnose::{
     DiagnosisQuery, DiagnosisSuspects, LastingFailure, SegmentRollup, TimeSegment,
 };
+use clew_model::time::HOUR_MINUTES;
 use clew_rollup::SeriesFamily::{self, Calls, Failures, Gaps, OwnTimes, Requests};
 use clew_rollup::{FamilySet, Minute, PeerDirectory, RollupSelection, ServiceScope, ServiceSet};
 use clew_runtime::ServiceError;
@@ -14,11 +15,10 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::FutureExt;
 use futures::future::try_join_all;
 
-use crate::expiry::HOUR;
 use crate::reader::TenantReader;
 
 /// The lengths of the default baseline, which are tried in turn while it has too few requests.
-pub(super) const BASELINE_MINUTES: [u32; 3] = [HOUR, 6 * HOUR, 24 * HOUR];
+pub(super) const BASELINE_MINUTES: [u32; 3] = [HOUR_MINUTES, 6 * HOUR_MINUTES, 24 * HOUR_MINUTES];
 pub(super) const BASELINE_REQUESTS_MIN: u64 = 300;
 
 /// The default baseline of a long window has this many steps.
@@ -31,7 +31,7 @@ const STEPS_MAX: (u32, u32) = (370, 30);
 const FINE_MINUTES: u32 = 20;
 
 /// How far back the onset of lasting failures is looked for.
-const HISTORY_MINUTES: u32 = 7 * 24 * HOUR;
+const HISTORY_MINUTES: u32 = 7 * 24 * HOUR_MINUTES;
 
 pub(super) const FAMILIES: [SeriesFamily; 4] = [Requests, OwnTimes, Gaps, Calls];
 
@@ -240,9 +240,9 @@ impl<'a> RollupReader<'a> {
         let services =
             ServiceSet::Named(lasting.iter().map(LastingFailure::observer).cloned().collect());
         let sites = without_histograms(select(&[OwnTimes, Gaps], services));
-        let last_hour = end / HOUR * HOUR;
+        let last_hour = end / HOUR_MINUTES * HOUR_MINUTES;
         let hours = [last_hour.saturating_sub(HISTORY_MINUTES)..last_hour, last_hour..end]
-            .map(|minutes| TimeSegment { minutes, step: HOUR });
+            .map(|minutes| TimeSegment { minutes, step: HOUR_MINUTES });
         let totals = self
             .read_if_it_fits(WHAT, &hours, &[RollupSelection { names: false, ..sites.clone() }])
             .await?;
@@ -260,11 +260,13 @@ impl<'a> RollupReader<'a> {
 
 /// A fault began late in its last healthy hour, or in the next one.
 fn history_segments(healthy: &[Range<Minute>], end: Minute) -> Vec<TimeSegment> {
-    let fine = BTreeSet::from_iter(healthy.iter().flat_map(|hour| [hour.start, hour.start + HOUR]));
+    let fine = BTreeSet::from_iter(
+        healthy.iter().flat_map(|hour| [hour.start, hour.start + HOUR_MINUTES]),
+    );
     let mut segments = Vec::<TimeSegment>::new();
-    for hour in (fine.first().copied().unwrap_or(end)..end).step_by(HOUR as usize) {
-        let step = if fine.contains(&hour) || hour + HOUR > end { 1 } else { HOUR };
-        let minutes = hour..end.min(hour + HOUR);
+    for hour in (fine.first().copied().unwrap_or(end)..end).step_by(HOUR_MINUTES as usize) {
+        let step = if fine.contains(&hour) || hour + HOUR_MINUTES > end { 1 } else { HOUR_MINUTES };
+        let minutes = hour..end.min(hour + HOUR_MINUTES);
         match segments.last_mut().filter(|last| last.step == step) {
             Some(last) => last.minutes.end = minutes.end,
             None => segments.push(TimeSegment { minutes, step }),

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use clew_coordinator::MissingSources;
-use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_coordinator::request::SearchRequest;
 use clew_diagnose::{DiagnosisInput, DiagnosisQuery, SegmentRollup, TimeSegment};
-use clew_model::{TraceId, UnixNanos};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{
@@ -85,7 +85,7 @@ struct TraceSampler<'a> {
     plan: RollupPlan,
     counted: BTreeSet<TraceId>,
     /// For each large split trace, the range in which its spans start.
-    large: BTreeMap<TraceId, RequestRange>,
+    large: BTreeMap<TraceId, TimeRange>,
     /// Large split traces that the search of a part has already had the chance to find.
     searched: BTreeSet<TraceId>,
 }
@@ -149,7 +149,7 @@ impl<'a> TraceSampler<'a> {
     /// Skips large split traces that are known to start elsewhere, or were searched before.
     async fn search(
         &mut self,
-        range: RequestRange,
+        range: TimeRange,
         limit: u32,
         missing: &mut MissingSources,
     ) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
@@ -181,7 +181,7 @@ fn trace_extent(trace: &TraceSearchMetadata) -> (UnixNanos, UnixNanos) {
 }
 
 /// What a search in `range` would find among `all`, which are sorted newest first.
-fn newest_in(all: &[TraceSearchMetadata], range: RequestRange) -> Vec<TraceSearchMetadata> {
+fn newest_in(all: &[TraceSearchMetadata], range: TimeRange) -> Vec<TraceSearchMetadata> {
     let overlaps = |trace: &&TraceSearchMetadata| {
         let (start, end) = trace_extent(trace);
         range.overlaps(start, end)
@@ -192,9 +192,9 @@ fn newest_in(all: &[TraceSearchMetadata], range: RequestRange) -> Vec<TraceSearc
 /// Selects which of the traces found in `range` to read, each with the time range to look in.
 fn select_traces(
     found: &[TraceSearchMetadata],
-    range: RequestRange,
+    range: TimeRange,
     counted: &mut BTreeSet<TraceId>,
-) -> Vec<(TraceId, RequestRange)> {
+) -> Vec<(TraceId, TimeRange)> {
     let (mut selected, mut spans) = (Vec::new(), 0);
     for trace in found {
         let Ok(id) = TraceId::parse_padded(&trace.trace_id) else { continue };
@@ -203,7 +203,7 @@ fn select_traces(
                 trace.service_stats.iter().map(|of| u64::from(of.stats.span_count)).sum::<u64>();
             let (start, end) = trace_extent(trace);
             let (start, end) = (range.start.min(start), range.end.max(end));
-            selected.push((id, RequestRange { start, end }.widened(MARGIN_NANOS)));
+            selected.push((id, TimeRange { start, end }.widened(MARGIN_NANOS)));
         }
     }
     selected
@@ -241,7 +241,7 @@ mod tests {
         let found = [trace(1, 10), trace(2, 300_000), trace(3, 10), trace(4, 10)];
         let mut counted = BTreeSet::new();
         let mut select = || {
-            let selected = select_traces(&found, RequestRange::ALL, &mut counted);
+            let selected = select_traces(&found, TimeRange::ALL, &mut counted);
             Vec::from_iter(selected.into_iter().map(|(id, _)| id.0[15]))
         };
         assert_eq!([select(), select(), select()], [vec![1, 2], vec![3, 4], vec![]]);

@@ -6,6 +6,7 @@ use std::ops::Range;
 use clew_coordinator::request::SearchRequest;
 use clew_diagnose::errors::{ErrorGrouper, ErrorPeriod, ErrorTimeline, ErrorTrend};
 use clew_model::semconv::CountingRules;
+use clew_model::time::HOUR_MINUTES;
 use clew_model::{Trace, TraceId};
 use clew_query::locate_failures;
 use clew_rollup::{Minute, ServiceSet};
@@ -14,9 +15,8 @@ use clew_runtime::ServiceError;
 use super::activity::PeriodActivity;
 use super::filters::{wide_group_filter, within_traces};
 use super::{ErrorScan, ReportedGroup, time_range};
-use crate::expiry::HOUR;
 
-const HISTORY_MINUTES: u32 = 7 * 24 * HOUR;
+const HISTORY_MINUTES: u32 = 7 * 24 * HOUR_MINUTES;
 
 /// With more services, it is cheaper to read all of them.
 const NAMED_SERVICES_MAX: usize = 64;
@@ -36,9 +36,10 @@ impl ErrorScan<'_> {
         baseline: &Range<Minute>,
     ) -> Result<(ErrorGrouper, PeriodActivity), ServiceError> {
         let services = grouper.services_with_unseen_errors();
-        let start = self.request.window.start.saturating_sub(HISTORY_MINUTES) / HOUR * HOUR;
+        let start =
+            self.request.window.start.saturating_sub(HISTORY_MINUTES) / HOUR_MINUTES * HOUR_MINUTES;
         // Whole hours are stored as sums. It does no harm to see a part of the baseline again.
-        let minutes = start..baseline.start.next_multiple_of(HOUR).min(baseline.end);
+        let minutes = start..baseline.start.next_multiple_of(HOUR_MINUTES).min(baseline.end);
         if self.request.baseline.is_some() || services.is_empty() || minutes.is_empty() {
             return Ok((grouper, PeriodActivity::default()));
         }
@@ -49,13 +50,15 @@ impl ErrorScan<'_> {
             ..=NAMED_SERVICES_MAX => ServiceSet::Named(services.into_iter().collect()),
             _ => ServiceSet::All,
         };
-        let mut activity = self.read_activity_by_step(&minutes, HOUR, services.clone()).await?;
+        let mut activity =
+            self.read_activity_by_step(&minutes, HOUR_MINUTES, services.clone()).await?;
         if !activity.minutes.is_empty() {
-            grouper =
-                self.count_stored(grouper, ErrorPeriod::History, minutes, HOUR, services).await?;
+            grouper = self
+                .count_stored(grouper, ErrorPeriod::History, minutes, HOUR_MINUTES, services)
+                .await?;
         }
         // The last hour may have had its spans in the baseline.
-        activity.minutes.retain(|minute| *minute < baseline.start / HOUR * HOUR);
+        activity.minutes.retain(|minute| *minute < baseline.start / HOUR_MINUTES * HOUR_MINUTES);
         Ok((grouper, activity))
     }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use clew_api::services::{Health, LatencyShift};
 use clew_diagnose::is_significant_rise;
+use clew_model::time::HOUR_MINUTES;
 use clew_rollup::{SeriesFamily, ServiceIdentity};
 use clew_runtime::ServiceError;
 
@@ -16,7 +17,6 @@ use super::directory::read_counts;
 use super::totals::TrafficTotals;
 use super::traffic::{RangePart, RangeTraffic, RequestCounts};
 use crate::TenantReader;
-use crate::expiry::HOUR;
 
 const FAILED_SPANS_MIN: f64 = 5.0;
 const ERROR_RATE_MIN: f64 = 0.01;
@@ -73,7 +73,7 @@ impl HealthCriteria {
         };
         let mut criteria = HealthCriteria::new(counts(all).values(), all.minutes.len());
         if criteria.usual_error_rate_max > ERROR_RATE_MIN {
-            let before = all.minutes.start.saturating_sub(HOUR)..all.minutes.start;
+            let before = all.minutes.start.saturating_sub(HOUR_MINUTES)..all.minutes.start;
             criteria.earlier =
                 counts(&read_counts(reader, before, &[SeriesFamily::Operations]).await?);
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use clew_api::PartialNotice;
 use clew_api::services::{ConsumerLag, NodeHistory, NodeKind, ServiceHistoryResponse};
 use clew_coordinator::{MissingSources, PartialResult};
+use clew_model::time::DAY_MINUTES;
 use clew_rollup::SeriesFamily::{Calls, Operations, Requests};
 use clew_rollup::{
     CallSide, ConnectionType, Minute, RollupSelection, RollupSeries, SeriesStats, ServiceIdentity,
@@ -23,7 +24,6 @@ use crate::expiry::StoredRange;
 
 /// The lengths of steps in minutes. Rollups have sums of hours and days, so longer ones are whole days.
 const STEP_MINUTES: [u32; 11] = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720];
-const DAY_MINUTES: u32 = 1_440;
 
 /// What a step of a node or a consumer takes in the response.
 const RESPONSE_STEP_BYTES: usize = 128;

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use clew_model::UnixNanos;
-use clew_model::time::format_rfc3339;
+use clew_model::time::{DAY_NANOS, format_rfc3339};
+use clew_model::{TimeRange, UnixNanos};
 use serde::Serialize;
 
 use super::ParamError;
-use super::time::{DAY, TimeExpr};
+use super::time::TimeExpr;
 
 /// The length of a range that needs a start, and has neither `start` nor `since`.
 pub const DEFAULT_LOOKBACK: Duration = Duration::from_secs(3_600);
@@ -56,9 +56,10 @@ impl TimeRangeParams {
         match (self.start, self.end) {
             (Some(start), Some(end @ TimeExpr::TimeOfDay(_))) => {
                 let start = start.resolve(now);
-                let next = end.resolve(UnixNanos(start.0.saturating_add(DAY - 1)));
+                let next = end.resolve(UnixNanos(start.0.saturating_add(DAY_NANOS - 1)));
                 // 23:50 to 00:10 crosses midnight, but 03:00 to 02:40 is more likely a mistake.
-                let follows = next.0 / DAY == start.0 / DAY || next.0.abs_diff(start.0) <= DAY / 2;
+                let follows = next.0 / DAY_NANOS == start.0 / DAY_NANOS
+                    || next.0.abs_diff(start.0) <= DAY_NANOS / 2;
                 (Some(start), Some(if follows { next } else { end.resolve(now) }))
             }
             (Some(start @ TimeExpr::TimeOfDay(_)), Some(end)) => {
@@ -79,31 +80,16 @@ pub struct TimeBounds {
     pub end: Option<UnixNanos>,
 }
 
-/// A time range exactly as it was requested. Limits apply to this, and not to what a route rounds
-/// it to, so that a range as long as the limit is accepted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TimeRange {
-    pub start: UnixNanos,
-    pub end: UnixNanos,
-}
-
-impl TimeRange {
-    /// Zero if the range ends before it starts.
-    pub const fn length(self) -> Duration {
-        self.end.since(self.start)
+/// Checks that a range has a length.
+///
+/// # Errors
+/// If it has none. The message shows what relative times were taken to mean.
+pub fn require_length(range: TimeRange) -> Result<TimeRange, ParamError> {
+    if range.start < range.end {
+        return Ok(range);
     }
-
-    /// Checks that the range has a length.
-    ///
-    /// # Errors
-    /// If it has none. The message shows what relative times were taken to mean.
-    pub fn non_empty(self) -> Result<TimeRange, ParamError> {
-        if self.start < self.end {
-            return Ok(self);
-        }
-        let [start, end] = [self.start, self.end].map(format_rfc3339);
-        Err(ParamError(format!("start ({start}) must be before end ({end})")))
-    }
+    let [start, end] = [range.start, range.end].map(format_rfc3339);
+    Err(ParamError(format!("start ({start}) must be before end ({end})")))
 }
 
 #[cfg(test)]
@@ -139,13 +125,13 @@ mod tests {
             (["02:40", "2026-01-05 03:00", ""], "05T02:40", "05T03:00"),
         ] {
             let expected = TimeRange { start: in_january(start), end: in_january(end) };
-            assert_eq!(resolve(given).non_empty(), Ok(expected), "{given:?}");
+            assert_eq!(require_length(resolve(given)), Ok(expected), "{given:?}");
         }
     }
 
     #[test]
     fn swapped_times_of_day_are_refused() {
-        let error = resolve(["03:00", "02:40", ""]).non_empty().unwrap_err().to_string();
+        let error = require_length(resolve(["03:00", "02:40", ""])).unwrap_err().to_string();
         assert_eq!(error, "start (2026-01-31T03:00:00Z) must be before end (2026-01-31T02:40:00Z)");
     }
 }

@@ -3,12 +3,9 @@
 use std::time::Duration;
 
 use clew_model::UnixNanos;
-use clew_model::time::{self, DurationError, parse_timestamp};
+use clew_model::time::{self, DAY_NANOS, DurationError, SECOND_NANOS, parse_timestamp};
 
 use super::ParamError;
-
-const SECOND: u64 = 1_000_000_000;
-pub(super) const DAY: u64 = 86_400 * SECOND;
 
 /// A point in time as a user wrote it, which may depend on the current time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,7 +58,9 @@ impl TimeExpr {
             TimeExpr::At(time) => time,
             TimeExpr::Ago(age) => now.saturating_sub(age),
             TimeExpr::TimeOfDay(nanos) => {
-                UnixNanos(now.0.saturating_sub((now.0 % DAY + DAY - nanos % DAY) % DAY))
+                UnixNanos(now.0.saturating_sub(
+                    (now.0 % DAY_NANOS + DAY_NANOS - nanos % DAY_NANOS) % DAY_NANOS,
+                ))
             }
         }
     }
@@ -84,7 +83,7 @@ fn parse_absolute(text: &str) -> Option<UnixNanos> {
 fn parse_time_of_day(text: &str) -> Option<u64> {
     let (hour, rest) = text.split_once(':').filter(|(hour, _)| !hour.is_empty())?;
     // Any day will do that no offset moves to before 1970.
-    parse_absolute(&format!("2000-01-01T{hour:0>2}:{rest}")).map(|time| time.0 % DAY)
+    parse_absolute(&format!("2000-01-01T{hour:0>2}:{rest}")).map(|time| time.0 % DAY_NANOS)
 }
 
 fn parse_age(text: &str) -> Option<Duration> {
@@ -130,7 +129,7 @@ pub fn parse_step(name: &str, text: &str) -> Result<Duration, ParamError> {
 
 /// A time as a parameter that every release reads exactly: in Unix seconds.
 pub fn format_time(time: UnixNanos) -> String {
-    match time.0 % SECOND {
+    match time.0 % SECOND_NANOS {
         0 => time.as_seconds().to_string(),
         nanos => format!("{}.{nanos:09}", time.as_seconds()),
     }

@@ -246,7 +246,7 @@ fn since_level_3() -> Vec<(UnixNanos, CatalogCommand)> {
 
 /// The commands of feature level 4.
 fn since_level_4() -> Vec<(UnixNanos, CatalogCommand)> {
-    let to = FeatureLevel::UNIFIED_LEAF_REQUEST;
+    let to = FeatureLevel(4);
     let commands = vec![
         CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }),
         CatalogCommand::AcquireLease(AcquireLease {

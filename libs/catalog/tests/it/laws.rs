@@ -175,9 +175,7 @@ fn catalog_with_open_logs() -> CatalogState {
             roles: RoleSet::ALL,
             features: FeatureRange::SUPPORTED,
         }),
-        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel {
-            to: FeatureLevel::UNIFIED_LEAF_REQUEST,
-        }),
+        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel(4) }),
         CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }),
     ];
     commands.extend((0..3).map(|shard| {

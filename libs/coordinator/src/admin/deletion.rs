@@ -17,10 +17,10 @@ use futures::future::{BoxFuture, join_all};
 
 use crate::coordinator::QueryCoordinator;
 use crate::evidence::quotes::DeletedValues;
-use crate::fanout::shard_clients::ShardClient;
-use crate::partial::missing::{MissingSources, PartialResult};
+use crate::partial::missing::{MissingSources, PartialResult, require_complete};
 use crate::progress::SearchProgress;
 use crate::request::{DeletionRequest, SearchRequest};
+use crate::routing::ShardClient;
 
 /// Maximum number of traces that are found and deleted in one batch.
 pub(crate) const BATCH_TRACES: usize = 20_000;
@@ -124,7 +124,7 @@ impl QueryCoordinator {
             _ => None,
         };
         let unmatched =
-            unmatched.filter(|_| self.router.feature_level() >= FeatureLevel::KEPT_TEXTS);
+            unmatched.filter(|_| self.context.router.feature_level() >= FeatureLevel::KEPT_TEXTS);
         self.flush_heads(tenant).await?;
         let query = request.search.as_ref().map(|it| mask_values(&it.query)).unwrap_or_default();
         let mut deletions = Vec::new();
@@ -197,7 +197,7 @@ impl QueryCoordinator {
     /// Flushes all heads, because a deletion only applies to objects that existed before it.
     async fn flush_heads(&self, tenant: &TenantId) -> Result<(), ServiceError> {
         let mut missing = MissingSources::default();
-        let view = self.views.fresh_view(tenant, &mut missing).await?;
+        let view = self.context.snapshots.views.fresh_view(tenant, &mut missing).await?;
         require_complete(&missing)?;
         let flushes = view.shards.keys().map(|shard| async move {
             let request = FlushRequest { shards: vec![shard.0] };
@@ -205,7 +205,7 @@ impl QueryCoordinator {
                 let request = request.clone();
                 async move { client.flush(request).await }
             };
-            self.shards.call(*shard, call).await
+            self.context.shards.call(*shard, call).await
         });
         for flushed in join_all(flushes).await {
             flushed?;
@@ -253,15 +253,6 @@ fn mask_values(query: &str) -> String {
         }
     }
     masked
-}
-
-pub(crate) fn require_complete(missing: &MissingSources) -> Result<(), ServiceError> {
-    match missing.message() {
-        None => Ok(()),
-        Some(message) => {
-            Err(ServiceError::new(ErrorKind::Unavailable, "not_all_readable", message))
-        }
-    }
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use crate::coordinator::QueryCoordinator;
 impl QueryCoordinator {
     /// Whether every node of the cluster supports incidents.
     pub fn supports_incidents(&self) -> bool {
-        self.router.feature_level() >= FeatureLevel::INCIDENTS
+        self.context.router.feature_level() >= FeatureLevel::INCIDENTS
     }
 
     /// # Errors
@@ -46,10 +46,12 @@ impl QueryCoordinator {
     /// shard that cannot be reached is left out.
     pub async fn arrivals(&self, take: bool) -> BTreeMap<TenantId, BTreeMap<Minute, u64>> {
         let mut calls = Vec::new();
-        for shard in self.router.shard_ids() {
+        for shard in self.context.router.shard_ids() {
             let request = ArrivalsRequest { shard: shard.0, take };
             calls.push(
-                self.shards.call_with_deadline(shard, move |client| client.arrivals(request)),
+                self.context
+                    .shards
+                    .call_with_deadline(shard, move |client| client.arrivals(request)),
             );
         }
         let responses = join_all(calls).await;

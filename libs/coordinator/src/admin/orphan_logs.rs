@@ -4,20 +4,20 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use clew_model::{TenantId, TraceId};
+use clew_model::{TenantId, TimeRange, TraceId};
 use clew_query::{SearchPage, SearchPlan};
 use clew_runtime::ServiceError;
 
-use super::deletion::{BATCH_TRACES, require_complete};
+use super::deletion::BATCH_TRACES;
 use crate::coordinator::QueryCoordinator;
-use crate::error::to_service_error;
+use crate::error::{ReadResult, to_service_error};
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery, SplitIdsLeafQuery};
-use crate::fanout::run::{ReadStep, SnapshotRead, StepResult, done};
 use crate::fanout::scope::QueryScope;
-use crate::partial::missing::MissingSources;
+use crate::partial::missing::{MissingSources, require_complete};
 use crate::progress::SearchProgress;
 use crate::queries::search::SearchRead;
-use crate::request::{RequestRange, SearchRequest, to_leaf_request};
+use crate::request::{SearchRequest, to_leaf_request};
+use crate::run::SnapshotRead;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The number of traces whose spans are looked for at once.
@@ -53,11 +53,11 @@ impl SnapshotRead for OrphanLogSearch<'_> {
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> StepResult<Vec<TraceId>> {
-        let (logs, range) = (snapshot.logs(), self.search.range.unwrap_or(RequestRange::ALL));
-        let scope = QueryScope::new(coordinator, &logs, range, last);
+    ) -> ReadResult<Vec<TraceId>> {
+        let (logs, range) = (snapshot.logs(), self.search.range.unwrap_or(TimeRange::ALL));
+        let scope = QueryScope::new(&coordinator.context, &logs, range, last);
         let blocks = scope.marked_blocks();
-        let lists = done!(scope.query_leaves(&blocks, &SplitIdsLeafQuery, missing).await?);
+        let lists = scope.query_leaves(&blocks, &SplitIdsLeafQuery, missing).await?;
         let mut detached: BTreeSet<TraceId> = lists.into_iter().flatten().collect();
         for id in self.with_spans {
             detached.remove(id);
@@ -71,21 +71,21 @@ impl SnapshotRead for OrphanLogSearch<'_> {
                 page: Some(page),
                 ..self.search.clone()
             };
-            let request = to_leaf_request(search, &coordinator.config.query);
+            let request = to_leaf_request(search, &coordinator.context.config.query);
             let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
             if plan.is_empty() {
                 break;
             }
             let read = SearchRead { plan, search, progress: &SearchProgress::default() };
-            let found = done!(read.read(coordinator, &logs, last, missing).await?).response.traces;
+            let found = read.read(coordinator, &logs, last, missing).await?.response.traces;
             let ids = found.iter().filter_map(|trace| TraceId::from_wire(&trace.trace_id));
             let mut ids: Vec<TraceId> = ids.filter(|id| detached.remove(id)).collect();
             ids.sort_unstable();
             for ids in ids.chunks(FETCH_TRACES) {
                 let fetch = FetchLeafQuery { ids, detail: FetchDetail::Spans };
-                let spans =
-                    coordinator.gather_fragments(snapshot, fetch, RequestRange::ALL, last, missing);
-                let spans = done!(spans.await?).traces;
+                let spans = QueryScope::new(&coordinator.context, snapshot, TimeRange::ALL, last)
+                    .gather_fragments(fetch, missing);
+                let spans = spans.await?.traces;
                 orphans.extend(ids.iter().filter(|id| spans.iter().all(|trace| trace.id != **id)));
             }
             page.after = found.get(BATCH_TRACES - 1).and_then(|last| page.order.position(last));
@@ -93,6 +93,6 @@ impl SnapshotRead for OrphanLogSearch<'_> {
                 break;
             }
         }
-        Ok(ReadStep::Done(orphans))
+        Ok(orphans)
     }
 }

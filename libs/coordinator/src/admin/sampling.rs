@@ -17,7 +17,7 @@ impl QueryCoordinator {
         &self,
         tenant: &TenantId,
     ) -> Result<Option<SamplingResponse>, ServiceError> {
-        if self.router.feature_level() < FeatureLevel::SAMPLING_API {
+        if self.context.router.feature_level() < FeatureLevel::SAMPLING_API {
             return Ok(None);
         }
         let mut client = CompactionServiceClient::new(self.metastore.clone());

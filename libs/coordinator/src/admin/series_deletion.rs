@@ -12,12 +12,11 @@ use clew_query::DeletedNames;
 use clew_rollup::{FamilySet, RollupSelection, RollupSeries};
 use clew_runtime::ServiceError;
 
-use super::deletion::{
-    BATCH_TRACES, DeletionHook, DeletionResult, RESPONSE_IDS_MAX, require_complete,
-};
+use super::deletion::{BATCH_TRACES, DeletionHook, DeletionResult, RESPONSE_IDS_MAX};
 use super::name_query::query_for_name;
 use crate::coordinator::QueryCoordinator;
 use crate::evidence::quotes::DeletedValues;
+use crate::partial::missing::require_complete;
 use crate::request::{DeletionRequest, SearchRequest};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +51,7 @@ impl QueryCoordinator {
         hook: &dyn DeletionHook,
     ) -> Result<DeletionResult, ServiceError> {
         // Check the feature level before any trace is deleted.
-        let (level, needs) = (self.router.feature_level(), FeatureLevel::SERIES_DELETION);
+        let (level, needs) = (self.context.router.feature_level(), FeatureLevel::SERIES_DELETION);
         if level < needs {
             let message = format!(
                 "deleting series needs feature level {needs}, but the cluster is at {level}: see \
@@ -132,7 +131,7 @@ impl QueryCoordinator {
     ) -> Result<Vec<TraceId>, ServiceError> {
         let (mut ids, mut searches) = (BTreeSet::new(), Vec::new());
         for name in &request.names {
-            let query = query_for_name(name, &self.config.rollups);
+            let query = query_for_name(name, &self.context.config.rollups);
             let search = SearchRequest { query, ..SearchRequest::default() };
             ids.extend(self.find_all(tenant, &search).await?);
             searches.push(search);

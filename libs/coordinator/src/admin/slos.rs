@@ -42,7 +42,7 @@ impl QueryCoordinator {
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn stored_slos(&self) -> Result<Vec<StoredSlo>, ServiceError> {
-        if self.router.feature_level() < FeatureLevel::SLO_API {
+        if self.context.router.feature_level() < FeatureLevel::SLO_API {
             return Ok(Vec::new());
         }
         Ok(self.fetch_slos(SlosRequest::default()).await?.slos)
@@ -50,7 +50,7 @@ impl QueryCoordinator {
 
     /// Whether every node of the cluster supports SLO records.
     pub fn supports_slo_records(&self) -> bool {
-        self.router.feature_level() >= FeatureLevel::SLO_RECORDS
+        self.context.router.feature_level() >= FeatureLevel::SLO_RECORDS
     }
 
     /// # Errors
@@ -79,7 +79,8 @@ impl QueryCoordinator {
     /// [`ServiceError`] if there is no view of the catalog.
     pub async fn recount_bounds(&self, tenant: &TenantId) -> Result<RecountBounds, ServiceError> {
         // If the view is old, the queries that follow report it.
-        let view = self.views.fresh_view(tenant, &mut MissingSources::default()).await?;
+        let view =
+            self.context.snapshots.views.fresh_view(tenant, &mut MissingSources::default()).await?;
         let spans = || view.blocks(tenant).map(|(_, block)| block.spans);
         let is_small = spans().nth(FEW_BLOCKS).is_none() && spans().sum::<u64>() <= FEW_SPANS;
         let own = view.deletions().filter(|deletion| deletion.tenant == *tenant);

@@ -27,7 +27,7 @@ impl QueryCoordinator {
         found: &BTreeSet<TraceId>,
         dry_run: bool,
     ) -> Result<BTreeSet<TraceId>, ServiceError> {
-        if !dry_run && self.router.feature_level() >= FeatureLevel::INCIDENTS {
+        if !dry_run && self.context.router.feature_level() >= FeatureLevel::INCIDENTS {
             // The original of a copy that is still being uploaded may have expired before the search.
             let cancel = DropEvidence { keys: Vec::new(), uploads_of: Some(tenant.clone()) };
             self.propose(cancel, REFUSED).await?;
@@ -35,7 +35,8 @@ impl QueryCoordinator {
         let mut plans = Vec::new();
         for search in searches {
             let search = SearchRequest { limit: 1, spans_per_spanset: 1, ..search.clone() };
-            let plan = SearchPlan::from_request(&to_leaf_request(&search, &self.config.query));
+            let plan =
+                SearchPlan::from_request(&to_leaf_request(&search, &self.context.config.query));
             plans.push(plan.map_err(to_service_error)?);
         }
         plans.retain(|plan| !plan.is_empty());

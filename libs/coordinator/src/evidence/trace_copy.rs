@@ -5,18 +5,16 @@ use bytes::Bytes;
 use clew_catalog::EvidenceObject;
 use clew_model::logs::{cap_records, placeholder_trace};
 use clew_model::wire::ProtobufReader;
-use clew_model::{ErrorKind, TenantId, Trace, TraceId};
+use clew_model::{ErrorKind, TenantId, TimeRange, Trace, TraceId};
 use clew_query::traces_bytes;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{MemoryReservation, new_reservation};
 use prost::Message;
 
 use super::{bucket_error, damage_error};
-use crate::admin::deletion::require_complete;
 use crate::coordinator::QueryCoordinator;
-use crate::fanout::run::is_request_error;
-use crate::partial::missing::{MissingSources, PartialResult};
-use crate::request::RequestRange;
+use crate::error::is_request_error;
+use crate::partial::missing::{MissingSources, PartialResult, require_complete};
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::fetch::FetchedFragments;
 
@@ -57,11 +55,12 @@ impl QueryCoordinator {
         id: TraceId,
     ) -> Result<Vec<u8>, ServiceError> {
         let PartialResult { value: (spans, logs), missing } =
-            self.trace_fragments(std::slice::from_ref(tenant), id, RequestRange::ALL).await?;
+            self.trace_fragments(std::slice::from_ref(tenant), id, TimeRange::ALL).await?;
         if missing.is_temporary() {
             require_complete(&missing)?;
         }
-        let (records_max, is_partial) = (self.config.log_cap.0 as usize, !missing.is_empty());
+        let (records_max, is_partial) =
+            (self.context.config.log_cap.0 as usize, !missing.is_empty());
         self.compute(move || encode_copy(id, spans, logs, records_max, is_partial)).await?
     }
 

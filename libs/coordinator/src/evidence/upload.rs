@@ -53,7 +53,7 @@ impl QueryCoordinator {
     ) -> Result<(), ServiceError> {
         let key =
             EvidenceKey { tenant: tenant.clone(), subject, revision, random: self.rng.next_u64() };
-        let deadline = self.clock.monotonic().saturating_add(EVIDENCE_UPLOAD_LEASE / 2);
+        let deadline = self.context.clock.monotonic().saturating_add(EVIDENCE_UPLOAD_LEASE / 2);
         self.check_outcome(self.propose(BeginEvidence { key: key.clone() }, REFUSED).await?)?;
         let mut reservation = new_reservation();
         let prepare = async {
@@ -72,11 +72,13 @@ impl QueryCoordinator {
         // still take effect, so the announcement is left to expire.
         let too_late =
             || ServiceError::new(ErrorKind::Unavailable, "bucket", "the upload took too long");
-        let time_left = deadline.checked_sub(self.clock.monotonic()).ok_or_else(too_late)?;
+        let time_left =
+            deadline.checked_sub(self.context.clock.monotonic()).ok_or_else(too_late)?;
         let (name, size) = (key.to_string(), frame.len() as u64);
-        let uploaded = self.clock.timeout(time_left, self.bucket.put_new(&name, frame)).await;
+        let uploaded =
+            self.context.clock.timeout(time_left, self.bucket.put_new(&name, frame)).await;
         uploaded.ok_or_else(too_late)?.map_err(|error| bucket_error(&error))?;
-        let commit = CommitEvidence { key, size, quota: self.config.pinned_bytes_max.0 };
+        let commit = CommitEvidence { key, size, quota: self.context.config.pinned_bytes_max.0 };
         self.check_outcome(self.propose(commit, REFUSED).await?)
     }
 
@@ -97,7 +99,7 @@ impl QueryCoordinator {
         self.check_outcome(evidence.check_quota(
             key.subject,
             size,
-            self.config.pinned_bytes_max.0,
+            self.context.config.pinned_bytes_max.0,
         ))?;
         self.compute(move || Some(EvidenceObject::frame(&content).into())).await
     }
@@ -113,7 +115,7 @@ impl QueryCoordinator {
                 let message = format!(
                     "the tenant's pins would take {needed} bytes, and its quota is {} \
                      (querier.incidents.pinned_bytes_max): remove other pins first",
-                    self.config.pinned_bytes_max.0
+                    self.context.config.pinned_bytes_max.0
                 );
                 Err(ServiceError::new(ErrorKind::Conflict, "pin_quota", message))
             }

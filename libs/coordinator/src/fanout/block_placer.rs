@@ -22,6 +22,7 @@ use clew_runtime::Clock;
 use clew_storage::RetryBudget;
 use parking_lot::Mutex;
 
+use crate::routing::PeerQuerier;
 use crate::snapshot::block_ref::BlockRef;
 
 /// A client for the blocks of another querier.
@@ -35,14 +36,6 @@ const BACKOFF_MAX: Duration = Duration::from_secs(600);
 
 /// Maximum burst of hedged calls after a quiet period.
 const HEDGE_BURST_MAX: u32 = 10;
-
-/// A querier of the cluster.
-#[derive(Debug, Clone)]
-pub struct PeerQuerier {
-    pub node: NodeId,
-    /// The channel to the querier, or `None` for the one in this process.
-    pub channel: Option<Channel>,
-}
 
 /// Assigns blocks to queriers, and tracks which peers to skip and when to hedge.
 pub(crate) struct BlockPlacer {

@@ -3,7 +3,6 @@
 
 use std::pin::pin;
 
-use clew_catalog::FeatureLevel;
 use clew_model::ErrorKind;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::query::v1::LeafRequest;
@@ -12,16 +11,17 @@ use clew_runtime::ServiceError;
 use futures::future::{Either, join_all, select};
 use tonic::{Code, Status};
 
-use super::block_placer::{BlockClient, PeerQuerier};
+use super::block_placer::BlockClient;
+use super::block_set;
+use super::context::QueryContext;
 use super::leaf_query::{LeafQuery, decode_leaf_response};
 use super::local_blocks::{BlockResults, UnreadableBlock};
-use super::{block_set, legacy_rpc};
-use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::MissingSources;
+use crate::routing::PeerQuerier;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
-impl QueryCoordinator {
+impl QueryContext {
     /// Runs a leaf query on blocks, each on its assigned querier. Blocks that could not be read are
     /// added to `missing` and, if they are damaged, reported.
     pub(crate) async fn query_blocks<Q: LeafQuery>(
@@ -32,11 +32,7 @@ impl QueryCoordinator {
         missing: &mut MissingSources,
     ) -> Result<Vec<Q::Response>, ServiceError> {
         self.metrics.blocks.inc_by(blocks.len() as u64);
-        let peers_support_query = query.has_legacy_rpc() || self.supports_leaf_requests();
-        let queriers = self.router.queriers();
-        let groups =
-            peers_support_query.then(|| self.placer.assign_blocks(&queriers, blocks)).flatten();
-        let Some(groups) = groups else {
+        let Some(groups) = self.placer.assign_blocks(&self.router.queriers(), blocks) else {
             let BlockResults { value, failed } = self.blocks.execute(blocks, query).await?;
             self.record_failures(snapshot, blocks, failed, missing);
             self.update_cache_gauge();
@@ -60,11 +56,6 @@ impl QueryCoordinator {
         }
         self.update_cache_gauge();
         Ok(responses)
-    }
-
-    /// Whether every node supports the RPC `Ask`, which takes any [`LeafRequest`].
-    pub(crate) fn supports_leaf_requests(&self) -> bool {
-        self.router.feature_level() >= FeatureLevel::UNIFIED_LEAF_REQUEST
     }
 
     fn update_cache_gauge(&self) {
@@ -154,11 +145,7 @@ impl QueryCoordinator {
             place: Some(Place::Blocks(block_set::encode(blocks))),
             question: Some(query.message()),
         };
-        let response = match self.supports_leaf_requests() {
-            true => client.ask(request).await,
-            false => legacy_rpc::query_peer(client, request).await,
-        };
-        let response = response?.into_inner();
+        let response = client.ask(request).await?.into_inner();
         let value = decode_leaf_response(query, response.answer).map_err(invalid_response_error)?;
         Ok(BlockResults { value, failed: block_set::decode_failures(response.failed) })
     }

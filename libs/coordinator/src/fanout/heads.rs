@@ -5,31 +5,28 @@ use clew_model::ErrorKind;
 use clew_proto::query::v1::LeafRequest;
 use clew_proto::query::v1::leaf_request::Place;
 use clew_proto::query::v1::leaf_response::Answer;
-use clew_runtime::ServiceError;
 use futures::future::join_all;
 
+use super::context::QueryContext;
 use super::leaf_query::{LeafQuery, decode_leaf_response};
-use super::legacy_rpc;
-use super::run::{ReadStep, is_request_error};
-use super::shard_clients::ShardClient;
-use crate::coordinator::QueryCoordinator;
+use crate::error::{ReadError, ReadResult, is_request_error};
 use crate::partial::missing::{MissingSources, shard_name};
+use crate::routing::ShardClient;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// Why a shard is missing if it was flushed during each attempt.
 const FLUSHED_TOO_OFTEN: &str = "it was flushed during every attempt to read it";
 
 /// The result from each shard, with the shard's number.
-pub(crate) type HeadResponses<T> = Vec<(u32, Result<ReadStep<T>, ServiceError>)>;
+pub(crate) type HeadResponses<T> = Vec<(u32, ReadResult<T>)>;
 
-impl QueryCoordinator {
+impl QueryContext {
     /// Runs a leaf query on the head of every shard in the snapshot.
     pub(crate) async fn query_heads<Q: LeafQuery>(
         &self,
         snapshot: &TenantSnapshot,
         query: &Q,
     ) -> HeadResponses<Q::Response> {
-        let supports_leaf_requests = self.supports_leaf_requests();
         let tenant = &snapshot.tenant;
         join_all(snapshot.cuts.iter().map(|cut| async move {
             let call = |client: ShardClient| {
@@ -38,21 +35,16 @@ impl QueryCoordinator {
                     place: Some(Place::Head(*cut)),
                     question: Some(query.message()),
                 };
-                async move {
-                    match supports_leaf_requests {
-                        true => client.ask(request).await,
-                        false => legacy_rpc::query_shard(client, request).await,
-                    }
-                }
+                client.ask(request)
             };
             let step = match self.shards.call(ShardId(cut.shard), call).await {
                 Ok(answer) => match answer.answer {
-                    Some(Answer::Moved(_)) => Ok(ReadStep::Moved),
-                    answer => decode_leaf_response(query, answer).map(ReadStep::Done),
+                    Some(Answer::Moved(_)) => Err(ReadError::Restart),
+                    answer => decode_leaf_response(query, answer).map_err(ReadError::from),
                 },
                 // The log of the shard was recreated.
-                Err(error) if error.kind == ErrorKind::Conflict => Ok(ReadStep::Moved),
-                Err(error) => Err(error),
+                Err(error) if error.kind == ErrorKind::Conflict => Err(ReadError::Restart),
+                Err(error) => Err(error.into()),
             };
             (cut.shard, step)
         }))
@@ -66,16 +58,19 @@ pub(crate) fn collect_head_responses<T>(
     heads: HeadResponses<T>,
     last: bool,
     missing: &mut MissingSources,
-) -> Result<ReadStep<Vec<(u32, T)>>, ServiceError> {
+) -> ReadResult<Vec<(u32, T)>> {
     let mut responses = Vec::new();
     for (shard, answer) in heads {
         match answer {
-            Ok(ReadStep::Done(answer)) => responses.push((shard, answer)),
-            Ok(ReadStep::Moved) if !last => return Ok(ReadStep::Moved),
-            Ok(ReadStep::Moved) => missing.add("shard", shard_name(shard), FLUSHED_TOO_OFTEN),
-            Err(error) if is_request_error(&error) => return Err(error),
-            Err(error) => missing.add("shard", shard_name(shard), error.message),
+            Ok(answer) => responses.push((shard, answer)),
+            Err(ReadError::Restart) if last => {
+                missing.add("shard", shard_name(shard), FLUSHED_TOO_OFTEN)
+            }
+            Err(ReadError::Failed(error)) if !is_request_error(&error) => {
+                missing.add("shard", shard_name(shard), error.message)
+            }
+            Err(error) => return Err(error),
         }
     }
-    Ok(ReadStep::Done(responses))
+    Ok(responses)
 }

@@ -7,11 +7,11 @@ use clew_query::{LeafOutcome, decode_ids};
 use clew_runtime::ServiceError;
 
 use super::block_set::{decode, encode_failures};
+use super::context::QueryContext;
 use super::local_blocks::block_failures;
-use crate::coordinator::QueryCoordinator;
 use crate::error::to_service_error;
 
-impl QueryCoordinator {
+impl QueryContext {
     /// Runs a leaf query on the blocks in the request.
     ///
     /// # Errors

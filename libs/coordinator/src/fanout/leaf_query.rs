@@ -1,4 +1,4 @@
-//! The queries that the coordinator sends to every source: the heads of shards, blocks that this
+//! The queries that the context sends to every source: the heads of shards, blocks that this
 //! process reads, and blocks that other queriers read. Each kind implements [`LeafQuery`], so all
 //! are sent the same way.
 
@@ -39,11 +39,6 @@ pub(crate) trait LeafQuery: Sync {
     /// The traces that the query is limited to, if any.
     fn traces(&self) -> Option<&[TraceId]> {
         None
-    }
-
-    /// Whether nodes from before feature level 4 have an RPC for this query.
-    fn has_legacy_rpc(&self) -> bool {
-        true
     }
 }
 
@@ -240,10 +235,6 @@ impl LeafQuery for MetricsLeafQuery<'_> {
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         engine.metrics(sources, self.plan).await
     }
-
-    fn has_legacy_rpc(&self) -> bool {
-        false
-    }
 }
 
 #[async_trait]
@@ -266,10 +257,6 @@ impl LeafQuery for RollupLeafQuery<'_> {
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         engine.roll_up(sources, self.0).await
     }
-
-    fn has_legacy_rpc(&self) -> bool {
-        false
-    }
 }
 
 #[async_trait]
@@ -290,10 +277,6 @@ impl LeafQuery for CopyPeriodLeafQuery {
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         Ok(engine.copy_period(sources).await)
-    }
-
-    fn has_legacy_rpc(&self) -> bool {
-        false
     }
 }
 

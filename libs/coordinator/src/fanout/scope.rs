@@ -1,24 +1,24 @@
 //! The sources and the time range that a part of a query reads.
 
+use clew_model::TimeRange;
 use clew_query::SplitSet;
 use clew_runtime::ServiceError;
 
+use super::context::QueryContext;
 use super::heads::collect_head_responses;
 use super::leaf_query::{LeafQuery, SplitIdsLeafQuery};
-use super::run::{ReadStep, StepResult, done};
-use crate::coordinator::QueryCoordinator;
 use crate::cost::{StepCost, StepCosts};
+use crate::error::ReadResult;
 use crate::partial::missing::MissingSources;
-use crate::request::RequestRange;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
 #[derive(Clone, Copy)]
 pub(crate) struct QueryScope<'a> {
-    pub(crate) coordinator: &'a QueryCoordinator,
+    pub(crate) context: &'a QueryContext,
     pub(crate) snapshot: &'a TenantSnapshot,
-    pub(crate) range: RequestRange,
-    /// Whether the query is in its [last attempt](super::run::SnapshotRead::read).
+    pub(crate) range: TimeRange,
+    /// Whether the query is in its last attempt, in which a flushed shard is reported as missing.
     pub(crate) last: bool,
     /// Whether this is all that the query reads, so that its intermediate results may be shown.
     pub(crate) is_whole: bool,
@@ -27,19 +27,19 @@ pub(crate) struct QueryScope<'a> {
 
 impl<'a> QueryScope<'a> {
     pub(crate) fn new(
-        coordinator: &'a QueryCoordinator,
+        context: &'a QueryContext,
         snapshot: &'a TenantSnapshot,
-        range: RequestRange,
+        range: TimeRange,
         last: bool,
     ) -> QueryScope<'a> {
-        QueryScope { coordinator, snapshot, range, last, is_whole: true, costs: None }
+        QueryScope { context, snapshot, range, last, is_whole: true, costs: None }
     }
 
     pub(crate) fn with_costs(self, costs: &'a StepCosts) -> QueryScope<'a> {
         QueryScope { costs: Some(costs), ..self }
     }
 
-    pub(crate) fn with_range(self, range: RequestRange) -> QueryScope<'a> {
+    pub(crate) fn with_range(self, range: TimeRange) -> QueryScope<'a> {
         QueryScope { range, is_whole: self.is_whole && range == self.range, ..self }
     }
 
@@ -55,12 +55,12 @@ impl<'a> QueryScope<'a> {
     }
 
     pub(crate) fn marked_blocks(self) -> Vec<BlockRef> {
-        self.snapshot.marked_blocks(self.range, self.coordinator.horizon())
+        self.snapshot.marked_blocks(self.range, self.context.horizon())
     }
 
     /// See [`TenantSnapshot::remaining_blocks`].
     pub(crate) fn blocks(self, wide: bool, missing: &MissingSources) -> Vec<BlockRef> {
-        self.snapshot.remaining_blocks(self.range, self.coordinator.horizon(), wide, missing)
+        self.snapshot.remaining_blocks(self.range, self.context.horizon(), wide, missing)
     }
 
     /// The traces that may have spans in several sources, and may overlap the range.
@@ -68,9 +68,9 @@ impl<'a> QueryScope<'a> {
         self,
         missing: &mut MissingSources,
     ) -> Result<SplitSet, ServiceError> {
-        let (QueryScope { coordinator, snapshot, .. }, blocks) = (self, self.marked_blocks());
-        let (lists, nanos) = coordinator
-            .timed(coordinator.query_blocks(snapshot, &blocks, &SplitIdsLeafQuery, missing))
+        let (QueryScope { context, snapshot, .. }, blocks) = (self, self.marked_blocks());
+        let (lists, nanos) = context
+            .timed(context.query_blocks(snapshot, &blocks, &SplitIdsLeafQuery, missing))
             .await;
         let of_heads = snapshot.head_split_ids.values().flat_map(SplitSet::ids).copied();
         let split: SplitSet = lists?.into_iter().flatten().chain(of_heads).collect();
@@ -88,15 +88,15 @@ impl<'a> QueryScope<'a> {
         blocks: &[BlockRef],
         query: &Q,
         missing: &mut MissingSources,
-    ) -> StepResult<Vec<Q::Response>> {
-        let QueryScope { coordinator, snapshot, last, .. } = self;
+    ) -> ReadResult<Vec<Q::Response>> {
+        let QueryScope { context, snapshot, last, .. } = self;
         let (of_blocks, heads) = futures::join!(
-            coordinator.query_blocks(snapshot, blocks, query, missing),
-            coordinator.query_heads(snapshot, query)
+            context.query_blocks(snapshot, blocks, query, missing),
+            context.query_heads(snapshot, query)
         );
         let mut responses = of_blocks?;
-        let heads = done!(collect_head_responses(heads, last, missing)?);
+        let heads = collect_head_responses(heads, last, missing)?;
         responses.extend(heads.into_iter().map(|(_, response)| response));
-        Ok(ReadStep::Done(responses))
+        Ok(responses)
     }
 }

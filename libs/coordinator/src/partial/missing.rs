@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use clew_model::ErrorKind;
+use clew_runtime::ServiceError;
+
 /// Number of sources that a message names. The others are only counted.
 const NAMED_MAX: usize = 8;
 
@@ -118,6 +121,15 @@ pub struct PartialResult<T> {
 /// The name of a shard in messages.
 pub(crate) fn shard_name(shard: u32) -> String {
     format!("shard {shard}")
+}
+
+pub(crate) fn require_complete(missing: &MissingSources) -> Result<(), ServiceError> {
+    match missing.message() {
+        None => Ok(()),
+        Some(message) => {
+            Err(ServiceError::new(ErrorKind::Unavailable, "not_all_readable", message))
+        }
+    }
 }
 
 #[cfg(test)]

@@ -67,7 +67,8 @@ impl QueryCoordinator {
                 step: Some(MINUTE_NANOS),
                 ..MetricsParams::default()
             };
-            let mut request = request.check(&self.config.query, self.clock.now_unix())?;
+            let mut request =
+                request.check(&self.context.config.query, self.context.clock.now_unix())?;
             request.sampling = MetricsSampling::Exemplars;
             let response = self.metrics(tenants, &request, &SeriesProgress::default()).await?;
             let series_exemplars = |series: &StepSeries| {

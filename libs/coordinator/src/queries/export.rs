@@ -13,7 +13,7 @@ mod policy;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use clew_model::{ErrorKind, TenantId, TraceId};
+use clew_model::{ErrorKind, TenantId, TimeRange, TraceId};
 use clew_proto::query::v1 as query;
 use clew_query::{ExportPlan, ExportedSpan, envelope_bytes, merge_traces, traces_bytes};
 use clew_runtime::ServiceError;
@@ -25,7 +25,7 @@ use self::policy::ExportPolicy;
 use crate::coordinator::QueryCoordinator;
 use crate::error::to_service_error;
 use crate::partial::missing::MissingSources;
-use crate::request::{RequestRange, SearchRequest, to_leaf_request};
+use crate::request::{SearchRequest, to_leaf_request};
 use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
 use crate::split::logs::carriers_by_trace;
 
@@ -56,7 +56,7 @@ const SNAPSHOTS_MAX: usize = 5;
 pub struct ExportCursor {
     plan: ExportPlan,
     request: query::SearchRequest,
-    range: RequestRange,
+    range: TimeRange,
     /// The tenants that have not been started.
     tenants: VecDeque<TenantId>,
     listing: Option<TraceListing>,
@@ -117,12 +117,11 @@ impl QueryCoordinator {
         search: &SearchRequest,
         whole_traces: bool,
     ) -> Result<ExportCursor, ServiceError> {
-        let request = to_leaf_request(search, &self.config.query);
-        self.check_query_supported(&search.query)?;
+        let request = to_leaf_request(search, &self.context.config.query);
         Ok(ExportCursor {
             plan: ExportPlan::new(&request, whole_traces).map_err(to_service_error)?,
             request,
-            range: search.range.unwrap_or(RequestRange::ALL),
+            range: search.range.unwrap_or(TimeRange::ALL),
             tenants: tenants.iter().cloned().collect(),
             listing: None,
             batch_traces: FIRST_BATCH_TRACES,
@@ -156,7 +155,7 @@ impl QueryCoordinator {
         cursor: &'a mut ExportCursor,
     ) -> BoxFuture<'a, Result<ExportStep, ServiceError>> {
         Box::pin(async move {
-            let memory_share = self.reads.limit() / MEMORY_DIVISOR;
+            let memory_share = self.context.reads.limit() / MEMORY_DIVISOR;
             let Some(listing) = cursor.listing.as_mut().filter(|listing| !listing.is_finished())
             else {
                 let Some(tenant) = cursor.tenants.front() else { return Ok(ExportStep::Finished) };
@@ -209,7 +208,7 @@ impl QueryCoordinator {
         let FetchedFragments { traces, weights, reservations, .. } =
             self.fetch_listed(listing, count).await?;
         let logs = Box::pin(self.fetch_listed_logs(listing, count)).await?;
-        let (plan, records_max) = (listing.plan.clone(), self.config.log_cap.0 as usize);
+        let (plan, records_max) = (listing.plan.clone(), self.context.config.log_cap.0 as usize);
         let values = traces.iter().map(|t| t.spans.len()).sum::<usize>() * plan.selected().len();
         let mut bytes =
             traces_bytes(&traces) + envelope_bytes(&traces) + values as u64 * SELECTED_VALUE_BYTES;

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_model::{TenantId, Trace, TraceId};
+use clew_model::time::HOUR_NANOS;
+use clew_model::{TenantId, TimeRange, Trace, TraceId};
 use clew_query::{ConsumedMessage, MessageOrigin, MessageProducer, MessagingSpans};
 use clew_runtime::ServiceError;
 use futures::future::try_join_all;
@@ -12,8 +13,7 @@ use futures::future::try_join_all;
 use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::MissingSources;
 use crate::progress::SearchProgress;
-use crate::request::{RequestRange, SearchRequest};
-use crate::shard_groups::HOUR_NANOS;
+use crate::request::SearchRequest;
 
 /// The TraceQL condition for spans that may link to a producer.
 pub const HAS_LINK: &str = "link:traceID != nil";
@@ -32,7 +32,7 @@ const LAG_NANOS_MAX: u64 = 24 * HOUR_NANOS;
 pub struct ConsumerSearch {
     /// A TraceQL span filter without its braces.
     pub condition: String,
-    pub range: RequestRange,
+    pub range: TimeRange,
     pub traces: u32,
 }
 
@@ -72,7 +72,7 @@ impl<'a, E: Clone + Send + Sync + 'static> MessageSampler<'a, E> {
     pub async fn search(
         &mut self,
         searches: &[ConsumerSearch],
-        range: RequestRange,
+        range: TimeRange,
         find_edge: impl Fn(&ConsumedMessage) -> Option<E> + Send + Sync + 'static,
         missing: &mut MissingSources,
     ) -> Result<Vec<bool>, ServiceError> {
@@ -118,10 +118,7 @@ impl<'a, E: Clone + Send + Sync + 'static> MessageSampler<'a, E> {
 
     /// Takes the pending messages, which were consumed in `range`. Those whose producer is not stored
     /// are left out.
-    pub async fn take(
-        &mut self,
-        range: RequestRange,
-    ) -> Result<Vec<SampledMessage<E>>, ServiceError> {
+    pub async fn take(&mut self, range: TimeRange) -> Result<Vec<SampledMessage<E>>, ServiceError> {
         let (mut messages, mut by_trace) = (Vec::new(), BTreeMap::<TraceId, Vec<_>>::new());
         for (edge, consumed) in std::mem::take(&mut self.pending) {
             match consumed.origin.clone() {
@@ -142,7 +139,7 @@ impl<'a, E: Clone + Send + Sync + 'static> MessageSampler<'a, E> {
             };
             linked.filter_map(complete).collect()
         };
-        let range = RequestRange { start: range.widened(LAG_NANOS_MAX).start, ..range };
+        let range = TimeRange { start: range.widened(LAG_NANOS_MAX).start, ..range };
         messages.extend(self.coordinator.scan_traces(self.tenants, ids, range, extract).await?);
         Ok(messages)
     }

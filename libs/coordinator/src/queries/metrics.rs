@@ -9,7 +9,7 @@ pub(crate) mod scan;
 use async_trait::async_trait;
 use clew_block::StepGrid;
 use clew_catalog::FeatureLevel;
-use clew_model::{TenantId, UnixNanos};
+use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
 use clew_query::PartialMetrics;
@@ -24,12 +24,13 @@ use self::scan::{MetricsScan, MetricsSum, with_grid};
 use super::search::{QueryExplanation, SearchExtent};
 use crate::coordinator::QueryCoordinator;
 use crate::cost::{StepCost, StepCosts};
-use crate::error::to_service_error;
-use crate::fanout::run::{ReadStep, SnapshotRead, StepResult, done};
+use crate::error::{ReadResult, to_service_error};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
-use crate::request::RequestRange;
+use crate::request::grid_range;
 use crate::request::metrics::{MetricsRequest, MetricsSampling};
+use crate::rollup_cache::RollupStore;
+use crate::run::SnapshotRead;
 use crate::snapshot::coverage::SpanCoverage;
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -58,7 +59,7 @@ pub struct SpanCountQuery {
 /// A compiled metrics query. All of its subqueries read the same snapshot.
 struct MetricsRead<'a> {
     parts: &'a [MetricsScan<'a>],
-    range: RequestRange,
+    range: TimeRange,
     sampling: MetricsSampling,
 }
 
@@ -82,66 +83,63 @@ impl SnapshotRead for MetricsRead<'_> {
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<TenantPartials>, ServiceError> {
-        for part in self.parts {
-            coordinator.check_query_supported(&part.request.query)?;
-        }
+    ) -> ReadResult<TenantPartials> {
         let range = self.range;
         snapshot.report_known_missing(range, missing);
         let (costs, mut reservation) = (StepCosts::default(), memory_budget::new_reservation());
-        let scope = QueryScope::new(coordinator, snapshot, range, last).with_costs(&costs);
+        let scope = QueryScope::new(&coordinator.context, snapshot, range, last).with_costs(&costs);
         let mut coverage =
             SpanCoverage { expired: snapshot.coverage(range).expired, ..SpanCoverage::default() };
         let mut partials = Vec::new();
         for scan in self.parts {
-            let partial = done!(Box::pin(self.count(scope, scan, &mut coverage, missing)).await?);
+            let partial = Box::pin(self.count(
+                &coordinator.rollup_store,
+                scope,
+                scan,
+                &mut coverage,
+                missing,
+            ))
+            .await?;
             reservation.grow(partial.bytes()).await?;
             partials.push(partial);
         }
         let extent = SearchExtent::from_blocks(&snapshot.blocks_in(range, 0, false));
-        Ok(ReadStep::Done(TenantPartials {
-            partials,
-            extent,
-            coverage,
-            costs: costs.into_steps(),
-            reservation,
-        }))
+        Ok(TenantPartials { partials, extent, coverage, costs: costs.into_steps(), reservation })
     }
 }
 
 impl MetricsRead<'_> {
     async fn count(
         &self,
+        store: &RollupStore,
         scope: QueryScope<'_>,
         scan: &MetricsScan<'_>,
         coverage: &mut SpanCoverage,
         missing: &mut MissingSources,
-    ) -> StepResult<PartialMetrics> {
+    ) -> ReadResult<PartialMetrics> {
         let one_in = match self.sampling {
             MetricsSampling::Never => None,
             MetricsSampling::IfNeeded(one_in) => Some(one_in),
             MetricsSampling::Exemplars => return scan.count_exemplars(scope).await,
         };
-        let Some((counted, partial)) = done!(Box::pin(scan.count_rollups(scope, missing)).await?)
+        let Some((counted, partial)) = Box::pin(scan.count_rollups(store, scope, missing)).await?
         else {
             return count_stored(scope, scan, one_in, coverage, missing).await;
         };
         let mut sum = MetricsSum::new(&scan.plan);
         sum.add(scope, vec![partial]).await?;
-        let before = RequestRange { end: UnixNanos(counted.start.0 - 1), ..scope.range };
-        let after =
-            RequestRange { start: UnixNanos(counted.end.0.saturating_add(1)), ..scope.range };
+        let before = TimeRange { end: UnixNanos(counted.start.0 - 1), ..scope.range };
+        let after = TimeRange { start: UnixNanos(counted.end.0.saturating_add(1)), ..scope.range };
         // These are mostly less than a minute, which needs no rollups and no sample.
         let scan = MetricsScan { plan: scan.plan.without_rollups(), ..scan.clone() };
         for rest in [before, after] {
             if rest.start <= rest.end {
-                let part = done!(
-                    count_stored(scope.with_range(rest), &scan, None, coverage, missing).await?
-                );
+                let part =
+                    count_stored(scope.with_range(rest), &scan, None, coverage, missing).await?;
                 sum.add(scope, vec![part]).await?;
             }
         }
-        Ok(ReadStep::Done(sum.partial))
+        Ok(sum.partial)
     }
 }
 
@@ -152,10 +150,10 @@ async fn count_stored(
     one_in: Option<u32>,
     coverage: &mut SpanCoverage,
     missing: &mut MissingSources,
-) -> StepResult<PartialMetrics> {
+) -> ReadResult<PartialMetrics> {
     let mut scan = scan.clone();
     loop {
-        let partial = done!(Box::pin(scan.count_or_sample(scope, one_in, missing)).await?);
+        let partial = Box::pin(scan.count_or_sample(scope, one_in, missing)).await?;
         if !scan.plan.uses_rollups() {
             coverage.add_thinned(
                 partial.thinned.covering(scope.snapshot.coverage(scope.range).thinned),
@@ -167,7 +165,7 @@ async fn count_stored(
             scan.plan = scan.plan.without_rollups();
             continue;
         }
-        return Ok(ReadStep::Done(partial));
+        return Ok(partial);
     }
 }
 
@@ -185,10 +183,11 @@ impl QueryCoordinator {
     ) -> BoxFuture<'a, Result<PartialResult<Vec<Vec<f64>>>, ServiceError>> {
         Box::pin(async move {
             let duration = |op: &str| format!(" && duration {op} {LONG_SPAN_NANOS}ns");
-            let classes = match self.router.feature_level() >= FeatureLevel::PARTITIONED_ROLLUPS {
-                true => vec![(duration("<="), false), (duration(">"), true)],
-                false => vec![(String::new(), false)],
-            };
+            let classes =
+                match self.context.router.feature_level() >= FeatureLevel::PARTITIONED_ROLLUPS {
+                    true => vec![(duration("<="), false), (duration(">"), true)],
+                    false => vec![(String::new(), false)],
+                };
             let mut parts = Vec::new();
             for SpanCountQuery { condition, as_stored } in queries {
                 for (class, by_end) in &classes {
@@ -204,7 +203,7 @@ impl QueryCoordinator {
             }
             let read = MetricsRead {
                 parts: &parts,
-                range: RequestRange::from_grid(grid),
+                range: grid_range(grid),
                 sampling: MetricsSampling::Never,
             };
             let (all_partials, missing) = self.run(std::slice::from_ref(tenant), &read).await?;
@@ -245,9 +244,9 @@ impl QueryCoordinator {
         request: query::MetricsRequest,
         grid: StepGrid,
     ) -> Result<MetricsScan<'static>, ServiceError> {
-        let weight_attribute = self.config.query.weight_attribute.clone();
+        let weight_attribute = self.context.config.query.weight_attribute.clone();
         MetricsScan::new(
-            self,
+            &self.context,
             query::MetricsRequest { weight_attribute, ..with_grid(request, grid) },
         )
     }

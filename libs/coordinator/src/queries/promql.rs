@@ -127,12 +127,12 @@ impl QueryCoordinator {
 
     /// The labels and histogram bounds that the settings give to series.
     pub fn metric_schema(&self) -> MetricSchema {
-        let CoordinatorConfig { rollups, span_buckets, call_buckets, .. } = &self.config;
+        let CoordinatorConfig { rollups, span_buckets, call_buckets, .. } = &self.context.config;
         MetricSchema::new(&rollups.dimensions, span_buckets, call_buckets)
     }
 
     /// Milliseconds since 1970.
     pub fn now_millis(&self) -> i64 {
-        i64::try_from(self.clock.now_unix().0 / 1_000_000).unwrap_or(i64::MAX)
+        i64::try_from(self.context.clock.now_unix().0 / 1_000_000).unwrap_or(i64::MAX)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use clew_model::{TenantId, UnixNanos};
+use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_promql::QueueWaitSample;
 use clew_query::{ConsumedMessage, MessageOrigin};
 use clew_rollup::{ServiceIdentity, ServiceSet};
@@ -13,7 +13,6 @@ use futures::future::BoxFuture;
 use super::messages::{ConsumerSearch, HAS_LINK, MessageSampler, SampledMessage};
 use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::MissingSources;
-use crate::request::RequestRange;
 
 /// The range is divided into up to this many slices, because a search finds the newest traces.
 const SLICES_MAX: u64 = 16;
@@ -34,7 +33,7 @@ impl QueryCoordinator {
         Box::pin(async move {
             let nanos = |millis: i64| u64::try_from(millis).unwrap_or(0).saturating_mul(1_000_000);
             let (start, end) = (nanos(millis.start), nanos(millis.end.min(self.now_millis() + 1)));
-            let range = RequestRange { start: UnixNanos(start), end: UnixNanos(end) };
+            let range = TimeRange { start: UnixNanos(start), end: UnixNanos(end) };
             let linked_queues = |message: &ConsumedMessage| {
                 let is_linked = matches!(message.origin, MessageOrigin::Link(..));
                 (is_linked && !message.queue_nodes.is_empty()).then(|| message.queue_nodes.clone())
@@ -70,7 +69,7 @@ fn slice_searches(consumers: &ServiceSet, Range { start, end }: Range<u64>) -> V
     let search = |slice| {
         let [start, end] = [slice, slice + 1].map(|at| UnixNanos(start + length / slices * at));
         let traces = u32::try_from(TRACES / slices).unwrap_or(1);
-        ConsumerSearch { condition: condition.clone(), range: RequestRange { start, end }, traces }
+        ConsumerSearch { condition: condition.clone(), range: TimeRange { start, end }, traces }
     };
     (0..slices).map(search).collect()
 }

@@ -1,16 +1,11 @@
-//! Computes rollups. Whole hours and days come from merged rollups, and recent minutes from a
-//! checkpoint, where these are up to date. The other minutes come from blocks and heads.
+//! Reads the rollups of some tenants, in parts if they do not fit into memory.
 
-mod detached_logs;
-mod scan;
 mod scoped;
-mod split_traces;
 
 use async_trait::async_trait;
-use clew_model::TenantId;
+use clew_model::{TenantId, Trace};
 use clew_promql::halve_selection;
-use clew_proto::query::v1::Inspected;
-use clew_query::{RollupPlan, RollupSum, SplitSet};
+use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{PeerDirectory, Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -18,12 +13,13 @@ use futures::future::BoxFuture;
 
 pub use self::scoped::PEER_LOOKBACK;
 use crate::coordinator::QueryCoordinator;
-use crate::cost::StepCost;
-use crate::fanout::run::{ReadStep, SnapshotRead, done};
+use crate::error::ReadResult;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
-use crate::request::RequestRange;
+use crate::rollup_cache::RollupReader;
+use crate::run::SnapshotRead;
 use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::batches::count_skipping_damaged;
 
 /// The sum of the rollups of some tenants.
 #[derive(Debug)]
@@ -31,8 +27,6 @@ pub struct TenantRollups {
     pub rollup: Rollup,
     /// Empty unless calls or gaps were selected [in a scope](RollupSelection::in_scope).
     pub peers: PeerDirectory,
-    /// What was read from blocks and heads.
-    pub(crate) inspected: Inspected,
     pub reservation: MemoryReservation,
 }
 
@@ -46,14 +40,12 @@ impl SnapshotRead for RollupPlan {
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<TenantRollups>, ServiceError> {
-        coordinator.read_rollups(snapshot, self, last, missing).await
+    ) -> ReadResult<TenantRollups> {
+        let scope = QueryScope::new(&coordinator.context, snapshot, self.range(), last);
+        let reader = RollupReader { store: &coordinator.rollup_store, scope };
+        let (PartialRollup { rollup, .. }, reservation) = reader.read(self, missing).await?;
+        Ok(TenantRollups { rollup, peers: PeerDirectory::default(), reservation })
     }
-}
-
-pub(crate) fn request_range(plan: &RollupPlan) -> RequestRange {
-    let clew_query::TimeRange { start, end } = plan.range();
-    RequestRange { start, end }
 }
 
 /// A selection, or a part of one, with its result.
@@ -87,7 +79,6 @@ impl QueryCoordinator {
         let mut value = of_tenants.pop().unwrap_or_else(|| TenantRollups {
             rollup: Rollup::default(),
             peers: PeerDirectory::default(),
-            inspected: Inspected::default(),
             reservation: memory_budget::new_reservation(),
         });
         if !of_tenants.is_empty() {
@@ -126,50 +117,16 @@ impl QueryCoordinator {
         })
     }
 
-    /// Computes the rollup of one snapshot.
-    pub(crate) async fn read_rollups(
+    /// Counts whole traces. Damaged ones are reported as missing, and do not affect the others.
+    pub async fn roll_up_traces(
         &self,
-        snapshot: &TenantSnapshot,
+        traces: Vec<Trace>,
         plan: &RollupPlan,
-        last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<TenantRollups>, ServiceError> {
-        snapshot.report_known_missing(request_range(plan), missing);
-        let (sum, mut reservation) =
-            (RollupSum::new(plan.selection()), memory_budget::new_reservation());
-        let mut cost = StepCost::new("read rollups", 0);
-        let mut pending = self.add_merged_rollups(snapshot, plan, &sum, &mut reservation).await?;
-        while let Some(minutes) = pending.pop() {
-            let (start, plan) = (minutes.start, plan.with_minutes(minutes));
-            let scope = QueryScope::new(self, snapshot, request_range(&plan), last);
-            let part = match done!(Box::pin(scope.read_checkpoint(&plan, missing)).await?) {
-                Some((from, part)) => {
-                    pending.extend((start < from).then_some(start..from));
-                    part
-                }
-                None => done!(Box::pin(scope.roll_up(&plan, &SplitSet::default(), missing)).await?),
-            };
-            cost.add(0, Some(&part.inspected));
-            let total = sum.clone();
-            self.compute(move || total.add(part.rollup)).await?;
-            reservation.set(sum.bytes()).await?;
-        }
-        let plan = plan.clone();
-        let finish = move || {
-            let mut rollup = sum.take();
-            // Leaves of earlier releases respond with all series.
-            if plan.options().is_legacy() {
-                rollup.project(plan.selection());
-            }
-            rollup
-        };
-        let rollup = self.compute(finish).await?;
-        reservation.set(rollup.bytes() as u64).await?;
-        Ok(ReadStep::Done(TenantRollups {
-            rollup,
-            peers: PeerDirectory::default(),
-            inspected: cost.inspected,
-            reservation,
-        }))
+    ) -> Result<Vec<PartialRollup>, ServiceError> {
+        count_skipping_damaged(traces, missing, |traces| {
+            self.context.blocks.engine().rollup_from_traces(traces, plan)
+        })
+        .await
     }
 }

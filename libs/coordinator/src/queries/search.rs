@@ -1,10 +1,10 @@
 //! Runs searches, newest hours first.
 
 pub(crate) mod scan;
+pub(crate) mod split_traces;
 
 use async_trait::async_trait;
-use clew_catalog::FeatureLevel;
-use clew_model::{ErrorKind, TenantId};
+use clew_model::{TenantId, TimeRange};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
 use clew_proto::tempopb;
@@ -16,16 +16,16 @@ use futures::future::BoxFuture;
 use self::scan::{PartialSearch, SearchScan};
 use crate::coordinator::QueryCoordinator;
 use crate::cost::{StepCost, StepCosts};
-use crate::error::to_service_error;
-use crate::fanout::run::{ReadStep, SnapshotRead, done};
+use crate::error::{ReadResult, to_service_error};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SearchProgress;
-use crate::request::{RequestRange, SearchRequest, leaf_bounds, to_leaf_request};
+use crate::queries::search::split_traces::LargeSplitTrace;
+use crate::request::{SearchRequest, leaf_bounds, to_leaf_request};
+use crate::run::SnapshotRead;
 use crate::shard_groups::ShardQuery;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
-use crate::split::search::LargeSplitTrace;
 
 /// The result of a search for one tenant.
 pub(crate) struct TenantSearchResult {
@@ -53,16 +53,16 @@ impl SnapshotRead for SearchRead<'_> {
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<Self::Value>, ServiceError> {
+    ) -> ReadResult<Self::Value> {
         let SearchRead { plan, search, progress } = self;
-        let range = search.range.unwrap_or(RequestRange::ALL);
+        let range = search.range.unwrap_or(TimeRange::ALL);
         snapshot.report_known_missing(range, missing);
         let (costs, mut extent) = (StepCosts::default(), SearchExtent::default());
-        let scope = QueryScope::new(coordinator, snapshot, range, last).with_costs(&costs);
+        let scope = QueryScope::new(&coordinator.context, snapshot, range, last).with_costs(&costs);
         let mut scan = SearchScan {
             request: query::SearchRequest {
                 tenant: snapshot.tenant.to_string(),
-                ..to_leaf_request(search, &coordinator.config.query)
+                ..to_leaf_request(search, &coordinator.context.config.query)
             },
             plan: SearchPlan::clone(plan),
             progress: SearchProgress::clone(progress),
@@ -77,8 +77,7 @@ impl SnapshotRead for SearchRead<'_> {
                 scan.plan = SearchPlan::from_request(&scan.request).map_err(to_service_error)?;
             }
             extent.add(SearchExtent::from_blocks(&snapshot.blocks_in(slice, 0, false)));
-            let mut part =
-                done!(scope.with_range(slice).evaluate(&scan, &scan.skipped, missing).await?);
+            let mut part = scope.with_range(slice).evaluate(&scan, &scan.skipped, missing).await?;
             if let Some(newer) = found.take() {
                 part = scan.merge(scope, [newer, part]).await?;
             }
@@ -88,18 +87,12 @@ impl SnapshotRead for SearchRead<'_> {
             }
         }
         let PartialSearch { response, large } = found.unwrap_or_default();
-        Ok(ReadStep::Done(TenantSearchResult {
-            response,
-            reservation,
-            extent,
-            costs: costs.into_steps(),
-            large,
-        }))
+        Ok(TenantSearchResult { response, reservation, extent, costs: costs.into_steps(), large })
     }
 }
 
 /// Whether no trace that ends before `slice` can get into the response.
-fn has_newest(response: &query::SearchResponse, plan: &SearchPlan, slice: RequestRange) -> bool {
+fn has_newest(response: &query::SearchResponse, plan: &SearchPlan, slice: TimeRange) -> bool {
     let last = response.traces.get(plan.limit().saturating_sub(1));
     plan.page().order == SortOrder::NEWEST_FIRST
         && last.is_some_and(|last| last.start_unix_nanos >= slice.start.0)
@@ -117,12 +110,8 @@ impl QueryCoordinator {
         progress: &'a SearchProgress,
     ) -> BoxFuture<'a, Result<PartialResult<SearchResult>, ServiceError>> {
         Box::pin(async move {
-            if let Some(page) = search.page {
-                self.check_sorting_supported(page.order)?;
-            }
-            let request = to_leaf_request(search, &self.config.query);
+            let request = to_leaf_request(search, &self.context.config.query);
             let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
-            self.check_query_supported(&search.query)?;
             if plan.is_empty() {
                 let response = tempopb::SearchResponse {
                     metrics: Some(tempopb::SearchMetrics::default()),
@@ -165,22 +154,6 @@ impl QueryCoordinator {
                 missing,
             })
         })
-    }
-
-    /// Leaves of earlier releases would ignore the page, and return their newest traces.
-    fn check_sorting_supported(&self, order: SortOrder) -> Result<(), ServiceError> {
-        let level = self.router.feature_level();
-        let (what, needs) = match order.sorts_spans() {
-            true => ("sorting by the duration of spans needs", FeatureLevel::SORTED_SPANS),
-            false => ("sorting and paging a search need", FeatureLevel::SORTED_SEARCH),
-        };
-        if level >= needs {
-            return Ok(());
-        }
-        let message = format!(
-            "{what} feature level {needs}, but the cluster is at {level}: see `clew cluster status`"
-        );
-        Err(ServiceError::new(ErrorKind::Conflict, "feature_level", message))
     }
 }
 

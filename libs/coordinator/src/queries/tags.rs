@@ -3,7 +3,7 @@
 pub(crate) mod scan;
 
 use async_trait::async_trait;
-use clew_model::TenantId;
+use clew_model::{TenantId, TimeRange};
 use clew_proto::query::v1::{
     Inspected, TagNamesRequest, TagNamesResponse, TagValuesRequest, TagValuesResponse,
 };
@@ -14,11 +14,11 @@ use futures::future::BoxFuture;
 
 use self::scan::TagScan;
 use crate::coordinator::QueryCoordinator;
-use crate::error::to_service_error;
-use crate::fanout::run::{ReadStep, SnapshotRead};
+use crate::error::{ReadResult, to_service_error};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
-use crate::request::{RequestRange, TagNamesQuery, TagValuesQuery};
+use crate::request::{TagNamesQuery, TagValuesQuery};
+use crate::run::SnapshotRead;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The key in `additional_metrics` that marks a list as truncated.
@@ -50,9 +50,9 @@ impl SnapshotRead for TagNamesRead<'_> {
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<TagNamesResponse>, ServiceError> {
+    ) -> ReadResult<TagNamesResponse> {
         let tags_query = self.0;
-        let range = tags_query.range.unwrap_or(RequestRange::ALL);
+        let range = tags_query.range.unwrap_or(TimeRange::ALL);
         snapshot.report_known_missing(range, missing);
         let request = TagNamesRequest {
             tenant: snapshot.tenant.to_string(),
@@ -61,7 +61,7 @@ impl SnapshotRead for TagNamesRead<'_> {
             limit: tags_query.limit,
             ..Default::default()
         };
-        let scope = QueryScope::new(coordinator, snapshot, range, last);
+        let scope = QueryScope::new(&coordinator.context, snapshot, range, last);
         TagScan::new(request)
             .run(scope, tag_query_needs_traces(&tags_query.query, None), missing)
             .await
@@ -80,12 +80,12 @@ impl SnapshotRead for TagValuesRead<'_> {
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<TagValuesResponse>, ServiceError> {
+    ) -> ReadResult<TagValuesResponse> {
         let tags_query = self.0;
         let field = TagField::parse(&tags_query.tag).map_err(to_service_error)?;
-        let range = tags_query.range.unwrap_or(RequestRange::ALL);
+        let range = tags_query.range.unwrap_or(TimeRange::ALL);
         snapshot.report_known_missing(range, missing);
-        let bytes_max = coordinator.config.query.tag_values_bytes_max.0;
+        let bytes_max = coordinator.context.config.query.tag_values_bytes_max.0;
         let request = TagValuesRequest {
             tenant: snapshot.tenant.to_string(),
             tag: tags_query.tag.clone(),
@@ -94,7 +94,7 @@ impl SnapshotRead for TagValuesRead<'_> {
             bytes_max,
             ..Default::default()
         };
-        let scope = QueryScope::new(coordinator, snapshot, range, last);
+        let scope = QueryScope::new(&coordinator.context, snapshot, range, last);
         TagScan::new(request)
             .run(scope, tag_query_needs_traces(&tags_query.query, Some(&field)), missing)
             .await
@@ -112,7 +112,6 @@ impl QueryCoordinator {
         tags_query: &'a TagNamesQuery,
     ) -> BoxFuture<'a, Result<PartialResult<TagNamesResult>, ServiceError>> {
         Box::pin(async move {
-            self.check_query_supported(&tags_query.query)?;
             let (found, mut missing) = self.run(tenants, &TagNamesRead(tags_query)).await?;
             let merged = merge_tag_names(found, tags_query.limit);
             let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
@@ -135,11 +134,12 @@ impl QueryCoordinator {
         tags_query: &'a TagValuesQuery,
     ) -> BoxFuture<'a, Result<PartialResult<TagValuesResult>, ServiceError>> {
         Box::pin(async move {
-            self.check_query_supported(&tags_query.query)?;
-            self.check_query_supported(&format!("{{}} | select({})", tags_query.tag))?;
             let (found, mut missing) = self.run(tenants, &TagValuesRead(tags_query)).await?;
-            let merged =
-                merge_tag_values(found, tags_query.limit, self.config.query.tag_values_bytes_max.0);
+            let merged = merge_tag_values(
+                found,
+                tags_query.limit,
+                self.context.config.query.tag_values_bytes_max.0,
+            );
             let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
             let value = |value: clew_proto::query::v1::tag_values_response::Value| {
                 tempopb::TagValue { r#type: value.r#type, value: value.value }
@@ -166,7 +166,7 @@ impl QueryCoordinator {
             ..tempopb::MetadataMetrics::default()
         };
         if cut {
-            let limit = self.config.query.tag_values_bytes_max;
+            let limit = self.context.config.query.tag_values_bytes_max;
             let why =
                 format!("it was truncated to {limit}: use a narrower query or a shorter range");
             missing.add("list", "the list".to_owned(), why);

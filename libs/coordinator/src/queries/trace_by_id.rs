@@ -5,18 +5,18 @@ use async_trait::async_trait;
 use clew_model::logs::{
     DROPPED_COUNT_MAX, TraceLogCap, cap_records, may_have_lost_records, placeholder_trace,
 };
-use clew_model::{TenantId, Trace, TraceId};
+use clew_model::{TenantId, TimeRange, Trace, TraceId};
 use clew_query::{SampleWeightSource, SpanPruner};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 use futures::future::BoxFuture;
 
 use crate::coordinator::QueryCoordinator;
-use crate::error::to_service_error;
+use crate::error::{ReadError, ReadResult, to_service_error, unless_restarted};
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
-use crate::fanout::run::{ReadStep, SnapshotRead, StepResult, done};
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
-use crate::request::RequestRange;
+use crate::run::SnapshotRead;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
 
@@ -47,7 +47,7 @@ pub struct TraceLookupResult {
 /// A look-up by ID.
 struct TraceLookup {
     id: TraceId,
-    range: RequestRange,
+    range: TimeRange,
 }
 
 #[async_trait]
@@ -65,34 +65,35 @@ impl SnapshotRead for TraceLookup {
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Value> {
+    ) -> ReadResult<Self::Value> {
         snapshot.report_known_missing(self.range, missing);
         let (logs, mut logs_missing) = (snapshot.logs(), MissingSources::default());
         // The range may only touch a span, whose records are earlier or later.
-        let of_logs = TraceLookup { id: self.id, range: self.range.widened(coordinator.horizon()) };
+        let of_logs =
+            TraceLookup { id: self.id, range: self.range.widened(coordinator.context.horizon()) };
         let (spans, records) = futures::join!(
             self.fetch(coordinator, snapshot, last, missing),
             of_logs.fetch(coordinator, &logs, last, &mut logs_missing),
         );
-        let mut found = (done!(spans?), done!(records?));
+        let mut found = (spans?, records?);
         if let Some(range) = extend_to_spans(of_logs.range, &found.0.traces) {
             let of_logs = TraceLookup { id: self.id, range };
             let records = Box::pin(of_logs.fetch(coordinator, &logs, last, &mut logs_missing));
-            found.1 = done!(records.await?);
+            found.1 = records.await?;
         }
         missing.merge(logs_missing);
         Box::pin(coordinator.add_trace_copies(snapshot, self.id, &mut found, missing)).await?;
-        Ok(ReadStep::Done(found))
+        Ok(found)
     }
 }
 
 /// A range that also covers the spans, if some of them reach beyond `range`.
-fn extend_to_spans(range: RequestRange, fragments: &[Trace]) -> Option<RequestRange> {
-    if range == RequestRange::ALL {
+fn extend_to_spans(range: TimeRange, fragments: &[Trace]) -> Option<TimeRange> {
+    if range == TimeRange::ALL {
         return None;
     }
     let summaries = fragments.iter().map(Trace::summary);
-    let extended = summaries.fold(range, |range, summary| RequestRange {
+    let extended = summaries.fold(range, |range, summary| TimeRange {
         start: range.start.min(summary.start),
         end: range.end.max(summary.end),
     });
@@ -106,27 +107,30 @@ impl TraceLookup {
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> StepResult<FetchedFragments> {
+    ) -> ReadResult<FetchedFragments> {
         let blocks = snapshot.blocks_for_trace(self.range, self.id);
         if blocks.is_empty() && snapshot.cuts.is_empty() {
-            return Ok(ReadStep::Done(FetchedFragments::default()));
+            return Ok(FetchedFragments::default());
         }
-        let blocks = Box::pin(coordinator.blocks_with_trace(snapshot, &blocks, self.id)).await;
+        let blocks = Box::pin(coordinator.trace_indexes.blocks_with_trace(
+            &coordinator.context,
+            snapshot,
+            &blocks,
+            self.id,
+        ))
+        .await;
         let fetch = FetchLeafQuery { ids: &[self.id], detail: FetchDetail::Spans };
+        let scope = QueryScope::new(&coordinator.context, snapshot, self.range, last);
         let mut heads_missing = MissingSources::default();
         let (heads, block_fragments) = futures::join!(
-            coordinator.fragments_from_heads(snapshot, fetch, last, &mut heads_missing),
-            coordinator.fragments_from_blocks(snapshot, &blocks, fetch, missing),
+            scope.fragments_from_heads(fetch, &mut heads_missing),
+            scope.fragments_from_blocks(&blocks, fetch, missing),
         );
         missing.merge(heads_missing);
-        let heads = match heads {
-            Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
-            Ok(ReadStep::Done(heads)) => Ok(heads),
-            Err(error) => Err(error),
-        };
+        let heads = unless_restarted(heads).transpose().ok_or(ReadError::Restart)?;
         let mut fragments = or_too_large(heads)?;
         fragments.add(or_too_large(block_fragments)?);
-        Ok(ReadStep::Done(fragments))
+        Ok(fragments)
     }
 }
 
@@ -136,7 +140,7 @@ impl QueryCoordinator {
         &self,
         tenants: &[TenantId],
         id: TraceId,
-        range: RequestRange,
+        range: TimeRange,
     ) -> Result<PartialResult<(FetchedFragments, FetchedFragments)>, ServiceError> {
         let (found, missing) = self.run(tenants, &TraceLookup { id, range }).await?;
         let mut fragments = FetchedFragments::default();
@@ -157,17 +161,17 @@ impl QueryCoordinator {
         &'a self,
         tenants: &'a [TenantId],
         id: TraceId,
-        range: Option<RequestRange>,
+        range: Option<TimeRange>,
         prune: Option<SpanPruner>,
     ) -> BoxFuture<'a, Result<PartialResult<TraceLookupResult>, ServiceError>> {
         Box::pin(async move {
-            let range = range.unwrap_or(RequestRange::ALL);
+            let range = range.unwrap_or(TimeRange::ALL);
             let PartialResult { value: (fragments, logs), missing } =
                 self.trace_fragments(tenants, id, range).await?;
-            let (cap, horizon) = (self.config.log_cap, self.config.trace_horizon.0);
-            let limit = self.config.query.trace_bytes_max.0;
+            let (cap, horizon) = (self.context.config.log_cap, self.context.config.trace_horizon.0);
+            let limit = self.context.config.query.trace_bytes_max.0;
             let weight_source =
-                SampleWeightSource::with_attribute(&self.config.query.weight_attribute);
+                SampleWeightSource::with_attribute(&self.context.config.query.weight_attribute);
             let inspected_bytes = fragments.inspected.bytes.saturating_add(logs.inspected.bytes);
             let finish = move || {
                 let mut trace = Trace::merge(fragments.traces.into_iter().filter(|t| t.id == id))
@@ -209,7 +213,7 @@ impl QueryCoordinator {
                     reservations,
                 })
             };
-            let value = self.blocks.compute(finish).await?.map_err(to_service_error)?;
+            let value = self.context.blocks.compute(finish).await?.map_err(to_service_error)?;
             Ok(PartialResult { value, missing })
         })
     }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use clew_model::{TenantId, Trace, TraceId};
+use clew_model::{TenantId, TimeRange, Trace, TraceId};
 use clew_runtime::ServiceError;
 
 use crate::coordinator::QueryCoordinator;
-use crate::fanout::run::{ReadStep, SnapshotRead};
+use crate::error::ReadResult;
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::request::RequestRange;
+use crate::run::SnapshotRead;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::batches::PendingSplitTraces;
 use crate::split::logs::LogAttachment;
@@ -17,7 +18,7 @@ use crate::split::logs::LogAttachment;
 /// Fetches traces a batch at a time, and keeps only what `extract` returns for each.
 struct TraceScan<F> {
     ids: Vec<TraceId>,
-    range: RequestRange,
+    range: TimeRange,
     extract: Arc<F>,
     logs: Option<LogAttachment>,
 }
@@ -36,17 +37,11 @@ where
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<Vec<T>>, ServiceError> {
+    ) -> ReadResult<Vec<T>> {
         let (mut pending, mut found) =
             (PendingSplitTraces::new(&self.ids).with_logs(self.logs), Vec::new());
-        loop {
-            let next =
-                coordinator.next_whole_traces(snapshot, &mut pending, self.range, last, missing);
-            let batch = match next.await? {
-                ReadStep::Done(Some(batch)) => batch,
-                ReadStep::Done(None) => return Ok(ReadStep::Done(found)),
-                ReadStep::Moved => return Ok(ReadStep::Moved),
-            };
+        let scope = QueryScope::new(&coordinator.context, snapshot, self.range, last);
+        while let Some(batch) = scope.next_whole_traces(&mut pending, missing).await? {
             let extract = Arc::clone(&self.extract);
             let scan = move || {
                 // The closure owns the reservations of the traces, too.
@@ -55,6 +50,7 @@ where
             };
             found.extend(coordinator.compute(scan).await?);
         }
+        Ok(found)
     }
 }
 
@@ -64,7 +60,7 @@ impl QueryCoordinator {
         &self,
         tenants: &[TenantId],
         ids: Vec<TraceId>,
-        range: RequestRange,
+        range: TimeRange,
         extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
     ) -> Result<Vec<T>, ServiceError> {
         self.run_trace_scan(tenants, ids, range, None, extract).await
@@ -75,7 +71,7 @@ impl QueryCoordinator {
         &self,
         tenants: &[TenantId],
         ids: Vec<TraceId>,
-        range: RequestRange,
+        range: TimeRange,
         extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
     ) -> Result<Vec<T>, ServiceError> {
         self.run_trace_scan(tenants, ids, range, Some(LogAttachment::ForReaders), extract).await
@@ -85,7 +81,7 @@ impl QueryCoordinator {
         &self,
         tenants: &[TenantId],
         mut ids: Vec<TraceId>,
-        range: RequestRange,
+        range: TimeRange,
         logs: Option<LogAttachment>,
         extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
     ) -> Result<Vec<T>, ServiceError> {

@@ -3,22 +3,21 @@
 use std::time::Duration;
 
 use clew_block::StepGrid;
-use clew_model::{ErrorKind, UnixNanos};
+use clew_model::time::SECOND_NANOS;
+use clew_model::{ErrorKind, TimeRange, UnixNanos};
 use clew_runtime::ServiceError;
 use clew_runtime::units::HumanDuration;
 use clew_traceql::Static;
 use clew_traceql::ast::{MetricsExpr, MetricsFunction, Query, QueryBody};
 
-use super::RequestRange;
 use crate::config::QueryConfig;
 use crate::error::{TenantLimit, invalid_request};
-
-const SECOND: u64 = 1_000_000_000;
+use crate::request::grid_range;
 
 const MILLI: u64 = 1_000_000;
 
 /// The default time range of a query.
-pub const DEFAULT_RANGE: u64 = 3_600 * SECOND;
+pub const DEFAULT_RANGE: u64 = 3_600 * SECOND_NANOS;
 
 /// Maximum number of steps between `start` and `end`.
 const STEPS_MAX: u64 = 10_000;
@@ -27,8 +26,14 @@ const STEPS_MAX: u64 = 10_000;
 const DEFAULT_STEPS: u64 = 240;
 
 /// A default step is a multiple of the longest of these units that is not longer than the step.
-const STEP_UNITS: [u64; 6] =
-    [3_600 * SECOND, 300 * SECOND, 60 * SECOND, 15 * SECOND, 5 * SECOND, SECOND];
+const STEP_UNITS: [u64; 6] = [
+    3_600 * SECOND_NANOS,
+    300 * SECOND_NANOS,
+    60 * SECOND_NANOS,
+    15 * SECOND_NANOS,
+    5 * SECOND_NANOS,
+    SECOND_NANOS,
+];
 
 /// A default step of less than a second is a multiple of this.
 const SHORT_STEP_UNIT: u64 = 50 * MILLI;
@@ -88,8 +93,8 @@ pub struct MetricsRequest {
 
 impl MetricsRequest {
     /// The time range in which spans must start to count.
-    pub fn range(&self) -> RequestRange {
-        RequestRange::from_grid(self.grid)
+    pub fn range(&self) -> TimeRange {
+        grid_range(self.grid)
     }
 
     /// Whether series and values that were computed from some of the spans still exist when all
@@ -238,7 +243,7 @@ fn check_step(step: u64, range: u64) -> Result<(), ServiceError> {
 /// range may be in milliseconds.
 const fn covers(step: u64, range: u64) -> bool {
     let rest = range.saturating_sub(step);
-    rest < SECOND && rest < step / 10
+    rest < SECOND_NANOS && rest < step / 10
 }
 
 fn default_step(range: u64) -> u64 {
@@ -266,7 +271,7 @@ mod tests {
             [(30, 0.1), (300, 1.0), (3_600, 15.0), (86_400, 360.0), (604_800, 2_700.0)]
         {
             let expected = if step < 60.0 { step } else { (step / 60.0f64).floor() * 60.0 };
-            let found = default_step(range * SECOND) as f64 / 1e9;
+            let found = default_step(range * SECOND_NANOS) as f64 / 1e9;
             assert!(found <= expected + 1e-9 && found * 300.0 >= range as f64, "{range}: {found}");
         }
     }

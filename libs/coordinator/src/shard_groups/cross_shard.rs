@@ -13,8 +13,8 @@ use clew_runtime::ServiceError;
 use futures::stream::{self, StreamExt};
 
 use super::ShardQuery;
+use crate::error::ReadResult;
 use crate::fanout::leaf_query::{LeafQuery, SplitIdsLeafQuery, decode_leaf_response};
-use crate::fanout::run::{ReadStep, StepResult};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::snapshot::block_ref::BlockRef;
@@ -22,7 +22,7 @@ use crate::snapshot::block_ref::BlockRef;
 /// Number of shards whose marks are read concurrently.
 const SHARDS_AT_ONCE: usize = 16;
 
-pub(super) struct CrossShardQuery;
+pub(crate) struct CrossShardQuery;
 
 #[async_trait]
 impl ShardQuery for CrossShardQuery {
@@ -33,9 +33,9 @@ impl ShardQuery for CrossShardQuery {
         scope: QueryScope<'_>,
         _: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<SplitSet> {
-        inject_bug!("bug::traces_stay_home", return Ok(ReadStep::Done(SplitSet::default())));
-        scope.cross_shard_traces(missing).await.map(ReadStep::Done)
+    ) -> ReadResult<SplitSet> {
+        inject_bug!("bug::traces_stay_home", return Ok(SplitSet::default()));
+        Ok(scope.cross_shard_traces(missing).await?)
     }
 
     async fn merge(
@@ -80,7 +80,7 @@ impl QueryScope<'_> {
             block.block.min_time.min(object.map_or(block.block.min_time, |object| object.data_at))
         };
         let first = self.marked_blocks().iter().map(earliest).min().unwrap_or(UnixNanos(0));
-        UnixNanos(first.0.saturating_sub(self.coordinator.horizon()))
+        UnixNanos(first.0.saturating_sub(self.context.horizon()))
     }
 
     /// The marked traces whose home was another shard at some time `since`.
@@ -89,10 +89,13 @@ impl QueryScope<'_> {
         since: UnixNanos,
         missing: &mut MissingSources,
     ) -> Result<SplitSet, ServiceError> {
-        let QueryScope { coordinator, snapshot, .. } = self;
+        let QueryScope { context, snapshot, .. } = self;
         let away = |shard: u32, ids: &[TraceId], since: UnixNanos| {
-            let rings =
-                coordinator.rings.in_use_since(&snapshot.view.generations, &snapshot.tenant, since);
+            let rings = context.snapshots.rings.in_use_since(
+                &snapshot.view.generations,
+                &snapshot.tenant,
+                since,
+            );
             let is_away = |id: &&TraceId| {
                 snapshot.view.map_guessed
                     || rings.iter().any(|ring| ring.candidate_shards(**id).home.0 != shard)
@@ -110,7 +113,7 @@ impl QueryScope<'_> {
         let list = |(shard, blocks): (u32, Vec<BlockRef>)| async move {
             let mut missing = MissingSources::default();
             let lists =
-                coordinator.query_blocks(snapshot, &blocks, &SplitIdsLeafQuery, &mut missing).await;
+                context.query_blocks(snapshot, &blocks, &SplitIdsLeafQuery, &mut missing).await;
             (shard, lists, missing)
         };
         let mut reads = stream::iter(by_shard).map(list).buffer_unordered(SHARDS_AT_ONCE);

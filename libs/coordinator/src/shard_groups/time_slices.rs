@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use clew_model::UnixNanos;
+use clew_model::time::HOUR_NANOS;
+use clew_model::{TimeRange, UnixNanos};
 
-use super::HOUR_NANOS;
 use crate::fanout::scope::QueryScope;
-use crate::request::RequestRange;
 
 /// A slice may have this many times the marks of a group of shards, because it also reads those of a
 /// trace horizon on both sides.
@@ -17,19 +16,15 @@ type BlockMarks = (UnixNanos, u32, u64);
 
 impl QueryScope<'_> {
     /// Adjacent ranges that are divided at whole hours, the newest first. Usually there is one.
-    pub(crate) fn time_slices(self) -> Vec<RequestRange> {
+    pub(crate) fn time_slices(self) -> Vec<TimeRange> {
         let blocks = self.snapshot.marked_blocks(self.range, 0).into_iter();
         let marks = blocks.map(|of| (of.block.max_time, of.object.shard().0, of.block.splits));
-        slice(self.range, &Vec::from_iter(marks), self.coordinator.config.split_set_max)
+        slice(self.range, &Vec::from_iter(marks), self.context.config.split_set_max)
     }
 }
 
 /// The first slices are the shortest, because a search often needs no others.
-fn slice(
-    mut range: RequestRange,
-    newest_first: &[BlockMarks],
-    marks_max: u64,
-) -> Vec<RequestRange> {
+fn slice(mut range: TimeRange, newest_first: &[BlockMarks], marks_max: u64) -> Vec<TimeRange> {
     let largest = marks_max.saturating_mul(SLICE_FACTOR);
     let (mut slices, mut rest, mut limit) = (Vec::new(), newest_first, marks_max);
     while first_beyond(rest, largest).is_some()
@@ -40,7 +35,7 @@ fn slice(
         if border <= range.start {
             break;
         }
-        slices.push(RequestRange { start: UnixNanos(border.0 + 1), ..range });
+        slices.push(TimeRange { start: UnixNanos(border.0 + 1), ..range });
         range.end = border;
         rest = &rest[rest.partition_point(|(end, ..)| *end > border)..];
         limit = limit.saturating_mul(2).min(largest);
@@ -67,8 +62,8 @@ mod tests {
     fn slices_grow_up_to_the_limit_of_one_shard() {
         let hours = (1..=40).rev().map(|hour| UnixNanos(hour * HOUR_NANOS));
         let blocks = Vec::from_iter(hours.flat_map(|end| [(end, 0, 10), (end, 1, 10)]));
-        assert_eq!(slice(RequestRange::ALL, &blocks, 50), [RequestRange::ALL]);
-        let slices = slice(RequestRange::ALL, &blocks, 10);
+        assert_eq!(slice(TimeRange::ALL, &blocks, 50), [TimeRange::ALL]);
+        let slices = slice(TimeRange::ALL, &blocks, 10);
         let starts = Vec::from_iter(slices.iter().map(|slice| slice.start.0 / HOUR_NANOS));
         assert_eq!(starts, [38, 35, 30, 21, 12, 3, 0]);
         assert!(slices.windows(2).all(|pair| pair[0].start.0 == pair[1].end.0 + 1));

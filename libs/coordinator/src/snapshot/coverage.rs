@@ -2,17 +2,9 @@
 //! only responses that are computed from spans have to say so.
 
 use clew_model::time::format_rfc3339;
-use clew_model::{TenantId, TimeInterval, UnixNanos, inject_bug};
-use clew_runtime::ServiceError;
-use futures::stream::{self, StreamExt};
+use clew_model::{TimeInterval, TimeRange, UnixNanos, inject_bug};
 
-use super::tenant::TenantSnapshot;
-use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::{ESTIMATED, EXPIRED, MissingSources, THINNED};
-use crate::request::RequestRange;
-
-/// The number of footers that are read concurrently.
-const FOOTERS_AT_ONCE: usize = 32;
 
 /// The periods in which spans may be gone. An unknown interval means that none are.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -27,11 +19,11 @@ impl SpanCoverage {
         self.thinned = self.thinned.covering(other.thinned);
     }
 
-    pub(crate) fn add_expired(&mut self, period: TimeInterval, range: RequestRange) {
+    pub(crate) fn add_expired(&mut self, period: TimeInterval, range: TimeRange) {
         self.expired = self.expired.covering(clip(period, range));
     }
 
-    pub(crate) fn add_thinned(&mut self, period: TimeInterval, range: RequestRange) {
+    pub(crate) fn add_thinned(&mut self, period: TimeInterval, range: TimeRange) {
         inject_bug!("bug::thinned_is_whole", return);
         self.thinned = self.thinned.covering(clip(period, range));
     }
@@ -59,56 +51,7 @@ impl SpanCoverage {
 }
 
 /// The part of `period` in `range`.
-fn clip(period: TimeInterval, range: RequestRange) -> TimeInterval {
+fn clip(period: TimeInterval, range: TimeRange) -> TimeInterval {
     let (start, end) = (period.start.max(range.start.0), period.end.min(range.end.0));
     if start <= end { TimeInterval { start, end } } else { TimeInterval::default() }
-}
-
-impl QueryCoordinator {
-    /// Where in `range` spans have expired, according to the catalog.
-    ///
-    /// # Errors
-    /// [`ServiceError`] if the catalog cannot be read.
-    pub async fn expired_spans(
-        &self,
-        tenants: &[TenantId],
-        range: RequestRange,
-        missing: &mut MissingSources,
-    ) -> Result<SpanCoverage, ServiceError> {
-        let mut coverage = SpanCoverage::default();
-        for tenant in tenants {
-            let view = self.views.fresh_view(tenant, missing).await?;
-            coverage.merge(TenantSnapshot::without_heads(&view, tenant).coverage(range));
-        }
-        Ok(SpanCoverage { expired: coverage.expired, ..SpanCoverage::default() })
-    }
-
-    /// Where in `range` spans are gone, according to the catalog and the footers of blocks.
-    ///
-    /// # Errors
-    /// [`ServiceError`] if the catalog cannot be read.
-    pub async fn span_coverage(
-        &self,
-        tenants: &[TenantId],
-        range: RequestRange,
-        missing: &mut MissingSources,
-    ) -> Result<SpanCoverage, ServiceError> {
-        let mut coverage = SpanCoverage::default();
-        for tenant in tenants {
-            let view = self.views.fresh_view(tenant, missing).await?;
-            let snapshot = TenantSnapshot::without_heads(&view, tenant);
-            coverage.merge(snapshot.coverage(range));
-            let blocks = snapshot.blocks_in(range, 0, false);
-            let sources = self.blocks.sources(&blocks);
-            let reads = Vec::from_iter(sources.iter().map(|source| source.thinned_period()));
-            let periods: Vec<_> = stream::iter(reads).buffered(FOOTERS_AT_ONCE).collect().await;
-            for (block, period) in blocks.iter().zip(periods) {
-                match period {
-                    Ok(period) => coverage.add_thinned(period.unwrap_or_default(), range),
-                    Err(error) => missing.add("block", block.display_name(), error.to_string()),
-                }
-            }
-        }
-        Ok(coverage)
-    }
 }

@@ -10,7 +10,7 @@ use clew_proto::shard::v1::{Behind, CutLease, CutRequest, cut_response};
 use clew_query::decode_ids;
 use clew_runtime::ServiceError;
 
-use crate::fanout::shard_clients::{ShardClient, ShardClients};
+use crate::routing::{ShardClient, ShardClients};
 
 /// How many times a shard may report another flush before the query takes a new view.
 const BEHIND_MAX: usize = 8;

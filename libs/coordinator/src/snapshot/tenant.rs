@@ -7,19 +7,20 @@ use std::sync::Arc;
 use clew_catalog::{
     CatalogView, ClusterId, DataGap, DeletionId, ObjectMeta, QuarantinedBlock, ShardId, TenantBlock,
 };
-use clew_model::{TenantId, TraceId};
+use clew_model::{TenantId, TimeRange, TraceId};
 use clew_proto::query::v1::Cut;
 use clew_query::{DeletedNames, SplitSet};
 use clew_runtime::ServiceError;
 use futures::future::join_all;
 
 use super::block_ref::BlockRef;
+use super::catalog_view::CatalogViewCache;
 use super::coverage::SpanCoverage;
-use super::open_cuts::CutGuard;
+use super::open_cuts::{CutGuard, OpenCuts};
+use super::rings::GenerationRings;
 use super::shard::ShardSnapshotError;
-use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::{MissingSources, shard_name};
-use crate::request::RequestRange;
+use crate::routing::ShardClients;
 
 /// How many views a query may fetch if shards report that the view is too old.
 const VIEWS_MAX: usize = 3;
@@ -55,10 +56,18 @@ pub(crate) struct TenantSnapshot {
     pub(crate) missing: MissingSources,
 }
 
-impl QueryCoordinator {
+/// What it takes to make a [`TenantSnapshot`].
+pub(crate) struct SnapshotSource {
+    pub(crate) views: CatalogViewCache,
+    pub(crate) shards: ShardClients,
+    pub(crate) open_cuts: OpenCuts,
+    pub(crate) rings: GenerationRings,
+}
+
+impl SnapshotSource {
     /// Takes a snapshot of all data of `tenant` or, if only one trace is read, of the shards that
     /// may contain it.
-    pub(crate) async fn snapshot(
+    pub(crate) async fn take(
         &self,
         tenant: &TenantId,
         trace: Option<TraceId>,
@@ -129,7 +138,7 @@ impl QueryCoordinator {
     }
 }
 
-fn has_spans_in(block: &TenantBlock, range: RequestRange) -> bool {
+fn has_spans_in(block: &TenantBlock, range: TimeRange) -> bool {
     range.overlaps(block.min_time, block.time_bound()) && !block.has_only_logs()
 }
 
@@ -207,7 +216,7 @@ impl TenantSnapshot {
     }
 
     /// The blocks with marks that a query of `range` has to consider, the latest end first.
-    pub(crate) fn marked_blocks(&self, range: RequestRange, horizon: u64) -> Vec<BlockRef> {
+    pub(crate) fn marked_blocks(&self, range: TimeRange, horizon: u64) -> Vec<BlockRef> {
         let mut blocks =
             self.select_blocks(range.widened(horizon), |block| block.spans > 0 && block.splits > 0);
         blocks.retain(|block| !block.is_summed);
@@ -232,14 +241,14 @@ impl TenantSnapshot {
     /// The blocks that overlap `range` and are `wanted`, ordered by key.
     pub(crate) fn select_blocks(
         &self,
-        range: RequestRange,
+        range: TimeRange,
         wanted: impl Fn(&TenantBlock) -> bool,
     ) -> Vec<BlockRef> {
         self.filter_blocks(range, |block| has_spans_in(block, range) && wanted(block))
     }
 
     /// The blocks whose spans or log records overlap `range`, ordered by key.
-    pub(crate) fn blocks_with_spans_or_logs(&self, range: RequestRange) -> Vec<BlockRef> {
+    pub(crate) fn blocks_with_spans_or_logs(&self, range: TimeRange) -> Vec<BlockRef> {
         self.filter_blocks(range, |block| {
             has_spans_in(block, range)
                 || block
@@ -251,7 +260,7 @@ impl TenantSnapshot {
 
     fn filter_blocks(
         &self,
-        range: RequestRange,
+        range: TimeRange,
         is_wanted: impl Fn(&TenantBlock) -> bool,
     ) -> Vec<BlockRef> {
         let TenantSnapshot { tenant, view, shards, newer, .. } = self;
@@ -299,7 +308,7 @@ impl TenantSnapshot {
     }
 
     /// Reports damaged and lost data that may overlap `range`.
-    pub(crate) fn report_known_missing(&self, range: RequestRange, missing: &mut MissingSources) {
+    pub(crate) fn report_known_missing(&self, range: TimeRange, missing: &mut MissingSources) {
         for damaged in &self.quarantined {
             if range.overlaps(damaged.min_time, damaged.max_time) {
                 let why = format!("quarantined: {}", damaged.reason);
@@ -316,7 +325,7 @@ impl TenantSnapshot {
 
     /// Where in `range` blocks have no spans left. Whether the others were thinned is in their
     /// footers.
-    pub(crate) fn coverage(&self, range: RequestRange) -> SpanCoverage {
+    pub(crate) fn coverage(&self, range: TimeRange) -> SpanCoverage {
         let mut coverage = SpanCoverage::default();
         let blocks = self.view.blocks_between(&self.tenant, range.start, range.end);
         for (object, block) in blocks.filter(|(_, block)| block.spans == 0) {
@@ -336,13 +345,13 @@ impl TenantSnapshot {
         let is_missing = |block: &BlockRef| missing.contains(&block.display_name());
         heads == 0
             && !missing.is_empty()
-            && self.blocks_in(RequestRange::ALL, 0, false).iter().all(is_missing)
+            && self.blocks_in(TimeRange::ALL, 0, false).iter().all(is_missing)
     }
 
     /// The blocks with spans that overlap `range`, the latest end first.
     /// With `wide`, this includes blocks within `horizon`
     /// nanoseconds of it, which may have fragments of traces in the range.
-    pub(crate) fn blocks_in(&self, range: RequestRange, horizon: u64, wide: bool) -> Vec<BlockRef> {
+    pub(crate) fn blocks_in(&self, range: TimeRange, horizon: u64, wide: bool) -> Vec<BlockRef> {
         let range = if wide { range.widened(horizon) } else { range };
         let mut blocks = self.select_blocks(range, |block| block.spans > 0);
         blocks.sort_by_key(|block| std::cmp::Reverse(block.block.max_time));
@@ -350,13 +359,13 @@ impl TenantSnapshot {
     }
 
     /// The blocks that overlap `range`, and whose range of IDs includes `id`.
-    pub(crate) fn blocks_for_trace(&self, range: RequestRange, id: TraceId) -> Vec<BlockRef> {
+    pub(crate) fn blocks_for_trace(&self, range: TimeRange, id: TraceId) -> Vec<BlockRef> {
         self.select_blocks(range, |block| block.spans > 0 && block.may_hold(&id))
     }
 
     /// The blocks that overlap `range` and have no spans left after sampling. Unlike those of expired
     /// spans, their rollups still have every minute.
-    pub(crate) fn sampled_out_in(&self, range: RequestRange) -> Vec<BlockRef> {
+    pub(crate) fn sampled_out_in(&self, range: TimeRange) -> Vec<BlockRef> {
         let mut blocks = self.select_blocks(range, |block| block.spans == 0);
         blocks.retain(|block| !block.is_rollup_only);
         blocks
@@ -367,7 +376,7 @@ impl TenantSnapshot {
     /// count twice.
     pub(crate) fn remaining_blocks(
         &self,
-        range: RequestRange,
+        range: TimeRange,
         horizon: u64,
         wide: bool,
         missing: &MissingSources,

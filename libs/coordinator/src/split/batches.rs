@@ -6,13 +6,9 @@ use clew_runtime::ServiceError;
 
 use super::fetch::{FetchedFragments, exceeds_fetch_limit};
 use super::logs::LogAttachment;
-use crate::coordinator::QueryCoordinator;
-use crate::error::to_service_error;
-use crate::fanout::run::ReadStep;
+use crate::error::{ReadError, ReadResult, to_service_error};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::request::RequestRange;
-use crate::snapshot::tenant::TenantSnapshot;
 
 /// Maximum number of traces in a batch. Batches with large traces are halved until they fit.
 const FETCH_BATCH_IDS: usize = 256;
@@ -71,57 +67,48 @@ pub(crate) async fn count_skipping_damaged<T, F: Future<Output = Result<T, Query
     Ok(parts)
 }
 
-impl QueryCoordinator {
+impl QueryScope<'_> {
     /// The next batch of traces with their fragments merged, or `None` if all were fetched.
     pub(crate) async fn next_whole_traces(
-        &self,
-        snapshot: &TenantSnapshot,
+        self,
         pending: &mut PendingSplitTraces,
-        range: RequestRange,
-        last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<Option<FetchedFragments>>, ServiceError> {
+    ) -> ReadResult<Option<FetchedFragments>> {
         let whole = |fragments: FetchedFragments| FetchedFragments {
             traces: merge_traces(fragments.traces),
             ..fragments
         };
-        Ok(match self.next_fragments(snapshot, pending, range, last, missing).await? {
-            ReadStep::Done(fragments) => ReadStep::Done(fragments.map(whole)),
-            ReadStep::Moved => ReadStep::Moved,
-        })
+        Ok(self.next_fragments(pending, missing).await?.map(whole))
     }
 
     /// All fragments of the next batch of traces, or `None` if all were fetched. A trace that is
     /// too large for a response is reported as missing.
     pub(crate) async fn next_fragments(
-        &self,
-        snapshot: &TenantSnapshot,
+        self,
         pending: &mut PendingSplitTraces,
-        range: RequestRange,
-        last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<Option<FetchedFragments>>, ServiceError> {
+    ) -> ReadResult<Option<FetchedFragments>> {
         while let Some(ids) = pending.batches.pop() {
             let mut batch_missing = MissingSources::default();
-            let scope = QueryScope::new(self, snapshot, range, last);
-            match scope.gather_traces(&ids, pending.logs, &mut batch_missing).await {
-                Ok(ReadStep::Done(fragments)) => {
+            match self.gather_traces(&ids, pending.logs, &mut batch_missing).await {
+                Ok(fragments) => {
                     missing.merge(batch_missing);
-                    return Ok(ReadStep::Done(Some(fragments)));
+                    return Ok(Some(fragments));
                 }
-                Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
-                Err(error) if exceeds_fetch_limit(&error) => match ids.as_slice() {
-                    [id] => {
-                        missing.add("trace_too_large", format!("trace {id}"), error.message);
+                Err(ReadError::Failed(error)) if exceeds_fetch_limit(&error) => {
+                    match ids.as_slice() {
+                        [id] => {
+                            missing.add("trace_too_large", format!("trace {id}"), error.message)
+                        }
+                        _ => {
+                            let (left, right) = ids.split_at(ids.len() / 2);
+                            pending.batches.extend([left.to_vec(), right.to_vec()]);
+                        }
                     }
-                    _ => {
-                        let (left, right) = ids.split_at(ids.len() / 2);
-                        pending.batches.extend([left.to_vec(), right.to_vec()]);
-                    }
-                },
+                }
                 Err(error) => return Err(error),
             }
         }
-        Ok(ReadStep::Done(None))
+        Ok(None)
     }
 }

@@ -16,8 +16,8 @@ use clew_proto::query::v1::{ExtentsRequest, ExtentsResponse, SplitTraceExtent};
 use clew_query::{LeafOutcome, LogPlan, QueryEngine, QueryError, SpanSource, SplitSet, encode_ids};
 use clew_runtime::memory_budget;
 
+use crate::error::ReadResult;
 use crate::fanout::leaf_query::LeafQuery;
-use crate::fanout::run::{ReadStep, StepResult, done};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::snapshot::tenant::TenantSnapshot;
@@ -45,10 +45,10 @@ impl QueryScope<'_> {
         self,
         plan: Option<&LogPlan>,
         missing: &mut MissingSources,
-    ) -> StepResult<DetachedTraces> {
+    ) -> ReadResult<DetachedTraces> {
         match plan.filter(|_| self.has_logs()) {
             Some(plan) => Box::pin(self.find_detached(&self.snapshot.logs(), plan, missing)).await,
-            None => Ok(ReadStep::Done(DetachedTraces::default())),
+            None => Ok(DetachedTraces::default()),
         }
     }
 
@@ -58,9 +58,9 @@ impl QueryScope<'_> {
         logs: &TenantSnapshot,
         plan: &LogPlan,
         missing: &mut MissingSources,
-    ) -> StepResult<DetachedTraces> {
-        let page_size = (self.coordinator.reads.query_limit() / MEMORY_PER_LISTED_TRACE)
-            .clamp(PAGE_MIN, PAGE_MAX);
+    ) -> ReadResult<DetachedTraces> {
+        let page_size =
+            (self.context.reads.query_limit() / MEMORY_PER_LISTED_TRACE).clamp(PAGE_MIN, PAGE_MAX);
         let blocks = self.with_snapshot(logs).marked_blocks();
         let (mut rest, mut has_heads) = (blocks.as_slice(), true);
         let (mut found, mut reservation) = (BTreeMap::new(), memory_budget::new_reservation());
@@ -79,14 +79,14 @@ impl QueryScope<'_> {
             loop {
                 let query = ExtentsLeafQuery::Logged { plan, after, limit };
                 let of_logs = self.with_snapshot(&sources);
-                let pages = done!(of_logs.query_leaves(group, &query, missing).await?);
+                let pages = of_logs.query_leaves(group, &query, missing).await?;
                 // Beyond this, the list of some leaf is incomplete.
                 after = pages.iter().filter_map(|it| TraceId::from_wire(&it.continue_after)).min();
                 let listed = pages.into_iter().flat_map(|page| page.extents);
                 let is_new =
                     |id: &TraceId| after.is_none_or(|last| *id <= last) && !found.contains_key(id);
                 let ids = SplitSet::from_iter(listed.filter_map(|it| trace_id(&it)).filter(is_new));
-                found.extend(done!(self.extents_in_range(&ids, missing).await?));
+                found.extend(self.extents_in_range(&ids, missing).await?);
                 reservation.set((2 * found.len() * size_of::<SplitTraceExtent>()) as u64).await?;
                 if after.is_none() {
                     break;
@@ -95,7 +95,7 @@ impl QueryScope<'_> {
             has_heads = false;
         }
         let ids = found.keys().copied().collect();
-        Ok(ReadStep::Done(DetachedTraces { ids, extents: found.into_values().flatten().collect() }))
+        Ok(DetachedTraces { ids, extents: found.into_values().flatten().collect() })
     }
 
     /// The extents of the spans of those traces that overlap the range.
@@ -103,12 +103,11 @@ impl QueryScope<'_> {
         self,
         ids: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<BTreeMap<TraceId, Vec<SplitTraceExtent>>> {
+    ) -> ReadResult<BTreeMap<TraceId, Vec<SplitTraceExtent>>> {
         let mut extents = BTreeMap::<_, Vec<_>>::new();
         for ids in ids.ids().chunks(PROBED_IDS_MAX) {
-            let blocks = self.coordinator.blocks.candidate_blocks(&self.blocks(true, missing), ids);
-            let lists =
-                done!(self.query_leaves(&blocks, &ExtentsLeafQuery::Traces(ids), missing).await?);
+            let blocks = self.context.blocks.candidate_blocks(&self.blocks(true, missing), ids);
+            let lists = self.query_leaves(&blocks, &ExtentsLeafQuery::Traces(ids), missing).await?;
             for extent in lists.into_iter().flat_map(|list| list.extents) {
                 if let Some(id) = trace_id(&extent) {
                     extents.entry(id).or_default().push(extent);
@@ -119,7 +118,7 @@ impl QueryScope<'_> {
             parts.iter().any(|part| UnixNanos(part.start_unix_nanos) <= self.range.end)
                 && parts.iter().any(|part| UnixNanos(part.end_unix_nanos) >= self.range.start)
         });
-        Ok(ReadStep::Done(extents))
+        Ok(extents)
     }
 }
 
@@ -171,9 +170,5 @@ impl LeafQuery for ExtentsLeafQuery<'_> {
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         engine.extents(sources, &self.request()).await
-    }
-
-    fn has_legacy_rpc(&self) -> bool {
-        false
     }
 }

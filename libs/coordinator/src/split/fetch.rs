@@ -5,54 +5,47 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_catalog::ObjectKey;
-use clew_model::{ErrorKind, TimeInterval, Trace, TraceId, UnixNanos};
+use clew_model::{ErrorKind, TimeInterval, TimeRange, Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::{Inspected, Piece};
 use clew_query::{FetchedTraces, QueryError, add_weights, fetched_bytes};
 use clew_rollup::SpanTrees;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
-use crate::coordinator::QueryCoordinator;
-use crate::error::to_service_error;
+use crate::error::{ReadResult, to_service_error};
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::FetchLeafQuery;
-use crate::fanout::run::ReadStep;
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::request::RequestRange;
 use crate::snapshot::block_ref::BlockRef;
-use crate::snapshot::tenant::TenantSnapshot;
 
-impl QueryCoordinator {
-    /// Fetches the fragments of traces that are near `range`. Fragments of a trace are no further
+impl QueryScope<'_> {
+    /// Fetches the fragments of traces that are near the range. Fragments of a trace are no further
     /// apart than the horizon, so the range of blocks is widened until no fragment's horizon
     /// reaches beyond it.
     pub(crate) async fn gather_fragments(
-        &self,
-        snapshot: &TenantSnapshot,
+        self,
         fetch: FetchLeafQuery<'_>,
-        range: RequestRange,
-        last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
-        let heads = self.fragments_from_heads(snapshot, fetch, last, missing).await?;
-        let ReadStep::Done(mut fragments) = heads else { return Ok(ReadStep::Moved) };
-        let mut extent = self.extend_range(range.widened(self.horizon()), &fragments);
+    ) -> ReadResult<FetchedFragments> {
+        let mut fragments = self.fragments_from_heads(fetch, missing).await?;
+        let mut extent = self.extend_range(self.range.widened(self.context.horizon()), &fragments);
         let mut queried: BTreeSet<ObjectKey> = BTreeSet::new();
         loop {
-            let blocks = snapshot.blocks_in(extent, 0, false);
+            let blocks = self.snapshot.blocks_in(extent, 0, false);
             let fresh: Vec<BlockRef> =
                 blocks.into_iter().filter(|block| queried.insert(block.object)).collect();
             if fresh.is_empty() {
-                return Ok(ReadStep::Done(fragments));
+                return Ok(fragments);
             }
-            let fetched = self.fragments_from_blocks(snapshot, &fresh, fetch, missing).await?;
+            let fetched = self.fragments_from_blocks(&fresh, fetch, missing).await?;
             extent = self.extend_range(extent, &fetched);
             fragments.add(fetched);
         }
     }
 
     /// Extends `extent` to cover the horizon of all fragments.
-    fn extend_range(&self, extent: RequestRange, fragments: &FetchedFragments) -> RequestRange {
+    fn extend_range(self, extent: TimeRange, fragments: &FetchedFragments) -> TimeRange {
         let trace_interval = |trace: &Trace| {
             let summary = trace.summary();
             TimeInterval { start: summary.start.0, end: summary.end.0 }
@@ -66,27 +59,26 @@ impl QueryCoordinator {
         periods.filter(|period| period.is_known()).fold(
             extent,
             |extent, TimeInterval { start, end }| {
-                let period = RequestRange { start: UnixNanos(start), end: UnixNanos(end) };
-                let near = period.widened(self.horizon());
-                RequestRange { start: extent.start.min(near.start), end: extent.end.max(near.end) }
+                let period = TimeRange { start: UnixNanos(start), end: UnixNanos(end) };
+                let near = period.widened(self.context.horizon());
+                TimeRange { start: extent.start.min(near.start), end: extent.end.max(near.end) }
             },
         )
     }
 
     /// Fragments from these blocks.
     pub(crate) async fn fragments_from_blocks(
-        &self,
-        snapshot: &TenantSnapshot,
+        self,
         blocks: &[BlockRef],
         fetch: FetchLeafQuery<'_>,
         missing: &mut MissingSources,
     ) -> Result<FetchedFragments, ServiceError> {
-        let possible = self.blocks.candidate_blocks(blocks, fetch.ids);
+        let possible = self.context.blocks.candidate_blocks(blocks, fetch.ids);
         let mut fragments = FetchedFragments::default();
-        for fetched in self.query_blocks(snapshot, &possible, &fetch, missing).await? {
+        for fetched in self.context.query_blocks(self.snapshot, &possible, &fetch, missing).await? {
             fragments.take(fetched).await?;
         }
-        let limit = self.config.query.fetched_bytes_max.0;
+        let limit = self.context.config.query.fetched_bytes_max.0;
         if fragments.inspected.bytes.saturating_add(fragments.partial_match_bytes) > limit {
             return Err(to_service_error(QueryError::LimitExceeded {
                 what: "bytes of traces",
@@ -98,21 +90,17 @@ impl QueryCoordinator {
 
     /// Fragments from the heads.
     pub(crate) async fn fragments_from_heads(
-        &self,
-        snapshot: &TenantSnapshot,
+        self,
         fetch: FetchLeafQuery<'_>,
-        last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
-        let responses = self.query_heads(snapshot, &fetch).await;
-        let ReadStep::Done(responses) = collect_head_responses(responses, last, missing)? else {
-            return Ok(ReadStep::Moved);
-        };
+    ) -> ReadResult<FetchedFragments> {
+        let heads = self.context.query_heads(self.snapshot, &fetch).await;
+        let responses = collect_head_responses(heads, self.last, missing)?;
         let mut fragments = FetchedFragments::default();
         for (_, fetched) in responses {
             fragments.take(fetched).await?;
         }
-        Ok(ReadStep::Done(fragments))
+        Ok(fragments)
     }
 }
 

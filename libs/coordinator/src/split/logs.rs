@@ -6,8 +6,8 @@ use clew_model::{Trace, TraceId};
 use clew_query::merge_traces;
 
 use super::fetch::FetchedFragments;
+use crate::error::ReadResult;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
-use crate::fanout::run::{ReadStep, StepResult, done};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 
@@ -27,7 +27,7 @@ impl QueryScope<'_> {
     pub(crate) fn has_logs(self) -> bool {
         let logs = self.snapshot.logs();
         !logs.cuts.is_empty()
-            || !logs.blocks_in(self.range, self.coordinator.horizon(), true).is_empty()
+            || !logs.blocks_in(self.range, self.context.horizon(), true).is_empty()
     }
 
     /// Fetches the log records of these traces from every source near the time range.
@@ -35,11 +35,10 @@ impl QueryScope<'_> {
         self,
         ids: &[TraceId],
         missing: &mut MissingSources,
-    ) -> StepResult<FetchedFragments> {
+    ) -> ReadResult<FetchedFragments> {
         let (logs, fetch) =
             (self.snapshot.logs(), FetchLeafQuery { ids, detail: FetchDetail::Spans });
-        Box::pin(self.coordinator.gather_fragments(&logs, fetch, self.range, self.last, missing))
-            .await
+        Box::pin(self.with_snapshot(&logs).gather_fragments(fetch, missing)).await
     }
 
     /// The fragments of traces. If they are to have their log records, they are merged.
@@ -48,16 +47,15 @@ impl QueryScope<'_> {
         ids: &[TraceId],
         attachment: Option<LogAttachment>,
         missing: &mut MissingSources,
-    ) -> StepResult<FetchedFragments> {
-        let QueryScope { coordinator, snapshot, range, last, .. } = self;
+    ) -> ReadResult<FetchedFragments> {
         let fetch = FetchLeafQuery { ids, detail: FetchDetail::Spans };
-        let spans = Box::pin(coordinator.gather_fragments(snapshot, fetch, range, last, missing));
+        let spans = Box::pin(self.gather_fragments(fetch, missing));
         let Some(attachment) = attachment.filter(|_| self.has_logs()) else { return spans.await };
         let mut logs_missing = MissingSources::default();
         let (spans, logs) = futures::join!(spans, self.gather_logs(ids, &mut logs_missing));
         missing.merge(logs_missing);
-        let (mut spans, logs) = (done!(spans?), done!(logs?));
-        let records_max = coordinator.config.log_cap.0 as usize;
+        let (mut spans, logs) = (spans?, logs?);
+        let records_max = self.context.config.log_cap.0 as usize;
         let attach = move || {
             let carriers = carriers_by_trace(logs.traces);
             spans.traces = merge_traces(spans.traces);
@@ -75,7 +73,7 @@ impl QueryScope<'_> {
             spans.add(FetchedFragments { inspected, reservations, ..FetchedFragments::default() });
             spans
         };
-        coordinator.compute(attach).await.map(ReadStep::Done)
+        Ok(self.context.compute(attach).await?)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use clew_api::ScopeLabels;
 use clew_model::UnixNanos;
-use clew_model::time::format_rfc3339;
+use clew_model::time::{DAY_MINUTES, format_rfc3339};
 use clew_rollup::Minute;
 
 use crate::diagnosis::{Cause, CauseKind, CauseUnit, SlowTail, TrafficLoss};
@@ -11,8 +11,6 @@ use crate::thresholds::MAJOR_SHARE;
 
 /// The number of characters of a message or a statement: in a verdict, and in a summary.
 const QUOTE_CHARS_MAX: (usize, usize) = (70, 200);
-
-const DAY_MINUTES: u32 = 24 * 60;
 
 pub(super) fn format_ms(ms: f64) -> String {
     match ms {

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use clew_diagnose::{Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisQuery, Symptom, TrafficLoss};
+use clew_model::time::HOUR_MINUTES;
 use clew_rollup::{Minute, ServiceSet};
 
 use super::screening::{ServiceFocus, by_minute};
@@ -35,8 +36,6 @@ const DIAGNOSIS_MINUTES: u32 = 15;
 
 /// A baseline of twice this length is enough to judge any lag.
 const USUAL_LAG_MINUTES_MAX: f64 = 7.0;
-
-const HOUR: u32 = 60;
 
 /// What lasts longer is no routine, even if it happens every hour.
 const ROUTINE_MINUTES_MAX: u32 = 10;
@@ -181,7 +180,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
 
     /// When a cause should be over, if the same came and went an hour ago. Failures are no routine.
     async fn routine_end(&self, cause: &Cause) -> Result<Option<Minute>, S::Error> {
-        let onset = cause.minutes.start.saturating_sub(HOUR);
+        let onset = cause.minutes.start.saturating_sub(HOUR_MINUTES);
         if cause.about() == Symptom::Errors
             || cause.extent.bad_minutes.len() > (ROUTINE_MINUTES_MAX + SLACK_MINUTES) as usize
         {
@@ -208,9 +207,9 @@ impl<S: WatchSource> WatchStep<'_, S> {
             fault.has_service_of(of)
                 && of.about() == cause.about()
                 && of.is_over
-                && of.minutes.start + HOUR < fault.minutes.end + SLACK_MINUTES
+                && of.minutes.start + HOUR_MINUTES < fault.minutes.end + SLACK_MINUTES
         });
-        let end = alike.map(|of| of.minutes.end + HOUR).max();
+        let end = alike.map(|of| of.minutes.end + HOUR_MINUTES).max();
         let end = end.filter(|end| count_bad_minutes(cause, *end) < BAD_MINUTES_MIN);
         Ok(end.map(|end| fault.minutes.end.max(end + SLACK_MINUTES)))
     }
@@ -245,7 +244,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
             .filter(|of| of.is_accepted() && of.tracks(cause));
         match accepted
             .map(|of| of.onset + 1)
-            .filter(|since| *since < onset && since + HOUR > start)
+            .filter(|since| *since < onset && since + HOUR_MINUTES > start)
             .max()
         {
             Some(since) => environment_query(&cause.environment, onset..end, Some(since..onset)),

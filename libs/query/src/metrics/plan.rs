@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clew_block::{BlockError, RowColumns, RowSet, StepGrid, StoredAttribute};
 use clew_model::otlp::round_weight;
-use clew_model::{TraceId, UnixNanos};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1::MetricsRequest;
 use clew_rollup::{RollupFilter, RollupSelection};
 use clew_traceql::ast::{MetricsExpr, MetricsFunction, MetricsQuery, QueryBody};
@@ -20,7 +20,7 @@ use crate::eval::pipeline::CompiledPipeline;
 use crate::eval::sample_weights::{SampleWeightSource, SampleWeights};
 use crate::eval::trace_view::SpanRef;
 use crate::plan::as_single_filter;
-use crate::select::candidates::{TimeRange, TraceSelection};
+use crate::select::candidates::TraceSelection;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 use crate::{LogPlan, QueryError};
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use clew_model::semconv::LogRecordDigest;
-use clew_model::{TraceId, UnixNanos};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1::RollupRequest;
 use clew_rollup::{
     FamilySet, MINUTE_NANOS, RollupBuilder, RollupOptions, RollupSelection, SeriesStats, to_minute,
@@ -13,7 +13,6 @@ use clew_rollup::{
 use crate::engine::COLUMN_BYTES_PER_SPAN;
 use crate::error::QueryError;
 use crate::logs::LogPlan;
-use crate::select::candidates::TimeRange;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
 #[derive(Debug, Clone)]

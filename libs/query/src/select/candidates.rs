@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_block::{RowSet, TraceExtent};
-use clew_model::{TraceId, UnixNanos};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::common::v1::KeyValue;
 use clew_traceql::plan::Prefilter;
 
@@ -13,28 +13,6 @@ use crate::eval::pipeline::{CompiledPipeline, span_part_prefilter};
 use crate::logs::LogPlan;
 use crate::search::order::SearchPage;
 use crate::split::split_set::SplitSet;
-
-/// A time range, including both ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TimeRange {
-    pub start: UnixNanos,
-    pub end: UnixNanos,
-}
-
-impl TimeRange {
-    pub const ALL: TimeRange = TimeRange { start: UnixNanos(0), end: UnixNanos(u64::MAX) };
-
-    /// The range of a request, where an end of zero means no limit.
-    pub const fn from_request(start: u64, end: u64) -> TimeRange {
-        let end = if end == 0 { u64::MAX } else { end };
-        TimeRange { start: UnixNanos(start), end: UnixNanos(end) }
-    }
-
-    /// Whether the period from `start` to `end` overlaps the range.
-    pub fn overlaps(&self, start: UnixNanos, end: UnixNanos) -> bool {
-        start <= self.end && end >= self.start
-    }
-}
 
 /// A trace of a source, or the fragment that is stored there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

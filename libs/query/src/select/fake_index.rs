@@ -3,10 +3,10 @@
 use std::cell::Cell;
 
 use clew_block::{BlockError, LookupResult, RowColumns, RowSet, TRACES_PER_START_BOUND};
-use clew_model::{TraceId, UnixNanos};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
-use super::candidates::{CandidateTrace, TimeRange, TraceSelection};
+use super::candidates::{CandidateTrace, TraceSelection};
 use super::{RowIndex, TraceRows};
 
 /// Traces of two rows each.

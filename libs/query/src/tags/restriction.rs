@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use clew_model::{TimeInterval, UnixNanos};
+use clew_model::{TimeInterval, TimeRange, UnixNanos};
 use clew_traceql::ast::{self, MetricsExpr, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::eval::SpanFilter;
 use clew_traceql::plan::{AttributeScope, Intrinsic, prefilter};
@@ -22,7 +22,7 @@ use crate::eval::pipeline::{CompiledPipeline, DecodedTraceSpans};
 use crate::eval::trace_view::{TraceView, span_values};
 use crate::logs::LogPlan;
 use crate::plan::as_single_filter;
-use crate::select::candidates::{TimeRange, TraceSelection};
+use crate::select::candidates::TraceSelection;
 use crate::split::split_set::SplitSet;
 use crate::tags::TagField;
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::pin::pin;
 use std::time::Duration;
 
+use clew_coordinator::TaskLease;
 use clew_incident::{TenantWatcher, WatchSchedule};
 use clew_model::TenantId;
 use clew_rollup::Minute;
@@ -50,43 +51,33 @@ pub(crate) async fn run(ruler: &Ruler, stop: &StopToken) {
     if !ruler.config.incidents.enabled {
         return;
     }
-    let mut holds_lease = false;
+    let mut lease = ruler.coordinator.lease(LEASE, LEASE_DURATION, Duration::ZERO);
     let terms = async {
         loop {
             wait_for_work(ruler).await;
-            while !acquire_lease(ruler).await {
+            while !matches!(lease.hold(0).await, Ok(Some(_))) {
                 ruler.deps.clock.sleep(LEASE_INTERVAL).await;
             }
-            holds_lease = true;
             let mut watcher = ClusterWatcher {
                 ruler,
                 tenants: BTreeMap::new(),
                 running: FuturesUnordered::new(),
             };
-            select(Box::pin(watcher.run()), Box::pin(keep_lease(ruler))).await;
+            select(Box::pin(watcher.run()), Box::pin(keep_lease(ruler, &mut lease))).await;
             watcher.tenants.clear();
             watcher.report();
-            holds_lease = false;
         }
     };
     stop.run_until_stopped(Box::pin(terms)).await;
-    if holds_lease {
-        // Release the lease, so that another querier can continue immediately.
-        let release = ruler.coordinator.acquire_lease(LEASE, Duration::ZERO, 0);
-        ruler.deps.clock.timeout(ROUND_INTERVAL, release).await;
-    }
-}
-
-async fn acquire_lease(ruler: &Ruler) -> bool {
-    matches!(ruler.coordinator.acquire_lease(LEASE, LEASE_DURATION, 0).await, Ok(Some(_)))
+    ruler.deps.clock.timeout(ROUND_INTERVAL, lease.release(0)).await;
 }
 
 /// Returns when another querier has the lease. Writes are compare-and-set, so it is safe to go on
 /// while the metastore does not respond.
-async fn keep_lease(ruler: &Ruler) {
+async fn keep_lease(ruler: &Ruler, lease: &mut TaskLease) {
     loop {
         ruler.deps.clock.sleep(LEASE_INTERVAL).await;
-        if let Ok(None) = ruler.coordinator.acquire_lease(LEASE, LEASE_DURATION, 0).await {
+        if let Ok(None) = lease.hold(0).await {
             return;
         }
     }

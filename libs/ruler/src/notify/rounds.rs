@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use clew_coordinator::TaskLease;
 use clew_runtime::StopToken;
 
 use crate::ruler::Ruler;
@@ -11,36 +12,38 @@ const LEASE_DURATION: Duration = Duration::from_secs(45);
 
 pub(crate) struct LeasedRounds<'a> {
     ruler: &'a Ruler,
-    lease: &'static str,
+    name: &'static str,
+    lease: TaskLease,
     interval: Duration,
     stop: &'a StopToken,
     next_pause: Duration,
 }
 
 impl<'a> LeasedRounds<'a> {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         ruler: &'a Ruler,
-        lease: &'static str,
+        name: &'static str,
         interval: Duration,
         stop: &'a StopToken,
     ) -> Self {
-        LeasedRounds { ruler, lease, interval, stop, next_pause: Duration::ZERO }
+        let lease = ruler.coordinator.lease(name, LEASE_DURATION, Duration::ZERO);
+        LeasedRounds { ruler, name, lease, interval, stop, next_pause: Duration::ZERO }
     }
 
     /// Waits for the next round, and returns whether this querier holds the lease. After the stop,
     /// it returns `None` and releases the lease, so that another querier can continue immediately.
     pub(crate) async fn next(&mut self) -> Option<bool> {
-        let (Ruler { coordinator, deps, .. }, lease) = (self.ruler, self.lease);
+        let (deps, lease) = (&self.ruler.deps, self.name);
         while self.stop.run_until_stopped(deps.clock.sleep(self.next_pause)).await.is_some() {
             self.next_pause = self.interval;
-            match coordinator.acquire_lease(lease, LEASE_DURATION, 0).await {
+            match self.lease.hold(0).await {
                 Ok(progress) => return Some(progress.is_some()),
                 Err(error) => {
                     tracing::info!(lease, reason = %error.message, "cannot determine which querier holds a lease");
                 }
             }
         }
-        let _ = coordinator.acquire_lease(lease, Duration::ZERO, 0).await;
+        self.lease.release(0).await;
         None
     }
 }

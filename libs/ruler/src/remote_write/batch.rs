@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use clew_model::time::MINUTE_MILLIS;
 use clew_promql::Labels;
 use clew_rollup::Minute;
 
@@ -11,8 +12,6 @@ use super::counters::{self, CounterUpdate, SeriesExposition};
 use super::exemplars::OperationExemplars;
 use super::message::{self, STALE, Sample, TimeSeries};
 use super::outbox::Outbox;
-
-const MINUTE_MILLIS: i64 = 60_000;
 
 /// A new counter has a first sample of zero this many milliseconds after the start of its first
 /// minute.

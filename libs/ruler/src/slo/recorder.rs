@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clew_catalog::RecordSlo;
-use clew_coordinator::{MissingSources, StoredRecords};
+use clew_coordinator::{MissingSources, StoredRecords, TaskLease};
 use clew_model::{ErrorKind, TenantId};
 use clew_rollup::Minute;
 use clew_runtime::{ServiceError, StopToken};
@@ -29,7 +29,8 @@ const BACKFILL_SLICE: Duration = Duration::from_secs(5);
 
 /// Keeps the records up to date until `stop`.
 pub(crate) async fn run(ruler: &Ruler, stop: &StopToken) {
-    let mut recorder = SloRecorder { ruler, renewed_at: None, checked_at: BTreeMap::new() };
+    let lease = ruler.coordinator.lease(LEASE, LEASE_DURATION, PAUSE);
+    let mut recorder = SloRecorder { ruler, lease, checked_at: BTreeMap::new() };
     let rounds = async {
         loop {
             if let Err(error) = recorder.round().await {
@@ -39,16 +40,12 @@ pub(crate) async fn run(ruler: &Ruler, stop: &StopToken) {
         }
     };
     stop.run_until_stopped(Box::pin(rounds)).await;
-    if recorder.renewed_at.is_some() {
-        // Release the lease, so that another querier can continue immediately.
-        let _ = ruler.coordinator.acquire_lease(LEASE, Duration::ZERO, 0).await;
-    }
+    recorder.lease.release(0).await;
 }
 
 struct SloRecorder<'a> {
     ruler: &'a Ruler,
-    /// When the lease was last renewed, on the monotonic clock.
-    renewed_at: Option<Duration>,
+    lease: TaskLease,
     /// When the rollups of each tenant were last found to decide everything.
     checked_at: BTreeMap<TenantId, Minute>,
 }
@@ -69,7 +66,7 @@ impl SloRecorder<'_> {
             if slos.is_empty() {
                 continue;
             }
-            if !self.hold_lease().await? {
+            if self.lease.hold(0).await?.is_none() {
                 break;
             }
             let stored = self.ruler.stored_records(&tenant).await?;
@@ -88,7 +85,7 @@ impl SloRecorder<'_> {
                 }
             };
             for (key, slo) in recorded_slos(&slos, &histories) {
-                if !self.hold_lease().await? {
+                if self.lease.hold(0).await?.is_none() {
                     return Ok(());
                 }
                 let update = Box::pin(self.update(&tenant, slo, histories.get(&key), &stored));
@@ -113,15 +110,6 @@ impl SloRecorder<'_> {
         let histories = self.ruler.update_histories(tenant, slos, bounds, &mut missing).await?;
         check_complete(&missing)?;
         Ok((histories, bounds.is_small))
-    }
-
-    async fn hold_lease(&mut self) -> Result<bool, ServiceError> {
-        let now = self.ruler.deps.clock.monotonic();
-        if self.renewed_at.is_none_or(|renewed_at| now.saturating_sub(renewed_at) >= PAUSE) {
-            self.renewed_at =
-                self.ruler.coordinator.acquire_lease(LEASE, LEASE_DURATION, 0).await?.map(|_| now);
-        }
-        Ok(self.renewed_at.is_some())
     }
 
     async fn update(

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use clew_block::StepGrid;
 use clew_coordinator::{MissingSources, RecountBounds, SpanCountQuery, StoredRecords};
+use clew_model::time::HOUR_MINUTES;
 use clew_model::{ErrorKind, TenantId};
 use clew_promql::SeriesLoader;
 use clew_rollup::MINUTE_NANOS;
@@ -16,8 +17,6 @@ use super::histories::by_key;
 use super::registry::METASTORE_TIMEOUT;
 use super::state::SloHistories;
 use crate::ruler::Ruler;
-
-const HOUR_MINUTES: u32 = 60;
 
 /// Counts spans into the record of one SLO.
 pub(super) struct SloRecordUpdate<'a> {

@@ -1,8 +1,6 @@
 //! What searches find, whatever their translation is.
 
-use clew_search_syntax::{
-    AttributeNames, AttributeReach, required_environment, required_service, translate,
-};
+use clew_search_syntax::{AttributeNames, required_environment, required_service, translate};
 use clew_traceql::{AttributeScope, Intrinsic, SpanFilter, SpanValues, Static, parse};
 use proptest::prelude::*;
 
@@ -54,7 +52,7 @@ impl SpanValues for TestSpan {
 }
 
 fn finds(text: &str, span: &TestSpan) -> bool {
-    let query = translate(text, AttributeReach::Span, &AttributeNames::default()).unwrap().query;
+    let query = translate(text, &AttributeNames::default()).unwrap().query;
     SpanFilter::new(parse(&query).unwrap().as_filter().unwrap()).matches(span).unwrap()
 }
 
@@ -162,8 +160,7 @@ fn stored() -> AttributeNames {
 
 #[test]
 fn a_group_has_the_attributes_that_its_key_finds() {
-    let found =
-        translate("| rate() by (env, OrderId, user.id)", AttributeReach::Trace, &stored()).unwrap();
+    let found = translate("| rate() by (env, OrderId, user.id)", &stored()).unwrap();
     assert_eq!(
         found.stages,
         "| rate() by (resource.deployment.environment, event.OrderId, any.user.id)"
@@ -173,7 +170,7 @@ fn a_group_has_the_attributes_that_its_key_finds() {
 #[test]
 fn an_unknown_key_gets_a_suggestion() {
     let text = "userId:7 user.id=7 span.OrderId=1 colour=nil -size=2 service=crat env=prd";
-    let query = parse(&translate(text, AttributeReach::Trace, &stored()).unwrap().query).unwrap();
+    let query = parse(&translate(text, &stored()).unwrap().query).unwrap();
     let filter = query.as_filter().unwrap();
     assert_eq!(
         stored().suggest_keys(filter)[..2],

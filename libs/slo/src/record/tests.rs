@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::*;
 
-const NOW: Minute = 20_000 * DAY + 77;
+const NOW: Minute = 20_000 * DAY_MINUTES + 77;
 
 /// Counts spans with ten requests in each minute of `stored`, of which one is bad.
 fn count(record: &mut RecordedHistory, part: &MinuteRange, stored: &Range<Minute>) {
@@ -35,15 +35,17 @@ fn round(record: &mut RecordedHistory, until: Minute, stored: Range<Minute>) -> 
 
 #[test]
 fn requests_count_once_and_outlive_their_spans() {
-    let (mut record, retention) = (RecordedHistory::new(NOW), 7 * DAY);
+    let (mut record, retention) = (RecordedHistory::new(NOW), 7 * DAY_MINUTES);
     assert!(record.is_backfilling());
-    for after in [0, 1, 1, 14, 61, 500, 2 * DAY, 7 * DAY + 3, 12 * DAY] {
+    for after in [0, 1, 1, 14, 61, 500, 2 * DAY_MINUTES, 7 * DAY_MINUTES + 3, 12 * DAY_MINUTES] {
         let until = NOW + after;
         assert_eq!(round(&mut record, until, until - retention..until), retention + after);
         assert_eq!(record.uncounted_before(), None);
     }
     let before = record.clone();
-    before.all_ranges().for_each(|part| count(&mut record, &part, &(NOW + 5..NOW + 12 * DAY)));
+    before
+        .all_ranges()
+        .for_each(|part| count(&mut record, &part, &(NOW + 5..NOW + 12 * DAY_MINUTES)));
     assert_eq!(record, before);
 }
 
@@ -87,9 +89,9 @@ fn expired_requests_keep_their_minutes() {
     round(&mut record, NOW, NOW - 2..NOW);
     let mut rollups = SloHistory { until: NOW, ..SloHistory::default() };
     let moved = StepCounts { spans: 20, unknown: 20, ..StepCounts::default() };
-    rollups.steps[0].insert(NOW - NOW % HOUR, moved);
+    rollups.steps[0].insert(NOW - NOW % HOUR_MINUTES, moved);
     let history = record.complete(&rollups);
-    assert_eq!([1, 5, HOUR].map(|minutes| history.last(minutes).total), [10, 20, 20]);
+    assert_eq!([1, 5, HOUR_MINUTES].map(|minutes| history.last(minutes).total), [10, 20, 20]);
     assert!(history.is_complete());
 }
 
@@ -103,18 +105,22 @@ fn late_spans_count() {
 
 #[test]
 fn a_clock_that_was_ahead_loses_and_repeats_nothing() {
-    for ahead in [2, 100, 2 * DAY, 400 * DAY] {
+    for ahead in [2, 100, 2 * DAY_MINUTES, 400 * DAY_MINUTES] {
         let mut record = RecordedHistory::new(NOW);
-        round(&mut record, NOW, NOW - 30 * DAY..NOW);
-        round(&mut record, NOW + ahead, NOW - 5 * DAY..NOW);
-        assert_eq!(round(&mut record, NOW, NOW - 5 * DAY..NOW), 30 * DAY, "{ahead}");
+        round(&mut record, NOW, NOW - 30 * DAY_MINUTES..NOW);
+        round(&mut record, NOW + ahead, NOW - 5 * DAY_MINUTES..NOW);
+        assert_eq!(
+            round(&mut record, NOW, NOW - 5 * DAY_MINUTES..NOW),
+            30 * DAY_MINUTES,
+            "{ahead}"
+        );
     }
 }
 
 #[test]
 fn records_stay_small() {
     let mut record = RecordedHistory::new(NOW);
-    for until in [NOW, NOW + 80 * DAY, NOW + 160 * DAY] {
+    for until in [NOW, NOW + 80 * DAY_MINUTES, NOW + 160 * DAY_MINUTES] {
         round(&mut record, until, 0..until);
         assert!(record.history().steps().count() <= 7 * 60 + 4 * 24 + 90);
         assert!(!record.is_due(until + 1) && record.is_due(until + 5));

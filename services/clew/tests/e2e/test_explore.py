@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from cluster import Cluster, ClusterLedger, wait_until, when_complete
+from cluster import Cluster, ClusterLedger, when_complete
 from harness import Clew, assert_ok, run_clew
 from ledger import Ledger, request, span
 from test_mcp import Assistant
@@ -66,10 +66,6 @@ def translate(server: Clew, text: str) -> str:
     return answer.json()["query"]
 
 
-def wait_for_any_span(server: Clew) -> None:
-    wait_until(lambda: "any." in translate(server, "a=1 b=2"), "the feature level")
-
-
 def spans_of(page: dict[str, Any]) -> list[dict[str, Any]]:
     return [each for trace in page["traces"] for each in trace["spanSets"][0]["spans"]]
 
@@ -100,7 +96,6 @@ def assert_exact(server: Clew, calls: list[Call], text: str) -> None:
 
 def test_filters_groups_and_sorted_spans_are_exact_for_split_and_repeated_traces(server: Clew) -> None:
     traces, calls = make_orders(200)
-    wait_for_any_span(server)
     store(traces, Ledger(server).send, server.flush)
     for text in SEARCHES:
         assert_exact(server, calls, text)
@@ -112,7 +107,6 @@ def test_every_querier_of_a_cluster_is_exact(clew: Callable[..., Clew]) -> None:
     ledger = ClusterLedger(cluster)
     store(traces, lambda message: ledger.deliver(message) or True, cluster.flush)
     for node in cluster.nodes:
-        wait_for_any_span(node)
         for text in SEARCHES:
             when_complete(lambda node=node, text=text: assert_exact(node, calls, text))
 
@@ -120,7 +114,6 @@ def test_every_querier_of_a_cluster_is_exact(clew: Callable[..., Clew]) -> None:
 @pytest.mark.parametrize("is_flushed", [False, True])
 def test_indexes_decide(server: Clew, is_flushed: bool) -> None:
     traces, _ = make_orders(300)
-    wait_for_any_span(server)
     assert Ledger(server).send(request([each for trace in traces for each in trace.spans]))
     if is_flushed:
         server.flush()
@@ -138,7 +131,6 @@ def test_indexes_decide(server: Clew, is_flushed: bool) -> None:
 
 def test_the_command_line_and_assistants_understand_the_syntax_but_q_stays_traceql(server: Clew) -> None:
     traces, calls = make_orders(20)
-    wait_for_any_span(server)
     assert Ledger(server).send(request([each for trace in traces for each in trace.spans]))
     text = "-customer.id=c-1 NullPointerException"
     expected = {call.id for call in calls if call.code == 500 and call.customer != "c-1"}
@@ -154,12 +146,8 @@ def test_the_command_line_and_assistants_understand_the_syntax_but_q_stays_trace
         assert refused.returncode == 2 and message in refused.stderr, refused.stderr
 
 
-def test_other_spans_wait_for_the_feature_level(clew: Callable[..., Clew]) -> None:
-    server = clew("metastore.feature_level_max=5")
-    assert translate(server, "customer.id=a kind=server") == (
-        '{ (.customer.id = "a" || event.customer.id = "a") && kind = server }')
-    for answer in [server.get("/api/search", q="{ any.a = 1 }"),
-                   server.get("/api/search", q="{}", sort="span_duration"),
-                   server.get("/api/metrics/query", q="{} | rate() by (any.a)"),
-                   server.get("/api/v2/search/tag/any.a/values")]:
-        assert answer.status == 409 and "feature level 6" in answer.text, answer
+def test_queries_do_not_depend_on_the_feature_level(clew: Callable[..., Clew]) -> None:
+    server, (traces, calls) = clew("metastore.feature_level_max=4"), make_orders(200)
+    store(traces, Ledger(server).send, server.flush)
+    assert_exact(server, calls, "NullPointerException customer.id=nil")
+    assert_exact(server, calls, "customer.id=c-1 operation=pay")

@@ -187,14 +187,6 @@ def test_the_limit_on_series_applies_to_the_result(filled, stage):
     assert answer.status == 400 and "more than 100 series" in answer.text, answer
 
 
-def test_groups_are_limited_as_series_until_all_nodes_know_partitions(clew):
-    server, all_visits = clew(*TIGHT, "metastore.feature_level_max=4"), list(visits(400))
-    assert Ledger(server).send(request([visit.message() for visit in all_visits]))
-    answer = server.get("/api/metrics/query", q=f"{{}} | rate() by ({USER}) | topk(1)", start=START, end=END)
-    assert answer.status == 400 and "more than 100 series" in answer.text, answer
-    assert instant(server, f"{{}} | rate() by ({TIER}) | count()") == {("count",): 3}
-
-
 @pytest.mark.long
 def test_queriers_and_shards_agree_on_the_partitions(clew):
     cluster, all_visits = Cluster(clew, settings=[*TIGHT, "metastore.shards=6"]), list(visits(36_000))

@@ -91,13 +91,6 @@ def test_search_counts_since_back_from_the_end(stored):
     assert inside and listed(done) == plain_sort(inside, "start", "desc")
 
 
-def test_search_finds_the_newest_traces_below_the_feature_level(clew):
-    server, traces = clew("metastore.feature_level_max=4"), make_traces(5)
-    store(traces, Ledger(server).send, lambda: None)
-    assert listed(run(server, "search")) == plain_sort(traces, "start", "desc")
-    assert "need feature level 5" in run(server, "search", "--sort", "spans", code=1).stderr
-
-
 def test_trace_draws_a_waterfall_with_orphans_and_cycles(stored):
     summary, _, header, *lines = run(stored[0], "trace", TREE.lstrip("0").upper()).stdout.splitlines()
     assert re.fullmatch(rf"trace {TREE}  \S+Z  4s  7 spans", summary)

@@ -242,10 +242,3 @@ def test_any_querier_of_a_cluster_continues_a_search(clew):
     for (field, order), query in zip(ORDERS, itertools.cycle(QUERIES)):
         expected = plain_sort(filter(QUERIES[query], traces), field, order)
         assert read_pages(cluster.nodes, query, 25, sort=field, order=order) == expected
-
-
-def test_sorting_waits_for_the_feature_level(clew):
-    server = clew("metastore.feature_level_max=4")
-    answer = server.get("/api/search", q="{}", sort="duration")
-    assert answer.status == 409 and "need feature level 5" in answer.text, answer
-    assert server.get("/api/search", q="{}").status == 200

@@ -304,20 +304,3 @@ def test_traces_are_deleted_by_phrase_and_the_record_does_not_keep_it(clew):
     assert answer.status == 200, answer
     assert server.found_ids("{}") == ["12" * 16]
     assert "refused" not in server.get("/api/deletions").text
-
-
-def test_a_cluster_with_older_nodes_refuses_text_search(clew):
-    server = start(clew, "metastore.feature_level_max=4", level=4)
-    for query in ['{ "refused" }', '{ span.* = "x" }']:
-        slo, rules = {"filter": query, "target": 99}, {"rules": [f"keep all when {query}"]}
-        for answer in [
-            server.get("/api/search", q=query),
-            server.get("/api/metrics/query_range", q=f"{query} | rate()"),
-            server.get("/api/v2/search/tags", q=query),
-            server.get("/api/v2/search/tag/name/values", q=query[:-1]),
-            http("PUT", f"{server.url}/api/slos/texts", body=json.dumps(slo).encode()),
-            http("PUT", f"{server.url}/api/sampling", body=json.dumps(rules).encode()),
-        ]:
-            assert answer.status == 409 and "need feature level 5, but the cluster is at 4" in answer.text, answer
-    assert server.get("/api/search", q='{ span."*" = "x" }').status == 200
-    assert server.get("/api/metrics/query_range", q='{ span."*" = "x" } | rate()').status == 200

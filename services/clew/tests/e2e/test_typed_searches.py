@@ -6,7 +6,7 @@ from collections.abc import Callable
 import pytest
 
 from harness import Clew, assert_ok, run_clew
-from test_explore import translate, wait_for_any_span
+from test_explore import translate
 from test_log_queries import RANGE, Json, pairs, post, record, send, span
 from test_mcp import Assistant
 
@@ -38,7 +38,6 @@ def send_all(server: Clew) -> None:
 @pytest.fixture(scope="module", params=["head", "block"])
 def stored(clew_of_module: Callable[..., Clew], request: pytest.FixtureRequest) -> Clew:
     server = clew_of_module()
-    wait_for_any_span(server)
     send_all(server)
     if request.param == "block":
         server.flush()

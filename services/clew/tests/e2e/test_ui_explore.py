@@ -8,7 +8,6 @@ import pytest
 
 from harness import Clew
 from shop_pages import LEDGERS, send_recording
-from test_explore import wait_for_any_span
 
 # isort: split
 from replay import load_groups
@@ -27,7 +26,6 @@ def test_who_was_hit_and_which_spans_were_slowest(server: Clew, use: Callable[..
     slowest = sorted(spans, key=lambda each: each[1].start_time_unix_nano - each[1].end_time_unix_nano)
     of_orders = [span for service, span in slowest if service == "orders"]
     by_service = collections.Counter(service for service, _ in spans)
-    wait_for_any_span(server)
     shown = use("explore", server, window=send_recording(server, RECORDING))
 
     failed = LEDGERS[RECORDING].requests["orders"][1]

@@ -10,14 +10,13 @@ use std::ops::Range;
 
 use clew_catalog::ObjectMeta;
 use clew_model::TimeInterval;
+use clew_model::time::DAY_NANOS;
 use clew_runtime::units::HumanDuration;
 use clew_sampling::DailyUsage;
 
 use super::tenant_job::TenantJob;
 use crate::config::nanos;
 use crate::pages::InputBlock;
-
-const DAY_NANOS: u64 = 86_400_000_000_000;
 
 /// What a block of the job's shard adds to the usage of a day.
 pub(super) struct BlockUsage {

@@ -19,8 +19,6 @@ use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServ
 use clew_proto::shard::v1::{
     AppendFailure, AppendOutcome, AppendRequest, AppendResponse, ArrivalsRequest, ArrivalsResponse,
     CutRequest, CutResponse, FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch,
-    ShardFetchRequest, ShardFetchResponse, ShardSearchRequest, ShardSearchResponse,
-    ShardTagNamesRequest, ShardTagNamesResponse, ShardTagValuesRequest, ShardTagValuesResponse,
     append_outcome,
 };
 use clew_ring::{MapGeneration, ShardId, ShardMap};
@@ -213,31 +211,6 @@ impl ShardService for FakeShardService {
     }
 
     async fn ask(&self, _: tonic::Request<LeafRequest>) -> RpcResult<LeafResponse> {
-        Err(Status::unimplemented("append only"))
-    }
-
-    async fn search(
-        &self,
-        _: tonic::Request<ShardSearchRequest>,
-    ) -> RpcResult<ShardSearchResponse> {
-        Err(Status::unimplemented("append only"))
-    }
-
-    async fn fetch(&self, _: tonic::Request<ShardFetchRequest>) -> RpcResult<ShardFetchResponse> {
-        Err(Status::unimplemented("append only"))
-    }
-
-    async fn tag_names(
-        &self,
-        _: tonic::Request<ShardTagNamesRequest>,
-    ) -> RpcResult<ShardTagNamesResponse> {
-        Err(Status::unimplemented("append only"))
-    }
-
-    async fn tag_values(
-        &self,
-        _: tonic::Request<ShardTagValuesRequest>,
-    ) -> RpcResult<ShardTagValuesResponse> {
         Err(Status::unimplemented("append only"))
     }
 

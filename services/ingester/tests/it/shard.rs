@@ -21,12 +21,13 @@ use clew_proto::metastore::v1::metastore_service_server::{
     MetastoreService, MetastoreServiceServer,
 };
 use clew_proto::metastore::v1::{ApplyRequest, ApplyResponse, ViewRequest, ViewResponse};
-use clew_proto::query::v1::{Cut, FetchRequest, SearchRequest};
+use clew_proto::query::v1::leaf_request::{Place, Question};
+use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::{Cut, FetchRequest, LeafRequest, SearchRequest};
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_proto::shard::v1::{
     AppendFailure, AppendRequest, Batch, CutLease, CutRequest, FlushRequest, ShardBatch,
-    ShardFetchRequest, ShardSearchRequest, append_outcome, cut_response, shard_fetch_response,
-    shard_search_response,
+    append_outcome, cut_response,
 };
 use clew_raft::{LogOptions, LogStore, NoPeers, RaftHost};
 use clew_runtime::units::HumanDuration;
@@ -212,6 +213,12 @@ impl RunningIngester {
         }
     }
 
+    async fn ask(&mut self, tenant: &str, cut: Cut, question: Question) -> Answer {
+        let (place, question) = (Some(Place::Head(cut)), Some(question));
+        let request = LeafRequest { tenant: tenant.to_owned(), place, question };
+        self.client.ask(request).await.unwrap().into_inner().answer.unwrap()
+    }
+
     async fn fetch(&mut self, tenant: &str, cut: Cut, traces: &[u8]) -> Vec<(u8, u8)> {
         let ids: Vec<u8> = traces.iter().flat_map(|trace| [*trace; 16]).collect();
         let request = FetchRequest {
@@ -219,9 +226,8 @@ impl RunningIngester {
             trace_ids: Bytes::from(ids),
             ..Default::default()
         };
-        let request = ShardFetchRequest { cut: Some(cut), request: Some(request) };
-        match self.client.fetch(request).await.unwrap().into_inner().answer.unwrap() {
-            shard_fetch_response::Answer::Result(found) => decode_span_ids(&found.traces),
+        match self.ask(tenant, cut, Question::Fetch(request)).await {
+            Answer::Fetch(found) => decode_span_ids(&found.traces),
             other => panic!("{other:?}"),
         }
     }
@@ -415,9 +421,8 @@ async fn a_trace_that_goes_on_after_a_flush_is_named_as_split() {
         stretch,
         ..Cut::default()
     };
-    let request = ShardSearchRequest { cut: Some(cut), request: Some(request) };
-    let answer = running.client.search(request).await.unwrap().into_inner().answer.unwrap();
-    let shard_search_response::Answer::Result(found) = answer else { panic!("{answer:?}") };
+    let answer = running.ask(&request.tenant.clone(), cut, Question::Search(request)).await;
+    let Answer::Search(found) = answer else { panic!("{answer:?}") };
     let ids: Vec<&[u8]> = found.traces.iter().map(|trace| trace.trace_id.as_ref()).collect();
     assert_eq!(ids, [&[7u8; 16][..]], "what lies here alone is judged here");
     assert_eq!(found.split_candidates, taken.split_ids, "the rest is only named");

@@ -13,7 +13,7 @@ use clew_model::TenantId;
 use clew_net::http_server::ConnectionId;
 use clew_query::SearchPlan;
 use clew_runtime::units::{ByteSize, HumanDuration};
-use clew_sampling::{SamplingRule, SamplingRuleSet};
+use clew_sampling::SamplingRuleSet;
 use http::{HeaderMap, Method, StatusCode};
 use serde_json::Value;
 
@@ -57,10 +57,6 @@ pub(crate) async fn handle_sampling(
             let (rules, budget) = parse_body(parse_document(&body, "the rules are")?)?;
             let sampling = validate_rules(&rules, budget, api.config.trace_horizon)?;
             let document = build_response(rules, budget);
-            let rules = document.rules.iter().filter_map(|rule| SamplingRule::parse(rule).ok());
-            for query in rules.filter_map(|rule| rule.when) {
-                api.coordinator.check_query_supported(&query.to_string())?;
-            }
             if !sampling.ages.is_empty() {
                 check_deletions_enabled(&api, "these rules remove traces")?;
             }

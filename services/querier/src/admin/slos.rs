@@ -87,9 +87,6 @@ pub(crate) async fn handle_slo(
                     );
                     return Err(ApiError::new(StatusCode::CONFLICT, message));
                 }
-                for filter in [&slo.total, &slo.good] {
-                    api.coordinator.check_query_supported(filter.text())?;
-                }
                 api.ruler.set_slo(&tenant, &name, Some(&document)).await?;
                 tracing::info!(%tenant, name, "SLO set by API");
                 if !slo.notes.is_empty() {

@@ -8,9 +8,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_api::params::{DEFAULT_LOOKBACK, ParamError, TimeRange, format_duration, parse_duration};
+use clew_api::params::{DEFAULT_LOOKBACK, ParamError, format_duration, parse_duration};
 use clew_coordinator::PartialResult;
-use clew_model::{TenantId, UnixNanos};
+use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_rollup::MINUTE_NANOS;
 use clew_runtime::Clock;
 use parking_lot::Mutex;

@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::response::Response;
-use clew_coordinator::request::RequestRange;
 use clew_coordinator::{MissingSources, PartialResult, TenantLimit};
-use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
+use clew_model::{TimeRange, UnixNanos};
 use clew_rollup::{
     DurationHistogram, FamilySet, MINUTE_NANOS, Minute, Rollup, RollupSelection, RollupSeries,
     SeriesFamily, SeriesStats, ServiceSet, to_minute,
@@ -199,10 +198,10 @@ impl MonitorQuery {
     }
 
     /// The time that all windows cover.
-    fn range(&self) -> RequestRange {
+    fn range(&self) -> TimeRange {
         let [first, last] =
             [self.times.first(), self.times.last()].map(|time| time.copied().unwrap_or(0));
-        RequestRange { start: UnixNanos(first.saturating_sub(self.window)), end: UnixNanos(last) }
+        TimeRange { start: UnixNanos(first.saturating_sub(self.window)), end: UnixNanos(last) }
     }
 
     fn add_rollup(&self, rollup: &Rollup, all: &mut MonitorSeries) {

@@ -5,11 +5,10 @@ use std::io;
 use std::time::Duration;
 
 use axum::response::Response;
-use clew_coordinator::request::RequestRange;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_jaeger::{JaegerTrace, format_trace_id};
 use clew_model::time::parse_duration;
-use clew_model::{TraceId, UnixNanos};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_query::traces_bytes;
 use clew_rollup::MINUTE_NANOS;
 use clew_traceql::SpanKind;
@@ -176,8 +175,7 @@ pub(super) async fn dependencies(
     let default = DEPENDENCIES_LOOKBACK.min(longest.unwrap_or(Duration::MAX));
     let lookback = parameters.duration_in_millis("lookback")?.unwrap_or(default);
     let start = end.saturating_sub(lookback);
-    let PartialResult { mut value, missing } =
-        list_links(reader, RequestRange { start, end }).await?;
+    let PartialResult { mut value, missing } = list_links(reader, TimeRange { start, end }).await?;
     if let Some(service) = parameters.get("service") {
         value.retain(|link| link.parent == service || link.child == service);
     }
@@ -187,7 +185,7 @@ pub(super) async fn dependencies(
 /// The calls between services. Jaeger's graph has no nodes for databases and queues.
 pub(super) async fn list_links(
     reader: &TraceReader<'_>,
-    range: RequestRange,
+    range: TimeRange,
 ) -> Result<PartialResult<Vec<DependencyLink>>, ApiError> {
     let PartialResult { value, missing } = reader.list_dependencies(range).await?;
     let mut links: BTreeMap<(&str, &str), u64> = BTreeMap::new();
@@ -235,10 +233,7 @@ fn parse_search(
     Ok(TraceSearch { query: filter.to_traceql()?, range, limit })
 }
 
-fn parse_range(
-    reader: &TraceReader<'_>,
-    parameters: &JaegerParams,
-) -> Result<RequestRange, ApiError> {
+fn parse_range(reader: &TraceReader<'_>, parameters: &JaegerParams) -> Result<TimeRange, ApiError> {
     let end = parameters.time_in_micros("end")?;
     // The last microsecond is included.
     let end = end.map(|end| UnixNanos(end.0.saturating_add(999)));
@@ -253,7 +248,7 @@ fn parse_range(
     if end < start {
         return Err(ApiError::bad_request("'start' must not be after 'end'"));
     }
-    Ok(RequestRange { start, end })
+    Ok(TimeRange { start, end })
 }
 
 fn respond(

@@ -5,10 +5,9 @@ use std::collections::{BTreeSet, HashSet};
 use std::io::Write as _;
 
 use axum::response::Response;
-use clew_coordinator::request::RequestRange;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_model::TraceId;
 use clew_model::otlp::{IdStyle, SpanView, stream_resource_spans_json};
+use clew_model::{TimeRange, TraceId};
 use clew_query::traces_bytes;
 use clew_runtime::{ServiceError, memory_budget};
 use futures::TryStreamExt as _;
@@ -127,13 +126,13 @@ fn parse_search(parameters: &JaegerParams) -> Result<TraceSearch, ApiError> {
     })
 }
 
-fn parse_range(parameters: &JaegerParams, from: &str, to: &str) -> Result<RequestRange, ApiError> {
+fn parse_range(parameters: &JaegerParams, from: &str, to: &str) -> Result<TimeRange, ApiError> {
     let time = |name| parameters.timestamp(name)?.ok_or_else(|| required(name));
     let (start, end) = (time(from)?, time(to)?);
     if end <= start {
         return Err(ApiError::bad_request(format!("{from} must be before {to}")));
     }
-    Ok(RequestRange { start, end })
+    Ok(TimeRange { start, end })
 }
 
 fn respond(body: &Value, missing: MissingSources) -> Result<PartialResult<Response>, ApiError> {

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use clew_api::ScopeQuery;
-use clew_api::params::{DEFAULT_LOOKBACK, TimeExpr, TimeRange, TimeRangeParams, format_time};
-use clew_model::time::{format_rfc3339, parse_duration};
-use clew_model::{SpanId, TraceId, UnixNanos};
+use clew_api::params::{DEFAULT_LOOKBACK, TimeExpr, TimeRangeParams, format_time};
+use clew_model::time::{SECOND_NANOS, format_rfc3339, parse_duration};
+use clew_model::{SpanId, TimeRange, TraceId, UnixNanos};
 use serde_json::{Map, Value, json};
 
 use super::tokens::shorten_text;
@@ -26,8 +26,6 @@ const ALIASES: [(&str, &str); 10] = [
     ("servicenamespace", "namespace"),
     ("tag", "attribute"),
 ];
-
-const SECOND: u64 = 1_000_000_000;
 
 /// Smaller numbers are durations without a unit, and larger ones typos.
 const PLAUSIBLE_SECONDS: std::ops::Range<u64> = 100_000_000..1 << 32;
@@ -160,7 +158,7 @@ impl ToolArguments {
         let range =
             TimeRangeParams { start: self.time("start")?, end: self.time("end")?, since: None };
         let range = range.resolve(self.now, DEFAULT_LOOKBACK);
-        let (start, end) = (range.start.as_seconds(), range.end.0.div_ceil(SECOND));
+        let (start, end) = (range.start.as_seconds(), range.end.0.div_ceil(SECOND_NANOS));
         if range.start >= range.end {
             let [start, end, now] = [start, end, self.now.as_seconds()].map(format_seconds);
             return Err(ApiError::bad_request(format!(

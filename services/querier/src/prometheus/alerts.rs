@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clew_coordinator::MissingSources;
 use clew_model::TenantId;
-use clew_model::time::{UnixNanos, format_rfc3339};
+use clew_model::time::{MINUTE_MILLIS, UnixNanos, format_rfc3339};
 use clew_promql::{EvalGrid, Labels, PromqlValue, SeriesRow};
 use clew_ruler::{SEVERITIES, SloStatus, absent_alert, alert_labels};
 use clew_slo::Slo;
@@ -14,10 +14,8 @@ use super::response::{LabelsJson, PrometheusResponse};
 use crate::http::error::ApiError;
 use crate::state::QuerierState;
 
-const MINUTE: i64 = 60_000;
-
 /// How far back the start of an alert is searched for.
-const ACTIVE_LOOKBACK: i64 = 6 * 60 * MINUTE;
+const ACTIVE_LOOKBACK: i64 = 6 * 60 * MINUTE_MILLIS;
 
 /// The alerts that fire now.
 pub(super) async fn list_alerts(
@@ -119,9 +117,9 @@ async fn find_starts(
     tenant: &TenantId,
     now: i64,
 ) -> Result<BTreeMap<[String; 3], i64>, ApiError> {
-    let end = now - now % MINUTE;
-    let grid =
-        EvalGrid::range(end - ACTIVE_LOOKBACK, end, MINUTE).unwrap_or(EvalGrid::instant(end));
+    let end = now - now % MINUTE_MILLIS;
+    let grid = EvalGrid::range(end - ACTIVE_LOOKBACK, end, MINUTE_MILLIS)
+        .unwrap_or(EvalGrid::instant(end));
     let tenants = std::slice::from_ref(tenant);
     let (limits, query) = (api.limits.for_tenants(tenants), "ALERTS".to_owned());
     let result = api

@@ -1,9 +1,9 @@
 //! Parses requests, from both the URL and a form in the body.
 
 use axum::extract::Request;
-use clew_api::params::{DEFAULT_LOOKBACK, TimeBounds, TimeRange};
+use clew_api::params::{DEFAULT_LOOKBACK, TimeBounds};
 use clew_coordinator::{QueryConfig, TenantLimit};
-use clew_model::{TenantId, UnixNanos};
+use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_promql::EvalGrid;
 use clew_rollup::RollupSelection;
 use clew_runtime::units::HumanDuration;

@@ -7,9 +7,8 @@ use axum::extract::State;
 use axum::response::Response;
 use clew_api::NumberOrText;
 use clew_api::diff::{DiffRequest, DiffTarget, PATCH_FORMAT};
-use clew_coordinator::request::RequestRange;
 use clew_coordinator::{PartialResult, TraceLookupResult};
-use clew_model::{TraceId, UnixNanos};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use http::{HeaderMap, Method, StatusCode};
 
 use super::encode::{DiffSide, diff_json};
@@ -28,7 +27,7 @@ fn parse_target(
     target: &DiffTarget,
     side: &str,
     now: UnixNanos,
-) -> Result<(TraceId, Option<RequestRange>), ApiError> {
+) -> Result<(TraceId, Option<TimeRange>), ApiError> {
     let text =
         |time: &Option<NumberOrText>| time.as_ref().map(ToString::to_string).unwrap_or_default();
     let range =
@@ -60,7 +59,7 @@ pub(crate) async fn diff_traces(
         let now = api.deps.clock.now_unix();
         let base = parse_target(&request.base, "base", now)?;
         let compare = parse_target(&request.compare, "compare", now)?;
-        let whole = async |named: &DiffTarget, (id, range): (TraceId, Option<RequestRange>)| {
+        let whole = async |named: &DiffTarget, (id, range): (TraceId, Option<TimeRange>)| {
             require_complete(&named.trace_id, api.coordinator.trace(&tenants, id, range, None).await?)
         };
         let base = whole(&request.base, base).await?;

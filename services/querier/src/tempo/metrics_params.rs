@@ -1,9 +1,9 @@
 //! Parses the parameters of a metrics query.
 
-use clew_api::params::{DEFAULT_LOOKBACK, TimeRange};
+use clew_api::params::DEFAULT_LOOKBACK;
 use clew_coordinator::QueryConfig;
 use clew_coordinator::request::metrics::{MetricsParams, MetricsRequest};
-use clew_model::UnixNanos;
+use clew_model::{TimeRange, UnixNanos};
 use clew_proto::tempopb;
 
 use super::params::parse_scoped_query;

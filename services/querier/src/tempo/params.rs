@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use clew_api::params::{ParamError, TimeBounds, TimeExpr, TimeRangeParams};
 use clew_coordinator::request::metrics::check_length;
-use clew_coordinator::request::{
-    RequestRange, SearchRequest, TagNamesQuery, TagScope, TagValuesQuery,
-};
+use clew_coordinator::request::{SearchRequest, TagNamesQuery, TagScope, TagValuesQuery};
 use clew_coordinator::{QueryConfig, TenantLimit};
-use clew_model::{TraceId, UnixNanos};
+use clew_model::time::SECOND_NANOS;
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::tempopb;
 use clew_query::SpanPruner;
 use clew_runtime::units::HumanDuration;
@@ -37,7 +36,6 @@ const RESERVED: [&str; 10] = [
     "since",
 ];
 
-const SECOND: u64 = 1_000_000_000;
 const MILLI: u64 = 1_000_000;
 
 /// Parses the trace ID in a path.
@@ -49,14 +47,14 @@ pub(crate) fn parse_trace_id(segment: &str) -> Result<TraceId, ApiError> {
 pub(crate) fn parse_trace_range(
     parameters: &QueryParams,
     now: UnixNanos,
-) -> Result<Option<RequestRange>, ApiError> {
+) -> Result<Option<TimeRange>, ApiError> {
     resolve_trace_range(parse_ends(parameters)?, now)
 }
 
 pub(crate) fn resolve_trace_range(
     ends: TimeRangeParams,
     now: UnixNanos,
-) -> Result<Option<RequestRange>, ApiError> {
+) -> Result<Option<TimeRange>, ApiError> {
     let TimeBounds { start, end } = ends.bounds(now);
     let (start, end) = (start.map(|start| start.0), end.map(|end| end.0));
     if let (Some(start), Some(end)) = (start, end)
@@ -66,9 +64,9 @@ pub(crate) fn resolve_trace_range(
     }
     Ok(match (start, end) {
         (None, None) => None,
-        (start, end) => Some(RequestRange {
+        (start, end) => Some(TimeRange {
             start: UnixNanos(start.unwrap_or(0)),
-            end: inclusive_end(end.unwrap_or(u64::from(u32::MAX) * SECOND)),
+            end: inclusive_end(end.unwrap_or(u64::from(u32::MAX) * SECOND_NANOS)),
         }),
     })
 }
@@ -170,7 +168,7 @@ pub(crate) fn check_search(request: &SearchRequest, limits: &QueryConfig) -> Res
     check_range(request.range, limits)
 }
 
-fn check_range(range: Option<RequestRange>, limits: &QueryConfig) -> Result<(), ApiError> {
+fn check_range(range: Option<TimeRange>, limits: &QueryConfig) -> Result<(), ApiError> {
     let Some(range) = range else { return Ok(()) };
     let longest = limits.search_range_max;
     let (start, end) = (range.start.as_seconds(), range.end.as_seconds());
@@ -362,7 +360,7 @@ pub(crate) fn parse_search_range(parameters: &QueryParams) -> Result<TimeRangePa
 }
 
 /// `None` stands for all data.
-fn resolve_range(given: TimeRangeParams, now: UnixNanos) -> Result<Option<RequestRange>, ApiError> {
+fn resolve_range(given: TimeRangeParams, now: UnixNanos) -> Result<Option<TimeRange>, ApiError> {
     let range = closed_range(given.bounds(now))?;
     Ok(if matches!(given.end, Some(TimeExpr::Ago(_))) {
         range
@@ -371,30 +369,30 @@ fn resolve_range(given: TimeRangeParams, now: UnixNanos) -> Result<Option<Reques
     })
 }
 
-fn range_in_seconds(start: u32, end: u32) -> Result<Option<RequestRange>, ApiError> {
+fn range_in_seconds(start: u32, end: u32) -> Result<Option<TimeRange>, ApiError> {
     let [start, end] =
         [start, end].map(|time| (time != 0).then(|| UnixNanos::from_seconds(time.into())));
     Ok(closed_range(TimeBounds { start, end })?.map(with_last_second))
 }
 
 /// Either both ends are set or none.
-fn closed_range(bounds: TimeBounds) -> Result<Option<RequestRange>, ApiError> {
+fn closed_range(bounds: TimeBounds) -> Result<Option<TimeRange>, ApiError> {
     match (bounds.start, bounds.end) {
         (None, None) => Ok(None),
         (Some(start), Some(end)) if end < start => Err(reversed_range(start.0, end.0)),
-        (Some(start), Some(end)) => Ok(Some(RequestRange { start, end })),
+        (Some(start), Some(end)) => Ok(Some(TimeRange { start, end })),
         _ => Err(ApiError::bad_request(
             "please provide non-zero values for http parameters start and end",
         )),
     }
 }
 
-fn with_last_second(range: RequestRange) -> RequestRange {
-    RequestRange { end: inclusive_end(range.end.0), ..range }
+fn with_last_second(range: TimeRange) -> TimeRange {
+    TimeRange { end: inclusive_end(range.end.0), ..range }
 }
 
 fn reversed_range(start: u64, end: u64) -> ApiError {
-    let (start, end) = (start / SECOND, end / SECOND);
+    let (start, end) = (start / SECOND_NANOS, end / SECOND_NANOS);
     ApiError::bad_request(format!(
         "http parameter start must be before end. received start={start} end={end}"
     ))
@@ -402,7 +400,11 @@ fn reversed_range(start: u64, end: u64) -> ApiError {
 
 /// A range that ends at a whole second includes that second.
 fn inclusive_end(end: u64) -> UnixNanos {
-    UnixNanos(if end.is_multiple_of(SECOND) { end.saturating_add(SECOND - 1) } else { end })
+    UnixNanos(if end.is_multiple_of(SECOND_NANOS) {
+        end.saturating_add(SECOND_NANOS - 1)
+    } else {
+        end
+    })
 }
 
 /// Numbers in tag requests are parsed leniently: invalid text means no limit.
@@ -427,7 +429,7 @@ mod tests {
         assert_eq!((found.limit, found.spans_per_spanset), (7, 3));
         assert_eq!(found.min_duration_nanos, 1_000_000);
         let range = found.range.unwrap();
-        assert_eq!((range.start.0, range.end.0), (10 * SECOND, 21 * SECOND - 1));
+        assert_eq!((range.start.0, range.end.0), (10 * SECOND_NANOS, 21 * SECOND_NANOS - 1));
         let found = parse("").unwrap();
         assert_eq!((found.limit, found.spans_per_spanset, found.range), (20, 3, None));
         assert!(found.query.is_empty() && found.tags.is_empty());

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_coordinator::request::RequestRange;
 use clew_coordinator::{MissingSources, PartialResult, TenantLimit};
+use clew_model::TimeRange;
 use clew_rollup::{
     CallSide, ConnectionType, FamilySet, Minute, NamePrecision, Rollup, RollupSelection,
     RollupSeries, SeriesFamily, ServiceSet, TEXT_BYTES_MAX, USER_SERVICE, to_minute,
@@ -104,7 +104,7 @@ impl TraceReader<'_> {
     /// which requests enter the system.
     pub(crate) async fn list_dependencies(
         &self,
-        range: RequestRange,
+        range: TimeRange,
     ) -> Result<PartialResult<Vec<ServiceDependency>>, ApiError> {
         let mut edges: BTreeMap<_, (u64, u64)> = BTreeMap::new();
         let (mut services, mut has_overflow) = (BTreeSet::new(), false);
@@ -171,7 +171,7 @@ impl TraceReader<'_> {
     }
 
     /// The minutes that overlap `range`, unless it is longer than a metrics query may be.
-    pub(crate) fn checked_minutes(&self, range: RequestRange) -> Result<Range<Minute>, ApiError> {
+    pub(crate) fn checked_minutes(&self, range: TimeRange) -> Result<Range<Minute>, ApiError> {
         let (longest, length) = (self.limits.metrics_range_max, range.end.since(range.start));
         if !longest.0.is_zero() && length > longest.0 {
             let (limit, length) = (TenantLimit::MetricsRange, HumanDuration(length));

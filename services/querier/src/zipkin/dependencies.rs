@@ -6,10 +6,10 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use clew_coordinator::queries::export::{ExportBatch, ExportStep};
-use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_model::wire::WireError;
-use clew_model::{Trace, UnixNanos};
+use clew_model::{TimeRange, Trace, UnixNanos};
 use clew_query::{RecountedCalls, recount_calls};
 use clew_rollup::{
     CallSide, MINUTE_NANOS, RollupBuilder, RollupSelection, RollupSeries, SeriesFamily,
@@ -66,7 +66,7 @@ impl LinkCounts {
 
 pub(super) async fn list_links(
     reader: &TraceReader<'_>,
-    range: RequestRange,
+    range: TimeRange,
 ) -> Result<PartialResult<Vec<DependencyLink>>, ApiError> {
     let api = reader.api;
     let deadline = api.deps.clock.monotonic().saturating_add(api.config.query_timeout.0 / 3 * 2);
@@ -91,14 +91,14 @@ pub(super) async fn list_links(
 
 async fn correct_links(
     reader: &TraceReader<'_>,
-    range: RequestRange,
+    range: TimeRange,
     deadline: Duration,
     links: &mut LinkTable,
 ) -> Result<MissingSources, ApiError> {
     let (coordinator, minutes) = (&reader.api.coordinator, reader.checked_minutes(range)?);
     let [start, end] =
         [minutes.start, minutes.end].map(|minute| u64::from(minute).saturating_mul(MINUTE_NANOS));
-    let range = RequestRange { start: UnixNanos(start), end: UnixNanos(end) };
+    let range = TimeRange { start: UnixNanos(start), end: UnixNanos(end) };
     let query = format!("{{ span.{} != nil && kind != client }}", keys::PEER_SERVICE);
     let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
     let mut cursor = coordinator.start_sample(&reader.tenants, &search, TRACES_MAX)?;

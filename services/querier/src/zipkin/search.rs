@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use clew_coordinator::request::RequestRange;
-use clew_model::UnixNanos;
+use clew_model::{TimeRange, UnixNanos};
 use clew_traceql::conditions::escape_regex;
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, SpanStatus, Static};
 use clew_zipkin::keys;
@@ -68,14 +67,12 @@ impl ZipkinSearch {
 pub(super) fn parse_range(
     reader: &TraceReader<'_>,
     params: &QueryParams,
-) -> Result<RequestRange, ApiError> {
+) -> Result<TimeRange, ApiError> {
     let to_nanos = |millis: u64| millis.saturating_mul(1_000_000);
     let now = reader.api.deps.clock.now_unix();
     let end = params.integer("endTs", 1u64..)?.map_or(now, |millis| UnixNanos(to_nanos(millis)));
     Ok(match params.integer("lookback", 1u64..)? {
-        Some(millis) => {
-            RequestRange { start: end.saturating_sub(Duration::from_millis(millis)), end }
-        }
+        Some(millis) => TimeRange { start: end.saturating_sub(Duration::from_millis(millis)), end },
         None => reader.default_range(end, LOOKBACK_DEFAULT),
     })
 }

@@ -114,7 +114,7 @@ async fn check(steps: Vec<WorkloadStep>, limit: usize, start: u64, length: u64, 
         cluster.share_blocks("a", &[("b", others[0].blocks()), ("c", others[1].blocks())]);
     }
     if limit == 1 {
-        // During an upgrade, leaf queries use the RPCs of earlier releases.
+        // Queries do not depend on the feature level.
         *cluster.level.lock() = FeatureLevel::FIRST;
     }
     for step in &steps {

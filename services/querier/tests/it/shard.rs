@@ -268,21 +268,6 @@ fn to_status(error: QueryError) -> Status {
     ServiceError::new(error.kind(), "query", error.to_string()).into()
 }
 
-/// Responds to an RPC of the release before `Ask`.
-macro_rules! legacy_response {
-    ($self:ident, $request:ident, $kind:ident, $module:ident) => {{
-        let message = $request.into_inner();
-        let request = message.request.unwrap();
-        let tenant = request.tenant.clone();
-        match $self.answer(&tenant, &message.cut.unwrap(), Question::$kind(request)).await? {
-            Ok(leaf_response::Answer::$kind(answer)) => $module::Answer::Result(answer),
-            Err(HeadLookup::Behind(behind)) => $module::Answer::Behind(behind),
-            Err(HeadLookup::TooOld(too_old)) => $module::Answer::TooOld(too_old),
-            _ => panic!("the answer is to another question"),
-        }
-    }};
-}
-
 impl FakeShard {
     /// Runs a leaf query on the head, or reports that its entries were flushed.
     async fn answer(
@@ -343,38 +328,6 @@ impl ShardService for FakeShard {
         let answer = self.answer(&tenant, &cut, question.unwrap()).await?;
         let answer = answer.unwrap_or(leaf_response::Answer::Moved(leaf_response::Moved {}));
         Ok(Response::new(LeafResponse { answer: Some(answer), failed: Vec::new() }))
-    }
-
-    async fn search(
-        &self,
-        request: Request<ShardSearchRequest>,
-    ) -> Result<Response<ShardSearchResponse>, Status> {
-        let answer = legacy_response!(self, request, Search, shard_search_response);
-        Ok(Response::new(ShardSearchResponse { answer: Some(answer) }))
-    }
-
-    async fn fetch(
-        &self,
-        request: Request<ShardFetchRequest>,
-    ) -> Result<Response<ShardFetchResponse>, Status> {
-        let answer = legacy_response!(self, request, Fetch, shard_fetch_response);
-        Ok(Response::new(ShardFetchResponse { answer: Some(answer) }))
-    }
-
-    async fn tag_names(
-        &self,
-        request: Request<ShardTagNamesRequest>,
-    ) -> Result<Response<ShardTagNamesResponse>, Status> {
-        let answer = legacy_response!(self, request, TagNames, shard_tag_names_response);
-        Ok(Response::new(ShardTagNamesResponse { answer: Some(answer) }))
-    }
-
-    async fn tag_values(
-        &self,
-        request: Request<ShardTagValuesRequest>,
-    ) -> Result<Response<ShardTagValuesResponse>, Status> {
-        let answer = legacy_response!(self, request, TagValues, shard_tag_values_response);
-        Ok(Response::new(ShardTagValuesResponse { answer: Some(answer) }))
     }
 
     async fn arrivals(

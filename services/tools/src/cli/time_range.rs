@@ -4,10 +4,10 @@
 
 use clap::Args;
 use clew_api::params::{
-    ParamError, TimeBounds, TimeExpr, TimeRange, TimeRangeParams, parse_duration,
+    ParamError, TimeBounds, TimeExpr, TimeRangeParams, parse_duration, require_length,
 };
 use clew_api::to_parameters;
-use clew_model::UnixNanos;
+use clew_model::{TimeRange, UnixNanos};
 
 use crate::query::QueryCommandError;
 
@@ -80,7 +80,7 @@ impl CommandRange {
         // The server would only show numbers that the user has never seen.
         if let Some(start) = range.bounds.start.filter(|_| range.is_relative()) {
             let end = range.bounds.end.unwrap_or(now);
-            TimeRange { start, end }.non_empty().map_err(|error| error.to_string())?;
+            require_length(TimeRange { start, end }).map_err(|error| error.to_string())?;
         }
         Ok(range)
     }

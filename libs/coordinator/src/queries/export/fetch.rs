@@ -1,17 +1,17 @@
 //! Fetches listed traces from the sources that have them now.
 
 use clew_catalog::{ObjectKey, ShardId};
+use clew_model::TimeRange;
 use clew_query::DeletedNames;
 use clew_runtime::ServiceError;
 
 use super::listing::{TraceListing, TraceOrigin};
 use super::{SNAPSHOTS_MAX, flushed_too_often};
 use crate::coordinator::QueryCoordinator;
+use crate::error::{ReadResult, unless_restarted};
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
-use crate::fanout::run::ReadStep;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::request::RequestRange;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::fetch::FetchedFragments;
@@ -39,7 +39,8 @@ impl QueryCoordinator {
         // If all traces are in one shard, only those that may have the first need a cut.
         let mut sample = shard.and(fetch.ids.first().copied());
         for _ in 0..SNAPSHOTS_MAX {
-            let mut snapshot = self.snapshot(&listing.snapshot.tenant, sample).await?;
+            let mut snapshot =
+                self.context.snapshots.take(&listing.snapshot.tenant, sample).await?;
             let has_shard = snapshot.cuts.iter().any(|cut| Some(ShardId(cut.shard)) == shard);
             if !has_shard && sample.take().is_some() {
                 continue;
@@ -50,13 +51,17 @@ impl QueryCoordinator {
             let (range, missing) = (group.range, &mut missing);
             let step = match shard {
                 Some(shard) => self.fetch_from_shard(snapshot, shard, fetch, range, missing).await,
-                None => self.gather_fragments(&snapshot, fetch, range, false, missing).await,
+                None => {
+                    QueryScope::new(&self.context, &snapshot, range, false)
+                        .gather_fragments(fetch, missing)
+                        .await
+                }
             };
-            if let ReadStep::Done(fragments) = step? {
+            if let Some(fragments) = unless_restarted(step)? {
                 listing.policy.check_sources(missing)?;
                 return Ok(fragments);
             }
-            self.metrics.restarts.inc();
+            self.context.metrics.restarts.inc();
         }
         Err(flushed_too_often())
     }
@@ -71,16 +76,16 @@ impl QueryCoordinator {
             return Ok(FetchedFragments::default());
         };
         for _ in 0..SNAPSHOTS_MAX {
-            let mut snapshot = self.snapshot(&listing.snapshot.tenant, None).await?;
+            let mut snapshot = self.context.snapshots.take(&listing.snapshot.tenant, None).await?;
             let mut missing = std::mem::take(&mut snapshot.missing);
-            let scope = QueryScope::new(self, &snapshot, group.range, false);
-            if let ReadStep::Done(carriers) =
-                scope.gather_logs(&listing.next_ids()[..count], &mut missing).await?
-            {
+            let scope = QueryScope::new(&self.context, &snapshot, group.range, false);
+            if let Some(carriers) = unless_restarted(
+                scope.gather_logs(&listing.next_ids()[..count], &mut missing).await,
+            )? {
                 listing.policy.check_sources(&missing)?;
                 return Ok(carriers);
             }
-            self.metrics.restarts.inc();
+            self.context.metrics.restarts.inc();
         }
         Err(flushed_too_often())
     }
@@ -93,7 +98,7 @@ impl QueryCoordinator {
         fetch: FetchLeafQuery<'_>,
     ) -> Result<Option<FetchedFragments>, ServiceError> {
         let (tenant, mut missing) = (&snapshot.tenant, MissingSources::default());
-        let view = self.views.fresh_view(tenant, &mut missing).await?;
+        let view = self.context.snapshots.views.fresh_view(tenant, &mut missing).await?;
         let live =
             view.object(tenant, &key).and_then(|object| Some((object, object.block(tenant)?)));
         let live = live.filter(|(_, block)| block.spans > 0);
@@ -107,7 +112,9 @@ impl QueryCoordinator {
             is_rollup_only: false,
             is_summed: false,
         }];
-        let fragments = self.fragments_from_blocks(snapshot, &blocks, fetch, &mut missing).await?;
+        let fragments = QueryScope::new(&self.context, snapshot, TimeRange::ALL, false)
+            .fragments_from_blocks(&blocks, fetch, &mut missing)
+            .await?;
         policy.check_sources(&missing)?;
         Ok(Some(fragments))
     }
@@ -119,15 +126,15 @@ impl QueryCoordinator {
         mut snapshot: TenantSnapshot,
         shard: ShardId,
         fetch: FetchLeafQuery<'_>,
-        range: RequestRange,
+        range: TimeRange,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
+    ) -> ReadResult<FetchedFragments> {
         snapshot.cuts.retain(|cut| cut.shard == shard.0);
         snapshot.shards = Some([shard].into());
-        let head = self.fragments_from_heads(&snapshot, fetch, false, missing).await?;
-        let ReadStep::Done(mut fragments) = head else { return Ok(ReadStep::Moved) };
+        let scope = QueryScope::new(&self.context, &snapshot, range, false);
+        let mut fragments = scope.fragments_from_heads(fetch, missing).await?;
         let blocks = snapshot.blocks_in(range, 0, false);
-        fragments.add(self.fragments_from_blocks(&snapshot, &blocks, fetch, missing).await?);
-        Ok(ReadStep::Done(fragments))
+        fragments.add(scope.fragments_from_blocks(&blocks, fetch, missing).await?);
+        Ok(fragments)
     }
 }

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use clew_catalog::{ObjectKey, ShardId};
-use clew_model::{ErrorKind, TenantId, TraceId, UnixNanos};
+use clew_model::{ErrorKind, TenantId, TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1::{self as query, Cut};
 use clew_query::{ExportPlan, SearchPlan, SplitSet, decode_ids, encode_ids};
 use clew_runtime::ServiceError;
@@ -18,13 +18,11 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use super::policy::{ExportPolicy, is_in_sample};
 use super::{ExportCursor, SNAPSHOTS_MAX, flushed_too_often};
 use crate::coordinator::QueryCoordinator;
-use crate::error::to_service_error;
+use crate::error::{to_service_error, unless_restarted};
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::SearchLeafQuery;
-use crate::fanout::run::ReadStep;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::request::RequestRange;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -51,7 +49,7 @@ pub(super) enum TraceOrigin {
 pub(super) struct TraceGroup {
     pub(super) origin: TraceOrigin,
     /// Every block that these traces may move to overlaps this range.
-    pub(super) range: RequestRange,
+    pub(super) range: TimeRange,
     /// In ascending order.
     ids: Vec<TraceId>,
 }
@@ -145,7 +143,7 @@ impl TraceListing {
     }
 
     /// Adds those split traces that no other source has listed.
-    fn add_split(&mut self, mut ids: Vec<TraceId>, range: RequestRange) {
+    fn add_split(&mut self, mut ids: Vec<TraceId>, range: TimeRange) {
         ids.retain(|id| {
             let at = self.split.ids().binary_search(id);
             at.is_ok_and(|at| !std::mem::replace(&mut self.is_split_listed[at], true))
@@ -162,20 +160,21 @@ impl QueryCoordinator {
         cursor: &ExportCursor,
     ) -> Result<TraceListing, ServiceError> {
         for _ in 0..SNAPSHOTS_MAX {
-            let mut snapshot = self.snapshot(tenant, None).await?;
+            let mut snapshot = self.context.snapshots.take(tenant, None).await?;
             let mut missing = std::mem::take(&mut snapshot.missing);
             snapshot.report_known_missing(cursor.range, &mut missing);
-            let scope = QueryScope::new(self, &snapshot, cursor.range, false);
-            let ReadStep::Done(detached) =
-                scope.detached_traces(cursor.plan.log_plan(), &mut missing).await?
+            let scope = QueryScope::new(&self.context, &snapshot, cursor.range, false);
+            let Some(detached) = unless_restarted(
+                scope.detached_traces(cursor.plan.log_plan(), &mut missing).await,
+            )?
             else {
-                self.metrics.restarts.inc();
+                self.context.metrics.restarts.inc();
                 continue;
             };
             let has_logs = scope.has_logs();
             let split = scope.split_set(&mut missing).await?.union(&detached.ids);
             // Within a shard, the later fragment has the mark. So heads need few of those in blocks.
-            let of_heads = match split.ids().len() as u64 <= self.config.split_set_max {
+            let of_heads = match split.ids().len() as u64 <= self.context.config.split_set_max {
                 true => split.clone(),
                 false => {
                     let away = scope.cross_shard_traces(&mut missing).await?.union(&detached.ids);
@@ -196,12 +195,13 @@ impl QueryCoordinator {
                 .buffered(HEADS_AT_ONCE);
             let heads: Vec<Option<HeadCandidates>> = heads.try_collect().await?;
             let Some(heads) = heads.into_iter().collect::<Option<Vec<_>>>() else {
-                self.metrics.restarts.inc();
+                self.context.metrics.restarts.inc();
                 continue;
             };
             // The rest can take hours, and reads no head of this snapshot.
             snapshot.cut_guards.clear();
-            let blocks = snapshot.blocks_in(cursor.range, self.horizon(), !split.is_empty());
+            let blocks =
+                snapshot.blocks_in(cursor.range, self.context.horizon(), !split.is_empty());
             let mut listing = TraceListing {
                 plan: cursor.plan.with_split(&split),
                 snapshot,
@@ -240,8 +240,9 @@ impl QueryCoordinator {
         loop {
             let mut missing = MissingSources::default();
             let search = SearchLeafQuery { request: &request, plan };
-            let responses = self.query_heads(&snapshot, &search).await;
-            let ReadStep::Done(pages) = collect_head_responses(responses, false, &mut missing)?
+            let responses = self.context.query_heads(&snapshot, &search).await;
+            let Some(pages) =
+                unless_restarted(collect_head_responses(responses, false, &mut missing))?
             else {
                 return Ok(None);
             };
@@ -253,7 +254,7 @@ impl QueryCoordinator {
                 oldest = oldest.min(found.start_unix_nanos);
             }
             if page.traces.len() < request.limit as usize {
-                let range = RequestRange { start: UnixNanos(oldest), end: UnixNanos(u64::MAX) };
+                let range = TimeRange { start: UnixNanos(oldest), end: UnixNanos(u64::MAX) };
                 let origin = TraceOrigin::Head(ShardId(cut.shard));
                 return Ok(Some(HeadCandidates {
                     whole: TraceGroup { origin, range, ids },
@@ -274,11 +275,11 @@ impl QueryCoordinator {
     /// a search would have a summary of every trace.
     pub(super) async fn list_blocks(&self, listing: &mut TraceListing) -> Result<(), ServiceError> {
         let (tenant, mut missing) = (&listing.snapshot.tenant, MissingSources::default());
-        let view = self.views.fresh_view(tenant, &mut missing).await?;
+        let view = self.context.snapshots.views.fresh_view(tenant, &mut missing).await?;
         listing.policy.check_sources(&missing)?;
         listing.blocks.sort_by_key(|block| view.object(tenant, &block.object).is_some());
         let count = listing.blocks.len().min(BLOCKS_AT_ONCE);
-        let sources = self.blocks.sources(&listing.blocks[..count]);
+        let sources = self.context.blocks.sources(&listing.blocks[..count]);
         let mut reads = Vec::new();
         for source in &sources {
             reads.push(listing.plan.find_candidates(source.as_ref()));
@@ -297,7 +298,7 @@ impl QueryCoordinator {
         }
         let blocks: Vec<BlockRef> = listing.blocks.drain(..count).collect();
         for (BlockRef { object, block, .. }, candidates) in blocks.into_iter().zip(found) {
-            let range = RequestRange { start: block.min_time, end: block.time_bound() };
+            let range = TimeRange { start: block.min_time, end: block.time_bound() };
             let ids = candidates.whole.iter().map(|trace| trace.id).collect();
             listing.add_group(TraceGroup { origin: TraceOrigin::Block(object), range, ids });
             listing.add_split(candidates.split.iter().map(|trace| trace.id).collect(), range);

@@ -1,5 +1,7 @@
 //! Answers the whole minutes of a metrics query from rollups, if these give the same result as spans.
 
+use clew_model::TimeRange;
+use clew_model::time::{HOUR_MINUTES, HOUR_NANOS};
 use clew_proto::query::v1::{Inspected, MetricsRequest};
 use clew_query::{PartialMetrics, RollupPlan};
 use clew_rollup::to_minute;
@@ -7,14 +9,10 @@ use clew_runtime::memory_budget::is_too_large;
 
 use super::scan::MetricsScan;
 use crate::cost::StepCost;
-use crate::error::to_service_error;
-use crate::fanout::run::{ReadStep, StepResult, done};
+use crate::error::{ReadError, ReadResult, to_service_error};
 use crate::fanout::scope::QueryScope;
-use crate::merged_rollups::period::HOUR;
 use crate::partial::missing::MissingSources;
-use crate::queries::rollups::request_range;
-use crate::request::RequestRange;
-use crate::shard_groups::HOUR_NANOS;
+use crate::rollup_cache::{RollupReader, RollupStore};
 
 /// Exemplars come from this many blocks, and as many heads. A response has as many buckets of time.
 const EXEMPLAR_SOURCES: usize = 32;
@@ -26,26 +24,26 @@ impl MetricsScan<'_> {
     /// The part of the range that rollups answer, and its result. `None` if there is none.
     pub(super) async fn count_rollups(
         &self,
+        store: &RollupStore,
         scope: QueryScope<'_>,
         missing: &mut MissingSources,
-    ) -> StepResult<Option<(RequestRange, PartialMetrics)>> {
-        let QueryScope { coordinator, snapshot, last, .. } = scope;
-        let Some(plan) = self.rollup_plan(scope) else { return Ok(ReadStep::Done(None)) };
-        let (scope, mut of_rollups) =
-            (scope.with_range(request_range(&plan)), MissingSources::default());
+    ) -> ReadResult<Option<(TimeRange, PartialMetrics)>> {
+        let context = scope.context;
+        let Some(plan) = self.rollup_plan(scope) else { return Ok(None) };
+        let (scope, mut of_rollups) = (scope.with_range(plan.range()), MissingSources::default());
         let ((rollups, nanos), exemplars) = futures::join!(
-            coordinator.timed(coordinator.read_rollups(snapshot, &plan, last, &mut of_rollups)),
+            context.timed(RollupReader { store, scope }.read(&plan, &mut of_rollups)),
             self.sample_exemplars(scope, EXEMPLAR_SOURCES)
         );
-        let rollups = match rollups {
+        let (rollups, _reservation) = match rollups {
             // Spans are grouped as they are counted, which may take less memory.
-            Err(error) if is_too_large(&error) => return Ok(ReadStep::Done(None)),
-            rollups => done!(rollups?),
+            Err(ReadError::Failed(error)) if is_too_large(&error) => return Ok(None),
+            rollups => rollups?,
         };
         let (metrics_plan, inspected) = (self.plan.clone(), rollups.inspected);
         let count = move || PartialMetrics::from_rollup(&rollups.rollup, &metrics_plan);
-        let Some(mut partial) = coordinator.compute(count).await?.map_err(to_service_error)? else {
-            return Ok(ReadStep::Done(None));
+        let Some(mut partial) = context.compute(count).await?.map_err(to_service_error)? else {
+            return Ok(None);
         };
         missing.merge(of_rollups);
         partial.inspected = Inspected { spans: partial.inspected.spans, ..inspected };
@@ -54,16 +52,15 @@ impl MetricsScan<'_> {
             inspected: partial.inspected,
             ..StepCost::new("count in rollups", 0)
         });
-        partial.merge_exemplars(done!(exemplars?));
+        partial.merge_exemplars(exemplars?);
         if !partial.has_exemplars() && partial.inspected.spans > 0 {
-            partial
-                .merge_exemplars(done!(self.sample_exemplars(scope, EXEMPLAR_SOURCES_MAX).await?));
+            partial.merge_exemplars(self.sample_exemplars(scope, EXEMPLAR_SOURCES_MAX).await?);
         }
-        Ok(ReadStep::Done(Some((scope.range, partial))))
+        Ok(Some((scope.range, partial)))
     }
 
     fn rollup_plan(&self, scope: QueryScope<'_>) -> Option<RollupPlan> {
-        let options = scope.coordinator.rollup_options();
+        let options = scope.context.rollup_options();
         let mut selection = self.plan.select_rollup(&options)?;
         // The first minute also has the spans without a time, which are in no step.
         selection.minutes.start = selection.minutes.start.max(1);
@@ -71,13 +68,13 @@ impl MetricsScan<'_> {
         let without_spans =
             scope.snapshot.select_blocks(scope.range.widened(HOUR_NANOS), |block| block.spans == 0);
         for expired in without_spans.iter().filter(|block| block.is_rollup_only) {
-            let next_hour = (to_minute(expired.block.max_time.0) + 1).next_multiple_of(HOUR);
+            let next_hour =
+                (to_minute(expired.block.max_time.0) + 1).next_multiple_of(HOUR_MINUTES);
             selection.minutes.start = selection.minutes.start.max(next_hour);
         }
         let plan = RollupPlan::new(selection).with_options(options);
         // Heads store no rollups.
-        let has_blocks =
-            || !scope.snapshot.select_blocks(request_range(&plan), |_| true).is_empty();
+        let has_blocks = || !scope.snapshot.select_blocks(plan.range(), |_| true).is_empty();
         (!plan.selection().minutes.is_empty() && has_blocks()).then_some(plan)
     }
 
@@ -86,10 +83,10 @@ impl MetricsScan<'_> {
         &self,
         scope: QueryScope<'_>,
         sources: usize,
-    ) -> StepResult<PartialMetrics> {
+    ) -> ReadResult<PartialMetrics> {
         let mut sum = PartialMetrics::empty(&self.plan);
         if self.request.exemplars == 0 {
-            return Ok(ReadStep::Done(sum));
+            return Ok(sum);
         }
         let scan = self.with_request(scope, |request| MetricsRequest {
             exemplars_only: true,
@@ -105,19 +102,19 @@ impl MetricsScan<'_> {
         let heads = scope.snapshot.with_sources(Vec::new(), |shard| (shard as usize) < sources);
         // Any spans will do, so it does not matter if some cannot be read.
         let missing = &mut MissingSources::default();
-        sum.merge_exemplars(done!(
-            scan.query_leaves(scope.with_snapshot(&heads), &scan.plan, &blocks, missing).await?
-        ));
-        Ok(ReadStep::Done(sum))
+        sum.merge_exemplars(
+            scan.query_leaves(scope.with_snapshot(&heads), &scan.plan, &blocks, missing).await?,
+        );
+        Ok(sum)
     }
 
     /// A result in which only the exemplars are counted. It has few series, however many groups there are.
     pub(super) async fn count_exemplars(
         &self,
         scope: QueryScope<'_>,
-    ) -> StepResult<PartialMetrics> {
-        let mut partial = done!(self.sample_exemplars(scope, EXEMPLAR_SOURCES).await?);
+    ) -> ReadResult<PartialMetrics> {
+        let mut partial = self.sample_exemplars(scope, EXEMPLAR_SOURCES).await?;
         partial.count_exemplars().map_err(to_service_error)?;
-        Ok(ReadStep::Done(partial))
+        Ok(partial)
     }
 }

@@ -4,7 +4,6 @@
 //! Every group is counted in one pass. So each pass can read its own snapshot, and a flush repeats
 //! only the pass that it interrupts.
 
-use clew_catalog::FeatureLevel;
 use clew_model::TenantId;
 use clew_query::{GroupPartition, MetricsEvaluator, PartialMetrics, SeriesOptions};
 use clew_runtime::ServiceError;
@@ -150,17 +149,16 @@ impl QueryCoordinator {
             steps: metrics.grid.count() as usize,
             window: metrics.window,
             series_max: metrics.series_max as usize,
-            samples_max: self.config.query.samples_max,
+            samples_max: self.context.config.query.samples_max,
         }
     }
 
     /// `None` if the query has to count all groups at once, within the limit on series.
     fn first_partition(&self, partitionable: &[bool], tenants: usize) -> Option<GroupPartition> {
         let queries = partitionable.iter().filter(|is_partitionable| **is_partitionable).count();
-        let bytes = usize::try_from(self.reads.limit() / PARTITION_MEMORY_DIVISOR);
+        let bytes = usize::try_from(self.context.reads.limit() / PARTITION_MEMORY_DIVISOR);
         let all = GroupPartition::all(bytes.unwrap_or(usize::MAX));
-        (queries > 0 && self.router.feature_level() >= FeatureLevel::GROUP_PARTITIONS)
-            .then(|| all.divide_memory(queries.saturating_mul(tenants)))
+        (queries > 0).then(|| all.divide_memory(queries.saturating_mul(tenants)))
     }
 }
 

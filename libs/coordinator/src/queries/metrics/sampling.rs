@@ -1,13 +1,11 @@
 //! `with(sample=…)`: if counting all spans exceeds the limits of a query, it counts a sample instead,
 //! and says so.
 
-use clew_catalog::FeatureLevel;
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{PartialMetrics, SCAN_LIMIT};
 
 use super::scan::{MetricsScan, MetricsSum};
-use crate::error::to_service_error;
-use crate::fanout::run::{ReadStep, StepResult, done};
+use crate::error::{ReadError, ReadResult, to_service_error};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{ESTIMATED, MissingSources};
 
@@ -27,26 +25,22 @@ impl MetricsScan<'_> {
         scope: QueryScope<'_>,
         one_in: Option<u32>,
         missing: &mut MissingSources,
-    ) -> StepResult<PartialMetrics> {
-        let coordinator = scope.coordinator;
-        let Some(mut one_in) =
-            one_in.filter(|_| coordinator.router.feature_level() >= FeatureLevel::SAMPLED_METRICS)
-        else {
+    ) -> ReadResult<PartialMetrics> {
+        let context = scope.context;
+        let Some(mut one_in) = one_in else {
             return self.count_spans(scope, missing).await;
         };
         // Each attempt gets half of the time that is left.
-        let mut time = coordinator.config.query_timeout.0 / 2;
-        let is_final = |result: &StepResult<_>| {
-            !result.as_ref().is_err_and(|error| error.reason == SCAN_LIMIT)
-        };
-        let exact = coordinator.clock.timeout(time, self.count_spans(scope, missing)).await;
+        let mut time = context.config.query_timeout.0 / 2;
+        let is_final = |result: &ReadResult<_>| !matches!(result, Err(ReadError::Failed(error)) if error.reason == SCAN_LIMIT);
+        let exact = context.clock.timeout(time, self.count_spans(scope, missing)).await;
         if let Some(result) = exact.filter(is_final) {
             return result;
         }
         while one_in < ONE_IN_MAX {
             time /= 2;
             let sampled =
-                coordinator.clock.timeout(time, self.count_sample(scope, one_in, missing)).await;
+                context.clock.timeout(time, self.count_sample(scope, one_in, missing)).await;
             if let Some(result) = sampled.filter(is_final) {
                 return result;
             }
@@ -62,7 +56,7 @@ impl MetricsScan<'_> {
         scope: QueryScope<'_>,
         one_in: u32,
         missing: &mut MissingSources,
-    ) -> StepResult<PartialMetrics> {
+    ) -> ReadResult<PartialMetrics> {
         let blocks = scope.blocks(false, missing);
         let spare = blocks.len() / (BLOCKS_PER_STEP_MIN * self.plan.grid().count() as usize);
         let block_one_in = u32::try_from(spare).unwrap_or(u32::MAX).clamp(1, one_in);
@@ -76,9 +70,8 @@ impl MetricsScan<'_> {
                 ..request
             })?;
             let heads = scope.snapshot.with_sources(Vec::new(), |_| has_heads);
-            let mut part = done!(
-                scan.query_leaves(scope.with_snapshot(&heads), &scan.plan, blocks, missing).await?
-            );
+            let mut part =
+                scan.query_leaves(scope.with_snapshot(&heads), &scan.plan, blocks, missing).await?;
             part.scale(factor).map_err(to_service_error)?;
             sum.add(scope, vec![part]).await?;
         }
@@ -86,6 +79,6 @@ impl MetricsScan<'_> {
             "counting all spans exceeds the limits of a query, so values are estimated from a sample of one in {one_in}"
         );
         missing.add(ESTIMATED, "with(sample)".to_owned(), why);
-        Ok(ReadStep::Done(sum.partial))
+        Ok(sum.partial)
     }
 }

@@ -10,16 +10,15 @@ use clew_query::{LogPlan, MetricsPlan, PartialMetrics, SplitSet};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
-use crate::coordinator::QueryCoordinator;
 use crate::cost::StepCost;
-use crate::error::to_service_error;
+use crate::error::{ReadResult, to_service_error};
+use crate::fanout::context::QueryContext;
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::{MetricsLeafQuery, decode_leaf_response};
-use crate::fanout::run::{ReadStep, StepResult, done};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::progress::SeriesProgress;
-use crate::request::RequestRange;
+use crate::request::grid_range;
 use crate::request::metrics::MetricsRequest;
 use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 use crate::snapshot::block_ref::BlockRef;
@@ -55,10 +54,10 @@ pub(super) fn with_grid(request: query::MetricsRequest, grid: StepGrid) -> query
 
 impl<'a> MetricsScan<'a> {
     pub(crate) fn new(
-        coordinator: &QueryCoordinator,
+        context: &QueryContext,
         request: query::MetricsRequest,
     ) -> Result<Self, ServiceError> {
-        let plan = MetricsPlan::from_request(&request, coordinator.config.query.samples_max)
+        let plan = MetricsPlan::from_request(&request, context.config.query.samples_max)
             .map_err(to_service_error)?;
         Ok(MetricsScan { request, plan, progress: SeriesProgress::default(), streamed: None })
     }
@@ -69,7 +68,7 @@ impl<'a> MetricsScan<'a> {
         scope: QueryScope<'_>,
         change: impl FnOnce(query::MetricsRequest) -> query::MetricsRequest,
     ) -> Result<MetricsScan<'a>, ServiceError> {
-        let scan = MetricsScan::new(scope.coordinator, change(self.plan.request(&self.request)))?;
+        let scan = MetricsScan::new(scope.context, change(self.plan.request(&self.request)))?;
         Ok(MetricsScan { progress: self.progress.clone(), ..scan })
     }
 
@@ -78,7 +77,7 @@ impl<'a> MetricsScan<'a> {
         &self,
         scope: QueryScope<'_>,
         missing: &mut MissingSources,
-    ) -> StepResult<PartialMetrics> {
+    ) -> ReadResult<PartialMetrics> {
         let (none, whole) = (&SplitSet::default(), self.plan.grid());
         let slices = scope.time_slices().into_iter();
         let grids = Vec::from_iter(slices.flat_map(|slice| whole.clip(slice.start.0, slice.end.0)));
@@ -88,16 +87,11 @@ impl<'a> MetricsScan<'a> {
         let mut sum = MetricsSum::new(&self.plan);
         for grid in grids {
             let scan = self.with_request(scope, |request| with_grid(request, grid))?;
-            let part = done!(
-                scope
-                    .with_range(RequestRange::from_grid(grid))
-                    .evaluate(&scan, none, missing)
-                    .await?
-            );
+            let part = scope.with_range(grid_range(grid)).evaluate(&scan, none, missing).await?;
             sum.add(scope, vec![part]).await?;
             self.publish_progress(scope, &sum.partial).await?;
         }
-        Ok(ReadStep::Done(sum.partial))
+        Ok(sum.partial)
     }
 
     /// Runs the plan on all blocks and heads that it needs.
@@ -106,7 +100,7 @@ impl<'a> MetricsScan<'a> {
         scope: QueryScope<'_>,
         plan: &MetricsPlan,
         missing: &mut MissingSources,
-    ) -> StepResult<PartialMetrics> {
+    ) -> ReadResult<PartialMetrics> {
         let is_wide = !plan.split().is_empty() && !plan.is_single_filter()
             || plan.needs_logs_of_split_traces() && scope.has_logs();
         let mut blocks = scope.blocks(is_wide, missing);
@@ -123,10 +117,10 @@ impl<'a> MetricsScan<'a> {
         plan: &MetricsPlan,
         blocks: &[BlockRef],
         missing: &mut MissingSources,
-    ) -> StepResult<PartialMetrics> {
-        let (QueryScope { coordinator, snapshot, last, .. }, progress) = (scope, &self.progress);
+    ) -> ReadResult<PartialMetrics> {
+        let (QueryScope { context, snapshot, last, .. }, progress) = (scope, &self.progress);
         progress.add_steps(blocks.len() + snapshot.cuts.len());
-        let queriers = coordinator.router.queriers().len().max(1);
+        let queriers = context.router.queriers().len().max(1);
         // All responses arrive together. Those of blocks get half as much memory as the sum, and so
         // do those of heads.
         let [block_plan, head_plan] =
@@ -137,10 +131,10 @@ impl<'a> MetricsScan<'a> {
         let mut rounds = blocks.chunks(BLOCKS_AT_ONCE * queriers);
         let mut round = rounds.next().unwrap_or_default();
         let (mut responses, (heads, nanos)) = futures::join!(
-            coordinator.timed(coordinator.query_blocks(snapshot, round, &block_query, missing)),
-            coordinator.timed(coordinator.query_heads(snapshot, &head_query))
+            context.timed(context.query_blocks(snapshot, round, &block_query, missing)),
+            context.timed(context.query_heads(snapshot, &head_query))
         );
-        let heads = done!(collect_head_responses(heads, last, missing)?);
+        let heads = collect_head_responses(heads, last, missing)?;
         let mut heads_cost = StepCost { nanos, ..StepCost::new("count in heads", heads.len()) };
         heads.iter().for_each(|(_, part)| heads_cost.add(0, Some(&part.inspected)));
         let (mut sum, mut cost) =
@@ -156,13 +150,12 @@ impl<'a> MetricsScan<'a> {
             self.publish_progress(scope, &sum.partial).await?;
             let Some(next) = rounds.next() else { break };
             round = next;
-            responses = coordinator
-                .timed(coordinator.query_blocks(snapshot, round, &block_query, missing))
-                .await;
+            responses =
+                context.timed(context.query_blocks(snapshot, round, &block_query, missing)).await;
         }
         scope.record(cost);
         scope.record(heads_cost);
-        Ok(ReadStep::Done(sum.partial))
+        Ok(sum.partial)
     }
 
     /// Shows the current results to streaming clients.
@@ -179,7 +172,7 @@ impl<'a> MetricsScan<'a> {
         if partial.values().is_ok_and(|values| values <= SHOWN_VALUES_MAX) {
             let (partial, expr, window) = (partial.clone(), metrics.expr.clone(), metrics.window);
             let finish = move || partial.finish(window).map(|own| expr.combine(vec![own]));
-            let mut series = scope.coordinator.compute(finish).await?.map_err(to_service_error)?;
+            let mut series = scope.context.compute(finish).await?.map_err(to_service_error)?;
             // Clients keep every exemplar that they receive, but better ones may still be found.
             series.iter_mut().for_each(|series| series.exemplars.clear());
             self.progress.publish(series);
@@ -212,7 +205,7 @@ impl MetricsSum {
             self.partial.merge_clipped(part).map_err(to_service_error)?;
         }
         // The span limit does not apply to spans that were counted from indexes.
-        scope.coordinator.check_cost(&Inspected { spans: 0, ..self.partial.inspected })?;
+        scope.context.check_cost(&Inspected { spans: 0, ..self.partial.inspected })?;
         Ok(self.reservation.set(self.partial.bytes()).await?)
     }
 }
@@ -226,18 +219,18 @@ impl ShardQuery for MetricsScan<'_> {
         scope: QueryScope<'_>,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Partial> {
+    ) -> ReadResult<Self::Partial> {
         let mut split = scope.split_set(missing).await?;
         if self.plan.is_local() && (deferred.is_empty() || !split.is_empty()) {
             let plan = self.plan.reporting_span_ids(split.ids().iter().copied());
-            let mut partial = done!(self.query_sources(scope, &plan, missing).await?);
+            let mut partial = self.query_sources(scope, &plan, missing).await?;
             split = partial.take_double_counted_traces().into_iter().collect();
             if split.is_empty() && deferred.is_empty() {
-                return Ok(ReadStep::Done(partial));
+                return Ok(partial);
             }
         }
         let plan = self.plan.with_split(split.ids().iter().chain(deferred.ids()).copied());
-        let partial = done!(self.query_sources(scope, &plan, missing).await?);
+        let partial = self.query_sources(scope, &plan, missing).await?;
         self.join(scope, partial, deferred, missing).await
     }
 
@@ -248,7 +241,7 @@ impl ShardQuery for MetricsScan<'_> {
     ) -> Result<Self::Partial, ServiceError> {
         let [mut sum, part] = parts;
         sum.merge(part).map_err(to_service_error)?;
-        scope.coordinator.check_cost(&Inspected { spans: 0, ..sum.inspected })?;
+        scope.context.check_cost(&Inspected { spans: 0, ..sum.inspected })?;
         self.publish_progress(scope, &sum).await?;
         Ok(sum)
     }
@@ -286,8 +279,8 @@ impl TraceQuery for MetricsScan<'_> {
         mut partial: Self::Partial,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Partial> {
-        let (QueryScope { coordinator, snapshot, range, last, .. }, plan) = (scope, &self.plan);
+    ) -> ReadResult<Self::Partial> {
+        let (context, plan) = (scope.context, &self.plan);
         let ids = take_undeferred(&mut partial.split, deferred);
         let mut cost = StepCost::new("gather split traces", ids.ids().len());
         let (mut pending, mut reservation) = (
@@ -297,25 +290,24 @@ impl TraceQuery for MetricsScan<'_> {
         self.progress.add_steps(pending.steps());
         loop {
             reservation.set(partial.bytes()).await?;
-            let next = coordinator.next_whole_traces(snapshot, &mut pending, range, last, missing);
-            let (next, nanos) = coordinator.timed(next).await;
+            let next = scope.next_whole_traces(&mut pending, missing);
+            let (next, nanos) = context.timed(next).await;
             cost.nanos = cost.nanos.saturating_add(nanos);
-            let Some(mut whole) = done!(next?) else { break };
+            let Some(mut whole) = next? else { break };
             // The rollups already count the dropped traces that a weight stands for.
             if plan.uses_rollups() {
                 whole.weights.clear();
             }
-            let count = |traces| {
-                coordinator.blocks.engine().metrics_from_traces(traces, &whole.weights, plan)
-            };
+            let count =
+                |traces| context.blocks.engine().metrics_from_traces(traces, &whole.weights, plan);
             for part in count_skipping_damaged(whole.traces, missing, count).await? {
                 cost.add(0, Some(&part.inspected));
-                coordinator.check_cost(&cost.inspected)?;
+                context.check_cost(&cost.inspected)?;
                 partial.merge(part).map_err(to_service_error)?;
             }
             self.progress.advance(1);
         }
         scope.record(cost);
-        Ok(ReadStep::Done(partial))
+        Ok(partial)
     }
 }

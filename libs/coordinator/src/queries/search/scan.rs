@@ -13,16 +13,15 @@ use clew_query::{
 use clew_runtime::{ServiceError, memory_budget};
 
 use crate::cost::StepCost;
-use crate::error::to_service_error;
+use crate::error::{ReadResult, to_service_error};
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::{SearchLeafQuery, decode_leaf_response};
-use crate::fanout::run::{ReadStep, StepResult, done};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::progress::SearchProgress;
+use crate::queries::search::split_traces::{LargeSplitTrace, SplitSearch};
 use crate::shard_groups::{ShardQuery, TraceQuery};
 use crate::split::detached::DetachedTraces;
-use crate::split::search::{LargeSplitTrace, SplitSearch};
 
 pub(crate) struct SearchScan {
     pub(crate) request: SearchRequest,
@@ -88,8 +87,8 @@ impl ShardQuery for SearchScan {
         scope: QueryScope<'_>,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Partial> {
-        let QueryScope { coordinator, snapshot, last, .. } = scope;
+    ) -> ReadResult<Self::Partial> {
+        let QueryScope { context, snapshot, last, .. } = scope;
         let split = scope.split_set(missing).await?.union(deferred);
         let plan = &self.plan.with_split(split.ids().iter().copied());
         let request =
@@ -99,14 +98,14 @@ impl ShardQuery for SearchScan {
             (SearchLeafQuery { request, plan }, blocks.len() + snapshot.cuts.len());
         self.progress.add_steps(leaves);
         let ((responses, blocks_nanos), (heads, heads_nanos)) = futures::join!(
-            coordinator.timed(coordinator.query_blocks(snapshot, &blocks, &query, missing)),
-            coordinator.timed(coordinator.query_heads(snapshot, &query))
+            context.timed(context.query_blocks(snapshot, &blocks, &query, missing)),
+            context.timed(context.query_heads(snapshot, &query))
         );
         let mut responses = responses?;
         let cost = leaf_cost("search blocks", blocks.len(), blocks_nanos, &responses);
-        coordinator.check_cost(&cost.inspected)?;
+        context.check_cost(&cost.inspected)?;
         scope.record(cost);
-        let heads = done!(collect_head_responses(heads, last, missing)?);
+        let heads = collect_head_responses(heads, last, missing)?;
         let heads: Vec<_> = heads.into_iter().map(|(_, response)| response).collect();
         scope.record(leaf_cost("search heads", heads.len(), heads_nanos, &heads));
         responses.extend(heads);
@@ -125,7 +124,7 @@ impl ShardQuery for SearchScan {
     ) -> Result<Self::Partial, ServiceError> {
         let [one, other] = parts;
         let response = merge_search([one.response, other.response], &self.plan);
-        scope.coordinator.check_cost(&response.inspected.unwrap_or_default())?;
+        scope.context.check_cost(&response.inspected.unwrap_or_default())?;
         self.report(scope, 0, &response);
         Ok(PartialSearch { response, large: [one.large, other.large].concat() })
     }
@@ -171,7 +170,7 @@ impl TraceQuery for SearchScan {
         mut partial: Self::Partial,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Partial> {
+    ) -> ReadResult<Self::Partial> {
         let (plan, response) = (&self.plan, &mut partial.response);
         let mut candidates = decode_ids(&response.split_candidates).map_err(to_service_error)?;
         candidates.retain(|id| !self.skipped.contains(id));
@@ -196,14 +195,11 @@ impl TraceQuery for SearchScan {
         };
         let mut ids = candidates.next_batch(&split.merged, plan);
         loop {
-            let rest = done!(split.evaluate_partial_matches(ids, missing).await?);
-            done!(split.evaluate_gathered(&rest, missing).await?);
+            let rest = split.evaluate_partial_matches(ids, missing).await?;
+            split.evaluate_gathered(&rest, missing).await?;
             ids = candidates.next_batch(&split.merged, plan);
             if ids.is_empty() {
-                return Ok(ReadStep::Done(PartialSearch {
-                    response: split.merged,
-                    large: split.large,
-                }));
+                return Ok(PartialSearch { response: split.merged, large: split.large });
             }
         }
     }

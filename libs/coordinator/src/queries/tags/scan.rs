@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clew_model::Trace;
+use clew_model::{TimeRange, Trace};
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
 use clew_proto::query::v1::{
@@ -18,14 +18,13 @@ use clew_runtime::ServiceError;
 use clew_traceql::AttributeScope;
 use prost::Message;
 
-use crate::error::to_service_error;
+use crate::error::{ReadResult, to_service_error};
 use crate::fanout::leaf_query::{
     LeafQuery, TagNamesLeafQuery, TagValuesLeafQuery, decode_leaf_response,
 };
-use crate::fanout::run::{ReadStep, StepResult, done};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::request::{RequestRange, leaf_bounds};
+use crate::request::leaf_bounds;
 use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 use crate::split::batches::PendingSplitTraces;
 use crate::split::detached::DetachedTraces;
@@ -35,7 +34,7 @@ use crate::split::detached::DetachedTraces;
 pub(crate) trait TagRequest: Send + Sync + Sized {
     type Response: Message;
 
-    fn with_scope(&self, range: RequestRange, split: &SplitSet) -> Self;
+    fn with_scope(&self, range: TimeRange, split: &SplitSet) -> Self;
     fn log_plan(&self) -> Option<Arc<LogPlan>>;
     /// The part of the request that is about events, without its query.
     fn for_events(&self) -> Option<Self>;
@@ -66,24 +65,23 @@ impl<R: TagRequest> TagScan<R> {
         scope: QueryScope<'_>,
         needs_traces: bool,
         missing: &mut MissingSources,
-    ) -> StepResult<R::Response> {
+    ) -> ReadResult<R::Response> {
         let none = &SplitSet::default();
         if !needs_traces && (self.logs.is_none() || !scope.has_logs()) {
-            let of_spans = done!(self.query_leaves(scope, none, missing).await?);
+            let of_spans = self.query_leaves(scope, none, missing).await?;
             let Some(request) = self.request.for_events().filter(|_| scope.has_logs()) else {
-                return Ok(ReadStep::Done(of_spans));
+                return Ok(of_spans);
             };
             let (scan, logs) = (TagScan::new(request), scope.snapshot.logs());
-            let of_logs =
-                done!(scan.query_leaves(scope.with_snapshot(&logs), none, missing).await?);
-            return Ok(ReadStep::Done(self.request.merge(vec![of_spans, of_logs])));
+            let of_logs = scan.query_leaves(scope.with_snapshot(&logs), none, missing).await?;
+            return Ok(self.request.merge(vec![of_spans, of_logs]));
         }
         let mut sum = self.request.merge(Vec::new());
         for slice in scope.time_slices() {
-            let part = done!(scope.with_range(slice).evaluate(self, none, missing).await?);
+            let part = scope.with_range(slice).evaluate(self, none, missing).await?;
             sum = self.request.merge(vec![sum, part]);
         }
-        Ok(ReadStep::Done(sum))
+        Ok(sum)
     }
 
     async fn query_leaves(
@@ -91,11 +89,11 @@ impl<R: TagRequest> TagScan<R> {
         scope: QueryScope<'_>,
         split: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<R::Response> {
+    ) -> ReadResult<R::Response> {
         let (request, blocks) =
             (self.request.with_scope(scope.range, split), scope.blocks(!split.is_empty(), missing));
-        let responses = done!(scope.query_leaves(&blocks, &request.leaf_query(), missing).await?);
-        Ok(ReadStep::Done(self.merge_with_candidates(responses)))
+        let responses = scope.query_leaves(&blocks, &request.leaf_query(), missing).await?;
+        Ok(self.merge_with_candidates(responses))
     }
 
     fn merge_with_candidates(&self, mut responses: Vec<R::Response>) -> R::Response {
@@ -116,9 +114,9 @@ impl<R: TagRequest> ShardQuery for TagScan<R> {
         scope: QueryScope<'_>,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Partial> {
+    ) -> ReadResult<Self::Partial> {
         let split = scope.split_set(missing).await?.union(deferred);
-        let partial = done!(self.query_leaves(scope, &split, missing).await?);
+        let partial = self.query_leaves(scope, &split, missing).await?;
         self.join(scope, partial, deferred, missing).await
     }
 
@@ -164,25 +162,23 @@ impl<R: TagRequest> TraceQuery for TagScan<R> {
         mut partial: Self::Partial,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Partial> {
-        let QueryScope { coordinator, snapshot, range, last, .. } = scope;
+    ) -> ReadResult<Self::Partial> {
+        let QueryScope { context, range, .. } = scope;
         let mut candidates = decode_ids(R::candidates(&mut partial)).map_err(to_service_error)?;
         let ids = take_undeferred(&mut candidates, deferred);
         let mut pending = PendingSplitTraces::for_query(ids.ids(), self.logs.as_deref());
         *R::candidates(&mut partial) = encode_ids(&candidates).into();
         let (request, mut responses) =
             (self.request.with_scope(range, &SplitSet::default()), vec![partial]);
-        while let Some(whole) = done!(
-            coordinator.next_whole_traces(snapshot, &mut pending, range, last, missing).await?
-        ) {
+        while let Some(whole) = scope.next_whole_traces(&mut pending, missing).await? {
             responses.push(
                 request
-                    .list_traces(coordinator.blocks.engine(), whole.traces)
+                    .list_traces(context.blocks.engine(), whole.traces)
                     .await
                     .map_err(to_service_error)?,
             );
         }
-        Ok(ReadStep::Done(self.merge_with_candidates(responses)))
+        Ok(self.merge_with_candidates(responses))
     }
 }
 
@@ -203,9 +199,9 @@ impl TagRequest for TagNamesRequest {
         })
     }
 
-    fn with_scope(&self, range: RequestRange, split: &SplitSet) -> Self {
+    fn with_scope(&self, range: TimeRange, split: &SplitSet) -> Self {
         let (start_unix_nanos, end_unix_nanos) =
-            leaf_bounds(Some(range).filter(|range| *range != RequestRange::ALL));
+            leaf_bounds(Some(range).filter(|range| *range != TimeRange::ALL));
         TagNamesRequest {
             start_unix_nanos,
             end_unix_nanos,
@@ -254,9 +250,9 @@ impl TagRequest for TagValuesRequest {
             .then(|| TagValuesRequest { query: String::new(), ..self.clone() })
     }
 
-    fn with_scope(&self, range: RequestRange, split: &SplitSet) -> Self {
+    fn with_scope(&self, range: TimeRange, split: &SplitSet) -> Self {
         let (start_unix_nanos, end_unix_nanos) =
-            leaf_bounds(Some(range).filter(|range| *range != RequestRange::ALL));
+            leaf_bounds(Some(range).filter(|range| *range != TimeRange::ALL));
         TagValuesRequest {
             start_unix_nanos,
             end_unix_nanos,

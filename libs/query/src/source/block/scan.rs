@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use clew_block::{Block, BlockError, BlockSearcher, LookupResult, PageEntry, PageScanner, RowSet};
+use clew_model::TimeRange;
 use futures::future::try_join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
@@ -17,7 +18,7 @@ use super::reads::{ReadPath, UnverifiedBytes};
 use super::scan_plan::{ConditionRows, ScanPlan, has_scannable_conditions};
 use super::verified::VerifiedRowsCache;
 use crate::QueryError;
-use crate::select::candidates::{TimeRange, TraceSelection};
+use crate::select::candidates::TraceSelection;
 
 /// Maximum size of a read in bytes, unless a single page is larger.
 const RUN_BYTES_MAX: u64 = 2 << 20;

@@ -7,10 +7,11 @@
 use clew_block::{
     AnyFieldLookup, BlockError, BlockSearcher, LookupResult, PageScanner, RowSet, TextPattern,
 };
+use clew_model::TimeRange;
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter, ValuePredicate};
 
 use super::verified::{VerifiedIndex, VerifiedRowsCache, visit_conditions};
-use crate::select::candidates::{TimeRange, TraceSelection};
+use crate::select::candidates::TraceSelection;
 use crate::select::{RowIndex, select_with_rows};
 
 /// A condition, and the rows that may match both it and the rest of the query.

@@ -6,7 +6,7 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use clew_block::{Block, BlockError, BlockSearcher};
-use clew_model::{Trace, TraceId, UnixNanos};
+use clew_model::{TimeRange, Trace, TraceId, UnixNanos};
 use clew_rollup::{RollupOptions, SpanTrees};
 use rustc_hash::FxBuildHasher;
 
@@ -15,7 +15,7 @@ use super::reader::BlockSource;
 use super::reads::ReadPath;
 use crate::rollup::{SourceSpanTrees, decoded_span_tree, find_span_trees};
 use crate::select::RowIndex;
-use crate::{CandidateTrace, QueryError, SplitSet, TimeRange};
+use crate::{CandidateTrace, QueryError, SplitSet};
 
 /// Reading a trace from its page costs about as much as reading the names of this many spans from
 /// the index.

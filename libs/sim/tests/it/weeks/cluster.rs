@@ -255,10 +255,6 @@ macro_rules! shard_service {
 
 shard_service! {
     append(AppendRequest) -> AppendResponse;
-    search(ShardSearchRequest) -> ShardSearchResponse;
-    fetch(ShardFetchRequest) -> ShardFetchResponse;
-    tag_names(ShardTagNamesRequest) -> ShardTagNamesResponse;
-    tag_values(ShardTagValuesRequest) -> ShardTagValuesResponse;
     flush(FlushRequest) -> FlushResponse;
     arrivals(clew_proto::shard::v1::ArrivalsRequest) -> clew_proto::shard::v1::ArrivalsResponse;
     probe(clew_proto::shard::v1::ProbeRequest) -> clew_proto::shard::v1::ProbeResponse;

@@ -3,15 +3,13 @@
 //! With thousands of services, every block repeats nearly all series. A query that reads a merged
 //! rollup instead costs the same however many spans there were.
 //!
-//! They are a cache in the bucket, which the catalog does not know. Invariants:
+//! Invariants:
 //! - The key of a merged rollup has a fingerprint of everything that went into it. A query computes
 //!   the fingerprint from its own snapshot, so it never finds one that is out of date.
 //! - A query only uses one if the heads have no spans near its period.
-//! - If one is missing or damaged, the query reads the blocks. The response is the same.
 
 mod fingerprint;
-pub(crate) mod merger;
-pub(crate) mod period;
-pub(crate) mod reader;
-pub(crate) mod store;
-pub(crate) mod writer;
+mod key;
+pub(super) mod merger;
+pub(super) mod period;
+mod reader;

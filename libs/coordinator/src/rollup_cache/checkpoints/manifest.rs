@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use clew_block::BlockFooter;
 use clew_catalog::{FeatureLevel, ObjectKey, ShardId, ShardView};
+use clew_model::time::HOUR_NANOS;
 use clew_model::{UnixNanos, inject_bug};
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_proto::query::v1::rollup_checkpoint::{Block, Watermark};
@@ -13,10 +14,9 @@ use clew_rollup::{Minute, RollupOptions, to_minute};
 use clew_runtime::ServiceError;
 use futures::stream::{self, StreamExt};
 
-use crate::coordinator::QueryCoordinator;
+use crate::fanout::context::QueryContext;
 use crate::fanout::scope::QueryScope;
-use crate::merged_rollups::period::time_range;
-use crate::shard_groups::HOUR_NANOS;
+use crate::rollup_cache::merged::period::time_range;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -35,7 +35,7 @@ pub(super) struct MatchedCheckpoint {
     pub(super) sources: TenantSnapshot,
 }
 
-impl QueryCoordinator {
+impl QueryContext {
     /// The first minute that the checkpoints of a tenant should have. `None` if it should have none.
     pub(super) fn checkpoint_start(&self, snapshot: &TenantSnapshot) -> Option<Minute> {
         let bytes_min = self.config.merge_rollups_above.0.saturating_mul(BYTES_MIN_FACTOR);
@@ -85,8 +85,8 @@ impl QueryScope<'_> {
 
     fn fingerprint(self, options: &RollupOptions) -> u64 {
         let TenantSnapshot { tenant, view, .. } = self.snapshot;
-        let mut bytes = format!("{tenant}\0{}\0{}\0", self.coordinator.horizon(), view.incarnation)
-            .into_bytes();
+        let mut bytes =
+            format!("{tenant}\0{}\0{}\0", self.context.horizon(), view.incarnation).into_bytes();
         bytes.extend(view.cluster.into_iter().flat_map(|cluster| cluster.0));
         options.encode(&mut bytes);
         bytes
@@ -132,7 +132,7 @@ impl QueryScope<'_> {
             match block.object {
                 _ if block.is_summed => drop(found.insert(key)),
                 ObjectKey::Compacted(_) => merged.push(Box::pin(async move {
-                    (self.coordinator.blocks.footer(block).await, block)
+                    (self.context.blocks.footer(block).await, block)
                 })),
                 ObjectKey::Flush(_) if is_summed(&manifest, block.object) == Some(false) => {}
                 ObjectKey::Flush(_) => return Ok(None),

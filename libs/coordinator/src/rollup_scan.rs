@@ -4,10 +4,14 @@
 //! Blocks that a checkpoint has summed are only read for the traces that continue in other sources.
 //! These are counted as a whole, and what the sums have of them is retracted.
 
+mod detached_logs;
+mod split_traces;
+
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use clew_model::inject_bug;
+use clew_model::time::HOUR_NANOS;
+use clew_model::{TimeRange, inject_bug};
 use clew_proto::query::v1::Inspected;
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
@@ -15,12 +19,13 @@ use clew_query::{PartialRollup, RollupPlan, SplitSet};
 use clew_rollup::{RollupFormat, to_minute};
 use clew_runtime::{ServiceError, memory_budget};
 
-use super::split_traces::SplitTraceCounter;
-use crate::fanout::leaf_query::{RollupLeafQuery, decode_leaf_response};
-use crate::fanout::run::{ReadStep, StepResult, done};
+use self::split_traces::SplitTraceCounter;
+use crate::error::ReadResult;
+use crate::fanout::leaf_query::{CopyPeriodLeafQuery, RollupLeafQuery, decode_leaf_response};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::shard_groups::{HOUR_NANOS, ShardQuery, TraceQuery, take_undeferred};
+use crate::request::decode_range;
+use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 
 impl QueryScope<'_> {
     /// Counts the minutes of the plan, which are those of the scope.
@@ -29,7 +34,7 @@ impl QueryScope<'_> {
         plan: &RollupPlan,
         at_root: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<PartialRollup> {
+    ) -> ReadResult<PartialRollup> {
         let (mut sum, mut reservation) =
             (PartialRollup::default(), memory_budget::new_reservation());
         for slice in self.time_slices() {
@@ -40,13 +45,28 @@ impl QueryScope<'_> {
                 ),
             };
             let scope = self.with_range(slice);
-            let detached =
-                done!(Box::pin(scope.traces_with_detached_errors(&plan, missing)).await?);
-            let part = done!(scope.evaluate(&plan, &at_root.union(&detached), missing).await?);
+            let detached = Box::pin(scope.traces_with_detached_errors(&plan, missing)).await?;
+            let part = scope.evaluate(&plan, &at_root.union(&detached), missing).await?;
             sum = self.add_rollups(vec![sum, part]).await?;
             reservation.set(sum.bytes()).await?;
         }
-        Ok(ReadStep::Done(sum))
+        Ok(sum)
+    }
+
+    /// The period in which other sources may have copies or parts of the spans of the scope.
+    pub(crate) async fn copy_period(
+        self,
+        missing: &mut MissingSources,
+    ) -> ReadResult<Option<TimeRange>> {
+        let blocks = self.snapshot.select_blocks(TimeRange::ALL, |_| true);
+        // Leaves only tell the period of spans.
+        if blocks.iter().any(|block| block.block.spans == 0) {
+            return Ok(Some(TimeRange::ALL));
+        }
+        let responses = self.query_leaves(&blocks, &CopyPeriodLeafQuery, missing).await?;
+        let periods =
+            responses.into_iter().filter_map(|response| response.period).map(decode_range);
+        Ok(periods.reduce(|a, b| TimeRange { start: a.start.min(b.start), end: a.end.max(b.end) }))
     }
 
     async fn add_rollups(self, parts: Vec<PartialRollup>) -> Result<PartialRollup, ServiceError> {
@@ -55,7 +75,7 @@ impl QueryScope<'_> {
             parts.into_iter().for_each(|part| sum.merge(part));
             sum
         };
-        self.coordinator.compute(add).await
+        self.context.compute(add).await
     }
 }
 
@@ -68,7 +88,7 @@ impl ShardQuery for RollupPlan {
         scope: QueryScope<'_>,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Partial> {
+    ) -> ReadResult<Self::Partial> {
         let split = scope.split_set(missing).await?.union(deferred);
         let plan = &self.with_split(split.ids().iter().copied());
         // Every span counts at its own start or end, so blocks outside of the range have none.
@@ -86,13 +106,13 @@ impl ShardQuery for RollupPlan {
             blocks.extend(with_logs);
         }
         blocks.retain(|block| !block.is_summed);
-        let parts = done!(scope.query_leaves(&blocks, &RollupLeafQuery(plan), missing).await?);
+        let parts = scope.query_leaves(&blocks, &RollupLeafQuery(plan), missing).await?;
         let mut reservation = memory_budget::new_reservation();
         reservation.set(parts.iter().map(PartialRollup::bytes).sum()).await?;
         let mut partial = scope.add_rollups(parts).await?;
         drop(reservation);
         // There is no limit on spans that were counted by indexes.
-        scope.coordinator.check_cost(&Inspected { spans: 0, ..partial.inspected })?;
+        scope.context.check_cost(&Inspected { spans: 0, ..partial.inspected })?;
         if scope.snapshot.has_summed_blocks() {
             // A new fragment outside of the range can change how the summed ones in it count.
             partial.split = split.ids().to_vec();
@@ -133,27 +153,27 @@ impl TraceQuery for RollupPlan {
         mut partial: Self::Partial,
         deferred: &SplitSet,
         missing: &mut MissingSources,
-    ) -> StepResult<Self::Partial> {
+    ) -> ReadResult<Self::Partial> {
         let ids = take_undeferred(&mut partial.split, deferred);
         if ids.is_empty() {
-            return Ok(ReadStep::Done(partial));
+            return Ok(partial);
         }
         let mut reservation = memory_budget::new_reservation();
         reservation.set(partial.bytes()).await?;
         let (mut whole, _reservation) =
-            done!(SplitTraceCounter { scope, plan: self }.count(&ids, missing).await?);
+            SplitTraceCounter { scope, plan: self }.count(&ids, missing).await?;
         let retracts = scope.snapshot.has_summed_blocks();
         inject_bug!("bug::checkpoint_without_retractions", let retracts = false);
         if retracts {
             let summed = scope.snapshot.with_summed(true);
             let counter = SplitTraceCounter { scope: scope.with_snapshot(&summed), plan: self };
-            whole.retracted = done!(counter.count(&ids, missing).await?).0.rollup;
+            whole.retracted = counter.count(&ids, missing).await?.0.rollup;
         }
         let add = move || {
             whole.rollup.cancel_equal_cells(&mut whole.retracted);
             partial.merge(whole);
             partial
         };
-        scope.coordinator.compute(add).await.map(ReadStep::Done)
+        Ok(scope.context.compute(add).await?)
     }
 }

@@ -1,29 +1,26 @@
 //! Writes the merged rollups that are missing, and deletes those that are out of date.
-//!
-//! The querier with the lowest name does this. It needs no lease: if two do it, they write the same
-//! counts under the same keys, and a rollup that is deleted by mistake is written again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::CatalogView;
-use clew_metastore_client::ViewScope;
 use clew_model::TenantId;
+use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{FamilySet, Minute, RollupOptions, RollupSelection, to_minute};
 use clew_runtime::{ServiceError, StopToken};
 
 use super::fingerprint::{PeriodInputs, period_inputs};
-use super::period::{DAY, HOUR, RollupPeriod};
+use super::key::{MergedRollupKey, PREFIX, parse_listing};
+use super::period::RollupPeriod;
 use super::reader::{merged_families, merged_totals};
-use super::store::MergedRollupKey;
-use super::writer::{merge_error, require_complete, select_all};
-use crate::coordinator::QueryCoordinator;
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::queries::rollups::TenantRollups;
+use crate::rollup_cache::RollupCacheWriter;
+use crate::rollup_cache::RollupReader;
+use crate::rollup_cache::encode::{require_complete, select_all};
 use crate::snapshot::tenant::TenantSnapshot;
-use crate::timeout::with_timeout;
 
 /// The pause between two rounds. A period is merged once its blocks are the same in both.
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
@@ -40,17 +37,15 @@ const LISTING_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a period is left alone after its merge has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
-const VIEW_TIMEOUT: Duration = Duration::from_secs(30);
-
 /// How far back hours and days are merged, in minutes.
-const HOURS_AGE_MAX: u32 = 7 * DAY;
-const DAYS_AGE_MAX: u32 = 100 * DAY;
+const HOURS_AGE_MAX: u32 = 7 * DAY_MINUTES;
+const DAYS_AGE_MAX: u32 = 100 * DAY_MINUTES;
 
 /// The periods that should have a merged rollup, with their tenants.
 type WantedRollups = BTreeMap<MergedRollupKey, TenantId>;
 
-pub struct RollupMerger<'a> {
-    coordinator: &'a QueryCoordinator,
+pub(crate) struct RollupMerger<'a> {
+    writer: &'a RollupCacheWriter<'a>,
     /// What the previous round wanted.
     wanted: WantedRollups,
     /// When the bucket was last found to have exactly those.
@@ -58,18 +53,18 @@ pub struct RollupMerger<'a> {
     failed_at: BTreeMap<MergedRollupKey, Duration>,
 }
 
-impl RollupMerger<'_> {
-    pub fn new(coordinator: &QueryCoordinator) -> RollupMerger<'_> {
+impl<'a> RollupMerger<'a> {
+    pub(crate) fn new(writer: &'a RollupCacheWriter<'a>) -> RollupMerger<'a> {
         RollupMerger {
-            coordinator,
+            writer,
             wanted: WantedRollups::new(),
             complete_at: None,
             failed_at: BTreeMap::new(),
         }
     }
 
-    pub async fn run(mut self, stop: StopToken) {
-        let (clock, metrics) = (&self.coordinator.clock, &self.coordinator.metrics);
+    pub(crate) async fn run(mut self, stop: StopToken) {
+        let (clock, metrics) = (&self.writer.context.clock, &self.writer.context.metrics);
         let mut pause = ROUND_INTERVAL;
         while stop.run_until_stopped(clock.sleep(pause)).await.is_some() {
             let began = clock.monotonic();
@@ -87,22 +82,22 @@ impl RollupMerger<'_> {
 
     /// Returns the number of periods that are still to be merged.
     async fn round(&mut self) -> Result<usize, ServiceError> {
-        let coordinator = self.coordinator;
-        let options = coordinator.rollup_options();
-        let Some(view) = coordinator.view_for_sums().await? else {
-            *self = RollupMerger::new(coordinator);
+        let context = self.writer.context;
+        let options = context.rollup_options();
+        let Some(view) = self.writer.view_for_sums().await? else {
+            *self = RollupMerger::new(self.writer);
             return Ok(0);
         };
-        let (wanted, began) = (self.wanted_rollups(&view, &options), coordinator.clock.monotonic());
+        let (wanted, began) = (self.wanted_rollups(&view, &options), context.clock.monotonic());
         let before = std::mem::replace(&mut self.wanted, wanted);
         let is_listed = self.complete_at.is_some_and(|at| began < at + LISTING_INTERVAL);
         if is_listed && before == self.wanted {
             return Ok(0);
         }
         self.complete_at = None;
-        let stored = coordinator.merged_rollups.list_all().await?;
+        let stored = parse_listing(&self.writer.store.list(PREFIX).await?);
         for key in stored.keys().filter(|key| !self.wanted.contains_key(key)) {
-            coordinator.merged_rollups.delete(*key).await?;
+            self.writer.store.delete(&key.to_string()).await?;
         }
         self.failed_at.retain(|_, at| began < *at + RETRY_DELAY);
         let mut missing: Vec<_> =
@@ -114,14 +109,14 @@ impl RollupMerger<'_> {
             if !before.contains_key(key) || self.failed_at.contains_key(key) {
                 continue;
             }
-            if coordinator.clock.monotonic() > began + ROUND_DURATION_MAX {
+            if context.clock.monotonic() > began + ROUND_DURATION_MAX {
                 break;
             }
-            match coordinator.merge_period(tenant, *key, &options).await {
+            match self.writer.merge_period(tenant, *key, &options).await {
                 Ok(is_stored) => unmerged -= usize::from(is_stored),
                 Err(error) => {
                     tracing::warn!(%tenant, %key, problem = %error, "cannot merge rollups");
-                    self.failed_at.insert(*key, coordinator.clock.monotonic());
+                    self.failed_at.insert(*key, context.clock.monotonic());
                 }
             }
         }
@@ -130,19 +125,19 @@ impl RollupMerger<'_> {
     }
 
     fn wanted_rollups(&self, view: &Arc<CatalogView>, options: &RollupOptions) -> WantedRollups {
-        let (coordinator, mut wanted) = (self.coordinator, WantedRollups::new());
-        let bytes_min = coordinator.config.merge_rollups_above.0;
+        let (context, mut wanted) = (self.writer.context, WantedRollups::new());
+        let bytes_min = context.config.merge_rollups_above.0;
         if bytes_min == 0 {
             return wanted;
         }
-        let periods = recent_periods(to_minute(coordinator.clock.now_unix().0));
+        let periods = recent_periods(to_minute(context.clock.now_unix().0));
         for tenant in view.tenants() {
             if view.blocks(tenant).map(|(_, block)| block.length).sum::<u64>() < bytes_min {
                 continue;
             }
             let snapshot = TenantSnapshot::without_heads(view, tenant);
             let inputs =
-                period_inputs(&snapshot, periods.iter().copied(), options, coordinator.horizon());
+                period_inputs(&snapshot, periods.iter().copied(), options, context.horizon());
             for (period, PeriodInputs { fingerprint, block_bytes }) in inputs {
                 if block_bytes >= bytes_min {
                     let key = MergedRollupKey::new(tenant, period, fingerprint);
@@ -160,24 +155,17 @@ fn recent_periods(now: Minute) -> BTreeSet<RollupPeriod> {
         let minutes = ages.step_by(length as usize).filter_map(move |age| now.checked_sub(age));
         minutes.map(move |minute| RollupPeriod::containing(minute, length))
     };
-    periods(HOUR, 0..HOURS_AGE_MAX).chain(periods(DAY, DAY..DAYS_AGE_MAX)).collect()
+    periods(HOUR_MINUTES, 0..HOURS_AGE_MAX)
+        .chain(periods(DAY_MINUTES, DAY_MINUTES..DAYS_AGE_MAX))
+        .collect()
 }
 
-impl QueryCoordinator {
-    /// The catalog of all tenants, or `None` if it is not up to this querier to sum their rollups.
-    pub(crate) async fn view_for_sums(&self) -> Result<Option<Arc<CatalogView>>, ServiceError> {
-        let (mut known, queriers) = (self.cluster_view.lock().await, self.router.queriers());
-        let first = queriers.iter().min_by_key(|querier| &querier.node);
-        if self.rollup_options().is_legacy()
-            || first.is_some_and(|querier| querier.channel.is_some())
-        {
-            *known = None;
-            return Ok(None);
+impl RollupCacheWriter<'_> {
+    fn reader<'a>(&'a self, snapshot: &'a TenantSnapshot, plan: &RollupPlan) -> RollupReader<'a> {
+        RollupReader {
+            store: self.store,
+            scope: QueryScope::new(self.context, snapshot, plan.range(), true),
         }
-        let view = Box::pin(self.catalog.current_view(ViewScope::default(), known.clone()));
-        let view = with_timeout(&self.clock, VIEW_TIMEOUT, view).await;
-        *known = Some(view.ok_or_else(|| merge_error("the metastore does not respond"))??);
-        Ok(known.clone())
     }
 
     /// Computes and stores a merged rollup. Returns `false` if it is too early for that.
@@ -187,14 +175,14 @@ impl QueryCoordinator {
         key: MergedRollupKey,
         options: &RollupOptions,
     ) -> Result<bool, ServiceError> {
-        let (period, mut snapshot) = (key.period, self.snapshot(tenant, None).await?);
+        let (period, mut snapshot) = (key.period, self.context.snapshots.take(tenant, None).await?);
         let selection = RollupSelection {
             step: period.steps()[0],
             families: merged_families(options),
             ..select_all(period.minutes(), options)
         };
         let plan = RollupPlan::new(selection).with_options(options.clone());
-        let inputs = period_inputs(&snapshot, [period], options, self.horizon());
+        let inputs = period_inputs(&snapshot, [period], options, self.context.horizon());
         let is_current = inputs
             .values()
             .all(|inputs| MergedRollupKey::new(tenant, period, inputs.fingerprint) == key);
@@ -202,7 +190,7 @@ impl QueryCoordinator {
         let has_all_heads = snapshot.cuts.len() == snapshot.view.shards.len();
         if !is_current
             || !has_all_heads
-            || self.has_head_spans(&snapshot, &plan, period.minutes()).await
+            || self.reader(&snapshot, &plan).has_head_spans(&plan, period.minutes()).await
         {
             return Ok(false);
         }
@@ -225,20 +213,21 @@ impl QueryCoordinator {
             for selection in selections {
                 let (plan, mut missing) =
                     (plan.with_selection(selection), MissingSources::default());
-                let step = self.read_rollups(snapshot, &plan, true, &mut missing).await?;
-                let TenantRollups { rollup, reservation, .. } = require_complete(step, &missing)?;
+                let step = self.reader(snapshot, &plan).read(&plan, &mut missing).await;
+                let (PartialRollup { rollup, .. }, reservation) = require_complete(step, &missing)?;
                 reservations.push(reservation);
                 let add = move || {
                     sum.rollup.merge(rollup);
                     sum
                 };
-                sum = self.compute(add).await?;
+                sum = self.context.compute(add).await?;
             }
             Ok(sum)
         };
         let sum = self
+            .context
             .encode_sum(tenant, &plan, &period.steps(), &mut 1, &|plan| Box::pin(read(plan)))
             .await?;
-        self.merged_rollups.put(key, sum.added.into()).await.map(|()| true)
+        self.store.put(&key.to_string(), sum.added).await.map(|()| true)
     }
 }

@@ -6,20 +6,20 @@ use std::ops::Range;
 use std::time::Duration;
 
 use clew_model::UnixNanos;
+use clew_model::time::HOUR_MINUTES;
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_proto::query::v1::rollup_checkpoint::{Run, StrayTraces};
 use clew_query::{RollupPlan, SplitSet, decode_ids, encode_ids};
 use clew_rollup::{Minute, RollupOptions, to_minute};
 use clew_runtime::ServiceError;
 
+use super::keys::run_key;
 use super::manifest::MatchedCheckpoint;
-use super::store::run_key;
-use crate::fanout::run::ReadStep;
 use crate::fanout::scope::QueryScope;
-use crate::merged_rollups::period::{HOUR, time_range};
-use crate::merged_rollups::writer::{SumReader, require_complete, select_all};
 use crate::partial::missing::MissingSources;
-use crate::queries::rollups::request_range;
+use crate::rollup_cache::encode::{SumReader, require_complete, select_all};
+use crate::rollup_cache::merged::period::time_range;
+use crate::rollup_cache::{RollupCacheWriter, RollupReader};
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// Number of earlier minutes that one update adds. New flushes wait for as long as that takes.
@@ -37,12 +37,13 @@ const PARTITION_BYTES: u64 = 8 << 20;
 const BACKFILL_LEVEL: u32 = u32::MAX;
 
 pub(super) struct CheckpointUpdate<'a> {
+    pub(super) writer: &'a RollupCacheWriter<'a>,
     /// The blocks of the tenant, from the minute `start` on.
     pub(super) scope: QueryScope<'a>,
     pub(super) start: Minute,
     pub(super) options: &'a RollupOptions,
     pub(super) manifest: RollupCheckpoint,
-    /// See [`crate::QueryCoordinator::encode_sum`].
+    /// See `QueryContext::encode_sum`.
     pub(super) partitions: &'a mut u32,
 }
 
@@ -80,7 +81,7 @@ impl CheckpointUpdate<'_> {
         let scope = self.scope;
         let read = |plan| async move {
             let mut missing = MissingSources::default();
-            require_complete(scope.read_unsummed(previous, &plan, &mut missing).await?, &missing)
+            require_complete(scope.read_unsummed(previous, &plan, &mut missing).await, &missing)
         };
         let run = self
             .write_run(self.manifest.from_minute..Minute::MAX, 0, &|plan| Box::pin(read(plan)))
@@ -96,16 +97,15 @@ impl CheckpointUpdate<'_> {
             let blocks = scope.snapshot.select_blocks(time_range(&(self.start..end)), |_| true);
             blocks.iter().map(|of| to_minute(of.block.max_time.0).min(end)).max()
         };
-        let now = to_minute(scope.coordinator.clock.now_unix().0);
+        let now = to_minute(scope.context.clock.now_unix().0);
         let from = last_before(until).map(|last| last.min(now).saturating_sub(BACKFILL_MINUTES));
         let from = from
             .filter(|from| *from > self.start && last_before(*from).is_some())
             .unwrap_or(self.start);
-        let read = |plan| async move {
-            let (scope, mut missing) =
-                (scope.with_range(request_range(&plan)), MissingSources::default());
+        let read = |plan: RollupPlan| async move {
+            let (scope, mut missing) = (scope.with_range(plan.range()), MissingSources::default());
             require_complete(
-                scope.roll_up(&plan, &SplitSet::default(), &mut missing).await?,
+                scope.roll_up(&plan, &SplitSet::default(), &mut missing).await,
                 &missing,
             )
         };
@@ -117,9 +117,10 @@ impl CheckpointUpdate<'_> {
 
     async fn merge_runs(&mut self) -> Result<(), ServiceError> {
         while let Some(&runs) = self.manifest.runs.last_chunk().filter(|runs| are_mergeable(runs)) {
-            let (scope, runs) = (self.scope, &runs);
+            let (reader, runs) =
+                (RollupReader { store: self.writer.store, scope: self.scope }, &runs);
             let read =
-                |plan: RollupPlan| async move { scope.read_runs(runs, plan.selection()).await };
+                |plan: RollupPlan| async move { reader.read_runs(runs, plan.selection()).await };
             let (minutes, usual) = (self.manifest.from_minute..Minute::MAX, *self.partitions);
             let bytes: u64 = runs.iter().map(|run| run.added_bytes).sum();
             *self.partitions = usual.max(u32::try_from(bytes / PARTITION_BYTES).unwrap_or(usual));
@@ -140,7 +141,7 @@ impl CheckpointUpdate<'_> {
                 &mut missing,
             )
             .await?;
-        let ids = require_complete(ReadStep::Done(ids), &missing)?;
+        let ids = require_complete(Ok(ids), &missing)?;
         let max_unix_nanos =
             scope.marked_blocks().first().map_or(0, |latest| latest.block.max_time.0);
         let known =
@@ -172,25 +173,25 @@ impl CheckpointUpdate<'_> {
         level: u32,
         read: &SumReader<'_>,
     ) -> Result<Option<Run>, ServiceError> {
-        let (coordinator, tenant) = (self.scope.coordinator, &self.scope.snapshot.tenant);
+        let (context, tenant) = (self.scope.context, &self.scope.snapshot.tenant);
         let plan =
             RollupPlan::new(select_all(minutes, self.options)).with_options(self.options.clone());
-        let steps: &[u32] = if level == 0 { &[1] } else { &[1, HOUR] };
-        let sum = coordinator.encode_sum(tenant, &plan, steps, self.partitions, read).await?;
+        let steps: &[u32] = if level == 0 { &[1] } else { &[1, HOUR_MINUTES] };
+        let sum = context.encode_sum(tenant, &plan, steps, self.partitions, read).await?;
         let Some(minutes) = sum.minutes else { return Ok(None) };
         let run = Run {
-            id: coordinator.rng.next_u64(),
+            id: self.writer.rng.next_u64(),
             added_bytes: sum.added.len() as u64,
             retracted_bytes: sum.retracted.len() as u64,
             from_minute: minutes.start,
             until_minute: minutes.end,
             valid_from_minute: 0,
             level,
-            created_unix_nanos: coordinator.clock.now_unix().0,
+            created_unix_nanos: context.clock.now_unix().0,
         };
         let mut body = sum.added;
         body.extend(sum.retracted);
-        coordinator.checkpoints.put(&run_key(tenant, &run), body).await.map(|()| Some(run))
+        self.writer.store.put(&run_key(tenant, &run), body).await.map(|()| Some(run))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Calls the leaders of shards, and retries while there is no leader.
+//! Where the nodes of the cluster are. Calls to the leader of a shard are retried while there is none.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use clew_proto::query::v1::{LeafRequest, LeafResponse};
 use clew_proto::shard::v1 as shard;
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_proto::shard::v1::shard_service_server::ShardService;
+use clew_ring::NodeId;
 use clew_runtime::{Clock, ServiceError};
 use futures::future::{BoxFuture, Either, select};
 use tonic::{Request, Response, Status};
 
-use super::block_placer::PeerQuerier;
 use crate::timeout::with_timeout;
 
 /// Delay between two attempts to reach a shard's leader.
@@ -35,6 +35,14 @@ pub enum LeaderConnection {
     Here(Arc<dyn ShardService>),
     /// The leader is on another node.
     There(Channel),
+}
+
+/// A querier of the cluster.
+#[derive(Debug, Clone)]
+pub struct PeerQuerier {
+    pub node: NodeId,
+    /// The channel to the querier, or `None` for the one in this process.
+    pub channel: Option<Channel>,
 }
 
 /// Provides the cluster's topology to queries: shard leaders, peers, tenant limits and feature
@@ -107,10 +115,6 @@ calls! {
     ask(LeafRequest) -> LeafResponse;
     arrivals(shard::ArrivalsRequest) -> shard::ArrivalsResponse;
     flush(shard::FlushRequest) -> shard::FlushResponse;
-    search(shard::ShardSearchRequest) -> shard::ShardSearchResponse;
-    fetch(shard::ShardFetchRequest) -> shard::ShardFetchResponse;
-    tag_names(shard::ShardTagNamesRequest) -> shard::ShardTagNamesResponse;
-    tag_values(shard::ShardTagValuesRequest) -> shard::ShardTagValuesResponse;
 }
 
 impl ShardClients {

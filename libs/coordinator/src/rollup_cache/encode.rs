@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_model::{ErrorKind, TenantId};
+use clew_model::TenantId;
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{
     DEFAULT_DIMENSIONS, FamilySet, Minute, Rollup, RollupOptions, RollupSelection, RollupWriter,
@@ -12,8 +12,9 @@ use clew_rollup::{
 use clew_runtime::{ServiceError, memory_budget};
 use futures::future::BoxFuture;
 
-use crate::coordinator::QueryCoordinator;
-use crate::fanout::run::ReadStep;
+use super::store::merge_error;
+use crate::error::{ReadResult, unless_restarted};
+use crate::fanout::context::QueryContext;
 use crate::partial::missing::MissingSources;
 
 /// Services are divided into up to this many partitions, if they do not fit into the memory of a query.
@@ -79,19 +80,13 @@ impl SumWriter {
     }
 }
 
-pub(crate) fn merge_error(cause: impl std::fmt::Display) -> ServiceError {
-    ServiceError::new(ErrorKind::Unavailable, "merged_rollup", cause.to_string())
-}
-
 /// Fails if a block could not be read. Queries report quarantined and lost blocks themselves.
 pub(crate) fn require_complete<T>(
-    step: ReadStep<T>,
+    read: ReadResult<T>,
     missing: &MissingSources,
 ) -> Result<T, ServiceError> {
-    match step {
-        ReadStep::Done(value) if !missing.is_temporary() => Ok(value),
-        _ => Err(merge_error(missing.message().unwrap_or_default())),
-    }
+    let value = unless_restarted(read)?.filter(|_| !missing.is_temporary());
+    value.ok_or_else(|| merge_error(missing.message().unwrap_or_default()))
 }
 
 /// All details of some minutes.
@@ -102,7 +97,7 @@ pub(crate) fn select_all(minutes: Range<Minute>, options: &RollupOptions) -> Rol
     RollupSelection { minutes, dimensions: Some(dimensions.collect()), ..RollupSelection::STORED }
 }
 
-impl QueryCoordinator {
+impl QueryContext {
     /// Starts with this many `partitions`, and sets them for the next sum of about the same size.
     pub(crate) async fn encode_sum(
         &self,

@@ -1,8 +1,9 @@
 //! Reads rollups from the sums of a checkpoint, and adds what has arrived since.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use clew_model::UnixNanos;
+use clew_model::{TimeRange, UnixNanos};
 use clew_proto::query::v1::rollup_checkpoint::Run;
 use clew_query::{PartialRollup, RollupPlan, RollupSum, SplitSet, decode_ids};
 use clew_rollup::{Minute, RollupSelection};
@@ -10,17 +11,16 @@ use clew_runtime::{ServiceError, memory_budget};
 use futures::stream::{self, StreamExt};
 use tokio::sync::Mutex;
 
+use super::keys::{ManifestId, manifests_prefix, run_rollups};
 use super::manifest::MatchedCheckpoint;
-use super::store::{ManifestId, run_rollups};
-use crate::error::to_service_error;
-use crate::fanout::leaf_query::{CopyPeriodLeafQuery, FetchDetail, FetchLeafQuery};
-use crate::fanout::run::{ReadStep, StepResult, done, is_request_error};
+use crate::error::{ReadResult, is_request_error, to_service_error};
+use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
-use crate::merged_rollups::store::DAMAGED;
-use crate::merged_rollups::writer::merge_error;
 use crate::partial::missing::MissingSources;
-use crate::queries::rollups::request_range;
-use crate::request::RequestRange;
+use crate::rollup_cache::RollupReader;
+use crate::rollup_cache::store::{DAMAGED, ObjectListing, merge_error};
+
+const LISTING_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// The latest manifest may be newer than the snapshot of a query, so it tries this many.
 const MANIFESTS_TRIED: usize = 2;
@@ -31,66 +31,69 @@ const RUN_READ_BYTES: u64 = 4 << 20;
 /// Number of stray traces that are looked up in one step.
 const STRAYS_AT_ONCE: usize = 32_768;
 
-impl QueryScope<'_> {
+impl RollupReader<'_> {
     /// The rollup of the plan from some minute on, or `None` if there is no checkpoint for it.
     pub(crate) async fn read_checkpoint(
         self,
         plan: &RollupPlan,
         missing: &mut MissingSources,
-    ) -> StepResult<Option<(Minute, PartialRollup)>> {
+    ) -> ReadResult<Option<(Minute, PartialRollup)>> {
         let Some(matched) = self.find_checkpoint(plan).await else {
-            return Ok(ReadStep::Done(None));
+            return Ok(None);
         };
         let minutes = &plan.selection().minutes;
         let plan = &plan.with_minutes(minutes.start.max(matched.from)..minutes.end);
         let (summed, newer) = futures::join!(
             self.read_runs(&matched.manifest.runs, plan.selection()),
-            self.read_unsummed(&matched, plan, missing)
+            self.scope.read_unsummed(&matched, plan, missing)
         );
         let mut sum = match summed {
             Ok(sum) => sum,
-            Err(error) if is_request_error(&error) => return Err(error),
+            Err(error) if is_request_error(&error) => return Err(error.into()),
             Err(error) => {
                 tracing::debug!(problem = %error, "cannot read a checkpoint");
-                return Ok(ReadStep::Done(None));
+                return Ok(None);
             }
         };
-        let (newer, mut reservation) = (done!(newer?), memory_budget::new_reservation());
+        let (newer, mut reservation) = (newer?, memory_budget::new_reservation());
         reservation.grow(sum.bytes() + newer.bytes()).await?;
         let add = move || {
             sum.merge(newer);
             sum.rollup.subtract_limited(std::mem::take(&mut sum.retracted));
             sum
         };
-        self.coordinator.metrics.checkpoint_reads.inc();
-        Ok(ReadStep::Done(Some((matched.from, self.coordinator.compute(add).await?))))
+        self.scope.context.metrics.checkpoint_reads.inc();
+        Ok(Some((matched.from, self.scope.context.compute(add).await?)))
     }
 
     async fn find_checkpoint(self, plan: &RollupPlan) -> Option<MatchedCheckpoint> {
-        let (selection, store) = (plan.selection(), &self.coordinator.checkpoints);
+        let (selection, prefix) = (plan.selection(), manifests_prefix(&self.scope.snapshot.tenant));
         let has_details =
             selection.dimensions.iter().flatten().all(|name| plan.options().has_dimension(name));
         if !has_details
-            || selection.minutes.end <= self.coordinator.checkpoint_start(self.snapshot)?
+            || selection.minutes.end <= self.scope.context.checkpoint_start(self.scope.snapshot)?
         {
             return None;
         }
-        if let Some(cached) = store.cached_list(&self.snapshot.tenant) {
+        if let Some(cached) = self.store.cached_listing(&prefix, LISTING_AGE_MAX) {
             let matched = self.match_any(&cached, plan).await;
             if matched.is_some() || cached.is_empty() {
                 return matched;
             }
         }
         // A merge may have joined flushes of which only a later checkpoint has all.
-        let listed = store.list(&self.snapshot.tenant).await.ok();
-        self.match_any(&listed.or_else(|| store.stale_list(&self.snapshot.tenant))?, plan).await
+        self.match_any(&*self.store.refresh_listing(&prefix).await, plan).await
     }
 
-    async fn match_any(self, ids: &[ManifestId], plan: &RollupPlan) -> Option<MatchedCheckpoint> {
-        for id in ids.iter().take(MANIFESTS_TRIED) {
-            if let Ok(manifest) =
-                self.coordinator.checkpoints.manifest(&self.snapshot.tenant, *id).await
-                && let Some(matched) = self.match_checkpoint(manifest, plan.options()).await.ok()?
+    async fn match_any(
+        self,
+        listing: &ObjectListing,
+        plan: &RollupPlan,
+    ) -> Option<MatchedCheckpoint> {
+        for id in ManifestId::from_listing(listing).into_iter().take(MANIFESTS_TRIED) {
+            if let Ok(manifest) = id.read(self.store, &self.scope.snapshot.tenant).await
+                && let Some(matched) =
+                    self.scope.match_checkpoint(manifest, plan.options()).await.ok()?
             {
                 return Some(matched);
             }
@@ -106,35 +109,32 @@ impl QueryScope<'_> {
     ) -> Result<PartialRollup, ServiceError> {
         let sums = [(); 2]
             .map(|()| (RollupSum::new(selection), Mutex::new(memory_budget::new_reservation())));
-        let (coordinator, mut reads) = (self.coordinator, Vec::new());
+        let (context, mut reads) = (self.scope.context, Vec::new());
         for run in runs {
             let Some(selection) = select_from_run(run, selection).map(Arc::new) else { continue };
             for (stored, (sum, reservation)) in
-                run_rollups(&self.snapshot.tenant, run).into_iter().zip(&sums)
+                run_rollups(&self.scope.snapshot.tenant, run).into_iter().zip(&sums)
             {
                 let selection = Arc::clone(&selection);
                 reads.extend((!stored.bytes.is_empty()).then_some(async move {
-                    (
-                        coordinator.read_stored_rollup(&stored, &selection, sum, reservation).await,
-                        stored,
-                    )
+                    (self.read_stored_rollup(&stored, &selection, sum, reservation).await, stored)
                 }));
             }
         }
-        let at_once = usize::try_from(coordinator.reads.query_limit() / 4 / RUN_READ_BYTES)
-            .unwrap_or(usize::MAX);
+        let at_once =
+            usize::try_from(context.reads.query_limit() / 4 / RUN_READ_BYTES).unwrap_or(usize::MAX);
         let mut reads = stream::iter(reads).buffer_unordered(at_once.max(1));
         while let Some((read, stored)) = reads.next().await {
             let Err(error) = read? else { continue };
             if error.reason == DAMAGED {
                 tracing::warn!(key = %stored.object, problem = %error, "deleting a damaged sum of rollups");
-                coordinator.checkpoints.delete(&stored.object).await.ok();
+                self.store.delete(&stored.object).await.ok();
             }
             // Whatever the bucket says, the blocks may still have the answer.
             return Err(merge_error(error));
         }
         let [added, retracted] = sums.each_ref().map(|(sum, _)| sum.clone());
-        coordinator
+        context
             .compute(move || PartialRollup {
                 rollup: added.take(),
                 retracted: retracted.take(),
@@ -142,52 +142,32 @@ impl QueryScope<'_> {
             })
             .await
     }
+}
 
+impl QueryScope<'_> {
     /// What the sources that are not summed add to the sums, and what they retract.
     pub(super) async fn read_unsummed(
         self,
         matched: &MatchedCheckpoint,
         plan: &RollupPlan,
         missing: &mut MissingSources,
-    ) -> StepResult<PartialRollup> {
-        let (scope, unsummed) =
-            (self.with_range(request_range(plan)), matched.sources.with_summed(false));
+    ) -> ReadResult<PartialRollup> {
+        let (scope, unsummed) = (self.with_range(plan.range()), matched.sources.with_summed(false));
         let newer = scope.with_snapshot(&unsummed);
         // Other spans of a trace do not change how an operation counts, so only copies matter.
         let period = match plan.selection().is_span_local() {
-            true => done!(newer.copy_period(missing).await?),
-            false => Some(RequestRange::ALL),
+            true => newer.copy_period(missing).await?,
+            false => Some(TimeRange::ALL),
         };
         let Some(period) = period.filter(|period| scope.range.overlaps(period.start, period.end))
         else {
-            return Ok(ReadStep::Done(PartialRollup::default()));
+            return Ok(PartialRollup::default());
         };
-        let strays = done!(newer.continued_strays(matched, plan, missing).await?);
+        let strays = newer.continued_strays(matched, plan, missing).await?;
         let sources = matched
             .sources
             .with_sources(matched.sources.blocks_with_spans_or_logs(period), |_| true);
         Box::pin(scope.with_snapshot(&sources).roll_up(plan, &strays, missing)).await
-    }
-
-    /// The period in which other sources may have copies or parts of the spans of the scope.
-    pub(crate) async fn copy_period(
-        self,
-        missing: &mut MissingSources,
-    ) -> StepResult<Option<RequestRange>> {
-        let blocks = self.snapshot.select_blocks(RequestRange::ALL, |_| true);
-        // Leaves only tell the period of spans.
-        if blocks.iter().any(|block| block.block.spans == 0) {
-            return Ok(ReadStep::Done(Some(RequestRange::ALL)));
-        }
-        let responses = done!(self.query_leaves(&blocks, &CopyPeriodLeafQuery, missing).await?);
-        let periods = responses
-            .into_iter()
-            .filter_map(|response| response.period)
-            .map(RequestRange::from_message);
-        Ok(ReadStep::Done(
-            periods
-                .reduce(|a, b| RequestRange { start: a.start.min(b.start), end: a.end.max(b.end) }),
-        ))
     }
 
     /// The stray traces of the checkpoint that have spans in the scope.
@@ -196,18 +176,17 @@ impl QueryScope<'_> {
         matched: &MatchedCheckpoint,
         plan: &RollupPlan,
         missing: &mut MissingSources,
-    ) -> StepResult<SplitSet> {
-        let QueryScope { coordinator, snapshot, range, last, .. } = self;
+    ) -> ReadResult<SplitSet> {
+        let QueryScope { context, range, .. } = self;
         let (mut ids, mut found) = (Vec::new(), Vec::new());
         for strays in &matched.manifest.strays {
-            if UnixNanos(strays.max_unix_nanos) >= range.widened(coordinator.horizon()).start {
+            if UnixNanos(strays.max_unix_nanos) >= range.widened(context.horizon()).start {
                 ids.extend(decode_ids(&strays.ids).map_err(to_service_error)?);
             }
         }
         for ids in SplitSet::from_iter(ids).ids().chunks(STRAYS_AT_ONCE) {
             let fetch = FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(plan.options()) };
-            let fragments =
-                done!(coordinator.gather_fragments(snapshot, fetch, range, last, missing).await?);
+            let fragments = self.gather_fragments(fetch, missing).await?;
             found.extend(
                 fragments
                     .span_trees
@@ -216,7 +195,7 @@ impl QueryScope<'_> {
                     .chain(&fragments.unevaluated),
             );
         }
-        Ok(ReadStep::Done(found.into_iter().collect()))
+        Ok(found.into_iter().collect())
     }
 }
 

@@ -5,13 +5,11 @@ use std::sync::Arc;
 
 use clew_model::{Trace, TraceId};
 use clew_query::{PartialRollup, RollupPlan, SplitSet, count_span_trees};
-use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
-use crate::coordinator::QueryCoordinator;
 use crate::cost::StepCost;
+use crate::error::{ReadError, ReadResult};
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
-use crate::fanout::run::ReadStep;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
@@ -33,30 +31,29 @@ impl SplitTraceCounter<'_> {
         self,
         split: &SplitSet,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<(PartialRollup, MemoryReservation)>, ServiceError> {
+    ) -> ReadResult<(PartialRollup, MemoryReservation)> {
         let (mut sum, mut reservation) =
             (PartialRollup::default(), memory_budget::new_reservation());
         let mut pending = Vec::from_iter(split.ids().chunks(SPAN_TREES_AT_ONCE).rev());
         while let Some(ids) = pending.pop() {
             let part = match self.count_span_trees(ids, missing).await {
-                Ok(ReadStep::Done(part)) => part,
-                Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
-                Err(error) if !exceeds_fetch_limit(&error) => return Err(error),
+                Ok(part) => part,
                 // Unlike spans, span trees tell the rules of their blocks. So whether a trace is
                 // counted from them must not depend on the others.
-                Err(_) if ids.len() > 1 => {
+                Err(ReadError::Failed(error)) if exceeds_fetch_limit(&error) && ids.len() > 1 => {
                     pending.extend(ids.chunks(ids.len().div_ceil(2)));
                     continue;
                 }
-                Err(_) => PartialRollup { split: ids.to_vec(), ..PartialRollup::default() },
+                Err(ReadError::Failed(error)) if exceeds_fetch_limit(&error) => {
+                    PartialRollup { split: ids.to_vec(), ..PartialRollup::default() }
+                }
+                Err(error) => return Err(error),
             };
             sum.merge(part);
             reservation.set(sum.bytes()).await?;
         }
-        Ok(match self.count_spans(&mut sum, &mut reservation, missing).await? {
-            ReadStep::Done(()) => ReadStep::Done((sum, reservation)),
-            ReadStep::Moved => ReadStep::Moved,
-        })
+        self.count_spans(&mut sum, &mut reservation, missing).await?;
+        Ok((sum, reservation))
     }
 
     /// The result lists the traces that could not be counted.
@@ -64,17 +61,13 @@ impl SplitTraceCounter<'_> {
         self,
         ids: &[TraceId],
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<PartialRollup>, ServiceError> {
-        let SplitTraceCounter {
-            scope: QueryScope { coordinator, snapshot, range, last, .. },
-            plan,
-        } = self;
+    ) -> ReadResult<PartialRollup> {
+        let SplitTraceCounter { scope: scope @ QueryScope { context, .. }, plan } = self;
         let (query, mut not_read) = (
             FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(plan.options()) },
             MissingSources::default(),
         );
-        let found = coordinator.gather_fragments(snapshot, query, range, last, &mut not_read);
-        let ReadStep::Done(found) = found.await? else { return Ok(ReadStep::Moved) };
+        let found = scope.gather_fragments(query, &mut not_read).await?;
         missing.merge(not_read);
         // Leaves that run an earlier release respond with spans.
         let decoded = found.traces.iter().map(|trace| trace.id);
@@ -85,7 +78,7 @@ impl SplitTraceCounter<'_> {
             split.extend(rest.ids());
             PartialRollup { rollup, split, inspected: found.inspected, ..PartialRollup::default() }
         };
-        coordinator.compute(count).await.map(ReadStep::Done)
+        Ok(context.compute(count).await?)
     }
 
     /// Gathers the remaining traces a few at a time, and counts them.
@@ -94,49 +87,24 @@ impl SplitTraceCounter<'_> {
         sum: &mut PartialRollup,
         reservation: &mut MemoryReservation,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<()>, ServiceError> {
-        let SplitTraceCounter {
-            scope: QueryScope { coordinator, snapshot, range, last, .. },
-            plan,
-        } = self;
+    ) -> ReadResult<()> {
+        let SplitTraceCounter { scope: scope @ QueryScope { context, .. }, plan } = self;
         let mut ids = std::mem::take(&mut sum.split);
         ids.sort_unstable();
         let mut cost = StepCost::new("gather split traces", ids.len());
         let mut pending = PendingSplitTraces::new(&ids)
             .with_logs(plan.counts_failures().then_some(LogAttachment::Apart));
-        loop {
-            let next =
-                coordinator.next_whole_traces(snapshot, &mut pending, range, last, missing).await?;
-            let whole = match next {
-                ReadStep::Done(Some(whole)) => whole,
-                ReadStep::Done(None) => return Ok(ReadStep::Done(())),
-                ReadStep::Moved => return Ok(ReadStep::Moved),
-            };
-            let (engine, logs) =
-                (coordinator.blocks.engine(), Arc::<[Trace]>::from(whole.carriers));
+        while let Some(whole) = scope.next_whole_traces(&mut pending, missing).await? {
+            let (engine, logs) = (context.blocks.engine(), Arc::<[Trace]>::from(whole.carriers));
             let count =
                 |traces| engine.rollup_from_traces_with_logs(traces, Arc::clone(&logs), plan);
             for part in count_skipping_damaged(whole.traces, missing, count).await? {
                 cost.add(0, Some(&part.inspected));
-                coordinator.check_cost(&cost.inspected)?;
+                context.check_cost(&cost.inspected)?;
                 sum.merge(part);
             }
             reservation.set(sum.bytes()).await?;
         }
-    }
-}
-
-impl QueryCoordinator {
-    /// Counts whole traces. Damaged ones are reported as missing, and do not affect the others.
-    pub async fn roll_up_traces(
-        &self,
-        traces: Vec<Trace>,
-        plan: &RollupPlan,
-        missing: &mut MissingSources,
-    ) -> Result<Vec<PartialRollup>, ServiceError> {
-        count_skipping_damaged(traces, missing, |traces| {
-            self.blocks.engine().rollup_from_traces(traces, plan)
-        })
-        .await
+        Ok(())
     }
 }

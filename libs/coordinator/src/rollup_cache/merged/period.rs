@@ -2,18 +2,14 @@
 
 use std::ops::Range;
 
-use clew_model::UnixNanos;
+use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
+use clew_model::{TimeRange, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute, RollupSelection};
-
-use crate::request::RequestRange;
-
-pub(crate) const HOUR: u32 = 60;
-pub(crate) const DAY: u32 = 24 * HOUR;
 
 /// An hour or a day in UTC. Hours sort before days.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RollupPeriod {
-    /// [`HOUR`] or [`DAY`].
+    /// [`HOUR_MINUTES`] or [`DAY_MINUTES`].
     pub(crate) length: u32,
     pub(crate) start: Minute,
 }
@@ -29,13 +25,13 @@ impl RollupPeriod {
 
     /// The steps in which its merged rollup is stored.
     pub(crate) const fn steps(self) -> [u32; 2] {
-        if self.length == HOUR { [1, HOUR] } else { [HOUR, DAY] }
+        if self.length == HOUR_MINUTES { [1, HOUR_MINUTES] } else { [HOUR_MINUTES, DAY_MINUTES] }
     }
 }
 
-pub(crate) fn time_range(minutes: &Range<Minute>) -> RequestRange {
+pub(crate) fn time_range(minutes: &Range<Minute>) -> TimeRange {
     let time = |minute: Minute| UnixNanos(u64::from(minute).saturating_mul(MINUTE_NANOS));
-    RequestRange { start: time(minutes.start), end: time(minutes.end) }
+    TimeRange { start: time(minutes.start), end: time(minutes.end) }
 }
 
 /// Some minutes that can be read from the merged rollup of a period.
@@ -58,7 +54,7 @@ pub(crate) fn cover(selection: &RollupSelection, periods: &[RollupPeriod]) -> Ve
         (fits && !minutes.is_empty()).then_some(PeriodSlice { period: *period, minutes })
     };
     let (days, hours): (Vec<_>, Vec<_>) =
-        periods.iter().filter_map(slice).partition(|slice| slice.period.length == DAY);
+        periods.iter().filter_map(slice).partition(|slice| slice.period.length == DAY_MINUTES);
     let is_in_day =
         |hour: &PeriodSlice| days.iter().any(|day| day.minutes.contains(&hour.period.start));
     let mut slices: Vec<_> = hours.into_iter().filter(|hour| !is_in_day(hour)).collect();
@@ -72,9 +68,12 @@ mod tests {
     use super::*;
 
     fn covered(minutes: Range<Minute>, step: u32) -> Vec<(u32, Range<Minute>)> {
-        let hours = (0..48).filter(|hour| *hour != 30).map(|hour| (HOUR, hour * HOUR));
-        let periods: Vec<_> =
-            hours.chain([(DAY, 0)]).map(|(length, start)| RollupPeriod { length, start }).collect();
+        let hours =
+            (0..48).filter(|hour| *hour != 30).map(|hour| (HOUR_MINUTES, hour * HOUR_MINUTES));
+        let periods: Vec<_> = hours
+            .chain([(DAY_MINUTES, 0)])
+            .map(|(length, start)| RollupPeriod { length, start })
+            .collect();
         let slices = cover(&RollupSelection { minutes, step, ..RollupSelection::ALL }, &periods);
         slices.into_iter().map(|slice| (slice.period.length, slice.minutes)).collect()
     }
@@ -83,18 +82,29 @@ mod tests {
     fn days_cover_whole_hours_and_hours_cover_the_ends() {
         assert_eq!(
             covered(50..1510, RollupSelection::WHOLE_RANGE),
-            [(HOUR, 50..60), (DAY, 60..1440), (HOUR, 1440..1500), (HOUR, 1500..1510)]
+            [
+                (HOUR_MINUTES, 50..60),
+                (DAY_MINUTES, 60..1440),
+                (HOUR_MINUTES, 1440..1500),
+                (HOUR_MINUTES, 1500..1510)
+            ]
         );
-        assert_eq!(covered(0..130, HOUR), [(DAY, 0..120), (HOUR, 120..130)]);
+        assert_eq!(
+            covered(0..130, HOUR_MINUTES),
+            [(DAY_MINUTES, 0..120), (HOUR_MINUTES, 120..130)]
+        );
     }
 
     #[test]
     fn steps_below_an_hour_are_not_read_from_days() {
-        assert_eq!(covered(0..120, 5), [(HOUR, 0..60), (HOUR, 60..120)]);
+        assert_eq!(covered(0..120, 5), [(HOUR_MINUTES, 0..60), (HOUR_MINUTES, 60..120)]);
     }
 
     #[test]
     fn an_hour_without_a_merged_rollup_is_left_out() {
-        assert_eq!(covered(1790..1870, 1), [(HOUR, 1790..1800), (HOUR, 1860..1870)]);
+        assert_eq!(
+            covered(1790..1870, 1),
+            [(HOUR_MINUTES, 1790..1800), (HOUR_MINUTES, 1860..1870)]
+        );
     }
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use clew_model::inject_bug;
+use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
+use clew_model::{TimeRange, inject_bug};
 use clew_ring::hash::hash;
 use clew_rollup::{RollupOptions, to_minute};
 
-use super::period::{DAY, HOUR, RollupPeriod, time_range};
-use crate::request::RequestRange;
+use super::period::{RollupPeriod, time_range};
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -59,8 +59,8 @@ pub(crate) fn period_inputs(
             }
             None => (place.min_time, place.time_bound()),
         };
-        let near = RequestRange { start, end }.widened(horizon);
-        for length in [HOUR, DAY] {
+        let near = TimeRange { start, end }.widened(horizon);
+        for length in [HOUR_MINUTES, DAY_MINUTES] {
             let [first, last] = [near.start, near.end.max(near.start)]
                 .map(|time| RollupPeriod::containing(to_minute(time.0), length));
             for (period, inputs) in inputs.range_mut(first..=last) {

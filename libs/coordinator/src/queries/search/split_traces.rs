@@ -4,26 +4,22 @@
 use std::collections::BTreeSet;
 
 use clew_model::otlp::SpanView;
-use clew_model::{ErrorKind, Trace, TraceId, UnixNanos};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::{Inspected, Piece};
-use clew_query::{
-    QueryError, SearchPlan, merge_search, merge_traces, multiply_weights, response_bytes,
-};
+use clew_query::{SearchPlan, merge_search, merge_traces, multiply_weights, response_bytes};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 
-use super::batches::PendingSplitTraces;
-use super::fetch::{FetchedFragments, exceeds_fetch_limit};
-use crate::coordinator::QueryCoordinator;
+use super::scan::SearchScan;
 use crate::cost::StepCost;
-use crate::error::to_service_error;
+use crate::error::{ReadError, ReadResult};
+use crate::fanout::context::QueryContext;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
-use crate::fanout::run::ReadStep;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::queries::search::scan::SearchScan;
-use crate::request::RequestRange;
+use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
+use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
 
 /// Number of traces whose partial matches are requested in one batch. This is large, because each
 /// batch evaluates the filters in every source again.
@@ -38,7 +34,7 @@ const LARGE_TRACE_SPANS: usize = 1_000;
 pub struct LargeSplitTrace {
     pub id: TraceId,
     /// From the start of its first span to the start of its last one.
-    pub starts: RequestRange,
+    pub starts: TimeRange,
 }
 
 impl LargeSplitTrace {
@@ -48,7 +44,7 @@ impl LargeSplitTrace {
         for start in starts {
             (spans, first, last) = (spans + 1, first.min(start), last.max(start));
         }
-        let starts = RequestRange { start: UnixNanos(first), end: UnixNanos(last) };
+        let starts = TimeRange { start: UnixNanos(first), end: UnixNanos(last) };
         (spans >= LARGE_TRACE_SPANS).then_some(LargeSplitTrace { id, starts })
     }
 }
@@ -71,24 +67,23 @@ impl SplitSearch<'_> {
         &mut self,
         ids: Vec<TraceId>,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<Vec<TraceId>>, ServiceError> {
+    ) -> ReadResult<Vec<TraceId>> {
         let needs_logs = || self.scan.plan.log_plan().is_some() && self.scope.has_logs();
         if !self.scan.plan.supports_partial_matches() || ids.is_empty() || needs_logs() {
-            return Ok(ReadStep::Done(ids));
+            return Ok(ids);
         }
-        let QueryScope { coordinator, snapshot, range, last, .. } = self.scope;
+        let (scope, context) = (self.scope, self.scope.context);
         let mut cost = StepCost::new("judge split traces by index", ids.len());
         let mut rest = Vec::new();
         for ids in ids.chunks(PARTIAL_MATCH_BATCH_IDS) {
             let fetch =
                 FetchLeafQuery { ids, detail: FetchDetail::PartialMatches(self.scan.leaf_query()) };
             let mut batch_missing = MissingSources::default();
-            let fragments =
-                coordinator.gather_fragments(snapshot, fetch, range, last, &mut batch_missing);
-            let (fragments, nanos) = coordinator.timed(fragments).await;
+            let fragments = scope.gather_fragments(fetch, &mut batch_missing);
+            let (fragments, nanos) = context.timed(fragments).await;
             cost.nanos = cost.nanos.saturating_add(nanos);
             match fragments {
-                Ok(ReadStep::Done(mut fragments)) => {
+                Ok(mut fragments) => {
                     missing.merge(batch_missing);
                     fragments.partial_matches.sort_by(|a, b| a.trace_id.cmp(&b.trace_id));
                     let by_trace =
@@ -101,20 +96,21 @@ impl SplitSearch<'_> {
                         )
                     }));
                     let (evaluated, unevaluated) =
-                        coordinator.evaluate_from_responses(fragments, &self.scan.plan).await?;
+                        context.evaluate_from_responses(fragments, &self.scan.plan).await?;
                     cost.add(evaluated.traces.len(), evaluated.inspected.as_ref());
                     rest.extend(unevaluated);
                     self.add(evaluated);
                     self.reservation.set(response_bytes(&self.merged)).await?;
                 }
-                Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
                 // The traces' spans are fetched instead, in smaller batches.
-                Err(error) if exceeds_fetch_limit(&error) => rest.extend_from_slice(ids),
+                Err(ReadError::Failed(error)) if exceeds_fetch_limit(&error) => {
+                    rest.extend_from_slice(ids)
+                }
                 Err(error) => return Err(error),
             }
         }
         self.scope.record(cost);
-        Ok(ReadStep::Done(rest))
+        Ok(rest)
     }
 
     /// Evaluates traces by their spans.
@@ -122,21 +118,16 @@ impl SplitSearch<'_> {
         &mut self,
         ids: &[TraceId],
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<()>, ServiceError> {
-        let (QueryScope { coordinator, snapshot, range, last, .. }, plan) =
-            (self.scope, &self.scan.plan);
+    ) -> ReadResult<()> {
+        let (scope, context, plan) = (self.scope, self.scope.context, &self.scan.plan);
         let mut pending = PendingSplitTraces::for_query(ids, plan.log_plan());
         self.scan.progress.add_steps(pending.steps());
         let mut cost = StepCost::new("gather split traces", ids.len());
         loop {
-            let next = coordinator.next_fragments(snapshot, &mut pending, range, last, missing);
-            let (next, nanos) = coordinator.timed(next).await;
+            let next = scope.next_fragments(&mut pending, missing);
+            let (next, nanos) = context.timed(next).await;
             cost.nanos = cost.nanos.saturating_add(nanos);
-            let fragments = match next? {
-                ReadStep::Done(Some(fragments)) => fragments,
-                ReadStep::Done(None) => break,
-                ReadStep::Moved => return Ok(ReadStep::Moved),
-            };
+            let Some(fragments) = next? else { break };
             let FetchedFragments { traces, inspected, weights, .. } = fragments;
             let traces = merge_traces(traces);
             self.large.extend(traces.iter().filter_map(|trace| {
@@ -149,19 +140,20 @@ impl SplitSearch<'_> {
                         .map(|span| span.start_unix_nanos),
                 )
             }));
-            let mut evaluated = coordinator.evaluate_traces(traces, plan, missing).await?;
+            let search = |traces| context.blocks.engine().search_traces(traces, plan);
+            let mut evaluated = count_skipping_damaged(traces, missing, search).await?;
             evaluated.iter_mut().for_each(|part| multiply_weights(part, &weights));
             let Inspected { reads, read_bytes, .. } = inspected;
             let inspected = Some(Inspected { reads, read_bytes, ..Inspected::default() });
             self.add(query::SearchResponse { inspected, ..Default::default() });
             evaluated.iter().for_each(|part| cost.add(part.traces.len(), part.inspected.as_ref()));
-            coordinator.check_cost(&cost.inspected)?;
+            context.check_cost(&cost.inspected)?;
             evaluated.into_iter().for_each(|part| self.add(part));
             self.reservation.set(response_bytes(&self.merged)).await?;
             self.scan.report(self.scope, 1, &self.merged);
         }
         self.scope.record(cost);
-        Ok(ReadStep::Done(()))
+        Ok(())
     }
 
     fn add(&mut self, more: query::SearchResponse) {
@@ -169,7 +161,7 @@ impl SplitSearch<'_> {
     }
 }
 
-impl QueryCoordinator {
+impl QueryContext {
     /// Evaluates traces by the partial matches from all sources, and returns those for which these
     /// are not sufficient.
     async fn evaluate_from_responses(
@@ -194,48 +186,5 @@ impl QueryCoordinator {
         evaluated.inspected = Some(inspected);
         rest.extend(undecided);
         Ok((evaluated, rest.into_iter().collect()))
-    }
-
-    /// Checks the limits of the whole query, towards which fetched traces count as well.
-    pub(crate) fn check_cost(&self, inspected: &Inspected) -> Result<(), ServiceError> {
-        let limits = &self.config.query;
-        let limit_error =
-            |what, limit| Err(to_service_error(QueryError::LimitExceeded { what, limit }));
-        if inspected.bytes > limits.inspected_bytes_max.0 {
-            return limit_error("bytes of spans", limits.inspected_bytes_max.0);
-        }
-        if inspected.spans > limits.inspected_spans_max {
-            return limit_error("spans", limits.inspected_spans_max);
-        }
-        Ok(())
-    }
-
-    /// Evaluates whole traces. Damaged ones are reported as missing, and do not affect the others.
-    async fn evaluate_traces(
-        &self,
-        traces: Vec<Trace>,
-        plan: &SearchPlan,
-        missing: &mut MissingSources,
-    ) -> Result<Vec<query::SearchResponse>, ServiceError> {
-        let engine = self.blocks.engine();
-        match engine.search_traces(traces.clone(), plan).await {
-            Ok(response) => return Ok(vec![response]),
-            Err(error) if error.kind() != ErrorKind::Corrupt => {
-                return Err(to_service_error(error));
-            }
-            Err(_) => {}
-        }
-        let mut responses = Vec::new();
-        for trace in traces {
-            let id = trace.id;
-            match engine.search_traces(vec![trace], plan).await {
-                Ok(response) => responses.push(response),
-                Err(error) if error.kind() == ErrorKind::Corrupt => {
-                    missing.add("trace", format!("trace {id}"), error.to_string());
-                }
-                Err(error) => return Err(to_service_error(error)),
-            }
-        }
-        Ok(responses)
     }
 }

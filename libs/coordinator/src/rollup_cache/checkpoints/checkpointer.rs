@@ -1,28 +1,27 @@
 //! Decides when the checkpoint of each tenant is updated, tells compaction how far flushes are summed,
 //! and deletes what no checkpoint needs.
-//!
-//! The querier that merges rollups does this. Nothing goes wrong if two do it for a while: a manifest
-//! is complete in itself, and a run that is deleted by mistake is summed again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_catalog::{FeatureLevel, Lease};
-use clew_model::{TenantId, UnixNanos};
+use clew_catalog::{FeatureLevel, Lease, ObjectKey};
+use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_rollup::Minute;
 use clew_runtime::{ServiceError, StopToken};
 use futures::future::{Either, select};
+use prost::Message;
 
-use super::store::{ManifestId, run_key};
+use super::keys::{ManifestId, manifests_prefix, run_key};
 use super::update::CheckpointUpdate;
-use crate::coordinator::QueryCoordinator;
+use crate::fanout::context::QueryContext;
 use crate::fanout::scope::QueryScope;
-use crate::merged_rollups::period::time_range;
-use crate::merged_rollups::writer::merge_error;
-use crate::request::RequestRange;
+use crate::lease::TaskLease;
+use crate::rollup_cache::RollupCacheWriter;
+use crate::rollup_cache::merged::period::time_range;
+use crate::rollup_cache::store::{RollupStore, merge_error};
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The pause between two rounds.
@@ -50,11 +49,11 @@ const AWAITED_FAILURES_MAX: u32 = 3;
 /// The pause after a failure doubles up to this many times.
 const BACKOFF_DOUBLINGS_MAX: u32 = 7;
 
-pub struct RollupCheckpointer<'a> {
-    coordinator: &'a QueryCoordinator,
+pub(crate) struct RollupCheckpointer<'a> {
+    writer: &'a RollupCacheWriter<'a>,
     tenants: BTreeMap<TenantId, TenantCheckpoints>,
-    /// When the lease was last renewed, and with what progress.
-    lease: Option<(Duration, u64)>,
+    /// Its progress tells compaction how far flushes are summed.
+    lease: TaskLease,
     /// The watermarks when the progress last included all flushes.
     reported: Vec<u64>,
     swept_at: Duration,
@@ -78,20 +77,26 @@ struct TenantCheckpoints {
     retry_at: Duration,
 }
 
-impl RollupCheckpointer<'_> {
-    pub fn new(coordinator: &QueryCoordinator) -> RollupCheckpointer<'_> {
+impl<'a> RollupCheckpointer<'a> {
+    pub(crate) fn new(writer: &'a RollupCacheWriter<'a>) -> RollupCheckpointer<'a> {
         RollupCheckpointer {
-            coordinator,
+            writer,
             tenants: BTreeMap::new(),
-            lease: None,
+            lease: TaskLease::new(
+                writer.context,
+                writer.catalog,
+                Lease::ROLLUP_CHECKPOINTS,
+                LEASE_TIME,
+                RENEWAL_INTERVAL,
+            ),
             reported: Vec::new(),
-            swept_at: coordinator.clock.monotonic(),
+            swept_at: writer.context.clock.monotonic(),
             unused: BTreeSet::new(),
         }
     }
 
-    pub async fn run(mut self, stop: StopToken) {
-        let QueryCoordinator { clock, metrics, .. } = self.coordinator;
+    pub(crate) async fn run(mut self, stop: StopToken) {
+        let QueryContext { clock, metrics, .. } = self.writer.context;
         while stop.run_until_stopped(clock.sleep(ROUND_INTERVAL)).await.is_some() {
             match stop.run_until_stopped(Box::pin(self.round())).await {
                 Some(Ok(())) => {
@@ -107,37 +112,41 @@ impl RollupCheckpointer<'_> {
     }
 
     async fn round(&mut self) -> Result<(), ServiceError> {
-        let coordinator = self.coordinator;
-        let is_supported = coordinator.router.feature_level() >= FeatureLevel::ROLLUP_CHECKPOINTS;
-        let Some(view) = coordinator.view_for_sums().await?.filter(|_| is_supported) else {
-            *self = RollupCheckpointer::new(coordinator);
+        let context = self.writer.context;
+        let is_supported = context.router.feature_level() >= FeatureLevel::ROLLUP_CHECKPOINTS;
+        let Some(view) = self.writer.view_for_sums().await?.filter(|_| is_supported) else {
+            *self = RollupCheckpointer::new(self.writer);
             return Ok(());
         };
         let snapshots = view.tenants().map(|tenant| TenantSnapshot::without_heads(&view, tenant));
         let with_start = |snapshot: TenantSnapshot| {
-            Some((snapshot.tenant.clone(), (coordinator.checkpoint_start(&snapshot)?, snapshot)))
+            Some((snapshot.tenant.clone(), (context.checkpoint_start(&snapshot)?, snapshot)))
         };
         let wanted: BTreeMap<_, _> = snapshots.filter_map(with_start).collect();
         self.tenants.retain(|tenant, _| wanted.contains_key(tenant));
         if !wanted.is_empty() {
-            renew_lease(coordinator, &mut self.lease, 0).await?;
+            renew_lease(context, &mut self.lease, 0).await?;
             let updates = async {
                 for (tenant, (start, snapshot)) in &wanted {
                     let scope = QueryScope::new(
-                        coordinator,
+                        context,
                         snapshot,
                         time_range(&(*start..Minute::MAX)),
                         true,
                     );
-                    self.tenants.entry(tenant.clone()).or_default().attempt(scope, *start).await;
+                    self.tenants
+                        .entry(tenant.clone())
+                        .or_default()
+                        .attempt(self.writer, scope, *start)
+                        .await;
                 }
             };
             let mut updates = Box::pin(updates);
             // They may take longer than the lease lasts.
             loop {
                 let renewal = pin!(async {
-                    coordinator.clock.sleep(ROUND_INTERVAL).await;
-                    renew_lease(coordinator, &mut self.lease, 0).await.ok();
+                    context.clock.sleep(ROUND_INTERVAL).await;
+                    renew_lease(context, &mut self.lease, 0).await.ok();
                 });
                 if let Either::Left(_) = select(&mut updates, renewal).await {
                     break;
@@ -150,7 +159,7 @@ impl RollupCheckpointer<'_> {
             // A renewal is a revision itself, so progress is only news if it includes a flush.
             let flushed = Vec::from_iter(view.shards.values().map(|shard| shard.watermark.index));
             if flushed != self.reported {
-                renew_lease(coordinator, &mut self.lease, summed).await?;
+                renew_lease(context, &mut self.lease, summed).await?;
                 if summed == view.revision {
                     self.reported = flushed;
                 }
@@ -160,18 +169,19 @@ impl RollupCheckpointer<'_> {
     }
 
     async fn sweep(&mut self) -> Result<(), ServiceError> {
-        let (store, now) = (&self.coordinator.checkpoints, self.coordinator.clock.monotonic());
+        let (store, now) = (self.writer.store, self.writer.context.clock.monotonic());
         if now < self.swept_at + SWEEP_INTERVAL {
             return Ok(());
         }
         self.swept_at = now;
-        let mut unused = store.list_all().await?;
+        let prefix = ObjectKey::ROLLUP_CHECKPOINTS_PREFIX.trim_end_matches('/');
+        let mut unused = BTreeSet::from_iter(store.list(prefix).await?.into_keys());
         for (tenant, state) in &mut self.tenants {
             let Some((id, manifest)) = &state.latest else { continue };
             let mut keys =
                 manifest.runs.iter().map(|run| run_key(tenant, run)).chain([id.key(tenant)]);
             if !keys.all(|key| unused.remove(&key)) {
-                self.coordinator.metrics.checkpoint_restarts.inc();
+                self.writer.context.metrics.checkpoint_restarts.inc();
                 (state.latest, state.revision) = (None, 0);
             }
         }
@@ -183,30 +193,29 @@ impl RollupCheckpointer<'_> {
     }
 }
 
-/// Renews the lease if that is due, or if there is progress. Fails if another querier has it.
+/// Fails if another querier has the lease.
 async fn renew_lease(
-    coordinator: &QueryCoordinator,
-    lease: &mut Option<(Duration, u64)>,
+    context: &QueryContext,
+    lease: &mut TaskLease,
     progress: u64,
 ) -> Result<(), ServiceError> {
-    let now = coordinator.clock.monotonic();
-    if lease.is_some_and(|(at, known)| now < at + RENEWAL_INTERVAL && progress <= known) {
-        return Ok(());
-    }
-    let acquire = coordinator.acquire_lease(Lease::ROLLUP_CHECKPOINTS, LEASE_TIME, progress);
-    let held = coordinator.clock.timeout(RENEWAL_INTERVAL, acquire).await.transpose()?.flatten();
-    *lease = Some((now, held.ok_or_else(|| merge_error("the lease is not available"))?));
-    Ok(())
+    let held = context.clock.timeout(RENEWAL_INTERVAL, lease.hold(progress)).await.transpose()?;
+    held.flatten().map(drop).ok_or_else(|| merge_error("the lease is not available"))
 }
 
 impl TenantCheckpoints {
-    async fn attempt(&mut self, scope: QueryScope<'_>, start: Minute) {
-        let (clock, tenant) = (&scope.coordinator.clock, &scope.snapshot.tenant);
+    async fn attempt(
+        &mut self,
+        writer: &RollupCacheWriter<'_>,
+        scope: QueryScope<'_>,
+        start: Minute,
+    ) {
+        let (clock, tenant) = (&scope.context.clock, &scope.snapshot.tenant);
         let is_current = self.revision == scope.snapshot.view.revision && self.unsummed.0 == 0;
         if is_current || clock.monotonic() < self.retry_at {
             return;
         }
-        match Box::pin(self.update(scope, start)).await {
+        match Box::pin(self.update(writer, scope, start)).await {
             Ok(()) => self.failures = 0,
             Err(error) => {
                 tracing::warn!(%tenant, problem = %error, "cannot sum rollups");
@@ -218,29 +227,36 @@ impl TenantCheckpoints {
     }
 
     /// Continues from the latest manifest in the bucket, and returns its sequence number.
-    async fn load(&mut self, scope: QueryScope<'_>) -> Result<u64, ServiceError> {
-        let (store, tenant) = (&scope.coordinator.checkpoints, &scope.snapshot.tenant);
+    async fn load(&mut self, store: &RollupStore, tenant: &TenantId) -> Result<u64, ServiceError> {
         if self.sequence.is_none()
-            && let Some(&id) = store.list(tenant).await?.first()
+            && let Some(&id) =
+                ManifestId::from_listing(&store.list(&manifests_prefix(tenant)).await?).first()
         {
-            self.latest = store.manifest(tenant, id).await.ok().map(|manifest| (id, manifest));
+            self.latest = id.read(store, tenant).await.ok().map(|manifest| (id, manifest));
             self.sequence = Some(id.sequence);
         }
         Ok(*self.sequence.get_or_insert(0))
     }
 
-    async fn update(&mut self, scope: QueryScope<'_>, start: Minute) -> Result<(), ServiceError> {
-        let QueryScope { coordinator, snapshot, .. } = scope;
-        let (options, now) = (&coordinator.rollup_options(), coordinator.clock.monotonic());
-        let (sequence, manifest) =
-            (self.load(scope).await?.saturating_add(1), scope.new_manifest(options));
+    async fn update(
+        &mut self,
+        writer: &RollupCacheWriter<'_>,
+        scope: QueryScope<'_>,
+        start: Minute,
+    ) -> Result<(), ServiceError> {
+        let QueryScope { context, snapshot, .. } = scope;
+        let (options, now) = (&context.rollup_options(), context.clock.monotonic());
+        let (sequence, manifest) = (
+            self.load(writer.store, &snapshot.tenant).await?.saturating_add(1),
+            scope.new_manifest(options),
+        );
         let previous = match &self.latest {
             Some((_, latest)) => scope.match_checkpoint(Arc::clone(latest), options).await?,
             None => None,
         };
         let count = |of: &TenantSnapshot, range| of.select_blocks(range, |_| true).len();
         let unsummed = previous.as_ref().map_or(manifest.blocks.len(), |of| {
-            of.sources.with_summed(false).blocks_with_spans_or_logs(RequestRange::ALL).len()
+            of.sources.with_summed(false).blocks_with_spans_or_logs(TimeRange::ALL).len()
         });
         if unsummed != self.unsummed.0 {
             self.unsummed = (unsummed, now);
@@ -250,19 +266,26 @@ impl TenantCheckpoints {
                 self.revision = manifest.revision;
                 return Ok(());
             }
-            Some(_) if !self.is_due(now, coordinator.clock.now_unix()) => return Ok(()),
+            Some(_) if !self.is_due(now, context.clock.now_unix()) => return Ok(()),
             _ if previous.is_none() && self.latest.take().is_some() => {
-                coordinator.metrics.checkpoint_restarts.inc()
+                context.metrics.checkpoint_restarts.inc()
             }
             _ => {}
         }
         self.partitions = self.partitions.max(1);
-        let update =
-            CheckpointUpdate { scope, start, options, manifest, partitions: &mut self.partitions };
+        let update = CheckpointUpdate {
+            writer,
+            scope,
+            start,
+            options,
+            manifest,
+            partitions: &mut self.partitions,
+        };
         let manifest = Box::pin(update.run(previous.as_ref())).await?;
         self.sequence = Some(sequence);
-        let id =
-            coordinator.checkpoints.put_manifest(&snapshot.tenant, sequence, &manifest).await?;
+        let bytes = manifest.encode_to_vec();
+        let id = ManifestId::new(sequence, &bytes);
+        writer.store.put(&id.key(&snapshot.tenant), bytes).await?;
         let earlier = start..manifest.from_minute;
         self.unsummed.0 =
             if earlier.is_empty() { 0 } else { count(snapshot, time_range(&earlier)) };

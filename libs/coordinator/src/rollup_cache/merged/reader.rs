@@ -1,25 +1,22 @@
 //! Reads as much of a selection as possible from merged rollups.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use clew_model::inject_bug;
 use clew_model::semconv::CountingRules;
 use clew_query::{RollupPlan, RollupSum};
-use clew_rollup::{
-    FamilySet, MINUTE_NANOS, Minute, RollupOptions, RollupSelection, SeriesFamily, decode_chunks,
-};
+use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupOptions, RollupSelection, SeriesFamily};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
-use futures::stream::{self, StreamExt};
 use tokio::sync::Mutex;
 
 use super::fingerprint::period_inputs;
+use super::key::{MergedRollupKey, parse_listing, tenant_prefix};
 use super::period::{PeriodSlice, cover, time_range};
-use super::store::{DAMAGED, MergedRollupKey, StoredRollup, damaged};
-use crate::coordinator::QueryCoordinator;
 use crate::fanout::leaf_query::RollupLeafQuery;
-use crate::fanout::run::ReadStep;
-use crate::snapshot::tenant::TenantSnapshot;
+use crate::rollup_cache::RollupReader;
+use crate::rollup_cache::store::{DAMAGED, StoredRollup};
 
 /// The families that merged rollups have in full.
 pub(crate) fn merged_families(options: &RollupOptions) -> FamilySet {
@@ -37,8 +34,7 @@ pub(crate) fn merged_totals(options: &RollupOptions) -> FamilySet {
     }
 }
 
-/// Number of ranges of one merged rollup that are read concurrently.
-const READS_AT_ONCE: usize = 4;
+const LISTING_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// A part of a selection, and the merged rollup that has it.
 struct MergedRollupSlice {
@@ -47,19 +43,18 @@ struct MergedRollupSlice {
     minutes: Range<Minute>,
 }
 
-impl QueryCoordinator {
+impl RollupReader<'_> {
     /// Adds what merged rollups have of the plan to `sum`, and returns the remaining minutes.
     pub(crate) async fn add_merged_rollups(
-        &self,
-        snapshot: &TenantSnapshot,
+        self,
         plan: &RollupPlan,
         sum: &RollupSum,
         reservation: &mut MemoryReservation,
     ) -> Result<Vec<Range<Minute>>, ServiceError> {
         let selection = plan.selection();
-        let slices = self.current_slices(snapshot, plan).await;
+        let slices = self.current_slices(plan).await;
         let (mut remaining, mut next) = (Vec::new(), selection.minutes.start);
-        for slice in self.slices_without_head_spans(snapshot, plan, &slices).await {
+        for slice in self.slices_without_head_spans(plan, &slices).await {
             let part = RollupSelection { minutes: slice.minutes.clone(), ..selection.clone() };
             // A sum of its own, so that nothing counts twice if the read fails halfway.
             let (of_slice, slice_reservation) =
@@ -69,10 +64,10 @@ impl QueryCoordinator {
             match self.read_stored_rollup(&stored, &part, &of_slice, &slice_reservation).await? {
                 Ok(()) => {
                     let total = sum.clone();
-                    self.compute(move || total.add(of_slice.take())).await?;
+                    self.scope.context.compute(move || total.add(of_slice.take())).await?;
                     drop(slice_reservation);
                     reservation.set(sum.bytes()).await?;
-                    self.metrics.merged_rollup_reads.inc();
+                    self.scope.context.metrics.merged_rollup_reads.inc();
                     remaining.push(next..slice.minutes.start);
                     next = slice.minutes.end;
                 }
@@ -80,7 +75,7 @@ impl QueryCoordinator {
                     let key = slice.key;
                     tracing::warn!(%key, problem = %error, "deleting a damaged merged rollup");
                     // If this fails, the next query tries again.
-                    self.merged_rollups.delete(key).await.ok();
+                    self.store.delete(&key.to_string()).await.ok();
                 }
                 Err(error) => tracing::debug!(problem = %error, "cannot read a merged rollup"),
             }
@@ -91,16 +86,13 @@ impl QueryCoordinator {
     }
 
     /// The parts of the plan for which there is a merged rollup of exactly the snapshot's blocks.
-    async fn current_slices(
-        &self,
-        snapshot: &TenantSnapshot,
-        plan: &RollupPlan,
-    ) -> Vec<MergedRollupSlice> {
+    async fn current_slices(self, plan: &RollupPlan) -> Vec<MergedRollupSlice> {
+        let snapshot = self.scope.snapshot;
         let (selection, options) = (plan.selection(), plan.options());
         let range = time_range(&selection.minutes);
         let blocks = snapshot.select_blocks(range, |_| true);
         let block_bytes: u64 = blocks.iter().map(|block| block.block.length).sum();
-        let bytes_min = self.config.merge_rollups_above.0;
+        let bytes_min = self.scope.context.config.merge_rollups_above.0;
         let is_merged = |family| {
             merged_families(options).contains(family)
                 || !selection.names && merged_totals(options).contains(family)
@@ -110,11 +102,15 @@ impl QueryCoordinator {
         if options.is_legacy() || !has_details || bytes_min == 0 || block_bytes < bytes_min {
             return Vec::new();
         }
-        let listing = self.merged_rollups.listing(&snapshot.tenant).await;
+        let prefix = tenant_prefix(&snapshot.tenant);
+        let listing = parse_listing(&*match self.store.cached_listing(&prefix, LISTING_AGE_MAX) {
+            Some(listing) => listing,
+            None => self.store.refresh_listing(&prefix).await,
+        });
         let periods = listing.keys().map(|key| key.period).filter(|period| {
             period.start < selection.minutes.end && selection.minutes.start < period.minutes().end
         });
-        let inputs = period_inputs(snapshot, periods, options, self.horizon());
+        let inputs = period_inputs(snapshot, periods, options, self.scope.context.horizon());
         let listed = |period| {
             let fingerprint = inputs.get(&period)?.fingerprint;
             listing.get_key_value(&MergedRollupKey::new(&snapshot.tenant, period, fingerprint))
@@ -129,15 +125,14 @@ impl QueryCoordinator {
     /// The slices near which the heads have no spans, in ascending order. Usually that holds for all,
     /// so they are checked together first, and then by halves.
     async fn slices_without_head_spans<'a>(
-        &self,
-        snapshot: &TenantSnapshot,
+        self,
         plan: &RollupPlan,
         slices: &'a [MergedRollupSlice],
     ) -> Vec<&'a MergedRollupSlice> {
         let (mut found, mut pending) = (Vec::new(), vec![slices]);
         while let Some(slices) = pending.pop() {
             let (Some(first), Some(last)) = (slices.first(), slices.last()) else { continue };
-            if !self.has_head_spans(snapshot, plan, first.minutes.start..last.minutes.end).await {
+            if !self.has_head_spans(plan, first.minutes.start..last.minutes.end).await {
                 found.extend(slices);
             } else if slices.len() > 1 {
                 let (earlier, later) = slices.split_at(slices.len() / 2);
@@ -148,56 +143,27 @@ impl QueryCoordinator {
     }
 
     /// Whether a head may have spans within the trace horizon of these minutes.
-    pub(super) async fn has_head_spans(
-        &self,
-        snapshot: &TenantSnapshot,
-        plan: &RollupPlan,
-        minutes: Range<Minute>,
-    ) -> bool {
+    pub(super) async fn has_head_spans(self, plan: &RollupPlan, minutes: Range<Minute>) -> bool {
         inject_bug!("bug::merged_rollup_without_heads", return false);
-        let horizon = u32::try_from(self.horizon().div_ceil(MINUTE_NANOS)).unwrap_or(u32::MAX);
+        let horizon =
+            u32::try_from(self.scope.context.horizon().div_ceil(MINUTE_NANOS)).unwrap_or(u32::MAX);
         let probe = RollupPlan::new(RollupSelection {
             minutes: minutes.start.saturating_sub(horizon)..minutes.end.saturating_add(horizon),
             families: FamilySet::NONE,
             ..RollupSelection::ALL
         });
         let probe = probe.with_options(plan.options().clone());
-        let mut heads = self.query_heads(snapshot, &RollupLeafQuery(&probe)).await;
+        let mut heads =
+            self.scope.context.query_heads(self.scope.snapshot, &RollupLeafQuery(&probe)).await;
         // Late log records may name failures, and are usage.
         if plan.counts_failures() || plan.counts_usage() {
-            heads.extend(self.query_heads(&snapshot.logs(), &RollupLeafQuery(&probe)).await);
+            heads.extend(
+                self.scope
+                    .context
+                    .query_heads(&self.scope.snapshot.logs(), &RollupLeafQuery(&probe))
+                    .await,
+            );
         }
-        !heads
-            .iter()
-            .all(|(_, head)| matches!(head, Ok(ReadStep::Done(part)) if part.inspected.spans == 0))
-    }
-
-    /// The outer error ends the query. After the inner one, it reads the blocks instead.
-    pub(crate) async fn read_stored_rollup(
-        &self,
-        stored: &StoredRollup,
-        selection: &RollupSelection,
-        sum: &RollupSum,
-        reservation: &Mutex<MemoryReservation>,
-    ) -> Result<Result<(), ServiceError>, ServiceError> {
-        let directory = match self.merged_rollups.directory(stored).await {
-            Ok(directory) => directory,
-            Err(error) => return Ok(Err(error)),
-        };
-        let mut reads = stream::iter(directory.ranges(selection))
-            .map(|range| self.merged_rollups.chunks(stored, range))
-            .buffered(READS_AT_ONCE);
-        while let Some(chunks) = reads.next().await {
-            let (total, selection) = (sum.clone(), selection.clone());
-            let add = move || {
-                total.add(decode_chunks(&chunks?, &selection).map_err(damaged)?);
-                Ok(())
-            };
-            if let Err(error) = self.compute(add).await? {
-                return Ok(Err(error));
-            }
-            reservation.lock().await.set(sum.bytes()).await?;
-        }
-        Ok(Ok(()))
+        !heads.iter().all(|(_, head)| matches!(head, Ok(part) if part.inspected.spans == 0))
     }
 }

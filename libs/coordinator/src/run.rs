@@ -8,6 +8,7 @@ use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
 use crate::coordinator::QueryCoordinator;
+use crate::error::{ReadError, ReadResult, is_request_error};
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -35,7 +36,7 @@ pub(crate) trait SnapshotRead: Send + Sync {
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<Self::Value>, ServiceError>;
+    ) -> ReadResult<Self::Value>;
 }
 
 impl QueryCoordinator {
@@ -61,25 +62,21 @@ impl QueryCoordinator {
     ) -> Result<PartialResult<R::Value>, ServiceError> {
         let mut restarts = 0;
         loop {
-            let mut snapshot = self.snapshot(tenant, read.trace()).await?;
+            let mut snapshot = self.context.snapshots.take(tenant, read.trace()).await?;
             let mut missing = std::mem::take(&mut snapshot.missing);
             let last = restarts == RESTARTS_MAX;
-            let step = read.read(self, &snapshot, last, &mut missing).await?;
-            if let ReadStep::Done(value) = step {
-                if snapshot.is_nothing_readable(&missing) {
+            match read.read(self, &snapshot, last, &mut missing).await {
+                Ok(_) if snapshot.is_nothing_readable(&missing) => {
                     return Err(nothing_readable_error(&missing));
                 }
-                return Ok(PartialResult { value, missing });
+                Ok(value) => return Ok(PartialResult { value, missing }),
+                Err(ReadError::Failed(error)) => return Err(error),
+                Err(ReadError::Restart) => {}
             }
             restarts += 1;
-            self.metrics.restarts.inc();
+            self.context.metrics.restarts.inc();
         }
     }
-}
-
-/// Whether the request itself was rejected, as opposed to a source that could not be read.
-pub(crate) fn is_request_error(error: &ServiceError) -> bool {
-    matches!(error.kind, ErrorKind::Invalid | ErrorKind::Overloaded)
 }
 
 /// The error if nothing could be read.
@@ -87,27 +84,6 @@ fn nothing_readable_error(missing: &MissingSources) -> ServiceError {
     let why = missing.message().unwrap_or_default();
     ServiceError::new(ErrorKind::Unavailable, "nothing_readable", why)
 }
-
-/// The result of one step of a query.
-pub(crate) enum ReadStep<T> {
-    Done(T),
-    /// A head was rebuilt, or had no memory to keep a flushed segment. The query has to start again
-    /// with a new snapshot.
-    Moved,
-}
-
-pub(crate) type StepResult<T> = Result<ReadStep<T>, ServiceError>;
-
-/// The value of a [`ReadStep`] that is done. Otherwise, returns from the function, as `ready!` does.
-macro_rules! done {
-    ($step:expr) => {
-        match $step {
-            ReadStep::Done(value) => value,
-            ReadStep::Moved => return Ok(ReadStep::Moved),
-        }
-    };
-}
-pub(crate) use done;
 
 /// Collects the results of all tenants. Fails only if there are none.
 fn join_tenants<T>(

@@ -1,0 +1,62 @@
+//! Tells callers that count spans themselves where in a time range spans are gone.
+
+use clew_model::{TenantId, TimeRange};
+use clew_runtime::ServiceError;
+use futures::stream::{self, StreamExt};
+
+use crate::coordinator::QueryCoordinator;
+use crate::partial::missing::MissingSources;
+use crate::snapshot::coverage::SpanCoverage;
+use crate::snapshot::tenant::TenantSnapshot;
+
+/// The number of footers that are read concurrently.
+const FOOTERS_AT_ONCE: usize = 32;
+
+impl QueryCoordinator {
+    /// Where in `range` spans have expired, according to the catalog.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the catalog cannot be read.
+    pub async fn expired_spans(
+        &self,
+        tenants: &[TenantId],
+        range: TimeRange,
+        missing: &mut MissingSources,
+    ) -> Result<SpanCoverage, ServiceError> {
+        let mut coverage = SpanCoverage::default();
+        for tenant in tenants {
+            let view = self.context.snapshots.views.fresh_view(tenant, missing).await?;
+            coverage.merge(TenantSnapshot::without_heads(&view, tenant).coverage(range));
+        }
+        Ok(SpanCoverage { expired: coverage.expired, ..SpanCoverage::default() })
+    }
+
+    /// Where in `range` spans are gone, according to the catalog and the footers of blocks.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the catalog cannot be read.
+    pub async fn span_coverage(
+        &self,
+        tenants: &[TenantId],
+        range: TimeRange,
+        missing: &mut MissingSources,
+    ) -> Result<SpanCoverage, ServiceError> {
+        let mut coverage = SpanCoverage::default();
+        for tenant in tenants {
+            let view = self.context.snapshots.views.fresh_view(tenant, missing).await?;
+            let snapshot = TenantSnapshot::without_heads(&view, tenant);
+            coverage.merge(snapshot.coverage(range));
+            let blocks = snapshot.blocks_in(range, 0, false);
+            let sources = self.context.blocks.sources(&blocks);
+            let reads = Vec::from_iter(sources.iter().map(|source| source.thinned_period()));
+            let periods: Vec<_> = stream::iter(reads).buffered(FOOTERS_AT_ONCE).collect().await;
+            for (block, period) in blocks.iter().zip(periods) {
+                match period {
+                    Ok(period) => coverage.add_thinned(period.unwrap_or_default(), range),
+                    Err(error) => missing.add("block", block.display_name(), error.to_string()),
+                }
+            }
+        }
+        Ok(coverage)
+    }
+}

@@ -1,0 +1,101 @@
+//! Reads the rollup of a scope. Whole hours and days come from merged rollups, and recent minutes from
+//! a checkpoint, where these are up to date. The other minutes come from blocks and heads.
+
+use clew_query::{PartialRollup, RollupPlan, RollupSum, SplitSet};
+use clew_rollup::{RollupSelection, decode_chunks};
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::{self, MemoryReservation};
+use futures::stream::{self, StreamExt};
+use tokio::sync::Mutex;
+
+use super::store::{RollupStore, StoredRollup, damaged};
+use crate::cost::StepCost;
+use crate::error::ReadResult;
+use crate::fanout::scope::QueryScope;
+use crate::partial::missing::MissingSources;
+
+/// Number of ranges of one stored rollup that are read concurrently.
+const READS_AT_ONCE: usize = 4;
+
+#[derive(Clone, Copy)]
+pub(crate) struct RollupReader<'a> {
+    pub(crate) store: &'a RollupStore,
+    pub(crate) scope: QueryScope<'a>,
+}
+
+impl RollupReader<'_> {
+    pub(crate) async fn read(
+        self,
+        plan: &RollupPlan,
+        missing: &mut MissingSources,
+    ) -> ReadResult<(PartialRollup, MemoryReservation)> {
+        let QueryScope { context, snapshot, last, .. } = self.scope;
+        snapshot.report_known_missing(plan.range(), missing);
+        let (sum, mut reservation) =
+            (RollupSum::new(plan.selection()), memory_budget::new_reservation());
+        let mut cost = StepCost::new("read rollups", 0);
+        let mut pending = self.add_merged_rollups(plan, &sum, &mut reservation).await?;
+        while let Some(minutes) = pending.pop() {
+            let (start, plan) = (minutes.start, plan.with_minutes(minutes));
+            let scope = QueryScope::new(context, snapshot, plan.range(), last);
+            let part =
+                match Box::pin(RollupReader { scope, ..self }.read_checkpoint(&plan, missing))
+                    .await?
+                {
+                    Some((from, part)) => {
+                        pending.extend((start < from).then_some(start..from));
+                        part
+                    }
+                    None => Box::pin(scope.roll_up(&plan, &SplitSet::default(), missing)).await?,
+                };
+            cost.add(0, Some(&part.inspected));
+            let total = sum.clone();
+            context.compute(move || total.add(part.rollup)).await?;
+            reservation.set(sum.bytes()).await?;
+        }
+        let plan = plan.clone();
+        let finish = move || {
+            let mut rollup = sum.take();
+            // In the legacy format, leaves respond with all series.
+            if plan.options().is_legacy() {
+                rollup.project(plan.selection());
+            }
+            rollup
+        };
+        let rollup = context.compute(finish).await?;
+        reservation.set(rollup.bytes() as u64).await?;
+        Ok((
+            PartialRollup { rollup, inspected: cost.inspected, ..PartialRollup::default() },
+            reservation,
+        ))
+    }
+
+    /// The outer error ends the query. After the inner one, it reads the blocks instead.
+    pub(super) async fn read_stored_rollup(
+        self,
+        stored: &StoredRollup,
+        selection: &RollupSelection,
+        sum: &RollupSum,
+        reservation: &Mutex<MemoryReservation>,
+    ) -> Result<Result<(), ServiceError>, ServiceError> {
+        let directory = match self.store.directory(stored).await {
+            Ok(directory) => directory,
+            Err(error) => return Ok(Err(error)),
+        };
+        let mut reads = stream::iter(directory.ranges(selection))
+            .map(|range| self.store.chunks(stored, range))
+            .buffered(READS_AT_ONCE);
+        while let Some(chunks) = reads.next().await {
+            let (total, selection) = (sum.clone(), selection.clone());
+            let add = move || {
+                total.add(decode_chunks(&chunks?, &selection).map_err(damaged)?);
+                Ok(())
+            };
+            if let Err(error) = self.scope.context.compute(add).await? {
+                return Ok(Err(error));
+            }
+            reservation.lock().await.set(sum.bytes()).await?;
+        }
+        Ok(Ok(()))
+    }
+}

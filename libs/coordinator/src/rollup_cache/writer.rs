@@ -1,0 +1,72 @@
+//! The background task that keeps the sums up to date.
+//!
+//! The querier with the lowest name runs it. Nothing goes wrong if two do for a while: they write the
+//! same counts, and what one deletes by mistake is written again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_catalog::CatalogView;
+use clew_metastore_client::{MetastoreClient, ViewScope};
+use clew_runtime::{Rng, ServiceError, StopToken};
+use futures::future::BoxFuture;
+use tokio::sync::Mutex;
+
+use super::checkpoints::checkpointer::RollupCheckpointer;
+use super::merged::merger::RollupMerger;
+use super::store::{RollupStore, merge_error};
+use crate::fanout::context::QueryContext;
+use crate::timeout::with_timeout;
+
+const VIEW_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub struct RollupCacheWriter<'a> {
+    pub(super) context: &'a QueryContext,
+    pub(super) store: &'a RollupStore,
+    pub(super) catalog: &'a MetastoreClient,
+    pub(super) rng: &'a Rng,
+    /// The catalog of all tenants, while this querier is the writer.
+    cluster_view: Mutex<Option<Arc<CatalogView>>>,
+}
+
+impl<'a> RollupCacheWriter<'a> {
+    pub(crate) fn new(
+        context: &'a QueryContext,
+        store: &'a RollupStore,
+        catalog: &'a MetastoreClient,
+        rng: &'a Rng,
+    ) -> RollupCacheWriter<'a> {
+        RollupCacheWriter { context, store, catalog, rng, cluster_view: Mutex::default() }
+    }
+
+    /// Merging a day takes long, so checkpoints do not wait for it.
+    pub async fn run(&self, stop: StopToken) {
+        futures::join!(self.run_merges(stop.clone()), self.run_checkpoints(stop));
+    }
+
+    fn run_merges(&self, stop: StopToken) -> BoxFuture<'_, ()> {
+        Box::pin(RollupMerger::new(self).run(stop))
+    }
+
+    /// The part of [`RollupCacheWriter::run`] that writes checkpoints.
+    pub fn run_checkpoints(&self, stop: StopToken) -> BoxFuture<'_, ()> {
+        Box::pin(RollupCheckpointer::new(self).run(stop))
+    }
+
+    /// The catalog of all tenants, or `None` if it is not up to this querier to sum their rollups.
+    pub(super) async fn view_for_sums(&self) -> Result<Option<Arc<CatalogView>>, ServiceError> {
+        let (mut known, queriers) =
+            (self.cluster_view.lock().await, self.context.router.queriers());
+        let first = queriers.iter().min_by_key(|querier| &querier.node);
+        if self.context.rollup_options().is_legacy()
+            || first.is_some_and(|querier| querier.channel.is_some())
+        {
+            *known = None;
+            return Ok(None);
+        }
+        let view = Box::pin(self.catalog.current_view(ViewScope::default(), known.clone()));
+        let view = with_timeout(&self.context.clock, VIEW_TIMEOUT, view).await;
+        *known = Some(view.ok_or_else(|| merge_error("the metastore does not respond"))??);
+        Ok(known.clone())
+    }
+}
