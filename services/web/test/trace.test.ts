@@ -6,6 +6,7 @@ import type { OutlineResponse } from '../src/generated/api.ts';
 import { positionOf, shortenedAxis } from '../src/trace/axis.ts';
 import { criticalPath } from '../src/trace/critical.ts';
 import { logsLink } from '../src/trace/logs.ts';
+import { findOrigin } from '../src/trace/origin.ts';
 import { traceOf } from '../src/trace/outline.ts';
 import { ticksOf } from '../src/trace/paint.ts';
 import { findRepeats } from '../src/trace/repeats.ts';
@@ -181,4 +182,14 @@ test('only long gaps without any span are shortened, and spans keep their length
     ).gaps,
     [],
   );
+});
+
+test('a failure began at the end of the failed spans below the root', () => {
+  const failures = SMALL.ids.map(span => ({ span, errorType: 'Error', message: span, frames: [] }));
+  const originWith = (status: number[]) =>
+    findOrigin({ ...SMALL, failures, status: Uint8Array.from(status) })?.at;
+  assert.equal(originWith([2, 2, 2, 0]), 2);
+  assert.equal(originWith([2, 0, 2, 0]), 0);
+  assert.equal(originWith([2, 2, 2, 2]), 3);
+  assert.equal(originWith([0, 2, 2, 0]), undefined);
 });

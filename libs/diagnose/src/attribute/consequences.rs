@@ -10,8 +10,8 @@ use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::stats::ratio;
 use crate::table::{CallCells, DiagnosisTable, FaultSite, added_failures, added_ms};
 use crate::thresholds::{
-    BRIEF_STEPS, CLEAR_GROWTH, GROWTH_MIN, HALF_FAILURE_MS, MAJOR_SHARE, MINOR_SHARE,
-    NOTICEABLE_MS, OCCUPIED_WORKERS_MIN, REPEATED_FAILURES_MAX, TIMEOUT_MS_MIN,
+    BRIEF_STEPS, CLEAR_GROWTH, DRASTIC_GROWTH, GROWTH_MIN, HALF_FAILURE_MS, MAJOR_SHARE,
+    MINOR_SHARE, NOTICEABLE_MS, OCCUPIED_WORKERS_MIN, REPEATED_FAILURES_MAX, TIMEOUT_MS_MIN,
 };
 
 const MS_PER_MINUTE: f64 = 60_000.0;
@@ -165,17 +165,16 @@ fn circuit_breaker(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     follows.then_some(ConsequenceKind::Symptom)
 }
 
-/// Each retry or fallback follows a failed call. If their time does harm of its own, they are still
+/// Each retry or fallback follows a failed call. If they multiply the calls or the time, they are still
 /// reported, and come first if they succeed: users then only notice that they take time.
 fn retries(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     let is_storm = |more: &CauseCandidate| {
-        pair.all.iter().any(|of| {
-            (of.kind, of.culprit) == (CauseKind::Error, more.culprit)
-                && more.each.1 >= CLEAR_GROWTH * more.each.0
-                && 1.0 + more.impact >= CLEAR_GROWTH
-                && more.added_ms >= NOTICEABLE_MS * more.affected
-        })
+        let growth = ratio(more.each.1, more.each.0);
+        let takes_time =
+            1.0 + more.impact >= CLEAR_GROWTH && more.added_ms >= NOTICEABLE_MS * more.affected;
+        (growth >= DRASTIC_GROWTH || growth >= CLEAR_GROWTH && takes_time)
+            && pair.all.iter().any(|of| (of.kind, of.culprit) == (CauseKind::Error, more.culprit))
     };
     match pair.kinds() {
         (CauseKind::Error, CauseKind::MoreCalls) if !is_storm(effect) => {

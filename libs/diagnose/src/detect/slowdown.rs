@@ -204,7 +204,7 @@ impl SlowdownSearch<'_> {
             None => &self.table.requests(self.site.service).cells,
         };
         let delay_ms = ratio(delay.added_ms, delay.requests);
-        if delay_ms < NOTICEABLE_MS / 2.0 {
+        if delay_ms < NOTICEABLE_MS {
             return false;
         }
         let [before, now] = period.cells(requests);

@@ -6,6 +6,7 @@ use super::evidence::{class_name, shorten};
 use super::sentences::{format_ms, format_percent};
 use crate::diagnosis::{Cause, CauseKind, CauseUnit, RequestMetric, TrafficLoss};
 use crate::evidence::AttributeOwner;
+use crate::thresholds::DRASTIC_GROWTH;
 
 /// Maximum number of characters in a headline.
 const HEADLINE_CHARS_MAX: usize = 100;
@@ -170,8 +171,10 @@ impl Cause {
             Some(quoted) => vec![format!("{name} {quoted}"), name],
             None => Vec::from_iter(Some(name).filter(|name| !name.is_empty())),
         };
-        let endpoint =
-            self.extent.endpoints.first().filter(|of| of.figure == RequestMetric::ErrorRate);
+        // An endpoint's usual failures are not those of this cause.
+        let endpoint = self.extent.endpoints.first().filter(|of| {
+            of.figure == RequestMetric::ErrorRate && of.now >= DRASTIC_GROWTH * of.before
+        });
         let (subject, place) = match endpoint {
             Some(of) => {
                 let requests = shorten(

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use clew_model::logs::ERROR_SEVERITY;
+use clew_model::semconv::SpanError;
 use clew_model::{SpanId, Trace};
 use clew_query::{LoggedEvent, list_logs};
 use serde_json::{Value, json};
@@ -100,7 +101,10 @@ fn describe(
     let origins = Vec::from_iter(origins);
     let origin_row = |&row: &usize| {
         let mut shown = tree.identify(row);
-        shown["message"] = tree.view(row).ok().map(|span| span.status_message).into();
+        let span = tree.view(row).ok();
+        shown["message"] = span.as_ref().map(|span| span.status_message).into();
+        let frames = span.map(|span| SpanError::read(&span).describe().locations);
+        shown["at"] = frames.and_then(|frames| frames.into_iter().next()).into();
         without(&shown, &[])
     };
     let first_origins = origins.iter().take(HIGHLIGHTS_MAX).map(origin_row).collect();

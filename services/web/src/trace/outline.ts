@@ -1,7 +1,7 @@
 // A trace as columns of numbers. 100,000 spans as objects would take seconds; as columns they take
 // milliseconds.
 import { type Incomplete, json } from '../api.ts';
-import type { OutlineResponse, TraceLogs } from '../generated/api.ts';
+import type { OutlineError, OutlineResponse, TraceLogs } from '../generated/api.ts';
 import { CLIENT, CONSUMER, ERROR, PRODUCER, SERVER } from './otlp.ts';
 import { applyOffsets, type ClockSkew, estimateOffsets, listSkews } from './skew.ts';
 
@@ -23,6 +23,8 @@ export interface Trace {
   total: number;
   count: number;
   errors: number;
+  /** What spans say about their failure, if that was asked for. */
+  failures: OutlineError[];
   services: string[];
   names: string[];
   ids: string[];
@@ -59,7 +61,7 @@ export interface Trace {
 export async function loadTrace(
   id: string,
   abort: AbortSignal,
-  part: { below?: string | undefined; limit?: number; logs?: 'true' } = {},
+  part: { below?: string | undefined; limit?: number; logs?: 'true'; errors?: 'true' } = {},
 ): Promise<Trace> {
   const path = `api/v2/traces/${encodeURIComponent(id)}/outline`;
   return adjustedTraceOf(await json<OutlineResponse>(path, part, { signal: abort }));
@@ -102,6 +104,7 @@ export function traceOf(outline: OutlineResponse): Trace {
     total: outline.spanCount,
     count,
     errors: spans.status.reduce((sum, code) => sum + (code === ERROR ? 1 : 0), 0),
+    failures: outline.errors ?? [],
     services: outline.services,
     names: outline.names,
     ids: spans.id,

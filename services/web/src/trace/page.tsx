@@ -9,6 +9,7 @@ import { Badge, Card, PageHeader, ServiceName, Skeleton, Tabs } from '../shell/c
 import { Copy } from '../shell/copy.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { traceIdIn } from '../traceql/trace-id.ts';
+import { FailureOrigin } from './failure-origin.tsx';
 import { BACKLINKS_MAX, LinksTab, useBacklinks } from './links.tsx';
 import { LogList, LogsTabLabel } from './log-list.tsx';
 import { LogsButton } from './logs-button.tsx';
@@ -30,7 +31,9 @@ export function TracePage() {
 }
 
 function TraceLoader({ id, below }: { id: string; below: string | undefined }) {
-  const { value: trace, error } = useLoad(id, abort => loadTrace(id, abort, { below, logs: 'true' }));
+  const { value: trace, error } = useLoad(id, abort =>
+    loadTrace(id, abort, { below, logs: 'true', errors: 'true' }),
+  );
   if ((error instanceof Refusal && error.status === 404) || trace?.count === 0)
     return <UnknownTrace id={id} />;
   if (error) return <Failure error={error} />;
@@ -106,6 +109,7 @@ function LoadedTrace({ loaded, isPart }: { loaded: Trace; isPart: boolean }) {
         <CompareWith trace={trace} />
       </PageHeader>
       <Lacking of={trace.incomplete} />
+      <FailureOrigin trace={trace} />
       <SkewNotice traces={[loaded]} />
       <div class="trace-controls">
         <Tabs
