@@ -91,6 +91,9 @@ pub(crate) const MAJOR_SHARE: f64 = 0.4;
 /// A delay can make other requests queue up if it occupies this many workers (Little's law).
 pub(crate) const OCCUPIED_WORKERS_MIN: f64 = 0.1;
 
+/// Retries that make this many times as many calls are a load of their own.
+pub(crate) const STORM_GROWTH: f64 = 3.0;
+
 /// Up to this share of additional calls may fail without a fault of their own.
 pub(crate) const REPEATED_FAILURES_MAX: f64 = 0.05;
 

@@ -10,8 +10,8 @@ use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::stats::ratio;
 use crate::table::{CallCells, DiagnosisTable, FaultSite, added_failures, added_ms};
 use crate::thresholds::{
-    BRIEF_STEPS, CLEAR_GROWTH, DRASTIC_GROWTH, GROWTH_MIN, HALF_FAILURE_MS, MAJOR_SHARE,
-    MINOR_SHARE, NOTICEABLE_MS, OCCUPIED_WORKERS_MIN, REPEATED_FAILURES_MAX, TIMEOUT_MS_MIN,
+    BRIEF_STEPS, CLEAR_GROWTH, GROWTH_MIN, HALF_FAILURE_MS, MAJOR_SHARE, MINOR_SHARE,
+    NOTICEABLE_MS, OCCUPIED_WORKERS_MIN, REPEATED_FAILURES_MAX, STORM_GROWTH, TIMEOUT_MS_MIN,
 };
 
 const MS_PER_MINUTE: f64 = 60_000.0;
@@ -173,7 +173,7 @@ fn retries(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
         let growth = ratio(more.each.1, more.each.0);
         let takes_time =
             1.0 + more.impact >= CLEAR_GROWTH && more.added_ms >= NOTICEABLE_MS * more.affected;
-        (growth >= DRASTIC_GROWTH || growth >= CLEAR_GROWTH && takes_time)
+        (growth >= STORM_GROWTH || growth >= CLEAR_GROWTH && takes_time)
             && pair.all.iter().any(|of| (of.kind, of.culprit) == (CauseKind::Error, more.culprit))
     };
     match pair.kinds() {

@@ -16,7 +16,7 @@ use crate::stats::{FaultPeriod, largest, ratio, score_needed};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepCell, added_ms, durations};
 use crate::thresholds::{
     BRIEF_STEPS, CLEAR_GROWTH, DRASTIC_GROWTH, DRASTIC_SIGNIFICANCE, DRASTIC_TRACES_MIN,
-    GROWTH_MIN, JITTER_MS, MAJOR_SHARE, MINOR_SHARE, NOTICEABLE_MS, SIGNIFICANCE,
+    GROWTH_MIN, JITTER_MS, MAJOR_SHARE, MINOR_SHARE, NOTICEABLE_MS, SIGNIFICANCE, STEPS_ENOUGH,
     STRATUM_SAMPLES_MIN, TRACES_MIN, VISIBLE_GROWTH,
 };
 
@@ -204,7 +204,8 @@ impl SlowdownSearch<'_> {
             None => &self.table.requests(self.site.service).cells,
         };
         let delay_ms = ratio(delay.added_ms, delay.requests);
-        if delay_ms < NOTICEABLE_MS {
+        // A few steps do not show how far the speed of a host drifts.
+        if delay_ms < NOTICEABLE_MS || period.baseline().count() < STEPS_ENOUGH {
             return false;
         }
         let [before, now] = period.cells(requests);
