@@ -4,12 +4,12 @@
 //! and a new leader of the metastore continues where the last one stopped.
 //!
 //! - A shard has as many replicas as there are ingesters, at most [`REPLICAS`], on different nodes
-//!   and in different zones where there are any, by consistent hashing.
+//!   and in different zones where there are any.
 //! - A dead replica is replaced when another node can take its place. It is never removed without a
 //!   replacement, because that would not make the group any safer.
 //! - A few shards move at a time. A moving shard is left alone until it has arrived, unless the new
 //!   replica has died.
-//! - Leaders are spread evenly, and do not move as long as they are.
+//! - Replicas and leaders are spread evenly, and do not move as long as they are.
 
 mod compaction;
 mod evidence;
@@ -22,7 +22,7 @@ mod sampling;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clew_ring::{CandidateNode, NodeId, ReplicaPlacer, ShardId};
+use clew_ring::{CandidateNode, NodeId, ShardId, balance_replicas};
 
 pub use self::compaction::PlannedJob;
 pub use self::levels::{FeatureLevelPlan, NodeLiveness, plan_feature_level};
@@ -46,27 +46,29 @@ pub fn plan_placements(topology: &Topology, alive: &BTreeSet<NodeId>) -> Vec<Cat
     if plan.candidates.is_empty() {
         return Vec::new();
     }
-    let placer = ReplicaPlacer::new(&plan.candidates);
-    let mut desired = BTreeMap::new();
-    for generation in &topology.generations {
-        for shard in generation.map.shards() {
-            let replicas =
-                plan.desired_replicas(&placer, shard.shard, topology.shards.get(&shard.shard));
-            desired.insert(shard.shard, replicas);
-        }
-    }
-    plan.spread_leaders(&mut desired);
     let mut moving = topology.shards.values().filter(|placement| !placement.is_settled()).count();
-    let mut commands = Vec::new();
-    for (shard, replicas) in desired {
-        match topology.shards.get(&shard) {
-            None => commands.push(plan.open_command(shard, replicas)),
-            Some(placement) => {
-                if let Some(command) = plan.placement_command(placement, replicas, &mut moving) {
-                    commands.push(command);
-                }
-            }
+    let (mut commands, mut handovers, mut has_waiting_moves) = (Vec::new(), Vec::new(), false);
+    for (shard, to) in plan.desired_replicas() {
+        let Some(placement) = topology.shards.get(&shard) else {
+            commands.push(plan.open_command(shard, to));
+            continue;
+        };
+        if placement.lead.is_none() || placement.placed == to {
+            continue;
         }
+        let is_move = BTreeSet::from_iter(&placement.placed) != BTreeSet::from_iter(&to);
+        if is_move && !plan.may_move(placement, &mut moving) {
+            has_waiting_moves = true;
+            continue;
+        }
+        let has_leader = placement.placed.first().is_some_and(|first| plan.alive.contains(first));
+        let (incarnation, from) = (placement.incarnation, placement.placed.clone());
+        let command = CatalogCommand::PlaceShard(PlaceShard { shard, incarnation, from, to });
+        if is_move || !has_leader { commands.push(command) } else { handovers.push(command) }
+    }
+    // Later rounds may choose other moves, after which these leaders would have to change again.
+    if !has_waiting_moves {
+        commands.append(&mut handovers);
     }
     commands
 }
@@ -76,10 +78,10 @@ struct PlacementPlanner<'a> {
     topology: &'a Topology,
     /// The nodes that can take replicas.
     candidates: Vec<CandidateNode>,
-    replica_by_node: BTreeMap<NodeId, ReplicaId>,
+    /// Their replicas, in the same order.
+    alive: Vec<ReplicaId>,
     /// The replicas on active ingesters, whether these are up or not.
     kept: BTreeSet<ReplicaId>,
-    alive: BTreeSet<ReplicaId>,
 }
 
 impl<'a> PlacementPlanner<'a> {
@@ -90,81 +92,36 @@ impl<'a> PlacementPlanner<'a> {
         let mut plan = PlacementPlanner {
             topology,
             candidates: Vec::new(),
-            replica_by_node: BTreeMap::new(),
             kept: BTreeSet::new(),
-            alive: BTreeSet::new(),
+            alive: Vec::new(),
         };
         for node in topology.nodes.iter().filter(is_active_ingester) {
             let Some(replica) = node.replica else { continue };
             plan.kept.insert(replica);
             if alive.contains(&node.node) {
-                plan.alive.insert(replica);
-                plan.replica_by_node.insert(node.node.clone(), replica);
-                plan.candidates.push(CandidateNode {
-                    node: node.node.clone(),
-                    zone: node.zone.clone(),
-                    capacity: node.capacity,
-                });
+                plan.alive.push(replica);
+                let (zone, capacity) = (node.zone.clone(), node.capacity);
+                plan.candidates.push(CandidateNode { zone, capacity });
             }
         }
         plan
     }
 
-    /// Where a shard should be.
-    fn desired_replicas(
-        &self,
-        placer: &ReplicaPlacer<'_>,
-        shard: ShardId,
-        placement: Option<&ShardPlacement>,
-    ) -> Vec<ReplicaId> {
-        let nodes = placer.replicas(shard, REPLICAS);
-        let mut replicas: Vec<ReplicaId> =
-            nodes.iter().filter_map(|node| self.replica_by_node.get(node).copied()).collect();
-        for dead in placement.into_iter().flat_map(|placement| &placement.placed) {
-            let missing = replicas.len() < REPLICAS;
-            if missing && self.kept.contains(dead) && !replicas.contains(dead) {
-                replicas.push(*dead);
-            }
-        }
-        replicas
-    }
-
-    /// Balances leaders, by moving the preferred leader of each shard to the front of its list.
-    fn spread_leaders(&self, desired: &mut BTreeMap<ShardId, Vec<ReplicaId>>) {
-        let fair = desired.len().div_ceil(self.candidates.len().max(1));
-        let mut leads: BTreeMap<ReplicaId, usize> = BTreeMap::new();
-        let mut open = Vec::new();
-        for (shard, replicas) in desired.iter_mut() {
-            let before =
-                self.topology.shards.get(shard).and_then(|placement| placement.placed.first());
-            let stays = before.and_then(|before| replicas.iter().position(|r| r == before));
-            match stays.filter(|at| self.may_lead(replicas[*at], &leads, fair)) {
-                Some(at) => {
-                    replicas[..=at].rotate_right(1);
-                    *leads.entry(replicas[0]).or_default() += 1;
-                }
-                None => open.push(*shard),
-            }
-        }
-        for shard in open {
-            let Some(replicas) = desired.get_mut(&shard) else { continue };
-            let load = |replica: &ReplicaId| leads.get(replica).copied().unwrap_or(0);
-            let able = replicas.iter().enumerate().filter(|(_, r)| self.alive.contains(r));
-            let Some(at) = able.min_by_key(|(at, r)| (load(r), *at)).map(|(at, _)| at) else {
-                continue;
-            };
-            replicas[..=at].rotate_right(1);
-            *leads.entry(replicas[0]).or_default() += 1;
-        }
-    }
-
-    fn may_lead(
-        &self,
-        replica: ReplicaId,
-        leads: &BTreeMap<ReplicaId, usize>,
-        fair: usize,
-    ) -> bool {
-        self.alive.contains(&replica) && leads.get(&replica).copied().unwrap_or(0) < fair
+    /// Where each shard should be, with its preferred leader first.
+    fn desired_replicas(&self) -> BTreeMap<ShardId, Vec<ReplicaId>> {
+        let maps = self.topology.generations.iter().flat_map(|generation| generation.map.shards());
+        let shards = BTreeSet::from_iter(maps.map(|shard| shard.shard));
+        let placed = |shard| self.topology.shards.get(shard).into_iter().flat_map(|of| &of.placed);
+        let position = |replica| self.alive.iter().position(|other| other == replica);
+        let mut nodes: Vec<Vec<usize>> =
+            shards.iter().map(|shard| placed(shard).filter_map(position).collect()).collect();
+        balance_replicas(&self.candidates, &mut nodes, REPLICAS);
+        let with_dead = |(shard, nodes): (_, Vec<usize>)| {
+            let dead = placed(shard).filter(|of| self.kept.contains(of) && position(of).is_none());
+            let replicas = nodes.into_iter().map(|node| &self.alive[node]).chain(dead);
+            (*shard, replicas.take(REPLICAS).copied().collect())
+        };
+        shards.iter().zip(nodes).map(with_dead).collect()
     }
 
     fn open_command(&self, shard: ShardId, replicas: Vec<ReplicaId>) -> CatalogCommand {
@@ -176,39 +133,14 @@ impl<'a> PlacementPlanner<'a> {
         CatalogCommand::OpenShardLog(OpenShardLog { shard, replicas, replaces: None, request })
     }
 
-    fn placement_command(
-        &self,
-        placement: &ShardPlacement,
-        to: Vec<ReplicaId>,
-        moving: &mut usize,
-    ) -> Option<CatalogCommand> {
-        let lead = placement.lead.as_ref()?;
-        if placement.placed == to {
-            return None;
+    /// Whether the shard may get other replicas now. If so, it counts as `moving`.
+    fn may_move(&self, placement: &ShardPlacement, moving: &mut usize) -> bool {
+        if placement.is_settled() {
+            *moving += 1;
+            return *moving <= MOVES_MAX;
         }
-        let same = |a: &[ReplicaId], b: &[ReplicaId]| {
-            a.iter().collect::<BTreeSet<_>>() == b.iter().collect::<BTreeSet<_>>()
-        };
-        if !same(&placement.placed, &to) {
-            let waits_for_dead = |replica: &ReplicaId| {
-                !lead.voters.contains(replica) && !self.alive.contains(replica)
-            };
-            if placement.is_settled() {
-                if *moving >= MOVES_MAX {
-                    return None;
-                }
-                *moving += 1;
-            } else if !placement.placed.iter().any(waits_for_dead) {
-                return None;
-            }
-        }
-        let (shard, incarnation) = (placement.shard, placement.incarnation);
-        Some(CatalogCommand::PlaceShard(PlaceShard {
-            shard,
-            incarnation,
-            from: placement.placed.clone(),
-            to,
-        }))
+        let is_voter = |replica| placement.lead.iter().any(|lead| lead.voters.contains(replica));
+        placement.placed.iter().any(|replica| !is_voter(replica) && !self.alive.contains(replica))
     }
 }
 

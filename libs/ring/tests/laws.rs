@@ -48,35 +48,25 @@ fn candidate_shards_are_the_same_in_every_release() {
     assert_eq!(grouped, [[9, 0, 7], [2, 10, 4], [7, 8, 3], [5, 10, 0]]);
 }
 
-#[test]
-fn replicas_are_the_same_in_every_release() {
-    let nodes = nodes(&[(0, 1), (1, 1), (2, 1), (0, 1), (1, 2)]);
-    let replicas: Vec<Vec<String>> = (0..3)
-        .map(|shard| place_replicas(ShardId(shard), &nodes, 3))
-        .map(|nodes| nodes.iter().map(NodeId::to_string).collect())
-        .collect();
-    assert_eq!(
-        replicas,
-        [
-            ["ingester-0", "ingester-4", "ingester-2"],
-            ["ingester-4", "ingester-3", "ingester-0"],
-            ["ingester-2", "ingester-4", "ingester-0"]
-        ]
-    );
+/// Zone 0 stands for none.
+fn nodes(zones: &[u32]) -> Vec<CandidateNode> {
+    let name = |zone: &u32| if *zone == 0 { String::new() } else { format!("zone-{zone}") };
+    zones.iter().map(|zone| CandidateNode { zone: name(zone), capacity: 1 }).collect()
 }
 
-fn nodes(zones_and_capacities: &[(u32, u32)]) -> Vec<CandidateNode> {
-    zones_and_capacities
-        .iter()
-        .zip(0..)
-        .map(|(&(zone, capacity), number)| node(number, zone, capacity))
-        .collect()
+fn balanced(nodes: &[CandidateNode], mut shards: Vec<Vec<usize>>) -> Vec<Vec<usize>> {
+    balance_replicas(nodes, &mut shards, 3);
+    shards
 }
 
-fn node(number: u32, zone: u32, capacity: u32) -> CandidateNode {
-    let node = NodeId::parse(&format!("ingester-{number}")).unwrap();
-    let zone = if zone == 0 { String::new() } else { format!("zone-{zone}") };
-    CandidateNode { node, zone, capacity }
+/// How much more often the most frequent of some nodes occurs than the rarest.
+fn spread(nodes: impl Iterator<Item = usize>, placed: &[usize]) -> usize {
+    let counts = Vec::from_iter(nodes.map(|node| placed.iter().filter(|on| **on == node).count()));
+    counts.iter().max().unwrap() - counts.iter().min().unwrap()
+}
+
+fn leaders(shards: &[Vec<usize>]) -> Vec<usize> {
+    shards.iter().map(|replicas| replicas[0]).collect()
 }
 
 #[test]
@@ -84,7 +74,6 @@ fn one_shard_is_everyones_home() {
     let candidates = ring(1).candidate_shards(&tenant("a"), trace(9), 3);
     assert_eq!(candidates.home, ShardId(0));
     assert_eq!(candidates.fallbacks(), []);
-    assert_eq!(place_replicas(ShardId(0), &[], 3), []);
 }
 
 #[test]
@@ -189,51 +178,58 @@ proptest! {
     }
 
     #[test]
-    fn replicas_are_on_different_nodes_and_zones(
-        given in prop::collection::vec((1..4u32, 0..5u32), 0..12),
-        shard in 0..100u32,
-        count in 0..5usize,
+    fn any_placement_becomes_as_even_as_zones_allow(
+        zones in prop::collection::vec(1..5u32, 1..12),
+        before in prop::collection::vec(prop::collection::btree_set(0..12usize, 0..4), 1..40),
     ) {
-        let nodes = nodes(&given);
-        let zone_by_node: BTreeMap<&NodeId, &str> =
-            nodes.iter().map(|node| (&node.node, node.zone.as_str())).collect();
-        let placed = place_replicas(ShardId(shard), &nodes, count);
-        let different: BTreeSet<&NodeId> = placed.iter().collect();
-        prop_assert_eq!(placed.len(), count.min(nodes.len()));
-        prop_assert_eq!(different.len(), placed.len());
-        let zones: BTreeSet<&str> = placed.iter().map(|node| zone_by_node[node]).collect();
-        let known: BTreeSet<&str> = zone_by_node.values().copied().collect();
-        prop_assert_eq!(zones.len(), known.len().min(placed.len()));
+        let (nodes, all) = (nodes(&zones), || 0..zones.len());
+        let existing = |on: BTreeSet<usize>| on.into_iter().filter(|at| *at < zones.len()).collect();
+        let shards = balanced(&nodes, before.into_iter().map(existing).collect());
+        let known = BTreeSet::from_iter(&zones);
+        for replicas in &shards {
+            prop_assert_eq!(replicas.len(), nodes.len().min(3));
+            prop_assert_eq!(BTreeSet::from_iter(replicas).len(), replicas.len());
+            let used = BTreeSet::from_iter(replicas.iter().map(|node| zones[*node]));
+            prop_assert_eq!(used.len(), known.len().min(3));
+        }
+        for zone in known {
+            prop_assert!(spread(all().filter(|at| zones[*at] == *zone), &shards.concat()) <= 1);
+        }
+        prop_assert!(spread(all(), &leaders(&shards)) <= 1, "{shards:?}");
+        prop_assert_eq!(balanced(&nodes, shards.clone()), shards);
     }
 
     #[test]
-    fn a_joining_node_moves_few_replicas(count in 3..20u32, zoned: bool) {
-        let zone = |n: u32| if zoned { 1 + n % 3 } else { 0 };
-        let before: Vec<CandidateNode> = (0..count).map(|n| node(n, zone(n), 1)).collect();
-        let mut after = before.clone();
-        after.push(node(count, zone(count), 1));
-        let (before, after) = (ReplicaPlacer::new(&before), ReplicaPlacer::new(&after));
-        let joined = NodeId::parse(&format!("ingester-{count}")).unwrap();
-        for shard in 0..100 {
-            let old: BTreeSet<NodeId> = before.replicas(ShardId(shard), 3).into_iter().collect();
-            let new: BTreeSet<NodeId> = after.replicas(ShardId(shard), 3).into_iter().collect();
-            let gained: Vec<&NodeId> = new.difference(&old).collect();
-            prop_assert!(gained.len() <= 1, "{old:?} {new:?}");
-            prop_assert!(gained.is_empty() || gained[0] == &joined);
+    fn a_node_that_joins_or_leaves_moves_little_more_than_its_share(
+        count in 3..20usize,
+        shards in 1..100usize,
+    ) {
+        let (fewer, more) = (nodes(&vec![0; count]), nodes(&vec![0; count + 1]));
+        let before = balanced(&fewer, vec![Vec::new(); shards]);
+        let joined = balanced(&more, before.clone());
+        let mut remaining = joined.clone();
+        remaining.iter_mut().for_each(|replicas| replicas.retain(|node| *node != 0));
+        remaining.iter_mut().flatten().for_each(|node| *node -= 1);
+        let left = balanced(&fewer, remaining.clone());
+        let share = (3 * shards).div_ceil(count + 1);
+        for (old, new, nodes, moves_max) in
+            [(&before, &joined, count + 1, share), (&remaining, &left, count, share + share / 2 + 1)]
+        {
+            prop_assert!(spread(0..nodes, &new.concat()) <= 1);
+            prop_assert!(spread(0..nodes, &leaders(new)) <= 1);
+            let gained = |(old, new): (&Vec<usize>, &Vec<usize>)| {
+                new.iter().filter(|node| !old.contains(node)).count()
+            };
+            prop_assert!(old.iter().zip(new).map(gained).sum::<usize>() <= moves_max);
         }
     }
 }
 
 #[test]
 fn placement_is_weighted_by_capacity() {
-    let nodes: Vec<CandidateNode> =
-        (0..8).map(|n| node(n, 0, if n == 0 { 4_000 } else { 1_000 })).collect();
-    let placement = ReplicaPlacer::new(&nodes);
-    let mut leads = BTreeMap::new();
-    for shard in 0..4_000 {
-        *leads.entry(placement.replicas(ShardId(shard), 1)[0].clone()).or_insert(0u32) += 1;
-    }
-    let large = leads[&nodes[0].node];
-    let others = (4_000 - large) / 7;
-    assert!((3 * others..5 * others).contains(&large), "{large} against {others}");
+    let mut nodes = nodes(&[0; 8]);
+    nodes[0].capacity = 2;
+    let shards = balanced(&nodes, vec![Vec::new(); 90]);
+    let on_first = |placed: Vec<usize>| placed.into_iter().filter(|node| *node == 0).count();
+    assert_eq!([shards.concat(), leaders(&shards)].map(on_first), [60, 20]);
 }

@@ -149,11 +149,7 @@ fn replicas_lie_in_different_zones_and_leaders_are_spread() {
             .collect();
         assert_eq!((placement.placed.len(), zones.len()), (3, 3));
     }
-    assert!(
-        cluster.leader_counts().values().all(|leads| *leads <= 3),
-        "{:?}",
-        cluster.leader_counts()
-    );
+    assert_eq!(Vec::from_iter(cluster.leader_counts().into_values()), [2; 6]);
 }
 
 #[test]
@@ -165,11 +161,13 @@ fn a_few_shards_move_at_a_time_when_nodes_join_and_drain() {
     cluster.most_moves = 0;
     cluster.settle();
     assert!((1..=MOVES_MAX).contains(&cluster.most_moves), "{}", cluster.most_moves);
-    assert!(
-        cluster.leader_counts().values().all(|leads| *leads <= 8),
-        "{:?}",
-        cluster.leader_counts()
-    );
+    let mut leads = Vec::from_iter(cluster.leader_counts().into_values());
+    leads.sort_unstable();
+    assert_eq!(leads, [4, 5, 5, 5, 5]);
+    for name in 1..=5 {
+        let is_held = |shard: &ShardId| cluster.shard_nodes(*shard).contains(&node(name));
+        assert!((14..=15).contains(&cluster.shards().into_iter().filter(is_held).count()));
+    }
     for name in [4, 5] {
         let state = NodeState::Draining;
         cluster.apply(CatalogCommand::SetNodeState(SetNodeState { node: node(name), state }));
@@ -219,8 +217,10 @@ fn a_move_to_a_node_that_dies_is_planned_anew() {
     (1..=3).for_each(|name| cluster.join(name, name, ""));
     cluster.settle();
     (4..=9).for_each(|name| cluster.join(name, name, ""));
+    let state = NodeState::Draining;
+    cluster.apply(CatalogCommand::SetNodeState(SetNodeState { node: node(3), state }));
     let commands = plan_placements(&cluster.state.topology(), &cluster.alive);
-    let [CatalogCommand::PlaceShard(first)] = &commands[..] else { return };
+    let [CatalogCommand::PlaceShard(first)] = &commands[..] else { panic!("{commands:?}") };
     let target = *first.to.iter().find(|r| !first.from.contains(r)).unwrap();
     cluster.apply(commands[0].clone());
     let again = plan_placements(&cluster.state.topology(), &cluster.alive);
