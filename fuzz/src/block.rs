@@ -49,7 +49,6 @@ fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
         page_level: 1,
         page_bytes: 20_000,
         rollup: Some(rollup),
-        open_percent_max: 100,
         text_index: true,
         span_sizes: true,
         nesting: true,
@@ -64,7 +63,8 @@ fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
     logs.push(&encoded_request(1).into()).unwrap();
     write_block_with_logs(
         &[TablePrefix { table: &table, rows_max: u32::MAX }],
-        &logs,
+        Some(&logs),
+        None,
         &options,
         meta,
     )
@@ -112,16 +112,19 @@ pub(crate) fn postings_seeds() -> Vec<Vec<u8>> {
     vec![extract_sections(&LARGE, INDEX_SECTIONS)]
 }
 
-/// The contents of the rollup and of the span trees of a block.
+/// The contents of the rollup of a block, and some span trees.
 pub(crate) fn rollup_sections(options: RollupOptions) -> Vec<Vec<u8>> {
     let rollup =
         if options.is_legacy() { SectionKind::Rollup } else { SectionKind::PartitionedRollup };
-    let bytes = build_block(6, options);
-    let block = Block::open(&bytes).unwrap();
-    let content = |kind| {
-        block.verify_section(kind, &extract_sections(&bytes, &[kind]).into()).unwrap().to_vec()
+    let content = |bytes: Bytes, kind| {
+        let section = extract_sections(&bytes, &[kind]).into();
+        Block::open(&bytes).unwrap().verify_section(kind, &section).unwrap().to_vec()
     };
-    [rollup, SectionKind::SpanTrees].map(content).into()
+    let with_trees = include_bytes!("../../libs/block/tests/golden/v2-span-sizes.block");
+    vec![
+        content(build_block(6, options), rollup),
+        content(Bytes::from_static(with_trees), SectionKind::SpanTrees),
+    ]
 }
 
 fn to_usize(range: &Range<u64>) -> Range<usize> {

@@ -225,20 +225,6 @@ impl Block {
         })
     }
 
-    /// The byte range of the block that [`Block::read_span_trees`] takes, or `None` if it has none.
-    pub fn span_trees_range(&self) -> Option<Range<u64>> {
-        self.footer.section_range(SectionKind::SpanTrees).ok()
-    }
-
-    /// The verified section with the span trees of traces that were probably split at flush time,
-    /// for `clew_rollup` to decode.
-    ///
-    /// # Errors
-    /// [`BlockError::Corrupt`].
-    pub fn read_span_trees(&self, section: &Bytes) -> Result<Bytes, BlockError> {
-        self.verify_section(SectionKind::SpanTrees, section)
-    }
-
     /// Reads the trace table from the bytes of its section.
     ///
     /// # Errors

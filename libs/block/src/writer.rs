@@ -9,7 +9,6 @@ mod copy;
 mod errors;
 mod logs;
 mod narrow;
-mod open_traces;
 mod options;
 mod parents;
 mod rollup;

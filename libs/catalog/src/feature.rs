@@ -49,8 +49,6 @@ impl FeatureLevel {
     pub const GAP_FILLING: FeatureLevel = FeatureLevel(4);
     /// Members of the metastore honour a [`crate::RetentionPause`].
     pub const RETENTION_PAUSE: FeatureLevel = FeatureLevel(5);
-    /// Blocks have a text index.
-    pub const TEXT_INDEX: FeatureLevel = FeatureLevel(5);
     /// Series of rollups can be deleted by name.
     pub const SERIES_DELETION: FeatureLevel = FeatureLevel(5);
     /// Rollups are stored in chunks, with dimensions, and leaves select services and details.
@@ -67,13 +65,8 @@ impl FeatureLevel {
     pub const INCIDENTS: FeatureLevel = FeatureLevel(6);
     /// Merges wait for checkpoints of rollups, and record the deletions that they apply.
     pub const ROLLUP_CHECKPOINTS: FeatureLevel = FeatureLevel(6);
-    /// Blocks store the size of each span. Earlier releases would subtract estimates from the exact
-    /// sums in their rollups.
-    pub const SPAN_SIZES: FeatureLevel = FeatureLevel(6);
-    /// Every node reads version 3 of the block format.
-    pub const BLOCK_FORMAT_V3: FeatureLevel = FeatureLevel(6);
-    /// Indexes have the texts in maps, and decide conditions on events.
-    pub const NESTING_INDEX: FeatureLevel = FeatureLevel(6);
+    /// All queriers write the runs of checkpoints, and there are head sums.
+    pub const DIVIDED_CHECKPOINTS: FeatureLevel = FeatureLevel(7);
     /// Shards take log records. Earlier releases would read them as spans, or drop them in merges.
     pub const LOGS: FeatureLevel = FeatureLevel(6);
     /// Rollups and span trees record the version of the rules by which they were counted.

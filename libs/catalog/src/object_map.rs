@@ -2,6 +2,7 @@
 //! so does finding the few that a query or a job needs. Within a shard, keys grow with time, so
 //! the bounds of a chunk rule out nearly all chunks.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use clew_model::UnixNanos;
@@ -185,6 +186,21 @@ impl ObjectMap {
     ) -> impl Iterator<Item = &Arc<ObjectMeta>> {
         let chunks = self.chunks.iter().filter(move |chunk| wanted(chunk.bounds()));
         chunks.flat_map(|chunk| &chunk.objects)
+    }
+
+    /// The objects that only one of two maps has. Chunks that both share are not read.
+    pub(crate) fn symmetric_difference<'a>(
+        &'a self,
+        other: &'a ObjectMap,
+    ) -> Vec<&'a Arc<ObjectMeta>> {
+        let only_in = |one: &'a ObjectMap, other: &'a ObjectMap| {
+            let shared = BTreeSet::from_iter(other.chunks.iter().map(Arc::as_ptr));
+            let chunks =
+                one.chunks.iter().filter(move |chunk| !shared.contains(&Arc::as_ptr(chunk)));
+            let objects = chunks.flat_map(|chunk| &chunk.objects);
+            objects.filter(move |object| other.get(&object.key) != Some(object))
+        };
+        only_in(self, other).chain(only_in(other, self)).collect()
     }
 
     /// The objects with a block that overlaps this period, and some others.

@@ -176,6 +176,18 @@ impl CatalogView {
         self.objects.get(tenant)?.get(key)
     }
 
+    /// The objects of `tenant` that only one of two views has. This is quick if one was made from the other.
+    pub fn changed_objects<'a>(
+        &'a self,
+        tenant: &TenantId,
+        other: &'a CatalogView,
+    ) -> Vec<&'a Arc<ObjectMeta>> {
+        match [self, other].map(|view| view.objects.get(tenant)) {
+            [Some(own), Some(other)] => own.symmetric_difference(other),
+            maps => maps.into_iter().flatten().flat_map(ObjectMap::values).collect(),
+        }
+    }
+
     /// The number of blocks of all tenants.
     pub fn block_count(&self) -> usize {
         self.objects.values().map(ObjectMap::len).sum()

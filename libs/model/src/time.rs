@@ -65,6 +65,12 @@ impl TimeRange {
         TimeRange { start: UnixNanos(start), end: UnixNanos(end) }
     }
 
+    /// The shortest range that contains both.
+    #[must_use]
+    pub fn covering(self, other: TimeRange) -> TimeRange {
+        TimeRange { start: self.start.min(other.start), end: self.end.max(other.end) }
+    }
+
     /// Zero if the range ends before it starts.
     pub const fn length(self) -> std::time::Duration {
         self.end.since(self.start)

@@ -63,6 +63,7 @@ pub use source::block::{
     MetricsCacheSlot,
 };
 pub use source::head::TableSource;
+pub use source::head::rollup::{SettledRollup, TableRows};
 pub use source::{CandidateSpans, PartialMatches, SourceInfo, SourceKind, SpanSource};
 pub use split::fetch::{FetchedTraces, add_weights, fetched_bytes};
 pub use split::partial_match::evaluate_split_traces;

@@ -30,7 +30,7 @@ pub(crate) use self::plan::decode_rollup_options;
 pub use self::plan::{RollupPlan, encode_rollup_options};
 pub use self::remote_endpoints::{RecountedCalls, recount_calls};
 pub use self::rows::IndexRollup;
-pub(crate) use self::rows::roll_up;
+pub(crate) use self::rows::{roll_up, roll_up_traces};
 pub use self::source_trees::{SourceSpanTrees, count_span_trees};
 pub(crate) use self::source_trees::{decoded_span_tree, find_span_trees};
 pub use self::spans::{count_trace, count_trace_with_logs};

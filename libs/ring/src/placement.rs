@@ -173,7 +173,8 @@ impl NodeLoads {
                     }
                 }
                 let idlest = frontier.iter().copied().min_by_key(|node| self.next_cost(*node));
-                if let Some(end) = idlest.filter(|end| self.next_cost(*end) < self.last_cost(source))
+                if let Some(end) =
+                    idlest.filter(|end| self.next_cost(*end) < self.last_cost(source))
                 {
                     self.counts[source] -= 1;
                     self.counts[end] += 1;

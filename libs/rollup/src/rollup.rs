@@ -164,19 +164,36 @@ impl Rollup {
     /// A copy of one family, without its [names](RollupSelection::names).
     pub(crate) fn totals(&self, family: SeriesFamily) -> Rollup {
         let families = FamilySet::NONE.with(family);
-        let selection = RollupSelection { families, names: false, ..RollupSelection::STORED };
-        let mut projection = Projection::new(&selection);
+        self.select(&RollupSelection { families, names: false, ..RollupSelection::STORED })
+    }
+
+    /// A copy of what is selected, like the result of decoding this rollup.
+    #[must_use]
+    pub fn select(&self, selection: &RollupSelection) -> Rollup {
+        let mut projection = Projection::new(selection);
         let mut names = Interner::from_distinct(self.keys.names().to_vec());
         let (mut keys, mut minutes) = (Interner::default(), BTreeMap::<_, SeriesCells>::new());
-        let number = |key: &SeriesKey| Some(keys.intern(projection.apply(*key, &mut names)?));
+        let number = |key: &SeriesKey| {
+            let has_histogram = selection.histograms.contains(key.shape.family());
+            Some((keys.intern(projection.apply(*key, &mut names)?), has_histogram))
+        };
         let numbers = Vec::from_iter(self.keys.all().iter().map(number));
         for (minute, cells) in self.indexed() {
-            for (series, stats) in cells.filter_map(|(at, stats)| Some((numbers[at]?, stats))) {
-                minutes.entry(minute).or_default().stats_mut(series).merge(stats);
+            let Some(minute) = selection.aligned_minute(minute) else { continue };
+            let sums = minutes.entry(minute).or_default();
+            for (series, stats) in cells {
+                match numbers[series] {
+                    Some((series, true)) => sums.stats_mut(series).merge(stats),
+                    Some((series, false)) => sums.stats_mut(series).merge_counts(stats),
+                    None => {}
+                }
             }
         }
         let keys = SeriesKeys::from_interners(names, keys);
-        Rollup { keys, minutes, without_ids: self.without_ids }
+        let mut selected = Rollup { keys, minutes, without_ids: self.without_ids };
+        selected.forget_unused();
+        selected.keys.shrink();
+        selected
     }
 
     /// Drops the histograms of calls, except those of the time that messages waited.

@@ -29,10 +29,32 @@ pub fn service_hash(name: &str) -> u32 {
 impl ServiceSet {
     /// The part with this number of `count` parts, which together have every service once.
     pub fn partition(number: u32, count: u32) -> ServiceSet {
-        let start = |number: u32| (u64::from(number) << 32) / u64::from(count.max(1));
+        ServiceSet::All.subdivide(number, count)
+    }
+
+    /// The same for the services of a partition. Named services are not divided.
+    #[must_use]
+    pub fn subdivide(&self, number: u32, count: u32) -> ServiceSet {
+        let range = match self {
+            ServiceSet::All if count > 1 => 0..=u32::MAX,
+            ServiceSet::Hashes(range) if count > 1 => range.clone(),
+            _ => return self.clone(),
+        };
+        let (first, length) =
+            (u64::from(*range.start()), u64::from(range.end().saturating_sub(*range.start())) + 1);
+        let start = |number: u32| first + length * u64::from(number) / u64::from(count);
         let ends = [start(number), start(number + 1).saturating_sub(1)];
         let [first, last] = ends.map(|hash| u32::try_from(hash).unwrap_or(u32::MAX));
-        if count <= 1 { ServiceSet::All } else { ServiceSet::Hashes(first..=last) }
+        ServiceSet::Hashes(first..=last)
+    }
+
+    /// Whether a service may be in both sets.
+    pub fn overlaps(&self, other: &ServiceSet) -> bool {
+        let others = other.hashes();
+        self.includes_overflow() && other.includes_overflow()
+            || self.hashes().iter().any(|own| {
+                others.iter().any(|other| own.start() <= other.end() && other.start() <= own.end())
+            })
     }
 
     pub fn contains(&self, name: &str) -> bool {

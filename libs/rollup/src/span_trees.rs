@@ -86,22 +86,6 @@ impl SpanTrees {
         self.traces.iter().filter(has_failed).map(|trace| &trace.id)
     }
 
-    /// The traces that `is_selected`, given their IDs, starts and ends. `None` if there are none.
-    pub fn filter_traces(
-        &self,
-        is_selected: impl Fn(&TraceId, (u64, u64)) -> bool,
-    ) -> Option<SpanTrees> {
-        let wanted = self.traces.iter().filter(|trace| is_selected(&trace.id, trace.period));
-        let traces: Vec<SpanTreeFragment> = wanted.cloned().collect();
-        let SpanTrees { texts, services, .. } = (!traces.is_empty()).then_some(self)?;
-        Some(SpanTrees {
-            texts: texts.clone(),
-            services: services.clone(),
-            traces,
-            rules: self.rules,
-        })
-    }
-
     /// The earliest start and the latest end of all traces that have a time.
     pub fn extent(&self) -> Option<(u64, u64)> {
         self.traces

@@ -44,6 +44,17 @@ impl SeriesStats {
 
     pub fn merge(&mut self, other: &SeriesStats) {
         self.durations.merge(&other.durations);
+        self.merge_totals(other);
+    }
+
+    /// Like [`SeriesStats::merge`], but puts all durations into the lowest bucket.
+    pub(crate) fn merge_counts(&mut self, other: &SeriesStats) {
+        self.merge_totals(other);
+        self.durations = DurationHistogram::count_only(self.count);
+    }
+
+    #[inline]
+    fn merge_totals(&mut self, other: &SeriesStats) {
         self.exemplars.merge(&other.exemplars);
         self.count = self.count.saturating_add(other.count);
         self.errors = self.errors.saturating_add(other.errors);

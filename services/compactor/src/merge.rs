@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use clew_block::{
     BlockError, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta,
-    FormatVersion, MergeStep, MergedTrace, PageRequest, TraceFlags,
+    MergeStep, MergedTrace, PageRequest, TraceFlags,
 };
 use clew_catalog::{DeletionCounts, DeletionId, FeatureLevel, JobSpec, ObjectKey, TenantJobSpec};
 use clew_model::{ErrorKind, TraceId};
@@ -102,16 +102,9 @@ impl TenantMerge {
         let is_recounted = rollup.rules >= FeatureLevel::ROLLUP_CHECKPOINTS.counting_rules()
             && inputs.iter().filter_map(|input| input.rules).any(|rules| rules != rollup.rules);
         let options = BlockOptions {
-            version: match context.feature_level >= FeatureLevel::BLOCK_FORMAT_V3 {
-                true => FormatVersion::V3,
-                false => FormatVersion::V2,
-            },
             page_level: config.zstd_level,
             rollup: Some(rollup),
-            text_index: context.feature_level >= FeatureLevel::TEXT_INDEX,
-            span_sizes: context.feature_level >= FeatureLevel::SPAN_SIZES,
-            nesting: context.feature_level >= FeatureLevel::NESTING_INDEX,
-            ..BlockOptions::default()
+            ..BlockOptions::for_feature_level(context.feature_level.0)
         };
         let deletions = spec.deletions.iter().filter(|deletion| deletion.tenant == tenant);
         let meta = BlockMeta {

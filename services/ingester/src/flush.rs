@@ -13,12 +13,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, FormatVersion, TablePrefix,
-    TraceFilter,
+    Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, TablePrefix, TraceFilter,
+    write_block_with_logs,
 };
-use clew_catalog::{CommitFlush, FeatureLevel, FlushOutcome, ObjectKey, ObjectMeta, TenantBlock};
+use clew_catalog::{CommitFlush, FlushOutcome, ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::{ErrorKind, TenantId, inject_bug};
 use clew_raft::LogId;
+use clew_rollup::Rollup;
 use clew_runtime::{Backoff, CpuPhase};
 
 use crate::IngesterError;
@@ -31,10 +32,6 @@ use crate::split::RecentFlush;
 
 /// Delays before a failed step is repeated.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
-
-/// After a drain, the latest traces are as likely to be complete as any others. Their span trees
-/// would take space for as long as the block is not merged.
-const DRAINED_OPEN_PERCENT_MAX: u8 = 3;
 
 /// A built object that is not in the bucket yet.
 struct BuiltObject {
@@ -157,21 +154,20 @@ impl Shard {
     async fn build(&self, segment: Arc<HeadSegment>) -> Result<BuiltObject, IngesterError> {
         // A shard only opens once this node knows the topology, and with it the feature level.
         let level = self.topology.borrow().feature_level;
-        let mut options = BlockOptions {
-            version: match level >= FeatureLevel::BLOCK_FORMAT_V3 {
-                true => FormatVersion::V3,
-                false => FormatVersion::V2,
-            },
-            page_level: self.config.flush.zstd_level,
-            rollup: Some(self.config.rollups.with_rules(level.counting_rules())),
-            text_index: level >= FeatureLevel::TEXT_INDEX,
-            span_sizes: level >= FeatureLevel::SPAN_SIZES,
-            nesting: level >= FeatureLevel::NESTING_INDEX,
-            ..BlockOptions::default()
-        };
-        if segment.has_later_spans() {
-            options.open_percent_max = DRAINED_OPEN_PERCENT_MAX;
+        let rollup = self.config.rollups.with_rules(level.counting_rules());
+        let mut counted = BTreeMap::new();
+        for (tenant, table) in segment.tables() {
+            let source = table.source("a flush", table.rows(), Duration::ZERO, &self.flush_tasks);
+            // If this fails, the writer counts the spans itself.
+            if let Ok(Some(rollup)) = source.finish_rollup(&rollup).await {
+                counted.insert(tenant, rollup);
+            }
         }
+        let options = BlockOptions {
+            page_level: self.config.flush.zstd_level,
+            rollup: Some(rollup),
+            ..BlockOptions::for_feature_level(level.0)
+        };
         let origin = BlockOrigin {
             shard: u64::from(self.shard.0),
             incarnation: self.incarnation.0,
@@ -184,7 +180,7 @@ impl Shard {
         let work = move || {
             crash_point("flush::building");
             let _cpu = cpu.measure(CpuPhase::Build);
-            build_object(&segment, &options, origin, &compaction_meta)
+            build_object(&segment, counted, &options, origin, &compaction_meta)
         };
         self.flush_tasks.compute(work).await?
     }
@@ -254,9 +250,10 @@ impl Shard {
     }
 }
 
-/// One object with a block for every tenant of the segment.
+/// One object with a block for every tenant of the segment. The traces of some may be `counted`.
 fn build_object(
     segment: &HeadSegment,
+    mut counted: BTreeMap<TenantId, Rollup>,
     options: &BlockOptions,
     origin: BlockOrigin,
     compaction_meta: &CompactionMeta,
@@ -277,10 +274,9 @@ fn build_object(
         let rows = TablePrefix { table: &table, rows_max: table.row_count() };
         let (lineage, compaction_meta) = (Vec::new(), compaction_meta.clone());
         let meta = BlockMeta { tenant: tenant.clone(), origin, lineage, compaction_meta };
-        let block = Bytes::from(match tables.logs.get() {
-            Some(logs) => clew_block::write_block_with_logs(&[rows], &logs.read(), options, meta)?,
-            None => clew_block::write_block(&[rows], options, meta)?,
-        });
+        let (logs, counted) = (tables.logs.get().map(|logs| logs.read()), counted.remove(&tenant));
+        let block = write_block_with_logs(&[rows], logs.as_deref(), counted, options, meta)?;
+        let block = Bytes::from(block);
         let opened = Block::open(&block)?;
         filters.insert(tenant.clone(), TraceFilter::clone(opened.filter()));
         sections.add(opened.footer());

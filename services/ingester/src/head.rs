@@ -23,6 +23,7 @@ use bytes::Bytes;
 use clew_model::logs::TraceLogCap;
 use clew_model::{TenantId, UnixNanos, inject_bug};
 use clew_proto::shard::v1::{ArrivalsResponse, CutLease};
+use clew_query::TableRows;
 use clew_raft::{CommittedEntry, LogId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
@@ -33,7 +34,7 @@ use self::intake::EntryDestination;
 use self::leases::LeasedSegments;
 pub(crate) use self::memory::HeadMemory;
 use self::retries::RetryFilter;
-pub(crate) use self::segment::{HeadSegment, TableRows, TenantTable};
+pub(crate) use self::segment::{HeadSegment, TenantTable};
 use crate::metrics::ShardMetrics;
 use crate::moved::MovedTraceDetector;
 use crate::replay::ReplayFilter;
@@ -207,7 +208,7 @@ impl Head {
             .apply(data);
             let rows = active.rows();
             for segment in &sealed {
-                segment.close_later_entry(log_id.index, rows - rows_before);
+                segment.close_later_entry(log_id.index, rows - rows_before, intake.now);
             }
             if rows > 0 {
                 active.close_entry(log_id, intake.now);

@@ -8,11 +8,11 @@ use clew_model::{TenantId, inject_bug};
 use clew_proto::query::v1::Cut;
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::shard::v1::{Behind, CutLease, TooOld};
-use clew_query::{SpanSource, TableSource};
+use clew_query::{SpanSource, TableRows};
 use clew_rollup::{FamilySet, SeriesFamily};
 
 use crate::IngesterError;
-use crate::head::{HeadSlice, TableRows, TenantTable};
+use crate::head::{HeadSlice, TenantTable};
 use crate::shard::Shard;
 
 /// What the head has for the log range of a leaf request.
@@ -99,12 +99,7 @@ impl Shard {
             if FamilySet::from_bits(request.families).contains(SeriesFamily::Usage));
         let name = format!("head of shard {}", self.shard.0);
         let source = |(table, rows): &(Arc<TenantTable>, TableRows)| {
-            let prefix =
-                |table, rows| TableSource::active(&name, table, rows, self.deps.tasks.clone());
-            let mut source = prefix(table.table.clone(), rows.spans);
-            if let Some(logs) = table.logs.get().filter(|_| rows.logs > 0) {
-                source = source.with_logs(prefix(logs.clone(), rows.logs));
-            }
+            let source = table.source(&name, *rows, self.deps.clock.monotonic(), &self.deps.tasks);
             match cut.reads_logs {
                 true => source.logs(),
                 false => (rows.spans > 0 || counts_usage && rows.logs > 0)

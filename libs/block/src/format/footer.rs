@@ -96,8 +96,7 @@ pub enum SectionKind {
     QuantizedDurations = 21,
     /// Makes the trace ID filter more precise. Earlier writers left it out.
     SecondFilter = 22,
-    /// The span trees that rollups need for traces that are probably split. Only flushed blocks
-    /// have it.
+    /// Only in flushes of releases up to 0.3.0. Queries do not need it.
     SpanTrees = 23,
     /// The rollup in chunks that are read on their own. It replaces [`SectionKind::Rollup`].
     PartitionedRollup = 24,

@@ -42,14 +42,14 @@ pub(super) struct BlockAssembler {
     has_nesting: bool,
     /// A rollup that also has spans that are not in the block.
     kept_rollup: Option<EncodedRollup>,
+    /// The rollup of the traces, if the caller has counted them.
+    counted: Option<Rollup>,
     /// Is added to the rollup that is counted from the spans.
     pub(super) usage: Rollup,
     removed: RemovedTraces,
     pub(super) errors: BlockErrors,
     /// The block with the log records.
     logs: Option<Vec<u8>>,
-    /// The ordinals of the traces whose span trees are stored.
-    open: Vec<usize>,
     pages: PagesWriter,
     traces: TraceTableWriter,
     resources: RecordInterner<ResourceRecord>,
@@ -80,10 +80,10 @@ impl BlockAssembler {
             has_nesting: options.nesting,
             errors: BlockErrors::new(options.rollup.as_ref()),
             kept_rollup: None,
+            counted: None,
             usage: Rollup::default(),
             removed: RemovedTraces::default(),
             logs: None,
-            open: Vec::new(),
             pages: PagesWriter::new(options, seed)?,
             traces: TraceTableWriter::default(),
             resources: RecordInterner::new(seed),
@@ -110,14 +110,14 @@ impl BlockAssembler {
         Ok(())
     }
 
+    /// Provides the rollup of all traces that will be added.
+    pub(super) fn set_counted(&mut self, rollup: Rollup) {
+        (self.counted, self.errors) = (Some(rollup), BlockErrors::new(None));
+    }
+
     /// Records the traces that sampling removed from the blocks that this one replaces.
     pub(super) fn set_removed_traces(&mut self, removed: RemovedTraces) {
         self.removed = removed;
-    }
-
-    /// Stores the span trees of the traces with these ordinals, which ascend.
-    pub(super) fn keep_span_trees(&mut self, open: Vec<usize>) {
-        self.open = open;
     }
 
     pub(super) fn set_log_block(&mut self, logs: Option<Vec<u8>>) {
@@ -363,13 +363,10 @@ impl BlockAssembler {
             usage: &self.usage,
             columns: &columns,
         };
-        let rollup = match (self.kept_rollup, &self.rollup_options) {
-            (None, Some(options)) => input.rollup(options)?,
-            (kept, _) => kept,
-        };
-        let span_trees = match &rollup {
-            Some(rollup) => input.span_trees(&self.open, &rollup.options)?,
-            None => None,
+        let rollup = match (self.kept_rollup, self.counted, &self.rollup_options) {
+            (None, Some(counted), Some(options)) => Some(input.add_usage(counted, options)?),
+            (None, None, Some(options)) => input.rollup(options)?,
+            (kept, ..) => kept,
         };
         let text = self.has_text_index.then(TextIndexWriter::default);
         let index = write_index(stores, resources, scopes, &entries, text, self.has_nesting)?;
@@ -408,9 +405,6 @@ impl BlockAssembler {
                 false => (SectionKind::PartitionedRollup, SectionCodec::Raw),
             };
             out.append_section(kind, codec, &rollup.bytes)?;
-        }
-        if let Some(span_trees) = span_trees {
-            out.append_section(SectionKind::SpanTrees, SectionCodec::Raw, &span_trees)?;
         }
         if !self.removed.is_empty() {
             out.append_section(

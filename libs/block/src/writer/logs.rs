@@ -2,6 +2,7 @@
 //! spans. It marks the traces that have no span there as split.
 
 use clew_model::{LogBlockMeta, UnixNanos};
+use clew_rollup::Rollup;
 
 use super::assemble::BlockAssembler;
 use super::tables::write_tables;
@@ -12,18 +13,23 @@ use crate::format::footer::BlockFooter;
 use crate::memtable::{SpanTable, SpanTableTrace};
 use crate::merge::MergedTrace;
 
-/// As [`write_block`](super::write_block), with the carriers in `logs`.
+/// As [`write_block`](super::write_block), with the carriers in `logs`. If the traces have been
+/// `counted` with the options of the block, only usage is added to that rollup.
 ///
 /// # Errors
 /// As [`write_block`](super::write_block).
 pub fn write_block_with_logs(
     tables: &[TablePrefix<'_>],
-    logs: &SpanTable,
+    logs: Option<&SpanTable>,
+    counted: Option<Rollup>,
     options: &BlockOptions,
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
     let mut assembler = BlockAssembler::new(options, meta, 0)?;
-    if logs.row_count() > 0 {
+    if let Some(rollup) = counted {
+        assembler.set_counted(rollup);
+    }
+    if let Some(logs) = logs.filter(|logs| logs.row_count() > 0) {
         let (options, meta) = for_log_block(options, assembler.meta());
         let is_detached = |trace: &SpanTableTrace| {
             !tables.iter().any(|spans| spans.table.has_trace(&trace.id, spans.rows_max))
@@ -32,7 +38,7 @@ pub fn write_block_with_logs(
         let nested = BlockAssembler::new(&options, meta, 0)?;
         assembler.set_log_block(Some(write_tables(&rows, None, &options, nested, &is_detached)?));
     }
-    write_tables(tables, Some(logs), options, assembler, &|trace| trace.split)
+    write_tables(tables, logs, options, assembler, &|trace| trace.split)
 }
 
 impl BlockWriter {

@@ -16,9 +16,6 @@ pub struct BlockOptions {
     pub page_bytes: usize,
     /// How the rollup is counted, or `None` for a block without one.
     pub rollup: Option<RollupOptions>,
-    /// A flush stores the span trees of its open traces if they have at most this percentage of its
-    /// spans. They take about 25 bytes per span.
-    pub open_percent_max: u8,
     /// Whether rare and long texts are indexed for regular expressions.
     pub text_index: bool,
     /// Whether the size of each span is stored. If not, rollups count the mean of its page.
@@ -35,10 +32,22 @@ impl Default for BlockOptions {
             page_level: 1,
             page_bytes: 512 << 10,
             rollup: Some(RollupOptions::DEFAULT),
-            open_percent_max: 25,
             text_index: true,
             span_sizes: true,
             nesting: true,
+        }
+    }
+}
+
+impl BlockOptions {
+    /// The defaults, without what some node of a cluster at this feature level would misread.
+    pub fn for_feature_level(level: u32) -> BlockOptions {
+        BlockOptions {
+            version: if level >= 6 { FormatVersion::V3 } else { FormatVersion::V2 },
+            text_index: level >= 5,
+            span_sizes: level >= 6,
+            nesting: level >= 6,
+            ..BlockOptions::default()
         }
     }
 }

@@ -1,13 +1,12 @@
-//! Computes the rollup and the span trees of a block from its columns and from the terms of its
+//! Computes the rollup of a block from its columns and from the terms of its
 //! index, so that no span is read again.
 
 use bytes::Bytes;
 use clew_model::SpanId;
 use clew_model::trace::{ResourceRecord, ScopeRecord};
 use clew_rollup::{
-    AttributeColumns, LinkedSpan, Rollup, RollupBuilder, RollupField, RollupOptions, RollupParent,
-    RollupResource, RollupSelection, RollupSpan, RollupWriter, ServiceSet, SpanTraits, SpanTrees,
-    StringId,
+    AttributeColumns, Rollup, RollupBuilder, RollupField, RollupOptions, RollupParent,
+    RollupResource, RollupSelection, RollupSpan, RollupWriter, ServiceSet, SpanTraits, StringId,
 };
 use clew_traceql::Static;
 
@@ -80,9 +79,6 @@ struct RowValues {
     attributes: AttributeColumns,
 }
 
-/// The ID of a span, and that of its parent if that is elsewhere.
-type SpanIdPair = (u64, u64);
-
 #[derive(Default)]
 struct UnpackedPage {
     rows: UnpackedRows,
@@ -113,6 +109,17 @@ impl BlockRollupInput<'_> {
             partitions *= 2;
         }
         Ok(None)
+    }
+
+    /// Completes a rollup of all traces.
+    pub(super) fn add_usage(
+        &self,
+        mut counted: Rollup,
+        options: &RollupOptions,
+    ) -> Result<EncodedRollup, BlockError> {
+        counted.add_usage(self.usage.clone());
+        counted.limit_cardinality();
+        EncodedRollup::new(&counted, options.clone(), &STEPS)
     }
 
     /// Whether all values of a span attribute are terms. Of one with very many, the index only has
@@ -157,89 +164,9 @@ impl BlockRollupInput<'_> {
         }
         let mut builder = RollupBuilder::new(selection).with_options(options.clone());
         let rows = self.read_rows(&mut builder);
-        let (mut sum, mut traces, mut fits) = (Rollup::default(), 0, true);
-        self.visit_traces(
-            &rows,
-            &mut builder,
-            0..self.traces.len(),
-            |builder, trace, spans, ids| {
-                match (trace.errors > 0).then(|| self.errors.get(trace.id)).flatten() {
-                    Some(errors) => {
-                        let ids =
-                            Vec::from_iter(ids.iter().map(|(id, _)| SpanId(id.to_be_bytes())));
-                        builder.add_failed_trace(spans, &ids, errors);
-                    }
-                    None => builder.add_trace(spans),
-                }
-                traces += 1;
-                if builder.len() > BUILDER_CELLS_MAX {
-                    sum.merge(builder.take());
-                    sum.limit_cardinality();
-                    fits = sum.cell_count() <= CELLS_MAX;
-                }
-                fits
-            },
-        )?;
-        if !fits {
-            return Ok(Err(traces));
-        }
-        sum.merge(builder.take());
-        sum.add_usage(usage);
-        sum.limit_cardinality();
-        Ok(Ok(sum))
-    }
-
-    /// The section with the span trees of some traces, or `None` if there are none. Unlike the
-    /// rollup, they always keep the IDs in names.
-    pub(super) fn span_trees(
-        &self,
-        ordinals: &[usize],
-        options: &RollupOptions,
-    ) -> Result<Option<Vec<u8>>, BlockError> {
-        if ordinals.is_empty() {
-            return Ok(None);
-        }
-        let options = RollupOptions { replace_ids: false, ..options.clone() };
-        let mut builder = RollupBuilder::new(RollupSelection::STORED).with_options(options);
-        let (rows, mut traces) = (self.read_rows(&mut builder), Vec::new());
-        let may_be_part = self.scopes.entries().iter().any(|entry| entry.record.is_zipkin());
-        self.visit_traces(
-            &rows,
-            &mut builder,
-            ordinals.iter().copied(),
-            |_, trace, spans, ids| {
-                let linked = |(span, (id, parent_id)): (&RollupSpan, &SpanIdPair)| LinkedSpan {
-                    span: *span,
-                    id: *id,
-                    parent_id: *parent_id,
-                    may_be_part,
-                };
-                traces.push((trace.id, spans.iter().zip(ids).map(linked).collect()));
-                true
-            },
-        )?;
-        Ok(Some(SpanTrees::new(builder, traces).encode()))
-    }
-
-    /// Visits the spans of traces, given by ascending ordinals, as long as `visit` returns true.
-    fn visit_traces(
-        &self,
-        rows: &RowValues,
-        builder: &mut RollupBuilder,
-        ordinals: impl Iterator<Item = usize>,
-        mut visit: impl FnMut(
-            &mut RollupBuilder,
-            &TraceTableInput,
-            &[RollupSpan],
-            &[SpanIdPair],
-        ) -> bool,
-    ) -> Result<(), BlockError> {
-        let (mut spans, mut ids, mut page) = (Vec::new(), Vec::new(), UnpackedPage::default());
-        let (mut next, mut first_row) = (0, 0);
-        for ordinal in ordinals {
-            first_row += self.traces[next..ordinal].iter().map(|trace| trace.spans).sum::<u32>();
-            let trace = &self.traces[ordinal];
-            next = ordinal;
+        let (mut sum, mut page, mut first_row) = (Rollup::default(), UnpackedPage::default(), 0);
+        let (mut spans, mut ids) = (Vec::new(), Vec::new());
+        for (ordinal, trace) in self.traces.iter().enumerate() {
             spans.clear();
             ids.clear();
             for row in first_row..first_row + trace.spans {
@@ -247,15 +174,26 @@ impl BlockRollupInput<'_> {
                     self.unpack(row, &mut page)?;
                 }
                 let Some(columns) = page.rows.row(row) else { break };
-                spans.push(rows.span(builder, row, &columns, trace.start, first_row));
-                let parent_id = columns.absent_parent.map_or(0, u64::from_be_bytes);
-                ids.push((u64::from_be_bytes(columns.span_id), parent_id));
+                spans.push(rows.span(&mut builder, row, &columns, trace.start, first_row));
+                ids.push(SpanId(columns.span_id));
             }
-            if !visit(builder, trace, &spans, &ids) {
-                break;
+            first_row += trace.spans;
+            match (trace.errors > 0).then(|| self.errors.get(trace.id)).flatten() {
+                Some(errors) => drop(builder.add_failed_trace(&spans, &ids, errors)),
+                None => builder.add_trace(&spans),
+            }
+            if builder.len() > BUILDER_CELLS_MAX {
+                sum.merge(builder.take());
+                sum.limit_cardinality();
+                if sum.cell_count() > CELLS_MAX {
+                    return Ok(Err(ordinal + 1));
+                }
             }
         }
-        Ok(())
+        sum.merge(builder.take());
+        sum.add_usage(usage);
+        sum.limit_cardinality();
+        Ok(Ok(sum))
     }
 
     /// Unpacks the columns of the page that has a row.

@@ -6,7 +6,6 @@ use clew_model::{TimeInterval, Trace, TraceId};
 use clew_rollup::RollupSelection;
 
 use super::assemble::BlockAssembler;
-use super::open_traces::TraceArrivals;
 use super::parents::PositionedSpan;
 use super::{BlockMeta, BlockOptions, TraceFlags};
 use crate::encoding::codec::to_u32;
@@ -35,8 +34,7 @@ struct TableRowRef<'a> {
 
 /// Writes the spans of the tables as one block. Duplicate spans are resolved as in
 /// [`trace::Trace::merge`]. The same spans give the same bytes, however they are spread over tables
-/// and whatever order they arrived in, as long as resources appear in the same order. Only the
-/// choice of [open traces](BlockOptions::open_percent_max) depends on that order.
+/// and whatever order they arrived in, as long as resources appear in the same order.
 ///
 /// # Errors
 /// [`BlockError::Limit`] when there are too many rows, [`BlockError::Engine`] when the index or the
@@ -80,8 +78,7 @@ pub(super) fn write_tables(
     let tables = tables.as_slice();
     assembler.pages_mut().set_tables(tables.iter().map(|part| part.table.terms().term_count()));
     let mut mapping = TableRowMapping::new(tables);
-    let (mut sources, mut arrivals) = (Vec::new(), TraceArrivals::default());
-    let mut spans = Vec::new();
+    let (mut sources, mut spans) = (Vec::new(), Vec::new());
     for same in fragments.chunk_by(|a, b| a.0 == b.0) {
         sources.clear();
         for (_, at, trace, _) in same {
@@ -89,7 +86,6 @@ pub(super) fn write_tables(
         }
         let Some(&(id, table, trace, _)) = same.first() else { continue };
         let split = same.iter().any(|fragment| fragment.3);
-        arrivals.add(sources.iter().map(|source| mapping.arrival(source)), split);
         if let Some(trace) = joined.find(&id) {
             sources.clear();
             sources.extend(trace_rows(tables, joined_at, trace));
@@ -113,7 +109,6 @@ pub(super) fn write_tables(
             assembler.errors.add_logs(id, || Ok(carriers()))?;
         }
     }
-    assembler.keep_span_trees(arrivals.open_ordinals(options.open_percent_max));
     let stores: Vec<MappedTermStore<'_>> = tables
         .iter()
         .zip(&mapping.renumbered)
@@ -185,12 +180,6 @@ impl<'a> TableRowMapping<'a> {
             resources: blank(&|table| table.resources().entries().len()),
             scopes: blank(&|table| table.scopes().entries().len()),
         }
-    }
-
-    /// The position of a row in arrival order, across all tables.
-    fn arrival(&self, source: &TableRowRef<'_>) -> u64 {
-        let earlier = self.renumbered[..source.table].iter().map(|rows| rows.len() as u64);
-        earlier.sum::<u64>() + u64::from(source.at)
     }
 
     /// Assigns a block row to a table row.

@@ -1,18 +1,15 @@
 //! A block written by the first release, which every later one must open.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockOptions, FormatVersion, ParentLocation, SpanTable, TablePrefix, write_block,
+    Block, BlockFooter, BlockOptions, FormatVersion, ParentLocation, SectionKind, SpanTable,
+    TablePrefix, write_block,
 };
 use clew_model::semconv::CountingRules;
 use clew_model::trace::Trace;
-use clew_rollup::{
-    Rollup, RollupBuilder, RollupOptions, RollupSelection, RollupSeries, SeriesFamily, SpanTrees,
-};
+use clew_rollup::{Rollup, RollupOptions, RollupSelection, RollupSeries, SeriesFamily};
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::{SpanStatus, Static};
 
@@ -22,7 +19,7 @@ use crate::spans::{AttributeValue, Batch, TestAttributes, TestSpan, traces_data}
 
 /// Blocks from each revision of the writer: the first, then with external parent IDs, an index
 /// directory, a rollup, plain sums in it, narrow columns, delta-encoded histograms, and span trees.
-/// The last is the current one below feature level 5.
+/// The last but one is the current one below feature level 5.
 const GOLDEN: [&[u8]; 8] = [
     include_bytes!("../golden/v2.block"),
     include_bytes!("../golden/v2-absent-parents.block"),
@@ -101,7 +98,6 @@ fn write_small_batches(options: &BlockOptions) -> Vec<u8> {
 fn write_golden_block(rollup: RollupOptions, span_sizes: bool) -> Vec<u8> {
     write_small_batches(&BlockOptions {
         version: FormatVersion::V2,
-        open_percent_max: 100,
         rollup: Some(rollup),
         text_index: false,
         span_sizes,
@@ -148,25 +144,6 @@ fn all_encodings_give_the_same_rollup() {
     later.iter().for_each(|later| assert_eq!(*later, first));
 }
 
-/// The second trace is marked as split, and its last span arrived last. The first has finished.
-#[test]
-fn stored_span_trees_give_the_same_rollup_as_spans() {
-    let block = open(&Bytes::from_static(GOLDEN[7])).unwrap().block;
-    let stored = block.read_span_trees(&section(GOLDEN[7], block.span_trees_range())).unwrap();
-    let span_trees = Arc::new(SpanTrees::decode(&stored).unwrap());
-    assert!(span_trees.ids().eq(block.split_ids().ids()));
-    let mut builder =
-        RollupBuilder::new(RollupSelection::ALL).with_options(RollupOptions::legacy(false));
-    assert_eq!(builder.add_span_trees(&[span_trees], |_| true), []);
-    let mut rest = read_rollup(GOLDEN[7]);
-    rest.subtract(builder.take());
-    let spans = rest.minutes().flat_map(|(_, series)| series).filter_map(|(series, stats)| {
-        let RollupSeries::Operation { name, .. } = series else { return None };
-        Some((&**name, stats.count))
-    });
-    assert_eq!(BTreeSet::from_iter(spans), [("GET /", 1), ("SELECT", 1), ("render", 1)].into());
-}
-
 fn assert_readable(golden: &'static [u8]) {
     let opened = open(&Bytes::from_static(golden)).unwrap();
     let traces: Vec<Trace> = merged(&[traces_data(&small_batches())]);
@@ -202,13 +179,19 @@ fn assert_readable(golden: &'static [u8]) {
 /// old file as a block of the previous release, and add a new one.
 #[test]
 fn the_same_spans_give_the_same_bytes() {
-    let formats = [
-        (RollupOptions::legacy(false), false, GOLDEN[7]),
-        (RollupOptions::DEFAULT.with_rules(CountingRules::V1), false, PARTITIONED),
-        (RollupOptions::DEFAULT.with_rules(CountingRules::V1), true, SPAN_SIZES),
-    ];
-    for (options, span_sizes, golden) in formats {
-        assert_same_bytes(&write_golden_block(options, span_sizes), golden);
+    assert_same_bytes(&write_golden_block(RollupOptions::legacy(false), false), GOLDEN[6]);
+    // These also have span trees, which are no longer written.
+    let sections = |bytes: &[u8]| {
+        let footer = BlockFooter::parse(bytes).unwrap();
+        let kinds = SectionKind::ALL.into_iter().filter(|kind| *kind != SectionKind::SpanTrees);
+        let ranges = kinds.filter_map(|kind| footer.section_range(kind).ok());
+        let at = |offset| usize::try_from(offset).unwrap();
+        Vec::from_iter(ranges.map(|range| bytes[at(range.start)..at(range.end)].to_vec()))
+    };
+    for (span_sizes, golden) in [(false, PARTITIONED), (true, SPAN_SIZES)] {
+        let written =
+            write_golden_block(RollupOptions::DEFAULT.with_rules(CountingRules::V1), span_sizes);
+        assert!(sections(&written) == sections(golden), "a section differs");
     }
 }
 

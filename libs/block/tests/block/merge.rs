@@ -22,7 +22,6 @@ const WIDE: BlockOptions = BlockOptions {
     page_level: 1,
     page_bytes: 6_000,
     rollup: Some(clew_rollup::RollupOptions::DEFAULT),
-    open_percent_max: 0,
     text_index: true,
     span_sizes: true,
     nesting: true,

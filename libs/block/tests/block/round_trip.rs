@@ -27,7 +27,6 @@ pub(crate) const OPTIONS: BlockOptions = BlockOptions {
     page_level: 1,
     page_bytes: 700,
     rollup: Some(clew_rollup::RollupOptions::DEFAULT),
-    open_percent_max: 0,
     text_index: true,
     span_sizes: true,
     nesting: true,

@@ -43,9 +43,18 @@ pub(crate) fn roll_up(
     reader: &impl IndexReader,
     plan: &RollupPlan,
 ) -> Result<IndexRollup, BlockError> {
+    roll_up_traces(reader, plan, 0..reader.read(|index| index.trace_count()))
+}
+
+/// The same for some traces, whose ordinals are in ascending order.
+pub(crate) fn roll_up_traces(
+    reader: &impl IndexReader,
+    plan: &RollupPlan,
+    ordinals: impl Iterator<Item = u32>,
+) -> Result<IndexRollup, BlockError> {
     let (mut split, mut traces) = (Vec::new(), Vec::new());
     reader.read(|index| {
-        for candidate in (0..index.trace_count()).filter_map(|ordinal| index.candidate(ordinal)) {
+        for candidate in ordinals.filter_map(|ordinal| index.candidate(ordinal)) {
             match plan.split().contains(&candidate.id) {
                 _ if !is_near(plan, &candidate) => {}
                 true => split.push(candidate.id),
@@ -54,7 +63,7 @@ pub(crate) fn roll_up(
         }
     });
     // Without families, the caller only wants to know whether there are spans.
-    if plan.selection().families == FamilySet::NONE {
+    if plan.selection().families == FamilySet::NONE || traces.is_empty() {
         return Ok(IndexRollup { split, spans: traces.len(), ..IndexRollup::default() });
     }
     // The caller adds usage.

@@ -324,19 +324,16 @@ impl<'a> LeafSearch<'a> {
         self.failed.entry(source).or_insert(error);
     }
 
-    pub(super) fn finish(self) -> LeafOutcome<SearchResponse> {
-        // If the root does not rank split traces, those older than the last match are left out here.
-        let threshold = self.threshold_rank().filter(|_| self.all_fragments.is_none());
-        let split: SplitSet = self
-            .split
-            .iter()
-            .filter(|(id, start)| {
-                threshold.is_none_or(|threshold| {
-                    (SortOrder::NEWEST_FIRST.key(start.0), **id) < threshold
-                })
-            })
-            .map(|(id, _)| *id)
-            .collect();
+    pub(super) fn finish(mut self) -> LeafOutcome<SearchResponse> {
+        if self.all_fragments.is_none() {
+            if let Some(threshold) = self.threshold_rank() {
+                let rank = |id: &TraceId, start: u64| (SortOrder::NEWEST_FIRST.key(start), *id);
+                self.split.retain(|id, start| rank(id, start.0) < threshold);
+            }
+            // Other leaves may fill the page with newer traces, which the root can tell by these.
+            self.split.iter().for_each(|(id, start)| self.split_extents.add_start(*id, *start));
+        }
+        let split: SplitSet = self.split.keys().copied().collect();
         LeafOutcome {
             response: SearchResponse {
                 traces: self.ranked.into_values().collect(),

@@ -205,7 +205,7 @@ impl SpanSource for BlockSource {
         let block = self.open_block().await?;
         let ids = Vec::from_iter(ids.ids().iter().filter(|id| !self.is_deleted(id)));
         let fragments = self.find_fragments(&block, ids, None).await?;
-        let stored = match fragments.indexed.is_empty() {
+        let stored = match fragments.is_empty() {
             true => None,
             false => self.stored_rollup_options(&block).await?,
         };

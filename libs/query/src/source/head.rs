@@ -1,6 +1,7 @@
 //! A head as a source: a span table in memory, up to some row.
 
 mod logs;
+pub(crate) mod rollup;
 mod search_results;
 mod snapshot;
 
@@ -17,12 +18,11 @@ use clew_traceql::plan::AttributeScope;
 use clew_traceql::value::Static;
 use parking_lot::RwLock;
 
+use self::rollup::{SettledRollup, TableRows};
 use self::snapshot::TableSnapshot;
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
-use crate::rollup::{
-    IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_span_trees, roll_up,
-};
+use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_span_trees};
 use crate::search::evaluate_traces;
 use crate::select::candidates::{SelectedTraces, TraceSelection};
 use crate::select::{IndexReader, RowIndex, build_drafts, exact_rows, select};
@@ -41,6 +41,7 @@ pub struct TableSource {
     logs: Option<Arc<TableSource>>,
     /// If this source has log records, the one with their spans.
     spans: Option<Arc<TableSource>>,
+    settled: Option<(Arc<SettledRollup>, TableRows)>,
 }
 
 #[derive(Clone)]
@@ -102,7 +103,7 @@ impl TableSource {
                 max_time: UnixNanos(max_time),
             }
         });
-        TableSource { info, table, rows_max, tasks, logs: None, spans: None }
+        TableSource { info, table, rows_max, tasks, logs: None, spans: None, settled: None }
     }
 
     async fn compute<R: Send + 'static>(
@@ -204,9 +205,7 @@ impl SpanSource for TableSource {
     }
 
     async fn roll_up(&self, plan: &RollupPlan, _: &RollupSum) -> Result<IndexRollup, QueryError> {
-        let (source, own) = (self.clone(), plan.clone());
-        let counted = self.tasks.compute(move || roll_up(&source, &own)).await?;
-        let mut counted = counted.map_err(QueryError::block(&self.info.name))?;
+        let mut counted = self.count_traces(plan).await?;
         if plan.counts_usage() {
             for source in [self].into_iter().chain(self.logs.as_deref()) {
                 let selection = plan.selection().clone();

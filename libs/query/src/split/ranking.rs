@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use clew_model::{TimeInterval, TraceId, UnixNanos};
 use clew_proto::query::v1::{SearchResponse, SplitTraceExtent};
 
+use super::split_set::SplitSet;
 use crate::plan::SearchPlan;
 use crate::search::order::{RankBounds, SortField, TraceRank};
 use crate::select::candidates::CandidateTrace;
@@ -22,6 +23,8 @@ struct JoinedExtent {
     period: TimeInterval,
     spans_min: u32,
     spans_max: u32,
+    /// The end of the fragment with `spans_min` spans, or 0.
+    largest_end: u64,
     /// The smallest sort key of the spans that may match, if the search sorts by spans.
     span_key_min: u64,
 }
@@ -34,10 +37,17 @@ impl SplitExtents {
     pub(crate) fn add_fragment(&mut self, fragment: &CandidateTrace, span_key_min: u64) {
         let period = TimeInterval { start: fragment.start.0, end: fragment.end.0 };
         let spans_min = if fragment.has_duplicates { 1 } else { fragment.spans };
+        let (spans_max, largest_end) = (fragment.spans, period.end);
         self.add(
             fragment.id,
-            JoinedExtent { period, spans_min, spans_max: fragment.spans, span_key_min },
+            JoinedExtent { period, spans_min, spans_max, largest_end, span_key_min },
         );
+    }
+
+    /// Records only the latest time at which a trace can start.
+    pub(crate) fn add_start(&mut self, id: TraceId, start: UnixNanos) {
+        let period = TimeInterval { start: start.0, end: start.0 };
+        self.add(id, JoinedExtent { period, ..JoinedExtent::default() });
     }
 
     fn add(&mut self, id: TraceId, part: JoinedExtent) {
@@ -48,7 +58,9 @@ impl SplitExtents {
         whole.span_key_min = whole.span_key_min.min(part.span_key_min);
         whole.period = whole.period.covering(part.period);
         // After a retry, several sources have the same spans.
-        whole.spans_min = whole.spans_min.max(part.spans_min);
+        if part.spans_min > whole.spans_min {
+            (whole.spans_min, whole.largest_end) = (part.spans_min, part.largest_end);
+        }
         whole.spans_max = whole.spans_max.saturating_add(part.spans_max);
     }
 
@@ -64,6 +76,7 @@ impl SplitExtents {
             spans_min: extent.spans_min,
             spans_max: extent.spans_max,
             span_key_min: extent.span_key_min,
+            largest_end_unix_nanos: extent.largest_end,
         };
         self.0.into_iter().map(message).collect()
     }
@@ -75,13 +88,22 @@ impl SplitExtents {
             let period =
                 TimeInterval::from_span_times(message.start_unix_nanos, message.end_unix_nanos);
             let SplitTraceExtent { spans_min, spans_max, span_key_min, .. } = message;
-            extents.add(id, JoinedExtent { period, spans_min, spans_max, span_key_min });
+            let largest_end = message.largest_end_unix_nanos;
+            extents
+                .add(id, JoinedExtent { period, spans_min, spans_max, largest_end, span_key_min });
         }
         extents
     }
 }
 
 impl JoinedExtent {
+    /// Copies in other fragments may replace spans. But if one fragment has most of the spans, some of
+    /// them stay.
+    fn latest_start(&self) -> u64 {
+        let has_most = self.largest_end > 0 && self.spans_min > self.spans_max / 2;
+        if has_most { self.largest_end } else { self.period.end }
+    }
+
     /// The ranks that the trace may have, or `None` if it is outside of the time range.
     fn rank_bounds(&self, id: TraceId, plan: &SearchPlan) -> Option<RankBounds> {
         let (range, order) = (plan.range(), plan.page().order);
@@ -133,8 +155,7 @@ impl SplitCandidateQueue {
         let page = plan.page();
         let extents = SplitExtents::from_messages(extents);
         if !page.needs_split_extents() {
-            // Leaves have left out their older candidates. The others come with extents, and a
-            // trace starts no later than they end.
+            // A trace starts no later than its extent ends. Leaves of 0.3.0 send none.
             let key = |id| extents.0.get(&id).map_or(0, |of| page.order.key(of.period.end));
             let mut waiting = Vec::from_iter(candidates.into_iter().map(|id| (key(id), id)));
             waiting.sort_unstable_by(|a, b| b.cmp(a));
@@ -151,13 +172,30 @@ impl SplitCandidateQueue {
         SplitCandidateQueue { waiting, batch: plan.limit().max(FIRST_BATCH) }
     }
 
+    /// The traces that can still get into `merged`, if there are so many that it pays to
+    /// [rank them by all their fragments](Self::rerank).
+    pub fn to_rerank(&self, merged: &SearchResponse, plan: &SearchPlan) -> Option<SplitSet> {
+        let threshold = threshold_rank(merged, plan)?;
+        let ahead = self.waiting.iter().filter(|best| **best <= threshold);
+        let ids: SplitSet = ahead.map(|(_, id)| *id).collect();
+        (!plan.page().needs_split_extents() && ids.ids().len() > FIRST_BATCH).then_some(ids)
+    }
+
+    /// Moves back the traces that began long before their matching fragments.
+    pub fn rerank(&mut self, extents: Vec<SplitTraceExtent>, plan: &SearchPlan) {
+        let extents = SplitExtents::from_messages(extents);
+        for (key, id) in &mut self.waiting {
+            let known =
+                extents.0.get(id).map(|extent| plan.page().order.key(extent.latest_start()));
+            *key = known.map_or(*key, |known| known.max(*key));
+        }
+        self.waiting.sort_unstable_by(|a, b| b.cmp(a));
+    }
+
     /// The next traces that can get into `merged`, the results so far, in ascending order of their
     /// IDs. Empty if there are none.
     pub fn next_batch(&mut self, merged: &SearchResponse, plan: &SearchPlan) -> Vec<TraceId> {
-        let order = plan.page().order;
-        let last = merged.traces.get(plan.limit().saturating_sub(1));
-        let threshold =
-            last.and_then(|found| Some(order.rank(TraceId::from_wire(&found.trace_id)?, found)));
+        let threshold = threshold_rank(merged, plan);
         let mut ids = Vec::new();
         while ids.len() < self.batch
             && let Some((_, id)) =
@@ -168,5 +206,36 @@ impl SplitCandidateQueue {
         self.batch = self.batch.saturating_mul(BATCH_GROWTH);
         ids.sort_unstable();
         ids
+    }
+}
+
+/// The rank of the last trace, if the page is full.
+fn threshold_rank(merged: &SearchResponse, plan: &SearchPlan) -> Option<TraceRank> {
+    let last = merged.traces.get(plan.limit().saturating_sub(1))?;
+    Some(plan.page().order.rank(TraceId::from_wire(&last.trace_id)?, last))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trace_starts_before_the_end_of_a_fragment_with_most_of_its_spans() {
+        let latest_start = |fragments: [(u32, u64); 2]| {
+            let (mut extents, id) = (SplitExtents::default(), TraceId([1; 16]));
+            for (spans, end) in fragments {
+                let period = TimeInterval { start: end - 1, end };
+                let (spans_min, spans_max, largest_end) = (spans, spans, end);
+                extents.add(
+                    id,
+                    JoinedExtent { period, spans_min, spans_max, largest_end, span_key_min: 0 },
+                );
+            }
+            SplitExtents::from_messages(extents.into_messages()).0[&id].latest_start()
+        };
+        assert_eq!(latest_start([(20, 10), (3, 90)]), 10);
+        assert_eq!(latest_start([(3, 90), (4, 10)]), 10);
+        // The same spans may have been sent again, with later times.
+        assert_eq!(latest_start([(3, 10), (3, 90)]), 90);
     }
 }

@@ -17,6 +17,7 @@ mod responses;
 mod rollups;
 mod scans;
 mod search;
+mod settled_rollups;
 mod sorting;
 mod spans;
 mod tags;

@@ -8,7 +8,8 @@ use clew_proto::common::v1::any_value::Value;
 use clew_proto::query::v1::{SearchRequest, TagValuesRequest};
 use clew_proto::tempopb::{Span, TraceSearchMetadata};
 use clew_query::{
-    QueryEngine, QueryError, QueryLimits, SearchPlan, SpanSource, TableSource, decode_ids,
+    QueryEngine, QueryError, QueryLimits, SearchPlan, SpanSource, SplitCandidateQueue, TableSource,
+    decode_ids,
 };
 use clew_runtime::TaskSpawner;
 
@@ -132,6 +133,28 @@ fn trace_level_conditions_do_not_exclude_fragments() {
         let gathered = engine.fetch_traces(&sources, &ids).await.unwrap();
         let evaluated = engine.search_traces(gathered.response.traces, &plan).await.unwrap();
         assert_eq!(evaluated.traces[0].metadata.as_ref().unwrap().root_trace_name, "root");
+    });
+}
+
+#[test]
+fn split_traces_are_evaluated_newest_first_and_only_until_the_page_is_full() {
+    let fragment = |id: u8| TraceModel {
+        id,
+        spans: vec![SpanModel { start: u64::from(id) * 1_000, duration: 1, ..span(2) }],
+    };
+    let sources = source(&Vec::from_iter((1..=50).map(fragment)));
+    let plan = SearchPlan::from_request(&SearchRequest { limit: 2, ..request("{}") }).unwrap();
+    let plan = plan.with_split((1..=50).map(|id| TraceId([id; 16])));
+    run(async {
+        let engine = engine(QueryLimits::default());
+        let found = engine.search(&sources, &plan).await.unwrap().response;
+        let candidates = decode_ids(&found.split_candidates).unwrap();
+        let mut queue = SplitCandidateQueue::new(candidates, found.split_extents.clone(), &plan);
+        let ids = queue.next_batch(&found, &plan);
+        assert_eq!(ids, [49, 50].map(|id| TraceId([id; 16])));
+        let gathered = engine.fetch_traces(&sources, &ids).await.unwrap().response.traces;
+        let page = engine.search_traces(gathered, &plan).await.unwrap();
+        assert_eq!(queue.next_batch(&page, &plan), []);
     });
 }
 

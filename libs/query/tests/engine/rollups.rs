@@ -486,7 +486,7 @@ fn a_block_is_corrected_by_the_rules_that_it_was_counted_with() {
         ];
         table.push(&client(id, &peer)).unwrap();
     }
-    // The span trees of these come from the index, from a page, and from the open traces.
+    // The span trees of these come from the index and from pages.
     let split = [1, 2, 20].map(|id| TraceId([id; 16]));
     let plan = RollupPlan::new(RollupSelection::ALL).with_split(split);
     run(async {
@@ -513,83 +513,6 @@ fn a_block_is_corrected_by_the_rules_that_it_was_counted_with() {
             assert_eq!(calls(&retracted), [(queue.to_owned(), 3 - undecided as u64)], "{rules:?}");
         }
     });
-}
-
-#[test]
-fn open_traces_are_counted_without_the_index() {
-    let mut table = SpanTable::new(7);
-    for id in 1..=20 {
-        table.push(&client(id, &[("peer.service", "mail")])).unwrap();
-    }
-    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
-    let mut block = write_block(&rows, &BlockOptions::default(), meta()).unwrap();
-    let traces = BlockFooter::parse(&block).unwrap().section_range(SectionKind::Traces).unwrap();
-    block[usize::try_from(traces.start).unwrap()] ^= 1;
-    run(async {
-        let deps = Deps::system(1);
-        let bucket = Bucket::memory(&deps);
-        let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), deps.tasks.clone());
-        let source = reader.source(put_bytes(&bucket, "damaged", &block).await);
-        let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(source)];
-        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
-        let [finished, open] = [1, 20].map(|id| TraceId([id; 16]));
-        let without = |id| RollupPlan::new(RollupSelection::ALL).with_split([id]);
-
-        let found = engine.roll_up(&sources, &without(open)).await.unwrap();
-        assert!(found.failed.is_empty());
-        assert_eq!(found.response.rollup.count(SeriesFamily::Operations), 19);
-        assert_eq!(found.response.split, [open]);
-        let found = engine
-            .span_trees(&sources, &[open], &RollupOptions::DEFAULT)
-            .await
-            .unwrap()
-            .response
-            .skeletons;
-        assert!(found.iter().flat_map(|skeletons| skeletons.ids()).eq([&open]));
-
-        assert_eq!(engine.roll_up(&sources, &without(finished)).await.unwrap().failed.len(), 1);
-    });
-}
-
-#[test]
-fn stored_skeletons_are_read_again_only_for_new_traces() {
-    let mut table = SpanTable::new(7);
-    for id in 1..=20 {
-        table.push(&client(id, &[("peer.service", "mail")])).unwrap();
-    }
-    (0..3).for_each(|ordinal| table.mark_split(ordinal));
-    run(async {
-        let deps = Deps::system(1);
-        let bucket = Bucket::memory(&deps);
-        let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), deps.tasks.clone());
-        let source = reader.source(put_block(&bucket, "open", &table).await);
-        let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(source)];
-        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
-        // The first query also opens the block.
-        let queries: [(&[u8], u64); 5] = [(&[1], 2), (&[1], 0), (&[2], 1), (&[1, 2], 0), (&[1], 0)];
-        for (ids, reads) in queries {
-            let ids = Vec::from_iter(ids.iter().map(|id| TraceId([*id; 16])));
-            let found =
-                engine.span_trees(&sources, &ids, &RollupOptions::DEFAULT).await.unwrap().response;
-            assert!(found.skeletons.iter().flat_map(|skeletons| skeletons.ids()).eq(&ids));
-            assert_eq!(found.inspected.reads, reads, "{ids:?}");
-        }
-    });
-}
-
-/// A client span with attributes that name a server without spans.
-fn client(id: u8, peers: &[(&str, &str)]) -> Bytes {
-    let span = SpanWriter::new([id; 16], [id; 8])
-        .name("call")
-        .kind(CLIENT.into())
-        .times(SECOND, 3 * SECOND)
-        .attributes(peers)
-        .finish();
-    encode_request(
-        &encode_resource([("service.name", "shop"), ("service.namespace", "eu")]),
-        [span],
-    )
-    .into()
 }
 
 #[test]

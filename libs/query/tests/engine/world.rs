@@ -349,12 +349,11 @@ fn push_spans_after_cut(table: &mut SpanTable) {
     }
 }
 
-/// Small pages, so that there are several. Some span trees are stored, and some are not.
+/// Small pages, so that there are several.
 fn options(rollup: bool) -> BlockOptions {
     BlockOptions {
         page_bytes: 150,
         rollup: rollup.then_some(RollupOptions::DEFAULT),
-        open_percent_max: 100,
         ..BlockOptions::default()
     }
 }

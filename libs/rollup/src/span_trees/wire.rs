@@ -63,17 +63,6 @@ impl SpanTrees {
     /// # Errors
     /// [`RollupDecodeError`].
     pub fn decode(bytes: &[u8]) -> Result<SpanTrees, RollupDecodeError> {
-        SpanTrees::decode_only(bytes, |_| true)
-    }
-
-    /// Decodes the traces that `is_selected`, and skips the others.
-    ///
-    /// # Errors
-    /// [`RollupDecodeError`].
-    pub fn decode_only(
-        bytes: &[u8],
-        is_selected: impl Fn(&TraceId) -> bool,
-    ) -> Result<SpanTrees, RollupDecodeError> {
         let (rules, mut input) = match bytes {
             [PREFIX, number @ 1..=u8::MAX, rest @ ..] => {
                 (decode_rules((*number).into())?, reader(rest))
@@ -87,11 +76,8 @@ impl SpanTrees {
         let mut spans = Vec::new();
         for _ in 0..input.count(1)? {
             let (id, count, length) = (TraceId(input.array()?), input.count(1)?, input.count(1)?);
-            let body = reader(input.take(length)?);
-            if is_selected(&id) {
-                all.read_spans(body, count, &mut spans)?;
-                all.traces.push(SpanTreeFragment::new(id, &spans));
-            }
+            all.read_spans(reader(input.take(length)?), count, &mut spans)?;
+            all.traces.push(SpanTreeFragment::new(id, &spans));
         }
         Ok(all)
     }

@@ -6,11 +6,16 @@ use std::time::Duration;
 
 use clew_block::{SpanBatch, SpanTable};
 use clew_model::{TenantId, TraceId};
+use clew_query::{SettledRollup, TableRows, TableSource};
 use clew_raft::LogId;
+use clew_runtime::TaskSpawner;
 use parking_lot::RwLock;
 
 use super::drain::{DrainLimits, SegmentDrain};
 use crate::moved::MovedTraces;
+
+/// A trace has probably ended after this time without a span, because SDKs export every five seconds.
+const SETTLING_TIME: Duration = Duration::from_secs(6);
 
 /// The log entries after `from`, up to the last one applied.
 #[derive(Debug)]
@@ -37,25 +42,22 @@ pub(crate) struct TenantTable {
     pub(crate) table: Arc<RwLock<SpanTable>>,
     /// The carriers of its log records, once it has any. Never locked before `table`.
     pub(crate) logs: OnceLock<Arc<RwLock<SpanTable>>>,
-    /// (log index, rows up to and including that entry), in order.
-    boundaries: RwLock<Vec<(u64, TableRows)>>,
+    /// The ends of the entries that added rows, in order.
+    boundaries: RwLock<Vec<EntryBoundary>>,
+    rollup: Arc<SettledRollup>,
     /// Its [late traces](crate::late). Never locked before `table`.
     late: RwLock<BTreeSet<TraceId>>,
     /// Never locked before `table`.
     pub(crate) moved: RwLock<MovedTraces>,
 }
 
-/// The number of rows in each table of a tenant.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct TableRows {
-    pub(crate) spans: u32,
-    pub(crate) logs: u32,
-}
-
-impl TableRows {
-    pub(crate) fn total(self) -> u64 {
-        u64::from(self.spans) + u64::from(self.logs)
-    }
+#[derive(Debug, Clone, Copy)]
+struct EntryBoundary {
+    index: u64,
+    /// When the entry was applied, on the monotonic clock.
+    applied_at: Duration,
+    /// Including those of the entry.
+    rows: TableRows,
 }
 
 impl HeadSegment {
@@ -83,6 +85,7 @@ impl HeadSegment {
                 table: Arc::new(RwLock::new(SpanTable::new(hash_seed))),
                 logs: OnceLock::new(),
                 boundaries: RwLock::default(),
+                rollup: Arc::default(),
                 late: RwLock::default(),
                 moved: RwLock::default(),
             })
@@ -93,7 +96,7 @@ impl HeadSegment {
     /// Marks the end of an entry: rows pushed so far belong to the log up to it.
     pub(super) fn close_entry(&self, log_id: LogId, now: Duration) {
         for table in self.tenants.read().values() {
-            table.close_entry(log_id.index);
+            table.close_entry(log_id.index, now);
         }
         let mut progress = self.progress.write();
         progress.last_entry = Some(log_id);
@@ -119,11 +122,11 @@ impl HeadSegment {
     }
 
     /// Marks the end of an entry of the active segment, which got `rows_elsewhere` from it.
-    pub(super) fn close_later_entry(&self, index: u64, rows_elsewhere: u64) {
+    pub(super) fn close_later_entry(&self, index: u64, rows_elsewhere: u64, now: Duration) {
         if !self.is_draining() {
             return;
         }
-        self.tenants.read().values().for_each(|table| table.close_entry(index));
+        self.tenants.read().values().for_each(|table| table.close_entry(index, now));
         let rows = self.rows();
         let mut progress = self.progress.write();
         if progress.drain.as_mut().is_some_and(|drain| drain.record_entry(rows, rows_elsewhere)) {
@@ -189,12 +192,30 @@ impl HeadSegment {
 
     pub(crate) fn memory_bytes(&self) -> usize {
         let tenants = self.tenants.read();
-        tenants.values().map(|table| table.span_bytes() + table.log_bytes()).sum()
+        tenants.values().map(|of| of.span_bytes() + of.log_bytes() + of.rollup.bytes()).sum()
     }
 }
 
 impl TenantTable {
-    fn rows(&self) -> TableRows {
+    /// Its first `rows`, as the query engine reads them at the monotonic time `now`.
+    pub(crate) fn source(
+        &self,
+        name: &str,
+        rows: TableRows,
+        now: Duration,
+        tasks: &TaskSpawner,
+    ) -> TableSource {
+        let prefix =
+            |table, rows| TableSource::active(name, Arc::clone(table), rows, tasks.clone());
+        let mut source = prefix(&self.table, rows.spans);
+        if let Some(logs) = self.logs.get() {
+            source = source.with_logs(prefix(logs, rows.logs));
+        }
+        let settled = self.rows_while(|entry| entry.applied_at + SETTLING_TIME <= now);
+        source.with_settled_rollup(Arc::clone(&self.rollup), settled)
+    }
+
+    pub(crate) fn rows(&self) -> TableRows {
         let spans = self.table.read().row_count();
         TableRows { spans, logs: self.logs.get().map_or(0, |logs| logs.read().row_count()) }
     }
@@ -237,11 +258,11 @@ impl TenantTable {
         ids
     }
 
-    fn close_entry(&self, index: u64) {
+    fn close_entry(&self, index: u64, applied_at: Duration) {
         let rows = self.rows();
         let mut boundaries = self.boundaries.write();
-        if boundaries.last().is_none_or(|(_, before)| *before != rows) {
-            boundaries.push((index, rows));
+        if boundaries.last().is_none_or(|before| before.rows != rows) {
+            boundaries.push(EntryBoundary { index, applied_at, rows });
         }
     }
 
@@ -260,11 +281,12 @@ impl TenantTable {
 
     /// How many rows belong to the log up to and including `index`.
     pub(crate) fn rows_through(&self, index: u64) -> TableRows {
+        self.rows_while(|entry| entry.index <= index)
+    }
+
+    fn rows_while(&self, is_included: impl Fn(&EntryBoundary) -> bool) -> TableRows {
         let boundaries = self.boundaries.read();
-        let upto = boundaries.partition_point(|(border, _)| *border <= index);
-        upto.checked_sub(1)
-            .and_then(|at| boundaries.get(at))
-            .map(|(_, rows)| *rows)
-            .unwrap_or_default()
+        let included = &boundaries[..boundaries.partition_point(is_included)];
+        included.last().map(|entry| entry.rows).unwrap_or_default()
     }
 }

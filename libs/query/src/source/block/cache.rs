@@ -15,7 +15,7 @@ use clew_block::{
 };
 use clew_model::TraceId;
 use clew_model::trace::ResourceRecord;
-use clew_rollup::{RollupDirectory, SpanTrees};
+use clew_rollup::RollupDirectory;
 use futures::lock::Mutex as WaitingMutex;
 use parking_lot::{Mutex, RwLock};
 
@@ -24,9 +24,9 @@ pub(super) use self::resource_pool::resource_bytes;
 use self::store::{CachePriority, CacheStore};
 use super::metrics_cache::CachedMetrics;
 use super::verified_rows::VerifiedRows;
+use crate::QueryError;
 use crate::metrics::CountedSpanIds;
 use crate::rollup::SourceSpanTrees;
-use crate::{QueryError, SplitSet};
 
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 256;
@@ -60,8 +60,6 @@ pub(super) enum CachedPartKind {
     CountedSpans(u64),
     /// The span trees of some traces, by a hash of their IDs.
     SpanTrees(u64),
-    /// Those of the block's stored span trees that queries have requested.
-    OpenSpanTrees,
     /// The result of a metrics query, by a hash of what it depends on.
     Metrics(u64),
     /// The rows of a rare string, by a hash of it and its attribute.
@@ -78,7 +76,6 @@ impl CachedPartKind {
             | CachedPartKind::PackedPage(_) => 1,
             CachedPartKind::Page(_)
             | CachedPartKind::SpanTrees(_)
-            | CachedPartKind::OpenSpanTrees
             | CachedPartKind::Rollup
             | CachedPartKind::RollupChunks(..)
             | CachedPartKind::Metrics(_)
@@ -106,7 +103,6 @@ impl CachedPartKind {
                     | CachedPartKind::PackedPage(_)
                     | CachedPartKind::PackedResources
                     | CachedPartKind::SpanTrees(_)
-                    | CachedPartKind::OpenSpanTrees
                     | CachedPartKind::Metrics(_)
             ),
         }
@@ -138,7 +134,6 @@ pub(super) enum CachedPart {
     CountedSpans(Arc<[TraceId]>, CountedSpanIds),
     Text(VerifiedRows),
     Metrics(Arc<CachedMetrics>),
-    OpenSpanTrees(SplitSet, Arc<SpanTrees>),
     SpanTrees(Arc<[TraceId]>, SourceSpanTrees),
 }
 
@@ -241,12 +236,6 @@ impl BlockCache {
         let evicted = self.store.write().reserve(pool.bytes() as u64);
         drop((pool, evicted));
         unshared
-    }
-
-    /// Like [`BlockCache::insert`], but first removes any entry with this key.
-    pub(super) fn replace(&self, key: BlockCacheKey, entry: BlockCacheEntry) {
-        self.remove(&key);
-        self.insert(key, entry);
     }
 
     /// Returns the entry, or loads it with `load`. Concurrent callers wait and share the result,

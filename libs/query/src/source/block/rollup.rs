@@ -18,7 +18,7 @@ use futures::stream::{self, StreamExt};
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
 use super::reader::BlockSource;
 use super::reads::ReadPath;
-use super::span_trees::BlockSpanTrees;
+use crate::CandidateTrace;
 use crate::error::QueryError;
 use crate::memory_size::traces_bytes;
 use crate::metrics::{MetricsPlan, SourceMetrics, aggregate_block_rollup};
@@ -44,7 +44,8 @@ impl BlockSource {
             return Ok(None);
         }
         let excluded = self.excluded_traces(&block, plan).await?;
-        let split = excluded.ids().filter(|id| !self.is_deleted(id)).copied().collect();
+        let split =
+            excluded.iter().map(|trace| trace.id).filter(|id| !self.is_deleted(id)).collect();
         let sum = sum.clone();
         self.rollup_without(&block, &excluded, plan, move |rollup| sum.add(rollup)).await?;
         let spans = usize::try_from(self.block.place.spans).unwrap_or(usize::MAX);
@@ -58,7 +59,7 @@ impl BlockSource {
             return Ok(Rollup::default());
         }
         let plan = plan.with_selection(plan.selection().only_usage());
-        self.rollup_without(&block, &BlockSpanTrees::default(), &plan, |usage| usage).await
+        self.rollup_without(&block, &[], &plan, |usage| usage).await
     }
 
     /// Answers a metrics query from the block's rollup, or returns `None` if that is not exact.
@@ -93,7 +94,7 @@ impl BlockSource {
         let rollup_plan = RollupPlan::new(selection).with_split(plan.split().ids().iter().copied());
         let excluded = match has_excluded {
             true => self.excluded_traces(&block, &rollup_plan).await?,
-            false => BlockSpanTrees::default(),
+            false => Vec::new(),
         };
         let counted = self.counted_span_ids(plan).await?;
         let plan = plan.clone();
@@ -118,7 +119,7 @@ impl BlockSource {
     async fn rollup_without<R: Send + 'static>(
         &self,
         block: &Arc<Block>,
-        excluded: &BlockSpanTrees,
+        excluded: &[CandidateTrace],
         plan: &RollupPlan,
         then: impl FnOnce(Rollup) -> R + Send + 'static,
     ) -> Result<R, QueryError> {
@@ -288,7 +289,7 @@ impl BlockSource {
         &self,
         block: &Arc<Block>,
         plan: &RollupPlan,
-    ) -> Result<BlockSpanTrees, QueryError> {
+    ) -> Result<Vec<CandidateTrace>, QueryError> {
         let deleted = &*self.block.deleted;
         inject_bug!("bug::rollup_of_deleted", let deleted = &[][..]);
         let ids = plan.split().ids().iter().chain(deleted);

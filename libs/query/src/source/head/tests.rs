@@ -8,6 +8,7 @@ use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
 use clew_rollup::{FamilySet, RollupSelection, SeriesFamily};
 
 use super::*;
+use crate::rollup::roll_up;
 
 const START: u64 = 1_700_000_000_000_000_000;
 
