@@ -22,6 +22,8 @@
 {{- if and .Values.access.existingSecret.name (not $source.oauthPassThru) }}{{ $headers = append $headers (dict "name" "Authorization" "value" (printf "Bearer ${%s}" $source.tokenVariable)) }}{{ end }}
 {{- /* Grafana fails on fields that Tempo does not have. */}}
 {{- $headers = append $headers (dict "name" "X-Clew-Fields" "value" "tempo") }}
+{{- /* Panels that refresh then share the sums of recent spans. */}}
+{{- $headers = append $headers (dict "name" "X-Clew-Max-Age" "value" "30s") }}
 {{- $plain := dict }}
 {{- $secure := dict }}
 {{- range $at, $header := $headers }}

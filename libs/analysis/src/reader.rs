@@ -139,6 +139,10 @@ impl TenantReader<'_> {
         Ok(sum)
     }
 
+    pub(crate) async fn last_deletion(self) -> Result<u64> {
+        self.coordinator.last_deletion(self.tenants).await
+    }
+
     /// Where in `range` retention has removed spans. Unlike [`Self::span_coverage`], it reads no block.
     pub(crate) async fn expired_spans(
         self,

@@ -1,5 +1,7 @@
 //! Reads the sums and the samples from which `clew_usage` reports.
 
+mod sample_cache;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,6 +22,8 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 pub use clew_usage::RuleWriter;
 use clew_usage::{SamplePlan, SampleRequest, UsageReport, UsageSample, UsageTotals};
 
+use self::sample_cache::SampleOrigin;
+pub use self::sample_cache::UsageSampleCache;
 use crate::TenantReader;
 use crate::services::suggest;
 
@@ -43,6 +47,7 @@ pub struct UsageRequest {
 pub async fn report_usage(
     reader: TenantReader<'_>,
     request: &UsageRequest,
+    samples: &UsageSampleCache,
 ) -> Result<PartialResult<UsageResponse>> {
     let deadline = reader.monotonic().saturating_add(reader.timeout() / 2);
     let stored = reader.stored_range(&request.minutes).await?;
@@ -53,7 +58,7 @@ pub async fn report_usage(
         Arc::new(Box::pin(scan.read_totals(UsageTotals::new(minutes.clone(), resolution))).await?);
     let previous = Box::pin(scan.read_previous(&minutes)).await?;
     let root_servers = Box::pin(scan.read_root_servers(&minutes)).await?;
-    let sample = Box::pin(scan.read_samples(&totals)).await?;
+    let sample = Box::pin(scan.find_sample(&totals, samples)).await?;
     let UsageRequest { scope, service, limit, rules, .. } = request.clone();
     let report = move || {
         let report = UsageReport {
@@ -147,6 +152,27 @@ impl UsageScan<'_> {
         Ok(roots)
     }
 
+    async fn find_sample(
+        &mut self,
+        totals: &Arc<UsageTotals>,
+        cache: &UsageSampleCache,
+    ) -> Result<Arc<UsageSample>> {
+        let origin = SampleOrigin {
+            tenants: self.reader.tenants().to_vec(),
+            request: self.request.clone(),
+            last_deletion: self.reader.last_deletion().await?,
+            time: self.reader.monotonic(),
+        };
+        if let Some(sample) = cache.get(&origin) {
+            return Ok(sample);
+        }
+        let sample = Arc::new(self.read_samples(totals).await?);
+        if !self.missing.is_temporary() && self.reader.monotonic() < self.deadline {
+            cache.insert(origin, &sample);
+        }
+        Ok(sample)
+    }
+
     async fn read_samples(&mut self, totals: &Arc<UsageTotals>) -> Result<UsageSample> {
         let mut plan = SamplePlan::new(&self.request.scope, self.request.service.as_deref());
         let mut sample = UsageSample::new(totals, self.reader.rollup_options(), self.reader.now());
@@ -166,12 +192,13 @@ impl UsageScan<'_> {
     async fn read_sample(
         &mut self,
         mut sample: UsageSample,
-        SampleRequest { query, nanos, traces_max, is_typical }: SampleRequest,
+        SampleRequest { query, nanos, traces_max, shard_share, is_typical }: SampleRequest,
         reservation: &mut MemoryReservation,
     ) -> Result<UsageSample> {
         let range = TimeRange { start: UnixNanos(nanos.start), end: UnixNanos(nanos.end) };
         let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
-        let (mut cursor, mut spans) = (self.reader.start_sample(&search, traces_max)?, 0);
+        let (mut cursor, mut spans) =
+            (self.reader.start_sample(&search, traces_max)?.with_shard_share(shard_share), 0);
         while spans < SAMPLE_SPANS_MAX && self.has_time() {
             reservation.set(sample.memory_bytes() as u64 + cursor.memory_bytes()).await?;
             let batch = match Box::pin(self.reader.advance_sample(&mut cursor)).await? {

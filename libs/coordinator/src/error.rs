@@ -14,8 +14,8 @@ const PROMQL_SERIES: &str = "promql_series";
 /// Why a step of a query has no result.
 #[derive(Debug)]
 pub(crate) enum ReadError {
-    /// A head was rebuilt, or had no memory to keep a flushed segment. The query has to start again
-    /// with a new snapshot.
+    /// A head was rebuilt, or had no memory to keep a flushed segment, or head sums are not enough.
+    /// The query has to start again with a new snapshot.
     Restart,
     Failed(ServiceError),
 }

@@ -6,12 +6,15 @@
 
 use std::sync::Arc;
 
-use clew_model::TenantId;
+use clew_model::{TenantId, TimeRange};
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::query::v1::block_service_server::{BlockService, BlockServiceServer};
 use clew_proto::query::v1::leaf_request::{Place, Question};
 use clew_proto::query::v1::shard_group_request::Head;
-use clew_proto::query::v1::{LeafRequest, LeafResponse, ShardGroupRequest, ShardGroupResponse};
+use clew_proto::query::v1::{
+    HeadSumsRequest, HeadSumsResponse, LeafRequest, LeafResponse, ShardGroupRequest,
+    ShardGroupResponse, WriteRunRequest, WriteRunResponse,
+};
 use clew_query::{RollupPlan, SplitSet, decode_ids};
 use clew_runtime::ServiceError;
 use tokio::sync::Semaphore;
@@ -26,6 +29,7 @@ use crate::queries::metrics::scan::MetricsScan;
 use crate::queries::search::scan::SearchScan;
 use crate::queries::tags::scan::TagScan;
 use crate::request::decode_range;
+use crate::rollup_cache::{RollupReader, RunWriter};
 use crate::shard_groups::cross_shard::CrossShardQuery;
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -88,6 +92,43 @@ impl BlockService for LeafService {
         )
         .await
     }
+
+    async fn write_run(
+        &self,
+        request: Request<WriteRunRequest>,
+    ) -> Result<Response<WriteRunResponse>, Status> {
+        let QueryCoordinator { context, rollup_store: store, rng, .. } = &*self.coordinator;
+        let mut request = request.into_inner();
+        let group = context.decode_shard_group(request.sources.take().unwrap_or_default()).await?;
+        let reader = RollupReader { store, scope: group.scope(context) };
+        let writer = RunWriter { reader, rng };
+        let written = Box::pin(writer.serve(group.question.clone(), &group.deferred, &request));
+        Ok(Response::new(written.await?))
+    }
+
+    async fn head_sums(
+        &self,
+        request: Request<HeadSumsRequest>,
+    ) -> Result<Response<HeadSumsResponse>, Status> {
+        let QueryCoordinator { context, rollup_store, .. } = &*self.coordinator;
+        let now = context.clock.monotonic();
+        Ok(Response::new(rollup_store.head_sums.respond(request.get_ref(), now)))
+    }
+}
+
+/// A query of another querier, with the sources that it reads.
+struct RemoteQuery {
+    snapshot: TenantSnapshot,
+    question: Question,
+    range: TimeRange,
+    deferred: SplitSet,
+    is_last_attempt: bool,
+}
+
+impl RemoteQuery {
+    fn scope<'a>(&'a self, context: &'a QueryContext) -> QueryScope<'a> {
+        QueryScope::new(context, &self.snapshot, self.range, self.is_last_attempt)
+    }
 }
 
 fn decode_set(ids: &[u8]) -> Result<SplitSet, ServiceError> {
@@ -95,10 +136,10 @@ fn decode_set(ids: &[u8]) -> Result<SplitSet, ServiceError> {
 }
 
 impl QueryContext {
-    async fn serve_shard_group(
+    async fn decode_shard_group(
         &self,
         request: ShardGroupRequest,
-    ) -> Result<ShardGroupResponse, ServiceError> {
+    ) -> Result<RemoteQuery, ServiceError> {
         let ShardGroupRequest { query, heads, range, deferred_ids, is_last_attempt } = request;
         let Some((
             LeafRequest { tenant, place: Some(Place::Blocks(blocks)), question: Some(question) },
@@ -119,10 +160,18 @@ impl QueryContext {
             snapshot.head_split_ids.insert(cut.shard, decode_set(&split_ids)?);
             snapshot.cuts.push(cut);
         }
-        let scope = QueryScope::new(self, &snapshot, decode_range(range), is_last_attempt);
-        let deferred = &decode_set(&deferred_ids)?;
+        let (range, deferred) = (decode_range(range), decode_set(&deferred_ids)?);
+        Ok(RemoteQuery { snapshot, question, range, deferred, is_last_attempt })
+    }
+
+    async fn serve_shard_group(
+        &self,
+        request: ShardGroupRequest,
+    ) -> Result<ShardGroupResponse, ServiceError> {
+        let group = self.decode_shard_group(request).await?;
+        let (scope, deferred) = (group.scope(self), &group.deferred);
         self.metrics.shard_groups.inc();
-        match question {
+        match group.question.clone() {
             Question::SplitIds(_) => scope.respond(&CrossShardQuery, deferred).await,
             Question::Search(request) => scope.respond(&SearchScan::new(request)?, deferred).await,
             Question::TagNames(request) => scope.respond(&TagScan::new(request), deferred).await,

@@ -3,7 +3,7 @@
 //!
 //! Each of these modules only uses those before it:
 //!
-//! - [`request`]: what the APIs ask for.
+//! - [`request`] and `freshness`: what the APIs ask for, and how old the result may be.
 //! - `partial`: records what could not be read, in [`MissingSources`]. So a response is either
 //!   complete, or says what is missing.
 //! - `routing`: finds and calls the leaders of shards.
@@ -28,6 +28,7 @@ mod cost;
 mod error;
 mod evidence;
 mod fanout;
+mod freshness;
 mod leaf_service;
 mod lease;
 mod metrics;
@@ -52,6 +53,7 @@ pub use config::{CoordinatorConfig, QueryConfig};
 pub use coordinator::QueryCoordinator;
 pub use cost::StepCost;
 pub use error::{TenantLimit, is_evaluation_error, promql_error};
+pub use freshness::{MAX_AGE_LIMIT, ReadFreshness};
 pub use leaf_service::LeafService;
 pub use lease::TaskLease;
 pub use partial::missing::{ESTIMATED, EXPIRED, MissingSources, PartialResult, THINNED};

@@ -16,6 +16,9 @@ pub(crate) struct CoordinatorMetrics {
     pub(crate) checkpoint_reads: IntCounter,
     pub(crate) checkpoint_rounds: IntCounter,
     pub(crate) checkpoint_restarts: IntCounter,
+    pub(crate) run_partitions: IntCounter,
+    pub(crate) head_sum_updates: IntCounter,
+    pub(crate) head_sum_reads: IntCounter,
     pub(crate) unsummed_blocks: IntGauge,
     pub(crate) shard_groups: IntCounter,
 }
@@ -65,6 +68,18 @@ impl CoordinatorMetrics {
             checkpoint_restarts: metrics.counter(
                 "clew_querier_rollup_checkpoint_restarts_total",
                 "Times that the sums of a tenant were out of date, as after a deletion, and began again.",
+            ),
+            run_partitions: metrics.counter(
+                "clew_querier_rollup_run_partitions_total",
+                "Partitions of checkpoints and head sums that this querier has added up.",
+            ),
+            head_sum_updates: metrics.counter(
+                "clew_querier_head_sum_updates_total",
+                "Times that the heads of a tenant were summed for requests with max_age.",
+            ),
+            head_sum_reads: metrics.counter(
+                "clew_querier_head_sum_reads_total",
+                "Reads of rollups that used head sums instead of heads.",
             ),
             unsummed_blocks: metrics.gauge(
                 "clew_querier_unsummed_blocks",

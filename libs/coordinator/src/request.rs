@@ -35,8 +35,8 @@ pub struct SearchRequest {
     pub range: Option<TimeRange>,
     pub limit: u32,
     pub spans_per_spanset: u32,
-    /// Whether split traces may be left out if they only match in blocks outside of the range. Then
-    /// these blocks need not be searched.
+    /// Whether any matching traces will do. Then they come from as few shards as have enough, and
+    /// split traces are left out if they only match in blocks outside of the range.
     pub exemplars_only: bool,
     /// Split traces that the caller does not want, and that are therefore not evaluated.
     pub skipped_split_traces: BTreeSet<TraceId>,

@@ -11,6 +11,7 @@ mod reader;
 mod store;
 mod writer;
 
+pub(crate) use self::checkpoints::runs::RunWriter;
 pub(crate) use self::reader::RollupReader;
 pub(crate) use self::store::RollupStore;
 pub use self::writer::RollupCacheWriter;

@@ -66,7 +66,7 @@ impl QueryScope<'_> {
         let responses = self.query_leaves(&blocks, &CopyPeriodLeafQuery, missing).await?;
         let periods =
             responses.into_iter().filter_map(|response| response.period).map(decode_range);
-        Ok(periods.reduce(|a, b| TimeRange { start: a.start.min(b.start), end: a.end.max(b.end) }))
+        Ok(periods.reduce(TimeRange::covering))
     }
 
     async fn add_rollups(self, parts: Vec<PartialRollup>) -> Result<PartialRollup, ServiceError> {

@@ -2,14 +2,17 @@
 //! their cut, and report what could not be read.
 
 use async_trait::async_trait;
-use clew_model::{ErrorKind, TenantId, TraceId};
+use clew_model::{ErrorKind, TenantId};
+use clew_rollup::FamilySet;
 use clew_runtime::ServiceError;
 use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
 use crate::coordinator::QueryCoordinator;
-use crate::error::{ReadError, ReadResult, is_request_error};
+use crate::error::{ReadResult, is_request_error, unless_restarted};
+use crate::freshness::ReadFreshness;
 use crate::partial::missing::{MissingSources, PartialResult};
+use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// How many times a query starts again because a head no longer has its cut.
@@ -23,8 +26,13 @@ const TENANTS_AT_ONCE: usize = 8;
 pub(crate) trait SnapshotRead: Send + Sync {
     type Value: Send;
 
-    /// The trace to read, if there is only one.
-    fn trace(&self) -> Option<TraceId> {
+    fn shards(&self) -> ShardSelection<'_> {
+        ShardSelection::All
+    }
+
+    /// The families of rollups that it needs, if these may be all. It then has to start again if it
+    /// finds [head sums](TenantSnapshot::head_sums) where it needs spans.
+    fn families(&self) -> Option<FamilySet> {
         None
     }
 
@@ -60,21 +68,42 @@ impl QueryCoordinator {
         tenant: &TenantId,
         read: &R,
     ) -> Result<PartialResult<R::Value>, ServiceError> {
+        if let Some(families) = read.families()
+            && let Some((snapshot, complete_at)) =
+                Box::pin(self.rollup_store.head_sums.snapshot(&self.context, tenant, families))
+                    .await
+            && let Some(result) = self.read_snapshot(read, snapshot, false).await?
+        {
+            ReadFreshness::current().inspect(|freshness| freshness.record(complete_at));
+            self.context.metrics.head_sum_reads.inc();
+            return Ok(result);
+        }
         let mut restarts = 0;
         loop {
-            let mut snapshot = self.context.snapshots.take(tenant, read.trace()).await?;
-            let mut missing = std::mem::take(&mut snapshot.missing);
-            let last = restarts == RESTARTS_MAX;
-            match read.read(self, &snapshot, last, &mut missing).await {
-                Ok(_) if snapshot.is_nothing_readable(&missing) => {
-                    return Err(nothing_readable_error(&missing));
-                }
-                Ok(value) => return Ok(PartialResult { value, missing }),
-                Err(ReadError::Failed(error)) => return Err(error),
-                Err(ReadError::Restart) => {}
+            let snapshot = self.context.snapshots.take(tenant, read.shards()).await?;
+            if let Some(result) =
+                self.read_snapshot(read, snapshot, restarts == RESTARTS_MAX).await?
+            {
+                return Ok(result);
             }
             restarts += 1;
             self.context.metrics.restarts.inc();
+        }
+    }
+
+    /// `None` if the query has to start again.
+    async fn read_snapshot<R: SnapshotRead>(
+        &self,
+        read: &R,
+        mut snapshot: TenantSnapshot,
+        last: bool,
+    ) -> Result<Option<PartialResult<R::Value>>, ServiceError> {
+        let mut missing = std::mem::take(&mut snapshot.missing);
+        match unless_restarted(read.read(self, &snapshot, last, &mut missing).await)? {
+            Some(_) if snapshot.is_nothing_readable(&missing) => {
+                Err(nothing_readable_error(&missing))
+            }
+            value => Ok(value.map(|value| PartialResult { value, missing })),
         }
     }
 }

@@ -5,5 +5,6 @@ pub(crate) mod catalog_view;
 pub(crate) mod coverage;
 pub(crate) mod open_cuts;
 pub(crate) mod rings;
+pub(crate) mod selection;
 mod shard;
 pub(crate) mod tenant;

@@ -39,6 +39,13 @@ impl EvalGrid {
         EvalGrid::range(start, until, step)
     }
 
+    /// Without the times after `end`. If that leaves none, or it is an instant, it is moved there.
+    #[must_use]
+    pub fn until(self, end: i64) -> EvalGrid {
+        let moved = EvalGrid { start: self.start.min(end), count: 1, ..self };
+        EvalGrid::range(self.start, end.min(self.last()), self.step).unwrap_or(moved)
+    }
+
     pub const fn count(&self) -> usize {
         self.count
     }

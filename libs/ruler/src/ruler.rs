@@ -1,13 +1,19 @@
 //! The state that the ruler's tasks share.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use clew_coordinator::QueryCoordinator;
+use clew_coordinator::{QueryCoordinator, ReadFreshness};
+use clew_model::TenantId;
 use clew_runtime::Deps;
 
 use crate::config::RulerConfig;
 use crate::metrics::RulerMetrics;
 use crate::slo::state::SloState;
+
+/// The age that periodic tasks accept. It is too low to have heads summed for them, which would cost
+/// more than one read a minute. But they use the head sums that dashboards have just caused.
+const MAX_AGE: Duration = Duration::from_secs(5);
 
 /// Keeps the SLOs of all tenants, and runs the periodic tasks of a querier.
 pub struct Ruler {
@@ -22,5 +28,11 @@ impl Ruler {
     pub fn new(config: RulerConfig, deps: Deps, coordinator: Arc<QueryCoordinator>) -> Ruler {
         let metrics = RulerMetrics::new(&deps.metrics);
         Ruler { config, deps, coordinator, metrics, slos: SloState::default() }
+    }
+
+    /// Runs a query of a periodic task, within the memory for reads.
+    pub(crate) async fn read<F: Future>(&self, tenant: &TenantId, query: F) -> F::Output {
+        let freshness = ReadFreshness::new(&self.deps.clock, Some(MAX_AGE));
+        self.deps.reads.run_root(tenant.as_str(), freshness.scope(query)).await
     }
 }

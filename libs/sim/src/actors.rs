@@ -3,7 +3,7 @@
 
 pub(crate) mod writer;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use clew_runtime::{Rng, StopToken};
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use crate::counts::CountQuery;
+use crate::counts::{CountQuery, DASHBOARD_MAX_AGE};
 use crate::http_client::{SimHttpClient, SimHttpResponse, percent_encode};
 use crate::journal::EventJournal;
 use crate::ledger::{
@@ -298,10 +298,41 @@ impl ClientActors {
         how: CountQuery,
         querier: &str,
     ) -> bool {
+        self.check_count_since(group, how, querier, None).await
+    }
+
+    /// Refreshes a count that accepts some age. It must have what was acknowledged before that.
+    pub(crate) async fn watch_dashboard(self, tenant: usize, stop: StopToken) {
+        let (clock, mut history) = (&self.client.clock, VecDeque::new());
+        while stop.run_until_stopped(clock.sleep(self.random_millis(2_000, 6_000))).await.is_some()
+        {
+            let now = clock.monotonic();
+            history.push_back((now, self.ledger.tenant_traces(tenant)));
+            while history.get(1).is_some_and(|(at, _)| *at + DASHBOARD_MAX_AGE <= now) {
+                history.pop_front();
+            }
+            let group =
+                (0..self.ledger.groups()).find(|of| self.ledger.group_tenant(*of) == tenant);
+            let earlier = history.front().filter(|(at, _)| *at + DASHBOARD_MAX_AGE <= now);
+            if let Some((group, (_, earlier))) = group.zip(earlier) {
+                let querier = self.pick(&self.queriers);
+                self.check_count_since(group, CountQuery::Dashboard, querier, Some(earlier)).await;
+            }
+        }
+    }
+
+    /// The count must have the spans that were acknowledged in `required`, or by now.
+    async fn check_count_since(
+        &self,
+        group: GroupIndex,
+        how: CountQuery,
+        querier: &str,
+        required: Option<&[LedgerTrace]>,
+    ) -> bool {
         let tenant = self.ledger.group_tenant(group);
         let known = || match how {
             CountQuery::Group => self.ledger.group(group),
-            CountQuery::Tenant | CountQuery::Promql => self.ledger.tenant_traces(tenant),
+            _ => self.ledger.tenant_traces(tenant),
         };
         let before = known();
         let (query, path) = how.request(group, self.client.clock.now_unix().0);
@@ -323,10 +354,11 @@ impl ClientActors {
                 trace.ack_states[at] != SpanAckState::Unsent
                     && (partial || !before.get(*nth).is_some_and(was_deleted))
             });
-            let certain = before.iter().zip(&after).filter(|(before, after)| {
-                before.ack_states[at] == SpanAckState::Acked
-                    && after.deletion == DeletionState::None
-            });
+            let certain =
+                required.unwrap_or(&before).iter().zip(&after).filter(|(before, after)| {
+                    before.ack_states[at] == SpanAckState::Acked
+                        && after.deletion == DeletionState::None
+                });
             let (most, least) = (possible.count(), certain.count());
             if found > most {
                 let message = format_args!("{found} spans {name} where {most} were sent: {query}");

@@ -1,7 +1,9 @@
 //! The queries with which clients count spans by their names.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use clew_model::time::HOUR_NANOS;
 use serde_json::Value;
 
 use crate::http_client::percent_encode;
@@ -9,6 +11,8 @@ use crate::ledger::GroupIndex;
 
 /// The last whole minute there is, because the clocks of senders may say anything.
 const LAST_MINUTE: u32 = u32::MAX - u32::MAX % 60;
+
+pub(crate) const DASHBOARD_MAX_AGE: Duration = Duration::from_secs(15);
 
 const YEAR_SECONDS: u32 = 365 * 24 * 60 * 60;
 
@@ -20,6 +24,8 @@ pub(crate) enum CountQuery {
     Tenant,
     /// The same in the Prometheus API, which joins the span trees of split traces.
     Promql,
+    /// The same as on a dashboard, which accepts [some age](DASHBOARD_MAX_AGE).
+    Dashboard,
 }
 
 impl CountQuery {
@@ -35,6 +41,14 @@ impl CountQuery {
                 "{} | count_over_time() by (name) with (exemplars=false)".to_owned(),
                 format!("/api/metrics/query_range?{range}&step={YEAR_SECONDS}&q="),
             ),
+            CountQuery::Dashboard => {
+                let (hour, max_age) = (now_nanos / HOUR_NANOS * 3_600, DASHBOARD_MAX_AGE.as_secs());
+                let range = format!("start={}&end={}&step=1h", hour - 24 * 3_600, hour + 2 * 3_600);
+                (
+                    "{} | count_over_time() by (name)".to_owned(),
+                    format!("/api/metrics/query_range?{range}&max_age={max_age}s&q="),
+                )
+            }
             CountQuery::Promql => (
                 "sum by (span_name) (increase(traces_spanmetrics_calls_total[1d]))".to_owned(),
                 format!("/prometheus/api/v1/query?time={}&query=", now_nanos / 1_000_000_000 + 60),

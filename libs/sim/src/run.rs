@@ -265,6 +265,7 @@ impl Simulation {
             clients.spawn(with(fork()).delete(tenant, stop.clone()));
         }
         clients.spawn(with(fork()).stall(0, stop.clone()));
+        clients.spawn(with(fork()).watch_dashboard(0, stop.clone()));
         let chaos = FaultInjector {
             cluster: self.cluster.clone(),
             journal: self.journal.clone(),

@@ -33,12 +33,20 @@ const OPERATION_SAMPLES_MAX: usize = 4;
 /// A sample lists all of its candidates, so it is drawn from about this many of the latest spans.
 const CANDIDATE_SPANS_MAX: f64 = 1e6;
 
+/// No further sample is drawn after this many spans.
+const INSPECTED_SPANS_MAX: u64 = 300_000;
+
+/// A sample reads as many shards as have about this many of these spans for each trace that it wants.
+const CANDIDATE_SPANS_PER_TRACE: f64 = 40.0;
+
 /// A uniform sample of the traces that match a query.
 #[derive(Debug)]
 pub struct SampleRequest {
     pub query: String,
     pub nanos: Range<u64>,
     pub traces_max: usize,
+    /// The share of the shards that has enough of them.
+    pub shard_share: f64,
     /// Whether its spans are typical of their services.
     pub is_typical: bool,
 }
@@ -67,14 +75,20 @@ impl SamplePlan {
         totals: &UsageTotals,
         sample: &UsageSample,
     ) -> Option<SampleRequest> {
-        if totals.services.iter().all(|(service, sums)| sample.has_all(service, sums)) {
+        if sample.spans() >= INSPECTED_SPANS_MAX
+            || totals.services.iter().all(|(service, sums)| sample.has_all(service, sums))
+        {
             return None;
         }
         self.samples += 1;
         let all = || latest_spans(totals, totals.services.values());
         match self.samples {
             1 => Some(self.request(None, all(), UNIFORM_TRACES, true)),
-            2 => Some(self.request(Some(suspects(totals)), all(), SUSPECT_TRACES, false)),
+            // They are looked for in the same spans as the uniform sample is drawn from.
+            2 => Some(SampleRequest {
+                traces_max: SUSPECT_TRACES,
+                ..self.request(Some(suspects(totals)), all(), UNIFORM_TRACES, false)
+            }),
             _ => {
                 self.rare_services(totals, sample).or_else(|| self.rare_operations(totals, sample))
             }
@@ -84,12 +98,13 @@ impl SamplePlan {
     fn request(
         &self,
         condition: Option<String>,
-        nanos: Range<u64>,
+        (nanos, spans): (Range<u64>, f64),
         traces_max: usize,
         is_typical: bool,
     ) -> SampleRequest {
         let query = format!("{{ {} }}", all_of(self.scope.iter().cloned().chain(condition)));
-        SampleRequest { query, nanos, traces_max, is_typical }
+        let shard_share = traces_max as f64 * CANDIDATE_SPANS_PER_TRACE / spans.max(1.0);
+        SampleRequest { query, nanos, traces_max, shard_share, is_typical }
     }
 
     fn rare_services(
@@ -137,10 +152,11 @@ impl SamplePlan {
         }));
         let traces_max = group.len() * 2 * OPERATION_TRACES;
         self.operations.extend(group);
+        // Rare operations may be in any shard.
         let busiest = sums.into_iter().max_by(|a, b| a.spans.count.total_cmp(&b.spans.count));
         Some(self.request(
             Some(condition),
-            latest_spans(totals, busiest.into_iter()),
+            (latest_spans(totals, busiest.into_iter()).0, 0.0),
             traces_max,
             false,
         ))
@@ -180,11 +196,11 @@ fn suspects(totals: &UsageTotals) -> String {
     any_of(secrets.chain([all_of([codes, "status != error".to_owned()])]))
 }
 
-/// A time range with about [`CANDIDATE_SPANS_MAX`] of the latest spans of some services.
+/// A time range with about [`CANDIDATE_SPANS_MAX`] of the latest spans of some services, and their number.
 fn latest_spans<'a>(
     totals: &UsageTotals,
     services: impl Iterator<Item = &'a ServiceSums>,
-) -> Range<u64> {
+) -> (Range<u64>, f64) {
     let mut counts = ByteSeries::default();
     services.for_each(|sums| counts.add_steps(&sums.span_counts, 1.0));
     let [first, last, step] =
@@ -197,12 +213,12 @@ fn latest_spans<'a>(
         // Its beginning, because the step may not be over.
         if *spans > CANDIDATE_SPANS_MAX {
             let length = (start_of(at + 1) - start_of(at)) as f64 * CANDIDATE_SPANS_MAX / spans;
-            return start_of(at)..start_of(at) + round(length);
+            return (start_of(at)..start_of(at) + round(length), CANDIDATE_SPANS_MAX);
         }
         later += spans;
         if later > CANDIDATE_SPANS_MAX {
-            return start_of(at)..end;
+            return (start_of(at)..end, later);
         }
     }
-    start_of(0)..end
+    (start_of(0)..end, later)
 }

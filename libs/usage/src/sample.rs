@@ -15,7 +15,7 @@ use clew_redaction::SecretKind;
 use clew_rollup::{Minute, RollupOptions, ServiceIdentity, to_minute, truncate_text, without_ids};
 
 pub(crate) use self::calls::CallSample;
-use self::content::AttributeSample;
+use self::content::{AttributeSample, HarmlessValues};
 use crate::totals::{ServiceSums, UsageTotals};
 
 /// The most entries in a map whose keys come from the spans of a service.
@@ -73,7 +73,7 @@ pub(crate) struct ServiceSample {
     pub(crate) secrets: BTreeMap<Arc<str>, (Option<SecretKind>, FaultCount)>,
     pub(crate) missing_statuses: FaultCount,
     pub(crate) missing_parents: FaultCount,
-    /// By the names of the two libraries.
+    /// Spans that two instrumentation libraries both report. The key has the names of both.
     pub(crate) repeated_spans: BTreeMap<Arc<str>, FaultCount>,
     /// Successful calls by their address. Those without a span of the server count as faulty.
     pub(crate) calls: BTreeMap<Arc<str>, FaultCount>,
@@ -119,14 +119,23 @@ pub struct UsageSample {
     /// Those of the totals, and no others.
     pub(crate) services: BTreeMap<ServiceIdentity, ServiceSample>,
     pub(crate) calls: CallSample,
+    harmless: HarmlessValues,
 }
 
 impl UsageSample {
     pub fn new(totals: &UsageTotals, options: RollupOptions, now: UnixNanos) -> UsageSample {
         let services =
             totals.services.keys().map(|it| (it.clone(), ServiceSample::default())).collect();
-        let (traces, calls) = Default::default();
-        UsageSample { minutes: totals.minutes.clone(), now, options, traces, services, calls }
+        let (traces, calls, harmless) = Default::default();
+        UsageSample {
+            minutes: totals.minutes.clone(),
+            now,
+            options,
+            traces,
+            services,
+            calls,
+            harmless,
+        }
     }
 
     /// Inspects a trace, unless it has been added before. Only if it `is_typical`, it counts for the
@@ -145,7 +154,7 @@ impl UsageSample {
                     operation.variants.insert(clew_ring::hash::hash(0, span.view.name.as_bytes()));
                 }
             }
-            service.inspect_content(span, is_typical);
+            service.inspect_content(span, is_typical, &mut self.harmless);
         }
         self.inspect_calls(&spans);
     }
@@ -180,6 +189,11 @@ impl UsageSample {
                 parents.resolve(at, spans[at].link(), |a, b| spans[a].service == spans[b].service);
         }
         spans
+    }
+
+    /// The number of spans that were inspected.
+    pub fn spans(&self) -> u64 {
+        self.services.values().map(|sample| sample.spans.checked).sum()
     }
 
     pub(crate) fn spans_of(&self, service: &ServiceIdentity) -> u64 {

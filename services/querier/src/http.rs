@@ -3,6 +3,7 @@
 pub(crate) mod admission;
 pub(crate) mod body;
 pub(crate) mod error;
+pub(crate) mod freshness;
 pub(crate) mod header_choice;
 pub(crate) mod limiter;
 pub(crate) mod partial;

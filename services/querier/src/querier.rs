@@ -84,6 +84,7 @@ impl QuerierConfig {
             limiter,
             limits,
             results: ResultsCache::default(),
+            usage_samples: Default::default(),
             ruler,
         });
         let background = BackgroundTasks { http_client, reporter, disk };

@@ -19,6 +19,7 @@ use tower::ServiceExt as _;
 use tower_http::compression::CompressionLayer;
 
 use crate::http::body::receive_body;
+use crate::http::freshness::report_freshness;
 use crate::http::query::handle;
 use crate::state::QuerierState;
 use crate::tempo::grpc::StreamingService;
@@ -66,6 +67,7 @@ pub(crate) fn router(api: &Arc<QuerierState>) -> Router {
     let receive_body = from_fn_with_state(Arc::clone(api), receive_body);
     let router = http_routes()
         .fold(Router::new(), |router, route| router.route(route.access.path, route.handler))
+        .route_layer(from_fn_with_state(Arc::clone(api), report_freshness))
         .route_layer(receive_body.clone());
     let router = if prefix.is_empty() { router } else { Router::new().nest(prefix, router) };
     router

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::response::Response;
+use clew_analysis::usage::UsageSampleCache;
 use clew_coordinator::{ESTIMATED, EXPIRED, MissingSources, QueryCoordinator, THINNED};
 use clew_ruler::Ruler;
 use clew_runtime::Deps;
@@ -32,6 +33,7 @@ pub(crate) struct QuerierState {
     pub(crate) limiter: QueryLimiter,
     pub(crate) limits: TenantQueryLimits,
     pub(crate) results: ResultsCache,
+    pub(crate) usage_samples: UsageSampleCache,
     pub(crate) ruler: Arc<Ruler>,
 }
 

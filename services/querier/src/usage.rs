@@ -44,6 +44,7 @@ impl QueryHandler for UsageQuery {
             limit: self.limit.unwrap_or(USAGE_LIMIT.default).min(USAGE_LIMIT.max),
             rules,
         };
-        Ok(report_usage(TenantReader::new(&api.coordinator, tenants), &request).await?)
+        let reader = TenantReader::new(&api.coordinator, tenants);
+        Ok(report_usage(reader, &request, &api.usage_samples).await?)
     }
 }

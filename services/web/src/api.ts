@@ -131,6 +131,6 @@ export function metrics(
   step: number | undefined,
   signal?: AbortSignal,
 ): Promise<MetricsRangeResponse> {
-  const parameters = { q: query, ...scopeQuery(), ...seconds(range), step, exemplars: 0 };
+  const parameters = { q: query, ...scopeQuery(), ...seconds(range), step, exemplars: 0, max_age: maxAge() };
   return json('api/metrics/query_range', parameters, { signal });
 }

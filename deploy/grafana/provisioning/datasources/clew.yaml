@@ -13,9 +13,12 @@ datasources:
     url: http://clew:3200
     secureJsonData:
       httpHeaderValue1: tempo
+      httpHeaderValue2: 30s
     jsonData:
       # Grafana fails on fields that Tempo does not have.
       httpHeaderName1: X-Clew-Fields
+      # Panels that refresh then share the sums of recent spans.
+      httpHeaderName2: X-Clew-Max-Age
       nodeGraph: {enabled: true}
       search: {hide: false}
       traceQuery: {timeShiftEnabled: false}
@@ -40,5 +43,6 @@ datasources:
     url: http://clew:3200/prometheus
     jsonData:
       httpMethod: POST
+      customQueryParameters: max_age=30s
       timeInterval: 1m
       exemplarTraceIdDestinations: [{name: trace_id, datasourceUid: clew}]

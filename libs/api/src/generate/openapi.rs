@@ -47,8 +47,9 @@ impl OpenApiParts {
         Q: ApiQuery<Response: JsonSchema> + JsonSchema,
     {
         let mut query = self.inline_schema::<Q>();
-        let mut parameters =
-            ["Tenant", "AllowPartial", "MaxAge"].map(|name| reference("parameters", name)).to_vec();
+        let mut parameters = ["Tenant", "AllowPartial", "MaxAge", "MaxAgeHeader"]
+            .map(|name| reference("parameters", name))
+            .to_vec();
         for (name, schema) in query["properties"].as_object_mut().into_iter().flatten() {
             let required = !remove_null(schema);
             let description = schema.as_object_mut().unwrap().shift_remove("description");
@@ -60,7 +61,10 @@ impl OpenApiParts {
         }
         let mut responses = json!({ "200": {
             "description": self.inline_schema::<Q::Response>()["description"],
-            "headers": { "X-Clew-Partial": reference("headers", "Partial") },
+            "headers": {
+                "X-Clew-Partial": reference("headers", "Partial"),
+                "X-Clew-Complete-Until": reference("headers", "CompleteUntil"),
+            },
             "content": { "application/json": { "schema": self.add_schema::<Q::Response>() } },
         }});
         for (status, name) in QUERY_ERRORS {

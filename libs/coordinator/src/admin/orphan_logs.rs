@@ -18,6 +18,7 @@ use crate::progress::SearchProgress;
 use crate::queries::search::SearchRead;
 use crate::request::{SearchRequest, to_leaf_request};
 use crate::run::SnapshotRead;
+use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The number of traces whose spans are looked for at once.
@@ -76,7 +77,12 @@ impl SnapshotRead for OrphanLogSearch<'_> {
             if plan.is_empty() {
                 break;
             }
-            let read = SearchRead { plan, search, progress: &SearchProgress::default() };
+            let read = SearchRead {
+                plan,
+                search,
+                progress: &SearchProgress::default(),
+                shards: ShardSelection::All,
+            };
             let found = read.read(coordinator, &logs, last, missing).await?.response.traces;
             let ids = found.iter().filter_map(|trace| TraceId::from_wire(&trace.trace_id));
             let mut ids: Vec<TraceId> = ids.filter(|id| detached.remove(id)).collect();

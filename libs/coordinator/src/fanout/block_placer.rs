@@ -73,7 +73,8 @@ impl BlockPlacer {
         items: &[T],
         key: impl Fn(&T) -> u64,
     ) -> Option<Vec<(Option<PeerQuerier>, Vec<T>)>> {
-        let peers = self.available_peers(peers);
+        let named = |peer: PeerQuerier| (hash(0, peer.node.as_str().as_bytes()), peer);
+        let peers = Vec::from_iter(self.available(peers).into_iter().map(named));
         if peers.iter().all(|(_, peer)| peer.channel.is_none()) {
             return None;
         }
@@ -89,16 +90,15 @@ impl BlockPlacer {
         Some(groups.zip(lists).filter(|(_, list)| !list.is_empty()).collect())
     }
 
-    /// The queriers that are not backed off, with the hashes of their names.
-    fn available_peers(&self, peers: &[PeerQuerier]) -> Vec<(u64, PeerQuerier)> {
+    /// The queriers that are not backed off.
+    pub(crate) fn available(&self, peers: &[PeerQuerier]) -> Vec<PeerQuerier> {
         let now = self.clock.monotonic();
         let backoffs = self.backoffs.lock();
         let is_backed_off =
             |node: &NodeId| backoffs.get(node).is_some_and(|backoff| backoff.until > now);
         let is_available =
             |peer: &&PeerQuerier| peer.channel.is_none() || !is_backed_off(&peer.node);
-        let named = |peer: &PeerQuerier| (hash(0, peer.node.as_str().as_bytes()), peer.clone());
-        peers.iter().filter(is_available).map(named).collect()
+        peers.iter().filter(is_available).cloned().collect()
     }
 
     pub(super) fn record_success(&self, node: &NodeId) {
@@ -107,7 +107,7 @@ impl BlockPlacer {
 
     /// Backs off from a peer. Failures during the backoff do not count, because those calls started
     /// earlier. So many calls that hang at once are one failure.
-    pub(super) fn record_failure(&self, node: &NodeId) {
+    pub(crate) fn record_failure(&self, node: &NodeId) {
         let now = self.clock.monotonic();
         let mut backoffs = self.backoffs.lock();
         let backoff =

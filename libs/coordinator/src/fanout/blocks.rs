@@ -109,7 +109,7 @@ impl QueryContext {
     ///
     /// # Errors
     /// [`ServiceError`] if the request is invalid, because it would fail elsewhere as well.
-    async fn call_peer<T, F: Future<Output = Result<T, Status>>>(
+    pub(crate) async fn call_peer<T, F: Future<Output = Result<T, Status>>>(
         &self,
         peer: &PeerQuerier,
         call: impl FnOnce(BlockClient) -> F,
@@ -127,7 +127,7 @@ impl QueryContext {
             Err(status) => {
                 self.placer.record_failure(&peer.node);
                 let (node, error) = (&peer.node, ServiceError::from(status));
-                tracing::warn!(%node, problem = %error, "a querier failed to read blocks, reading them here");
+                tracing::warn!(%node, problem = %error, "a querier failed, doing its work here");
                 Ok(None)
             }
         }

@@ -13,6 +13,30 @@ use crate::snapshot::tenant::TenantSnapshot;
 const FOOTERS_AT_ONCE: usize = 32;
 
 impl QueryCoordinator {
+    async fn catalog_snapshots(
+        &self,
+        tenants: &[TenantId],
+        missing: &mut MissingSources,
+    ) -> Result<Vec<TenantSnapshot>, ServiceError> {
+        let mut snapshots = Vec::new();
+        for tenant in tenants {
+            let view = self.context.snapshots.views.fresh_view(tenant, missing).await?;
+            snapshots.push(TenantSnapshot::without_heads(&view, tenant));
+        }
+        Ok(snapshots)
+    }
+
+    /// The ID of the latest deletion that the catalog knows for these tenants, or 0.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the catalog cannot be read.
+    pub async fn last_deletion(&self, tenants: &[TenantId]) -> Result<u64, ServiceError> {
+        let snapshots = self.catalog_snapshots(tenants, &mut MissingSources::default()).await?;
+        let deletions = snapshots.iter().flat_map(|snapshot| snapshot.view.deletions());
+        let own = deletions.filter(|deletion| tenants.contains(&deletion.tenant));
+        Ok(own.map(|deletion| deletion.id.0).max().unwrap_or(0))
+    }
+
     /// Where in `range` spans have expired, according to the catalog.
     ///
     /// # Errors
@@ -23,12 +47,10 @@ impl QueryCoordinator {
         range: TimeRange,
         missing: &mut MissingSources,
     ) -> Result<SpanCoverage, ServiceError> {
-        let mut coverage = SpanCoverage::default();
-        for tenant in tenants {
-            let view = self.context.snapshots.views.fresh_view(tenant, missing).await?;
-            coverage.merge(TenantSnapshot::without_heads(&view, tenant).coverage(range));
-        }
-        Ok(SpanCoverage { expired: coverage.expired, ..SpanCoverage::default() })
+        let (snapshots, mut all) =
+            (self.catalog_snapshots(tenants, missing).await?, SpanCoverage::default());
+        snapshots.iter().for_each(|snapshot| all.merge(snapshot.coverage(range)));
+        Ok(SpanCoverage { expired: all.expired, ..SpanCoverage::default() })
     }
 
     /// Where in `range` spans are gone, according to the catalog and the footers of blocks.
@@ -42,9 +64,7 @@ impl QueryCoordinator {
         missing: &mut MissingSources,
     ) -> Result<SpanCoverage, ServiceError> {
         let mut coverage = SpanCoverage::default();
-        for tenant in tenants {
-            let view = self.context.snapshots.views.fresh_view(tenant, missing).await?;
-            let snapshot = TenantSnapshot::without_heads(&view, tenant);
+        for snapshot in self.catalog_snapshots(tenants, missing).await? {
             coverage.merge(snapshot.coverage(range));
             let blocks = snapshot.blocks_in(range, 0, false);
             let sources = self.context.blocks.sources(&blocks);

@@ -60,6 +60,8 @@ pub struct ExportCursor {
     /// The tenants that have not been started.
     tenants: VecDeque<TenantId>,
     listing: Option<TraceListing>,
+    /// The share of the shards that is listed.
+    shard_share: f64,
     batch_traces: usize,
     policy: Arc<ExportPolicy>,
 }
@@ -94,6 +96,13 @@ impl ExportCursor {
         self.listing.as_ref().map_or(1, |listing| listing.one_in)
     }
 
+    /// Draws a sample from only about this share of the shards, if these are busy. [`Self::one_in`] then
+    /// only refers to their traces.
+    #[must_use]
+    pub fn with_shard_share(self, shard_share: f64) -> ExportCursor {
+        ExportCursor { shard_share, ..self }
+    }
+
     /// The sources that a sample did without.
     pub fn take_missing(&self) -> MissingSources {
         self.policy.take_missing()
@@ -124,6 +133,7 @@ impl QueryCoordinator {
             range: search.range.unwrap_or(TimeRange::ALL),
             tenants: tenants.iter().cloned().collect(),
             listing: None,
+            shard_share: 1.0,
             batch_traces: FIRST_BATCH_TRACES,
             policy: Arc::new(ExportPolicy::Complete),
         })

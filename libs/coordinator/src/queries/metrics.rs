@@ -13,7 +13,7 @@ use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
 use clew_query::PartialMetrics;
-use clew_rollup::LONG_SPAN_NANOS;
+use clew_rollup::{FamilySet, LONG_SPAN_NANOS, RollupOptions, SeriesFamily};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use clew_traceql::ast::{MetricsExpr, MetricsQuery, Query, QueryBody};
@@ -24,7 +24,7 @@ use self::scan::{MetricsScan, MetricsSum, with_grid};
 use super::search::{QueryExplanation, SearchExtent};
 use crate::coordinator::QueryCoordinator;
 use crate::cost::{StepCost, StepCosts};
-use crate::error::{ReadResult, to_service_error};
+use crate::error::{ReadError, ReadResult, to_service_error};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::grid_range;
@@ -61,6 +61,7 @@ struct MetricsRead<'a> {
     parts: &'a [MetricsScan<'a>],
     range: TimeRange,
     sampling: MetricsSampling,
+    options: RollupOptions,
 }
 
 /// The partial results for one tenant, one per subquery.
@@ -76,6 +77,12 @@ struct TenantPartials {
 #[async_trait]
 impl SnapshotRead for MetricsRead<'_> {
     type Value = TenantPartials;
+
+    fn families(&self) -> Option<FamilySet> {
+        let has_rollups = |scan: &MetricsScan<'_>| scan.plan.select_rollup(&self.options).is_some();
+        (self.sampling != MetricsSampling::Exemplars && self.parts.iter().all(has_rollups))
+            .then_some(FamilySet::NONE.with(SeriesFamily::Operations))
+    }
 
     async fn read(
         &self,
@@ -151,6 +158,9 @@ async fn count_stored(
     coverage: &mut SpanCoverage,
     missing: &mut MissingSources,
 ) -> ReadResult<PartialMetrics> {
+    if scope.snapshot.head_sums.is_some() {
+        return Err(ReadError::Restart);
+    }
     let mut scan = scan.clone();
     loop {
         let partial = Box::pin(scan.count_or_sample(scope, one_in, missing)).await?;
@@ -205,6 +215,7 @@ impl QueryCoordinator {
                 parts: &parts,
                 range: grid_range(grid),
                 sampling: MetricsSampling::Never,
+                options: self.rollup_options(),
             };
             let (all_partials, missing) = self.run(std::slice::from_ref(tenant), &read).await?;
             let partials =

@@ -6,7 +6,7 @@ use clew_promql::{
     EvalGrid, MetricSchema, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader,
     SloObjective,
 };
-use clew_rollup::RollupSelection;
+use clew_rollup::{FamilySet, RollupSelection, SeriesFamily};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 use futures::future::BoxFuture;
@@ -15,6 +15,7 @@ use super::budgeted::BudgetedState;
 use crate::config::{CoordinatorConfig, QueryConfig};
 use crate::coordinator::QueryCoordinator;
 use crate::error::promql_error;
+use crate::freshness::ReadFreshness;
 use crate::partial::missing::MissingSources;
 
 /// A query that ends at most this long ago is treated as a query for the current time.
@@ -69,8 +70,12 @@ impl QueryCoordinator {
         // A query for the current time has to count all of the current minute, although some time
         // has passed since it was sent.
         let now = self.now_millis();
-        let now =
-            if (now - PRESENT_MILLIS..now).contains(&grid.last()) { grid.last() } else { now };
+        let (now, grid) = match Box::pin(self.head_sums_age(tenants)).await {
+            // Rates would seem to fall after the end of the sums.
+            Some(age) => (now - age, grid.until(now - age)),
+            None if (now - PRESENT_MILLIS..now).contains(&grid.last()) => (grid.last(), grid),
+            None => (now, grid),
+        };
         let objectives = slos.objectives(tenants).await;
         let plan = self.compile_promql(query, grid).await?;
         let start = move |(): &mut (), budget: &mut QueryBudget| {
@@ -106,6 +111,16 @@ impl QueryCoordinator {
         drop(loader);
         reservation.shrink(value.bytes() as u64);
         Ok(PromqlResult { value, missing, warnings, reservation })
+    }
+
+    /// The age in milliseconds of the head sums that the reads of this request will use, if any.
+    async fn head_sums_age(&self, tenants: &[TenantId]) -> Option<i64> {
+        let [tenant] = tenants else { return None };
+        let families = FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]);
+        let (_, complete_at) =
+            self.rollup_store.head_sums.snapshot(&self.context, tenant, families).await?;
+        ReadFreshness::current()?.record(complete_at);
+        i64::try_from(self.clock().monotonic().saturating_sub(complete_at).as_millis()).ok()
     }
 
     /// Compiles a query on the compute threads.

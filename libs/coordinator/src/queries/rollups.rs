@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use clew_model::{TenantId, Trace};
 use clew_promql::halve_selection;
 use clew_query::{PartialRollup, RollupPlan};
-use clew_rollup::{PeerDirectory, Rollup, RollupSelection};
+use clew_rollup::{FamilySet, PeerDirectory, Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::future::BoxFuture;
@@ -33,6 +33,10 @@ pub struct TenantRollups {
 #[async_trait]
 impl SnapshotRead for RollupPlan {
     type Value = TenantRollups;
+
+    fn families(&self) -> Option<FamilySet> {
+        Some(self.selection().families)
+    }
 
     async fn read(
         &self,

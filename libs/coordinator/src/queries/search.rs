@@ -25,6 +25,7 @@ use crate::request::{SearchRequest, leaf_bounds, to_leaf_request};
 use crate::run::SnapshotRead;
 use crate::shard_groups::ShardQuery;
 use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The result of a search for one tenant.
@@ -34,6 +35,8 @@ pub(crate) struct TenantSearchResult {
     extent: SearchExtent,
     costs: Vec<StepCost>,
     large: Vec<LargeSplitTrace>,
+    /// The share of the shards that was read, unless that is all.
+    share: Option<f64>,
 }
 
 /// A compiled search.
@@ -41,11 +44,16 @@ pub(crate) struct SearchRead<'a> {
     pub(crate) plan: &'a SearchPlan,
     pub(crate) search: &'a SearchRequest,
     pub(crate) progress: &'a SearchProgress,
+    pub(crate) shards: ShardSelection<'a>,
 }
 
 #[async_trait]
 impl SnapshotRead for SearchRead<'_> {
     type Value = TenantSearchResult;
+
+    fn shards(&self) -> ShardSelection<'_> {
+        self.shards
+    }
 
     async fn read(
         &self,
@@ -54,7 +62,7 @@ impl SnapshotRead for SearchRead<'_> {
         last: bool,
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Value> {
-        let SearchRead { plan, search, progress } = self;
+        let SearchRead { plan, search, progress, .. } = self;
         let range = search.range.unwrap_or(TimeRange::ALL);
         snapshot.report_known_missing(range, missing);
         let (costs, mut extent) = (StepCosts::default(), SearchExtent::default());
@@ -87,7 +95,16 @@ impl SnapshotRead for SearchRead<'_> {
             }
         }
         let PartialSearch { response, large } = found.unwrap_or_default();
-        Ok(TenantSearchResult { response, reservation, extent, costs: costs.into_steps(), large })
+        let all = snapshot.view.shards.len() as f64;
+        let share = snapshot.shards.as_ref().map(|shards| shards.len() as f64 / all);
+        Ok(TenantSearchResult {
+            response,
+            reservation,
+            extent,
+            costs: costs.into_steps(),
+            large,
+            share,
+        })
     }
 }
 
@@ -121,13 +138,16 @@ impl QueryCoordinator {
                 let value = SearchResult { response, explanation, ..SearchResult::default() };
                 return Ok(PartialResult { value, missing: MissingSources::default() });
             }
-            let (found, missing) =
-                self.run(tenants, &SearchRead { plan, search, progress }).await?;
+            let read = SearchRead { plan, search, progress, shards: ShardSelection::All };
+            let (found, missing) = match search.range.filter(|_| search.exemplars_only) {
+                Some(range) => self.search_sample(tenants, read, range).await?,
+                None => self.run(tenants, &read).await?,
+            };
             let mut blocks = SearchExtent::default();
             let mut explanation = QueryExplanation { plan: plan.explain(), steps: Vec::new() };
             let mut large_split_traces = Vec::new();
             let (mut responses, mut reservations) = (Vec::new(), Vec::new());
-            for TenantSearchResult { response, reservation, extent, costs, large } in found {
+            for TenantSearchResult { response, reservation, extent, costs, large, .. } in found {
                 large_split_traces.extend(large);
                 blocks.add(extent);
                 responses.push(response);
@@ -154,6 +174,28 @@ impl QueryCoordinator {
                 missing,
             })
         })
+    }
+
+    /// Searches one shard, and then as many as it takes to reach the limit.
+    async fn search_sample(
+        &self,
+        tenants: &[TenantId],
+        read: SearchRead<'_>,
+        range: TimeRange,
+    ) -> Result<(Vec<TenantSearchResult>, MissingSources), ServiceError> {
+        let mut share = 0.0;
+        loop {
+            let read = SearchRead { shards: ShardSelection::Sample(share, range), ..read };
+            let (found, missing) = self.run(tenants, &read).await?;
+            let traces: usize = found.iter().map(|of| of.response.traces.len()).sum();
+            match found.iter().filter_map(|of| of.share).reduce(f64::max) {
+                // Twice as many as should do, so that a third attempt is rare.
+                Some(read_share) if traces < read.plan.limit() => {
+                    share = read_share * 2.0 * read.plan.limit() as f64 / traces as f64;
+                }
+                _ => return Ok((found, missing)),
+            }
+        }
     }
 }
 

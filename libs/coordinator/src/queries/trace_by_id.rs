@@ -17,6 +17,7 @@ use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::run::SnapshotRead;
+use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
 
@@ -55,8 +56,8 @@ impl SnapshotRead for TraceLookup {
     /// The spans and the log records.
     type Value = (FetchedFragments, FetchedFragments);
 
-    fn trace(&self) -> Option<TraceId> {
-        Some(self.id)
+    fn shards(&self) -> ShardSelection<'_> {
+        ShardSelection::Trace(self.id)
     }
 
     async fn read(

@@ -1,5 +1,7 @@
-//! Reads many whole traces by their IDs, in bounded memory.
+//! Reads many whole traces by their IDs, in bounded memory. They are examples, so of a trace that a
+//! failover has divided, the part in its home shard may have to do.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -11,6 +13,7 @@ use crate::error::ReadResult;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::run::SnapshotRead;
+use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::batches::PendingSplitTraces;
 use crate::split::logs::LogAttachment;
@@ -21,7 +24,11 @@ struct TraceScan<F> {
     range: TimeRange,
     extract: Arc<F>,
     logs: Option<LogAttachment>,
+    is_homes_only: bool,
 }
+
+/// What was extracted for one tenant, and the traces that other shards may have.
+type ScannedTraces<T> = (Vec<T>, BTreeSet<TraceId>);
 
 #[async_trait]
 impl<T, F> SnapshotRead for TraceScan<F>
@@ -29,7 +36,14 @@ where
     T: Send + 'static,
     F: Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
 {
-    type Value = Vec<T>;
+    type Value = ScannedTraces<T>;
+
+    fn shards(&self) -> ShardSelection<'_> {
+        match self.is_homes_only {
+            true => ShardSelection::Homes(&self.ids, self.range),
+            false => ShardSelection::All,
+        }
+    }
 
     async fn read(
         &self,
@@ -37,11 +51,14 @@ where
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> ReadResult<Vec<T>> {
+    ) -> ReadResult<ScannedTraces<T>> {
+        let mut elsewhere =
+            BTreeSet::from_iter(snapshot.shards.iter().flat_map(|_| &self.ids).copied());
         let (mut pending, mut found) =
             (PendingSplitTraces::new(&self.ids).with_logs(self.logs), Vec::new());
         let scope = QueryScope::new(&coordinator.context, snapshot, self.range, last);
         while let Some(batch) = scope.next_whole_traces(&mut pending, missing).await? {
+            batch.traces.iter().for_each(|trace| _ = elsewhere.remove(&trace.id));
             let extract = Arc::clone(&self.extract);
             let scan = move || {
                 // The closure owns the reservations of the traces, too.
@@ -50,7 +67,7 @@ where
             };
             found.extend(coordinator.compute(scan).await?);
         }
-        Ok(found)
+        Ok((found, elsewhere))
     }
 }
 
@@ -85,13 +102,18 @@ impl QueryCoordinator {
         logs: Option<LogAttachment>,
         extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
     ) -> Result<Vec<T>, ServiceError> {
-        if ids.is_empty() {
-            return Ok(Vec::new());
-        }
         ids.sort_unstable();
         ids.dedup();
-        let scan = TraceScan { ids, range, logs, extract: Arc::new(extract) };
-        let (of_tenants, _missing) = self.run(tenants, &scan).await?;
-        Ok(of_tenants.into_iter().flatten().collect())
+        let (extract, mut found) = (Arc::new(extract), Vec::new());
+        let mut scan = TraceScan { ids, range, logs, extract, is_homes_only: tenants.len() == 1 };
+        while !scan.ids.is_empty() {
+            let (of_tenants, _missing) = self.run(tenants, &scan).await?;
+            (scan.ids, scan.is_homes_only) = (Vec::new(), false);
+            for (extracted, elsewhere) in of_tenants {
+                found.extend(extracted);
+                scan.ids.extend(elsewhere);
+            }
+        }
+        Ok(found)
     }
 }

@@ -7,7 +7,9 @@
 //! - A query only uses one if it can tell of each of its own blocks whether the spans are in the sums.
 
 pub(super) mod checkpointer;
+pub(super) mod head_sums;
 mod keys;
 mod manifest;
 mod reader;
+pub(super) mod runs;
 mod update;

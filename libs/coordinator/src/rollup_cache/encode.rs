@@ -32,8 +32,8 @@ const SMALL_PARTITION_CELLS: usize = 50_000;
 pub(crate) type SumReader<'a> =
     dyn Fn(RollupPlan) -> BoxFuture<'a, Result<PartialRollup, ServiceError>> + Sync + 'a;
 
-/// A sum in the stored format.
-pub(crate) struct EncodedSum {
+/// What a sum adds and retracts, in the stored format.
+pub(crate) struct EncodedRun {
     pub(crate) added: Vec<u8>,
     /// Empty if nothing is retracted.
     pub(crate) retracted: Vec<u8>,
@@ -41,7 +41,7 @@ pub(crate) struct EncodedSum {
     pub(crate) minutes: Option<Range<Minute>>,
 }
 
-struct SumWriter {
+struct RunEncoder {
     added: RollupWriter,
     retracted: RollupWriter,
     minutes: Option<Range<Minute>>,
@@ -56,7 +56,7 @@ enum SumTables {
     Both,
 }
 
-impl SumWriter {
+impl RunEncoder {
     fn add(&mut self, part: &PartialRollup, tables: SumTables) -> std::io::Result<()> {
         if tables != SumTables::ByService {
             self.added.add_calls_by_server(&part.rollup)?;
@@ -73,10 +73,10 @@ impl SumWriter {
         Ok(())
     }
 
-    fn finish(self) -> EncodedSum {
+    fn finish(self) -> EncodedRun {
         let retracted =
             if self.retracted.bytes() > 0 { self.retracted.finish() } else { Vec::new() };
-        EncodedSum { added: self.added.finish(), retracted, minutes: self.minutes }
+        EncodedRun { added: self.added.finish(), retracted, minutes: self.minutes }
     }
 }
 
@@ -106,7 +106,7 @@ impl QueryContext {
         steps: &[u32],
         partitions: &mut u32,
         read: &SumReader<'_>,
-    ) -> Result<EncodedSum, ServiceError> {
+    ) -> Result<EncodedRun, ServiceError> {
         loop {
             match self.write_partitions(tenant, plan, steps, *partitions, read).await {
                 Ok(Some(writer)) => {
@@ -133,9 +133,9 @@ impl QueryContext {
         steps: &[u32],
         partitions: u32,
         read: &SumReader<'_>,
-    ) -> Result<Option<SumWriter>, ServiceError> {
+    ) -> Result<Option<RunEncoder>, ServiceError> {
         let new = |steps| RollupWriter::new(plan.options().clone(), steps).map_err(merge_error);
-        let mut writer = SumWriter {
+        let mut writer = RunEncoder {
             added: new(steps)?.with_all_tables().with_names_in(plan.selection().families),
             retracted: new(&[1])?,
             minutes: None,
@@ -150,10 +150,13 @@ impl QueryContext {
             for number in 0..partitions {
                 let mut selection = plan.selection().clone();
                 if tables == SumTables::ByServer {
+                    if !selection.families.contains(SeriesFamily::Calls) {
+                        break;
+                    }
                     selection.families = FamilySet::from_slice(&[SeriesFamily::Calls]);
                     selection.servers = ServiceSet::partition(number, partitions);
                 } else {
-                    selection.services = ServiceSet::partition(number, partitions);
+                    selection.services = selection.services.subdivide(number, partitions);
                 }
                 let write = async move {
                     let mut reservation = memory_budget::new_reservation();

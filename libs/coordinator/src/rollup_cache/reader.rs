@@ -1,21 +1,30 @@
 //! Reads the rollup of a scope. Whole hours and days come from merged rollups, and recent minutes from
 //! a checkpoint, where these are up to date. The other minutes come from blocks and heads.
 
+use std::ops::Range;
+
 use clew_query::{PartialRollup, RollupPlan, RollupSum, SplitSet};
-use clew_rollup::{RollupSelection, decode_chunks};
+use clew_rollup::{Minute, RollupSelection, decode_chunks};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::stream::{self, StreamExt};
 use tokio::sync::Mutex;
 
+use super::merged::period::time_range;
 use super::store::{RollupStore, StoredRollup, damaged};
 use crate::cost::StepCost;
-use crate::error::ReadResult;
+use crate::error::{ReadError, ReadResult};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
+use crate::request::decode_range;
 
 /// Number of ranges of one stored rollup that are read concurrently.
 const READS_AT_ONCE: usize = 4;
+
+/// Whether sums have the selected dimensions.
+pub(super) fn has_dimensions(plan: &RollupPlan) -> bool {
+    plan.selection().dimensions.iter().flatten().all(|name| plan.options().has_dimension(name))
+}
 
 #[derive(Clone, Copy)]
 pub(crate) struct RollupReader<'a> {
@@ -46,6 +55,9 @@ impl RollupReader<'_> {
                         pending.extend((start < from).then_some(start..from));
                         part
                     }
+                    None if self.head_sums_hide(&plan.selection().minutes) => {
+                        return Err(ReadError::Restart);
+                    }
                     None => Box::pin(scope.roll_up(&plan, &SplitSet::default(), missing)).await?,
                 };
             cost.add(0, Some(&part.inspected));
@@ -68,6 +80,13 @@ impl RollupReader<'_> {
             PartialRollup { rollup, inspected: cost.inspected, ..PartialRollup::default() },
             reservation,
         ))
+    }
+
+    /// Whether the snapshot has head sums in place of heads that had spans near these minutes.
+    pub(super) fn head_sums_hide(self, minutes: &Range<Minute>) -> bool {
+        let near = time_range(minutes).widened(self.scope.context.horizon());
+        let period = self.scope.snapshot.head_sums.as_ref().and_then(|sums| sums.head_period);
+        period.map(decode_range).is_some_and(|period| near.overlaps(period.start, period.end))
     }
 
     /// The outer error ends the query. After the inner one, it reads the blocks instead.

@@ -18,6 +18,9 @@ use moka::sync::Cache;
 use parking_lot::Mutex;
 use prost::Message;
 
+use super::checkpoints::head_sums::HeadSumsDirectory;
+use super::merged::fingerprint::FingerprintCache;
+
 /// The caches of stored rollups get the process's memory divided by this, and that of manifests half as much.
 const CACHE_SHARE: u64 = 64;
 
@@ -43,6 +46,8 @@ pub(crate) struct StoredRollup {
 pub(super) type ObjectListing = BTreeMap<String, u64>;
 
 pub(crate) struct RollupStore {
+    pub(crate) head_sums: HeadSumsDirectory,
+    pub(super) fingerprints: FingerprintCache,
     bucket: Bucket,
     clock: Clock,
     /// By prefix, with the time at which they were listed. An old one makes queries slower, but never wrong.
@@ -73,6 +78,8 @@ impl RollupStore {
     pub(crate) fn new(bucket: Bucket, deps: &Deps) -> RollupStore {
         let cache_bytes = deps.memory / CACHE_SHARE;
         RollupStore {
+            head_sums: HeadSumsDirectory::default(),
+            fingerprints: FingerprintCache::default(),
             bucket,
             clock: deps.clock.clone(),
             listings: Mutex::default(),

@@ -1,6 +1,6 @@
 //! The background task that keeps the sums up to date.
 //!
-//! The querier with the lowest name runs it. Nothing goes wrong if two do for a while: they write the
+//! Of the queriers that respond, the one with the lowest name runs it. Nothing goes wrong if two do for a while: they write the
 //! same counts, and what one deletes by mistake is written again.
 
 use std::sync::Arc;
@@ -8,17 +8,22 @@ use std::time::Duration;
 
 use clew_catalog::CatalogView;
 use clew_metastore_client::{MetastoreClient, ViewScope};
+use clew_proto::query::v1::HeadSumsRequest;
 use clew_runtime::{Rng, ServiceError, StopToken};
 use futures::future::BoxFuture;
 use tokio::sync::Mutex;
+use tonic::Code;
 
 use super::checkpoints::checkpointer::RollupCheckpointer;
 use super::merged::merger::RollupMerger;
 use super::store::{RollupStore, merge_error};
+use crate::fanout::block_placer::BlockClient;
 use crate::fanout::context::QueryContext;
+use crate::routing::PeerQuerier;
 use crate::timeout::with_timeout;
 
 const VIEW_TIMEOUT: Duration = Duration::from_secs(30);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct RollupCacheWriter<'a> {
     pub(super) context: &'a QueryContext,
@@ -55,12 +60,11 @@ impl<'a> RollupCacheWriter<'a> {
 
     /// The catalog of all tenants, or `None` if it is not up to this querier to sum their rollups.
     pub(super) async fn view_for_sums(&self) -> Result<Option<Arc<CatalogView>>, ServiceError> {
-        let (mut known, queriers) =
-            (self.cluster_view.lock().await, self.context.router.queriers());
-        let first = queriers.iter().min_by_key(|querier| &querier.node);
-        if self.context.rollup_options().is_legacy()
-            || first.is_some_and(|querier| querier.channel.is_some())
-        {
+        let other = self.find_other_writer().await;
+        let is_writer = other.is_none();
+        *self.store.head_sums.writer.lock() = other;
+        let mut known = self.cluster_view.lock().await;
+        if !is_writer || self.context.rollup_options().is_legacy() {
             *known = None;
             return Ok(None);
         }
@@ -68,5 +72,23 @@ impl<'a> RollupCacheWriter<'a> {
         let view = with_timeout(&self.context.clock, VIEW_TIMEOUT, view).await;
         *known = Some(view.ok_or_else(|| merge_error("the metastore does not respond"))??);
         Ok(known.clone())
+    }
+
+    /// The first querier before this one that responds. A node with a disk stays in the topology while
+    /// it is down.
+    async fn find_other_writer(&self) -> Option<PeerQuerier> {
+        let mut queriers = self.context.router.queriers().to_vec();
+        queriers.sort_by(|a, b| a.node.cmp(&b.node));
+        for querier in queriers {
+            let mut client = BlockClient::new(querier.channel.clone()?);
+            let probe = Box::pin(client.head_sums(HeadSumsRequest::default()));
+            match with_timeout(&self.context.clock, PROBE_TIMEOUT, probe).await {
+                Some(Ok(_)) => return Some(querier),
+                // It runs 0.3.0.
+                Some(Err(status)) if status.code() == Code::Unimplemented => return Some(querier),
+                Some(Err(_)) | None => {}
+            }
+        }
+        None
     }
 }

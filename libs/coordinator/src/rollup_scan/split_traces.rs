@@ -69,9 +69,7 @@ impl SplitTraceCounter<'_> {
         );
         let found = scope.gather_fragments(query, &mut not_read).await?;
         missing.merge(not_read);
-        // Leaves that run an earlier release respond with spans.
-        let decoded = found.traces.iter().map(|trace| trace.id);
-        let (rest, plan) = (SplitSet::from_iter(decoded.chain(found.unevaluated)), plan.clone());
+        let (rest, plan) = (SplitSet::from_iter(found.unevaluated), plan.clone());
         let count = move || {
             let is_wanted = |id: &TraceId| !rest.contains(id);
             let (rollup, mut split) = count_span_trees(&found.span_trees, &plan, is_wanted);

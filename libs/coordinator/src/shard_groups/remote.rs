@@ -1,7 +1,7 @@
 //! The call by which another querier evaluates a group of shards.
 
 use clew_model::TimeRange;
-use clew_proto::query::v1::leaf_request::Place;
+use clew_proto::query::v1::leaf_request::{Place, Question};
 use clew_proto::query::v1::leaf_response::{Answer, Moved};
 use clew_proto::query::v1::shard_group_request::Head;
 use clew_proto::query::v1::{
@@ -21,6 +21,33 @@ use crate::partial::missing::MissingSources;
 use crate::request::encode_range;
 
 impl QueryScope<'_> {
+    /// The request with which another querier runs a query on the same sources.
+    pub(crate) fn encode_sources(
+        self,
+        question: Question,
+        deferred: &SplitSet,
+        known: &MissingSources,
+    ) -> ShardGroupRequest {
+        let snapshot = self.snapshot;
+        let mut blocks = snapshot.select_blocks(TimeRange::ALL, |_| true);
+        blocks.retain(|block| known.is_empty() || !known.contains(&block.display_name()));
+        let head = |cut: &Cut| {
+            let ids = snapshot.head_split_ids.get(&cut.shard).map_or(&[][..], SplitSet::ids);
+            Head { cut: Some(*cut), split_ids: encode_ids(ids).into() }
+        };
+        ShardGroupRequest {
+            query: Some(LeafRequest {
+                tenant: snapshot.tenant.to_string(),
+                place: Some(Place::Blocks(block_set::encode(&blocks))),
+                question: Some(question),
+            }),
+            heads: snapshot.cuts.iter().map(head).collect(),
+            range: Some(encode_range(self.range)),
+            deferred_ids: encode_ids(deferred.ids()).into(),
+            is_last_attempt: self.last,
+        }
+    }
+
     /// `None` if the query has to start again.
     pub(super) async fn evaluate_remotely<Q: ShardQuery>(
         self,
@@ -29,24 +56,7 @@ impl QueryScope<'_> {
         deferred: &SplitSet,
         known: &MissingSources,
     ) -> Result<Option<(Q::Partial, MissingSources)>, Status> {
-        let snapshot = self.snapshot;
-        let mut blocks = snapshot.select_blocks(TimeRange::ALL, |_| true);
-        blocks.retain(|block| known.is_empty() || !known.contains(&block.display_name()));
-        let head = |cut: &Cut| {
-            let ids = snapshot.head_split_ids.get(&cut.shard).map_or(&[][..], SplitSet::ids);
-            Head { cut: Some(*cut), split_ids: encode_ids(ids).into() }
-        };
-        let request = ShardGroupRequest {
-            query: Some(LeafRequest {
-                tenant: snapshot.tenant.to_string(),
-                place: Some(Place::Blocks(block_set::encode(&blocks))),
-                question: Some(query.message()),
-            }),
-            heads: snapshot.cuts.iter().map(head).collect(),
-            range: Some(encode_range(self.range)),
-            deferred_ids: encode_ids(deferred.ids()).into(),
-            is_last_attempt: self.last,
-        };
+        let request = self.encode_sources(query.message(), deferred, known);
         let ShardGroupResponse { result, missing, missing_reasons } =
             client.evaluate_shards(request).await?.into_inner();
         Ok(match result.and_then(|result| result.answer) {

@@ -8,7 +8,7 @@ use clew_catalog::{
     CatalogView, ClusterId, DataGap, DeletionId, ObjectMeta, QuarantinedBlock, ShardId, TenantBlock,
 };
 use clew_model::{TenantId, TimeRange, TraceId};
-use clew_proto::query::v1::Cut;
+use clew_proto::query::v1::{Cut, HeadSums};
 use clew_query::{DeletedNames, SplitSet};
 use clew_runtime::ServiceError;
 use futures::future::join_all;
@@ -18,6 +18,7 @@ use super::catalog_view::CatalogViewCache;
 use super::coverage::SpanCoverage;
 use super::open_cuts::{CutGuard, OpenCuts};
 use super::rings::GenerationRings;
+use super::selection::ShardSelection;
 use super::shard::ShardSnapshotError;
 use crate::partial::missing::{MissingSources, shard_name};
 use crate::routing::ShardClients;
@@ -41,13 +42,15 @@ pub(crate) struct TenantSnapshot {
     /// The shards whose blocks are read; `None` for all.
     pub(crate) shards: Option<BTreeSet<ShardId>>,
     /// Objects that were flushed after the view was taken.
-    newer: Vec<Arc<ObjectMeta>>,
+    pub(crate) newer: Vec<Arc<ObjectMeta>>,
     /// The entries to read from the heads.
     pub(crate) cuts: Vec<Cut>,
     /// Keep the cuts readable if their shards are flushed.
     pub(crate) cut_guards: Vec<CutGuard>,
     /// Split traces in the heads, by shard.
     pub(crate) head_split_ids: BTreeMap<u32, SplitSet>,
+    /// If set, there are no cuts, and only rollups can be read.
+    pub(crate) head_sums: Option<Arc<HeadSums>>,
     /// The tenant's damaged blocks, which are not read.
     quarantined: Vec<QuarantinedBlock>,
     /// Data that is known to be lost since the catalog was restored, for all tenants.
@@ -65,24 +68,22 @@ pub(crate) struct SnapshotSource {
 }
 
 impl SnapshotSource {
-    /// Takes a snapshot of all data of `tenant` or, if only one trace is read, of the shards that
-    /// may contain it.
     pub(crate) async fn take(
         &self,
         tenant: &TenantId,
-        trace: Option<TraceId>,
+        selection: ShardSelection<'_>,
     ) -> Result<TenantSnapshot, ServiceError> {
         let mut views_taken = 0;
         loop {
             let mut missing = MissingSources::default();
             let view = self.views.fresh_view(tenant, &mut missing).await?;
-            // A restored catalog may not know earlier shard maps.
-            let trace = trace.filter(|_| !view.map_guessed);
-            let candidates = trace
-                .and_then(|trace| self.rings.candidate_shards(&view.generations, tenant, trace));
+            let candidates = selection.shards(&view, tenant, &self.rings);
             let is_candidate =
                 |shard: ShardId| candidates.as_ref().is_none_or(|h| h.contains(&shard));
-            let shards: Vec<_> = view.shards.values().filter(|s| is_candidate(s.shard)).collect();
+            let has_heads = !matches!(selection, ShardSelection::BlocksOnly);
+            let shards = Vec::from_iter(
+                view.shards.values().filter(|of| has_heads && is_candidate(of.shard)),
+            );
             let (mut cuts, mut cut_guards) = (Vec::new(), Vec::new());
             for shard in &shards {
                 let guard = self.open_cuts.open(shard.shard, shard.watermark.index);
@@ -97,15 +98,8 @@ impl SnapshotSource {
                 continue;
             }
             let mut snapshot = TenantSnapshot {
-                tenant: tenant.clone(),
-                view: Arc::clone(&view),
                 shards: candidates.clone(),
-                newer: Vec::new(),
-                cuts: Vec::new(),
                 cut_guards,
-                head_split_ids: BTreeMap::new(),
-                listed: None,
-                reads_logs: false,
                 quarantined: view
                     .quarantined(tenant)
                     .filter(|damaged| is_candidate(damaged.object.shard()))
@@ -113,6 +107,7 @@ impl SnapshotSource {
                     .collect(),
                 gaps: view.gaps.iter().filter(|gap| is_candidate(gap.shard)).cloned().collect(),
                 missing,
+                ..TenantSnapshot::without_heads(&view, tenant)
             };
             let mut newer = Vec::new();
             for (shard, cut) in shards.iter().zip(cuts) {
@@ -153,6 +148,7 @@ impl TenantSnapshot {
             cuts: Vec::new(),
             cut_guards: Vec::new(),
             head_split_ids: BTreeMap::new(),
+            head_sums: None,
             listed: None,
             reads_logs: false,
             quarantined: Vec::new(),
@@ -222,6 +218,15 @@ impl TenantSnapshot {
         blocks.retain(|block| !block.is_summed);
         blocks.sort_by_key(|block| std::cmp::Reverse(block.block.max_time));
         blocks
+    }
+
+    /// Whether the view's blocks in `range` have at least this many bytes.
+    pub(crate) fn has_block_bytes(&self, range: TimeRange, bytes_min: u64) -> bool {
+        let mut bytes = 0;
+        self.view.blocks_between(&self.tenant, range.start, range.end).any(|(_, block)| {
+            bytes += block.length;
+            bytes >= bytes_min
+        })
     }
 
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
@@ -344,6 +349,7 @@ impl TenantSnapshot {
             self.cuts.iter().filter(|cut| !missing.contains(&shard_name(cut.shard))).count();
         let is_missing = |block: &BlockRef| missing.contains(&block.display_name());
         heads == 0
+            && self.head_sums.is_none()
             && !missing.is_empty()
             && self.blocks_in(TimeRange::ALL, 0, false).iter().all(is_missing)
     }

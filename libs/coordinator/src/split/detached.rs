@@ -99,7 +99,7 @@ impl QueryScope<'_> {
     }
 
     /// The extents of the spans of those traces that overlap the range.
-    async fn extents_in_range(
+    pub(crate) async fn extents_in_range(
         self,
         ids: &SplitSet,
         missing: &mut MissingSources,

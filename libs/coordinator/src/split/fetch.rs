@@ -60,8 +60,7 @@ impl QueryScope<'_> {
             extent,
             |extent, TimeInterval { start, end }| {
                 let period = TimeRange { start: UnixNanos(start), end: UnixNanos(end) };
-                let near = period.widened(self.context.horizon());
-                TimeRange { start: extent.start.min(near.start), end: extent.end.max(near.end) }
+                extent.covering(period.widened(self.context.horizon()))
             },
         )
     }

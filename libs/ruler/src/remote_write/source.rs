@@ -70,8 +70,7 @@ impl MetricsSource {
     pub(super) async fn read(&mut self, minute: Minute) -> Result<WriteBatch, ServiceError> {
         let (counts, missing) = Box::pin(self.read_hourly_counts(minute)).await?;
         let (ruler, tenant) = (Arc::clone(&self.ruler), self.tenant.clone());
-        let gauges =
-            ruler.deps.reads.run_root(tenant.as_str(), Box::pin(self.read_slos(minute))).await;
+        let gauges = ruler.read(&tenant, Box::pin(self.read_slos(minute))).await;
         let is_complete = missing.is_none();
         match missing.or_else(|| gauges.as_ref().err().cloned()) {
             None => self.incomplete_reads = 0,
@@ -86,11 +85,10 @@ impl MetricsSource {
         let spans =
             Box::pin(ruler.coordinator.span_exemplars(std::slice::from_ref(&tenant), minute));
         // Metrics without exemplars are better than none.
-        let spans =
-            ruler.deps.reads.run_root(tenant.as_str(), spans).await.unwrap_or_else(|error| {
-                tracing::warn!(%tenant, problem = %error, "sending metrics without exemplars");
-                Vec::new()
-            });
+        let spans = ruler.read(&tenant, spans).await.unwrap_or_else(|error| {
+            tracing::warn!(%tenant, problem = %error, "sending metrics without exemplars");
+            Vec::new()
+        });
         self.report_overflow(counts.has_overflow);
         let counters = Arc::clone(&self.counters);
         let updates =
@@ -119,17 +117,16 @@ impl MetricsSource {
         let mut pending = self.selections(&counts);
         while !pending.is_empty() {
             let read = Box::pin(ruler.coordinator.next_rollups(tenants, &mut pending));
-            let (selection, read) =
-                match ruler.deps.reads.run_root(self.tenant.as_str(), read).await {
-                    Ok(Some(read)) => read,
-                    Ok(None) => break,
-                    // Waiting for a part that never fits would stop remote write for good.
-                    Err(error) if error.kind == ErrorKind::Invalid => {
-                        missing = Some(error.message);
-                        continue;
-                    }
-                    Err(error) => return Err(error),
-                };
+            let (selection, read) = match ruler.read(&self.tenant, read).await {
+                Ok(Some(read)) => read,
+                Ok(None) => break,
+                // Waiting for a part that never fits would stop remote write for good.
+                Err(error) if error.kind == ErrorKind::Invalid => {
+                    missing = Some(error.message);
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
             missing = missing.or_else(|| read.missing.message());
             let (counters, rollups) = (Arc::clone(&self.counters), read.value);
             let is_combined = selection.step == RollupSelection::WHOLE_RANGE;

@@ -71,7 +71,7 @@ impl SloRecorder<'_> {
             }
             let stored = self.ruler.stored_records(&tenant).await?;
             let read = Box::pin(self.histories(&tenant, &slos));
-            let histories = match self.ruler.deps.reads.run_root(tenant.as_str(), read).await {
+            let histories = match self.ruler.read(&tenant, read).await {
                 Ok((histories, is_small)) => {
                     if !is_small && histories.values().all(SloHistory::is_complete) {
                         self.checked_at.insert(tenant.clone(), minute);
@@ -89,7 +89,7 @@ impl SloRecorder<'_> {
                     return Ok(());
                 }
                 let update = Box::pin(self.update(&tenant, slo, histories.get(&key), &stored));
-                if let Err(error) = self.ruler.deps.reads.run_root(tenant.as_str(), update).await {
+                if let Err(error) = self.ruler.read(&tenant, update).await {
                     self.ruler.metrics.slo_records.with_label_values(&["failed"]).inc();
                     let reason = error.message;
                     tracing::warn!(%tenant, slo = slo.name, reason, "cannot record an SLO");

@@ -1,6 +1,6 @@
 //! Inspects single spans: the sizes of their attributes, their secrets and their status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_model::otlp::AnyValueView;
@@ -9,6 +9,7 @@ use clew_model::otlp::view::{
 };
 use clew_model::semconv::ErrorRole;
 use clew_redaction::{SecretKind, find_secret};
+use clew_ring::hash::hash;
 use clew_rollup::AttributeOwner;
 
 use super::{InspectedSpan, ServiceSample, entry};
@@ -61,8 +62,41 @@ impl AttributeSample {
     }
 }
 
+/// The hashes of attributes without a secret. Most values repeat, and the search for secrets takes
+/// longer than everything else in a sample.
+#[derive(Debug, Default)]
+pub(super) struct HarmlessValues(BTreeSet<u64>);
+
+impl HarmlessValues {
+    const COUNT_MAX: usize = 1 << 15;
+
+    fn find_secret<'a>(
+        &mut self,
+        key: &'a str,
+        value: AnyValueView<'a>,
+    ) -> Option<(&'a str, SecretKind)> {
+        let AnyValueView::String(text) = value else { return secret_in(key, value) };
+        let pair = hash(hash(0, key.as_bytes()), text.as_bytes());
+        if self.0.contains(&pair) {
+            return None;
+        }
+        if self.0.len() == Self::COUNT_MAX {
+            self.0.clear();
+        }
+        secret_in(key, value).or_else(|| {
+            self.0.insert(pair);
+            None
+        })
+    }
+}
+
 impl ServiceSample {
-    pub(super) fn inspect_content(&mut self, span: &InspectedSpan<'_>, is_typical: bool) {
+    pub(super) fn inspect_content(
+        &mut self,
+        span: &InspectedSpan<'_>,
+        is_typical: bool,
+        harmless: &mut HarmlessValues,
+    ) {
         let InspectedSpan { record, view, .. } = span;
         let mut pairs = Vec::from_iter(view.attributes().map_while(Result::ok));
         if pairs.iter().any(is_server_error) {
@@ -94,7 +128,7 @@ impl ServiceSample {
             {
                 owners.values_mut().for_each(|sizes| sizes.text_bytes += text.len());
             }
-            if let Some((key, kind)) = secret_in(key, value)
+            if let Some((key, kind)) = harmless.find_secret(key, value)
                 && let Some((known, count)) = entry(&mut self.secrets, key)
             {
                 // A card number is the weakest sign.

@@ -6,15 +6,16 @@ use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
 use clew_api::ApiQuery;
-use clew_coordinator::PartialResult;
+use clew_coordinator::{PartialResult, ReadFreshness};
 use clew_model::TenantId;
 use http::{HeaderMap, Uri, header};
 
 use super::admission::run_limited;
 use super::error::ApiError;
+use super::freshness::accept_max_age;
 use super::query_string::QueryParams;
 use super::response::{encoding_error, json};
-use super::results_cache::{CachedResult, ResultKey, parse_max_age};
+use super::results_cache::{CachedResult, ResultKey};
 use super::tenant::request_tenants;
 use crate::state::QuerierState;
 
@@ -43,11 +44,12 @@ pub(crate) async fn handle<Q: QueryHandler>(
     headers: HeaderMap,
 ) -> Response {
     let clock = &api.deps.clock;
-    let arrived_at = clock.monotonic();
+    let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
     run_limited(&api, Q::ROUTE, &headers, async {
         let tenants = request_tenants(&headers, &api.config)?;
         let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
-        let (query, max_age) = (Q::parse(&parameters)?, parse_max_age(&parameters)?);
+        let query = Q::parse(&parameters)?;
+        accept_max_age(&parameters, &headers)?;
         let key = ResultKey::new(Q::ROUTE, &tenants, &parameters, clock.now_unix());
         let run = Box::pin(async {
             let PartialResult { value, missing } = Box::pin(query.run(&api, &tenants)).await?;
@@ -58,7 +60,7 @@ pub(crate) async fn handle<Q: QueryHandler>(
             })
         });
         let CachedResult { body, age } =
-            api.results.get_or_run(key, clock, arrived_at, max_age, run).await?;
+            api.results.get_or_run(key, clock, &freshness, run).await?;
         let mut response = json(body.value);
         if let Some(age) = age {
             response.headers_mut().insert(header::AGE, age.as_secs().into());

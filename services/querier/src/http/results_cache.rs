@@ -1,39 +1,27 @@
 //! Shares responses between viewers.
 //!
-//! Equal requests take turns. Each uses the latest response if its query began after the request had
-//! arrived, which keeps P2, or at most `max_age` before that.
+//! Equal requests take turns. Each uses the latest response if that is complete up to when the request
+//! arrived, which keeps P2, or up to at most `max_age` before that.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_api::params::{DEFAULT_LOOKBACK, ParamError, format_duration, parse_duration};
-use clew_coordinator::PartialResult;
+use clew_api::params::DEFAULT_LOOKBACK;
+use clew_coordinator::{MAX_AGE_LIMIT, PartialResult, ReadFreshness};
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_rollup::MINUTE_NANOS;
 use clew_runtime::Clock;
 use parking_lot::Mutex;
 
 use super::error::ApiError;
+use super::freshness::MAX_AGE_PARAMETER;
 use super::query_string::QueryParams;
-
-const MAX_AGE_PARAMETER: &str = "max_age";
-const AGE_MAX: Duration = Duration::from_secs(60);
 
 /// Limits on the responses that are kept for later requests.
 const RETAINED_MAX: usize = 1_000;
 const RETAINED_BYTES_MAX: usize = 32 << 20;
-
-/// How old a response the client accepts.
-pub(crate) fn parse_max_age(parameters: &QueryParams) -> Result<Option<Duration>, ApiError> {
-    parameters.parse_with(MAX_AGE_PARAMETER, |name, text| {
-        let age = Some(parse_duration(name, text)?).filter(|age| *age <= AGE_MAX);
-        age.ok_or_else(|| {
-            ParamError::invalid(name, text, &format!("use at most {}", format_duration(AGE_MAX)))
-        })
-    })
-}
 
 /// What makes requests equal, for routes that widen their time range to whole minutes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,11 +62,11 @@ impl ResultKey {
 #[derive(Debug, Clone)]
 pub(crate) struct CachedResult {
     pub(crate) body: PartialResult<Bytes>,
-    /// The time since its query began, if that was another request's.
+    /// How old its data is, if it was made for another request.
     pub(crate) age: Option<Duration>,
 }
 
-/// The latest response to a request, and when its query began. It is locked while a query runs.
+/// The latest response to a request, and up to when it is complete. It is locked while a query runs.
 type ResultSlot = tokio::sync::Mutex<Option<(PartialResult<Bytes>, Duration)>>;
 
 /// Keeps a slot alive after its requests have ended.
@@ -96,30 +84,32 @@ pub(crate) struct ResultsCache {
 }
 
 impl ResultsCache {
-    /// A response whose query began after `arrived_at`, or within `max_age` before. If there is none,
-    /// `query` makes it, and it is kept for later requests if `max_age` is set. Failures are not shared.
+    /// A response that is fresh enough for the request. If there is none, `query` makes it, and it
+    /// is kept for later requests if this one accepts some age. Failures are not shared.
     pub(crate) async fn get_or_run(
         &self,
         key: ResultKey,
         clock: &Clock,
-        arrived_at: Duration,
-        max_age: Option<Duration>,
+        freshness: &ReadFreshness,
         query: impl Future<Output = Result<PartialResult<Bytes>, ApiError>>,
     ) -> Result<CachedResult, ApiError> {
+        let (arrived_at, max_age) = (freshness.began_at(), freshness.max_age());
         self.retained.lock().retain(|retained| retained.expires_at > arrived_at);
         let (key_bytes, slot) = (key.bytes(), self.slot(key));
         let mut latest = slot.lock().await;
         let now = clock.monotonic();
-        if let Some((body, began_at)) = &*latest
-            && *began_at + max_age.unwrap_or_default() > arrived_at
+        if let Some((body, complete_at)) = &*latest
+            && *complete_at + max_age.unwrap_or_default() > arrived_at
         {
+            freshness.record(*complete_at);
             return Ok(CachedResult {
                 body: body.clone(),
-                age: Some(now.saturating_sub(*began_at)),
+                age: Some(now.saturating_sub(*complete_at)),
             });
         }
         let body = query.await?;
-        *latest = Some((body.clone(), now));
+        let complete_at = Some(freshness.complete_at()).filter(|at| *at < arrived_at);
+        *latest = Some((body.clone(), complete_at.unwrap_or(now)));
 
         let mut retained = self.retained.lock();
         retained.retain(|other| !Arc::ptr_eq(&other.slot, &slot));
@@ -127,7 +117,7 @@ impl ResultsCache {
         if max_age.is_some() && !body.missing.is_temporary() && bytes <= RETAINED_BYTES_MAX {
             retained.insert(
                 0,
-                RetainedSlot { slot: Arc::clone(&slot), bytes, expires_at: now + AGE_MAX },
+                RetainedSlot { slot: Arc::clone(&slot), bytes, expires_at: now + MAX_AGE_LIMIT },
             );
             retained.truncate(RETAINED_MAX);
             let mut total = 0;
@@ -171,7 +161,7 @@ mod tests {
         };
         let clock = time.clock();
         cache
-            .get_or_run(key, &clock, clock.monotonic(), max_age, query)
+            .get_or_run(key, &clock, &ReadFreshness::new(&clock, max_age), query)
             .await
             .unwrap()
             .age
@@ -190,13 +180,13 @@ mod tests {
     async fn responses_are_kept_for_a_limited_time_and_size() {
         let (cache, time) = (ResultsCache::default(), ManualTime::default());
         let request =
-            |route| is_shared(&cache, &time, route, Some(AGE_MAX), RETAINED_BYTES_MAX / 2);
+            |route| is_shared(&cache, &time, route, Some(MAX_AGE_LIMIT), RETAINED_BYTES_MAX / 2);
         for (route, expected) in
             [("a", false), ("b", false), ("a", true), ("c", false), ("a", false)]
         {
             assert_eq!(request(route).await, expected, "{route}");
         }
-        time.advance(AGE_MAX);
+        time.advance(MAX_AGE_LIMIT);
         assert!(!request("a").await);
     }
 }

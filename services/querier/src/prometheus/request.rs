@@ -11,6 +11,7 @@ use http::{Method, StatusCode, header};
 
 use crate::config::QuerierConfig;
 use crate::http::error::ApiError;
+use crate::http::freshness::accept_max_age;
 use crate::http::query_string::QueryParams;
 use crate::http::tenant::request_tenants;
 
@@ -55,6 +56,7 @@ impl PrometheusRequest {
         text.push('&');
         text.push_str(parts.uri.query().unwrap_or(""));
         let parameters = QueryParams::parse(&text)?;
+        accept_max_age(&parameters, &parts.headers)?;
         Ok(PrometheusRequest { tenants, parameters, limits: config.query.clone() })
     }
 

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_coordinator::request::SearchRequest;
-use clew_coordinator::{PartialResult, SearchProgress, SearchResult, SeriesProgress};
+use clew_coordinator::{
+    PartialResult, ReadFreshness, SearchProgress, SearchResult, SeriesProgress,
+};
 use clew_model::TenantId;
 use clew_proto::tempopb::streaming_querier_server::{StreamingQuerier, StreamingQuerierServer};
 use clew_proto::tempopb::{
@@ -34,6 +36,7 @@ use super::responses::{self, MetricsResult};
 use crate::config::QuerierConfig;
 use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
+use crate::http::freshness::max_age_header;
 use crate::http::partial::PartialResponsePolicy;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
@@ -60,6 +63,7 @@ pub(crate) struct StreamCaller {
     tenants: Vec<TenantId>,
     partial: PartialResponsePolicy,
     fields: ResponseFields,
+    max_age: Option<Duration>,
 }
 
 impl StreamCaller {
@@ -71,6 +75,7 @@ impl StreamCaller {
             tenants: request_tenants(headers, config)?,
             partial: PartialResponsePolicy::from_headers(headers, config)?,
             fields: ResponseFields::from_headers(headers)?,
+            max_age: max_age_header(headers)?,
         })
     }
 }
@@ -144,7 +149,8 @@ impl StreamingService {
         let response = Box::pin(response);
         self.0.deps.tasks.spawn(async move {
             let response = async {
-                let PartialResult { value, missing } = response.await?;
+                let freshness = ReadFreshness::new(&api.deps.clock, caller.max_age);
+                let PartialResult { value, missing } = freshness.scope(response).await?;
                 api.count_missing(&missing);
                 caller.partial.check(&missing).map(|()| value)
             };

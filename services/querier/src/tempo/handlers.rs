@@ -27,6 +27,7 @@ use super::tag_path::tag_from_path;
 use super::{metrics_params, params};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
+use crate::http::freshness::accept_max_age;
 use crate::http::partial::PartialResponsePolicy;
 use crate::http::query_string::QueryParams;
 use crate::http::response::{json, protobuf, serialize_json, wants_protobuf, with_weight_header};
@@ -255,6 +256,7 @@ macro_rules! metrics_routes {
                 let limits = api.limits.for_tenants(&context.tenants);
                 let request = metrics_params::parse_metrics(&context.parameters, &limits, now, $instant)?;
                 let explain = params::parse_explain(&context.parameters)?;
+                accept_max_age(&context.parameters, &headers)?;
                 let no_progress = SeriesProgress::default();
                 let PartialResult { value, missing } =
                     $respond(&api, &context.tenants, &request, context.fields, &no_progress).await?;

@@ -13,6 +13,7 @@ use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::fetch::FetchedFragments;
 
@@ -39,8 +40,14 @@ impl QueryCoordinator {
         // If all traces are in one shard, only those that may have the first need a cut.
         let mut sample = shard.and(fetch.ids.first().copied());
         for _ in 0..SNAPSHOTS_MAX {
-            let mut snapshot =
-                self.context.snapshots.take(&listing.snapshot.tenant, sample).await?;
+            let mut snapshot = self
+                .context
+                .snapshots
+                .take(
+                    &listing.snapshot.tenant,
+                    sample.map_or(ShardSelection::All, ShardSelection::Trace),
+                )
+                .await?;
             let has_shard = snapshot.cuts.iter().any(|cut| Some(ShardId(cut.shard)) == shard);
             if !has_shard && sample.take().is_some() {
                 continue;
@@ -76,7 +83,8 @@ impl QueryCoordinator {
             return Ok(FetchedFragments::default());
         };
         for _ in 0..SNAPSHOTS_MAX {
-            let mut snapshot = self.context.snapshots.take(&listing.snapshot.tenant, None).await?;
+            let mut snapshot =
+                self.context.snapshots.take(&listing.snapshot.tenant, ShardSelection::All).await?;
             let mut missing = std::mem::take(&mut snapshot.missing);
             let scope = QueryScope::new(&self.context, &snapshot, group.range, false);
             if let Some(carriers) = unless_restarted(

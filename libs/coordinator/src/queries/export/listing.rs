@@ -24,6 +24,7 @@ use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// Number of blocks that one step lists.
@@ -160,7 +161,8 @@ impl QueryCoordinator {
         cursor: &ExportCursor,
     ) -> Result<TraceListing, ServiceError> {
         for _ in 0..SNAPSHOTS_MAX {
-            let mut snapshot = self.context.snapshots.take(tenant, None).await?;
+            let shards = ShardSelection::Sample(cursor.shard_share, cursor.range);
+            let mut snapshot = self.context.snapshots.take(tenant, shards).await?;
             let mut missing = std::mem::take(&mut snapshot.missing);
             snapshot.report_known_missing(cursor.range, &mut missing);
             let scope = QueryScope::new(&self.context, &snapshot, cursor.range, false);

@@ -1,5 +1,6 @@
 //! Answers the whole minutes of a metrics query from rollups, if these give the same result as spans.
 
+use clew_catalog::ShardId;
 use clew_model::TimeRange;
 use clew_model::time::{HOUR_MINUTES, HOUR_NANOS};
 use clew_proto::query::v1::{Inspected, MetricsRequest};
@@ -13,11 +14,15 @@ use crate::error::{ReadError, ReadResult, to_service_error};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::{RollupReader, RollupStore};
+use crate::snapshot::selection::busy_shards;
 
 /// Exemplars come from this many blocks, and as many heads. A response has as many buckets of time.
 const EXEMPLAR_SOURCES: usize = 32;
 
-/// The same for the second attempt, if the matching spans are too rare for the first.
+/// A head has no cached result, so fewer of those with many spans are read.
+const SOURCES_PER_BUSY_HEAD: usize = 16;
+
+/// The number of sources for the second attempt, if the matching spans are too rare for the first.
 const EXEMPLAR_SOURCES_MAX: usize = 512;
 
 impl MetricsScan<'_> {
@@ -30,6 +35,10 @@ impl MetricsScan<'_> {
     ) -> ReadResult<Option<(TimeRange, PartialMetrics)>> {
         let context = scope.context;
         let Some(plan) = self.rollup_plan(scope) else { return Ok(None) };
+        // The seconds before or after whole minutes are counted from spans.
+        if scope.snapshot.head_sums.is_some() && plan.range() != scope.range {
+            return Err(ReadError::Restart);
+        }
         let (scope, mut of_rollups) = (scope.with_range(plan.range()), MissingSources::default());
         let ((rollups, nanos), exemplars) = futures::join!(
             context.timed(RollupReader { store, scope }.read(&plan, &mut of_rollups)),
@@ -73,7 +82,7 @@ impl MetricsScan<'_> {
             selection.minutes.start = selection.minutes.start.max(next_hour);
         }
         let plan = RollupPlan::new(selection).with_options(options);
-        // Heads store no rollups.
+        // Without blocks, counting spans is cheaper than summing all their details first.
         let has_blocks = || !scope.snapshot.select_blocks(plan.range(), |_| true).is_empty();
         (!plan.selection().minutes.is_empty() && has_blocks()).then_some(plan)
     }
@@ -99,7 +108,10 @@ impl MetricsScan<'_> {
         let blocks = Vec::from_iter(
             periods.filter_map(|blocks| blocks.iter().min_by_key(|block| block.hash()).cloned()),
         );
-        let heads = scope.snapshot.with_sources(Vec::new(), |shard| (shard as usize) < sources);
+        let busy = busy_shards(&scope.snapshot.view, &scope.snapshot.tenant, scope.range);
+        let skipped = busy.get(sources / SOURCES_PER_BUSY_HEAD..).unwrap_or_default();
+        let has_head = |shard| (shard as usize) < sources && !skipped.contains(&ShardId(shard));
+        let heads = scope.snapshot.with_sources(Vec::new(), has_head);
         // Any spans will do, so it does not matter if some cannot be read.
         let missing = &mut MissingSources::default();
         sum.merge_exemplars(

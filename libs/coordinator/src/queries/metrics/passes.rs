@@ -115,8 +115,12 @@ impl QueryCoordinator {
             for (part, is_partitionable) in parts.iter_mut().zip(evaluator.partitionable()) {
                 part.plan = part.plan.with_partition(partition.filter(|_| *is_partitionable));
             }
-            let read =
-                MetricsRead { parts: &parts, range: metrics.range(), sampling: metrics.sampling };
+            let read = MetricsRead {
+                parts: &parts,
+                range: metrics.range(),
+                sampling: metrics.sampling,
+                options: self.rollup_options(),
+            };
             let smaller = partition.map(|partition| partition.divide_memory(RETRY_MEMORY_DIVISOR));
             let (partials, missing) = match self.run(tenants, &read).await {
                 Err(error) if is_too_large(&error) && smaller != partition => {

@@ -193,6 +193,10 @@ impl TraceQuery for SearchScan {
             reservation,
             large: partial.large,
         };
+        if let Some(ids) = candidates.to_rerank(&split.merged, plan) {
+            let extents = Box::pin(scope.extents_in_range(&ids, missing)).await?;
+            candidates.rerank(extents.into_values().flatten().collect(), plan);
+        }
         let mut ids = candidates.next_batch(&split.merged, plan);
         loop {
             let rest = split.evaluate_partial_matches(ids, missing).await?;

@@ -169,11 +169,8 @@ impl QueryContext {
         fragments: FetchedFragments,
         plan: &SearchPlan,
     ) -> Result<(query::SearchResponse, Vec<TraceId>), ServiceError> {
-        let FetchedFragments { traces, mut partial_matches, unevaluated, inspected, .. } =
-            fragments;
-        // Sources that run an earlier release respond with spans.
+        let FetchedFragments { mut partial_matches, unevaluated, inspected, .. } = fragments;
         let mut rest: BTreeSet<TraceId> = unevaluated.into_iter().collect();
-        rest.extend(traces.iter().map(|trace| trace.id));
         if !rest.is_empty() {
             let is_decidable = |partial_match: &Piece| {
                 TraceId::from_wire(&partial_match.trace_id).is_some_and(|id| !rest.contains(&id))

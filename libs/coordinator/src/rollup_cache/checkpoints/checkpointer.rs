@@ -14,7 +14,9 @@ use clew_runtime::{ServiceError, StopToken};
 use futures::future::{Either, select};
 use prost::Message;
 
+use super::head_sums::HeadSumsWriter;
 use super::keys::{ManifestId, manifests_prefix, run_key};
+use super::runs::RunHistory;
 use super::update::CheckpointUpdate;
 use crate::fanout::context::QueryContext;
 use crate::fanout::scope::QueryScope;
@@ -72,7 +74,8 @@ struct TenantCheckpoints {
     /// Number of blocks that wait, and when that last changed.
     unsummed: (usize, Duration),
     updated_at: Duration,
-    partitions: u32,
+    history: RunHistory,
+    head_sums: HeadSumsWriter,
     failures: u32,
     retry_at: Duration,
 }
@@ -116,6 +119,7 @@ impl<'a> RollupCheckpointer<'a> {
         let is_supported = context.router.feature_level() >= FeatureLevel::ROLLUP_CHECKPOINTS;
         let Some(view) = self.writer.view_for_sums().await?.filter(|_| is_supported) else {
             *self = RollupCheckpointer::new(self.writer);
+            self.writer.store.head_sums.set_tenants(std::iter::empty());
             return Ok(());
         };
         let snapshots = view.tenants().map(|tenant| TenantSnapshot::without_heads(&view, tenant));
@@ -124,6 +128,7 @@ impl<'a> RollupCheckpointer<'a> {
         };
         let wanted: BTreeMap<_, _> = snapshots.filter_map(with_start).collect();
         self.tenants.retain(|tenant, _| wanted.contains_key(tenant));
+        self.writer.store.head_sums.set_tenants(wanted.keys());
         if !wanted.is_empty() {
             renew_lease(context, &mut self.lease, 0).await?;
             let updates = async {
@@ -134,11 +139,14 @@ impl<'a> RollupCheckpointer<'a> {
                         time_range(&(*start..Minute::MAX)),
                         true,
                     );
-                    self.tenants
-                        .entry(tenant.clone())
-                        .or_default()
-                        .attempt(self.writer, scope, *start)
-                        .await;
+                    let state = self.tenants.entry(tenant.clone()).or_default();
+                    state.attempt(self.writer, scope, *start).await;
+                    if let Some((_, manifest)) = &state.latest
+                        && let Err(error) =
+                            state.head_sums.update(self.writer, tenant, manifest).await
+                    {
+                        tracing::debug!(%tenant, problem = %error, "cannot sum the heads");
+                    }
                 }
             };
             let mut updates = Box::pin(updates);
@@ -183,6 +191,10 @@ impl<'a> RollupCheckpointer<'a> {
             if !keys.all(|key| unused.remove(&key)) {
                 self.writer.context.metrics.checkpoint_restarts.inc();
                 (state.latest, state.revision) = (None, 0);
+            }
+            let head_sums = store.head_sums.latest(tenant);
+            for run in head_sums.iter().flat_map(|(sums, _)| &sums.runs) {
+                unused.remove(&run_key(tenant, run));
             }
         }
         for key in unused.intersection(&self.unused) {
@@ -272,15 +284,7 @@ impl TenantCheckpoints {
             }
             _ => {}
         }
-        self.partitions = self.partitions.max(1);
-        let update = CheckpointUpdate {
-            writer,
-            scope,
-            start,
-            options,
-            manifest,
-            partitions: &mut self.partitions,
-        };
+        let update = CheckpointUpdate { writer, scope, start, manifest, history: &self.history };
         let manifest = Box::pin(update.run(previous.as_ref())).await?;
         self.sequence = Some(sequence);
         let bytes = manifest.encode_to_vec();

@@ -45,14 +45,7 @@ impl QueryContext {
         // Twice as long as it takes until an hour can be merged.
         let length = self.horizon().saturating_add(HOUR_NANOS).saturating_mul(2);
         let start = to_minute(self.clock.now_unix().0.saturating_sub(length));
-        let (range, mut bytes) = (time_range(&(start..Minute::MAX)), 0);
-        let is_enough = snapshot.view.blocks_between(&snapshot.tenant, range.start, range.end).any(
-            |(_, block)| {
-                bytes += block.length;
-                bytes >= bytes_min
-            },
-        );
-        is_enough.then_some(start)
+        snapshot.has_block_bytes(time_range(&(start..Minute::MAX)), bytes_min).then_some(start)
     }
 }
 
@@ -83,7 +76,7 @@ impl QueryScope<'_> {
         }
     }
 
-    fn fingerprint(self, options: &RollupOptions) -> u64 {
+    pub(super) fn fingerprint(self, options: &RollupOptions) -> u64 {
         let TenantSnapshot { tenant, view, .. } = self.snapshot;
         let mut bytes =
             format!("{tenant}\0{}\0{}\0", self.context.horizon(), view.incarnation).into_bytes();

@@ -13,11 +13,13 @@ use tokio::sync::Mutex;
 
 use super::keys::{ManifestId, manifests_prefix, run_rollups};
 use super::manifest::MatchedCheckpoint;
-use crate::error::{ReadResult, is_request_error, to_service_error};
+use super::runs::run_services;
+use crate::error::{ReadError, ReadResult, is_request_error, to_service_error};
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::RollupReader;
+use crate::rollup_cache::reader::has_dimensions;
 use crate::rollup_cache::store::{DAMAGED, ObjectListing, merge_error};
 
 const LISTING_AGE_MAX: Duration = Duration::from_secs(5);
@@ -38,15 +40,27 @@ impl RollupReader<'_> {
         plan: &RollupPlan,
         missing: &mut MissingSources,
     ) -> ReadResult<Option<(Minute, PartialRollup)>> {
-        let Some(matched) = self.find_checkpoint(plan).await else {
-            return Ok(None);
-        };
         let minutes = &plan.selection().minutes;
-        let plan = &plan.with_minutes(minutes.start.max(matched.from)..minutes.end);
-        let (summed, newer) = futures::join!(
-            self.read_runs(&matched.manifest.runs, plan.selection()),
-            self.scope.read_unsummed(&matched, plan, missing)
-        );
+        let starting_at = |from: Minute| plan.with_minutes(minutes.start.max(from)..minutes.end);
+        let (from, (summed, newer)) = if let Some(sums) = &self.scope.snapshot.head_sums {
+            if !has_dimensions(plan) || minutes.end <= sums.from_minute {
+                return Ok(None);
+            }
+            let summed =
+                self.read_runs(&sums.runs, starting_at(sums.from_minute).selection()).await;
+            if summed.as_ref().is_err_and(|error| !is_request_error(error)) {
+                return Err(ReadError::Restart);
+            }
+            (sums.from_minute, (summed, Ok(PartialRollup::default())))
+        } else {
+            let Some(matched) = self.find_checkpoint(plan).await else { return Ok(None) };
+            let plan = &starting_at(matched.from);
+            let parts = futures::join!(
+                self.read_runs(&matched.manifest.runs, plan.selection()),
+                self.scope.read_unsummed(&matched, plan, missing)
+            );
+            (matched.from, parts)
+        };
         let mut sum = match summed {
             Ok(sum) => sum,
             Err(error) if is_request_error(&error) => return Err(error.into()),
@@ -63,14 +77,12 @@ impl RollupReader<'_> {
             sum
         };
         self.scope.context.metrics.checkpoint_reads.inc();
-        Ok(Some((matched.from, self.scope.context.compute(add).await?)))
+        Ok(Some((from, self.scope.context.compute(add).await?)))
     }
 
     async fn find_checkpoint(self, plan: &RollupPlan) -> Option<MatchedCheckpoint> {
         let (selection, prefix) = (plan.selection(), manifests_prefix(&self.scope.snapshot.tenant));
-        let has_details =
-            selection.dimensions.iter().flatten().all(|name| plan.options().has_dimension(name));
-        if !has_details
+        if !has_dimensions(plan)
             || selection.minutes.end <= self.scope.context.checkpoint_start(self.scope.snapshot)?
         {
             return None;
@@ -146,7 +158,7 @@ impl RollupReader<'_> {
 
 impl QueryScope<'_> {
     /// What the sources that are not summed add to the sums, and what they retract.
-    pub(super) async fn read_unsummed(
+    async fn read_unsummed(
         self,
         matched: &MatchedCheckpoint,
         plan: &RollupPlan,
@@ -163,18 +175,17 @@ impl QueryScope<'_> {
         else {
             return Ok(PartialRollup::default());
         };
-        let strays = newer.continued_strays(matched, plan, missing).await?;
+        let strays = scope.continued_strays(matched, missing).await?;
         let sources = matched
             .sources
             .with_sources(matched.sources.blocks_with_spans_or_logs(period), |_| true);
         Box::pin(scope.with_snapshot(&sources).roll_up(plan, &strays, missing)).await
     }
 
-    /// The stray traces of the checkpoint that have spans in the scope.
-    async fn continued_strays(
+    /// The stray traces of the checkpoint that have spans in the sources that it lacks.
+    pub(super) async fn continued_strays(
         self,
         matched: &MatchedCheckpoint,
-        plan: &RollupPlan,
         missing: &mut MissingSources,
     ) -> ReadResult<SplitSet> {
         let QueryScope { context, range, .. } = self;
@@ -184,9 +195,10 @@ impl QueryScope<'_> {
                 ids.extend(decode_ids(&strays.ids).map_err(to_service_error)?);
             }
         }
+        let (unsummed, options) = (matched.sources.with_summed(false), context.rollup_options());
         for ids in SplitSet::from_iter(ids).ids().chunks(STRAYS_AT_ONCE) {
-            let fetch = FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(plan.options()) };
-            let fragments = self.gather_fragments(fetch, missing).await?;
+            let fetch = FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(&options) };
+            let fragments = self.with_snapshot(&unsummed).gather_fragments(fetch, missing).await?;
             found.extend(
                 fragments
                     .span_trees
@@ -205,6 +217,7 @@ fn select_from_run(run: &Run, selection: &RollupSelection) -> Option<RollupSelec
     // Without bounds, the run may answer from its hourly totals.
     let is_inside = start <= run.from_minute && run.until_minute <= end;
     let minutes = if is_inside { 0..Minute::MAX } else { start..end };
-    (start.max(run.from_minute) < end.min(run.until_minute))
-        .then(|| RollupSelection { minutes, ..selection.clone() })
+    (start.max(run.from_minute) < end.min(run.until_minute)
+        && run_services(run).overlaps(&selection.services))
+    .then(|| RollupSelection { minutes, ..selection.clone() })
 }

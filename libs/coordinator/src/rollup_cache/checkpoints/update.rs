@@ -6,18 +6,17 @@ use std::ops::Range;
 use std::time::Duration;
 
 use clew_model::UnixNanos;
-use clew_model::time::HOUR_MINUTES;
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_proto::query::v1::rollup_checkpoint::{Run, StrayTraces};
-use clew_query::{RollupPlan, SplitSet, decode_ids, encode_ids};
-use clew_rollup::{Minute, RollupOptions, to_minute};
+use clew_query::{SplitSet, decode_ids, encode_ids};
+use clew_rollup::{FamilySet, Minute, to_minute};
 use clew_runtime::ServiceError;
 
-use super::keys::run_key;
 use super::manifest::MatchedCheckpoint;
+use super::runs::{RunHistory, RunInput, RunSpec, RunWriter, is_same_run};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::rollup_cache::encode::{SumReader, require_complete, select_all};
+use crate::rollup_cache::encode::require_complete;
 use crate::rollup_cache::merged::period::time_range;
 use crate::rollup_cache::{RollupCacheWriter, RollupReader};
 use crate::snapshot::tenant::TenantSnapshot;
@@ -30,8 +29,8 @@ const BACKFILL_MINUTES: u32 = 10;
 const MERGED_RUNS: usize = 8;
 const MERGE_PERIOD: Duration = Duration::from_secs(600);
 
-/// Runs are merged in partitions of about this stored size, to limit memory.
-const PARTITION_BYTES: u64 = 8 << 20;
+/// Blocks are about this many times as large as their sum.
+const BLOCK_BYTES_PER_RUN_BYTE: u64 = 4;
 
 /// The level of a run of earlier minutes, which is not merged.
 const BACKFILL_LEVEL: u32 = u32::MAX;
@@ -41,10 +40,8 @@ pub(super) struct CheckpointUpdate<'a> {
     /// The blocks of the tenant, from the minute `start` on.
     pub(super) scope: QueryScope<'a>,
     pub(super) start: Minute,
-    pub(super) options: &'a RollupOptions,
     pub(super) manifest: RollupCheckpoint,
-    /// See `QueryContext::encode_sum`.
-    pub(super) partitions: &'a mut u32,
+    pub(super) history: &'a RunHistory,
 }
 
 impl CheckpointUpdate<'_> {
@@ -78,16 +75,14 @@ impl CheckpointUpdate<'_> {
     }
 
     async fn add_flushes(&mut self, previous: &MatchedCheckpoint) -> Result<(), ServiceError> {
-        let scope = self.scope;
-        let read = |plan| async move {
-            let mut missing = MissingSources::default();
-            require_complete(scope.read_unsummed(previous, &plan, &mut missing).await, &missing)
-        };
-        let run = self
-            .write_run(self.manifest.from_minute..Minute::MAX, 0, &|plan| Box::pin(read(plan)))
-            .await?;
+        let mut missing = MissingSources::default();
+        let strays = self.scope.continued_strays(previous, &mut missing).await;
+        let strays = require_complete(strays, &missing)?;
+        let scope = self.scope.with_snapshot(&previous.sources);
+        let minutes = self.manifest.from_minute..Minute::MAX;
+        let run = self.write_run(scope, RunInput::Sources(&strays), minutes, 0).await?;
         self.manifest.runs.extend(run);
-        self.add_strays(scope.with_snapshot(&previous.sources)).await
+        self.add_strays(scope).await
     }
 
     async fn backfill(&mut self) -> Result<(), ServiceError> {
@@ -102,32 +97,23 @@ impl CheckpointUpdate<'_> {
         let from = from
             .filter(|from| *from > self.start && last_before(*from).is_some())
             .unwrap_or(self.start);
-        let read = |plan: RollupPlan| async move {
-            let (scope, mut missing) = (scope.with_range(plan.range()), MissingSources::default());
-            require_complete(
-                scope.roll_up(&plan, &SplitSet::default(), &mut missing).await,
-                &missing,
-            )
-        };
-        let run = self.write_run(from..until, BACKFILL_LEVEL, &|plan| Box::pin(read(plan))).await?;
+        let scope = scope.with_range(time_range(&(from..until)));
+        let sources = scope.snapshot.blocks_with_spans_or_logs(scope.reach());
+        let sources = scope.snapshot.with_sources(sources, |_| false);
+        let input = RunInput::Sources(&SplitSet::default());
+        let run = self
+            .write_run(scope.with_snapshot(&sources), input, from..until, BACKFILL_LEVEL)
+            .await?;
         self.manifest.runs.splice(..0, run);
         self.manifest.from_minute = from;
-        self.add_strays(scope.with_range(time_range(&(from..until)))).await
+        self.add_strays(scope).await
     }
 
     async fn merge_runs(&mut self) -> Result<(), ServiceError> {
-        while let Some(&runs) = self.manifest.runs.last_chunk().filter(|runs| are_mergeable(runs)) {
-            let (reader, runs) =
-                (RollupReader { store: self.writer.store, scope: self.scope }, &runs);
-            let read =
-                |plan: RollupPlan| async move { reader.read_runs(runs, plan.selection()).await };
-            let (minutes, usual) = (self.manifest.from_minute..Minute::MAX, *self.partitions);
-            let bytes: u64 = runs.iter().map(|run| run.added_bytes).sum();
-            *self.partitions = usual.max(u32::try_from(bytes / PARTITION_BYTES).unwrap_or(usual));
-            let run =
-                self.write_run(minutes, runs[0].level + 1, &|plan| Box::pin(read(plan))).await?;
-            *self.partitions = usual;
-            self.manifest.runs.splice(self.manifest.runs.len() - MERGED_RUNS.., run);
+        while let Some(runs) = mergeable_runs(&self.manifest.runs) {
+            let (minutes, level) = (self.manifest.from_minute..Minute::MAX, runs[0].level + 1);
+            let merged = self.write_run(self.scope, RunInput::Runs(runs), minutes, level).await?;
+            self.manifest.runs.splice(self.manifest.runs.len() - runs.len().., merged);
         }
         Ok(())
     }
@@ -166,39 +152,34 @@ impl CheckpointUpdate<'_> {
         latest.into_values().min().unwrap_or(UnixNanos(0))
     }
 
-    /// `None` if the run would have no cells.
+    /// Returns the partitions that have cells.
     async fn write_run(
-        &mut self,
+        &self,
+        scope: QueryScope<'_>,
+        input: RunInput<'_>,
         minutes: Range<Minute>,
         level: u32,
-        read: &SumReader<'_>,
-    ) -> Result<Option<Run>, ServiceError> {
-        let (context, tenant) = (self.scope.context, &self.scope.snapshot.tenant);
-        let plan =
-            RollupPlan::new(select_all(minutes, self.options)).with_options(self.options.clone());
-        let steps: &[u32] = if level == 0 { &[1] } else { &[1, HOUR_MINUTES] };
-        let sum = context.encode_sum(tenant, &plan, steps, self.partitions, read).await?;
-        let Some(minutes) = sum.minutes else { return Ok(None) };
-        let run = Run {
-            id: self.writer.rng.next_u64(),
-            added_bytes: sum.added.len() as u64,
-            retracted_bytes: sum.retracted.len() as u64,
-            from_minute: minutes.start,
-            until_minute: minutes.end,
-            valid_from_minute: 0,
-            level,
-            created_unix_nanos: context.clock.now_unix().0,
+    ) -> Result<Vec<Run>, ServiceError> {
+        let bytes = match input {
+            RunInput::Runs(runs) => runs.iter().map(|run| run.added_bytes).sum(),
+            RunInput::Sources(_) => {
+                let blocks = scope.snapshot.select_blocks(time_range(&minutes), |_| true);
+                let new = blocks.iter().filter(|of| !of.is_summed);
+                new.map(|of| of.block.length).sum::<u64>() / BLOCK_BYTES_PER_RUN_BYTE
+            }
         };
-        let mut body = sum.added;
-        body.extend(sum.retracted);
-        self.writer.store.put(&run_key(tenant, &run), body).await.map(|()| Some(run))
+        let (reader, rng) = (RollupReader { store: self.writer.store, scope }, self.writer.rng);
+        let spec = RunSpec { input, minutes, families: FamilySet::ALL, level, bytes };
+        Box::pin(RunWriter { reader, rng }.write(spec, self.history)).await
     }
 }
 
-fn are_mergeable(runs: &[Run; MERGED_RUNS]) -> bool {
-    let [first, .., last] = runs;
+/// The partitions of the last runs, if these are due to be merged.
+fn mergeable_runs(all: &[Run]) -> Option<&[Run]> {
+    let lengths = Vec::from_iter(all.chunk_by(is_same_run).map(<[Run]>::len));
+    let runs = &all[all.len() - lengths.last_chunk::<MERGED_RUNS>()?.iter().sum::<usize>()..];
+    let (first, last) = (runs.first()?, runs.last()?);
     let period = UnixNanos(last.created_unix_nanos).since(UnixNanos(first.created_unix_nanos));
-    period <= MERGE_PERIOD
-        && first.level != BACKFILL_LEVEL
-        && runs.iter().all(|run| run.level == first.level)
+    let are_alike = runs.iter().all(|run| run.level == first.level);
+    (period <= MERGE_PERIOD && first.level != BACKFILL_LEVEL && are_alike).then_some(runs)
 }

@@ -1,15 +1,23 @@
 //! Fingerprints of everything that goes into the merged rollup of a period.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
 
+use clew_catalog::{CatalogView, ObjectMeta, TenantBlock};
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
-use clew_model::{TimeRange, inject_bug};
+use clew_model::{TenantId, TimeRange, UnixNanos, inject_bug};
 use clew_ring::hash::hash;
 use clew_rollup::{RollupOptions, to_minute};
+use moka::policy::EvictionPolicy;
+use moka::sync::Cache;
 
 use super::period::{RollupPeriod, time_range};
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
+
+/// Each entry keeps a view of the catalog in memory, which shares most objects with later ones.
+const CACHED_TENANTS_MAX: u64 = 64;
 
 /// What the rollup of a period is computed from.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -30,17 +38,86 @@ fn tombstones_digest(block: &BlockRef) -> u128 {
     traces.chain(names).fold(0, u128::wrapping_add)
 }
 
-/// The inputs of some periods. Blocks up to `horizon` nanoseconds away count, because they may have
-/// other fragments of the traces in a period.
-pub(crate) fn period_inputs(
+/// The inputs of one tenant's periods, as of a view of the catalog.
+struct KnownInputs {
+    view: Arc<CatalogView>,
+    /// The objects that were flushed after it.
+    newer: Vec<Arc<ObjectMeta>>,
+    /// A digest of the settings, the catalog's identity and the deletions.
+    context: u128,
+    periods: BTreeMap<RollupPeriod, PeriodInputs>,
+}
+
+/// Remembers the inputs of periods, so that a query only hashes the blocks of those that have changed.
+pub(crate) struct FingerprintCache(Cache<TenantId, Arc<KnownInputs>>);
+
+impl Default for FingerprintCache {
+    fn default() -> FingerprintCache {
+        let cache = Cache::builder().max_capacity(CACHED_TENANTS_MAX);
+        FingerprintCache(cache.eviction_policy(EvictionPolicy::lru()).build())
+    }
+}
+
+impl FingerprintCache {
+    /// The inputs of some periods. Blocks up to `horizon` nanoseconds away count, because they may
+    /// have other fragments of the traces in a period.
+    pub(crate) fn inputs(
+        &self,
+        snapshot: &TenantSnapshot,
+        periods: impl IntoIterator<Item = RollupPeriod>,
+        options: &RollupOptions,
+        horizon: u64,
+    ) -> BTreeMap<RollupPeriod, PeriodInputs> {
+        let TenantSnapshot { tenant, view, newer, .. } = snapshot;
+        let mut settings = format!("{tenant}\0{horizon}\0").into_bytes();
+        options.encode(&mut settings);
+        let settings = digest(&settings);
+        let deletions = view.deletions().filter(|deletion| deletion.tenant == *tenant);
+        let deletions = Vec::from_iter(deletions.map(|deletion| deletion.id));
+        let context = digest(format!("{settings} {} {deletions:?}", view.incarnation).as_bytes());
+        let mut known = BTreeMap::new();
+        if let Some(earlier) = self.0.get(tenant).filter(|earlier| earlier.context == context) {
+            known.clone_from(&earlier.periods);
+            let changed = view.changed_objects(tenant, &earlier.view);
+            let changed = changed.into_iter().chain(newer).chain(&earlier.newer);
+            let blocks = changed.filter_map(|object| object.block(tenant));
+            for periods in blocks.flat_map(|block| periods_near(block, horizon)) {
+                while let Some((&outdated, _)) = known.range(periods.clone()).next() {
+                    known.remove(&outdated);
+                }
+            }
+        }
+        let periods = Vec::from_iter(periods);
+        let unknown = periods.iter().copied().filter(|period| !known.contains_key(period));
+        known.append(&mut period_inputs(snapshot, unknown.collect(), settings, horizon));
+        let inputs = periods.iter().filter_map(|period| Some((*period, *known.get(period)?)));
+        let inputs = inputs.collect();
+        let known =
+            KnownInputs { view: Arc::clone(view), newer: newer.clone(), context, periods: known };
+        self.0.insert(tenant.clone(), Arc::new(known));
+        inputs
+    }
+}
+
+/// The hours and the days whose rollups depend on a block.
+fn periods_near(block: &TenantBlock, horizon: u64) -> [RangeInclusive<RollupPeriod>; 2] {
+    // Late log records may name failures.
+    let (start, end) = block.times_with_logs();
+    let end = if block.has_only_logs() { end } else { end.max(block.time_bound()) };
+    let near = TimeRange { start, end }.widened(horizon);
+    [HOUR_MINUTES, DAY_MINUTES].map(|length| {
+        let containing = |time: UnixNanos| RollupPeriod::containing(to_minute(time.0), length);
+        containing(near.start)..=containing(near.end.max(near.start))
+    })
+}
+
+fn period_inputs(
     snapshot: &TenantSnapshot,
-    periods: impl IntoIterator<Item = RollupPeriod>,
-    options: &RollupOptions,
+    periods: Vec<RollupPeriod>,
+    settings: u128,
     horizon: u64,
 ) -> BTreeMap<RollupPeriod, PeriodInputs> {
-    let mut settings = format!("{}\0{horizon}\0", snapshot.tenant).into_bytes();
-    options.encode(&mut settings);
-    let empty = PeriodInputs { fingerprint: digest(&settings), block_bytes: 0 };
+    let empty = PeriodInputs { fingerprint: settings, block_bytes: 0 };
     let mut inputs = BTreeMap::from_iter(periods.into_iter().map(|period| (period, empty)));
     // Blocks with the same deletions share their lists, which may be long.
     let mut tombstones = BTreeMap::new();
@@ -51,19 +128,8 @@ pub(crate) fn period_inputs(
     let range = time_range(&(start.saturating_sub(1)..end.saturating_add(1))).widened(horizon);
     for block in &snapshot.blocks_with_spans_or_logs(range) {
         let (place, mut block_digest) = (&block.block, None);
-        // Late log records may name failures.
-        let (start, end) = match place.logs.as_deref() {
-            Some(logs) if place.has_only_logs() => (logs.min_time, logs.max_time),
-            Some(logs) => {
-                (place.min_time.min(logs.min_time), place.time_bound().max(logs.max_time))
-            }
-            None => (place.min_time, place.time_bound()),
-        };
-        let near = TimeRange { start, end }.widened(horizon);
-        for length in [HOUR_MINUTES, DAY_MINUTES] {
-            let [first, last] = [near.start, near.end.max(near.start)]
-                .map(|time| RollupPeriod::containing(to_minute(time.0), length));
-            for (period, inputs) in inputs.range_mut(first..=last) {
+        for periods in periods_near(place, horizon) {
+            for (period, inputs) in inputs.range_mut(periods) {
                 let block_digest = *block_digest.get_or_insert_with(|| {
                     let lists = (block.deleted.as_ptr(), block.deleted_names.hashes().as_ptr());
                     let deleted =

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::CatalogView;
-use clew_model::TenantId;
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
+use clew_model::{TenantId, TimeRange};
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{FamilySet, Minute, RollupOptions, RollupSelection, to_minute};
 use clew_runtime::{ServiceError, StopToken};
 
-use super::fingerprint::{PeriodInputs, period_inputs};
+use super::fingerprint::PeriodInputs;
 use super::key::{MergedRollupKey, PREFIX, parse_listing};
 use super::period::RollupPeriod;
 use super::reader::{merged_families, merged_totals};
@@ -20,6 +20,7 @@ use crate::partial::missing::MissingSources;
 use crate::rollup_cache::RollupCacheWriter;
 use crate::rollup_cache::RollupReader;
 use crate::rollup_cache::encode::{require_complete, select_all};
+use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The pause between two rounds. A period is merged once its blocks are the same in both.
@@ -132,12 +133,16 @@ impl<'a> RollupMerger<'a> {
         }
         let periods = recent_periods(to_minute(context.clock.now_unix().0));
         for tenant in view.tenants() {
-            if view.blocks(tenant).map(|(_, block)| block.length).sum::<u64>() < bytes_min {
+            let snapshot = TenantSnapshot::without_heads(view, tenant);
+            if !snapshot.has_block_bytes(TimeRange::ALL, bytes_min) {
                 continue;
             }
-            let snapshot = TenantSnapshot::without_heads(view, tenant);
-            let inputs =
-                period_inputs(&snapshot, periods.iter().copied(), options, context.horizon());
+            let inputs = self.writer.store.fingerprints.inputs(
+                &snapshot,
+                periods.iter().copied(),
+                options,
+                context.horizon(),
+            );
             for (period, PeriodInputs { fingerprint, block_bytes }) in inputs {
                 if block_bytes >= bytes_min {
                     let key = MergedRollupKey::new(tenant, period, fingerprint);
@@ -175,14 +180,16 @@ impl RollupCacheWriter<'_> {
         key: MergedRollupKey,
         options: &RollupOptions,
     ) -> Result<bool, ServiceError> {
-        let (period, mut snapshot) = (key.period, self.context.snapshots.take(tenant, None).await?);
+        let (period, mut snapshot) =
+            (key.period, self.context.snapshots.take(tenant, ShardSelection::All).await?);
         let selection = RollupSelection {
             step: period.steps()[0],
             families: merged_families(options),
             ..select_all(period.minutes(), options)
         };
         let plan = RollupPlan::new(selection).with_options(options.clone());
-        let inputs = period_inputs(&snapshot, [period], options, self.context.horizon());
+        let inputs =
+            self.store.fingerprints.inputs(&snapshot, [period], options, self.context.horizon());
         let is_current = inputs
             .values()
             .all(|inputs| MergedRollupKey::new(tenant, period, inputs.fingerprint) == key);

@@ -11,11 +11,11 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use tokio::sync::Mutex;
 
-use super::fingerprint::period_inputs;
 use super::key::{MergedRollupKey, parse_listing, tenant_prefix};
 use super::period::{PeriodSlice, cover, time_range};
 use crate::fanout::leaf_query::RollupLeafQuery;
 use crate::rollup_cache::RollupReader;
+use crate::rollup_cache::reader::has_dimensions;
 use crate::rollup_cache::store::{DAMAGED, StoredRollup};
 
 /// The families that merged rollups have in full.
@@ -89,17 +89,17 @@ impl RollupReader<'_> {
     async fn current_slices(self, plan: &RollupPlan) -> Vec<MergedRollupSlice> {
         let snapshot = self.scope.snapshot;
         let (selection, options) = (plan.selection(), plan.options());
-        let range = time_range(&selection.minutes);
-        let blocks = snapshot.select_blocks(range, |_| true);
-        let block_bytes: u64 = blocks.iter().map(|block| block.block.length).sum();
         let bytes_min = self.scope.context.config.merge_rollups_above.0;
         let is_merged = |family| {
             merged_families(options).contains(family)
                 || !selection.names && merged_totals(options).contains(family)
         };
-        let has_details = selection.families.iter().all(is_merged)
-            && selection.dimensions.iter().flatten().all(|name| options.has_dimension(name));
-        if options.is_legacy() || !has_details || bytes_min == 0 || block_bytes < bytes_min {
+        if options.is_legacy()
+            || !selection.families.iter().all(is_merged)
+            || !has_dimensions(plan)
+            || bytes_min == 0
+            || !snapshot.has_block_bytes(time_range(&selection.minutes), bytes_min)
+        {
             return Vec::new();
         }
         let prefix = tenant_prefix(&snapshot.tenant);
@@ -110,7 +110,12 @@ impl RollupReader<'_> {
         let periods = listing.keys().map(|key| key.period).filter(|period| {
             period.start < selection.minutes.end && selection.minutes.start < period.minutes().end
         });
-        let inputs = period_inputs(snapshot, periods, options, self.scope.context.horizon());
+        let inputs = self.store.fingerprints.inputs(
+            snapshot,
+            periods,
+            options,
+            self.scope.context.horizon(),
+        );
         let listed = |period| {
             let fingerprint = inputs.get(&period)?.fingerprint;
             listing.get_key_value(&MergedRollupKey::new(&snapshot.tenant, period, fingerprint))
@@ -145,6 +150,9 @@ impl RollupReader<'_> {
     /// Whether a head may have spans within the trace horizon of these minutes.
     pub(super) async fn has_head_spans(self, plan: &RollupPlan, minutes: Range<Minute>) -> bool {
         inject_bug!("bug::merged_rollup_without_heads", return false);
+        if self.scope.snapshot.head_sums.is_some() {
+            return self.head_sums_hide(&minutes);
+        }
         let horizon =
             u32::try_from(self.scope.context.horizon().div_ceil(MINUTE_NANOS)).unwrap_or(u32::MAX);
         let probe = RollupPlan::new(RollupSelection {

@@ -1,0 +1,89 @@
+//! How old the data of a request may be, and how old it was.
+//!
+//! A request makes many reads, through code that does not care about their age. So this travels with
+//! its task, like its memory account.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_model::TenantId;
+use clew_proto::query::v1::HeadSums;
+use clew_runtime::Clock;
+use parking_lot::Mutex;
+
+/// The highest age that a request can accept.
+pub const MAX_AGE_LIMIT: Duration = Duration::from_secs(60);
+
+tokio::task_local! {
+    static CURRENT: ReadFreshness;
+}
+
+/// Sums of a tenant, and the time up to which they are complete, on the monotonic clock.
+pub(crate) type DatedSums = (Arc<HeadSums>, Duration);
+
+/// The age that one request accepts. Clones share their state.
+#[derive(Clone)]
+pub struct ReadFreshness(Arc<ReadFreshnessInner>);
+
+struct ReadFreshnessInner {
+    began_at: Duration,
+    state: Mutex<FreshnessState>,
+}
+
+struct FreshnessState {
+    max_age: Option<Duration>,
+    complete_at: Duration,
+    /// All reads of the request use the same sums, so that their numbers agree.
+    sums: BTreeMap<TenantId, DatedSums>,
+}
+
+impl ReadFreshness {
+    /// For a request that begins now. Without `max_age`, it sees all acknowledged spans.
+    pub fn new(clock: &Clock, max_age: Option<Duration>) -> ReadFreshness {
+        let began_at = clock.monotonic();
+        let state = FreshnessState { max_age, complete_at: began_at, sums: BTreeMap::new() };
+        ReadFreshness(Arc::new(ReadFreshnessInner { began_at, state: Mutex::new(state) }))
+    }
+
+    /// That of the running request.
+    pub fn current() -> Option<ReadFreshness> {
+        CURRENT.try_with(ReadFreshness::clone).ok()
+    }
+
+    /// Runs the reads of the request.
+    pub async fn scope<F: Future>(&self, reads: F) -> F::Output {
+        CURRENT.scope(self.clone(), reads).await
+    }
+
+    pub fn began_at(&self) -> Duration {
+        self.0.began_at
+    }
+
+    pub fn max_age(&self) -> Option<Duration> {
+        self.0.state.lock().max_age
+    }
+
+    pub fn set_max_age(&self, max_age: Duration) {
+        self.0.state.lock().max_age = Some(max_age);
+    }
+
+    /// The reads so far have all spans that were acknowledged before this time on the monotonic clock.
+    pub fn complete_at(&self) -> Duration {
+        self.0.state.lock().complete_at
+    }
+
+    /// Records a read that is only complete up to this time.
+    pub fn record(&self, complete_at: Duration) {
+        let mut state = self.0.state.lock();
+        state.complete_at = state.complete_at.min(complete_at);
+    }
+
+    pub(crate) fn sums(&self, tenant: &TenantId) -> Option<DatedSums> {
+        self.0.state.lock().sums.get(tenant).cloned()
+    }
+
+    pub(crate) fn set_sums(&self, tenant: &TenantId, sums: DatedSums) {
+        self.0.state.lock().sums.insert(tenant.clone(), sums);
+    }
+}

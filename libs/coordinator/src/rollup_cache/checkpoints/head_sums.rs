@@ -1,0 +1,309 @@
+//! Head sums: the runs of a checkpoint, and one more for everything that it lacks. A request that
+//! accepts some age reads these, and no head.
+//!
+//! They are only kept up to date while requests ask for them, and only in the families that these
+//! need. The querier that writes checkpoints keeps their list in memory, and the others ask it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_catalog::FeatureLevel;
+use clew_model::{TenantId, TimeRange, inject_bug};
+use clew_proto::query::v1::{Cut, HeadSums, HeadSumsRequest, HeadSumsResponse, RollupCheckpoint};
+use clew_rollup::{FamilySet, Minute, SeriesFamily};
+use clew_runtime::ServiceError;
+use parking_lot::Mutex;
+
+use super::manifest::MatchedCheckpoint;
+use super::runs::{RunHistory, RunInput, RunSpec, RunWriter};
+use crate::fanout::block_placer::BlockClient;
+use crate::fanout::context::QueryContext;
+use crate::fanout::scope::QueryScope;
+use crate::freshness::{DatedSums, MAX_AGE_LIMIT, ReadFreshness};
+use crate::partial::missing::MissingSources;
+use crate::request::encode_range;
+use crate::rollup_cache::encode::require_complete;
+use crate::rollup_cache::merged::period::time_range;
+use crate::rollup_cache::store::merge_error;
+use crate::rollup_cache::{RollupCacheWriter, RollupReader};
+use crate::routing::PeerQuerier;
+use crate::snapshot::selection::ShardSelection;
+use crate::snapshot::tenant::TenantSnapshot;
+use crate::timeout::with_timeout;
+
+/// A request with a lower `max_age` uses head sums that are fresh enough, but does not cause any.
+const DEMANDED_AGE_MIN: Duration = Duration::from_secs(15);
+
+/// Head sums are kept up to date for this long after a request, so that a refresh finds them.
+const DEMAND_DURATION: Duration = Duration::from_secs(90);
+
+/// An update is planned to end this long before the sums get too old.
+const UPDATE_MARGIN: Duration = Duration::from_secs(4);
+
+/// The pause after an update is at least this many times as long as the update.
+const PAUSE_FACTOR: u32 = 2;
+
+/// What requests have asked of one family.
+#[derive(Debug, Clone, Copy)]
+struct FamilyDemand {
+    max_age: Duration,
+    until: Duration,
+}
+
+#[derive(Default)]
+struct TenantHeadSums {
+    demands: BTreeMap<SeriesFamily, FamilyDemand>,
+    latest: Option<DatedSums>,
+}
+
+/// Where the head sums are listed.
+#[derive(Default)]
+pub(crate) struct HeadSumsDirectory {
+    /// The querier that writes checkpoints, unless it is this one.
+    pub(in crate::rollup_cache) writer: Mutex<Option<PeerQuerier>>,
+    /// The tenants for which this querier writes checkpoints.
+    tenants: Mutex<BTreeMap<String, TenantHeadSums>>,
+}
+
+fn has_families(sums: &HeadSums, families: FamilySet) -> bool {
+    families.bits() & !sums.families == 0
+}
+
+fn to_millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+impl HeadSumsDirectory {
+    /// Records the demand, and returns the latest sums.
+    pub(crate) fn respond(&self, request: &HeadSumsRequest, now: Duration) -> HeadSumsResponse {
+        let mut tenants = self.tenants.lock();
+        let Some(tenant) = tenants.get_mut(&request.tenant) else { return Default::default() };
+        let max_age = Duration::from_millis(request.max_age_millis).min(MAX_AGE_LIMIT);
+        let wanted = FamilyDemand { max_age, until: now + DEMAND_DURATION };
+        for family in FamilySet::from_bits(request.families).iter() {
+            let is_stricter = |known: &FamilyDemand| known.max_age < max_age && known.until > now;
+            if max_age >= DEMANDED_AGE_MIN && !tenant.demands.get(&family).is_some_and(is_stricter)
+            {
+                tenant.demands.insert(family, wanted);
+            }
+        }
+        let latest = tenant.latest.as_ref();
+        HeadSumsResponse {
+            sums: latest.map(|(sums, _)| HeadSums::clone(sums)),
+            age_millis: latest.map_or(0, |(_, at)| to_millis(now.saturating_sub(*at)) + 1),
+        }
+    }
+
+    /// Forgets all other tenants.
+    pub(super) fn set_tenants<'a>(&self, wanted: impl Iterator<Item = &'a TenantId>) {
+        let mut tenants = self.tenants.lock();
+        let mut known = std::mem::take(&mut *tenants);
+        let entry = |id: &TenantId| {
+            known
+                .remove_entry(id.as_str())
+                .unwrap_or_else(|| (id.to_string(), TenantHeadSums::default()))
+        };
+        *tenants = wanted.map(entry).collect();
+    }
+
+    pub(super) fn latest(&self, tenant: &TenantId) -> Option<DatedSums> {
+        self.tenants.lock().get(tenant.as_str())?.latest.clone()
+    }
+
+    fn publish(&self, tenant: &TenantId, sums: Option<DatedSums>) {
+        if let Some(tenant) = self.tenants.lock().get_mut(tenant.as_str()) {
+            tenant.latest = sums;
+        }
+    }
+
+    /// The families that requests need, and the lowest age that they accept.
+    fn demand(&self, tenant: &TenantId, now: Duration) -> Option<(FamilySet, Duration)> {
+        let mut tenants = self.tenants.lock();
+        let demands = &mut tenants.get_mut(tenant.as_str())?.demands;
+        demands.retain(|_, demand| demand.until > now);
+        let families = demands.keys().copied().fold(FamilySet::NONE, FamilySet::with);
+        Some((families, demands.values().map(|demand| demand.max_age).min()?))
+    }
+
+    /// A snapshot with head sums in place of heads, if the running request accepts the age of those
+    /// that there are. Also returns the time up to which it is complete.
+    pub(crate) async fn snapshot(
+        &self,
+        context: &QueryContext,
+        tenant: &TenantId,
+        families: FamilySet,
+    ) -> Option<(TenantSnapshot, Duration)> {
+        let freshness = ReadFreshness::current()?;
+        let max_age = freshness.max_age().filter(|age| !age.is_zero())?;
+        if context.router.feature_level() < FeatureLevel::DIVIDED_CHECKPOINTS {
+            return None;
+        }
+        let mut snapshot = context.snapshots.take(tenant, ShardSelection::BlocksOnly).await.ok()?;
+        context.checkpoint_start(&snapshot)?;
+        let (sums, complete_at) = match freshness.sums(tenant) {
+            Some(known) if has_families(&known.0, families) => known,
+            _ => self.fetch(context, tenant, families, max_age).await?,
+        };
+        let scope = QueryScope::new(context, &snapshot, TimeRange::ALL, false);
+        let is_recent = complete_at + max_age >= freshness.began_at();
+        inject_bug!("bug::head_sums_of_any_age", let is_recent = true);
+        let has_deletion = snapshot.view.first_deletion(tenant, sums.revision).is_some();
+        inject_bug!("bug::head_sums_of_deleted", let has_deletion = false);
+        if !is_recent
+            || has_deletion
+            || !has_families(&sums, families)
+            || sums.fingerprint != scope.fingerprint(&context.rollup_options())
+        {
+            return None;
+        }
+        freshness.set_sums(tenant, (Arc::clone(&sums), complete_at));
+        snapshot.head_sums = Some(sums);
+        Some((snapshot, complete_at))
+    }
+
+    async fn fetch(
+        &self,
+        context: &QueryContext,
+        tenant: &TenantId,
+        families: FamilySet,
+        max_age: Duration,
+    ) -> Option<DatedSums> {
+        let (asked_at, writer) = (context.clock.monotonic(), self.writer.lock().clone());
+        let request = HeadSumsRequest {
+            tenant: tenant.to_string(),
+            families: families.bits(),
+            max_age_millis: to_millis(max_age),
+        };
+        let response = match &writer {
+            None => self.respond(&request, asked_at),
+            Some(writer) => {
+                let call = |mut client: BlockClient| async move { client.head_sums(request).await };
+                let call = Box::pin(context.call_peer(writer, call));
+                let response = with_timeout(&context.clock, context.config.hedge_after.0, call);
+                response.await?.ok()??.into_inner()
+            }
+        };
+        let complete_at = asked_at.checked_sub(Duration::from_millis(response.age_millis))?;
+        Some((Arc::new(response.sums?), complete_at))
+    }
+}
+
+/// Keeps the head sums of one tenant up to date.
+#[derive(Default)]
+pub(super) struct HeadSumsWriter {
+    /// What the latest sums were made from.
+    inputs: Option<(Arc<RollupCheckpoint>, Vec<Cut>)>,
+    /// The size of their last run, and how long it took to write it.
+    bytes: u64,
+    duration: Duration,
+    paused_until: Duration,
+    history: RunHistory,
+}
+
+impl HeadSumsWriter {
+    /// Sums what `manifest` lacks, if requests would soon find the latest sums too old.
+    pub(super) async fn update(
+        &mut self,
+        writer: &RollupCacheWriter<'_>,
+        tenant: &TenantId,
+        manifest: &Arc<RollupCheckpoint>,
+    ) -> Result<(), ServiceError> {
+        let (context, directory) = (writer.context, &writer.store.head_sums);
+        let began = context.clock.monotonic();
+        let Some((families, max_age)) = directory.demand(tenant, began) else {
+            directory.publish(tenant, None);
+            return Ok(());
+        };
+        let latest = directory.latest(tenant).filter(|(sums, _)| has_families(sums, families));
+        let lead = self.duration + UPDATE_MARGIN;
+        if latest.as_ref().is_some_and(|(_, at)| began + lead < *at + max_age) {
+            return Ok(());
+        }
+        let snapshot = context.snapshots.take(tenant, ShardSelection::All).await?;
+        let missing = &snapshot.missing;
+        inject_bug!("bug::head_sums_without_shard", let missing = &MissingSources::default());
+        require_complete(Ok(()), missing)?;
+        let inputs = Some((Arc::clone(manifest), snapshot.cuts.clone()));
+        if let Some((sums, _)) = latest.filter(|_| inputs == self.inputs) {
+            directory.publish(tenant, Some((sums, began)));
+            return Ok(());
+        }
+        if began < self.paused_until {
+            return Ok(());
+        }
+        let range = time_range(&(manifest.from_minute..Minute::MAX));
+        let scope = QueryScope::new(context, &snapshot, range, false);
+        let matched =
+            scope.match_checkpoint(Arc::clone(manifest), &context.rollup_options()).await?;
+        let matched = matched.ok_or_else(|| merge_error("the checkpoint is out of date"))?;
+        let sums = Box::pin(self.write(writer, scope, &matched, families)).await;
+        let ended = context.clock.monotonic();
+        self.duration = ended.saturating_sub(began);
+        self.paused_until = ended + self.duration * PAUSE_FACTOR;
+        directory.publish(tenant, Some((Arc::new(sums?), began)));
+        self.inputs = inputs;
+        context.metrics.head_sum_updates.inc();
+        Ok(())
+    }
+
+    async fn write(
+        &mut self,
+        writer: &RollupCacheWriter<'_>,
+        scope: QueryScope<'_>,
+        matched: &MatchedCheckpoint,
+        families: FamilySet,
+    ) -> Result<HeadSums, ServiceError> {
+        let mut missing = MissingSources::default();
+        let heads = scope.snapshot.with_sources(Vec::new(), |_| true);
+        let read = async {
+            let strays = scope.continued_strays(matched, &mut missing).await?;
+            let of_spans = scope.with_snapshot(&heads).copy_period(&mut missing).await?;
+            let of_logs = scope.with_snapshot(&heads.logs()).copy_period(&mut missing).await?;
+            Ok((strays, of_spans.into_iter().chain(of_logs).reduce(TimeRange::covering)))
+        };
+        let (strays, head_period) = require_complete(read.await, &missing)?;
+        let reader =
+            RollupReader { store: writer.store, scope: scope.with_snapshot(&matched.sources) };
+        let (input, minutes) = (RunInput::Sources(&strays), matched.from..Minute::MAX);
+        let spec = RunSpec { input, minutes, families, level: 0, bytes: self.bytes };
+        let runs = RunWriter { reader, rng: writer.rng }.write(spec, &self.history).await?;
+        self.bytes = runs.iter().map(|run| run.added_bytes).sum();
+        Ok(HeadSums {
+            fingerprint: matched.manifest.fingerprint,
+            revision: matched.manifest.revision,
+            families: families.bits(),
+            from_minute: matched.from,
+            runs: [matched.manifest.runs.as_slice(), &runs].concat(),
+            head_period: head_period.map(encode_range),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sums_are_wanted_as_long_and_as_fresh_as_requests_need_them() {
+        let (directory, tenant) = (HeadSumsDirectory::default(), TenantId::single());
+        directory.set_tenants([&tenant].into_iter());
+        let [calls, failures] = [SeriesFamily::Calls, SeriesFamily::Failures]
+            .map(|family| FamilySet::NONE.with(family));
+        let seconds = Duration::from_secs;
+        let ask = |families: FamilySet, max_age: u64, now| {
+            let (tenant, families) = (tenant.to_string(), families.bits());
+            let request = HeadSumsRequest { tenant, families, max_age_millis: max_age * 1_000 };
+            directory.respond(&request, seconds(now))
+        };
+        ask(calls, 5, 0);
+        assert_eq!(directory.demand(&tenant, seconds(1)), None);
+        ask(calls, 20, 0);
+        ask(calls, 60, 10);
+        ask(failures, 30, 50);
+        let both = calls.with(SeriesFamily::Failures);
+        assert_eq!(directory.demand(&tenant, seconds(60)), Some((both, seconds(20))));
+        assert_eq!(directory.demand(&tenant, seconds(100)), Some((failures, seconds(30))));
+        assert_eq!(directory.demand(&tenant, seconds(140)), None);
+    }
+}
