@@ -26,7 +26,7 @@ MINUTES ?= 10
 soak: bench-build ## Load a server, kill it in between, and check everything (MINUTES=10)
 	$(BENCH_PROGRAMS)/clew-loadtest soak --duration $(MINUTES)m $(ARGS)
 
-# The programs of the next five targets. Naming both skips the build.
+# The programs of the next six targets. Naming both skips the build.
 SERVER ?= $(BENCH_PROGRAMS)/clew
 LOADTEST ?= $(BENCH_PROGRAMS)/clew-loadtest
 PRODUCTION_BUILD = $(if $(filter file,$(origin SERVER) $(origin LOADTEST)),bench-build)
@@ -46,6 +46,10 @@ bench-production: $(PRODUCTION_BUILD) ## Compare the cost of dashboards and SLOs
 .PHONY: bench-cost
 bench-cost: $(PRODUCTION_BUILD) python ## Measure what a span of production traffic costs (ARGS="--nodes 3 --live")
 	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/span_cost.py $(ARGS)
+
+.PHONY: bench-scale-out
+bench-scale-out: $(PRODUCTION_BUILD) ## Compare the cost of ingest and queries with one shard and with eight (ARGS="--shards 1 4")
+	loadtest/scale_out.py $(SERVER) $(LOADTEST) $(ARGS)
 
 .PHONY: bench-watch
 bench-watch: $(PRODUCTION_BUILD) python ## Compare the CPU time of watching for incidents with that of ingest (ARGS="--rate 2500")

@@ -574,6 +574,8 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Tenant"
         - $ref: "#/components/parameters/AllowPartial"
+        - $ref: "#/components/parameters/MaxAge"
+        - $ref: "#/components/parameters/MaxAgeHeader"
         - $ref: "#/components/parameters/MetricsQuery"
         - $ref: "#/components/parameters/Environment"
         - $ref: "#/components/parameters/Namespace"
@@ -613,6 +615,8 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Tenant"
         - $ref: "#/components/parameters/AllowPartial"
+        - $ref: "#/components/parameters/MaxAge"
+        - $ref: "#/components/parameters/MaxAgeHeader"
         - $ref: "#/components/parameters/MetricsQuery"
         - $ref: "#/components/parameters/Environment"
         - $ref: "#/components/parameters/Namespace"
@@ -1347,6 +1351,8 @@ paths:
     parameters:
       - $ref: "#/components/parameters/Tenant"
       - $ref: "#/components/parameters/AllowPartial"
+      - $ref: "#/components/parameters/MaxAge"
+      - $ref: "#/components/parameters/MaxAgeHeader"
     get:
       operationId: promQuery
       summary: Evaluate PromQL at one time
@@ -1392,6 +1398,8 @@ paths:
     parameters:
       - $ref: "#/components/parameters/Tenant"
       - $ref: "#/components/parameters/AllowPartial"
+      - $ref: "#/components/parameters/MaxAge"
+      - $ref: "#/components/parameters/MaxAgeHeader"
     get:
       operationId: promQueryRange
       summary: Evaluate PromQL over time, in at most 11,000 steps
@@ -1497,6 +1505,8 @@ paths:
     parameters:
       - $ref: "#/components/parameters/Tenant"
       - $ref: "#/components/parameters/AllowPartial"
+      - $ref: "#/components/parameters/MaxAge"
+      - $ref: "#/components/parameters/MaxAgeHeader"
     get:
       operationId: promSeries
       summary: List series
@@ -1552,6 +1562,8 @@ paths:
     parameters:
       - $ref: "#/components/parameters/Tenant"
       - $ref: "#/components/parameters/AllowPartial"
+      - $ref: "#/components/parameters/MaxAge"
+      - $ref: "#/components/parameters/MaxAgeHeader"
     get:
       operationId: promLabels
       summary: List label names
@@ -1606,6 +1618,8 @@ paths:
       - {name: name, in: path, required: true, schema: {type: string}}
       - $ref: "#/components/parameters/Tenant"
       - $ref: "#/components/parameters/AllowPartial"
+      - $ref: "#/components/parameters/MaxAge"
+      - $ref: "#/components/parameters/MaxAgeHeader"
     get:
       operationId: promLabelValues
       summary: List the values of a label
@@ -2006,7 +2020,14 @@ components:
     MaxAge:
       name: max_age
       in: query
-      description: Accepts the response to an equal request whose query began up to this long ago; at most `1m`.
+      description: >-
+        Accepts a response that lacks the spans of up to this long; at most `1m`. It can then come from sums that requests
+        share. The header `X-Clew-Complete-Until` says up to when it is complete.
+      schema: {type: string, examples: [30s]}
+    MaxAgeHeader:
+      name: X-Clew-Max-Age
+      in: header
+      description: The same as `max_age`, which takes precedence.
       schema: {type: string, examples: [30s]}
     Environment:
       name: environment
@@ -2042,6 +2063,7 @@ components:
 
   headers:
     Partial: {description: "Only in incomplete responses: what is missing.", schema: {type: string}}
+    CompleteUntil: {description: "Only with `max_age`: the response has all spans that were acknowledged before this time, in Unix seconds.", schema: {type: number}}
     Weight: {description: "Only for sampled traces: how many traces this one stands for.", schema: {type: integer}}
     RetryAfter: {description: The seconds to wait before a retry., schema: {type: integer}}
 

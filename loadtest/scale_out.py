@@ -1,0 +1,212 @@
+#!/usr/bin/env python3
+"""Measures how the cost of queries grows with the cluster, at the same traffic per shard.
+
+Every role runs as a process of its own, so that CPU time can be read for each. A shard gets five
+minutes of production traffic, of which about a fifth stays in its head. The queries are then refreshed
+like a dashboard, with a few new spans in between: first without `max_age`, and then with it.
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import secrets
+import socket
+import statistics
+import subprocess
+import tempfile
+import time
+import urllib.parse
+import urllib.request
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+TRAFFIC_SECONDS = 300
+FAULT_SECONDS = 120
+REFRESHES = 3
+MAX_AGE_SECONDS = 15
+
+# The spans per second of a shard at which flushes have their default size.
+FULL_RATE = 3_400
+FLUSH_SPANS = 400_000
+
+Query = tuple[str, dict[str, str | int]]
+
+
+def free_address() -> str:
+    with socket.socket() as listener:
+        listener.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def wait_until(is_done: Callable[[], bool], what: str, seconds: float) -> None:
+    deadline = time.monotonic() + seconds
+    while not is_done():
+        if time.monotonic() > deadline:
+            raise SystemExit(f"gave up waiting for {what}")
+        time.sleep(0.2)
+
+
+@dataclass
+class Node:
+    role: str
+    http: str
+    otlp_grpc: str
+    otlp_http: str
+    process: subprocess.Popen[bytes]
+
+    def cpu_seconds(self) -> float:
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+    def is_ready(self) -> bool:
+        if self.process.poll() is not None:
+            raise SystemExit(f"a {self.role} has ended with status {self.process.returncode}")
+        try:
+            with urllib.request.urlopen(f"http://{self.http}/ready", timeout=5):
+                return True
+        except OSError:
+            return False
+
+
+class Cluster:
+    def __init__(self, nodes: list[Node]) -> None:
+        self.nodes = nodes
+        self.distributor = next(node for node in nodes if node.role == "distributor")
+        # The last querier is not the one that plans checkpoints.
+        self.querier = nodes[-1]
+
+    def measure(self, work: Callable[[], object]) -> list[float]:
+        """The CPU seconds of each node during `work`."""
+        before = [node.cpu_seconds() for node in self.nodes]
+        work()
+        return [node.cpu_seconds() - earlier for node, earlier in zip(self.nodes, before, strict=True)]
+
+    def wait_for_rest(self) -> None:
+        wait_until(lambda: max(self.measure(lambda: time.sleep(7))) < 0.4, "the cluster to come to rest", 1_800)
+
+    def send_spans(self, count: int, second: int) -> None:
+        times = {"startTimeUnixNano": str(second * 10**9), "endTimeUnixNano": str(second * 10**9 + 10**6)}
+        spans = [{"traceId": secrets.token_hex(16), "spanId": secrets.token_hex(8), "name": "refresh", **times}
+                 for _ in range(count)]
+        resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "checkout"}}]}
+        body = json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]}).encode()
+        request = urllib.request.Request(f"http://{self.distributor.otlp_http}/v1/traces", body,
+                                         {"Content-Type": "application/json"})
+        urllib.request.urlopen(request, timeout=60).close()
+
+    def query_cost(self, query: Query, max_age: dict[str, str]) -> float:
+        """The CPU seconds of all nodes for a query, which has to be complete."""
+        url = f"http://{self.querier.http}{query[0]}?{urllib.parse.urlencode(query[1] | max_age)}"
+
+        def fetch() -> None:
+            with urllib.request.urlopen(url, timeout=300) as response:
+                response.read()
+                if missing := response.headers["X-Clew-Partial"]:
+                    print(f"incomplete: {query[0]}: {missing}")
+
+        return sum(self.measure(fetch))
+
+
+@contextlib.contextmanager
+def run_cluster(server: str, folder: Path, shards: int, rate: int) -> Iterator[Cluster]:
+    metastore = free_address()
+    settings = [f"metastore.members=[{metastore}]", f"bucket.url={folder}/bucket", f"metastore.shards={shards}",
+                f"ingester.flush.spans_max={FLUSH_SPANS * rate // FULL_RATE}", "ingester.flush.age_target=30m",
+                "ingester.flush.age_max=30m", "querier.incidents.enabled=false",
+                # So many processes on one machine would otherwise miss heartbeats.
+                "ingester.raft_heartbeat=500ms", "metastore.raft_heartbeat=500ms"]
+    roles = ["metastore", "distributor", "compactor", *["ingester"] * max(3, shards), *["querier"] * max(1, shards // 2)]
+    (folder / "bucket").mkdir()
+    with contextlib.ExitStack() as stack:
+        nodes = []
+        for number, role in enumerate(roles):
+            name, (http, otlp_grpc, otlp_http) = f"{role}-{number:02}", (free_address() for _ in range(3))
+            command = [server, "serve", "--role", role, "--data-dir", str(folder / name), "--http-addr", http,
+                       "--rpc-addr", metastore if role == "metastore" else free_address(), "--otlp-grpc-addr", otlp_grpc,
+                       "--otlp-http-addr", otlp_http, *(f"--set={each}" for each in [f"node.name={name}", *settings])]
+            log = stack.enter_context((folder / f"{name}.log").open("wb"))
+            process = stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
+            stack.callback(process.kill)
+            nodes.append(Node(role, http, otlp_grpc, otlp_http, process))
+        wait_until(lambda: all(node.is_ready() for node in nodes), "the nodes to start", 180)
+        yield Cluster(nodes)
+
+
+def ingest(cluster: Cluster, loadtest: str, ledger: Path, start: int, rate: int) -> None:
+    fault = f"slow-service,service=checkout,delay=300ms,from={TRAFFIC_SECONDS - FAULT_SECONDS}s,for={FAULT_SECONDS}s"
+    command = [loadtest, "run", "--profile=production", f"--rate={rate}", f"--base={start}", f"--fault={fault}",
+               f"--spread={TRAFFIC_SECONDS}s", "--reads=0", "--settle=1h", "--retry-for=10m", f"--ledger={ledger}",
+               f"--otlp-url=http://{cluster.distributor.otlp_grpc}", f"--query-url=http://{cluster.querier.http}"]
+    # The ledger is written once everything is acknowledged. The checks after that would count as ingest.
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as sender:
+        try:
+            wait_until(lambda: ledger.exists() or sender.poll() is not None, "the load test", 7_200)
+        finally:
+            sender.kill()
+    if not ledger.exists():
+        raise SystemExit("the load test failed")
+    cluster.wait_for_rest()
+
+
+def dashboard(start: int) -> dict[str, Query]:
+    end = start + TRAFFIC_SECONDS
+    period: dict[str, str | int] = {"start": start, "end": end + 300}
+
+    def promql(query: str) -> Query:
+        return "/prometheus/api/v1/query", {"query": query, "time": end + 300}
+
+    p99 = "{} | quantile_over_time(duration, .99) by (resource.service.name)"
+    return {
+        "rate of one service": promql('sum(rate(traces_spanmetrics_calls_total{service="checkout"}[10m]))'),
+        "p99 by service": ("/api/metrics/query_range", {"q": p99, "step": "60s", **period}),
+        "service map": promql("sum by (client, server) (rate(traces_service_graph_request_total[10m]))"),
+        "traces over 2 s, newest 20": ("/api/search", {"q": "{ trace:duration > 2s }", **period}),
+        "error groups": ("/api/errors", period),
+        "diagnose": ("/api/diagnose", {"start": end - FAULT_SECONDS, "end": end}),
+        "usage": ("/api/usage", period),
+    }
+
+
+def measure_cluster(arguments: argparse.Namespace, shards: int) -> dict[str, str]:
+    """One column of the report."""
+    column = {}
+    with tempfile.TemporaryDirectory(prefix="clew-scale-out-") as name, \
+            run_cluster(arguments.server, Path(name), shards, arguments.rate) as cluster:
+        cluster.wait_for_rest()
+        start, rate = (int(time.time()) - 3 * TRAFFIC_SECONDS) // 60 * 60, arguments.rate * shards
+        used = cluster.measure(lambda: ingest(cluster, arguments.loadtest, Path(name, "ledger.json"), start, rate))
+        for role in "distributor", "ingester", "querier":
+            own = [seconds for node, seconds in zip(cluster.nodes, used, strict=True) if node.role == role]
+            per_million = sum(own) / (rate * TRAFFIC_SECONDS) * 1e6
+            column[f"{role}s: CPU s per million spans"] = f"{per_million:.1f}"
+            column[f"{role}s: the busiest against the mean"] = f"{max(own) / statistics.mean(own):.2f}"
+        for label, max_age in ("fresh", {}), ("max_age", {"max_age": f"{MAX_AGE_SECONDS}s"}):
+            costs: dict[str, list[float]] = {}
+            for _ in range(REFRESHES):
+                cluster.send_spans(12 * shards, start + TRAFFIC_SECONDS - 1)
+                pause = cluster.measure(lambda: time.sleep(MAX_AGE_SECONDS + 1))
+                costs.setdefault("between two refreshes", []).append(sum(pause))
+                for title, query in dashboard(start).items():
+                    costs.setdefault(title, []).append(cluster.query_cost(query, max_age))
+            # The first refresh fills the caches.
+            column |= {f"{title}, {label}: CPU ms": f"{min(each[1:]) * 1_000:,.0f}" for title, each in costs.items()}
+    return column
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("server", help="the program clew")
+    parser.add_argument("loadtest", help="the program clew-loadtest")
+    parser.add_argument("--shards", type=int, nargs="+", default=[1, 8], help="the sizes to compare")
+    parser.add_argument("--rate", type=int, default=FULL_RATE, help="spans per second and shard; flushes shrink with it")
+    arguments = parser.parse_args()
+    columns = [measure_cluster(arguments, shards) for shards in arguments.shards]
+    print("| shards |", " | ".join(map(str, arguments.shards)), "|\n|---|" + "---|" * len(columns))
+    for row in columns[0]:
+        print(f"| {row} |", " | ".join(column[row] for column in columns), "|")
+
+
+if __name__ == "__main__":
+    main()
