@@ -105,10 +105,27 @@ pub struct ClusterShard {
     pub term: Option<u64>,
     pub watermark: u64,
     pub healthy: bool,
+    /// Absent if the shard is healthy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health: Option<ShardHealth>,
     pub settled: bool,
     /// The number of entries that the slowest replica lacks.
     pub lag: Option<u64>,
     pub replicas: Vec<ClusterReplica>,
+}
+
+/// The health of a shard, which is also the label `health` of `clew_cluster_shards`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum ShardHealth {
+    Ok,
+    /// Its replicas are not all in place, but it can lose one.
+    Moving,
+    /// It stops if it loses one more replica.
+    AtRisk,
+    /// It has no leader or no majority, and accepts no spans.
+    Lost,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

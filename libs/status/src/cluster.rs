@@ -4,8 +4,9 @@ use std::fmt::Write as _;
 
 use clew_api::cluster::{
     ClusterNode, ClusterReplica, ClusterShard, ClusterStatus, FeatureLevelStatus, GenerationStatus,
-    MetastoreStatus, NodeDisk, NodeFeatureLevels, RetentionStatus,
+    MetastoreStatus, NodeDisk, NodeFeatureLevels, RetentionStatus, ShardHealth,
 };
+use clew_api::variant_name;
 use clew_catalog::{NodeState, ReplicaId, ShardPlacement, Topology};
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
@@ -13,6 +14,9 @@ use clew_proto::metastore::v1::{NodeStatus, ReplicaReport, StatusResponse};
 
 use crate::clocks;
 use crate::table::format_table;
+
+/// The role of a replica that does not vote yet.
+const JOINING: &str = "joining";
 
 /// A replica of a shard, its node and its state.
 pub struct ReplicaRow<'a> {
@@ -43,7 +47,7 @@ pub fn replica_rows<'a>(
                 "voter"
             }
             Some(lead) if lead.voters.contains(&replica) => "leaving",
-            _ => "joining",
+            _ => JOINING,
         };
         let reports = cluster_status.nodes.iter().filter(|status| status.alive);
         let report = reports.flat_map(|status| &status.replicas).find(|report| {
@@ -63,10 +67,26 @@ fn lag(rows: &[ReplicaRow<'_>]) -> Option<u64> {
     Some(last.saturating_sub(known().map(|report| report.last_index).min()?))
 }
 
-/// Whether the shard has a leader and all its replicas are members that responded recently.
-fn is_healthy(placement: &ShardPlacement, rows: &[ReplicaRow<'_>]) -> bool {
-    let led = rows.iter().any(|row| row.report.is_some_and(|report| report.leads));
-    led && placement.is_settled() && rows.iter().all(|row| row.report.is_some())
+pub fn shard_health(placement: &ShardPlacement, rows: &[ReplicaRow<'_>]) -> ShardHealth {
+    let voters = Vec::from_iter(rows.iter().filter(|row| row.role != JOINING));
+    let reports = Vec::from_iter(voters.iter().filter_map(|row| row.report));
+    match reports.iter().any(|report| report.leads) {
+        true => quorum_health(voters.len(), reports.len(), placement.is_settled()),
+        false => ShardHealth::Lost,
+    }
+}
+
+const fn quorum_health(voters: usize, responding: usize, is_settled: bool) -> ShardHealth {
+    let majority = voters / 2 + 1;
+    if responding < majority {
+        ShardHealth::Lost
+    } else if responding == voters && is_settled {
+        ShardHealth::Ok
+    } else if responding == majority && voters > 1 {
+        ShardHealth::AtRisk
+    } else {
+        ShardHealth::Moving
+    }
 }
 
 /// The state of the cluster, as the API has it.
@@ -104,12 +124,14 @@ pub fn report(topology: &Topology, cluster_status: &StatusResponse) -> ClusterSt
             last_index: row.report.map(|report| report.last_index),
             applied_index: row.report.map(|report| report.applied_index),
         });
+        let health = shard_health(placement, &rows);
         ClusterShard {
             shard: placement.shard.0,
             incarnation: placement.incarnation.0,
             term: placement.lead.as_ref().map(|lead| lead.term),
             watermark: watermark(cluster_status, placement),
-            healthy: is_healthy(placement, &rows),
+            healthy: health == ShardHealth::Ok,
+            health: (health != ShardHealth::Ok).then_some(health),
             settled: placement.is_settled(),
             lag: lag(&rows),
             replicas: replicas.collect(),
@@ -223,16 +245,11 @@ fn node_health(status: Option<&NodeStatus>) -> String {
 fn shard_table(topology: &Topology, cluster_status: &StatusResponse) -> String {
     let row = |placement: &ShardPlacement| {
         let rows = replica_rows(topology, cluster_status, placement);
-        let health = match (is_healthy(placement, &rows), placement.is_settled()) {
-            (true, _) => "ok",
-            (false, false) => "moving",
-            (false, true) => "degraded",
-        };
         let replicas: Vec<String> =
             rows.iter().map(|row| format!("{}:{}", row.node, row.role)).collect();
         [
             placement.shard.0.to_string(),
-            health.to_owned(),
+            variant_name(shard_health(placement, &rows)),
             watermark(cluster_status, placement).to_string(),
             lag(&rows).map_or_else(|| "-".to_owned(), |lag| lag.to_string()),
             replicas.join(" "),
@@ -265,4 +282,32 @@ pub fn page(topology: &Topology, cluster_status: &StatusResponse) -> String {
          <style>body{{font:14px/1.5 ui-monospace,monospace;margin:2rem;color-scheme:light dark}}\
          </style><h1>Clew cluster</h1><pre>{escaped}</pre></html>\n"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shard_health_follows_the_responding_voters() {
+        for (all, responding, settled, expected) in [
+            (1, 1, true, ShardHealth::Ok),
+            (1, 0, true, ShardHealth::Lost),
+            (2, 2, true, ShardHealth::Ok),
+            (2, 1, true, ShardHealth::Lost),
+            (3, 3, true, ShardHealth::Ok),
+            (3, 3, false, ShardHealth::Moving),
+            (3, 2, true, ShardHealth::AtRisk),
+            (3, 1, true, ShardHealth::Lost),
+            (5, 4, true, ShardHealth::Moving),
+            (5, 3, true, ShardHealth::AtRisk),
+            (0, 0, false, ShardHealth::Lost),
+        ] {
+            assert_eq!(
+                quorum_health(all, responding, settled),
+                expected,
+                "{responding} of {all}, {settled}"
+            );
+        }
+    }
 }

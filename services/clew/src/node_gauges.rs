@@ -5,6 +5,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use clew_api::cluster::ShardHealth;
+use clew_api::variant_name;
 use clew_catalog::{NodeState, RoleSet, SharedTopology, Topology};
 use clew_net::rpc::Channel;
 use clew_proto::metastore::v1::StatusResponse;
@@ -87,7 +89,7 @@ impl ClusterGauges {
             shards: metrics.gauges(
                 "clew_cluster_shards",
                 "Shards by health: ok, moving, at_risk (losing one more replica stops it), lost \
-                 (no majority).",
+                 (no leader or no majority).",
                 &["health"],
             ),
         }
@@ -106,8 +108,10 @@ impl ClusterGauges {
         set(&self.members, "silent", values.members_silent);
         set(&self.nodes, "alive", values.ingesters_alive);
         set(&self.nodes, "silent", values.ingesters_silent);
-        for (health, count) in ShardHealth::ALL.iter().zip(values.shards) {
-            set(&self.shards, health.as_str(), count);
+        for health in [ShardHealth::Ok, ShardHealth::Moving, ShardHealth::AtRisk, ShardHealth::Lost]
+        {
+            let count = values.shards.iter().filter(|shard| **shard == health).count();
+            set(&self.shards, &variant_name(health), count);
         }
     }
 }
@@ -150,29 +154,6 @@ impl ClusterGaugeUpdater {
     }
 }
 
-/// The health of a shard.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ShardHealth {
-    Ok,
-    Moving,
-    AtRisk,
-    Lost,
-}
-
-impl ShardHealth {
-    const ALL: [ShardHealth; 4] =
-        [ShardHealth::Ok, ShardHealth::Moving, ShardHealth::AtRisk, ShardHealth::Lost];
-
-    const fn as_str(self) -> &'static str {
-        match self {
-            ShardHealth::Ok => "ok",
-            ShardHealth::Moving => "moving",
-            ShardHealth::AtRisk => "at_risk",
-            ShardHealth::Lost => "lost",
-        }
-    }
-}
-
 /// The values of the gauges.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct ClusterGaugeValues {
@@ -180,8 +161,7 @@ struct ClusterGaugeValues {
     members_silent: usize,
     ingesters_alive: usize,
     ingesters_silent: usize,
-    /// In the order of [`ShardHealth::ALL`].
-    shards: [usize; ShardHealth::ALL.len()],
+    shards: Vec<ShardHealth>,
 }
 
 impl ClusterGaugeValues {
@@ -210,28 +190,9 @@ impl ClusterGaugeValues {
         }
         for placement in topology.shards.values() {
             let replicas = cluster::replica_rows(topology, cluster_status, placement);
-            let voters = || replicas.iter().filter(|replica| replica.role != "joining");
-            let (all, responding) =
-                (voters().count(), voters().filter(|replica| replica.report.is_some()).count());
-            let health = shard_health(all, responding, placement.is_settled());
-            values.shards[health as usize] += 1;
+            values.shards.push(cluster::shard_health(placement, &replicas));
         }
         values
-    }
-}
-
-/// The health of a shard with `all` voters, of which `responding` respond.
-fn shard_health(all: usize, responding: usize, is_settled: bool) -> ShardHealth {
-    let majority = all / 2 + 1;
-    if all == 0 || responding < majority {
-        ShardHealth::Lost
-    } else if all > 1 && responding - 1 < majority {
-        // Two voters cannot lose one, but nothing is missing.
-        if responding == all && is_settled { ShardHealth::Ok } else { ShardHealth::AtRisk }
-    } else if is_settled && responding == all {
-        ShardHealth::Ok
-    } else {
-        ShardHealth::Moving
     }
 }
 
@@ -240,40 +201,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shard_health_follows_the_responding_voters() {
-        for (all, responding, settled, expected) in [
-            (1, 1, true, ShardHealth::Ok),
-            (1, 0, true, ShardHealth::Lost),
-            (2, 2, true, ShardHealth::Ok),
-            (2, 1, true, ShardHealth::Lost),
-            (3, 3, true, ShardHealth::Ok),
-            (3, 3, false, ShardHealth::Moving),
-            (3, 2, true, ShardHealth::AtRisk),
-            (3, 1, true, ShardHealth::Lost),
-            (5, 4, true, ShardHealth::Moving),
-            (5, 3, true, ShardHealth::AtRisk),
-            (0, 0, false, ShardHealth::Lost),
-        ] {
-            assert_eq!(
-                shard_health(all, responding, settled),
-                expected,
-                "{responding} of {all}, {settled}"
-            );
-        }
-    }
-
-    #[test]
     fn only_the_leader_exports_cluster_gauges() {
         let metrics = MetricsRegistry::new();
         let gauges = ClusterGauges::new(&metrics);
         let values = ClusterGaugeValues {
             members_alive: 3,
-            shards: [4, 0, 1, 0],
+            shards: vec![ShardHealth::Ok, ShardHealth::AtRisk, ShardHealth::Ok],
             ..ClusterGaugeValues::default()
         };
         gauges.set(Some(&values));
         let text = metrics.render().unwrap();
-        assert!(text.contains("clew_cluster_shards{health=\"at_risk\"} 1"), "{text}");
+        for (health, count) in [("ok", 2), ("moving", 0), ("at_risk", 1), ("lost", 0)] {
+            let line = format!("clew_cluster_shards{{health=\"{health}\"}} {count}");
+            assert!(text.contains(&line), "{text}");
+        }
         assert!(text.contains("clew_metastore_leading 1"), "{text}");
         gauges.set(None);
         let text = metrics.render().unwrap();

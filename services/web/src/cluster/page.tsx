@@ -171,7 +171,7 @@ function ShardRow({ shard }: { shard: ClusterShard }) {
     <tr>
       <td>{shard.shard}</td>
       <td class={shard.healthy ? '' : 'bad'}>
-        {shard.healthy ? 'healthy' : shard.settled ? 'a replica is missing' : 'moving'}
+        {shard.healthy ? 'ok' : (shard.health?.replace('_', ' ') ?? 'not ok')}
       </td>
       <td>{of(true) || <span class="bad">none</span>}</td>
       <td>{of(false) || '–'}</td>

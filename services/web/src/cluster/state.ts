@@ -21,13 +21,11 @@ export function problemsOf({
   const names = (found: ClusterNode[]) => found.map(({ node }) => node).join(', ');
   const silent = nodes.filter(({ alive, leaving }) => !alive && !leaving);
   const wrong = nodes.filter(({ clock_ahead_seconds: ahead }) => Math.abs(ahead ?? 0) > CLOCK_SECONDS_MAX);
-  const headless = shards.filter(({ replicas }) => !replicas.some(({ role }) => role === 'leader'));
-  const ill = shards.filter(({ healthy }) => !healthy).length - headless.length;
+  const lost = shards.filter(({ health }) => health === 'lost').length;
+  const ill = shards.filter(({ healthy }) => !healthy).length - lost;
   if (!metastore.leader) problems.push('The metastore has no leader: nothing can be flushed.');
   if (silent.length > 0) problems.push(`Not answering: ${names(silent)}.`);
-  if (headless.length > 0) {
-    problems.push(`${headless.length} shards have no leader: their newest spans cannot be read or written.`);
-  }
+  if (lost > 0) problems.push(`${lost} shards have no leader: their newest spans cannot be read or written.`);
   if (ill > 0) problems.push(`${ill} shards are moving or miss a replica.`);
   if (wrong.length > 0) problems.push(`The clock is wrong on ${names(wrong)}.`);
   const full = nodes.filter(({ disk }) => disk && usedOf(disk) > 1 - ROOM_MIN);
