@@ -1,4 +1,4 @@
-//! The plan of samples, and the choice of rules. End-to-end tests plant the faults.
+//! The plan of samples, and the choice of rules. The querier's tests plant the faults.
 
 use clew_model::UnixNanos;
 use clew_rollup::{

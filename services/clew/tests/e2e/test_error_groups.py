@@ -1,8 +1,6 @@
-"""Error groups separate bugs, use log records, and are counted in rollups."""
+"""Error groups use log records, and are counted in rollups."""
 
-import json
 import random
-import string
 import time
 from collections.abc import Callable
 from typing import Any
@@ -18,7 +16,6 @@ from test_conventions import READS, ROUNDS, get, wait_for_level
 from test_log_receiver import record, send
 from test_sampling import sampled
 
-INTERNAL, SERVER, CLIENT = 1, 2, 3
 INFO, WARN, ERROR = 9, 13, 17
 Start = Callable[..., Clew]
 
@@ -34,10 +31,6 @@ class Requests:
     def new(self, minutes_ago: int = 1, **options: Any) -> Span:
         start = (self.end - 60 * minutes_ago) * 10**9 + self.random.randrange(10**10)
         return span(self.random.randbytes(16), self.random.randbytes(8), start=start, **{"status": 2, **options})
-
-    def child(self, parent: Span, name: str, kind: int, **options: Any) -> Span:
-        return span(parent.trace_id, self.random.randbytes(8), parent.span_id, name, parent.start_time_unix_nano,
-                    kind=kind, **{"status": 2, **options})
 
     def thrown(self, message: str, stack: str = "", **options: Any) -> Span:
         failed = self.new(**options)
@@ -63,80 +56,6 @@ class Requests:
     def assert_queries_find_their_spans(self) -> None:
         for group in self.groups():
             assert len(self.server.found_ids(group["query"], limit=500, **self.window)) == group["count"], group
-
-
-def test_groups_separate_bugs_and_only_bugs(server: Clew) -> None:
-    undefined = "Cannot read properties of undefined (reading '{}')"
-    rpc = '<_InactiveRpcError of RPC that terminated with:\n\tstatus = StatusCode.{}\n\tdetails = "{}"\n>'
-    bugs = [
-        *[(undefined.format(name), f"TypeError\n    at {name}Of (/srv/#/cart.js:#:7)")
-          for name in ("address", "coupon")],
-        *[("", f"NPE\n\tat java.util.Map.of(Map.java:#)\n\tat shop.{name}.lambda$run$#({name}.java:#)")
-          for name in ("Cart", "Order")],
-        *[(f"Request failed with status code {code}", "at call (/srv/api.js:#:1)") for code in (401, 504)],
-        ("(1062, \"Duplicate entry '#' for key 'PRIMARY'\")", ""), ("(1213, 'Deadlock found')", ""),
-        *[(rpc.format(*parts), "") for parts in [("UNAVAILABLE", "no 10.0.0.#"), ("INTERNAL", "no 10.0.0.#"),
-                                                 ("INTERNAL", "disk # is full")]],
-        *[(json.dumps([{"code": "invalid_type", "path": [name, "#"]}], indent=2), "") for name in ("mail", "zip")],
-    ]
-    requests = Requests(server)
-    spans = [requests.thrown(*(text.replace("#", str(number)) for text in bug))
-             for count, bug in enumerate(bugs, 2) for number in range(count)]
-    hashes = ["".join(requests.random.choices(string.ascii_letters + string.digits + "-_", k=8)) for _ in range(40)]
-    requests.send(spans + [requests.thrown(f"Unable to preload CSS for /assets/index-{each}.css") for each in hashes])
-    assert sorted(count for _, count in requests.counts()) == [*range(2, len(bugs) + 2), 40]
-    assert any(([f"couponOf (cart.js:{line})"], 3) in requests.counts("frames") for line in range(3))
-    requests.assert_queries_find_their_spans()
-
-
-def test_a_failure_that_several_spans_report_counts_once(server: Clew) -> None:
-    requests, spans = Requests(server), []
-    query = {"db__system": "postgresql", "db__name": "books", "db__statement": "SELECT stars", "error__type": "Column"}
-    for _ in range(149):
-        root = requests.new(http__status_code=500)
-        spans += [root, requests.child(root, "SELECT books", CLIENT, duration=900, **query),
-                  requests.child(root, "SELECT", CLIENT, duration=800, **query),
-                  requests.child(root, "op http send", INTERNAL, duration=10, http__status_code=500)]
-    # Two calls in parallel, beside the span of their handler and those of their connections.
-    root = requests.new()
-    spans += [root, requests.child(root, "handler", INTERNAL, error__type="Error")]
-    for _ in range(2):
-        spans += [requests.child(root, "GET", CLIENT, duration=500, server__address="bank"),
-                  requests.child(root, "tcp.connect", INTERNAL, duration=100)]
-    requests.send(spans)
-    assert requests.counts("peer") == [("bank", 2), ("books", 149)]
-    assert requests.counts("peer", peer="bank") == [("bank", 2)]
-
-
-def test_the_peer_of_an_unanswered_call_is_the_service_that_usually_answers(server: Clew) -> None:
-    requests = Requests(server)
-    answered = [requests.new(30, kind=CLIENT, status=0, rpc__service="shop.Stock") for _ in range(5)]
-    requests.send([*answered, requests.new(kind=CLIENT, rpc__service="shop.Stock")])
-    requests.send([requests.child(call, "Get", SERVER, status=0) for call in answered], service="inventory")
-    assert requests.counts("peer") == [("inventory", 1)]
-
-
-def test_environments_and_namespaces_stay_apart_and_weights_count(server: Clew) -> None:
-    requests = Requests(server)
-    for count, (namespace, environment) in enumerate([("shop", "prod"), ("billing", "prod"), ("shop", "staging")], 1):
-        spans = [requests.thrown("no") for _ in range(count)]
-        spans[0].trace_state = "ot=th:f"
-        requests.send(spans, service__namespace=namespace, deployment__environment__name=environment)
-    for only in ({}, {"q": "{ name = `op` }"}):
-        assert requests.counts("namespace", **only) == [("billing", 17), ("shop", 16), ("shop", 18)]
-        assert requests.counts("namespace", environment="prod", **only) == [("billing", 17), ("shop", 16)]
-        assert requests.counts("environment", namespace="shop", **only) == [("prod", 16), ("staging", 18)]
-    assert get(server, "/api/errors", **requests.window)["estimated"]
-    assert "shop" in get(server, "/api/errors", service="shpo", **requests.window)["suggestion"]
-
-
-def test_new_means_not_seen_for_a_week(server: Clew) -> None:
-    requests = Requests(server)
-    earlier = {"back again": 6 * 24 * 60, "long ago": 8 * 24 * 60}
-    requests.send([requests.thrown(message, minutes_ago=ago) for message, ago in earlier.items()])
-    requests.send([requests.thrown(message) for message in [*earlier, "never"]])
-    assert {group["message"]: group["new"] for group in requests.groups()} == {
-        "back again": False, "long ago": True, "never": True}
 
 
 def test_the_message_that_only_failing_requests_log_names_their_group(server: Clew) -> None:
@@ -232,12 +151,3 @@ def test_failures_from_before_the_upgrade_are_in_the_same_groups(clew: Start) ->
     requests.send([requests.thrown("old", minutes_ago=ago) for ago in (8, 1)] + [requests.thrown("seen before")])
     assert (old_id, 3) in requests.counts("id")
     assert requests.counts("new") == [(False, 1), (True, 3)]
-
-
-def test_totals_stay_exact_when_the_rarest_groups_are_combined(server: Clew) -> None:
-    requests = Requests(server)
-    requests.send([requests.new(name=f"op{number % 20}", error__type=f"E{number}") for number in range(1500)])
-    requests.send([requests.thrown("rare")], service="quiet")
-    found = get(server, "/api/errors", limit=1, **requests.window)
-    assert (found["total"], found["groups_total"], found["groups"][0]["count"]) == (1501, 1002, 500)
-    assert requests.counts("sampled", service="quiet") == [(False, 1)]

@@ -2,11 +2,9 @@
 
 import json
 import random
-import re
 import time
 import uuid
-from collections import Counter, defaultdict
-from datetime import datetime
+from collections import defaultdict
 
 import pytest
 from opentelemetry.proto.trace.v1 import trace_pb2
@@ -27,26 +25,21 @@ def at(minute):
     return START * SECOND + int(minute * MINUTE)
 
 
-def nanos(text):
-    return round(datetime.fromisoformat(text).timestamp() * 1000) * 10**6
-
-
 class Shop:
-    """Makes traces, and notes the failures that each is meant to have."""
+    """Makes traces."""
 
     def __init__(self, server, tenant):
         self.server, self.tenant = server, tenant
         self.random = random.Random(tenant)
         self.ledger = Ledger(server, metadata=[("x-scope-orgid", tenant)])
         self.spans = []
-        self.failures = defaultdict(list)
 
     def call(self, start, *chain, weight=1, version="1.0"):
-        """A chain of (service, name, kind, options). `group` marks the span in which a failure begins."""
+        """A chain of (service, name, kind, options)."""
         trace_id, parent = self.random.randbytes(16), b""
         for service, name, kind, options in chain:
             options = dict(options)
-            group, exception, message = (options.pop(key, None) for key in ("group", "exception", "message"))
+            exception, message = (options.pop(key, None) for key in ("exception", "message"))
             options.setdefault("status", 2)
             made = span(trace_id, self.random.randbytes(8), parent, name, start, kind=kind, **options)
             made.status.message = message or ""
@@ -54,11 +47,6 @@ class Shop:
             if exception:
                 values = [attribute("exception.type", exception[0]), attribute("exception.message", exception[1])]
                 made.events.append(trace_pb2.Span.Event(name="exception", time_unix_nano=start, attributes=values))
-            if group:
-                self.failures[service, *group].append({
-                    "start": start, "weight": weight, "version": version,
-                    "entry": (chain[0][0], re.sub(r"\d+", "*", chain[0][1])),
-                    "ids": (trace_id.hex(), made.span_id.hex())})
             self.spans.append((service, version, made))
             parent = made.span_id
 
@@ -80,10 +68,6 @@ class Shop:
         return answer.json()
 
 
-def key(group):
-    return group["service"], group["operation"], group.get("peer"), group["exception_type"], group["message"]
-
-
 def through(service, name="handle"):
     """A service that passes a failure on, with a message of its own, through a span without a status."""
     return [(service, name, SERVER, {"message": "upstream failed"}), (service, "wrap", INTERNAL, {"status": 0}),
@@ -91,7 +75,6 @@ def through(service, name="handle"):
 
 
 NEW = ("pay", "Charge", None, "java.lang.NullPointerException", 'no card "*" for order * at *')
-RISING = ("cart", "GET /cart/*", None, "HTTP 503", "")
 ODD = "\x1b[H\u202e 支払い (a+b)\\ [x] \x07"
 
 
@@ -107,25 +90,22 @@ def fill(shop, first_minute):
             "db__system__name": "postgresql", "db__namespace": "ordersdb"}
         shop.call(when(), *through("web", "GET /orders"), ("orders", "List", SERVER, {}), ("orders", "SELECT", CLIENT, {
             "message": f"dial tcp 10.0.{rng.randrange(256)}.7:5432: timeout after {rng.random():.2f}s",
-            "error__type": "timeout", **database,
-            "group": ("SELECT", "ordersdb", "timeout", "dial tcp *: timeout after *")}), weight=4)
+            "error__type": "timeout", **database}), weight=4)
         for _ in range(12 if minute >= 45 else 1):
             code = rng.choice([{"http__status_code": 503}, {"http__response__status_code": 503, "error__type": "503"}])
-            shop.call(when(), ("cart", f"GET /cart/{rng.randrange(9999)}", SERVER, {**code, "group": RISING[1:]}))
+            shop.call(when(), ("cart", f"GET /cart/{rng.randrange(9999)}", SERVER, code))
         if minute % 7 == 0:
             # The server handles the first failure, so its caller fails for a reason of its own.
             shop.call(
                 when(),
-                ("web", "GET /ads", SERVER, {
-                    "message": ODD + "\nat line 3", "group": ("GET /ads", None, "", ODD)}),
+                ("web", "GET /ads", SERVER, {"message": ODD + "\nat line 3"}),
                 ("web", "call", CLIENT, {"status": 0}), ("ads", "Pick", SERVER, {"status": 0}),
-                ("ads", "Rank", CLIENT, {"rpc__grpc__status_code": 14, "server__address": "rank.example",
-                                         "group": ("Rank", "rank.example", "UNAVAILABLE", "")}))
+                ("ads", "Rank", CLIENT, {"rpc__grpc__status_code": 14, "server__address": "rank.example"}))
         for _ in range(2 if minute >= 50 else 0):
             text = f'no card "{rng.choice(["visa", "amex"])}" for order {uuid.UUID(int=rng.getrandbits(128))} at 1:07'
             shop.call(
                 when(), *through("web", rng.choice(["POST /buy", "POST /gift"])), *through("a"), *through("b"),
-                *through("c"), ("pay", "Charge", SERVER, {"exception": (NEW[3], text), "group": NEW[1:]}),
+                *through("c"), ("pay", "Charge", SERVER, {"exception": (NEW[3], text)}),
                 version=rng.choice(["2.3", "2.4"]))
 
 
@@ -135,101 +115,17 @@ def tenants(clew_of_module):
     return clew_of_module("multitenancy_enabled=true", "querier.query_timeout=2m")
 
 
-@pytest.fixture(scope="module")
-def shops(tenants):
-    """One tenant with a baseline and one without. Traces are split over two blocks and a head, with retries."""
-    shops = {"old": Shop(tenants, "old"), "fresh": Shop(tenants, "fresh")}
-    for shop, first_minute in zip(shops.values(), (-60, 0), strict=True):
-        fill(shop, first_minute)
-        late = shop.spans[::5]
-        shop.random.shuffle(late)
-        shop.spans = [each for number, each in enumerate(shop.spans) if number % 5] + late
-    for part, (low, high) in enumerate([(0, 0.5), (0.4, 0.9), (0.7, 1)]):
-        if part:
-            tenants.flush()
-        for shop in shops.values():
-            shop.send(shop.spans[int(low * len(shop.spans)):int(high * len(shop.spans))])
-    return shops
+def test_the_command_prints_groups_and_links(tenants):
+    shop = Shop(tenants, "old")
+    fill(shop, -60)
+    shop.send(shop.spans)
 
-
-def weights(failures, by):
-    counts = Counter()
-    for failure in failures:
-        counts[by(failure)] += failure["weight"]
-    return counts
-
-
-def check_groups(shop):
-    found = shop.errors()
-    assert "status" not in found and not found["sampled"], found.get("message")
-    assert {key(group) for group in found["groups"]} == set(shop.failures)
-    for group in found["groups"]:
-        failures = shop.failures[key(group)]
-        window = [each for each in failures if each["start"] >= at(0)]
-        minutes = weights(window, lambda each: (each["start"] - at(0)) // MINUTE)
-        assert group["series"] == [minutes[minute] for minute in range(60)]
-        assert group["count"] == minutes.total()
-        assert group["count"] + group["baseline_count"] == sum(each["weight"] for each in failures)
-        starts = sorted(each["start"] for each in failures)
-        assert (nanos(group["first_seen"]), nanos(group["last_seen"])) == (starts[0], starts[-1])
-        assert {each["version"]: each["count"] for each in group["versions"]} == weights(
-            window, lambda each: each["version"])
-        assert {(each["service"], each["operation"]): each["count"] for each in group["entry_points"]} == weights(
-            window, lambda each: each["entry"])
-        newest = sorted(window, key=lambda each: -each["start"])[:3]
-        assert [(each["trace_id"], each["span_id"]) for each in group["examples"]] == [each["ids"] for each in newest]
-        traces = shop.server.found_ids(group["query"], headers={"X-Scope-OrgID": shop.tenant}, limit=1000)
-        assert set(traces) == {each["ids"][0] for each in failures}, group["query"]
-    assert (found["total"], found["groups_total"]) == (sum(each["count"] for each in found["groups"]), 5)
-    assert [key(group) for group in found["groups"][:2]] == [NEW, RISING]
-    assert [(group["trend"], group["new"]) for group in found["groups"]] == [
-        ("new", True), ("rising", False), *[("steady", False)] * 3]
-    return {key(group): group["id"] for group in found["groups"]}
-
-
-def test_groups_are_exact_in_heads_and_blocks(tenants, shops):
-    ids = [check_groups(shop) for shop in shops.values()]
-    tenants.flush()
-    ids += [check_groups(shop) for shop in shops.values()]
-    assert all(each == ids[0] for each in ids) and len(set(ids[0].values())) == 5
-
-
-def test_parameters_select_failures(tenants, shops):
-    shop = shops["old"]
-    everything = shop.errors()
-    assert [key(group) for group in shop.errors(service="pay")["groups"]] == [NEW]
-    assert shop.errors(service="b")["groups"] == shop.errors(service="p.y")["groups"] == []
-    (gifts,) = shop.errors(q='{ name = "POST /gift" } | count() > 0 with(most_recent=true)')["groups"]
-    assert gifts["count"] == sum(each["entry"][1] == "POST /gift" for each in shop.failures[NEW])
-    assert len(tenants.found_ids(gifts["query"], headers={"X-Scope-OrgID": "old"}, limit=100)) == gifts["count"]
-    assert shop.errors(limit=2) == {**everything, "groups": everything["groups"][:2]}
-    (later,) = shop.errors(service="pay", start=END - 300, baseline_start=END - 600, baseline_end=END - 300)["groups"]
-    assert (later["count"], later["baseline_count"], later["trend"]) == (10, 10, "steady")
-    assert shop.errors(start=START - 7200, end=START - 3600)["groups"] == []
-    day = shops["fresh"].errors(start=END - 24 * 3600)
-    assert [group["trend"] for group in day["groups"]] == ["new", "rising", "steady", "steady", "steady"]
-    assert len(day["groups"][0]["series"]) * day["step_seconds"] == 24 * 3600
-    both = tenants.get("/api/errors", headers={"X-Scope-OrgID": "old|fresh"}, start=START, end=END).json()
-    assert both["total"] == everything["total"] + shops["fresh"].errors()["total"]
-
-
-@pytest.mark.parametrize(("parameters", "part"), [
-    ({"limit": "0"}, "from 1 to 1000"), ({"limit": "many"}, "invalid limit"), ({"q": "{"}, "invalid q"),
-    ({"q": "{} | rate()"}, "not a metrics query"), ({"start": "soon"}, "invalid start"),
-    ({"start": 1}, "31 days"), ({"baseline_start": START - 60}, "baseline_end"),
-])
-def test_bad_parameters_are_refused_with_the_cause(shops, parameters, part):
-    answer = shops["old"].get(**parameters)
-    assert answer.status == 400 and part in answer.body.decode(), answer
-
-
-def test_the_command_prints_groups_and_links(tenants, shops):
     def run(*arguments):
         done = run_clew("errors", "--url", tenants.url, "--start", str(START), "--end", str(END), *arguments)
         assert (done.returncode, done.stderr) == (0, "")
         return done.stdout
 
-    found = shops["old"].errors()
+    found = shop.errors()
     assert json.loads(run("--tenant", "old", "--json")) == found
     text = run("--tenant", "old")
     print(text)

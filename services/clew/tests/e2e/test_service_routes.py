@@ -1,4 +1,4 @@
-"""The names, filters and health of services and their peers."""
+"""The names and filters of services and their peers."""
 
 import random
 import time
@@ -58,10 +58,9 @@ def by_id(nodes, field):
     return {f"{node['kind']} {node['name']}": node[field] for node in nodes}
 
 
-@pytest.mark.parametrize("prefers_address", [False, True])
-def test_a_filter_finds_the_spans_that_rollups_counted(server, clew, prefers_address):
+def test_a_filter_finds_the_spans_that_rollups_counted_by_their_address(clew):
     """Every span has another duration, so their sum tells which were found."""
-    hour = Hour(clew("span_metrics.prefer_peer_address=true") if prefers_address else server)
+    hour = Hour(clew("span_metrics.prefer_peer_address=true"))
     dice = random.Random(1)
     for ms in range(1, 1_500):
         keys = COMMON + dice.choice([[], DATABASE, DATABASE, QUEUE, QUEUE, DATABASE + QUEUE])
@@ -71,108 +70,7 @@ def test_a_filter_finds_the_spans_that_rollups_counted(server, clew, prefers_add
         service = dice.choice(["shop", f"service {HOSTILE}"])
         hour.add(service, ms=ms, kind=dice.choice([CLIENT, CLIENT, PRODUCER, CONSUMER, INTERNAL]), **attributes)
     hour.send()
-    if prefers_address:
-        hour.server.flush()
+    hour.server.flush()
     graph = hour.get("/api/service-graph")
     assert {"database shop", "database 7", "queue (temporary)", f"host {HOSTILE}"} <= set(by_id(graph["nodes"], "unit"))
     hour.assert_filters_find_what_was_counted(graph["nodes"] + graph["edges"])
-
-
-def test_messages_go_through_their_queue(server):
-    hour = Hour(server)
-    # One queue has the name of a service.
-    queues = dict(zip(QUEUE, ["shop", "b", "c", "d", "e", "_INBOX.1"], strict=True))
-    for at, (key, name) in enumerate(queues.items()):
-        sent = hour.add("shop", hour.add("shop"), kind=PRODUCER, ms=1 + at, **{key: name})
-        for consumer in ("mail", "audit"):
-            hour.add(consumer, sent, kind=CONSUMER, ms=20 + at, status=2, **{key: name})
-    hour.add("mail", hour.add("web", kind=CLIENT, peer__service="mail"), ms=3)
-    hour.add("web", kind=CLIENT, ms=900, status=2, peer__service="mail")
-    hour.send()
-
-    def edges(graph):
-        return {(edge["from"]["name"], edge["to"]["kind"], edge["to"]["name"]): (edge["requests"], edge["failures"])
-                for edge in graph["edges"]}
-
-    graph = hour.get("/api/service-graph")
-    names = ["shop", "b", "c", "d", "e", "(temporary)"]
-    assert edges(graph) == {
-        ("web", "service", "mail"): (2, 1),
-        **{("shop", "queue", name): (1, 0) for name in names},
-        **{(name, "service", consumer): (1, 1) for name in names for consumer in ("mail", "audit")},
-    }
-    hour.assert_filters_find_what_was_counted(graph["nodes"] + graph["edges"])
-    for node in graph["nodes"]:
-        identity = {"kind": node["kind"], "name": node["name"]}
-        alone = hour.get("/api/service-graph", **identity)
-        assert alone["nodes"] == [node]
-        assert alone["edges"] == [edge for edge in graph["edges"] if identity in (edge["from"], edge["to"])]
-
-
-def test_the_list_and_the_graph_agree_on_health(server):
-    hour = Hour(server)
-    for at in range(240):
-        minute = at // 4
-        is_late = minute >= 45
-        hour.add("failing", minute=minute, status=2 * (at % 4 == 0))
-        hour.add("stray", minute=minute, status=2 * (at < 4))
-        hour.add("slower", minute=minute, ms=200 if is_late else 20)
-        hour.add("outlier", minute=minute, ms=50_000 if at == 230 else 20)
-        hour.add("job", minute=minute, kind=CLIENT, ms=50 if is_late else 2, db__system="redis")
-        sent = hour.add("job", minute=minute, kind=PRODUCER, ms=100, messaging__destination__name="mail")
-        received = hour.add("worker", minute=minute, after_ms=9_000 if is_late else 200, kind=CONSUMER,
-                            messaging__destination__name="mail")
-        received.links.add(trace_id=sent.trace_id, span_id=sent.span_id)
-    hour.send()
-    services = hour.get("/api/service-health")["services"]
-    assert [(each["name"], each["health"]) for each in services] == [
-        ("failing", "failing"), ("slower", "slower"),
-        *((name, "healthy") for name in ("job", "outlier", "stray", "worker")),
-    ]
-    assert services[1]["slowdown"] == pytest.approx({"before_ms": 20, "after_ms": 200}, rel=0.01)
-    assert [services[1]["p50_ms"], services[1]["p99_ms"]] == pytest.approx([20, 200], rel=0.01)
-    unhealthy = [node for node in hour.get("/api/service-graph")["nodes"] if node["health"] != "healthy"]
-    assert by_id(unhealthy, "health") == {
-        "service failing": "failing", "service slower": "slower", "service worker": "lagging",
-        "database redis": "slower",
-    }
-
-
-def test_health_checks_make_no_entry_point_and_unanswered_calls_count_against_a_service(server):
-    hour = Hour(server)
-    for _ in range(10):
-        hour.add("cart", name="GET /healthz")
-        hour.add("web", hour.add("web"), kind=CLIENT, status=2, server__address="cart")
-    hour.send()
-    nodes = hour.get("/api/service-graph")["nodes"]
-    assert by_id(nodes, "entry_requests") == {"service cart": 0, "service web": 10}
-    assert by_id(nodes, "health") == {"service cart": "failing", "service web": "healthy"}
-
-
-def test_environments_operations_and_weights(server):
-    hour = Hour(server)
-    old, new = ("deployment.environment", "test"), ("deployment.environment.name", "live")
-    hour.add("shop", resource=(old,), ms=1)
-    hour.add("shop", resource=(old, new), name="pay", ms=500, status=2)
-    hour.add("shop", resource=(new,), name="list", ms=30).trace_state = "ot=th:f"
-    hour.add("shop", resource=(new,), name="render", kind=INTERNAL)
-    hour.add("other", resource=(new,))
-    hour.send()
-    live = hour.get("/api/service-health", service="shop", environment="live")
-    assert live["environments"] == ["live", "test"]
-    assert [(each["name"], each["requests"], each["failures"]) for each in live["services"] + live["operations"]] == [
-        ("shop", 17, 1), ("list", 16, 0), ("pay", 1, 1),
-    ]
-    test = hour.get("/api/service-health", environment="test")
-    hour.assert_filters_find_what_was_counted(live["services"] + test["services"])
-
-
-@pytest.mark.parametrize(("path", "parameters", "message"), [
-    ("/api/service-graph", {"kind": "table"}, "use service, database, queue or host"),
-    ("/api/service-graph", {"start": "soon"}, "invalid start"),
-    ("/api/service-health", {"environment": "x" * 300}, "more than 256 bytes"),
-])
-def test_invalid_parameters_are_refused(server, path, parameters, message):
-    answer = server.get(path, **parameters)
-    assert answer.status == 400
-    assert message in answer.text

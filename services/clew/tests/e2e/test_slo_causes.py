@@ -1,11 +1,11 @@
-"""How an SLO is doing, and why."""
+"""How an SLO is doing, on the command line."""
 
 import json
 import time
 
 from harness import Clew, http, run_clew
 from ledger import Ledger
-from storefront import CHECKOUT, MINUTE, PRODUCTS, Storefront
+from storefront import MINUTE
 from test_slos import ERROR, requests
 
 
@@ -13,23 +13,6 @@ def set_slo(server: Clew, name: str, **fields: object) -> None:
     body = json.dumps({"target": 99, **fields}).encode()
     response = http("PUT", f"{server.url}/api/slos/{name}", body, server.headers)
     assert response.status == 200, response
-
-
-def test_the_diagnosis_of_an_slo_has_only_the_causes_of_its_bad_requests(server: Clew) -> None:
-    Storefront(server).send(range(-20, 0), catalog_fails=range(-6, 0), payments_fails=range(-6, 0))
-    set_slo(server, "products", service="web", operation=PRODUCTS, faster_than="100ms")
-    set_slo(server, "checkout", filter=f'{{ name = "{CHECKOUT}" }}')
-
-    def culprits(**parameters: str) -> list[str]:
-        response = server.get("/api/diagnose", **parameters)
-        assert response.status == 200, response
-        return [cause["service"] for cause in response.json()["causes"]]
-
-    assert culprits(service="web")[:2] == ["payments", "catalog"]
-    assert culprits(slo="products", service="web") == ["catalog"]
-    assert culprits(slo="checkout") == ["payments"]
-    unknown = server.get("/api/diagnose", slo="products", service="catalog")
-    assert unknown.status == 404 and 'no SLO "products"' in unknown.text
 
 
 def test_the_list_has_the_worst_first_and_silence_is_not_fine(server: Clew) -> None:

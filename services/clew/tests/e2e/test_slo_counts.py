@@ -23,13 +23,11 @@ def define(server, name, **keys):
     wait_until(lambda: http("PUT", f"{server.url}/api/slos/{name}", body=body).status == 200, "the SLO")
 
 
-def send(ledger, count, minutes_ago=2, state="", resource=None, **of_each):
+def send(ledger, count, minutes_ago=2, **of_each):
     start = time.time_ns() - minutes_ago * MINUTE
     ids = ledger.random.randbytes
     spans = [span(ids(16), ids(8), start=start, tier="gold", **of_each) for _ in range(count)]
-    for one in spans:
-        one.trace_state = state
-    assert ledger.send(request(spans, **(resource or {})))
+    assert ledger.send(request(spans))
 
 
 def counts(server):
@@ -45,39 +43,6 @@ def error_ratio(server, name):
 
 def check(server, name, *options):
     return run_clew("slo", "check", name, "--url", server.url, *options).returncode
-
-
-def test_rollups_and_spans_agree_on_weights_thresholds_and_long_requests(clew):
-    server = clew()
-    define(server, "rollups", faster_than="500ms")
-    define(server, "spans", faster_than="500ms", filter=BY_ATTRIBUTE)
-    ledger = Ledger(server)
-    send(ledger, 100, state="ot=th:c", duration=499_500_000)
-    send(ledger, 10, duration=501_000_000)
-    send(ledger, 90, minutes_ago=42, duration=40 * MINUTE, status=ERROR)
-    for _ in range(2):
-        for name, slo in slos(server).items():
-            recent = slo["windows"][1]
-            assert (slo["source"], recent["good"], recent["total"], slo["total"]) == (name, 400, 500, 500)
-            assert slo["page"] and "effectiveThresholdSeconds" not in slo
-            assert error_ratio(server, name) == ([pytest.approx(0.2)], [])
-        server.flush()
-    define(server, "odd", faster_than="750ms")
-    assert slos(server)["odd"]["effectiveThresholdSeconds"] == pytest.approx(0.754974719)
-
-
-def test_an_environment_is_selected_from_rollups(clew):
-    server = clew()
-    define(server, "prod", environment="prod")
-    ledger = Ledger(server)
-    send(ledger, 5, resource={"deployment__environment__name": "prod"})
-    send(ledger, 3, resource={"deployment__environment": "prod"}, status=ERROR)
-    send(ledger, 7, resource={"deployment__environment__name": "test"})
-    send(ledger, 9)
-    for _ in range(2):
-        slo = slos(server)["prod"]
-        assert (slo["source"], slo["good"], slo["total"], slo["incomplete"]) == ("rollups", 5, 8, False)
-        server.flush()
 
 
 def test_what_rollups_cannot_decide_is_counted_from_spans_or_incomplete(clew):
@@ -131,24 +96,6 @@ def test_a_deletion_does_not_lower_counts(clew):
     server.kill9()
     server.start()
     assert counts(server) == {"gold": (35, 45)}
-
-
-def test_requests_that_stop_raise_an_alert(clew):
-    server = clew()
-    ledger = Ledger(server)
-    for service, minutes in {"shop": range(20, 30), "rare": range(30, 150, 20), "never": []}.items():
-        define(server, service, service=service)
-        for minutes_ago in minutes:
-            send(ledger, 2, minutes_ago=minutes_ago, resource={"service": service})
-
-    def alerts():
-        found = server.get("/prometheus/api/v1/alerts").json()["data"]["alerts"]
-        return [(alert["labels"]["alertname"], alert["labels"]["slo"]) for alert in found]
-
-    assert [name for name, slo in slos(server).items() if slo["absent"]] == ["shop"]
-    assert alerts() == [("SLORequestsAbsent", "shop")]
-    send(ledger, 1)
-    assert alerts() == []
 
 
 def test_a_pipeline_checks_the_error_budget(clew):

@@ -10,7 +10,6 @@ use clew_catalog::{
 };
 use clew_model::{TenantId, UnixNanos};
 use clew_net::rpc::Channel;
-use clew_proto::metastore::v1::metastore_service_server::MetastoreServiceServer;
 use clew_proto::shard::v1::shard_service_server::ShardServiceServer;
 use clew_querier::{
     LeaderConnection, PeerQuerier, Querier, QuerierConfig, QuerierDeps, ReadRouter, VersionInfo,
@@ -23,6 +22,7 @@ use parking_lot::Mutex;
 use tower::ServiceExt;
 
 use crate::metastore::FakeMetastore;
+use crate::receiver::FakeReceiver;
 use crate::shard::FakeShard;
 use crate::spans::TestSpan;
 
@@ -43,6 +43,8 @@ pub(crate) struct TestCluster {
     pub(crate) tasks: TaskSpawner,
     pub(crate) time: ManualTime,
     pub(crate) stop: StopToken,
+    /// Gets what the querier posts to other servers.
+    pub(crate) receiver: Arc<FakeReceiver>,
 }
 
 /// An HTTP response with its whole body.
@@ -138,7 +140,8 @@ impl TestCluster {
             queriers: Arc::clone(&queriers),
             level: Arc::clone(&level),
         };
-        let parts = parts(&metastore, &bucket, router);
+        let receiver = Arc::default();
+        let parts = parts(&metastore, &bucket, router, &receiver);
         let querier = config.clone().build(deps, parts).unwrap();
         TestCluster {
             metastore,
@@ -152,6 +155,7 @@ impl TestCluster {
             tasks,
             time,
             stop: StopToken::new(),
+            receiver,
         }
     }
 
@@ -166,7 +170,7 @@ impl TestCluster {
             queriers: Arc::clone(&queriers),
             level: Arc::clone(&self.level),
         };
-        let parts = parts(&self.metastore, &self.bucket, router);
+        let parts = parts(&self.metastore, &self.bucket, router, &self.receiver);
         TestCluster {
             metastore: self.metastore.clone(),
             shards: self.shards.clone(),
@@ -179,6 +183,7 @@ impl TestCluster {
             tasks,
             time: self.time.clone(),
             stop: StopToken::new(),
+            receiver: Arc::clone(&self.receiver),
         }
     }
 
@@ -224,7 +229,10 @@ impl TestCluster {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let request = request.body(Body::empty()).unwrap();
+        self.send(request.body(Body::empty()).unwrap()).await
+    }
+
+    pub(crate) async fn send(&self, request: Request<Body>) -> TestResponse {
         let response = self.querier.router().oneshot(request).await.unwrap();
         let (parts, body) = response.into_parts();
         let body = axum::body::to_bytes(body, 64 << 20).await.unwrap();
@@ -255,13 +263,18 @@ impl TestCluster {
     }
 }
 
-fn parts(metastore: &FakeMetastore, bucket: &Bucket, router: FakeRouter) -> QuerierDeps {
+fn parts(
+    metastore: &FakeMetastore,
+    bucket: &Bucket,
+    router: FakeRouter,
+    receiver: &Arc<FakeReceiver>,
+) -> QuerierDeps {
     QuerierDeps {
-        metastore: Channel::local(MetastoreServiceServer::new(metastore.clone())),
+        metastore: metastore.channel(),
         shards: Arc::new(router),
         bucket: bucket.clone(),
         version: VersionInfo { version: "0.1.0".to_owned(), ..VersionInfo::default() },
-        http_client: None,
+        http_client: Some(Arc::clone(receiver) as _),
     }
 }
 

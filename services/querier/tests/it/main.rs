@@ -4,14 +4,23 @@
 
 mod api;
 mod block_placement;
+mod changes;
 mod cluster;
 mod diagnose;
+mod error_counts;
+mod error_groups;
 mod faults;
 mod metastore;
 mod prometheus;
 mod random;
+mod receiver;
+mod remote_write;
+mod services;
 mod shard;
+mod slos;
 mod spans;
 mod stream;
+mod traffic;
 mod ui;
+mod usage;
 mod values;

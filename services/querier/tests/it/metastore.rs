@@ -6,11 +6,19 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use bytes::Bytes;
 use clew_catalog::{CatalogState, CommandOutcome};
 use clew_model::{ErrorKind, TenantId};
-use clew_proto::metastore::v1::metastore_service_server::MetastoreService;
-use clew_proto::metastore::v1::{ApplyRequest, ApplyResponse, ViewRequest, ViewResponse};
+use clew_net::rpc::Channel;
+use clew_proto::metastore::v1::metastore_service_server::{
+    MetastoreService, MetastoreServiceServer,
+};
+use clew_proto::metastore::v1::{
+    ApplyRequest, ApplyResponse, SlosRequest, SlosResponse, StoredSlo, ViewRequest, ViewResponse,
+};
 use clew_runtime::ServiceError;
 use parking_lot::Mutex;
+use tonic::server::Grpc;
+use tonic::service::Routes;
 use tonic::{Request, Response, Status};
+use tonic_prost::ProstCodec;
 
 /// Clones share the catalog.
 #[derive(Clone, Default)]
@@ -32,6 +40,33 @@ impl FakeMetastore {
 
     pub(crate) fn read<T>(&self, look: impl FnOnce(&CatalogState) -> T) -> T {
         look(&self.state.lock())
+    }
+
+    /// Of the service for compactors, it has only the method that lists SLOs.
+    pub(crate) fn channel(&self) -> Channel {
+        let metastore = self.clone();
+        let list = tower::service_fn(move |_: Request<SlosRequest>| {
+            std::future::ready(
+                metastore.check_available().map(|()| Response::new(metastore.slos())),
+            )
+        });
+        let list = axum::routing::post(async move |request: axum::extract::Request| {
+            Grpc::new(ProstCodec::default()).unary(list, request).await
+        });
+        let routes = Routes::new(MetastoreServiceServer::new(self.clone())).into_axum_router();
+        Channel::local(Routes::from(
+            routes.route("/clew.metastore.v1.CompactionService/Slos", list),
+        ))
+    }
+
+    fn slos(&self) -> SlosResponse {
+        let state = self.state.lock();
+        let slos = state.slos().map(|(tenant, name, document)| StoredSlo {
+            tenant: tenant.to_string(),
+            name: name.to_owned(),
+            document: document.to_owned(),
+        });
+        SlosResponse { slos: slos.collect(), revision: state.revision(), ..SlosResponse::default() }
     }
 
     fn check_available(&self) -> Result<(), Status> {

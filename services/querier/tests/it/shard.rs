@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 
 use crate::metastore::FakeMetastore;
-use crate::spans::{TestSpan, encode, trace_id};
+use crate::spans::{TestSpan, encode};
 
 /// Clones share the shard.
 #[derive(Clone)]
@@ -131,10 +131,14 @@ impl FakeShard {
 
     /// Appends one entry. `fallback` for spans whose home is another shard.
     pub(crate) fn append(&self, tenant: &TenantId, spans: &[TestSpan], fallback: bool) {
+        self.append_request(tenant, encode(spans), fallback);
+    }
+
+    /// The same for spans that are already encoded.
+    pub(crate) fn append_request(&self, tenant: &TenantId, data: Bytes, fallback: bool) {
         let mut log = self.state.lock();
         let index = log.last() + 1;
-        let traces = spans.iter().map(|span| trace_id(span.trace)).collect();
-        let data = encode(spans);
+        let traces = Trace::decode(&data).unwrap().iter().map(|trace| trace.id).collect();
         log.entries.push(FakeLogEntry { index, tenant: tenant.clone(), traces, fallback, data });
     }
 
