@@ -76,6 +76,7 @@ SETTINGS_BY_TYPE = {
     "secret": {"type": ["string", "number", "boolean"]},
 }
 SETTINGS_BY_KEY = {
+    "querier.link_patterns": {"type": ["array", "string"], "items": {"type": "object", "required": ["url"]}},
     "telemetry.log_format": {"type": "string", "pattern": "(?i)^(text|json)$"},
     "bucket.sse": {"type": "string", "pattern": "(?i)^(default|s3|kms|kms-dsse|customer)$"},
 }

@@ -69,6 +69,7 @@ image:
 
 # -- Settings of Clew, as in docs/reference/configuration.md. They override what the chart sets,
 # except for addresses, roles, members and secrets. Changing a setting restarts only the roles that use it.
+# `querier.link_patterns` has the links from the web UI to other tools (docs/guides/ui.md).
 config: {}
 # -- Where the chart stores `clew.yaml`: `ConfigMap` or `Secret`.
 configStorageType: ConfigMap

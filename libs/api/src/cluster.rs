@@ -107,6 +107,7 @@ pub struct ClusterShard {
     pub healthy: bool,
     /// Absent if the shard is healthy.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
     pub health: Option<ShardHealth>,
     pub settled: bool,
     /// The number of entries that the slowest replica lacks.

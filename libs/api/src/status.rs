@@ -19,6 +19,42 @@ pub struct SessionResponse {
     pub tenants: Option<Vec<String>>,
     /// The setting `querier.logs_url`.
     pub logs_url: String,
+    /// The setting `querier.link_patterns`. Absent if it is empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub link_patterns: Option<Vec<LinkPattern>>,
+}
+
+/// A template for links from an attribute or a stack frame to another tool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(deny_unknown_fields)]
+pub struct LinkPattern {
+    #[serde(rename = "type", default)]
+    pub origin: LinkOrigin,
+    /// The attribute that gets the link.
+    #[serde(default)]
+    pub key: String,
+    /// Only frames whose path begins with this get the link. It is no part of `#{frame.path}`.
+    #[serde(default)]
+    pub prefix: String,
+    /// With placeholders such as `#{k8s.pod.name}`.
+    pub url: String,
+    /// The label of the link, with the same placeholders. Empty: the host of the URL.
+    #[serde(default)]
+    pub text: String,
+}
+
+/// What a link leads away from.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "lowercase")]
+pub enum LinkOrigin {
+    #[default]
+    // These are the types of Jaeger's `linkPatterns`.
+    #[serde(alias = "process", alias = "tags", alias = "logs")]
+    Attribute,
+    Frame,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -29,5 +29,6 @@ pub(crate) fn describe(config: &Config, request: &Parts) -> SessionResponse {
         tenant: tenant.map(str::to_owned),
         tenants,
         logs_url: config.querier.logs_url.clone(),
+        link_patterns: Some(config.querier.link_patterns.clone()).filter(|all| !all.is_empty()),
     }
 }

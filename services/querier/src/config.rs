@@ -1,9 +1,11 @@
 //! The querier's settings: data only, with limits for everything a client can ask for.
 
+mod link_patterns;
 mod receivers;
 
 use std::time::Duration;
 
+use clew_api::status::LinkPattern;
 use clew_config::hide_password;
 use clew_coordinator::{CoordinatorConfig, QueryConfig};
 use clew_model::logs::TraceLogCap;
@@ -36,6 +38,9 @@ pub struct QuerierConfig {
     /// The URL to which the web UI links for the logs of a span, with the placeholders `{traceId}`,
     /// `{spanId}`, `{service}`, `{from}` and `{to}`. Empty: no link.
     pub logs_url: String,
+    /// [Links](../guides/ui.md#links-to-other-tools) that the web UI shows at attributes and stack
+    /// frames, each with `type`, `key` or `prefix`, `url` and `text`.
+    pub link_patterns: Vec<LinkPattern>,
     /// Whether files of traces may be imported through the API port (`/api/import`).
     pub import_enabled: bool,
     /// Address of the distributors' OTLP/HTTP port, such as `http://distributor:4318`, to which a
@@ -128,6 +133,7 @@ impl Default for QuerierConfig {
             partial_search_enabled: true,
             http_api_prefix: String::new(),
             logs_url: String::new(),
+            link_patterns: Vec::new(),
             import_enabled: true,
             mcp_allowed_origins: Vec::new(),
             import_otlp_url: String::new(),
@@ -233,6 +239,7 @@ impl QuerierConfig {
     /// # Errors
     /// [`QuerierBuildError::Setting`] for the first invalid setting.
     pub fn validate(&self) -> Result<(), QuerierBuildError> {
+        link_patterns::validate(&self.link_patterns)?;
         let prefix = self.http_api_prefix.as_str();
         let plain = |c: char| c.is_ascii_alphanumeric() || "/-_.~".contains(c);
         let prefix_fits = prefix.is_empty()

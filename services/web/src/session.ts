@@ -13,3 +13,5 @@ export async function loadSession(): Promise<void> {
 
 /** The template of the link to logs: one that this browser has saved, or else the server's. */
 export const logsTemplate = computed(() => logsPattern.value || session.value?.logs_url || '');
+
+export const linkPatterns = computed(() => session.value?.link_patterns ?? []);

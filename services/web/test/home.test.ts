@@ -50,7 +50,8 @@ test('a cluster says what needs attention', () => {
   const ill = {
     ...fine,
     nodes: [{ ...node, alive: false }],
-    shards: [{ ...shard, healthy: false, replicas: [] }],
+    shards: [{ ...shard, healthy: false, health: 'lost' as const, replicas: [] }],
   };
   assert.equal(problemsOf(ill).length, 2);
+  assert.ok(problemsOf(ill)[1]?.startsWith('1 shards have no leader'));
 });

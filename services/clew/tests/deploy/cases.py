@@ -146,6 +146,8 @@ CASES = {
                          "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: '{{ .Release.Name }}-x'}"]}),
     "five-metastores": merged(BUCKET, {"metastore": {"replicas": 5}, "multitenancy": True}),
     "config": merged(BUCKET, {"config": {
-        "ingester": {"flush": {"age_max": "30s"}}, "querier": {"query_timeout": "30s"},
+        "ingester": {"flush": {"age_max": "30s"}},
+        "querier": {"query_timeout": "30s", "link_patterns": [
+            {"key": "k8s.pod.name", "url": "https://pods.example/#{k8s.pod.name}", "text": "Pod #{k8s.pod.name}"}]},
         "distributor": {"tenant_rate_bytes": "20MiB"}}}),
 }

@@ -2,6 +2,7 @@
 
 import json
 import time
+import urllib.parse
 
 import pytest
 
@@ -18,6 +19,11 @@ STACK = "\n".join(["java.lang.IllegalStateException: card declined", *map(FRAME.
 BODY = '{"order":12345678901234567890,"items":[{"sku":"A-1","count":2}]}'
 SEARCHED = {"note": 'say "hi" \\ <b>\n}', "odd key": "42", "big": 2**53 + 1, "debt": -7, "ratio": 2.0, "tiny": 1e-9,
             "retried": False, "long": "(a+b)* [ü]\n" * 500}
+LINK_PATTERNS = [
+    {"key": "k8s.pod.name", "url": "https://pods.example/#{host.name}/#{k8s.pod.name}", "text": "Dashboard"},
+    {"key": "customer.id", "url": "https://crm.example/?q=#{request.body}", "text": "Customer #{customer.id}"},
+    {"type": "frame", "prefix": "com/example/shop/", "url": "https://git.example/#{frame.path}#L#{frame.line}"},
+]
 
 
 def span_id(number):
@@ -27,7 +33,7 @@ def span_id(number):
 @pytest.fixture(scope="module")
 def shop(clew_of_module):
     """An order of 43 ms, whose callee's clock is 22 ms behind; a consumer that links to it; a long chat."""
-    server = clew_of_module()
+    server = clew_of_module(f"querier.link_patterns={json.dumps(LINK_PATTERNS)}")
     ledger, start = Ledger(server), time.time_ns() - 60_000 * MS
 
     def order(number, parent, name, kind, at, length, **attributes):
@@ -79,6 +85,15 @@ def test_the_outline_names_peers_and_hosts(shop):
 @pytest.mark.parametrize("scenario", with_sample(["panel", "navigation", "conversation"], "panel"))
 def test_reading_a_trace(shop, use, scenario):
     use(scenario, shop, order=ORDER.hex(), receipt=RECEIPT.hex(), chat=CHAT.hex(), body=BODY)
+
+
+def test_attributes_and_frames_link_to_other_tools(shop, use):
+    expected = {
+        "Dashboard": "https://pods.example/node-b/payments-0",
+        "Customer c-77": "https://crm.example/?q=" + urllib.parse.quote(BODY, safe=""),
+        "git.example": "https://git.example/payments/infrastructure/gateway/Gateway.java#L100",
+    }
+    assert use("links", shop, order=ORDER.hex(), names=list(expected)) == {"span": expected, "error": expected}
 
 
 def test_the_search_for_a_value_finds_its_span(shop, use):

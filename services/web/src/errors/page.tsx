@@ -11,6 +11,7 @@ import { Icon } from '../shell/icon.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import { short } from '../time.ts';
 import { LogsButton } from '../trace/logs-button.tsx';
+import { ExampleLinks } from '../trace/span/outbound-links.tsx';
 import { Since } from '../when.tsx';
 import { Affected } from './affected.tsx';
 import { FailureChart } from './chart.tsx';
@@ -158,6 +159,7 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
   const { service, peer, versions, entry_points: entryPoints, examples } = group;
   const [example, ...others] = examples.map(({ trace_id: id, span_id: span }) => ({
     id,
+    span,
     link: href(`trace/${id}`, { span }),
   }));
   const text = [group.exception_type, group.example_message].filter(Boolean).join(': ');
@@ -182,6 +184,9 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
           from={Date.parse(group.first_seen)}
           to={Date.parse(group.last_seen)}
         />
+        {example && (
+          <ExampleLinks traceId={example.id} spanId={example.span} at={Date.parse(group.last_seen)} />
+        )}
       </div>
       {text && <pre>{[text, ...group.frames].join('\n  at ')}</pre>}
       <FailureChart found={found} group={group} height={170} />

@@ -101,6 +101,23 @@ await run({
     assert.equal(await page.evaluate(() => globalThis.harmed), undefined);
   },
 
+  /** Where the first link with each name leads, from the span and from its error group. */
+  async links(page) {
+    const read = async () => {
+      const found = {};
+      for (const name of data.names) found[name] = await page.getByRole('link', { name }).first().getAttribute('href');
+      return found;
+    };
+    await open(page, data.order, 3);
+    const span = await read();
+    await assertPanelFits(page);
+    await here(page, '#/errors');
+    await page.locator('.error-summary').click();
+    const error = await read();
+    await assertNoOverflow(page);
+    return { span, error };
+  },
+
   /** The queries behind "search for this". */
   async queries(page) {
     await open(page, data.order, 1);

@@ -7,6 +7,7 @@ import { href, span } from '../../route.ts';
 import { Copy } from '../../shell/copy.tsx';
 import { Icon } from '../../shell/icon.tsx';
 import { Limited } from '../limited.tsx';
+import { AttributeLinks } from './outbound-links.tsx';
 import { foldStack } from './stack.ts';
 import { StackTrace } from './stack-trace.tsx';
 import { type Language, LongText, looksLikeJson, useFormatted } from './text.tsx';
@@ -40,7 +41,13 @@ export function Attributes({ scope, pairs, at }: AttributesProps) {
     <dl class="span-attributes">
       <Limited items={sorted} limit={150}>
         {(pair, number) => (
-          <Attribute key={number} pair={pair} search={searchHref(scope, pair, at)} system={system} />
+          <Attribute
+            key={number}
+            pair={pair}
+            pairs={pairs}
+            search={searchHref(scope, pair, at)}
+            system={system}
+          />
         )}
       </Limited>
     </dl>
@@ -66,7 +73,8 @@ function languageOf({ key, value }: KeyValue, text: string): Language | undefine
   return SQL_KEY.test(key) && SQL_START.test(text) ? 'sql' : undefined;
 }
 
-function Attribute({ pair, search, system }: { pair: KeyValue; search: string | undefined; system: string }) {
+function Attribute(props: { pair: KeyValue; pairs: KeyValue[]; search: string | undefined; system: string }) {
+  const { pair, pairs, search, system } = props;
   const isRaw = useSignal(false);
   const text = useMemo(() => rawText(pair.value), [pair.value]);
   const language = languageOf(pair, text);
@@ -85,6 +93,7 @@ function Attribute({ pair, search, system }: { pair: KeyValue; search: string | 
         ) : (
           <LongText text={pretty ?? text} language={pretty ? language : undefined} />
         )}
+        <AttributeLinks name={pair.key} pairs={pairs} />
       </dd>
       <dd class="span-actions">
         {(stack || formatted) && (

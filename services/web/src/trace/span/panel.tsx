@@ -28,6 +28,7 @@ import { type Detail, loadSpans, type SentEvent } from '../whole.ts';
 import { Attributes } from './attributes.tsx';
 import { logMessage } from './events.ts';
 import { hasConversation, isMessageAttribute } from './genai.ts';
+import { LinkContext, subjectOf } from './outbound-links.tsx';
 import { LongText } from './text.tsx';
 import { firstText } from './values.ts';
 
@@ -173,7 +174,7 @@ function Sections(props: { detail: Detail; trace: Trace; at: number; children: C
   const attributes = (span.attributes ?? []).filter(({ key }) => !isMessageAttribute(key));
   const offset = trace.adjustment?.offsets[at] ?? 0;
   return (
-    <>
+    <LinkContext.Provider value={subjectOf(trace.id, detail, trace.startedAt + (trace.start[at] ?? 0) / 1e6)}>
       {hasConversation(span) && (
         <Section title="Conversation">
           <Conversation span={span} at={trace.startedAt} />
@@ -200,7 +201,7 @@ function Sections(props: { detail: Detail; trace: Trace; at: number; children: C
         <Attributes scope="instrumentation" pairs={scopeAttributes} at={trace.startedAt} />
       </Section>
       {scope && <small class="wrap">Instrumented by {scope}</small>}
-    </>
+    </LinkContext.Provider>
   );
 }
 

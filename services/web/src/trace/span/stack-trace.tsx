@@ -1,6 +1,7 @@
 // A stack trace with its messages, and most of its frames folded.
 import { useSignal } from '@preact/signals';
 import { Limited } from '../limited.tsx';
+import { FrameLinks } from './outbound-links.tsx';
 import type { StackBlock } from './stack.ts';
 import { LongText } from './text.tsx';
 
@@ -41,7 +42,10 @@ function Block({ block: { kind, entries } }: { block: StackBlock }) {
             frame.length > FRAME_CHARS_MAX ? (
               <LongText key={at} text={frame} />
             ) : (
-              <p key={at}>{frame.trimStart()}</p>
+              <p key={at}>
+                {frame.trimStart()}
+                <FrameLinks frame={frame} />
+              </p>
             )
           }
         </Limited>

@@ -75,3 +75,22 @@ export function foldStack(text: string): StackBlock[] | undefined {
     isFrame ? foldFrames(entries) : [{ kind: 'message' as const, entries: [entries.join('\n').trim()] }],
   );
 }
+
+const JVM_LOCATION = /^\s*at (?:[^\s(]*\/)?((?:[\w$]+\.)*)[\w$]+\.[^.(\s]+\(([\w$-]+\.\w+):(\d+)\)/;
+/** The path and the line in a frame of Python, Go, .NET and Node. */
+const LOCATIONS = [
+  /^[\s|]+File "(.*)", line (\d+)/,
+  /\n\s+(\S.*\.go):(\d+)/,
+  /\) in (.+):line (\d+)/,
+  /^\s*at (?:[^(]*\(|async )?(?:file:\/\/)?(.+):(\d+):\d+\)?$/,
+];
+
+/** Where a frame is in the source. The JVM prints no path, so its package stands for the directory. */
+export function parseFrame(frame: string): { path: string; line: string; isLibrary: boolean } | undefined {
+  const text = frame.slice(0, 1_000);
+  const [, directory, file, jvmLine] = JVM_LOCATION.exec(text) ?? [];
+  const [, path, line] = file
+    ? ['', directory?.replaceAll('.', '/') + file, jvmLine]
+    : (LOCATIONS.map(location => location.exec(text)).find(Boolean) ?? []);
+  return path && line ? { path: path.replaceAll('\\', '/'), line, isLibrary: LIBRARY.test(text) } : undefined;
+}
