@@ -43,9 +43,16 @@ NODES ?= 3
 cluster: build ## Start a cluster of processes on this machine (data in .clew-cluster, NODES=3)
 	.ci/cluster $(CLEW) .clew-cluster $(NODES) $(ARGS)
 
+DEMO_URL ?= http://localhost:3200
+
+# The demo goes to the server of `make run` if that is up, unless ARGS name a server or its settings.
+DEMO_SERVER = $(if $(filter --url% --otlp-url% --http% --set%,$(ARGS)),,\
+  $$($(CLEW) health --url $(DEMO_URL) >/dev/null 2>&1 && echo --url $(DEMO_URL)))
+IS_SDK_DEMO = $(filter --seconds% --rate% --grpc%,$(ARGS))
+
 .PHONY: demo
-demo: python ## Load an hour of a web shop with a release and incidents (ARGS="--seconds 60" sends live traces instead)
-	$(PYTHON) loadtest/$(if $(filter --seconds% --rate% --grpc%,$(ARGS)),demo/shop.py,diagnose/demo.py) $(ARGS)
+demo: $(if $(IS_SDK_DEMO),python,build) ## Run a simulated web shop with incidents (ARGS="--once" only loads its last hour)
+	$(if $(IS_SDK_DEMO),$(PYTHON) loadtest/demo/shop.py,$(CLEW) demo $(DEMO_SERVER)) $(ARGS)
 
 .PHONY: build
 build: system ### Build clew and clew-loadtest, and link them into bin/

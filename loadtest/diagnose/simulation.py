@@ -56,10 +56,9 @@ class Simulation:
     """Times are Unix milliseconds."""
 
     def __init__(
-        self, endpoints: Sequence[Endpoint], faults: Sequence[Fault], seed: str, start: float, end: float,
-        environment: str = "production",
+        self, endpoints: Sequence[Endpoint], faults: Sequence[Fault], seed: str, start: float, end: float
     ) -> None:
-        self.endpoints, self.seed, self.start, self.end, self.environment = endpoints, seed, start, end, environment
+        self.endpoints, self.seed, self.start, self.end = endpoints, seed, start, end
         self.rng = random.Random(seed)
         # Two runs with the same seed may go to the same tenant.
         self.trace_ids = random.Random(f"{seed}/{end}")
@@ -132,9 +131,9 @@ class Simulation:
                 "service.name": service,
                 "service.namespace": "shop",
                 "service.version": NEW_VERSION if is_new else version,
-                "deployment.environment" if has_old_conventions else "deployment.environment.name": self.environment,
+                "deployment.environment" if has_old_conventions else "deployment.environment.name": "production",
                 "cloud.region": REGIONS[index % len(REGIONS)],
-                "k8s.namespace.name": f"shop-{self.environment}",
+                "k8s.namespace.name": "shop-production",
                 "k8s.pod.name": name_pod(service, index, is_new),
                 "host.name": f"node-{(rng.randrange(HOSTS // 2) * 2 + index) % HOSTS}",
                 "telemetry.sdk.language": "java",
@@ -228,12 +227,12 @@ class Simulation:
                 is_hit = self.rng.random() < hit_rate and not self.find_fault(Effect.MISS, request, pod, cache)
                 lookup.attributes["cache.hit"] = is_hit
                 return lookup if is_hit else self.query(request, pod, parent, on_miss, lookup.end + 0.1)
-            case ExternalCall(host, path, ms, name, describe):
+            case ExternalCall(host, path, ms, describe):
                 attributes: Attributes = {
                     "http.request.method": "POST", "server.address": host, "url.full": f"https://{host}{path}",
                     **(describe(self.rng) if describe else {}),
                 }
-                span = self.connect(request, pod, parent, name, host, time, attributes)
+                span = self.connect(request, pod, parent, "POST", host, time, attributes)
                 span.end += self.draw_duration(ms) if span.error is None else 5
                 set_status_code(span, pod, 503)
                 return span

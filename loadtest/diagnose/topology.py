@@ -51,7 +51,6 @@ class ExternalCall:
     host: str
     path: str
     ms: float
-    name: str = "POST"
     attributes: Callable[[random.Random], Attributes] | None = None
 
 

@@ -20,7 +20,7 @@ pub(crate) struct Cli {
 
 /// The sections of `--help`.
 const COMMAND_GROUPS: [(&str, &[&str]); 7] = [
-    ("Run a server", &["serve", "config", "migrate-config", "token"]),
+    ("Run a server", &["serve", "demo", "config", "migrate-config", "token"]),
     ("Query traces", &["search", "trace", "metrics", "explain"]),
     ("Investigate", &["incidents", "diagnose", "operations", "errors", "changes", "slo"]),
     ("Manage data", &["usage", "import", "export", "pin", "delete", "tenant", "sampling"]),
@@ -66,6 +66,8 @@ fn grouped_help_template(mut command: Command) -> StyledStr {
 pub(crate) enum ClewCommand {
     /// Start Clew: all roles in one process, or only some
     Serve(ConfigArgs),
+    /// Try Clew on a simulated web shop with an hour of history, logs, SLOs and incidents
+    Demo(clew_tools::cli::DemoArgs),
     /// Check the settings and print them as YAML, with secrets hidden
     Config(ConfigArgs),
     /// Show the state of a cluster, or change it

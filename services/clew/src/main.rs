@@ -3,6 +3,7 @@
 mod access;
 mod allocator;
 mod cli;
+mod demo;
 mod grpc_errors;
 mod http_client;
 mod import;
@@ -27,7 +28,6 @@ use clew_tools::{
     blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, pin, probe, rollback, slo,
     tenant, token,
 };
-use clew_wiring::Config;
 
 use crate::cli::{ClewCommand, Cli};
 
@@ -59,9 +59,13 @@ const THREAD_STACK_BYTES: usize = 8 << 20;
 fn main() -> ExitCode {
     match Cli::from_process_args().command {
         ClewCommand::Serve(options) => match options.load() {
-            Ok(LoadedConfig { config, warnings }) => serve(config, &warnings),
+            Ok(LoadedConfig { config, warnings }) => serve(serve::run(config, &warnings)),
             Err(error) => usage_error(&error.to_string()),
         },
+        ClewCommand::Demo(args) if args.has_server() => {
+            run_streaming(async |out| clew_tools::demo::run(args, out).await)
+        }
+        ClewCommand::Demo(args) => serve(demo::run_with_server(args)),
         ClewCommand::Config(options) => {
             let text = options.settings().and_then(|c| c.to_yaml().map_err(|e| e.to_string()));
             text.map_or_else(|error| usage_error(&error), |text| print(&(text + ACCESS_SETUPS)))
@@ -120,7 +124,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn serve(config: Config, warnings: &[String]) -> ExitCode {
+fn serve(server: impl Future<Output = Result<(), serve::ServeError>>) -> ExitCode {
     allocator::set_up();
     #[cfg(feature = "failpoints")]
     let _failpoints = fail::FailScenario::setup();
@@ -129,7 +133,7 @@ fn serve(config: Config, warnings: &[String]) -> ExitCode {
         .enable_all()
         .build();
     let result = match runtime {
-        Ok(runtime) => runtime.block_on(serve::run(config, warnings)),
+        Ok(runtime) => runtime.block_on(server),
         Err(error) => Err(serve::ServeError::Runtime(error)),
     };
     match result {

@@ -68,6 +68,8 @@ pub(crate) enum ServeError {
     Roles(#[from] clew_wiring::StartupError),
     #[error("cannot wait for signals: {0}")]
     Signal(std::io::Error),
+    #[error("{0}")]
+    Demo(String),
 }
 
 impl ServeError {
@@ -333,7 +335,7 @@ fn log_startup(config: &Config) {
 }
 
 /// Returns on SIGTERM or SIGINT. A second signal ends the process immediately.
-async fn wait_for_signal() -> Result<(), ServeError> {
+pub(crate) async fn wait_for_signal() -> Result<(), ServeError> {
     let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::Signal)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::Signal)?;
     tokio::select! {

@@ -26,10 +26,10 @@ use crate::cli::{ApiArgs, CallerArgs, ImportArgs};
 use crate::query::{QueryCommandError, ResultStatus};
 use crate::terminal::{escape, format_json, print_note};
 
-const LIMITS: ImportLimits =
+pub(crate) const LIMITS: ImportLimits =
     ImportLimits { record_bytes_max: 256 << 20, decompressed_bytes_max: u64::MAX };
 
-const RETRY_LIMITS: RetryLimits =
+pub(crate) const RETRY_LIMITS: RetryLimits =
     RetryLimits { throttled: Duration::from_secs(3_600), unavailable: Duration::from_secs(120) };
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
@@ -45,10 +45,9 @@ const LINK_MARGIN_SECONDS: u64 = 60;
 /// # Errors
 /// Nothing was imported, or the server did not take some spans.
 pub async fn run(args: ImportArgs, out: &mut dyn Write) -> Result<ResultStatus, QueryCommandError> {
-    let base = args.api.server.parse().map_err(QueryCommandError::Invalid)?;
-    let destination = |signal| push_url(&args, &base, signal).map_err(QueryCommandError::Invalid);
-    let (traces_url, logs_url) = (destination(Signal::Traces)?, destination(Signal::Logs)?);
-    let client = client(&args.api.caller.login).map_err(QueryCommandError::Failed)?;
+    // The summary links to this address, even if the spans go elsewhere.
+    args.api.server.parse().map_err(QueryCommandError::Invalid)?;
+    let mut transport = HttpTransport::new(&args.api, args.otlp_url.as_deref())?;
     let files = list_files(&args)?;
     let (clock, tasks) = (Clock::system(), TaskSpawner::new(1));
     let shift = match args.shift_to_now {
@@ -56,10 +55,7 @@ pub async fn run(args: ImportArgs, out: &mut dyn Write) -> Result<ResultStatus, 
         false => TimeShift::default(),
     };
     let progress = progress_bar("importing", &files);
-    let caller = args.api.caller.clone();
-    let port = if args.otlp_url.is_some() { RequiredPort::OTLP } else { RequiredPort::API };
-    let transport =
-        HttpTransport { client, port, traces_url, logs_url, caller, progress: progress.clone() };
+    transport.progress = progress.clone();
     let mut sender = BatchSender::new(transport, clock.clone(), RETRY_LIMITS);
     let (mut reports, mut failure, mut is_complete) = (Vec::new(), None, true);
     for file in &files {
@@ -77,7 +73,8 @@ pub async fn run(args: ImportArgs, out: &mut dyn Write) -> Result<ResultStatus, 
         is_complete &= report.skipped.is_empty();
         reports.push(NamedFile { report: describe_file(&report), file: file.name() });
         if let Err(error) = result {
-            failure = Some(describe_failure(&error, &args, sender.summary()));
+            let rest = if sender.summary().is_empty() { "" } else { "; the import is incomplete" };
+            failure = Some(describe_failure(&error, &args.api, args.otlp_url.is_some()) + rest);
             break;
         }
     }
@@ -95,12 +92,6 @@ pub async fn run(args: ImportArgs, out: &mut dyn Write) -> Result<ResultStatus, 
         _ if !is_complete => Ok(ResultStatus::Partial),
         (None, printed) => Ok(printed.map(|()| ResultStatus::Complete)?),
     }
-}
-
-fn push_url(args: &ImportArgs, base: &Url, signal: Signal) -> Result<Url, String> {
-    let Some(otlp) = &args.otlp_url else { return Ok(join_path(base, "/api/import", &[])) };
-    let otlp = otlp.trim_end_matches('/').trim_end_matches(Signal::Traces.path());
-    Ok(join_path(&url("--otlp-url", otlp)?, signal.path(), &[]))
 }
 
 struct InputFile {
@@ -198,13 +189,34 @@ fn progress_bar(activity: &'static str, files: &[InputFile]) -> ProgressBar {
     bar
 }
 
-struct HttpTransport {
+pub(crate) struct HttpTransport {
     client: Client,
     traces_url: Url,
     logs_url: Url,
     port: RequiredPort,
     caller: CallerArgs,
     progress: ProgressBar,
+}
+
+impl HttpTransport {
+    /// Sends to `otlp_url` if there is one, and otherwise to the query API.
+    pub(crate) fn new(api: &ApiArgs, otlp_url: Option<&str>) -> Result<Self, QueryCommandError> {
+        let destination = |signal: Signal| match otlp_url {
+            None => Ok(join_path(&api.server.parse()?, "/api/import", &[])),
+            Some(otlp) => {
+                let otlp = otlp.trim_end_matches('/').trim_end_matches(Signal::Traces.path());
+                Ok(join_path(&url("--otlp-url", otlp)?, signal.path(), &[]))
+            }
+        };
+        Ok(HttpTransport {
+            traces_url: destination(Signal::Traces).map_err(QueryCommandError::Invalid)?,
+            logs_url: destination(Signal::Logs).map_err(QueryCommandError::Invalid)?,
+            client: client(&api.caller.login)?,
+            port: if otlp_url.is_some() { RequiredPort::OTLP } else { RequiredPort::API },
+            caller: api.caller.clone(),
+            progress: ProgressBar::hidden(),
+        })
+    }
 }
 
 impl PushTransport for HttpTransport {
@@ -229,7 +241,7 @@ impl PushTransport for HttpTransport {
     }
 }
 
-fn print_problems(file: &str, report: &FileReport) {
+pub(crate) fn print_problems(file: &str, report: &FileReport) {
     for (kind, problems) in [("skipped", &report.skipped), ("warning", &report.warnings)] {
         for problem in problems.iter() {
             print_note(&escape(&format!("{file}: {kind}: {problem}")));
@@ -237,16 +249,13 @@ fn print_problems(file: &str, report: &FileReport) {
     }
 }
 
-fn describe_failure(failure: &PushFailure, args: &ImportArgs, summary: &ImportSummary) -> String {
+pub(crate) fn describe_failure(failure: &PushFailure, api: &ApiArgs, uses_otlp: bool) -> String {
     let mut message = match failure.status {
         None => failure.message.clone(),
-        Some(status) => describe_error(status.as_u16(), &failure.message, &args.api.caller),
+        Some(status) => describe_error(status.as_u16(), &failure.message, &api.caller),
     };
-    if failure.status == Some(StatusCode::NOT_FOUND) && args.otlp_url.is_none() {
+    if failure.status == Some(StatusCode::NOT_FOUND) && !uses_otlp {
         message += "; check that --url is the address of the query API, or use --otlp-url";
-    }
-    if !summary.is_empty() {
-        message += "; the import is incomplete";
     }
     escape(&message)
 }

@@ -10,6 +10,7 @@ pub mod cli;
 pub mod cluster;
 mod comparison;
 pub mod delete;
+pub mod demo;
 pub mod diagnose;
 mod drain;
 pub mod errors;

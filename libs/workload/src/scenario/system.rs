@@ -48,7 +48,7 @@ pub(super) struct NodeOperation {
     pub(super) own_time: LatencyModel,
     /// The calls of a stage run in parallel, and the stages one after the other.
     pub(super) stages: Vec<Vec<OutgoingCall>>,
-    expected_spans: f64,
+    pub(super) expected_spans: f64,
     /// A rough duration of a slow visit, by which callers choose their timeouts.
     pub(super) slow_ms: f64,
 }
@@ -65,6 +65,10 @@ pub(super) struct LatencyModel {
 }
 
 impl LatencyModel {
+    pub(super) const fn typical(median_ms: f64) -> LatencyModel {
+        LatencyModel { median_ms, sigma: 0.3, tail_share: 0.003, correlation: 0.15 }
+    }
+
     fn generate(rng: &mut WorkloadRng, low_ms: f64, high_ms: f64) -> LatencyModel {
         LatencyModel {
             median_ms: log_uniform(rng, low_ms, high_ms),
@@ -206,7 +210,7 @@ fn generate_proxy(rng: &mut WorkloadRng, below: &[SystemNode]) -> SystemNode {
 }
 
 impl OutgoingCall {
-    const fn plain(node: usize, operation: usize) -> OutgoingCall {
+    pub(super) const fn plain(node: usize, operation: usize) -> OutgoingCall {
         OutgoingCall {
             node,
             operation,

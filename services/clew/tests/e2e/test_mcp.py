@@ -14,10 +14,10 @@ import pytest
 from mcp import Client, MCPError
 from mcp.client.streamable_http import streamable_http_client
 
-from cluster import wait_until, when_complete
+from cluster import wait_until
+from demo_data import DEMO_CAUSES, load_demo
 from harness import http
 from test_access import bearer, new_token
-from test_incidents import DEMO_CAUSES, demo, recent_end
 
 SERVICES = 1_000
 LARGE, HUGE, NORMAL, SLOW = (f"{number:032x}" for number in (0xA1, 0xA2, 0xA3, 0xA4))
@@ -166,9 +166,7 @@ def test_tools_are_read_only_and_have_flat_schemas(server, tokens, mode):
 @pytest.mark.long
 def test_three_calls_lead_to_the_failing_span_of_the_demo(clew):
     server = clew("querier.leader_wait=25s")
-    end = recent_end()
-    demo.load(server.otlp_http.removesuffix("/v1/traces"), None, seed=1, end=end * 1000)
-    when_complete(lambda: server.trace_spans("ff" * 16))
+    end = load_demo(server)
     assistant = Assistant(server, {}, prefix="")
 
     causes = assistant.call("diagnose", end=end)["causes"]

@@ -40,7 +40,7 @@ pub(crate) struct ServerArgs {
         default_value = DEFAULT_URL
     )]
     #[arg(env = unless_empty(URL_VARIABLE), hide_env_values = true)]
-    pub(super) url: String,
+    pub(crate) url: String,
 }
 
 impl ServerArgs {

@@ -61,6 +61,9 @@ function First({ endpoint }: { endpoint: string }) {
     'export OTEL_SERVICE_NAME=checkout',
     ...(tenant.value ? [`export OTEL_EXPORTER_OTLP_HEADERS=x-scope-orgid=${tenant.value}`] : []),
   ].join('\n');
+  const quote = (word: string) => (/^[\w:/.-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+  const address = location.origin + location.pathname.replace(/\/$/, '');
+  const demo = `clew demo --url ${quote(address)}${tenant.value ? ` --tenant=${quote(tenant.value)}` : ''}`;
   return (
     <div class="welcome">
       <h1>Send the first trace</h1>
@@ -71,6 +74,9 @@ function First({ endpoint }: { endpoint: string }) {
       <Code text={curl} />
       <h2>From a service with an OpenTelemetry SDK or agent</h2>
       <Code text={sdk} />
+      <h2>Or look around first</h2>
+      <p>This sends a simulated web shop with an hour of history, logs and incidents, until you stop it.</p>
+      <Code text={demo} />
       <p class="faint" role="status">
         <i class="pulse" /> Waiting for the first span
         {written.value.to === 'now' ? '' : ' in this time range'}
