@@ -2528,6 +2528,7 @@ components:
         term: {"type":["integer","null"],"format":"int64","minimum":0}
         watermark: {"type":"integer","format":"int64","minimum":0}
         healthy: {"type":"boolean"}
+        health: {"description":"Absent if the shard is healthy.","$ref":"#/components/schemas/ShardHealth"}
         settled: {"type":"boolean"}
         lag: {"type":["integer","null"],"format":"int64","minimum":0,"description":"The number of entries that the slowest replica lacks."}
         replicas: {"type":"array","items":{"$ref":"#/components/schemas/ClusterReplica"}}
@@ -2905,6 +2906,21 @@ components:
         after_ms: {"type":"number","format":"double"}
       required: ["before_ms","after_ms"]
       description: "The p90 in the first half of the range, and in its last quarter."
+    LinkOrigin:
+      type: "string"
+      enum: ["attribute","frame"]
+      description: "What a link leads away from."
+    LinkPattern:
+      type: "object"
+      additionalProperties: false
+      properties:
+        type: {"$ref":"#/components/schemas/LinkOrigin"}
+        key: {"type":"string","description":"The attribute that gets the link."}
+        prefix: {"type":"string","description":"Only frames whose path begins with this get the link. It is no part of `#{frame.path}`."}
+        url: {"type":"string","description":"With placeholders such as `#{k8s.pod.name}`."}
+        text: {"type":"string","description":"The label of the link, with the same placeholders. Empty: the host of the URL."}
+      required: ["type","key","prefix","url","text"]
+      description: "A template for links from an attribute or a stack frame to another tool."
     ListenAddresses:
       type: "object"
       properties:
@@ -3529,8 +3545,16 @@ components:
         tenant: {"type":["string","null"],"description":"`X-Scope-OrgID` as it arrived, which a proxy may have set."}
         tenants: {"type":["array","null"],"items":{"type":"string"},"description":"The tenants that the credentials may read. Null if they may read all."}
         logs_url: {"type":"string","description":"The setting `querier.logs_url`."}
+        link_patterns: {"type":"array","items":{"$ref":"#/components/schemas/LinkPattern"},"description":"The setting `querier.link_patterns`. Absent if it is empty."}
       required: ["user","multitenancy_enabled","tenant","tenants","logs_url"]
       description: "The caller, and the settings that the web UI needs."
+    ShardHealth:
+      oneOf:
+        - {"type":"string","enum":["ok"]}
+        - {"type":"string","const":"moving","description":"Its replicas are not all in place, but it can lose one."}
+        - {"type":"string","const":"at_risk","description":"It stops if it loses one more replica."}
+        - {"type":"string","const":"lost","description":"It has no leader or no majority, and accepts no spans."}
+      description: "The health of a shard, which is also the label `health` of `clew_cluster_shards`."
     SloDefinition:
       type: "object"
       properties:

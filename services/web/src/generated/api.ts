@@ -305,7 +305,11 @@ export type ClusterReplica = { replica: number, node: string,
  */
 role: string, last_index: number | null, applied_index: number | null, };
 
-export type ClusterShard = { shard: number, incarnation: number, term: number | null, watermark: number, healthy: boolean, settled: boolean,
+export type ClusterShard = { shard: number, incarnation: number, term: number | null, watermark: number, healthy: boolean,
+/**
+ * Absent if the shard is healthy.
+ */
+health?: ShardHealth, settled: boolean,
 /**
  * The number of entries that the slowest replica lacks.
  */
@@ -996,6 +1000,32 @@ export type LatencyPercentiles = { p50_ms: number, p99_ms: number, };
  * The p90 in the first half of the range, and in its last quarter.
  */
 export type LatencyShift = { before_ms: number, after_ms: number, };
+
+/**
+ * What a link leads away from.
+ */
+export type LinkOrigin = "attribute" | "frame";
+
+/**
+ * A template for links from an attribute or a stack frame to another tool.
+ */
+export type LinkPattern = { type: LinkOrigin,
+/**
+ * The attribute that gets the link.
+ */
+key: string,
+/**
+ * Only frames whose path begins with this get the link. It is no part of `#{frame.path}`.
+ */
+prefix: string,
+/**
+ * With placeholders such as `#{k8s.pod.name}`.
+ */
+url: string,
+/**
+ * The label of the link, with the same placeholders. Empty: the host of the URL.
+ */
+text: string, };
 
 export type ListenAddresses = { http: string, otlp_grpc: string, otlp_http: string, rpc: string, };
 
@@ -1994,7 +2024,16 @@ tenants: Array<string> | null,
 /**
  * The setting `querier.logs_url`.
  */
-logs_url: string, };
+logs_url: string,
+/**
+ * The setting `querier.link_patterns`. Absent if it is empty.
+ */
+link_patterns?: Array<LinkPattern>, };
+
+/**
+ * The health of a shard, which is also the label `health` of `clew_cluster_shards`.
+ */
+export type ShardHealth = "ok" | "moving" | "at_risk" | "lost";
 
 /**
  * The body of `/api/slos/{name}`, with the same keys as in a file of SLOs.

@@ -1,1 +1,0 @@
-import{e as n,f as r,h as s}from"./chunk-FB443H55.js";function f(){let e=s(null),[o,c]=n(0);return r(()=>{if(!e.current)return;let t=new ResizeObserver(([u])=>c(Math.floor(u?.contentRect.width??0)));return t.observe(e.current),()=>t.disconnect()},[]),[e,o]}export{f as a};
