@@ -18,6 +18,7 @@ use crate::incident::PutIncident;
 use crate::key::ObjectKey;
 use crate::limits::TenantLimits;
 use crate::member::{NodeState, RoleSet};
+use crate::mute::SetMute;
 use crate::object::{ObjectMeta, ROLLUP_LEVEL};
 use crate::outcome::{
     ClaimLogOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, FlushOutcome,
@@ -435,6 +436,7 @@ pub enum CatalogCommand {
     ResumeRetention(ResumeRetention),
     DeleteSeries(DeleteSeries),
     PutIncident(PutIncident),
+    SetMute(SetMute),
     BeginEvidence(BeginEvidence),
     CommitEvidence(CommitEvidence),
     DropEvidence(DropEvidence),
@@ -493,6 +495,7 @@ impl CatalogCommand {
             }
             CatalogCommand::DeleteSeries(_) => FeatureLevel::SERIES_DELETION,
             CatalogCommand::PutIncident(_) => FeatureLevel::INCIDENTS,
+            CatalogCommand::SetMute(_) => FeatureLevel::MUTES,
             CatalogCommand::CommitJob(commit) if commit.orphan_check.is_some() => {
                 FeatureLevel::LOGS
             }
@@ -555,6 +558,7 @@ requests! {
     AcquireLease => LeaseOutcome, CommandOutcome::Lease(outcome) => outcome;
     SetTenantLimits => (), CommandOutcome::TenantSet => ();
     SetSlo => (), CommandOutcome::TenantSet => ();
+    SetMute => (), CommandOutcome::TenantSet => ();
     RecordSlo => (), CommandOutcome::TenantSet => ();
     SetSampling => (), CommandOutcome::TenantSet => ();
     BeginEvidence => EvidenceOutcome, CommandOutcome::Evidence(outcome) => outcome;

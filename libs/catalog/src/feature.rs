@@ -14,7 +14,7 @@
 //! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::AcquireLease`]; traces that are sampled by age; [`crate::SetTenantLimits`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
 //! | 5 | the current format of rollups, and merged rollups; sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased; phrases and wildcards in TraceQL; the text index; partitions of groups in metrics; sorted searches; trace indexes |
 //! | 6 | block format 3; blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2; [`crate::PutIncident`] |
-//! | 7 | sampling counts a trace with parts in several blocks as a whole; deletions that keep the texts of incidents; the counting rules V3 |
+//! | 7 | sampling counts a trace with parts in several blocks as a whole; deletions that keep the texts of incidents; the counting rules V3; [`crate::SetMute`] |
 
 use clew_model::semconv::CountingRules;
 
@@ -83,6 +83,8 @@ impl FeatureLevel {
     pub const JOINED_SAMPLING: FeatureLevel = FeatureLevel(7);
     /// Deletions can leave the texts of incidents alone. Earlier releases would drop them.
     pub const KEPT_TEXTS: FeatureLevel = FeatureLevel(7);
+    /// The catalog stores mute rules, and every querier knows the events that they add to incidents.
+    pub const MUTES: FeatureLevel = FeatureLevel(7);
     /// The topology tells distributors of deletions.
     pub const DELETIONS_IN_TOPOLOGY: FeatureLevel = FeatureLevel(7);
     /// Usage counts the log records that were filtered out. Earlier releases cannot read these series.

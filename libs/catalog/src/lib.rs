@@ -47,6 +47,7 @@ mod lease;
 mod limits;
 mod member;
 mod memory;
+mod mute;
 mod object;
 mod object_map;
 mod outcome;
@@ -103,6 +104,7 @@ pub use lease::{LEASE_DURATION_MAX, LEASE_NAME_BYTES_MAX, LEASES_MAX, Lease};
 pub use limits::{LIMITED_TENANTS_MAX, TenantLimits};
 pub use member::{NodeInfo, NodeState, ReplicaInfo, RoleSet};
 pub use memory::{MemoryCatalog, RevisionedResponse};
+pub use mute::SetMute;
 pub use object::{
     LEVEL_MAX, OBJECT_BYTES_MAX, OBJECT_TENANTS_MAX, ObjectError, ObjectMeta, QuarantinedBlock,
     ROLLUP_LEVEL, TenantBlock,

@@ -13,6 +13,7 @@ mod leases;
 mod limits;
 mod logs;
 mod members;
+mod mutes;
 mod pause;
 mod placement;
 mod sampling;
@@ -40,6 +41,7 @@ use crate::key::ObjectKey;
 use crate::lease::Lease;
 use crate::limits::TenantLimits;
 use crate::member::{NodeInfo, ReplicaInfo};
+use crate::mute::SetMute;
 use crate::object::{ObjectMeta, QuarantinedBlock};
 use crate::object_map::ObjectMap;
 use crate::outcome::{CommandError, CommandOutcome, LeadershipOutcome};
@@ -133,6 +135,8 @@ pub struct CatalogState {
     pub(crate) slo_records: BTreeMap<(TenantId, u64), SloRecord>,
     /// By tenant and ID.
     pub(crate) incidents: BTreeMap<(TenantId, u64), StoredIncident>,
+    /// By tenant and ID.
+    pub(crate) mutes: BTreeMap<(TenantId, u64), SetMute>,
     /// Per-tenant sampling rules.
     pub(crate) sampling: BTreeMap<TenantId, VersionedSampling>,
     /// Set by a restore, and cleared by an operator.
@@ -220,6 +224,7 @@ impl CatalogState {
             CatalogCommand::ResumeRetention(_) => Ok(self.resume_retention()),
             CatalogCommand::DeleteSeries(command) => self.delete_series(command),
             CatalogCommand::PutIncident(command) => self.put_incident(command),
+            CatalogCommand::SetMute(command) => self.set_mute(command),
             CatalogCommand::BeginEvidence(command) => {
                 self.begin_evidence(command).map(CommandOutcome::Evidence)
             }

@@ -313,7 +313,7 @@ impl Metastore {
 
     async fn incident_records(
         &self,
-        proto::IncidentsRequest { tenant, id }: proto::IncidentsRequest,
+        proto::IncidentsRequest { tenant, id, mutes_only }: proto::IncidentsRequest,
     ) -> Result<proto::IncidentsResponse, MetastoreError> {
         let tenant = (!tenant.is_empty()).then(|| TenantId::parse(&tenant)).transpose();
         let tenant = tenant.map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
@@ -325,12 +325,14 @@ impl Metastore {
                 }
                 None => (state.recent_incidents().collect(), 0),
             };
-            let wanted = records.into_iter().filter(|record| id.is_none_or(|id| id == record.id));
+            let wanted =
+                records.into_iter().filter(|of| !mutes_only && id.is_none_or(|id| id == of.id));
             let incidents = Vec::from_iter(wanted.map(|record| proto::EncodedIncident {
                 tenant: record.tenant.to_string(),
                 record: Bytes::copy_from_slice(&record.bytes),
             }));
-            proto::IncidentsResponse { incidents, revision: state.revision(), last_deletion }
+            let mutes = tenant.iter().flat_map(|of| state.mutes(of)).map(str::to_owned).collect();
+            proto::IncidentsResponse { incidents, revision: state.revision(), last_deletion, mutes }
         }))
     }
 

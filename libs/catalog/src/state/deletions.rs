@@ -122,6 +122,7 @@ impl CatalogState {
         self.slos.retain(|(of, _), _| *of != tenant);
         self.slo_records.retain(|(of, _), _| *of != tenant);
         self.incidents.retain(|(of, _), _| *of != tenant);
+        self.mutes.retain(|(of, _), _| *of != tenant);
         self.sampling.remove(&tenant);
         self.complete_deletions();
         Ok(accepted)

@@ -81,6 +81,7 @@ commands! {
     53: ForgetEvidence,
     54: ConfirmBackupsPruned,
     60: PutIncident,
+    61: SetMute,
 }
 
 messages! {

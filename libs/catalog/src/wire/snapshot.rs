@@ -60,6 +60,7 @@ messages! {
         51: pending_evidence with entries,
         52: deletions_in_backups with packed,
         45: incidents with values,
+        46: mutes with values,
         ..CatalogState::new(),
     }
     RetentionPause { 1: revision, 2: since }

@@ -349,6 +349,19 @@ fn since_level_6() -> Vec<(UnixNanos, CatalogCommand)> {
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
+fn since_level_7() -> Vec<(UnixNanos, CatalogCommand)> {
+    let start = 1_700_000_700_000_000_000;
+    let mute = clew_catalog::SetMute {
+        tenant: TenantId::parse("anvil").unwrap(),
+        id: 9,
+        document: "{}".to_owned(),
+        expires_at: UnixNanos(2 * start),
+    };
+    let raise = RaiseFeatureLevel { to: FeatureLevel::MUTES };
+    let commands = [CatalogCommand::RaiseFeatureLevel(raise), CatalogCommand::SetMute(mute)];
+    commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
+}
+
 /// The state after applying `history`.
 fn state_after(history: &[(UnixNanos, CatalogCommand)]) -> CatalogState {
     let mut state = CatalogState::new();
@@ -381,6 +394,7 @@ fn commands_match_the_golden_files() {
         ("commands-level-4.hex", since_level_4()),
         ("commands-level-5.hex", since_level_5()),
         ("commands-level-6.hex", since_level_6()),
+        ("commands-level-7.hex", since_level_7()),
     ] {
         assert_golden_commands(name, history);
     }
@@ -405,6 +419,8 @@ fn snapshots_of_each_level_open() {
     let level_5 = [level_4.clone(), since_level_5()].concat();
     let level_6 = [level_5.clone(), since_level_6()].concat();
     assert_eq!(state_after(&level_6).evidence().objects().count(), 2);
+    let level_7 = [level_6.clone(), since_level_7()].concat();
+    assert_eq!(state_after(&level_7).mutes(&TenantId::parse("anvil").unwrap()).count(), 1);
     for (name, history) in [
         ("snapshot-v1.hex", history()),
         ("snapshot-level-2.hex", level_2),
@@ -412,6 +428,7 @@ fn snapshots_of_each_level_open() {
         ("snapshot-level-4.hex", level_4),
         ("snapshot-level-5.hex", level_5),
         ("snapshot-level-6.hex", level_6),
+        ("snapshot-level-7.hex", level_7),
     ] {
         assert_golden_snapshot(name, &state_after(&history));
     }

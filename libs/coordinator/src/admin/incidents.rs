@@ -1,12 +1,14 @@
-//! Reads and writes the records of incidents, and asks the shards which tenants have new spans.
+//! Reads and writes the records of incidents and mute rules, and asks whether and for which
+//! tenants spans arrive.
 
 use std::collections::BTreeMap;
 
-use clew_catalog::{FeatureLevel, PutIncident};
+use clew_catalog::{FeatureLevel, PutIncident, RoleSet, SetMute, Topology};
 use clew_model::TenantId;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
+use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
-use clew_proto::metastore::v1::{IncidentsRequest, IncidentsResponse};
+use clew_proto::metastore::v1::{IncidentsRequest, IncidentsResponse, StatusRequest, WatchRequest};
 use clew_proto::shard::v1::{ArrivalsRequest, TenantArrivals};
 use clew_rollup::Minute;
 use clew_runtime::ServiceError;
@@ -42,9 +44,40 @@ impl QueryCoordinator {
         self.propose(request, "incident_refused").await
     }
 
-    /// The spans of each tenant and minute that have arrived since the last call with `take`. A
-    /// shard that cannot be reached is left out.
-    pub async fn arrivals(&self, take: bool) -> BTreeMap<TenantId, BTreeMap<Minute, u64>> {
+    /// Whether every node of the cluster supports mute rules.
+    pub fn supports_mutes(&self) -> bool {
+        self.context.router.feature_level() >= FeatureLevel::MUTES
+    }
+
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable, or there are too many rules.
+    pub async fn set_mute(&self, request: SetMute) -> Result<(), ServiceError> {
+        self.propose(request, "mute_refused").await
+    }
+
+    /// Whether the cluster would take spans: a distributor is alive, and every shard has a leader
+    /// that responds.
+    pub async fn accepts_spans(&self) -> bool {
+        self.has_distributor().await == Some(true)
+            && self.ask_shards(false).await.iter().all(Option::is_some)
+    }
+
+    /// `None` if the metastore does not tell.
+    async fn has_distributor(&self) -> Option<bool> {
+        let mut client = ClusterServiceClient::new(self.metastore.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let status = self.catalog.call(Box::pin(client.status(StatusRequest {}))).await.ok()?;
+        let watch = Box::pin(client.watch(WatchRequest { known_revision: 0 }));
+        let mut changes = self.catalog.call(watch).await.ok()?;
+        let first = self.clock().timeout(self.query_timeout(), changes.message()).await?.ok()??;
+        let nodes = Topology::decode(&first.topology).ok()?.nodes;
+        let is_alive = |name: &str| status.nodes.iter().any(|of| of.alive && of.node == name);
+        let mut distributors = nodes.iter().filter(|of| of.roles.contains(RoleSet::DISTRIBUTOR));
+        Some(distributors.any(|info| is_alive(info.node.as_str())))
+    }
+
+    /// `None` for a shard that cannot be reached.
+    async fn ask_shards(&self, take: bool) -> Vec<Option<Vec<TenantArrivals>>> {
         let mut calls = Vec::new();
         for shard in self.context.router.shard_ids() {
             let request = ArrivalsRequest { shard: shard.0, take };
@@ -54,11 +87,16 @@ impl QueryCoordinator {
                     .call_with_deadline(shard, move |client| client.arrivals(request)),
             );
         }
-        let responses = join_all(calls).await;
+        let responses = join_all(calls).await.into_iter();
+        responses.map(|response| Some(response.ok()?.tenants)).collect()
+    }
+
+    /// The spans of each tenant and minute that have arrived since the last call with `take`. A
+    /// shard that cannot be reached is left out.
+    pub async fn arrivals(&self, take: bool) -> BTreeMap<TenantId, BTreeMap<Minute, u64>> {
+        let responses = self.ask_shards(take).await;
         let mut all = BTreeMap::<TenantId, BTreeMap<Minute, u64>>::new();
-        for TenantArrivals { tenant, spans } in
-            responses.into_iter().flatten().flat_map(|of| of.tenants)
-        {
+        for TenantArrivals { tenant, spans } in responses.into_iter().flatten().flatten() {
             let Ok(tenant) = TenantId::parse(&tenant) else { continue };
             let sums = all.entry(tenant).or_default();
             spans.into_iter().for_each(|(minute, count)| *sums.entry(minute).or_default() += count);
