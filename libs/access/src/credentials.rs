@@ -1,5 +1,6 @@
 //! Authentication against the access file, and authorization.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -209,7 +210,7 @@ impl Credential {
         }
         if rights.is_empty() {
             return Err(
-                "no rights: list some of write, read, delete, operate and monitor".to_owned()
+                "no rights: list some of write, read, delete, mute, operate and monitor".to_owned()
             );
         }
         let expires = expires.as_deref().map(parse_expiry).transpose()?;
@@ -239,15 +240,17 @@ impl Credential {
         else {
             return Ok(());
         };
-        let tenants = match (self.permissions.get(&permission), permission) {
-            (None, Permission::Monitor) => self.permissions.get(&Permission::Operate),
-            (granted, _) => granted,
-        };
+        let granted = self.permissions.iter().filter(|(own, _)| own.includes(permission));
+        let tenants = granted.map(|(_, tenants)| Cow::Borrowed(tenants)).reduce(|mut all, more| {
+            all.to_mut().extend(&more);
+            all
+        });
         let tenants = tenants.ok_or_else(|| AccessDenial::MissingPermission {
             name: self.name.clone(),
             permission,
         })?;
-        let (AccessRequirement::Tenant(_), TenantScope::Only(own)) = (requirement, tenants) else {
+        let (AccessRequirement::Tenant(_), TenantScope::Only(own)) = (requirement, &*tenants)
+        else {
             return Ok(());
         };
         if own.is_empty() {

@@ -23,7 +23,10 @@ pub enum Permission {
     Read,
     /// Delete traces, or a whole tenant.
     Delete,
-    /// Set the SLOs and sampling rules of tenants, and flush. Includes [`Permission::Monitor`].
+    /// Mute incidents, error groups and services.
+    Mute,
+    /// Set the SLOs and sampling rules of tenants, and flush. Includes [`Permission::Monitor`] and
+    /// [`Permission::Mute`].
     Operate,
     /// Read the metrics and the status of the cluster.
     Monitor,
@@ -31,10 +34,11 @@ pub enum Permission {
 
 impl Permission {
     /// All permissions.
-    pub const ALL: [Permission; 5] = [
+    pub const ALL: [Permission; 6] = [
         Permission::Write,
         Permission::Read,
         Permission::Delete,
+        Permission::Mute,
         Permission::Operate,
         Permission::Monitor,
     ];
@@ -45,9 +49,17 @@ impl Permission {
             Permission::Write => "write",
             Permission::Read => "read",
             Permission::Delete => "delete",
+            Permission::Mute => "mute",
             Permission::Operate => "operate",
             Permission::Monitor => "monitor",
         }
+    }
+
+    /// Whether whoever has this permission also has the other.
+    pub fn includes(self, other: Permission) -> bool {
+        self == other
+            || self == Permission::Operate
+                && matches!(other, Permission::Monitor | Permission::Mute)
     }
 
     /// Whether an entry with this permission has to list tenants.
@@ -71,7 +83,9 @@ impl FromStr for Permission {
             .into_iter()
             .find(|permission| text.eq_ignore_ascii_case(permission.as_str()));
         found.ok_or_else(|| {
-            format!("unknown permission {text:?}: use write, read, delete, operate or monitor")
+            format!(
+                "unknown permission {text:?}: use write, read, delete, mute, operate or monitor"
+            )
         })
     }
 }

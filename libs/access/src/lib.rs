@@ -29,7 +29,7 @@ pub use file::{AccessFileError, CredentialEntry, Permission};
 pub use issuer::{JwtConfig, JwtIssuer};
 pub use keys::{JwksError, SigningKeys};
 pub use routes::{
-    AccessRequirement, DELETE, MONITOR, OPERATE, READ, Route, RouteAccess, RouteTable, WRITE,
+    AccessRequirement, DELETE, MONITOR, MUTE, OPERATE, READ, Route, RouteAccess, RouteTable, WRITE,
     otlp_requirement, zipkin_requirement,
 };
 pub use site::check_site;

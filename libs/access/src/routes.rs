@@ -21,6 +21,7 @@ pub enum AccessRequirement {
 pub const READ: AccessRequirement = AccessRequirement::Tenant(Permission::Read);
 pub const WRITE: AccessRequirement = AccessRequirement::Tenant(Permission::Write);
 pub const DELETE: AccessRequirement = AccessRequirement::Tenant(Permission::Delete);
+pub const MUTE: AccessRequirement = AccessRequirement::Tenant(Permission::Mute);
 pub const OPERATE: AccessRequirement = AccessRequirement::Tenant(Permission::Operate);
 pub const MONITOR: AccessRequirement = AccessRequirement::Cluster(Permission::Monitor);
 

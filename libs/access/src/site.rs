@@ -18,7 +18,7 @@ pub fn check_site(
 ) -> Result<(), AccessDenial> {
     let changes = matches!(
         requirement,
-        AccessRequirement::Tenant(Permission::Delete | Permission::Operate)
+        AccessRequirement::Tenant(Permission::Delete | Permission::Mute | Permission::Operate)
             | AccessRequirement::Cluster(Permission::Operate)
     );
     let Some(origin) = headers.get(ORIGIN).filter(|_| changes && method != Method::GET) else {

@@ -15,7 +15,7 @@ const LOGGED_PARAMETERS: [&str; 4] = ["traceID", "start", "end", "dryRun"];
 pub(super) fn log_change(who: &Credential, requirement: AccessRequirement, head: &Parts) {
     let what = match requirement {
         AccessRequirement::Tenant(Permission::Delete) => "a deletion",
-        AccessRequirement::Tenant(Permission::Operate) => "a change",
+        AccessRequirement::Tenant(Permission::Mute | Permission::Operate) => "a change",
         _ => return,
     };
     let tenant =

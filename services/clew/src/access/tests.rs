@@ -153,11 +153,8 @@ async fn every_route_enforces_its_permission() {
         else {
             continue;
         };
-        let includes = |other: &Permission| {
-            other == wanted || (*other, *wanted) == (Permission::Operate, Permission::Monitor)
-        };
         let others: Vec<Permission> =
-            Permission::ALL.into_iter().filter(|other| !includes(other)).collect();
+            Permission::ALL.into_iter().filter(|other| !other.includes(*wanted)).collect();
         let text = [
             entry(1, &Permission::ALL, "*", Some("2020-01-01T00:00:00Z")),
             entry(2, &Permission::ALL, "b", None),

@@ -118,7 +118,7 @@ pub(crate) enum TokenCommand {
 pub(crate) struct NewTokenArgs {
     /// Name of its owner, for the log; also the user name for basic authentication
     pub(crate) name: String,
-    /// Permissions of the token: write, read, delete, operate, monitor
+    /// Permissions of the token: write, read, delete, mute, operate, monitor
     #[arg(long, alias = "right", value_name = "RIGHTS", value_delimiter = ',', required = true)]
     pub(crate) rights: Vec<clew_access::Permission>,
     /// Tenants that it gives access to, or '*' for all; needed when multitenancy is enabled
