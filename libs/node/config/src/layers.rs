@@ -170,6 +170,8 @@ fn coerce_value(default: &Value, given: &YamlValue) -> Result<Value, String> {
 fn list_item(node: &YamlNode) -> Result<Value, String> {
     match &node.content {
         YamlValue::Text(text) => Ok(Value::String(text.clone())),
+        // The type of the setting decides whether its items may be sections.
+        YamlValue::Map(_) => Ok(node.to_json()),
         _ => Err("takes a list of plain values".to_owned()),
     }
 }

@@ -211,8 +211,14 @@ fn to_tree<T: Serialize>(value: &T) -> Result<Value, ConfigError> {
         .map_err(|error| ConfigError::Key { key: "default".to_owned(), message: error.to_string() })
 }
 
-/// Rewrites serde's error for an integer out of range.
+/// Rewrites serde's errors for an integer out of range, and for a text in the place of a section,
+/// which may be a secret.
 fn explain_serde_error(message: &str) -> String {
+    if let Some((_, expected)) = message.rsplit_once(", expected ")
+        && (expected == "a map" || expected.starts_with("struct "))
+    {
+        return "use a map such as {name: value}".to_owned();
+    }
     let parts = message.strip_prefix("invalid value: integer `");
     let Some((given, expected)) = parts.and_then(|rest| rest.split_once("`, expected ")) else {
         return message.to_owned();
