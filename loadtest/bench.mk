@@ -82,8 +82,12 @@ bench-weeks: system ## Count reads and round trips with the blocks of 96 shards 
 	.ci/cargo test --locked -p clew-sim --features simulation --profile $(BENCH_PROFILE) --test it two_weeks -- --ignored --nocapture
 
 .PHONY: bench-false-alarms
-bench-false-alarms: system ## Count the incidents and diagnoses of a healthy day with 1,000 services
-	.ci/cargo test --locked -p clew-incident --profile $(BENCH_PROFILE) a_healthy_day -- --ignored --nocapture
+bench-false-alarms: system ## Count the incidents and diagnoses of a healthy day with 1,000 services (FIRST_SEED=0)
+	FIRST_SEED=$(FIRST_SEED) .ci/cargo test --locked -p clew-incident --profile $(BENCH_PROFILE) a_healthy_day -- --ignored --nocapture
+
+.PHONY: score-incidents
+score-incidents: system ## Score incidents on days of random systems with many faults (DAYS=20 FIRST_SEED=0)
+	SEEDS=$(or $(DAYS),20) FIRST_SEED=$(FIRST_SEED) .ci/cargo test --locked -p clew-incident --profile $(BENCH_PROFILE) days::score -- --ignored --nocapture
 
 .PHONY: bench-pieces
 bench-pieces: system ## Measure parts of ingest and search (ARGS="block" for some)

@@ -1034,6 +1034,65 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
+  /api/mutes:
+    parameters:
+      - $ref: "#/components/parameters/Tenant"
+    get:
+      operationId: listMutes
+      summary: List the mute rules that are in effect, or will be
+      tags: [Incidents]
+      x-permission: read
+      responses:
+        "200":
+          description: The rules.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/MuteList"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: addMute
+      summary: Mute an incident, an error group or a service
+      tags: [Incidents]
+      x-permission: mute
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/MuteRequest"}}
+      responses:
+        "200":
+          description: The new rule.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/MuteReport"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such incident.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+  /api/mutes/{id}:
+    parameters:
+      - {name: id, in: path, required: true, schema: {type: string}}
+      - $ref: "#/components/parameters/Tenant"
+    delete:
+      operationId: deleteMute
+      summary: Remove a mute rule
+      tags: [Incidents]
+      x-permission: mute
+      responses:
+        "204": {description: The rule is removed.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such rule.}
+        "409": {$ref: "#/components/responses/Error", description: The rule is in the settings.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
 
   /api/slos/{name}:
     parameters:

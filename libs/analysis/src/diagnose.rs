@@ -19,9 +19,10 @@ use futures::FutureExt;
 pub use self::bad_requests::{BadRequestSample, are_unrelated};
 use self::queues::QueueSample;
 use self::rollups::{RollupParts, RollupReader};
-pub use self::watch::{read_sums, sample_lags};
+pub use self::watch::{read_sums, read_visits, sample_lags};
 use crate::changes::releases_near;
 use crate::expiry::StoredRange;
+use crate::not_found::NotFoundBySegment;
 use crate::reader::TenantReader;
 use crate::services::suggest;
 
@@ -94,14 +95,19 @@ async fn find_causes(
     let now = Some(to_minute(reader.now().0));
     let (input, owned) =
         (DiagnosisInput { totals: parts, peers, now, ..DiagnosisInput::default() }, query.clone());
-    let (suspects, mut input, owned) =
-        reader.compute(move || (find_suspects(&input, &owned), input, owned)).await?;
+    let (suspects, client_failures, mut input, owned) = reader
+        .compute(move || {
+            (find_suspects(&input, &owned), NotFoundBySegment::find_failures(&input), input, owned)
+        })
+        .await?;
+    let not_found = NotFoundBySegment::read(reader, client_failures).boxed();
     let queues = QueueSample::read(reader, query, suspects.queues.clone(), missing).boxed();
-    let (details, history, failures, queues) = futures::try_join!(
+    let (details, history, failures, queues, not_found) = futures::try_join!(
         rollups.read_details(&segments, &suspects).boxed(),
         rollups.read_history(start, &suspects.lasting).boxed(),
         rollups.read_failures(&segments, &suspects).boxed(),
         reader.until(deadline, queues).map(Option::transpose),
+        reader.until(deadline, not_found).map(Ok),
     )?;
     let queues = queues.unwrap_or_else(|| {
         missing.add("evidence", "the lag of linked messages".to_owned(), OUT_OF_TIME);
@@ -119,6 +125,7 @@ async fn find_causes(
     input.lags.clone_from(&queues.lags);
     let run = move || {
         let _reservations = reservations;
+        not_found.unwrap_or_default().subtract_from(&mut input);
         diagnose(&input, &owned, &suspects.services)
     };
     Ok((reader.compute(run).await?, queues))

@@ -7,6 +7,7 @@ mod examples;
 mod filters;
 mod log_contrast;
 mod novelty;
+mod ordinary;
 mod peers;
 mod sample;
 
@@ -90,6 +91,8 @@ pub struct ReportedGroup {
     pub trend: ErrorTrend,
     /// Whether its counts are estimates.
     pub is_sampled: bool,
+    /// Whether its failures are ordinary 404s.
+    pub is_ordinary: bool,
     /// The service that usually answers at the address of its peer.
     pub server: Option<ServiceIdentity>,
     /// Whether a service of the same name may fail in another namespace or environment.
@@ -203,6 +206,7 @@ pub async fn group_errors(
     Box::pin(scan.read_examples(&mut groups)).await?;
     Box::pin(scan.resolve_peers(&mut groups)).await?;
     Box::pin(scan.name_by_logs(&mut groups, &timeline)).await?;
+    Box::pin(scan.mark_ordinary(&mut groups, resolution)).await?;
     rank(&mut groups);
     let ErrorScan { sampled, is_weighted, mut missing, expired, reservation, .. } = scan;
     missing.merge(expired);
@@ -263,6 +267,7 @@ fn judge_groups(
         trend: if timeline.is_new(&group) { ErrorTrend::New } else { timeline.rate_trend(&group) },
         group,
         is_sampled: false,
+        is_ordinary: false,
         server: None,
         may_have_namesake: false,
         failures: Vec::new(),
@@ -286,6 +291,7 @@ fn mark_namesakes(groups: &mut [ReportedGroup], scope: &ServiceScope) {
 fn rank(groups: &mut [ReportedGroup]) {
     groups.sort_by_cached_key(|reported| {
         let urgency = match reported.trend {
+            _ if reported.is_ordinary => 3,
             ErrorTrend::New => 0,
             ErrorTrend::Rising => 1,
             ErrorTrend::Steady | ErrorTrend::Falling => 2,

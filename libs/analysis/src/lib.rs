@@ -7,9 +7,12 @@ pub mod changes;
 pub mod diagnose;
 pub mod error_groups;
 mod expiry;
+mod not_found;
 pub mod operation_tree;
+pub mod owners;
 mod reader;
 pub mod services;
+mod span_counts;
 pub mod usage;
 
 pub use reader::TenantReader;

@@ -50,6 +50,10 @@ impl<'a> TenantReader<'a> {
         self.coordinator.query_timeout()
     }
 
+    pub(crate) fn limits(self) -> &'a clew_coordinator::QueryConfig {
+        self.coordinator.query_limits()
+    }
+
     /// Runs an optional read. Returns `None` if it misses `deadline`, on the monotonic clock.
     pub(crate) async fn until<T>(self, deadline: Duration, read: BoxFuture<'_, T>) -> Option<T> {
         self.coordinator.clock().timeout(deadline.saturating_sub(self.monotonic()), read).await

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::mutes::MuteReport;
 use crate::params::LimitBounds;
 use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
 
@@ -58,7 +59,7 @@ pub struct ErrorsResponse {
     /// What to try instead, if the service, the scope or the tenant has no spans at all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub suggestion: Option<String>,
-    /// New and rising groups first, then the most frequent.
+    /// New and rising groups first, then the most frequent, then ordinary and muted ones.
     pub groups: Vec<ErrorGroupSummary>,
     #[serde(flatten)]
     pub partial: PartialNotice,
@@ -111,6 +112,12 @@ pub struct ErrorGroupSummary {
     /// The server without spans that the failed call went to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
+    /// True for occasional 404s that only the client takes for failures. They are never new or rising.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ordinary: Option<bool>,
+    /// The rule that mutes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mute: Option<MuteReport>,
 }
 
 /// How the frequency of a group has changed.

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::changes::Release;
 use crate::diagnose::{CauseImpact, CauseReport};
+use crate::mutes::MuteReport;
 use crate::params::{LimitBounds, TimeRangeParams};
 use crate::{ApiQuery, ScopeQuery};
 
@@ -25,6 +26,12 @@ pub struct IncidentsQuery {
     pub slo: Option<String>,
     /// Only those in this state.
     pub state: Option<IncidentState>,
+    /// Only those of this owner. `<none>` selects those without one.
+    pub owner: Option<String>,
+    /// Only those of this severity.
+    pub severity: Option<AlertSeverity>,
+    /// Only those that are muted, or only the others.
+    pub muted: Option<bool>,
     /// The number of incidents to return.
     #[cfg_attr(test, schemars(range(min = 1, max = INCIDENTS_LIMIT.max)))]
     #[cfg_attr(test, schemars(extend("default" = INCIDENTS_LIMIT.default)))]
@@ -40,10 +47,14 @@ impl ApiQuery for IncidentsQuery {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct IncidentsResponse {
-    /// The open ones by their onset, then the others by their end; the latest first.
+    /// The open ones by their severity and harm, with the muted ones last. Then the others, those
+    /// that ended last first.
     pub incidents: Vec<IncidentReport>,
     /// How many match, including those beyond the limit.
     pub total: usize,
+    /// How many of these are open and muted.
+    #[serde(default)]
+    pub muted: usize,
     /// Why incidents may be missing or out of date at present.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
@@ -59,6 +70,19 @@ pub enum IncidentState {
     Accepted,
 }
 
+/// How urgent an incident or the alert of an SLO is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum AlertSeverity {
+    /// It can wait for working hours.
+    Ticket,
+    // Every incident of an earlier release was a page.
+    /// Somebody has to look now.
+    #[default]
+    Page,
+}
+
 /// A fault, with its causes and its impact.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
@@ -71,6 +95,17 @@ pub struct IncidentReport {
     /// Empty if the spans name none.
     pub environment: String,
     pub state: IncidentState,
+    #[serde(default)]
+    pub severity: AlertSeverity,
+    /// The owner of the service of its first cause. For a database or a host, that of the caller.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// The rule that mutes it, or did at its end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mute: Option<MuteReport>,
+    /// Only if all traffic has stopped: in which environments. Such an incident has no causes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent_environments: Option<Vec<String>>,
     /// What happened, in at most 100 characters.
     #[serde(default)]
     pub headline: String,
@@ -113,7 +148,7 @@ pub struct IncidentTimelineEntry {
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub at: String,
     /// What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as
-    /// `opened`, `cause_changed`, `ended`, `reopened` or `accepted`.
+    /// `opened`, `cause_changed`, `worsened`, `muted`, `unmuted`, `ended`, `reopened` or `accepted`.
     pub kind: String,
     pub text: String,
 }

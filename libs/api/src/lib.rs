@@ -23,6 +23,7 @@ pub mod errors;
 pub mod import;
 pub mod incidents;
 pub mod metrics;
+pub mod mutes;
 pub mod operation_tree;
 pub mod pins;
 pub mod sampling;
@@ -58,6 +59,7 @@ const MODULES: &[fn(&mut generate::ApiDescription)] = &[
     import::describe,
     incidents::describe,
     metrics::describe,
+    mutes::describe,
     operation_tree::describe,
     pins::describe,
     sampling::describe,

@@ -24,6 +24,8 @@ pub struct ServiceHealthQuery {
     pub scope: ScopeQuery,
     /// Only this service, with its operations.
     pub service: Option<String>,
+    /// Only the services of this owner. `<none>` selects those without one.
+    pub owner: Option<String>,
 }
 
 impl ApiQuery for ServiceHealthQuery {
@@ -60,6 +62,10 @@ pub struct ServiceHealth {
     pub summary: RequestHealth,
     /// The TraceQL condition for the counted spans.
     pub filter: String,
+    /// The value of the resource attribute in `querier.incidents.owner_attribute`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub owner: Option<String>,
 }
 
 /// The requests of a service or an operation.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 pub use clew_api::diagnose::{CauseKind, CauseUnit, RequestMetric, Symptom};
 use clew_rollup::{Minute, ServiceIdentity};
+use serde::{Deserialize, Serialize};
 
 use crate::evidence::SpanEvidence;
 
@@ -83,6 +84,28 @@ pub struct RequestOverview {
     pub suggestion: Option<String>,
 }
 
+/// Harm, in failed requests that would be as bad.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct HarmLevel {
+    pub per_minute: f64,
+    /// For each request in the environment. Unlike the first, it does not follow the time of day.
+    pub per_request: f64,
+    /// For each request to the endpoint that suffers most. 0 if no user waits for it.
+    pub per_endpoint_request: f64,
+}
+
+impl HarmLevel {
+    /// The higher of each figure.
+    #[must_use]
+    pub fn max(self, other: HarmLevel) -> HarmLevel {
+        HarmLevel {
+            per_minute: self.per_minute.max(other.per_minute),
+            per_request: self.per_request.max(other.per_request),
+            per_endpoint_request: self.per_endpoint_request.max(other.per_endpoint_request),
+        }
+    }
+}
+
 /// How far a cause reaches.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct CauseExtent {
@@ -97,6 +120,10 @@ pub struct CauseExtent {
     pub endpoints: Vec<AffectedRequests>,
     /// Its service, and those that depend on it.
     pub upstream: Vec<Arc<str>>,
+    /// Its service, and those that it depends on.
+    pub downstream: Vec<Arc<str>>,
+    /// What it did in its latest bad minutes.
+    pub harm: HarmLevel,
 }
 
 /// A few visits or calls that take far longer than the others. Their mean would hide that.

@@ -14,6 +14,7 @@ pub mod encode;
 pub mod errors;
 mod evidence;
 mod input;
+pub mod not_found;
 pub mod operation_tree;
 mod rank;
 mod report;
@@ -27,8 +28,8 @@ mod watch;
 use clew_rollup::ServiceSet;
 pub use detect::backlog::{LagHistory, QueueBacklog, QueueEdge};
 pub use diagnosis::{
-    AffectedRequests, Cause, CauseExtent, CauseKind, CauseUnit, Diagnosis, RequestChange,
-    RequestMetric, RequestMetricSeries, RequestOverview, Symptom, TrafficLoss,
+    AffectedRequests, Cause, CauseExtent, CauseKind, CauseUnit, Diagnosis, HarmLevel,
+    RequestChange, RequestMetric, RequestMetricSeries, RequestOverview, Symptom, TrafficLoss,
 };
 pub use evidence::{
     AttributeOwner, DistinguishingAttribute, EvidenceSample, SpanEvidence, SpanLocation,
@@ -39,7 +40,7 @@ pub use report::headline_of;
 pub use segments::TimeSegment;
 pub use stats::is_significant_rise;
 pub use suspects::{DiagnosisSuspects, LastingFailure, find_suspects};
-pub use watch::{ScreeningResult, screen};
+pub use watch::{ScreeningResult, VisitsByMinute, count_visits, screen};
 
 use crate::table::DiagnosisTable;
 

@@ -1,6 +1,6 @@
 //! Rollups rearranged for comparing periods. All stages of a diagnosis read this one table.
 
-mod builder;
+pub(crate) mod builder;
 mod timeline;
 mod totals;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_rollup::{Minute, ServiceSet, service_hash};
+use clew_rollup::{Minute, Rollup, RollupSeries, ServiceSet, service_hash};
 
 use crate::attribute::attribute;
 use crate::detect::backlog::{QueueEdge, find_queue_edges};
@@ -12,7 +12,8 @@ use crate::diagnosis::Cause;
 use crate::input::{DiagnosisInput, DiagnosisQuery};
 use crate::rank::rank;
 use crate::report::describe;
-use crate::stats::ratio;
+use crate::stats::{ratio, to_f64};
+use crate::table::builder::is_background;
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
 use crate::thresholds::{CLEAR_GROWTH, GROWTH_MIN, JITTER_MS, TRACES_MIN};
 
@@ -43,6 +44,28 @@ pub fn screen(
     let mut linked_queues = find_queue_edges(table);
     linked_queues.retain(|edge| edge.is_linked && services.contains(&edge.consumer.name));
     ScreeningResult { causes: find_causes(table, input, services, turn), linked_queues }
+}
+
+/// Minutes without visits are left out.
+pub type VisitsByMinute = BTreeMap<Minute, f64>;
+
+/// The visits to the services of each environment. Health checks and polling go on without users, so
+/// they only count where there is nothing else.
+pub fn count_visits(sums: &Rollup) -> BTreeMap<Arc<str>, VisitsByMinute> {
+    let mut by_environment = BTreeMap::<_, [VisitsByMinute; 2]>::new();
+    for (minute, cells) in sums.minutes() {
+        for (series, stats) in cells {
+            if let RollupSeries::Own { class, service, .. } = series {
+                let kinds = by_environment.entry(&service.environment).or_default();
+                *kinds[usize::from(is_background(class))].entry(minute).or_default() +=
+                    to_f64(stats.count);
+            }
+        }
+    }
+    let choose = |(environment, [users, background]): (&Arc<str>, [VisitsByMinute; 2])| {
+        (Arc::clone(environment), if users.is_empty() { background } else { users })
+    };
+    by_environment.into_iter().map(choose).collect()
 }
 
 /// Whether the latest steps have a higher mean, more failures or more traffic. This needs no

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clew_api::diagnose::CauseReport;
 use clew_diagnose::encode::{cause_report, impact};
-use clew_diagnose::{Cause, CauseKind, Diagnosis};
+use clew_diagnose::{Cause, CauseKind, Diagnosis, HarmLevel};
 use clew_rollup::Minute;
 use serde::{Deserialize, Serialize};
 
@@ -82,6 +82,8 @@ impl Incident {
             diagnosed_until,
         };
         self.count_requests(&diagnosis);
+        self.harm =
+            diagnosis.causes.iter().map(|of| of.extent.harm).fold(self.harm, HarmLevel::max);
         for cause in &mut diagnosis.causes {
             cause.remove_texts();
             if cause.kind != CauseKind::Wait {

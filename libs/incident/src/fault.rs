@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use clew_diagnose::{Cause, CauseKind, Symptom};
+use clew_diagnose::{Cause, CauseExtent, CauseKind, Symptom};
 use clew_rollup::Minute;
 use serde::{Deserialize, Serialize};
 
@@ -11,11 +11,15 @@ use crate::incident::Incident;
 /// A fault that comes back within this many minutes reopens its incident.
 pub(crate) const FLAP_MINUTES: u32 = 30;
 
-/// Faults are one incident if their onsets are at most this many minutes apart.
+/// Faults with one cause begin at most this many minutes apart.
 const COINCIDENCE_MINUTES: u32 = 1;
 
 /// The same for faults at the two ends of a call.
-const CASCADE_MINUTES: u32 = 5;
+const CASCADE_MINUTES: u32 = 2;
+
+/// If so many services get the same symptom together, they share something that spans do not show,
+/// such as a host.
+const WIDESPREAD_SERVICES_MIN: usize = 3;
 
 /// What the watcher looks for in each new minute of an incident.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +45,16 @@ pub(crate) fn count_bad_minutes(cause: &Cause, first: Minute) -> usize {
 /// The other end of the calls that a cause is about. A producer does not wait for its consumer.
 fn caller_of(cause: &Cause) -> &str {
     if cause.kind == CauseKind::Queue { "" } else { &cause.caller }
+}
+
+/// Whether a cause is one of many among `all` that began alike.
+pub(crate) fn is_widespread(cause: &Cause, all: &[Cause]) -> bool {
+    let alike = all.iter().filter(|of| {
+        of.environment == cause.environment
+            && of.about() == cause.about()
+            && of.minutes.start.abs_diff(cause.minutes.start) <= COINCIDENCE_MINUTES
+    });
+    alike.count() >= WIDESPREAD_SERVICES_MIN
 }
 
 impl TrackedFault {
@@ -91,12 +105,19 @@ impl TrackedFault {
             && self.minutes.start < cause.minutes.end
     }
 
-    /// What begins together probably has a reason that spans do not show, such as a host. But each
-    /// namespace may have its own people on call.
-    fn coincides_with(&self, cause: &Cause) -> bool {
+    /// Whether a cause is this fault again, another symptom of it, or its consequence.
+    fn shares_cause_with(&self, cause: &Cause, is_widespread: bool) -> bool {
+        if self.is_same(cause) {
+            return cause.minutes.start < self.minutes.end + FLAP_MINUTES;
+        }
+        let CauseExtent { upstream, downstream, .. } = &cause.extent;
+        let is_on_path = upstream.iter().chain(downstream).any(|name| **name == *self.service);
+        // Each namespace may have its own people on call.
         let namespaces = [&*self.namespace, &*cause.namespace];
-        self.onset_distance(cause) <= COINCIDENCE_MINUTES
+        let coincides = self.onset_distance(cause) <= COINCIDENCE_MINUTES
             && (namespaces[0] == namespaces[1] || namespaces.contains(&""))
+            && (is_on_path || is_widespread && self.symptom == cause.about());
+        coincides || self.is_related(cause) && cause.minutes.start <= self.minutes.end
     }
 
     pub(crate) const fn onset_distance(&self, cause: &Cause) -> u32 {
@@ -106,15 +127,13 @@ impl TrackedFault {
 
 impl Incident {
     /// Whether a cause is a part of this incident, or its return.
-    pub(crate) fn includes(&self, cause: &Cause) -> bool {
+    pub(crate) fn includes(&self, cause: &Cause, is_widespread: bool) -> bool {
         let grace = if self.is_accepted() { 0 } else { FLAP_MINUTES };
         *self.environment == *cause.environment
+            && !self.is_silence()
             && self.onset < cause.minutes.end
             && self.end.is_none_or(|end| cause.minutes.start < end + grace)
-            && self
-                .faults
-                .iter()
-                .any(|fault| fault.is_related(cause) || fault.coincides_with(cause))
+            && self.faults.iter().any(|fault| fault.shares_cause_with(cause, is_widespread))
     }
 
     pub(crate) fn tracks(&self, cause: &Cause) -> bool {

@@ -7,12 +7,15 @@ use std::str::FromStr;
 
 use clew_api::changes::Release;
 use clew_api::diagnose::{CauseImpact, CauseReport};
+use clew_api::incidents::AlertSeverity;
+use clew_diagnose::HarmLevel;
 use clew_model::id::from_hex;
 use clew_model::{TraceId, UnixNanos};
 use clew_rollup::{Minute, to_minute, truncate_text};
 use serde::{Deserialize, Serialize};
 
 use crate::fault::TrackedFault;
+use crate::mute::MuteRule;
 
 /// Maximum number of events in a timeline. The first and the latest ones stay.
 const EVENTS_MAX: usize = 20;
@@ -70,9 +73,26 @@ pub struct Incident {
     pub faults: Vec<TrackedFault>,
     /// The end of the minutes that `verdict`, `causes` and `endpoints` are about.
     pub diagnosed_until: Minute,
+    /// The most that it has done.
+    #[serde(default)]
+    pub harm: HarmLevel,
+    /// It never falls.
+    #[serde(default)]
+    pub severity: AlertSeverity,
+    /// Empty if it has none.
+    #[serde(default)]
+    pub owner: String,
+    #[serde(default)]
+    pub mute: Option<MuteRule>,
+    /// The IDs of the groups of its latest failures. They are only looked up for rules that name one.
+    #[serde(default)]
+    pub error_groups: Vec<String>,
+    /// If all traffic has stopped: the usual visits per minute in each environment that is silent.
+    #[serde(default)]
+    pub silent_environments: BTreeMap<String, f64>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct IncidentEvent {
     /// Counts from 1, without regard to events that were dropped.
     pub sequence: u32,
@@ -87,6 +107,15 @@ pub struct IncidentEvent {
     pub caller: String,
     /// The names that `verdict` may have.
     pub names: BTreeSet<String>,
+    /// That of the incident after the event, like the next three.
+    #[serde(default)]
+    pub severity: AlertSeverity,
+    #[serde(default)]
+    pub owner: String,
+    #[serde(default)]
+    pub harm: HarmLevel,
+    #[serde(default)]
+    pub is_muted: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +128,16 @@ pub enum IncidentEventKind {
     Reopened,
     /// Somebody declared it the new normal, which ends it for good.
     Accepted,
+    /// It has become a page, or does far more harm. This and the next two need feature level 7.
+    Worsened,
+    Muted,
+    Unmuted,
+}
+
+impl IncidentEventKind {
+    pub const fn is_end(self) -> bool {
+        matches!(self, IncidentEventKind::Ended | IncidentEventKind::Accepted)
+    }
 }
 
 impl Incident {
@@ -108,6 +147,17 @@ impl Incident {
 
     pub fn is_accepted(&self) -> bool {
         self.timeline.iter().any(|event| event.kind == IncidentEventKind::Accepted)
+    }
+
+    /// Whether it is about all traffic having stopped.
+    pub fn is_silence(&self) -> bool {
+        !self.silent_environments.is_empty()
+    }
+
+    /// Only a silence may have several.
+    pub fn environments(&self) -> impl Iterator<Item = &str> {
+        let others = self.silent_environments.keys().filter(|name| **name != self.environment);
+        std::iter::once(&self.environment).chain(others).map(String::as_str)
     }
 
     /// What happened, in at most 100 characters.
@@ -164,6 +214,10 @@ impl Incident {
             namespace: lead.map(|lead| lead.scope.namespace.clone()).unwrap_or_default(),
             caller: truncate_text(caller).to_owned(),
             names: self.causes.iter().flat_map(names_in).cloned().collect(),
+            severity: self.severity,
+            owner: self.owner.clone(),
+            harm: self.harm,
+            is_muted: self.mute.is_some(),
         });
         if self.timeline.len() > EVENTS_MAX {
             self.timeline.remove(1);
@@ -172,7 +226,9 @@ impl Incident {
 
     /// All names from spans that it has, so that a deletion of one can find it.
     pub fn names(&self) -> BTreeSet<&String> {
-        let mut names = BTreeSet::from([&self.environment]);
+        let mut names = BTreeSet::from([&self.environment, &self.owner]);
+        names.extend(self.silent_environments.keys());
+        names.extend(self.timeline.iter().map(|event| &event.owner));
         names.extend(self.causes.iter().flat_map(names_in));
         let impacts =
             self.causes.iter().filter_map(|of| of.affected.as_ref()).chain(&self.endpoints);

@@ -75,15 +75,15 @@ impl WatchSchedule {
         }
     }
 
-    /// The minutes to judge now, which then count as judged. An open incident needs every minute,
-    /// even one without spans.
-    pub fn take_due(&mut self, now: UnixNanos, has_open_incident: bool) -> Option<Range<Minute>> {
+    /// The minutes to judge now, which then count as judged. An open incident `needs_every_minute`,
+    /// even one without spans, and so does traffic that may stop.
+    pub fn take_due(&mut self, now: UnixNanos, needs_every_minute: bool) -> Option<Range<Minute>> {
         let (seconds, until) = (now.as_seconds(), settled_until(now));
         let is_loading = self.loading.is_some_and(|(first, last)| {
             (last..last + LOADING_PAUSE_SECONDS).contains(&seconds)
                 && seconds < first + LOADING_SECONDS_MAX
         });
-        if is_loading || !(has_open_incident || WatchSchedule::is_worth_watching(&self.arrived)) {
+        if is_loading || !(needs_every_minute || WatchSchedule::is_worth_watching(&self.arrived)) {
             return None;
         }
         self.loading = None;
@@ -94,7 +94,7 @@ impl WatchSchedule {
                 || 100 * **spans >= percent * mean
         });
         let from =
-            changed.map(|of| *of.0).or(until.checked_sub(1).filter(|_| has_open_incident))?;
+            changed.map(|of| *of.0).or(until.checked_sub(1).filter(|_| needs_every_minute))?;
         // Late spans of live minutes wait for the next one.
         if self.judged_until == Some(until) && from >= live {
             return None;

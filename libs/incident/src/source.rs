@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use async_trait::async_trait;
-use clew_diagnose::{Diagnosis, DiagnosisQuery, LagHistory, QueueEdge};
+use clew_diagnose::{Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, VisitsByMinute};
 use clew_model::UnixNanos;
 use clew_rollup::{Minute, Rollup, ServiceSet};
 
@@ -24,6 +24,17 @@ pub trait WatchSource: Sync {
         services: &ServiceSet,
         names: bool,
     ) -> Result<Rollup, Self::Error>;
+
+    /// The visits in an environment. Those of each `step` minutes may be spread evenly over them.
+    async fn visits(
+        &self,
+        environment: &str,
+        minutes: Range<Minute>,
+        step: u32,
+    ) -> Result<VisitsByMinute, Self::Error>;
+
+    /// Whether Clew itself is able to take spans at the moment.
+    async fn accepts_spans(&self) -> bool;
 
     /// The lags of those linked `queues` that may be late in the `recent` minutes.
     async fn sample_lags(

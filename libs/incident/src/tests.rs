@@ -1,6 +1,9 @@
 //! The watcher on a [simulated system](system).
 
+mod days;
+mod silence;
 mod system;
+mod triage;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,6 +28,7 @@ struct WatchedSystem {
     watcher: TenantWatcher,
     records: BTreeMap<IncidentId, Vec<u8>>,
     texts: IncidentTexts,
+    mutes: Vec<MuteRule>,
 }
 
 impl WatchedSystem {
@@ -47,20 +51,24 @@ impl WatchedSystem {
             watcher: TenantWatcher::new(0, usize::MAX),
             records: BTreeMap::new(),
             texts: IncidentTexts::default(),
+            mutes: Vec::new(),
         }
     }
 
     fn judge(&mut self, from: Minute) -> usize {
         let stored = self.incidents();
-        let judging = pin!(self.watcher.judge(&self.system, &stored, from..self.system.now));
-        let Poll::Ready(Ok(updates)) = judging.poll(&mut Context::from_waker(Waker::noop())) else {
+        let judging = self.watcher.judge(&self.system, &stored, from..self.system.now);
+        let Poll::Ready(Ok(updates)) = pin!(judging).poll(&mut Context::from_waker(Waker::noop()))
+        else {
             panic!("the simulated system never waits");
         };
-        for IncidentUpdate { incident, texts, .. } in &updates {
+        let count = updates.len();
+        for IncidentUpdate { mut incident, texts, .. } in updates {
+            self.triage(&mut incident);
             self.records.insert(incident.id, incident.encode(usize::MAX));
-            texts.iter().for_each(|texts| self.texts = texts.clone());
+            texts.into_iter().for_each(|texts| self.texts = texts);
         }
-        updates.len()
+        count
     }
 
     fn run_until(&mut self, minute: Minute) -> &mut Self {
@@ -79,7 +87,8 @@ impl WatchedSystem {
     fn summary(&self) -> Vec<String> {
         let line = |of: &Incident| {
             let end = of.end.map(|end| (end - START).to_string()).unwrap_or_default();
-            format!("{} {}..{end}", of.causes[0].service, i64::from(of.onset) - i64::from(START))
+            let culprit = of.causes.first().map_or("silence", |lead| &lead.service);
+            format!("{culprit} {}..{end}", i64::from(of.onset) - i64::from(START))
         };
         self.incidents().iter().map(line).collect()
     }
@@ -171,6 +180,24 @@ fn independent_faults_are_apart_and_stay_in_their_environment() {
 }
 
 #[test]
+fn only_faults_with_one_cause_are_one_incident() {
+    let onsets = [(1, 2), (2, 2), (3, 3), (4, 4), (5, 5)];
+    let effect = |number: u32| [SLOW, Failing(0.5)][number as usize % 2];
+    let mut faults = Vec::from(onsets.map(|(at, onset)| (at..at + 1, effect(at), 3 * onset..20)));
+    // The same service, but after its first fault.
+    faults.push((1..2, SLOW, 24..30));
+    assert_eq!(watched_until(8, &faults, 40).len(), 6);
+}
+
+fn watched_until(
+    services: u32,
+    faults: &[(Range<u32>, FaultEffect, Range<Minute>)],
+    minute: Minute,
+) -> Vec<String> {
+    WatchedSystem::new(services, faults).run_until(minute).summary()
+}
+
+#[test]
 fn a_fault_that_flaps_is_one_incident() {
     for (bad, period) in [(1, 2), (2, 4), (3, 6), (4, 8)] {
         let faults =
@@ -225,8 +252,8 @@ fn history_pages_only_for_what_goes_on_and_can_be_judged_again() {
 #[test]
 fn silence_is_no_recovery() {
     let mut watched = WatchedSystem::new(4, &[(1..2, SLOW, 2..10), (0..4, Gone, 10..200)]);
-    assert_eq!(watched.run_until(129).summary(), ["service-1 2.."]);
-    assert_eq!(watched.run_until(130).summary(), ["service-1 2..10"]);
+    assert_eq!(watched.run_until(129).summary(), ["service-1 2..", "silence 10.."]);
+    assert_eq!(watched.run_until(130).summary(), ["service-1 2..10", "silence 10.."]);
 }
 
 #[test]
@@ -285,8 +312,14 @@ fn two_healthy_hours_of_fifty_services_open_nothing() {
     assert_false_alarms(1, 50, 2, 0);
 }
 
+/// A number from the environment of a benchmark.
+#[allow(clippy::disallowed_methods, reason = "it is run by hand")]
+fn parameter(name: &str, default: u32) -> u32 {
+    std::env::var(name).map_or(default, |text| text.parse().unwrap())
+}
+
 #[test]
 #[ignore = "a benchmark: make bench-false-alarms"]
 fn a_healthy_day_of_a_thousand_services_opens_at_most_one() {
-    assert_false_alarms(2, 1_000, 24, 1);
+    assert_false_alarms(parameter("FIRST_SEED", 2), 1_000, 24, 1);
 }

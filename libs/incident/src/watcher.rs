@@ -1,8 +1,10 @@
 //! Judges the new minutes of a tenant: [follows](tracking) its open incidents, and [looks](opening)
 //! for new ones. All that it keeps in memory can be read again, so any node can take over.
 
+mod baseline;
 mod opening;
 mod screening;
+mod silence;
 mod tracking;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +16,7 @@ use clew_model::inject_bug;
 use clew_rollup::{Minute, ServiceScope};
 
 use self::opening::DismissedFault;
+use self::silence::LiveTraffic;
 use self::tracking::FrozenBaseline;
 use crate::description::{IncidentTexts, is_same_cause};
 use crate::incident::{Incident, IncidentId};
@@ -25,6 +28,8 @@ const STRIDE_MINUTES: u32 = 10;
 
 /// Nobody is told of an incident whose last bad minute was already this old when it was found.
 const HISTORICAL_MINUTES: u32 = 10;
+
+const OPEN_INCIDENTS_MAX: usize = 20;
 
 /// A busier tenant has too many operations and endpoints to try keeping them apart.
 const NAMED_SPANS_PER_MINUTE_MAX: u64 = 50_000;
@@ -60,6 +65,7 @@ pub struct TenantWatcher {
     /// When each open incident was last diagnosed again, whatever the result.
     refreshed_at: BTreeMap<IncidentId, Minute>,
     dismissed: Vec<DismissedFault>,
+    live: LiveTraffic,
 }
 
 /// The judgement of one minute, or of a stride of history.
@@ -80,6 +86,7 @@ impl TenantWatcher {
             baselines: BTreeMap::new(),
             refreshed_at: BTreeMap::new(),
             dismissed: Vec::new(),
+            live: LiveTraffic::default(),
         }
     }
 
@@ -116,6 +123,9 @@ impl TenantWatcher {
             };
             step.follow_incidents().await?;
             step.look_for_faults().await?;
+            if is_live {
+                step.look_for_silence(minutes.clone()).await?;
+            }
         }
         let mut open = BTreeSet::new();
         for IncidentUpdate { incident, .. } in &mut incidents {
@@ -131,6 +141,11 @@ impl TenantWatcher {
         Ok(incidents)
     }
 
+    /// Whether spans have been arriving, so that minutes without any have to be judged as well.
+    pub fn expects_spans(&self) -> bool {
+        !self.live.is_empty()
+    }
+
     /// Approximate size in memory.
     pub fn bytes(&self) -> usize {
         self.sums.rollup.bytes()
@@ -141,6 +156,12 @@ impl TenantWatcher {
     pub fn forget_sums(&mut self) {
         self.sums.take();
         self.baselines.clear();
+    }
+}
+
+impl<S> WatchStep<'_, S> {
+    fn has_room(&self) -> bool {
+        self.incidents.iter().filter(|of| of.incident.is_open()).count() < OPEN_INCIDENTS_MAX
     }
 }
 

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use clew_config::Secret;
+use clew_api::incidents::AlertSeverity;
+use clew_api::mutes::MuteFilter;
+use clew_config::{Secret, deserialize_optional_bool};
 use clew_runtime::units::{AutoBytes, ByteSize};
 use serde::{Deserialize, Serialize};
 
@@ -53,6 +55,16 @@ pub struct IncidentsConfig {
     pub webhook_headers: BTreeMap<String, Secret>,
     /// The URL of an incoming webhook of Slack. Empty: none.
     pub slack_url: Secret,
+    /// Further [receivers](../guides/notifications.md), each limited by tenant, environment, owner and
+    /// severity.
+    pub receivers: Vec<ReceiverConfig>,
+    /// [Maintenance windows and expected errors](../guides/incidents.md#muting), besides those that
+    /// are set by API.
+    pub mutes: Vec<MuteConfig>,
+    /// The resource attribute that names the owner of a service. Empty: none.
+    pub owner_attribute: String,
+    /// The environments in which the severity is never more than `ticket`, in any letter case.
+    pub ticket_environments: Vec<String>,
     /// Each tenant's quota for traces and incidents that are pinned beyond retention. 0: nothing
     /// can be pinned.
     pub pinned_bytes_max: ByteSize,
@@ -67,9 +79,61 @@ impl Default for IncidentsConfig {
             webhook_url: Secret::default(),
             webhook_headers: BTreeMap::new(),
             slack_url: Secret::default(),
+            receivers: Vec::new(),
+            mutes: Vec::new(),
+            owner_attribute: "service.owner".to_owned(),
+            ticket_environments: ["dev", "development", "test", "qa", "stage", "staging"]
+                .map(str::to_owned)
+                .into(),
             pinned_bytes_max: ByteSize(0),
         }
     }
+}
+
+impl IncidentsConfig {
+    pub(crate) fn may_page(&self, environment: &str) -> bool {
+        !self.ticket_environments.iter().any(|name| name.eq_ignore_ascii_case(environment))
+    }
+}
+
+/// A destination of notifications, and which of them it gets. An empty list does not limit these.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ReceiverConfig {
+    /// Its name in metrics and logs, and in the stored deliveries of an incident.
+    pub name: String,
+    pub alertmanagers: Vec<String>,
+    pub webhook_url: Secret,
+    /// A file that is read for each request, like the other two.
+    pub webhook_url_file: String,
+    pub slack_url: Secret,
+    pub slack_url_file: String,
+    pub headers: BTreeMap<String, Secret>,
+    pub authorization_file: String,
+    pub tenants: Vec<String>,
+    pub environments: Vec<String>,
+    pub owners: Vec<String>,
+    pub severities: Vec<AlertSeverity>,
+    /// Whether it also gets the alerts of SLOs.
+    #[serde(deserialize_with = "deserialize_optional_bool")]
+    pub slo_alerts: Option<bool>,
+    /// Set for the receivers outside of `receivers`, whose users have routes for the labels of
+    /// earlier releases.
+    #[serde(skip)]
+    pub(crate) has_plain_labels: bool,
+}
+
+/// A mute rule in the settings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MuteConfig {
+    /// Without it, the rule applies to all tenants.
+    pub tenant: Option<String>,
+    pub filter: MuteFilter,
+    pub start: Option<String>,
+    pub end: String,
+    pub author: String,
+    pub comment: Option<String>,
 }
 
 /// Metrics from spans for a Prometheus, Mimir or VictoriaMetrics.

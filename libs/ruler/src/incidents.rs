@@ -4,4 +4,5 @@ mod evaluation;
 pub(crate) mod metrics;
 mod source;
 mod store;
+mod triage;
 pub(crate) mod watcher;

@@ -6,13 +6,17 @@ mod evidence;
 pub mod http_client;
 mod incidents;
 mod metrics;
+mod mutes;
 mod notify;
+mod owners;
 mod remote_write;
 mod ruler;
 mod slo;
 mod tasks;
 
-pub use config::{IncidentsConfig, RemoteWriteConfig, RulerConfig, SloConfig};
+pub use config::{
+    IncidentsConfig, MuteConfig, ReceiverConfig, RemoteWriteConfig, RulerConfig, SloConfig,
+};
 pub use ruler::Ruler;
 pub use slo::alert_rules::{SEVERITIES, absent_alert, alert_labels};
 pub use slo::{SloStatus, SloStatuses};

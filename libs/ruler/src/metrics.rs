@@ -46,7 +46,7 @@ impl RulerMetrics {
         }
         let webhook_requests = metrics.counters(
             "clew_querier_webhook_requests_total",
-            "Requests that notify a webhook of an incident, by receiver and outcome: sent or failed.",
+            "Requests that notify a webhook of an incident or an SLO, by receiver and outcome: sent or failed.",
             &["receiver", "result"],
         );
         for receiver in ["webhook", "slack"] {

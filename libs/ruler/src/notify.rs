@@ -1,9 +1,10 @@
-//! Notifies people of incidents. The alerts of SLOs share the client for Alertmanager.
+//! Notifies people of incidents and of the alerts of SLOs.
 
 pub(crate) mod alert;
 pub(crate) mod alertmanager;
 pub(crate) mod incidents;
 mod message;
+pub(crate) mod receiver;
 pub(crate) mod rounds;
 pub(crate) mod text;
-mod webhook;
+pub(crate) mod webhook;

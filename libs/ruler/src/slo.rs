@@ -2,6 +2,7 @@
 //! [records] when requested. One querier at a time monitors them and sends alerts to Alertmanager.
 
 pub(crate) mod alert_rules;
+mod alert_senders;
 mod alert_states;
 pub(crate) mod alerts;
 mod causes;

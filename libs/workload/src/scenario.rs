@@ -4,6 +4,7 @@
 //! skeletons, without IDs and attributes, so that a thousand cases take minutes. A
 //! [`ScenarioEncoder`] turns those that are needed into OTLP.
 
+mod day;
 mod encoder;
 mod fault;
 mod system;

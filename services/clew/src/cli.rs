@@ -22,7 +22,7 @@ pub(crate) struct Cli {
 const COMMAND_GROUPS: [(&str, &[&str]); 7] = [
     ("Run a server", &["serve", "config", "migrate-config", "token"]),
     ("Query traces", &["search", "trace", "metrics", "explain"]),
-    ("Investigate", &["incidents", "diagnose", "operations", "errors", "changes", "slo"]),
+    ("Investigate", &["incidents", "mute", "diagnose", "operations", "errors", "changes", "slo"]),
     ("Manage data", &["usage", "import", "export", "pin", "delete", "tenant", "sampling"]),
     ("Operate a cluster", &["cluster", "health", "probe", "check-rollback"]),
     ("Inspect and repair storage", &["block", "analyse", "fsck", "catalog", "log"]),
@@ -82,6 +82,8 @@ pub(crate) enum ClewCommand {
     Changes(clew_tools::cli::ComparisonArgs),
     /// List the incidents that Clew has noticed, show one, or accept it as the new normal
     Incidents(clew_tools::cli::IncidentsArgs),
+    /// Notify nobody of an incident, an error group or a service
+    Mute(clew_tools::cli::MuteArgs),
     /// Find out why requests are slow, or fail
     Diagnose(DiagnoseArgs),
     /// Show where the requests to an endpoint spend their time

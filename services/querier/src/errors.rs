@@ -22,6 +22,7 @@ use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
+use crate::mutes::mark_muted_groups;
 use crate::scope::resolve_scope;
 use crate::state::QuerierState;
 
@@ -60,6 +61,7 @@ impl QueryHandler for ErrorsQuery {
         // It may have been widened to whole hours.
         request.window = value.window.clone();
         let mut response = build_response(&request, &value, PartialNotice::new(missing.message()));
+        mark_muted_groups(api, tenants, request.window.clone(), &mut response.groups).await;
         if response.groups.is_empty() {
             let ErrorsRequest { window, service, scope, .. } = request;
             response.suggestion = suggest(reader, window, service.as_deref(), &scope).await?;
@@ -147,6 +149,8 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
         examples: examples.collect(),
         query: reported.query(request),
         peer: (!peer.is_empty()).then(|| peer.to_string()),
+        ordinary: reported.is_ordinary.then_some(true),
+        mute: None,
     }
 }
 

@@ -3,7 +3,7 @@
 mod markdown;
 mod report;
 
-use std::cmp::Reverse;
+use std::cmp::Ordering;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use clew_access::{Credential, OPERATE, READ, Route};
 use clew_api::incidents::{INCIDENTS_LIMIT, IncidentReport, IncidentsQuery, IncidentsResponse};
-use clew_api::params::{ParamError, TimeBounds, require_length};
+use clew_api::params::{ParamError, TimeBounds, parse_bool, require_length};
 use clew_api::{ApiQuery as _, parse_variant};
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_incident::{Incident, IncidentId};
@@ -31,6 +31,7 @@ use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
 use crate::http::tenant::request_tenants;
 use crate::mcp::origin::ui_base_url;
+use crate::owners::is_owner;
 use crate::routes::ApiRoute;
 use crate::scope::resolve_scope;
 use crate::state::QuerierState;
@@ -66,6 +67,12 @@ impl QueryHandler for IncidentsQuery {
                 parse_variant(text)
                     .ok_or_else(|| ParamError::invalid(name, text, "use open, ended or accepted"))
             })?,
+            owner: parameters.get("owner").map(str::to_owned),
+            severity: parameters.parse_with("severity", |name, text| {
+                parse_variant(text)
+                    .ok_or_else(|| ParamError::invalid(name, text, "use page or ticket"))
+            })?,
+            muted: parameters.parse_with("muted", parse_bool)?,
             limit: Some(parameters.limit(INCIDENTS_LIMIT)?),
         })
     }
@@ -81,7 +88,7 @@ impl QueryHandler for IncidentsQuery {
             require_length(TimeRange { start, end })?;
         }
         let limit = self.limit.unwrap_or(INCIDENTS_LIMIT.default).min(INCIDENTS_LIMIT.max);
-        let (mut found, mut total) = (Vec::new(), 0);
+        let (mut found, mut total, mut muted) = (Vec::new(), 0, 0);
         for tenant in tenants {
             let mut incidents = api.ruler.incidents(tenant).await?;
             incidents.retain(|incident| {
@@ -89,8 +96,9 @@ impl QueryHandler for IncidentsQuery {
             });
             api.ruler.hide_lost_examples(tenant, &mut incidents).await?;
             total += incidents.len();
+            muted += incidents.iter().filter(|of| of.is_open() && of.mute.is_some()).count();
             found.extend(incidents.into_iter().map(|incident| (tenant, incident)));
-            found.sort_by_key(|(_, each)| Reverse((each.is_open(), each.end, each.onset)));
+            found.sort_by(|(_, a), (_, b)| by_urgency(b, a));
             found.truncate(limit);
         }
         let others = found.split_off(found.len().min(LISTED_WITH_TEXTS));
@@ -102,9 +110,21 @@ impl QueryHandler for IncidentsQuery {
         for (tenant, incident) in others {
             incidents.push(build_report(api, tenant, incident, Some(TEXTS_OMITTED_NOTE)));
         }
-        let value = IncidentsResponse { incidents, total, warning: watch_warning(api).await };
+        let value =
+            IncidentsResponse { incidents, total, muted, warning: watch_warning(api).await };
         Ok(PartialResult { value, missing: MissingSources::default() })
     }
+}
+
+/// Open incidents count by their harm to users, and the others by their end.
+fn by_urgency(a: &Incident, b: &Incident) -> Ordering {
+    let key = |of: &Incident| {
+        let is_felt = of.harm.per_endpoint_request > 0.0;
+        // Positive floats are ordered like their bits.
+        let urgency = (of.mute.is_none(), of.severity, is_felt, of.harm.per_minute.to_bits());
+        (of.is_open().then_some(urgency), of.end, of.onset)
+    };
+    key(a).cmp(&key(b))
 }
 
 fn overlaps(incident: &Incident, TimeBounds { start, end }: TimeBounds) -> bool {
@@ -114,7 +134,7 @@ fn overlaps(incident: &Incident, TimeBounds { start, end }: TimeBounds) -> bool 
 }
 
 fn is_selected(incident: &Incident, query: &IncidentsQuery, scope: &ServiceScope) -> bool {
-    let Incident { causes, endpoints, environment, slos, .. } = incident;
+    let Incident { causes, endpoints, slos, .. } = incident;
     let involves = |name: &String| {
         causes.iter().any(|cause| cause.service == *name || cause.caller == *name)
             || endpoints.iter().any(|endpoint| endpoint.service == *name)
@@ -123,12 +143,19 @@ fn is_selected(incident: &Incident, query: &IncidentsQuery, scope: &ServiceScope
         |name: &String| slos.iter().any(|slo| slo == name || slo.ends_with(&format!("/{name}")));
     // Databases, queues and external hosts have no namespace, and may serve any.
     let concerns = |namespace: &str| {
-        causes.iter().any(|cause| [namespace, ""].contains(&cause.scope.namespace.as_str()))
+        incident.is_silence()
+            || causes.iter().any(|cause| [namespace, ""].contains(&cause.scope.namespace.as_str()))
     };
     query.state.is_none_or(|state| state == state_of(incident))
         && query.service.as_ref().is_none_or(involves)
         && query.slo.as_ref().is_none_or(spends)
-        && scope.environment.as_deref().is_none_or(|wanted| wanted == environment.as_str())
+        && query.owner.as_deref().is_none_or(|wanted| is_owner(wanted, &incident.owner))
+        && query.severity.is_none_or(|severity| severity == incident.severity)
+        && query.muted.is_none_or(|muted| muted == incident.mute.is_some())
+        && scope
+            .environment
+            .as_deref()
+            .is_none_or(|wanted| incident.environments().any(|of| of == wanted))
         && scope.namespace.as_deref().is_none_or(concerns)
 }
 
@@ -174,7 +201,7 @@ pub(crate) async fn report_with_texts(
 ) -> IncidentReport {
     let read = Box::pin(api.ruler.with_texts(tenant, stored.clone()));
     match api.deps.clock.timeout(TEXTS_TIMEOUT, read).await {
-        Some(incident) if incident.causes != stored.causes => {
+        Some(incident) if incident.causes != stored.causes || incident.is_silence() => {
             build_report(api, tenant, incident, None)
         }
         _ => build_report(api, tenant, stored, Some(TEXTS_GONE_NOTE)),

@@ -22,7 +22,7 @@ use crate::http::body::receive_body;
 use crate::http::query::handle;
 use crate::state::QuerierState;
 use crate::tempo::grpc::StreamingService;
-use crate::{admin, export, incidents, mcp, prometheus, tempo, ui};
+use crate::{admin, export, incidents, mcp, mutes, prometheus, tempo, ui};
 
 pub(crate) type ApiRoute = Route<MethodRouter<Arc<QuerierState>>>;
 
@@ -43,9 +43,16 @@ fn http_routes() -> impl Iterator<Item = ApiRoute> {
         // Its tools only read.
         Route::new("/api/mcp", READ, any(mcp::respond)),
     ];
-    [own, admin::routes(), incidents::routes(), tempo::routes(), prometheus::routes()]
-        .into_iter()
-        .flatten()
+    [
+        own,
+        admin::routes(),
+        incidents::routes(),
+        mutes::routes(),
+        tempo::routes(),
+        prometheus::routes(),
+    ]
+    .into_iter()
+    .flatten()
 }
 
 /// Paths of gRPC have no prefix, and its messages have their own compression.

@@ -21,6 +21,7 @@ use crate::comparison::overlapped_minutes;
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
+use crate::owners::add_owners;
 use crate::scope::resolve_scope;
 use crate::state::QuerierState;
 
@@ -31,6 +32,7 @@ impl QueryHandler for ServiceHealthQuery {
         Ok(ServiceHealthQuery {
             range: parameters.time_range()?,
             service: parameters.get("service").map(str::to_owned),
+            owner: parameters.get("owner").map(str::to_owned),
             scope: parameters.scope(),
         })
     }
@@ -41,7 +43,11 @@ impl QueryHandler for ServiceHealthQuery {
             service: self.service.as_deref().map(stored_name),
             scope: resolve_scope(&self.scope)?,
         };
-        Ok(service_health(TenantReader::new(&api.coordinator, tenants), request).await?)
+        let minutes = request.minutes.clone();
+        let mut health =
+            service_health(TenantReader::new(&api.coordinator, tenants), request).await?;
+        add_owners(api, tenants, minutes, self.owner.as_deref(), &mut health.value).await?;
+        Ok(health)
     }
 }
 

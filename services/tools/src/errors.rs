@@ -71,6 +71,8 @@ fn format_report(response: &ErrorsResponse, args: &ErrorsArgs) -> String {
 
 fn format_group(group: &ErrorGroupSummary, args: &ComparisonArgs) -> Vec<String> {
     let trend = match group.trend {
+        _ if group.mute.is_some() => "muted".to_owned(),
+        _ if group.ordinary == Some(true) => "ordinary".to_owned(),
         ErrorTrend::New | ErrorTrend::Rising => variant_name(group.trend).to_uppercase(),
         trend => variant_name(trend),
     };
@@ -89,8 +91,9 @@ fn format_group(group: &ErrorGroupSummary, args: &ComparisonArgs) -> Vec<String>
             format_sparkline(&group.series),
             format_failures(group.count, group.sampled)
         ),
-        format!("first {}, last {}", group.first_seen, group.last_seen),
+        format!("first {}, last {}, group {}", group.first_seen, group.last_seen, group.id),
     ];
+    details.extend(group.mute.as_ref().map(|rule| format!("muted {}", rule.describe())));
     details.splice(1..1, group.frames.first().map(|frame| format!("at {frame}")));
     let versions = group.versions.iter().map(|it| format!("{} ({})", it.version, it.count));
     let entries = group

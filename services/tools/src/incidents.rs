@@ -1,6 +1,7 @@
 //! `clew incidents`: lists incidents, shows one, or accepts one as the new normal.
 
 use clew_api::incidents::{IncidentReport, IncidentsQuery, IncidentsResponse};
+use clew_api::mutes::MuteReport;
 use clew_api::text::format_minutes;
 use clew_api::{ApiQuery as _, parse_variant, variant_name};
 use clew_runtime::Clock;
@@ -39,22 +40,37 @@ async fn list(args: IncidentsArgs) -> Result<String, QueryCommandError> {
         service: args.service,
         slo: args.slo,
         state: args.state.as_deref().and_then(parse_variant),
+        owner: args.owner,
+        severity: args.severity.as_deref().and_then(parse_variant),
+        muted: args.muted,
         limit: Some(args.limit),
     };
     fetch_report(&args.api, args.json, &query, format_list).await
 }
 
-fn format_list(IncidentsResponse { incidents, total, warning }: &IncidentsResponse) -> String {
-    let header = ["ID", "STATE", "ONSET", "DURATION", "REQUESTS", "ENVIRONMENT", "VERDICT"];
+fn format_list(IncidentsResponse { incidents, total, warning, .. }: &IncidentsResponse) -> String {
+    let header = [
+        "ID",
+        "STATE",
+        "ONSET",
+        "DURATION",
+        "REQUESTS",
+        "ENVIRONMENT",
+        "SEVERITY",
+        "OWNER",
+        "VERDICT",
+    ];
     let row = |incident: &IncidentReport| {
         let environment = Some(incident.environment.as_str()).filter(|name| !name.is_empty());
-        let cells: [&str; 7] = [
+        let cells: [&str; 9] = [
             &incident.id,
             &variant_name(incident.state),
             &incident.onset,
             &format_minutes(incident.duration_seconds),
             &format!("~{}", incident.requests_hit),
             environment.unwrap_or("-"),
+            &(variant_name(incident.severity) + incident.mute.as_ref().map_or("", |_| ",muted")),
+            incident.owner.as_deref().unwrap_or("-"),
             &incident.verdict,
         ];
         cells.map(escape)
@@ -74,6 +90,9 @@ fn format_incident(incident: &IncidentReport, api: &ApiArgs) -> String {
     let link = |page: &str, parameters: &[(&str, &str)]| ui_link(api, page, parameters);
     let mut rows = vec![
         ("state", variant_name(incident.state)),
+        ("severity", variant_name(incident.severity)),
+        ("owner", incident.owner.clone().unwrap_or_default()),
+        ("muted", incident.mute.as_ref().map(MuteReport::describe).unwrap_or_default()),
         ("onset", incident.onset.clone()),
         ("end", incident.end.clone().unwrap_or_default()),
         ("duration", format_minutes(incident.duration_seconds)),

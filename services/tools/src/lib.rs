@@ -20,6 +20,7 @@ pub mod import;
 pub mod incidents;
 mod metastore;
 pub mod migrate;
+pub mod mute;
 pub mod operations;
 pub mod pin;
 pub mod probe;

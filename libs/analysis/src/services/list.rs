@@ -64,6 +64,7 @@ pub async fn service_health(
         let with_filter = |summary: RequestHealth| ServiceHealth {
             filter: directory.restrict(service_filter(&summary.name, summary.unit), &summary.scope),
             summary,
+            owner: None,
         };
         let environments = directory.services.iter().map(|service| service.environment.to_string());
         let value = ServiceHealthResponse {

@@ -15,7 +15,9 @@ pub(super) fn is_artifact(table: &DiagnosisTable<'_>, candidate: &CauseCandidate
         || match candidate.kind {
             CauseKind::OwnTime => has_only_moved(table, candidate),
             CauseKind::MoreCalls => {
-                has_only_moved(table, candidate) || awaits_consumers(table, candidate)
+                has_only_moved(table, candidate)
+                    || awaits_consumers(table, candidate)
+                    || is_starting_up(table, candidate)
             }
             CauseKind::Call => lacks_server_spans(table, candidate),
             _ => false,
@@ -40,6 +42,11 @@ fn is_recounted(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool 
     let is_a_count =
         matches!(candidate.kind, CauseKind::MoreCalls | CauseKind::Mix | CauseKind::Traffic);
     is_renamed || (is_a_count && old_steps <= SHORT_WINDOW_STEPS)
+}
+
+/// While a system starts, its proxies and gateways answer without the services behind them.
+fn is_starting_up(table: &DiagnosisTable<'_>, more_calls: &CauseCandidate) -> bool {
+    table.timeline.begins_late && more_calls.period.steps.start <= SHORT_WINDOW_STEPS + 1
 }
 
 /// Whether a change begins as a fault ends, and is only one if that fault is taken for normal: the

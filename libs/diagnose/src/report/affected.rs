@@ -11,7 +11,9 @@ use crate::diagnosis::{
 };
 use crate::stats::{FaultPeriod, largest, ratio, to_count};
 use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepCell, durations};
-use crate::thresholds::{CLEAR_GROWTH, NEGLIGIBLE_SHARE, VISIBLE_GROWTH};
+use crate::thresholds::{
+    CLEAR_GROWTH, HALF_FAILURE_MS, INDIRECT_HARM, NEGLIGIBLE_SHARE, TRACES_MIN, VISIBLE_GROWTH,
+};
 
 /// Maximum number of values in a series.
 const POINTS_MAX: u32 = 120;
@@ -207,7 +209,7 @@ pub(super) fn find_affected(
             more => describe(cause.culprit, &cause.operation, class, more),
         };
     }
-    let of_endpoint = harmed_endpoints(table, cause).pop().and_then(|of| {
+    let of_endpoint = harmed_endpoints(table, cause).pop().and_then(|(of, _)| {
         describe(of.service, &of.operation, RequestGroup::new(table, &of.requests), None)
     });
     // Callers may tolerate the failures, or not wait for the service at all.
@@ -223,18 +225,35 @@ pub(super) fn affected_endpoints(
     cause: &CauseCandidate,
 ) -> Vec<AffectedRequests> {
     let worst = harmed_endpoints(table, cause).into_iter().rev().take(ENDPOINTS_MAX);
-    let moved = worst.filter_map(|of| {
+    let moved = worst.filter_map(|(of, _)| {
         let group = RequestGroup::new(table, &of.requests);
         Some(group.describe(of.service, &of.operation, group.moved_figure(cause)?, &cause.period))
     });
     moved.collect()
 }
 
-/// The entry endpoints to which a cause adds time or failures, the worst last.
+/// The harm for each request to the entry endpoint that suffers most.
+pub(super) fn endpoint_harm(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> f64 {
+    let harm_of = |amount: f64| match cause.kind {
+        CauseKind::Error => amount,
+        _ => amount / (cause.delay_ms() + HALF_FAILURE_MS),
+    };
+    let per_request = |(endpoint, amount): (&EntryEndpoint<'_>, f64)| {
+        let [_, requests] = cause.period.totals(&endpoint.requests);
+        if requests.samples >= 2.0 * TRACES_MIN { harm_of(amount) / requests.count } else { 0.0 }
+    };
+    match cause.kind {
+        CauseKind::Queue => 0.0,
+        CauseKind::Traffic => INDIRECT_HARM * (1.0 - ratio(cause.each.1, cause.each.0)),
+        _ => harmed_endpoints(table, cause).into_iter().map(per_request).fold(0.0, f64::max),
+    }
+}
+
+/// The entry endpoints with the time or the failures that a cause adds to them, the worst last.
 fn harmed_endpoints<'a>(
     table: &'a DiagnosisTable<'a>,
     cause: &CauseCandidate,
-) -> Vec<&'a EntryEndpoint<'a>> {
+) -> Vec<(&'a EntryEndpoint<'a>, f64)> {
     let amount = |of: SeriesTotals| if cause.kind == CauseKind::Error { of.errors } else { of.ms };
     let harmed = table.cells_by_class(cause.site).into_iter().filter_map(|(class, cells)| {
         let endpoint = &table.classes[class? as usize];
@@ -249,5 +268,5 @@ fn harmed_endpoints<'a>(
     });
     let mut harmed = Vec::from_iter(harmed);
     harmed.sort_by(|a, b| a.1.total_cmp(&b.1));
-    harmed.into_iter().map(|(endpoint, _)| endpoint).collect()
+    harmed
 }

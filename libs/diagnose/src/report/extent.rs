@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::affected::affected_endpoints;
+use super::affected::{affected_endpoints, endpoint_harm};
 use crate::detect::CauseCandidate;
-use crate::diagnosis::{CauseExtent, CauseKind, CauseUnit};
-use crate::stats::ratio;
+use crate::diagnosis::{CauseExtent, CauseKind, CauseUnit, HarmLevel};
+use crate::stats::{median, ratio};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
 use crate::thresholds::MINOR_SHARE;
+
+/// The median of so many steps is the present state of a fault. One outlier does not move it.
+const LATEST_STEPS: usize = 3;
 
 pub(super) fn measure_extent(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> CauseExtent {
     let [_, all] = cause.period.sum_steps(&table.requests(cause.culprit).by_step);
@@ -18,9 +21,18 @@ pub(super) fn measure_extent(table: &DiagnosisTable<'_>, cause: &CauseCandidate)
         _ if all.count > 0.0 => cause.requests.min(all.count),
         _ => cause.requests,
     };
-    let steps = bad_steps(table, cause).into_iter();
+    let steps = bad_steps(table, cause);
+    let latest = median(steps.iter().rev().take(LATEST_STEPS).map(|(_, strength)| *strength));
+    let name = |service: usize| Arc::clone(&table.identity(service).name);
     CauseExtent {
-        bad_minutes: steps.flat_map(|step| table.timeline.steps[step].clone()).collect(),
+        bad_minutes: steps.iter().flat_map(|(at, _)| table.timeline.steps[*at].clone()).collect(),
+        downstream: table.downstream([cause.culprit]).into_iter().map(name).collect(),
+        harm: HarmLevel {
+            per_minute: latest * cause.harm
+                / table.timeline.count_minutes(cause.period.steps.clone()),
+            per_request: latest * cause.harm / all.count.max(requests).max(1.0),
+            per_endpoint_request: (latest * endpoint_harm(table, cause)).min(1.0),
+        },
         requests,
         request_share: ratio(requests, all.count).min(1.0),
         endpoints: affected_endpoints(table, cause),
@@ -38,15 +50,16 @@ fn upstream(table: &DiagnosisTable<'_>, culprit: usize) -> Vec<Arc<str>> {
     reached.into_iter().map(|service| Arc::clone(&table.identity(service).name)).collect()
 }
 
-/// The steps that show a fair part of the fault's average effect.
-fn bad_steps(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> Vec<usize> {
+/// The steps that show a fair part of the fault's average effect, each with that part.
+fn bad_steps(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> Vec<(usize, f64)> {
     let (timeline, period) = (&table.timeline, &cause.period);
     let steps = period.steps.clone();
     if let Some(backlog) = &cause.backlog {
-        return steps.filter(|at| timeline.steps[*at].start < backlog.minutes.end).collect();
+        let late = steps.filter(|at| timeline.steps[*at].start < backlog.minutes.end);
+        return late.map(|at| (at, 1.0)).collect();
     }
     if matches!(cause.unit, CauseUnit::PerMinute | CauseUnit::Share) {
-        return steps.collect();
+        return steps.map(|at| (at, 1.0)).collect();
     }
     let own = match table.sites.get(&cause.site).and_then(|of| of.get(&cause.operation)) {
         Some(cells) => timeline.by_step(cells),
@@ -67,5 +80,7 @@ fn bad_steps(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> Vec<usize> {
         [0, 1].map(|side| value(period.sum_steps(&own)[side], period.sum_steps(&base)[side]));
     // Outliers in the baseline may hide a fault from the mean.
     let limit = if now > before { before + MINOR_SHARE * (now - before) } else { 0.0 };
-    steps.filter(|at| value(own[*at], base[*at]) > limit).collect()
+    let strength = |value: f64| if now > before { (value - before) / (now - before) } else { 1.0 };
+    let values = steps.map(|at| (at, value(own[at], base[at])));
+    values.filter(|(_, value)| *value > limit).map(|(at, value)| (at, strength(value))).collect()
 }

@@ -20,6 +20,8 @@ pub(crate) struct DiagnosisTimeline {
     pub(crate) baseline_start: usize,
     pub(crate) window_start: usize,
     pub(crate) earliest_onset: usize,
+    /// Whether the data begins later than what was read, as that of a system that has just started.
+    pub(crate) begins_late: bool,
 }
 
 fn steps_with_data(parts: &[SegmentRollup]) -> Vec<Range<Minute>> {
@@ -54,7 +56,17 @@ impl DiagnosisTimeline {
             earliest_onset -= (first..window_start).rev().take_while(is_adjacent).count();
         }
         let positions = steps.iter().map(|step| step.start).zip(0..).collect();
-        DiagnosisTimeline { steps, positions, baseline_start, window_start, earliest_onset }
+        let read_from = input.totals.iter().map(|part| part.segment.minutes.start).min();
+        let begins_late = query.baseline.is_none()
+            && steps.first().is_some_and(|step| step.len() == 1 && Some(step.start) > read_from);
+        DiagnosisTimeline {
+            steps,
+            positions,
+            baseline_start,
+            window_start,
+            earliest_onset,
+            begins_late,
+        }
     }
 
     pub(crate) const fn len(&self) -> usize {

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use async_trait::async_trait;
 use clew_diagnose::{
     Diagnosis, DiagnosisInput, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup, TimeSegment,
-    diagnose,
+    VisitsByMinute, count_visits, diagnose,
 };
 use clew_model::UnixNanos;
 use clew_rollup::{
@@ -58,6 +58,8 @@ pub(super) enum FaultEffect {
     /// All of these services use the same one.
     SlowDatabase,
     Gone,
+    /// The spans of all environments are lost.
+    Unheard,
 }
 
 #[derive(Debug, Clone)]
@@ -80,6 +82,10 @@ pub(super) struct SimulatedSystem {
     pub(super) sums: BTreeMap<Minute, Rollup>,
     /// Earlier minutes cannot be read, as in an outage of the bucket.
     pub(super) readable_from: Minute,
+    /// Whether Clew takes no spans.
+    pub(super) is_down: bool,
+    /// The sums of all minutes, if these were made elsewhere.
+    pub(super) recorded: Option<BTreeMap<Minute, Rollup>>,
     pub(super) minutes_read: AtomicUsize,
     pub(super) diagnoses: AtomicUsize,
     pub(super) ids: AtomicUsize,
@@ -104,6 +110,10 @@ impl SimulatedSystem {
 
     /// The first `part` of a minute.
     fn simulate(&self, minute: Minute, part: f64) -> Rollup {
+        if let Some(recorded) = &self.recorded {
+            // A recorded minute cannot be divided.
+            return recorded.get(&minute).filter(|_| part == 1.0).cloned().unwrap_or_default();
+        }
         let mut rollup = Rollup::default();
         for environment in &self.environments {
             let named = |name: String| ServiceIdentity::new(name, "", *environment);
@@ -111,7 +121,8 @@ impl SimulatedSystem {
                 let faults = self.faults.iter().filter(|of| {
                     of.services.contains(&number)
                         && of.minutes.contains(&minute)
-                        && *environment == self.environments[0]
+                        && (*environment == self.environments[0]
+                            || of.effect == FaultEffect::Unheard)
                 });
                 let effects = Vec::from_iter(faults.map(|fault| fault.effect));
                 let stats = self.simulate_service(number, minute, part, &effects);
@@ -151,7 +162,8 @@ impl SimulatedSystem {
         let (mut stats, mut time) = (ServiceStats::default(), of_day);
         loop {
             time -= (1.0 - rng.uniform()).ln() / rate;
-            if time >= of_day + part || effects.contains(&FaultEffect::Gone) {
+            let is_lost = |of: &FaultEffect| matches!(of, FaultEffect::Gone | FaultEffect::Unheard);
+            if time >= of_day + part || effects.iter().any(is_lost) {
                 return stats;
             }
             let mut own = typical_ms
@@ -170,7 +182,7 @@ impl SimulatedSystem {
                     FaultEffect::SlowerByMs(ms) => own += ms,
                     FaultEffect::Failing(share) => failing += share,
                     FaultEffect::SlowDatabase => database += 200.0,
-                    FaultEffect::Gone => {}
+                    FaultEffect::Gone | FaultEffect::Unheard => {}
                 }
             }
             let (network, fails) = (0.5 + rng.uniform(), rng.uniform() < failing);
@@ -295,6 +307,20 @@ impl WatchSource for SimulatedSystem {
     ) -> Result<Rollup, Infallible> {
         self.minutes_read.fetch_add(minutes.len(), Ordering::Relaxed);
         Ok(self.read(&minutes, services))
+    }
+
+    async fn visits(
+        &self,
+        environment: &str,
+        minutes: Range<Minute>,
+        _: u32,
+    ) -> Result<VisitsByMinute, Infallible> {
+        let mut visits = count_visits(&self.read(&minutes, &ServiceSet::All));
+        Ok(visits.remove(environment).unwrap_or_default())
+    }
+
+    async fn accepts_spans(&self) -> bool {
+        !self.is_down
     }
 
     async fn sample_lags(

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use clew_diagnose::{Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisQuery, Symptom, TrafficLoss};
 use clew_model::time::HOUR_MINUTES;
-use clew_rollup::{Minute, ServiceSet};
+use clew_rollup::{Minute, RollupSeries, ServiceSet};
 
 use super::screening::{ServiceFocus, by_minute};
 use super::{IncidentUpdate, WatchStep, environment_query};
-use crate::fault::{FLAP_MINUTES, TrackedFault, count_bad_minutes};
+use crate::fault::{FLAP_MINUTES, TrackedFault, count_bad_minutes, is_widespread};
 use crate::incident::{Incident, IncidentEventKind};
 use crate::source::WatchSource;
 use crate::sums::RECENT_MINUTES;
@@ -31,8 +31,8 @@ const MARGINAL_REQUESTS_MIN: f64 = 30.0;
 
 const BASELINE_MINUTES: u32 = 20;
 
-/// The window of the diagnosis that confirms a cause. Its baseline is the hour before.
-const DIAGNOSIS_MINUTES: u32 = 15;
+/// The first minute of a system is no baseline, so a cause needs this many.
+const FIRST_MINUTES_MIN: u32 = 2;
 
 /// A baseline of twice this length is enough to judge any lag.
 const USUAL_LAG_MINUTES_MAX: f64 = 7.0;
@@ -43,7 +43,6 @@ const ROUTINE_MINUTES_MAX: u32 = 10;
 /// A routine may be this many minutes early or late.
 const SLACK_MINUTES: u32 = 2;
 
-const OPEN_INCIDENTS_MAX: usize = 20;
 const FAULTS_MAX: usize = 6;
 
 /// Maximum number of causes that get a closer look in one step. The others wait for the next.
@@ -87,16 +86,19 @@ fn confirming_cause<'a>(cause: &Cause, diagnosis: &'a Diagnosis) -> Option<&'a C
 
 impl<S: WatchSource> WatchStep<'_, S> {
     pub(super) async fn look_for_faults(&mut self) -> Result<(), S::Error> {
-        let mut causes = self.screen_recent().await?;
-        causes.retain(|cause| self.is_news(cause));
+        let all = &self.screen_recent().await?;
+        let mut causes = Vec::from_iter(all.iter().filter(|cause| self.is_news(cause, all)));
         causes.sort_by(|a, b| b.harm.total_cmp(&a.harm));
         causes.truncate(EXAMINED_MAX);
         causes.sort_by_key(|cause| cause.minutes.start);
         let mut diagnoses = Vec::<(DiagnosisQuery, (Diagnosis, bool))>::new();
         let mut events = Vec::<(usize, IncidentEventKind, usize)>::new();
         // Causes that are found together share their diagnosis.
-        let queries = Vec::from_iter(causes.iter().map(|cause| self.confirming_query(cause)));
-        for (cause, query) in causes.iter().zip(queries) {
+        let queries = Vec::from_iter(causes.iter().map(|cause| {
+            let incident = self.incident_of(cause, all).map(|at| &self.incidents[at].incident);
+            self.confirming_query(cause, incident)
+        }));
+        for (cause, query) in causes.into_iter().zip(queries) {
             if let Some(end) = self.routine_end(cause).await? {
                 self.dismiss(cause, end);
                 continue;
@@ -112,7 +114,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
                 *diagnosis = self.diagnose_recent(query.clone()).await?;
             }
             let (query, (diagnosis, _)) = &diagnoses[number];
-            match self.add_fault(cause, query, diagnosis) {
+            match self.add_fault(cause, all, query, diagnosis) {
                 Some((at, _)) if events.iter().any(|(known, ..)| *known == at) => {}
                 Some((at, kind)) => events.push((at, kind, number)),
                 None => self.dismiss(
@@ -137,10 +139,11 @@ impl<S: WatchSource> WatchStep<'_, S> {
         Ok(())
     }
 
-    /// The position of the incident that a cause belongs to.
-    fn incident_of(&self, cause: &Cause) -> Option<usize> {
-        let all = self.incidents.iter().map(|update| &update.incident).enumerate();
-        let including = all.filter(|(_, incident)| incident.includes(cause));
+    /// The position of the incident that a cause belongs to, which is one of `all`.
+    fn incident_of(&self, cause: &Cause, all: &[Cause]) -> Option<usize> {
+        let is_widespread = is_widespread(cause, all);
+        let incidents = self.incidents.iter().map(|update| &update.incident).enumerate();
+        let including = incidents.filter(|(_, incident)| incident.includes(cause, is_widespread));
         including.max_by_key(|(_, of)| (of.tracks(cause), of.is_open(), of.onset)).map(|(at, _)| at)
     }
 
@@ -152,8 +155,20 @@ impl<S: WatchSource> WatchStep<'_, S> {
         }
     }
 
-    fn is_news(&self, cause: &Cause) -> bool {
-        let at = self.incident_of(cause);
+    /// The first minute of a cause's environment, if that is among the recent ones.
+    fn first_minute(&self, cause: &Cause) -> Option<Minute> {
+        let sums = &self.watcher.sums;
+        let first = sums.rollup.minutes().find_map(|(minute, mut cells)| {
+            let is_own = |series: &RollupSeries| {
+                matches!(series, RollupSeries::Own { service, .. } if service.environment == cause.environment)
+            };
+            cells.any(|(series, _)| is_own(series)).then_some(minute)
+        })?;
+        (first > sums.minutes.start).then_some(first)
+    }
+
+    fn is_news(&self, cause: &Cause, all: &[Cause]) -> bool {
+        let at = self.incident_of(cause, all);
         let is_tracked = at
             .map(|at| &self.incidents[at].incident)
             .is_some_and(|of| of.is_open() && of.tracks(cause));
@@ -169,6 +184,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
             // Nobody is woken for a few milliseconds, or for a broken exporter.
             && !cause.is_faint
             && cause.loss != TrafficLoss::SpansMissing
+            && self.first_minute(cause).is_none_or(|first| first + FIRST_MINUTES_MIN <= cause.minutes.start)
             && !(has_whole_history && is_baseline_too_short(cause))
             && !self.watcher.dismissed.iter().any(|dismissed| dismissed.covers(cause))
     }
@@ -214,63 +230,25 @@ impl<S: WatchSource> WatchStep<'_, S> {
         Ok(end.map(|end| fault.minutes.end.max(end + SLACK_MINUTES)))
     }
 
-    /// The position of an incident whose recovery coincides with the onset of a cause.
-    fn incident_before(&self, cause: &Cause) -> Option<usize> {
-        self.incidents.iter().position(|IncidentUpdate { incident, .. }| {
-            *incident.environment == *cause.environment
-                && !incident.is_accepted()
-                && incident.bad_until() < self.minutes.end
-                && incident.bad_until().abs_diff(cause.minutes.start) <= 1
-        })
-    }
-
-    fn confirming_query(&self, cause: &Cause) -> DiagnosisQuery {
-        let (onset, end) = (cause.minutes.start, self.minutes.end + u32::from(self.is_live));
-        let start = end.saturating_sub(DIAGNOSIS_MINUTES);
-        // Compared with an outage, its end would look like a fault.
-        if let Some(at) = self.incident_of(cause).or_else(|| self.incident_before(cause)) {
-            let baseline = self.incidents[at].incident.baseline.clone();
-            return environment_query(
-                &cause.environment,
-                onset.max(baseline.end)..end,
-                Some(baseline),
-            );
-        }
-        // What came before an accepted change is no longer normal.
-        let accepted = self
-            .incidents
-            .iter()
-            .map(|of| &of.incident)
-            .filter(|of| of.is_accepted() && of.tracks(cause));
-        match accepted
-            .map(|of| of.onset + 1)
-            .filter(|since| *since < onset && since + HOUR_MINUTES > start)
-            .max()
-        {
-            Some(since) => environment_query(&cause.environment, onset..end, Some(since..onset)),
-            None => environment_query(&cause.environment, start..end, None),
-        }
-    }
-
     /// Adds a cause to its incident, or opens one, if the diagnosis confirms it. Returns the position
     /// of the incident, and what may have happened to it.
     fn add_fault(
         &mut self,
         cause: &Cause,
+        all: &[Cause],
         query: &DiagnosisQuery,
         diagnosis: &Diagnosis,
     ) -> Option<(usize, IncidentEventKind)> {
         let mut fault = TrackedFault::new(cause);
         let confirmed = confirming_cause(cause, diagnosis)?;
-        let at = self.incident_of(cause).or_else(|| self.incident_of(confirmed));
+        let at = self.incident_of(cause, all).or_else(|| self.incident_of(confirmed, all));
         if self.count_new_minutes(confirmed, at) < BAD_MINUTES_MIN
             || is_baseline_too_short(confirmed)
+            || confirmed.loss == TrafficLoss::SpansMissing
         {
             return None;
         }
-        let has_room =
-            self.incidents.iter().filter(|of| of.incident.is_open()).count() < OPEN_INCIDENTS_MAX;
-        if !has_room && at.is_none_or(|at| !self.incidents[at].incident.is_open()) {
+        if !self.has_room() && at.is_none_or(|at| !self.incidents[at].incident.is_open()) {
             return None;
         }
         // The diagnosis looks further back, and has more detail.
@@ -278,6 +256,8 @@ impl<S: WatchSource> WatchStep<'_, S> {
         let Some(at) = at else {
             let end = confirmed.normal_minutes.end.min(cause.normal_minutes.end);
             let earliest = query.baseline.as_ref().map_or(0, |baseline| baseline.start);
+            let earliest =
+                self.first_minute(cause).map_or(earliest, |first| earliest.max(first + 1));
             let incident = Incident {
                 id: self.source.new_id(),
                 environment: cause.environment.to_string(),
@@ -285,6 +265,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
                 baseline: Some(end.saturating_sub(BASELINE_MINUTES).max(earliest)..end)
                     .filter(|of| !of.is_empty())?,
                 faults: vec![fault],
+                harm: cause.extent.harm,
                 is_historical: true,
                 ..Incident::default()
             };

@@ -8,17 +8,21 @@ use clew_rollup::{Minute, Rollup, ServiceSet};
 use super::screening::{ServiceFocus, by_minute};
 use super::{IncidentUpdate, WatchStep, environment_query};
 use crate::incident::IncidentEventKind;
+use crate::mute::has_grown;
 use crate::source::WatchSource;
 
 /// An incident ends after this many minutes with spans, but without its faults. It needs as many
 /// more for each time that it was reopened, so that people are not paged again and again.
-const HEALTHY_MINUTES: u32 = 5;
+pub(super) const HEALTHY_MINUTES: u32 = 5;
 
 /// Silence is no recovery, but after this many minutes there is nothing left to watch.
 const SILENT_MINUTES: u32 = 120;
 
 /// An open incident is diagnosed again after this many minutes, or after a third of its age.
 const REFRESH_MINUTES_MIN: u32 = 5;
+
+/// It is also diagnosed again if its harm grows by this factor from one minute to the next.
+const JUMP_FACTOR: f64 = 2.0;
 
 /// The sums of an incident's baseline.
 #[derive(Debug)]
@@ -41,6 +45,10 @@ impl<S: WatchSource> WatchStep<'_, S> {
         if !incident.is_open() || incident.bad_until() >= now {
             return Ok(());
         }
+        if incident.is_silence() {
+            return self.follow_silence(at).await;
+        }
+        let harm_before = incident.harm;
         // A fault that has just come back may only stand out without its earlier minutes.
         let bad_until = incident.bad_until();
         let is_over = self.extend_faults(at, 0).await? && self.extend_faults(at, bad_until).await?;
@@ -55,13 +63,14 @@ impl<S: WatchSource> WatchStep<'_, S> {
         let interval = (now.saturating_sub(incident.onset) / 3).max(REFRESH_MINUTES_MIN);
         // If it was found in history, its description stops there.
         let has_caught_up = texts.is_some();
+        let has_jumped = has_grown(harm_before, incident.harm, JUMP_FACTOR);
         if is_over {
             incident.end = Some(incident.bad_until());
             self.refresh(at).await;
             self.incidents[at].incident.record(IncidentEventKind::Ended, "", self.source.now());
         } else if self.is_live
             && incident.bad_until() > refreshed_at
-            && (has_caught_up || now >= refreshed_at + interval)
+            && (has_caught_up || has_jumped || now >= refreshed_at + interval)
             && self.refresh(at).await
         {
             self.incidents[at].incident.record(
@@ -83,6 +92,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
             for cause in &causes {
                 if fault.is_related(cause) && fault.symptom == cause.about() {
                     fault.extend(cause);
+                    incident.harm = incident.harm.max(cause.extent.harm);
                     doubtful_until = doubtful_until.max(cause.minutes.end);
                 }
             }

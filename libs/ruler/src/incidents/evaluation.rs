@@ -11,6 +11,7 @@ use clew_runtime::ServiceError;
 
 use super::source::ClusterSource;
 use super::store::{IncidentSnapshot, WRITE_ATTEMPTS, conflict_error};
+use super::triage::add_owner;
 use crate::slo::SloStatus;
 
 /// Maximum number of SLOs that an incident names.
@@ -41,7 +42,10 @@ impl TenantEvaluator {
         if std::mem::replace(&mut self.last_deletion, known.last_deletion) != known.last_deletion {
             self.watcher.forget_sums();
         }
-        for mut update in Box::pin(self.watcher.judge(source, &known.incidents, minutes)).await? {
+        let updates = Box::pin(self.watcher.judge(source, &known.incidents, minutes)).await?;
+        let is_unchanged = |of: &&Incident| updates.iter().all(|other| other.incident.id != of.id);
+        let mut unchanged = Vec::from_iter(known.incidents.iter().filter(is_unchanged).cloned());
+        for mut update in updates {
             if let Some(texts) = update.texts.take() {
                 let kept = source
                     .run(Box::pin(ruler.keep_evidence(
@@ -52,12 +56,25 @@ impl TenantEvaluator {
                     )))
                     .await;
                 // People are told even so, and the next diagnosis tries again.
-                if let Err(error) = kept.and(add_slos(source, &mut update, &texts.causes).await) {
-                    tracing::warn!(%tenant, incident = %update.incident.id, reason = error.message, "an incident lacks its evidence or its SLOs");
+                let owned = Box::pin(add_owner(source, &mut update.incident)).await;
+                if let Err(error) =
+                    kept.and(owned).and(add_slos(source, &mut update, &texts.causes).await)
+                {
+                    tracing::warn!(%tenant, incident = %update.incident.id, reason = error.message, "an incident lacks its evidence, its owner or its SLOs");
                     update.incident.partial = true;
                 }
             }
+            Box::pin(ruler.find_error_groups(tenant, &mut update.incident, &known.mutes)).await;
             store(source, &mut known, update.incident).await?;
+        }
+        // A rule may have begun or ended.
+        for incident in &mut unchanged {
+            let before = incident.sequence();
+            ruler.triage(incident, before, &known.mutes);
+            if incident.sequence() != before {
+                let mutes = ruler.mutes(tenant).await?;
+                ruler.triage_stored(tenant, incident.id, &incident.error_groups, &mutes).await?;
+            }
         }
         Ok(known.incidents.iter().filter(|incident| incident.is_open()).count())
     }
@@ -67,9 +84,9 @@ impl TenantEvaluator {
 async fn store(
     source: &ClusterSource<'_>,
     known: &mut IncidentSnapshot,
-    mut incident: Incident,
+    judged: Incident,
 ) -> Result<(), ServiceError> {
-    let (ClusterSource { ruler, tenant, .. }, id) = (source, incident.id);
+    let (ClusterSource { ruler, tenant, .. }, id) = (source, judged.id);
     let progress = |of: &Incident| (of.id, of.sequence(), of.bad_until());
     let before = known.incidents.iter().find(|of| of.id == id).map(Incident::sequence);
     for _ in 0..WRITE_ATTEMPTS {
@@ -80,6 +97,8 @@ async fn store(
         if current.last_deletion != known.last_deletion || !current.incidents.iter().all(is_known) {
             break;
         }
+        let mut incident = judged.clone();
+        ruler.triage(&mut incident, before.unwrap_or(0), &current.mutes);
         if let Some(stored) = current.incidents.iter().find(|of| of.id == id) {
             incident.deliveries.clone_from(&stored.deliveries);
         }

@@ -5,9 +5,11 @@ use std::ops::Range;
 
 use async_trait::async_trait;
 use clew_analysis::TenantReader;
-use clew_analysis::diagnose::{DiagnoseRequest, read_sums, run_diagnosis, sample_lags};
+use clew_analysis::diagnose::{
+    DiagnoseRequest, read_sums, read_visits, run_diagnosis, sample_lags,
+};
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_diagnose::{CauseUnit, Diagnosis, DiagnosisQuery, LagHistory, QueueEdge};
+use clew_diagnose::{CauseUnit, Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, VisitsByMinute};
 use clew_incident::{IncidentId, WatchSource};
 use clew_model::{ErrorKind, TenantId, UnixNanos};
 use clew_rollup::{Minute, Rollup, ServiceSet};
@@ -82,6 +84,22 @@ impl WatchSource for ClusterSource<'_> {
         let sums = self.run(Box::pin(read_sums(self.reader(), minutes, services, names))).await?;
         self.check(&sums.missing).await?;
         Ok(sums.value)
+    }
+
+    async fn visits(
+        &self,
+        environment: &str,
+        minutes: Range<Minute>,
+        step: u32,
+    ) -> Result<VisitsByMinute, ServiceError> {
+        let read = read_visits(self.reader(), environment, minutes, step);
+        let visits = self.run(Box::pin(read)).await?;
+        self.check(&visits.missing).await?;
+        Ok(visits.value)
+    }
+
+    async fn accepts_spans(&self) -> bool {
+        self.ruler.coordinator.accepts_spans().await
     }
 
     async fn sample_lags(

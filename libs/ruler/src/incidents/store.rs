@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use clew_catalog::{INCIDENT_BYTES_MAX, IncidentRecord, PutIncident};
-use clew_incident::{Incident, IncidentId};
+use clew_incident::{Incident, IncidentId, MuteRule};
 use clew_model::{ErrorKind, TenantId};
 use clew_proto::metastore::v1::IncidentsRequest;
 use clew_query::DeletedNames;
@@ -15,8 +15,9 @@ use crate::ruler::Ruler;
 pub(super) const WRITE_ATTEMPTS: usize = 5;
 
 /// Some incidents of a tenant at one revision of the catalog.
-pub(super) struct IncidentSnapshot {
-    pub(super) incidents: Vec<Incident>,
+pub(crate) struct IncidentSnapshot {
+    pub(crate) incidents: Vec<Incident>,
+    pub(crate) mutes: Vec<MuteRule>,
     pub(super) revision: u64,
     /// The revision of the tenant's latest deletion.
     pub(super) last_deletion: u64,
@@ -89,12 +90,16 @@ impl Ruler {
         Err(conflict_error())
     }
 
-    pub(super) async fn incident_snapshot(
+    pub(crate) async fn incident_snapshot(
         &self,
         tenant: &TenantId,
         id: Option<IncidentId>,
     ) -> Result<IncidentSnapshot, ServiceError> {
-        let request = IncidentsRequest { tenant: tenant.to_string(), id: id.map(|id| id.0) };
+        let request = IncidentsRequest {
+            tenant: tenant.to_string(),
+            id: id.map(|id| id.0),
+            mutes_only: false,
+        };
         let response = self.coordinator.stored_incidents(request).await?;
         Ok(IncidentSnapshot {
             incidents: response
@@ -102,6 +107,7 @@ impl Ruler {
                 .iter()
                 .map(|of| decode(&of.record))
                 .collect::<Result<_, _>>()?,
+            mutes: self.decode_mutes(tenant, &response.mutes),
             revision: response.revision,
             last_deletion: response.last_deletion,
         })

@@ -111,6 +111,8 @@ struct WatchedTenant {
     evaluator: Option<TenantEvaluator>,
     bytes: usize,
     open_incidents: usize,
+    /// Whether its spans have been arriving, so that their absence means something.
+    expects_spans: bool,
     pending: Option<PendingMinutes>,
 }
 
@@ -170,20 +172,25 @@ impl ClusterWatcher<'_> {
         for (tenant, spans) in arrivals {
             self.tenants.entry(tenant).or_default().schedule.add_arrivals(&spans, now);
         }
-        self.tenants.retain(|_, WatchedTenant { schedule, open_incidents, pending, .. }| {
-            if pending.as_ref().is_none_or(|pending| !pending.is_running)
-                && let Some(due) = schedule.take_due(now, *open_incidents > 0)
-            {
-                let new =
-                    PendingMinutes { minutes: due.clone(), since, ..PendingMinutes::default() };
-                let minutes = &mut pending.get_or_insert(new).minutes;
-                *minutes =
-                    minutes.start.min(due.start).max(due.end.saturating_sub(PENDING_MINUTES_MAX))
+        self.tenants.retain(
+            |_, WatchedTenant { schedule, open_incidents, expects_spans, pending, .. }| {
+                let needs_every_minute = *open_incidents > 0 || *expects_spans;
+                if pending.as_ref().is_none_or(|pending| !pending.is_running)
+                    && let Some(due) = schedule.take_due(now, needs_every_minute)
+                {
+                    let new =
+                        PendingMinutes { minutes: due.clone(), since, ..PendingMinutes::default() };
+                    let minutes = &mut pending.get_or_insert(new).minutes;
+                    *minutes = minutes
+                        .start
+                        .min(due.start)
+                        .max(due.end.saturating_sub(PENDING_MINUTES_MAX))
                         ..due.end;
-            }
-            let is_busy = pending.as_ref().is_some_and(|of| of.is_running || of.failures == 0);
-            is_busy || *open_incidents > 0 || !schedule.is_idle(now)
-        });
+                }
+                let is_busy = pending.as_ref().is_some_and(|of| of.is_running || of.failures == 0);
+                is_busy || needs_every_minute || !schedule.is_idle(now)
+            },
+        );
     }
 
     /// Runs evaluations until `other` completes.
@@ -240,6 +247,7 @@ impl ClusterWatcher<'_> {
         } else {
             watched.bytes = bytes;
         }
+        watched.expects_spans = result.is_ok() && evaluator.watcher.expects_spans();
         watched.evaluator = Some(evaluator);
         let outcome = if result.is_ok() { "done" } else { "failed" };
         self.ruler.metrics.watch.evaluations.with_label_values(&[outcome]).inc();

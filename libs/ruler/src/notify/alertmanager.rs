@@ -1,13 +1,12 @@
 //! Sends alerts to every member of an Alertmanager cluster, as it requires.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use clew_config::{Secret, hide_password};
+use clew_config::hide_password;
 use clew_model::TenantId;
 use futures::future::join_all;
 
-use crate::http_client::{HttpClient, post_json, request_headers};
+use crate::config::ReceiverConfig;
+use crate::http_client::{HttpClient, post_json};
 use crate::ruler::Ruler;
 
 const PATH: &str = "/api/v2/alerts";
@@ -22,8 +21,7 @@ pub(crate) type AlertNotification = (TenantId, Bytes);
 pub(crate) struct AlertmanagerClient<'a> {
     ruler: &'a Ruler,
     http_client: &'a dyn HttpClient,
-    addresses: &'a [String],
-    headers: &'a BTreeMap<String, Secret>,
+    receiver: &'a ReceiverConfig,
     /// For each Alertmanager, the number of consecutive rounds in which it failed.
     failures: Vec<u32>,
 }
@@ -32,11 +30,10 @@ impl<'a> AlertmanagerClient<'a> {
     pub(crate) fn new(
         ruler: &'a Ruler,
         http_client: &'a dyn HttpClient,
-        addresses: &'a [String],
-        headers: &'a BTreeMap<String, Secret>,
+        receiver: &'a ReceiverConfig,
     ) -> Self {
-        let failures = vec![0; addresses.len()];
-        AlertmanagerClient { ruler, http_client, addresses, headers, failures }
+        let failures = vec![0; receiver.alertmanagers.len()];
+        AlertmanagerClient { ruler, http_client, receiver, failures }
     }
 
     /// Sends the notifications and logs failures. Returns whether some Alertmanager has all of
@@ -45,7 +42,7 @@ impl<'a> AlertmanagerClient<'a> {
         if notifications.is_empty() {
             return true;
         }
-        let addresses = self.addresses;
+        let addresses = &self.receiver.alertmanagers;
         let sends = addresses.iter().map(|address| self.send_to(address, notifications));
         let results = join_all(sends).await;
         for ((address, result), failures) in addresses.iter().zip(&results).zip(&mut self.failures)
@@ -77,9 +74,12 @@ impl<'a> AlertmanagerClient<'a> {
         let mut result = Ok(());
         for (tenant, body) in notifications {
             let tenant = config.multitenancy_enabled.then_some(tenant);
-            let headers = request_headers(self.headers, &config.version, tenant);
-            let response =
-                post_json(self.http_client, &deps.clock, &url, headers, body.clone()).await;
+            let response = match self.receiver.read_headers(&config.version, tenant) {
+                Ok(headers) => {
+                    post_json(self.http_client, &deps.clock, &url, headers, body.clone()).await
+                }
+                Err(reason) => Err(reason),
+            };
             let is_sent = response.as_ref().is_ok_and(|response| response.status.is_success());
             let outcome = if is_sent { "sent" } else { "failed" };
             metrics.alertmanager_requests.with_label_values(&[outcome]).inc();

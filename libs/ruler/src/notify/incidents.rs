@@ -15,7 +15,8 @@ use serde_json::Value;
 use super::alertmanager::AlertmanagerClient;
 use super::message::{IncidentMessages, load_texts};
 use super::rounds::LeasedRounds;
-use super::webhook::{WebhookFormat, WebhookSender};
+use super::webhook::WebhookClient;
+use crate::config::ReceiverConfig;
 use crate::http_client::HttpClient;
 use crate::ruler::Ruler;
 
@@ -31,21 +32,30 @@ const RESEND_INTERVAL: Duration = Duration::from_secs(20);
 pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>, stop: &StopToken) {
     let config = &ruler.config.incidents;
     let Some(http_client) = http_client.as_deref().filter(|_| config.enabled) else { return };
-    let mut webhooks = Vec::new();
-    for format in [WebhookFormat::Json, WebhookFormat::Slack] {
-        webhooks.extend(WebhookSender::new(ruler, http_client, format));
-    }
-    if webhooks.is_empty() && config.alertmanagers.is_empty() {
+    let receivers = config.all_receivers();
+    if receivers.is_empty() {
         return;
     }
-    let client = AlertmanagerClient::new(
-        ruler,
-        http_client,
-        &config.alertmanagers,
-        &config.alertmanager_headers,
-    );
-    let mut alerts =
-        IncidentAlertSender { ruler, client, sent: Vec::new(), resend_at: Duration::ZERO };
+    let (mut webhooks, mut alertmanagers) = (Vec::new(), Vec::new());
+    for receiver in &receivers {
+        if receiver.webhook_format().is_some() {
+            let client = WebhookClient::new(ruler, http_client, receiver);
+            webhooks.push(IncidentEventSender {
+                ruler,
+                receiver,
+                client,
+                unstored: BTreeMap::new(),
+            });
+        } else {
+            alertmanagers.push(IncidentAlertSender {
+                ruler,
+                receiver,
+                client: AlertmanagerClient::new(ruler, http_client, receiver),
+                sent: Vec::new(),
+                resend_at: Duration::ZERO,
+            });
+        }
+    }
     let mut rounds = LeasedRounds::new(ruler, LEASE, INTERVAL, stop);
     while let Some(is_holder) = rounds.next().await {
         if !is_holder {
@@ -58,7 +68,8 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
                 incidents
                     .sort_by_key(|(_, incident)| Reverse((incident.is_open(), incident.onset)));
                 let posts = Vec::from_iter(webhooks.iter_mut().map(|of| of.send(&incidents)));
-                futures::join!(Box::pin(alerts.send(&incidents)), join_all(posts));
+                let alerts = Vec::from_iter(alertmanagers.iter_mut().map(|of| of.send(&incidents)));
+                futures::join!(join_all(alerts), join_all(posts));
                 "done"
             }
             Err(error) => {
@@ -72,6 +83,7 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
 
 struct IncidentAlertSender<'a> {
     ruler: &'a Ruler,
+    receiver: &'a ReceiverConfig,
     client: AlertmanagerClient<'a>,
     /// The last event of each incident, as of the last attempt.
     sent: Vec<(IncidentId, u32)>,
@@ -85,13 +97,13 @@ impl IncidentAlertSender<'_> {
         let events = Vec::from_iter(incidents.iter().map(|(_, of)| (of.id, of.sequence())));
         let start = deps.clock.monotonic();
         let is_due = events != self.sent || start >= self.resend_at;
-        if !is_due || config.incidents.alertmanagers.is_empty() {
+        if !is_due {
             return;
         }
         (self.sent, self.resend_at) = (events, start + RESEND_INTERVAL);
         let (now, mut alerts) = (deps.clock.now_unix(), BTreeMap::<_, Vec<Value>>::new());
         for (tenant, incident) in incidents {
-            let messages = IncidentMessages { config, tenant, incident };
+            let messages = IncidentMessages { config, receiver: self.receiver, tenant, incident };
             if !messages.to_alerts(now).is_empty() {
                 let incident = &load_texts(self.ruler, tenant, incident, start).await;
                 let own = IncidentMessages { incident, ..messages }.to_alerts(now);
@@ -102,4 +114,66 @@ impl IncidentAlertSender<'_> {
         let notifications = Vec::from_iter(alerts.into_iter().map(encode));
         self.client.send(&notifications).await;
     }
+}
+
+/// Posts the events of incidents to a webhook: at least once, and in order within an incident.
+struct IncidentEventSender<'a> {
+    ruler: &'a Ruler,
+    receiver: &'a ReceiverConfig,
+    client: WebhookClient<'a>,
+    /// Deliveries that the stored incidents do not show yet.
+    unstored: BTreeMap<(TenantId, IncidentId), u32>,
+}
+
+impl IncidentEventSender<'_> {
+    async fn send(&mut self, incidents: &[(TenantId, Incident)]) {
+        if !self.client.start_round() {
+            return;
+        }
+        let (name, start) = (&self.receiver.name, self.ruler.deps.clock.monotonic());
+        self.unstored.retain(|(tenant, id), sequence| {
+            incidents.iter().any(|(of, incident)| {
+                (of, incident.id) == (tenant, *id) && stored_sequence(incident, name) < *sequence
+            })
+        });
+        for (tenant, incident) in incidents {
+            if self.client.is_ready() {
+                Box::pin(self.send_events(tenant, incident, start)).await;
+            }
+        }
+        self.client.end_round();
+    }
+
+    async fn send_events(&mut self, tenant: &TenantId, incident: &Incident, round_start: Duration) {
+        let (ruler, receiver, key) = (self.ruler, self.receiver, (tenant.clone(), incident.id));
+        let messages = IncidentMessages { config: &ruler.config, receiver, tenant, incident };
+        let stored = stored_sequence(incident, &receiver.name);
+        let mut delivered = self.unstored.get(&key).copied().unwrap_or(stored);
+        let events = incident.undelivered_events(delivered, |event| messages.is_wanted(event));
+        if !events.is_empty() {
+            let incident = &load_texts(ruler, tenant, incident, round_start).await;
+            for event in events {
+                let message = IncidentMessages { incident, ..messages }.to_webhook(event);
+                if !self.client.is_ready() || !self.client.post(message).await {
+                    break;
+                }
+                delivered = event.sequence;
+            }
+        }
+        if delivered > stored {
+            self.unstored.insert(key, delivered);
+            let record = |stored: &mut Incident| {
+                let known = stored.deliveries.entry(receiver.name.clone()).or_default();
+                *known = delivered.max(*known);
+            };
+            if let Err(error) = ruler.update_incident(tenant, incident.id, record).await {
+                tracing::info!(receiver = receiver.name, reason = %error.message, "cannot store a delivery yet");
+            }
+        }
+    }
+}
+
+/// The last event of an incident that a receiver is known to have.
+fn stored_sequence(incident: &Incident, receiver: &str) -> u32 {
+    incident.deliveries.get(receiver).copied().unwrap_or(0)
 }

@@ -1,7 +1,8 @@
-//! What is said about an event of an incident: as an alert, as JSON, or for Slack.
+//! What is said about an event of an incident: as an alert, or to a webhook.
 
 use std::time::Duration;
 
+use clew_api::incidents::AlertSeverity;
 use clew_api::variant_name;
 use clew_incident::{Incident, IncidentEvent, IncidentEventKind};
 use clew_model::time::format_rfc3339;
@@ -10,8 +11,10 @@ use clew_rollup::Minute;
 use serde_json::{Value, json};
 
 use super::alert::{AlertLabels, AlertState, complete_labels};
-use super::text::{break_links, escape_slack, neutralize_markup, ui_link};
-use crate::config::RulerConfig;
+use super::receiver::NotificationRoute;
+use super::text::{neutralize_markup, ui_link};
+use super::webhook::WebhookMessage;
+use crate::config::{ReceiverConfig, RulerConfig};
 use crate::ruler::Ruler;
 
 /// How long a round waits for the texts of its incidents.
@@ -20,20 +23,30 @@ const TEXTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of endpoints, and of SLOs, that the impact names.
 const NAMES_MAX: usize = 3;
 
-/// Slack takes 3,000 characters in a section, and an escaped one takes up to five.
-const SLACK_CHARS_MAX: usize = 600;
-
-/// The messages about one incident.
+/// The messages about one incident for one receiver.
 #[derive(Clone, Copy)]
 pub(super) struct IncidentMessages<'a> {
     pub(super) config: &'a RulerConfig,
+    pub(super) receiver: &'a ReceiverConfig,
     pub(super) tenant: &'a TenantId,
     pub(super) incident: &'a Incident,
 }
 
 impl IncidentMessages<'_> {
+    pub(super) fn is_wanted(self, IncidentEvent { owner, severity, .. }: &IncidentEvent) -> bool {
+        self.incident.environments().any(|environment| {
+            let tenant = self.tenant;
+            self.receiver.takes(NotificationRoute {
+                tenant,
+                environment,
+                owner,
+                severity: *severity,
+            })
+        })
+    }
+
     /// The same in every attempt, on every node.
-    pub(super) fn idempotency_key(self, event: &IncidentEvent) -> String {
+    fn idempotency_key(self, event: &IncidentEvent) -> String {
         format!("{}-{}", self.incident.id, event.sequence)
     }
 
@@ -44,7 +57,7 @@ impl IncidentMessages<'_> {
         let timeline = &self.incident.timeline;
         let alert = |(position, event): (usize, &IncidentEvent)| {
             let next = timeline.get(position + 1);
-            let latest = next.filter(|next| is_end(next)).unwrap_or(event);
+            let latest = next.filter(|next| next.kind.is_end()).unwrap_or(event);
             let description = format!("{}. {}.", title(next.unwrap_or(event)), self.impact());
             let mut annotations = json!({
                 "summary": neutralize_markup(self.verdict(latest)),
@@ -63,20 +76,23 @@ impl IncidentMessages<'_> {
             labels.insert("sequence".to_owned(), event.sequence.to_string());
             state.is_repeated(now).then(|| state.to_json(&labels, "link", now))
         };
-        timeline.iter().enumerate().filter(|(_, event)| !is_end(event)).filter_map(alert).collect()
+        let fires = |event: &IncidentEvent| {
+            !event.kind.is_end() && !event.is_muted && self.is_wanted(event)
+        };
+        timeline.iter().enumerate().filter(|(_, event)| fires(event)).filter_map(alert).collect()
     }
 
-    pub(super) fn to_json(self, event: &IncidentEvent) -> Value {
+    fn to_json(self, event: &IncidentEvent) -> Value {
         let Incident { id, onset, end, requests_hit, endpoints, slos, partial, .. } = self.incident;
         json!({
             "version": 1,
             "key": self.idempotency_key(event),
             "incident": id.to_string(),
             "event": variant_name(event.kind),
-            "status": if is_end(event) { "resolved" } else { "firing" },
+            "status": if event.kind.is_end() { "resolved" } else { "firing" },
             "time": format_rfc3339(UnixNanos::from_seconds(event.at)),
             "onset": format_rfc3339(start_of(*onset)),
-            "end": end.filter(|_| is_end(event)).map(|end| format_rfc3339(start_of(end))),
+            "end": end.filter(|_| event.kind.is_end()).map(|end| format_rfc3339(start_of(end))),
             "headline": self.headline(event),
             "verdict": self.verdict(event),
             "impact": self.impact(),
@@ -89,36 +105,27 @@ impl IncidentMessages<'_> {
         })
     }
 
-    /// Slack shows the blocks. `text` is for its push notifications, and for programs that accept
-    /// Slack's format but read Markdown.
-    pub(super) fn to_slack(self, event: &IncidentEvent) -> Value {
-        let mut labels = self.labels(event);
-        labels.retain(|name, _| !["alertname", "severity"].contains(&name.as_str()));
-        let labels = Vec::from_iter(labels.iter().map(|(name, value)| format!("{name}: {value}")));
-        let headline = format!("{}: {}", title(event), self.headline(event));
-        let details = format!("{}. {}", self.verdict(event), self.impact());
-        let lines = [headline, details, labels.join(" · ")]
-            .map(|line| line.chars().take(SLACK_CHARS_MAX).collect::<String>());
-        let (mut blocks, mut text) = (Vec::new(), Vec::new());
-        for line in &lines {
-            let plain = escape_slack(&break_links(line));
-            let plain = json!({"type": "plain_text", "text": plain, "emoji": false});
-            blocks.push(json!({"type": "section", "text": plain}));
-            text.push(escape_slack(&neutralize_markup(line)));
+    pub(super) fn to_webhook(self, event: &IncidentEvent) -> WebhookMessage {
+        WebhookMessage {
+            key: self.idempotency_key(event),
+            json: self.to_json(event),
+            headline: format!("{}: {}", title(event), self.headline(event)),
+            details: format!("{}. {}", self.verdict(event), self.impact()),
+            labels: self.labels(event),
+            link: ("Open the incident", self.link()),
         }
-        if let Some(link) = self.link().as_deref().map(escape_slack) {
-            let markup = json!({"type": "mrkdwn", "text": format!("<{link}|Open the incident>")});
-            blocks.push(json!({"type": "section", "text": markup}));
-            text.push(link);
-        }
-        json!({"text": text.join("\n"), "blocks": blocks, "mrkdwn": false, "unfurl_links": false})
     }
 
     fn labels(self, event: &IncidentEvent) -> AlertLabels {
         let id = self.incident.id.to_string();
+        let (severity, owner) = match self.receiver.has_plain_labels {
+            true => (AlertSeverity::Page, ""),
+            false => (event.severity, event.owner.as_str()),
+        };
         let own = [
             ("alertname", "ServiceIncident"),
-            ("severity", "page"),
+            ("severity", &variant_name(severity)),
+            ("owner", owner),
             ("incident", id.as_str()),
             ("service", event.service.as_str()),
             ("namespace", event.namespace.as_str()),
@@ -152,7 +159,10 @@ impl IncidentMessages<'_> {
             Some(end) => format!("from {} to {}", time(*onset), time(*end)),
             None => format!("since {}", time(*onset)),
         };
-        let mut impact = format!("About {requests_hit} requests were hit {period}");
+        let mut impact = match self.incident.is_silence() {
+            true => format!("Spans are missing {period}"),
+            false => format!("About {requests_hit} requests were hit {period}"),
+        };
         if let Some(frame) = causes.first().and_then(|lead| lead.frame.as_ref()) {
             impact += &format!(". The failure begins at {frame}");
         }
@@ -186,10 +196,6 @@ pub(super) async fn load_texts(
     loaded.unwrap_or_else(|| incident.clone())
 }
 
-const fn is_end(event: &IncidentEvent) -> bool {
-    matches!(event.kind, IncidentEventKind::Ended | IncidentEventKind::Accepted)
-}
-
 const fn title(event: &IncidentEvent) -> &'static str {
     match event.kind {
         IncidentEventKind::Opened => "New incident",
@@ -197,6 +203,9 @@ const fn title(event: &IncidentEvent) -> &'static str {
         IncidentEventKind::Reopened => "The incident is back",
         IncidentEventKind::Ended => "The incident has ended",
         IncidentEventKind::Accepted => "The incident was accepted as the new normal",
+        IncidentEventKind::Worsened => "The incident has got worse",
+        IncidentEventKind::Muted => "The incident was muted",
+        IncidentEventKind::Unmuted => "The incident is no longer muted",
     }
 }
 
@@ -233,6 +242,7 @@ mod tests {
             }
             let messages = IncidentMessages {
                 config: &config,
+                receiver: &ReceiverConfig::default(),
                 tenant: &TenantId::single(),
                 incident: &incident,
             };

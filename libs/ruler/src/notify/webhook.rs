@@ -1,16 +1,16 @@
-//! Posts the events of incidents to a webhook: at least once, and in order within an incident.
+//! Posts messages to a webhook, and pauses after failures.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clew_config::Secret;
-use clew_incident::{Incident, IncidentEvent, IncidentId};
-use clew_model::TenantId;
-use http::{HeaderMap, HeaderValue};
+use http::HeaderValue;
+use serde_json::{Value, json};
 
-use super::message::{IncidentMessages, load_texts};
-use crate::http_client::{HttpClient, post_json, request_headers};
+use super::alert::AlertLabels;
+use super::receiver::WebhookFormat;
+use super::text::{break_links, escape_slack, neutralize_markup};
+use crate::config::ReceiverConfig;
+use crate::http_client::{HttpClient, post_json};
 use crate::ruler::Ruler;
 
 /// The pause after a failure doubles from the first of these to the second.
@@ -26,25 +26,57 @@ const ROUND_DURATION: Duration = Duration::from_secs(10);
 /// Shorter parts of a URL are no secrets, and hiding them would garble messages.
 const SECRET_BYTES_MIN: usize = 4;
 
-#[derive(Debug, Clone, Copy)]
-pub(super) enum WebhookFormat {
-    Json,
-    Slack,
+/// Slack takes 3,000 characters in a section, and an escaped one takes up to five.
+const SLACK_CHARS_MAX: usize = 600;
+
+/// A message in both formats.
+pub(crate) struct WebhookMessage {
+    /// The same in every attempt.
+    pub(crate) key: String,
+    pub(crate) json: Value,
+    pub(crate) headline: String,
+    pub(crate) details: String,
+    pub(crate) labels: AlertLabels,
+    /// Its label, and its address if that is known.
+    pub(crate) link: (&'static str, Option<String>),
 }
 
-pub(super) struct WebhookSender<'a> {
+impl WebhookMessage {
+    /// Slack shows the blocks. `text` is for its push notifications, and for programs that accept
+    /// Slack's format but read Markdown.
+    fn into_slack(mut self, shows_severity: bool) -> Value {
+        self.labels.retain(|name, _| name != "alertname" && (name != "severity" || shows_severity));
+        let labels =
+            Vec::from_iter(self.labels.iter().map(|(name, value)| format!("{name}: {value}")));
+        let lines = [self.headline, self.details, labels.join(" · ")]
+            .map(|line| line.chars().take(SLACK_CHARS_MAX).collect::<String>());
+        let (mut blocks, mut text) = (Vec::new(), Vec::new());
+        for line in &lines {
+            let plain = escape_slack(&break_links(line));
+            let plain = json!({"type": "plain_text", "text": plain, "emoji": false});
+            blocks.push(json!({"type": "section", "text": plain}));
+            text.push(escape_slack(&neutralize_markup(line)));
+        }
+        if let (label, Some(link)) = self.link {
+            let link = escape_slack(&link);
+            let markup = json!({"type": "mrkdwn", "text": format!("<{link}|{label}>")});
+            blocks.push(json!({"type": "section", "text": markup}));
+            text.push(link);
+        }
+        json!({"text": text.join("\n"), "blocks": blocks, "mrkdwn": false, "unfurl_links": false})
+    }
+}
+
+pub(crate) struct WebhookClient<'a> {
     ruler: &'a Ruler,
     http_client: &'a dyn HttpClient,
-    format: WebhookFormat,
-    /// Its name in metrics and logs, and in the stored deliveries of an incident.
-    receiver: &'static str,
-    url: &'a Secret,
-    headers: HeaderMap,
-    /// Deliveries that the stored incidents do not show yet.
-    unstored: BTreeMap<(TenantId, IncidentId), u32>,
+    receiver: &'a ReceiverConfig,
     backoff: Duration,
-    /// On the monotonic clock.
+    /// On the monotonic clock, like `round_end`.
     retry_at: Duration,
+    round_end: Duration,
+    /// The last one of this round.
+    failure: Option<DeliveryFailure>,
 }
 
 struct DeliveryFailure {
@@ -54,129 +86,87 @@ struct DeliveryFailure {
     retry_after: Option<Duration>,
 }
 
-impl<'a> WebhookSender<'a> {
-    /// `None` unless a webhook with this format is configured.
-    pub(super) fn new(
-        ruler: &'a Ruler,
-        http_client: &'a dyn HttpClient,
-        format: WebhookFormat,
-    ) -> Option<Self> {
-        let (config, no_headers) = (&ruler.config.incidents, BTreeMap::new());
-        let (receiver, url, headers) = match format {
-            WebhookFormat::Json => ("webhook", &config.webhook_url, &config.webhook_headers),
-            WebhookFormat::Slack => ("slack", &config.slack_url, &no_headers),
-        };
-        (!url.reveal().is_empty()).then(|| WebhookSender {
-            ruler,
-            http_client,
-            format,
-            receiver,
-            url,
-            headers: request_headers(headers, &ruler.config.version, None),
-            unstored: BTreeMap::new(),
-            backoff: Duration::ZERO,
-            retry_at: Duration::ZERO,
-        })
-    }
-
-    /// Posts the events that the receiver lacks, unless it has failed just now.
-    pub(super) async fn send(&mut self, incidents: &[(TenantId, Incident)]) {
-        let (ruler, receiver) = (self.ruler, self.receiver);
-        let clock = &ruler.deps.clock;
-        if clock.monotonic() < self.retry_at {
-            return;
-        }
-        self.unstored.retain(|(tenant, id), sequence| {
-            incidents.iter().any(|(of, incident)| {
-                (of, incident.id) == (tenant, *id)
-                    && stored_sequence(incident, receiver) < *sequence
-            })
-        });
-        let (start, mut last_failure) = (clock.monotonic(), None);
-        for (tenant, incident) in incidents {
-            if clock.monotonic() < start + ROUND_DURATION
-                && stored_sequence(incident, receiver) < incident.sequence()
-                && let Err(failure) = Box::pin(self.send_events(tenant, incident, start)).await
-                && !last_failure.insert(failure).is_refusal
-            {
-                break;
-            }
-        }
-        let Some(DeliveryFailure { reason, retry_after, .. }) = last_failure else {
-            self.backoff = Duration::ZERO;
-            return;
-        };
-        let reason = hide_url(reason, self.url.reveal());
-        tracing::warn!(receiver, reason, "cannot notify a webhook of an incident, and will retry");
-        self.backoff = (self.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
-        let pause = retry_after.unwrap_or_default().clamp(self.backoff, RETRY_AFTER_MAX);
-        self.retry_at = clock.monotonic() + pause;
-    }
-
-    async fn send_events(
-        &mut self,
-        tenant: &TenantId,
-        incident: &Incident,
-        round_start: Duration,
-    ) -> Result<(), DeliveryFailure> {
-        let (ruler, receiver, key) = (self.ruler, self.receiver, (tenant.clone(), incident.id));
-        let incident = &load_texts(ruler, tenant, incident, round_start).await;
-        let messages = IncidentMessages { config: &ruler.config, tenant, incident };
-        for event in &incident.timeline {
-            let sequence = event.sequence;
-            if sequence <= stored_sequence(incident, receiver) {
-                continue;
-            }
-            if self.unstored.get(&key).is_none_or(|delivered| *delivered < sequence) {
-                let posted = self.post(messages, event).await;
-                let result = if posted.is_ok() { "sent" } else { "failed" };
-                ruler.metrics.webhook_requests.with_label_values(&[receiver, result]).inc();
-                posted?;
-                self.unstored.insert(key.clone(), sequence);
-            }
-            let record = |stored: &mut Incident| {
-                let delivered = stored.deliveries.entry(receiver.to_owned()).or_default();
-                *delivered = sequence.max(*delivered);
-            };
-            if let Err(error) = ruler.update_incident(tenant, incident.id, record).await {
-                tracing::info!(receiver, reason = %error.message, "cannot store a delivery yet");
-            }
-            if ruler.deps.clock.monotonic() >= round_start + ROUND_DURATION {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    async fn post(
-        &self,
-        messages: IncidentMessages<'_>,
-        event: &IncidentEvent,
-    ) -> Result<(), DeliveryFailure> {
-        let body = match self.format {
-            WebhookFormat::Json => messages.to_json(event),
-            WebhookFormat::Slack => messages.to_slack(event),
-        };
-        let mut headers = self.headers.clone();
-        if let Ok(key) = HeaderValue::try_from(messages.idempotency_key(event)) {
-            headers.insert("idempotency-key", key);
-        }
-        let (clock, url) = (&self.ruler.deps.clock, self.url.reveal().trim());
-        match post_json(self.http_client, clock, url, headers, body.to_string().into()).await {
-            Ok(response) if response.status.is_success() => Ok(()),
-            Ok(response) => Err(DeliveryFailure {
-                reason: format!("{}: {}", response.status, response.text),
-                is_refusal: !response.is_temporary(),
-                retry_after: response.retry_after,
-            }),
-            Err(reason) => Err(DeliveryFailure { reason, is_refusal: false, retry_after: None }),
-        }
+impl From<String> for DeliveryFailure {
+    fn from(reason: String) -> DeliveryFailure {
+        DeliveryFailure { reason, is_refusal: false, retry_after: None }
     }
 }
 
-/// The last event of an incident that a receiver is known to have.
-fn stored_sequence(incident: &Incident, receiver: &str) -> u32 {
-    incident.deliveries.get(receiver).copied().unwrap_or(0)
+impl<'a> WebhookClient<'a> {
+    pub(crate) fn new(
+        ruler: &'a Ruler,
+        http_client: &'a dyn HttpClient,
+        receiver: &'a ReceiverConfig,
+    ) -> Self {
+        for result in ["sent", "failed"] {
+            ruler.metrics.webhook_requests.with_label_values(&[&receiver.name, result]).inc_by(0);
+        }
+        let [backoff, retry_at, round_end] = [Duration::ZERO; 3];
+        WebhookClient { ruler, http_client, receiver, backoff, retry_at, round_end, failure: None }
+    }
+
+    /// Returns `false` if the receiver has failed just now.
+    pub(crate) fn start_round(&mut self) -> bool {
+        let now = self.ruler.deps.clock.monotonic();
+        self.round_end = now + ROUND_DURATION;
+        now >= self.retry_at
+    }
+
+    /// Whether another request may start in this round.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.ruler.deps.clock.monotonic() < self.round_end
+            && self.failure.as_ref().is_none_or(|failure| failure.is_refusal)
+    }
+
+    /// Returns whether the receiver has the message.
+    pub(crate) async fn post(&mut self, message: WebhookMessage) -> bool {
+        let failure = self.try_post(message).await.err();
+        let result = if failure.is_none() { "sent" } else { "failed" };
+        self.ruler.metrics.webhook_requests.with_label_values(&[&self.receiver.name, result]).inc();
+        failure.map(|failure| self.failure = Some(failure)).is_none()
+    }
+
+    async fn try_post(&self, message: WebhookMessage) -> Result<(), DeliveryFailure> {
+        let WebhookClient { ruler, http_client, receiver, .. } = *self;
+        let mut headers = receiver.read_headers(&ruler.config.version, None)?;
+        if let Ok(key) = HeaderValue::try_from(&message.key) {
+            headers.insert("idempotency-key", key);
+        }
+        let body = match receiver.webhook_format() {
+            Some(WebhookFormat::Slack) => message.into_slack(!receiver.has_plain_labels),
+            _ => message.json,
+        };
+        let url = receiver.read_webhook_url()?;
+        // A secret that was made from a file ends with a line break.
+        let url = url.reveal().trim();
+        match post_json(http_client, &ruler.deps.clock, url, headers, body.to_string().into()).await
+        {
+            Ok(response) if response.status.is_success() => Ok(()),
+            Ok(response) => Err(DeliveryFailure {
+                reason: hide_url(format!("{}: {}", response.status, response.text), url),
+                is_refusal: !response.is_temporary(),
+                retry_after: response.retry_after,
+            }),
+            Err(reason) => Err(hide_url(reason, url).into()),
+        }
+    }
+
+    /// Returns whether all requests of the round have succeeded.
+    pub(crate) fn end_round(&mut self) -> bool {
+        let Some(DeliveryFailure { reason, retry_after, .. }) = self.failure.take() else {
+            self.backoff = Duration::ZERO;
+            return true;
+        };
+        tracing::warn!(
+            receiver = self.receiver.name,
+            reason,
+            "cannot notify a webhook, and will retry"
+        );
+        self.backoff = (self.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
+        let pause = retry_after.unwrap_or_default().clamp(self.backoff, RETRY_AFTER_MAX);
+        self.retry_at = self.ruler.deps.clock.monotonic() + pause;
+        false
+    }
 }
 
 /// The token of a webhook may be in any part of its URL, which errors and responses repeat.

@@ -29,14 +29,6 @@ impl AlertStates {
         }
     }
 
-    /// The annotations of an alert, if it is firing.
-    pub(super) fn firing(&self, labels: &AlertLabels) -> Option<&Value> {
-        self.0
-            .get(labels)
-            .filter(|state| state.resolved_at.is_none())
-            .map(|state| &state.annotations)
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

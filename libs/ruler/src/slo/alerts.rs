@@ -1,26 +1,30 @@
-//! Evaluates the SLOs periodically, and sends the firing alerts to Alertmanager, which groups,
-//! silences and routes them.
+//! Evaluates the SLOs periodically, and passes the firing alerts on to their receivers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use clew_analysis::TenantReader;
+use clew_analysis::services::list_services;
+use clew_api::incidents::AlertSeverity;
 use clew_api::slos::describe_budget;
-use clew_model::time::format_rfc3339;
+use clew_api::variant_name;
+use clew_incident::MuteSubject;
+use clew_model::time::{HOUR_MINUTES, format_rfc3339};
 use clew_model::{TenantId, UnixNanos};
+use clew_rollup::ServiceIdentity;
 use clew_runtime::{ServiceError, StopToken};
 use clew_slo::{Slo, WINDOWS};
+use futures::future::join_all;
 use serde_json::{Value, json};
 
 use super::alert_rules::{ABSENT_ALERT, absent_alert};
-use super::alert_states::AlertStates;
+use super::alert_senders::{FiringAlert, FiringAlerts, SloAlertSender};
 use super::causes::{BurnCause, BurnCauseCache};
 use super::{SloStatus, SloStatuses};
-use crate::config::{RulerConfig, SloConfig};
+use crate::config::RulerConfig;
 use crate::http_client::HttpClient;
 use crate::notify::alert::{AlertLabels, complete_labels};
-use crate::notify::alertmanager::{AlertNotification, AlertmanagerClient};
 use crate::notify::rounds::LeasedRounds;
 use crate::notify::text::{neutralize_markup, ui_link};
 use crate::ruler::Ruler;
@@ -34,19 +38,14 @@ const EVALUATION_INTERVAL: Duration = Duration::from_secs(20);
 /// Number of traces in an alert.
 const TRACES: usize = 5;
 
-/// Evaluates the SLOs until `stop`, if there is an Alertmanager.
+/// Evaluates the SLOs until `stop`, if there is a receiver for their alerts.
 pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>, stop: &StopToken) {
-    let SloConfig { alertmanagers, alertmanager_headers, .. } = &ruler.config.slo;
-    let Some(http_client) = http_client.filter(|_| !alertmanagers.is_empty()) else { return };
+    let receivers = ruler.config.incidents.slo_receivers(&ruler.config.slo);
+    let Some(http_client) = http_client.filter(|_| !receivers.is_empty()) else { return };
     let mut alerts = AlertEvaluator {
         ruler,
-        notifier: AlertmanagerClient::new(
-            ruler,
-            &*http_client,
-            alertmanagers,
-            alertmanager_headers,
-        ),
-        states: BTreeMap::new(),
+        senders: receivers.iter().map(|of| SloAlertSender::new(ruler, &*http_client, of)).collect(),
+        firing: BTreeMap::new(),
         causes: BurnCauseCache::default(),
     };
     let mut rounds = LeasedRounds::new(ruler, LEASE, EVALUATION_INTERVAL, stop);
@@ -57,55 +56,41 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
             ruler.metrics.slo_evaluations.with_label_values(&[result]).inc();
         } else {
             // The holder repeats the alerts that still fire, and the others expire.
-            alerts.states.clear();
+            alerts.firing.clear();
+            alerts.senders.iter_mut().for_each(SloAlertSender::forget);
         }
     }
 }
 
 struct AlertEvaluator<'a> {
     ruler: &'a Ruler,
-    notifier: AlertmanagerClient<'a>,
-    states: BTreeMap<TenantId, AlertStates>,
+    senders: Vec<SloAlertSender<'a>>,
+    firing: FiringAlerts,
     causes: BurnCauseCache,
 }
 
 impl AlertEvaluator<'_> {
-    /// Tells Alertmanager which alerts fire and which ones have ended, and returns whether all of
+    /// Tells the receivers which alerts fire and which ones have ended, and returns whether all of
     /// that worked. A tenant that cannot be evaluated keeps its alerts, and does not hold back
     /// those of others.
     async fn evaluate(&mut self) -> bool {
         let mut is_complete = true;
-        let mut tenants = self.ruler.tenants_with_slos().await;
-        // The alerts of a tenant whose last SLO was removed have to be resolved.
-        tenants.extend(self.states.keys().cloned());
-        tenants.sort();
-        tenants.dedup();
+        let tenants = self.ruler.tenants_with_slos().await;
+        self.firing.retain(|tenant, _| tenants.contains(tenant));
         for tenant in tenants {
             match self.firing_alerts(&tenant).await {
-                Ok(firing) => {
-                    let now = self.ruler.deps.clock.now_unix();
-                    self.states.entry(tenant).or_default().update(firing, now);
-                }
+                Ok(firing) => drop(self.firing.insert(tenant, firing)),
                 Err(error) => {
                     tracing::warn!(%tenant, reason = %error.message, "cannot evaluate the SLOs");
                     is_complete = false;
                 }
             }
         }
-        self.states.retain(|_, states| !states.is_empty());
-        let now = self.ruler.deps.clock.now_unix();
-        let notification = |(tenant, states): (&TenantId, &AlertStates)| {
-            (tenant.clone(), Bytes::from(states.to_json(now).to_string()))
-        };
-        let notifications: Vec<AlertNotification> = self.states.iter().map(notification).collect();
-        self.notifier.send(&notifications).await && is_complete
+        let sends = Vec::from_iter(self.senders.iter_mut().map(|sender| sender.send(&self.firing)));
+        join_all(sends).await.into_iter().all(|is_sent| is_sent) && is_complete
     }
 
-    /// The alerts of a tenant that fire, with their annotations.
-    async fn firing_alerts(
-        &mut self,
-        tenant: &TenantId,
-    ) -> Result<BTreeMap<AlertLabels, Value>, ServiceError> {
+    async fn firing_alerts(&mut self, tenant: &TenantId) -> Result<Vec<FiringAlert>, ServiceError> {
         let statuses = self.ruler.slo_statuses(std::slice::from_ref(tenant));
         let SloStatuses { mut slos, missing, .. } =
             Box::pin(self.ruler.deps.reads.run_root(tenant.as_str(), statuses)).await?;
@@ -114,7 +99,7 @@ impl AlertEvaluator<'_> {
         }
         // Pages get the time for diagnoses first.
         slos.sort_by_key(|status| !status.state.burning.page);
-        let mut firing = BTreeMap::new();
+        let mut firing = Vec::new();
         for status in &slos {
             firing.extend(self.absent_alert(tenant, status, missing.is_empty()));
             let burning = status.state.burning;
@@ -123,16 +108,67 @@ impl AlertEvaluator<'_> {
             }
             let cause = self.causes.get(self.ruler, tenant, status).await;
             let annotations = annotations(&self.ruler.config, tenant, status, cause);
-            for (severity, fires) in [("page", burning.page), ("ticket", burning.ticket)] {
-                if fires {
-                    firing.insert(
-                        self.labels(tenant, &status.slo, "SLOErrorBudgetBurn", severity),
-                        annotations.clone(),
-                    );
-                }
+            for (severity, fires) in
+                [(AlertSeverity::Page, burning.page), (AlertSeverity::Ticket, burning.ticket)]
+            {
+                let labels = self.labels(tenant, &status.slo, "SLOErrorBudgetBurn", severity);
+                firing.extend(
+                    fires.then(|| {
+                        FiringAlert::new(&status.slo, severity, labels, annotations.clone())
+                    }),
+                );
             }
         }
+        if !firing.is_empty() {
+            Box::pin(self.triage(tenant, &mut firing)).await;
+        }
         Ok(firing)
+    }
+
+    /// Finds the owners of alerts, and mutes them. What cannot be read stays as in the last round.
+    async fn triage(&self, tenant: &TenantId, firing: &mut [FiringAlert]) {
+        let (ruler, now) = (self.ruler, self.ruler.deps.clock.now_unix());
+        let read = ruler.deps.reads.run_root(tenant.as_str(), self.read_owners(tenant, firing));
+        let (owners, mutes) = (Box::pin(read).await, ruler.mutes(tenant).await);
+        for alert in firing {
+            let mut known = self.firing.get(tenant).into_iter().flatten();
+            let known = known.find(|known| known.labels == alert.labels);
+            let owner = match &owners {
+                Ok(owners) => {
+                    owners.iter().find(|(of, _)| alert.is_about(of)).map(|(_, owner)| owner)
+                }
+                Err(_) => known.map(|known| &known.owner),
+            };
+            alert.owner = owner.cloned().unwrap_or_default();
+            let subject = MuteSubject {
+                service: Some(&alert.service),
+                namespace: Some(alert.scope.namespace.as_deref().unwrap_or_default()),
+                environment: Some(alert.environment()),
+                owner: Some(&alert.owner),
+                ..MuteSubject::default()
+            };
+            // Only incidents have a harm that could get worse.
+            alert.is_muted = match &mutes {
+                Ok(mutes) => mutes.iter().any(|rule| {
+                    rule.is_active(now) && rule.tolerated_harm.is_none() && rule.matches(&subject)
+                }),
+                Err(_) => known.is_some_and(|known| known.is_muted),
+            };
+        }
+    }
+
+    async fn read_owners(
+        &self,
+        tenant: &TenantId,
+        firing: &[FiringAlert],
+    ) -> Result<BTreeMap<ServiceIdentity, String>, ServiceError> {
+        // The requests of an SLO may have stopped.
+        let end = self.ruler.next_minute();
+        let minutes = end.saturating_sub(24 * HOUR_MINUTES)..end;
+        let reader = TenantReader::new(&self.ruler.coordinator, std::slice::from_ref(tenant));
+        let mut services = Box::pin(list_services(reader, minutes.clone())).await?.value;
+        services.retain(|service| firing.iter().any(|alert| alert.is_about(service)));
+        self.ruler.owners(tenant, services, minutes).await
     }
 
     /// The alert for requests that have stopped. Unless all spans could be read, it stays as it is.
@@ -141,23 +177,27 @@ impl AlertEvaluator<'_> {
         tenant: &TenantId,
         status: &SloStatus,
         is_complete: bool,
-    ) -> Option<(AlertLabels, Value)> {
-        let (own, summary) = absent_alert(&status.slo);
-        let labels = self.labels(tenant, &status.slo, ABSENT_ALERT, own.get("severity"));
-        let annotations = if is_complete {
-            let since =
-                format_rfc3339(UnixNanos::from_seconds(u64::from(status.absent_since?) * 60));
-            json!({"summary": summary, "description": format!("There was no request since {since}.")})
-        } else {
-            self.states.get(tenant)?.firing(&labels)?.clone()
-        };
-        Some((labels, annotations))
+    ) -> Option<FiringAlert> {
+        let (_, summary) = absent_alert(&status.slo);
+        let labels = self.labels(tenant, &status.slo, ABSENT_ALERT, AlertSeverity::Ticket);
+        if !is_complete {
+            return self.firing.get(tenant)?.iter().find(|alert| alert.labels == labels).cloned();
+        }
+        let since = format_rfc3339(UnixNanos::from_seconds(u64::from(status.absent_since?) * 60));
+        let annotations = json!({"summary": summary, "description": format!("There was no request since {since}.")});
+        Some(FiringAlert::new(&status.slo, AlertSeverity::Ticket, labels, annotations))
     }
 
-    fn labels(&self, tenant: &TenantId, slo: &Slo, name: &str, severity: &str) -> AlertLabels {
+    fn labels(
+        &self,
+        tenant: &TenantId,
+        slo: &Slo,
+        name: &str,
+        severity: AlertSeverity,
+    ) -> AlertLabels {
         let own = [
             ("alertname", name),
-            ("severity", severity),
+            ("severity", &variant_name(severity)),
             ("service", slo.service.as_str()),
             ("slo", slo.name.as_str()),
         ];

@@ -1,6 +1,10 @@
-//! Checks the settings for remote write, Alertmanager and webhooks.
+//! Checks the settings for remote write, for the receivers of notifications, and for mute rules.
+
+use std::collections::BTreeSet;
 
 use clew_config::hide_password;
+use clew_model::TenantId;
+use clew_ruler::ReceiverConfig;
 use clew_ruler::http_client::{TENANT_HEADER, parse_headers, sensitive_value};
 use http::Uri;
 
@@ -10,6 +14,34 @@ const HEADERS: &str = "HTTP headers such as {X-Scope-OrgID: team-a}";
 const URL: &str = "an http:// or https:// URL";
 const LABELS: &str = "label names of letters, digits and _, other than le and those that begin \
                       with a digit or __";
+
+const RECEIVERS_MAX: usize = 100;
+const RECEIVER_NAME_BYTES_MAX: usize = 40;
+const MUTES_MAX: usize = 200;
+
+/// What a receiver has to be instead, if it is invalid.
+fn check_receiver(receiver: &ReceiverConfig) -> Result<(), &'static str> {
+    let ReceiverConfig { name, alertmanagers, webhook_url, slack_url, headers, tenants, .. } =
+        receiver;
+    let is_name = (1..=RECEIVER_NAME_BYTES_MAX).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    let secrets = [webhook_url, slack_url].map(|url| url.reveal().trim());
+    let mut urls = secrets
+        .into_iter()
+        .filter(|url| !url.is_empty())
+        .chain(alertmanagers.iter().map(String::as_str));
+    let requirements = [
+        (is_name, "a name of 1 to 40 letters, digits, - and _"),
+        (
+            receiver.destinations() == 1,
+            "exactly one of alertmanagers, webhook_url, webhook_url_file, slack_url and slack_url_file",
+        ),
+        (urls.all(is_http_url), URL),
+        (parse_headers(headers).is_ok(), HEADERS),
+        (tenants.iter().all(|tenant| TenantId::parse(tenant).is_ok()), "valid names of tenants"),
+    ];
+    requirements.into_iter().find(|(is_met, _)| !is_met).map_or(Ok(()), |(_, allowed)| Err(allowed))
+}
 
 impl QuerierConfig {
     pub(super) fn validate_receivers(&self) -> Result<(), QuerierBuildError> {
@@ -55,6 +87,35 @@ impl QuerierConfig {
                            sends the series of all tenants to the same place";
             return Err(invalid("remote_write.tenant_label", "\"\"".to_owned(), allowed));
         }
+        self.validate_routing()
+    }
+
+    fn validate_routing(&self) -> Result<(), QuerierBuildError> {
+        let invalid = |key, value, allowed| QuerierBuildError::Setting { key, value, allowed };
+        let (receivers, mutes) = (&self.incidents.receivers, &self.incidents.mutes);
+        for (key, count, max, allowed) in [
+            ("incidents.receivers", receivers.len(), RECEIVERS_MAX, "at most 100"),
+            ("incidents.mutes", mutes.len(), MUTES_MAX, "at most 200"),
+        ] {
+            if count > max {
+                return Err(invalid(key, format!("{count} entries"), allowed));
+            }
+        }
+        let mut names = BTreeSet::new();
+        for receiver in self.incidents.all_receivers() {
+            let refuse =
+                |allowed| invalid("incidents.receivers", format!("{:?}", receiver.name), allowed);
+            check_receiver(&receiver).map_err(refuse)?;
+            if !names.insert(receiver.name.clone()) {
+                return Err(refuse("a name that no other receiver has"));
+            }
+        }
+        for (position, mute) in mutes.iter().enumerate() {
+            if let Err(error) = mute.to_rule(position) {
+                let value = format!("rule {} ({error})", position + 1);
+                return Err(invalid("incidents.mutes", value, "a filter, an author and an end"));
+            }
+        }
         Ok(())
     }
 }
@@ -96,6 +157,17 @@ mod tests {
             (&["incidents.slack_url=hooks.example/canary"], "incidents.slack_url"),
             (&["incidents.webhook_url=https://a b/canary"], "incidents.webhook_url"),
             (&["incidents.webhook_headers.Host=canary"], "incidents.webhook_headers"),
+            (&["incidents.receivers=[{name: a, slack_url: 'canary'}]"], "https:// URL"),
+            (&["incidents.receivers=[{name: a}]"], "exactly one of"),
+            (&["incidents.receivers=[{webhook_url: 'http://canary'}]"], "a name of"),
+            (
+                &[
+                    "incidents.slack_url=http://a",
+                    "incidents.receivers=[{name: slack, slack_url_file: b}]",
+                ],
+                "no other receiver",
+            ),
+            (&["incidents.mutes=[{filter: {}, author: a, end: soon}]"], "rule 1 (invalid end"),
         ] {
             let settings: Vec<String> = settings.iter().map(|text| (*text).to_owned()).collect();
             let config: QuerierConfig = load(None, Vec::new(), &settings).unwrap().config;
@@ -103,6 +175,15 @@ mod tests {
                 QuerierConfig { multitenancy_enabled: true, ..config }.validate().unwrap_err();
             let error = error.to_string();
             assert!(error.contains(part) && !error.contains("canary"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_misshapen_receiver_is_refused_without_showing_secrets() {
+        for receivers in ["http://canary", "[{name: a, headers: Authorization=canary}]"] {
+            let settings = [format!("incidents.receivers={receivers}")];
+            let error = load::<QuerierConfig>(None, Vec::new(), &settings).unwrap_err().to_string();
+            assert!(error.contains("use a map") && !error.contains("canary"), "{error}");
         }
     }
 }

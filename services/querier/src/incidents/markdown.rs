@@ -21,11 +21,20 @@ pub(super) fn format_markdown(report: &IncidentReport, ui_url: &str) -> String {
     let facts = format_facts([
         ("Incident", link(id, &format!("incidents/{id}"), "")),
         ("State", variant_name(report.state)),
+        ("Severity", variant_name(report.severity)),
+        ("Owner", escape_markdown(report.owner.as_deref().unwrap_or_default())),
         ("Environment", escape_markdown(&report.environment)),
         ("Onset", report.onset.clone()),
         ("End", report.end.clone().unwrap_or_default()),
         ("Duration", format_minutes(report.duration_seconds)),
-        ("Requests hit", format!("about {}", report.requests_hit)),
+        (
+            "Requests hit",
+            if causes.is_empty() {
+                String::new()
+            } else {
+                format!("about {}", report.requests_hit)
+            },
+        ),
         ("Release", escape_markdown(&release)),
         ("SLOs", escape_markdown(&report.slos.join(", "))),
         ("Baseline", format!("{} to {}", report.baseline_start, report.baseline_end)),

@@ -2,7 +2,7 @@
 
 use clew_api::incidents::{IncidentReport, IncidentState, IncidentTimelineEntry};
 use clew_api::text::join_parts;
-use clew_incident::{Incident, IncidentEvent, IncidentEventKind};
+use clew_incident::{Incident, IncidentEvent, IncidentEventKind, MuteRule};
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_rollup::to_minute;
@@ -31,6 +31,12 @@ pub(super) fn build_report(
         id: incident.id.to_string(),
         tenant: api.config.multitenancy_enabled.then(|| tenant.to_string()),
         state: state_of(&incident),
+        severity: incident.severity,
+        owner: Some(incident.owner.clone()).filter(|owner| !owner.is_empty()),
+        mute: incident.mute.as_ref().map(MuteRule::to_report),
+        silent_environments: incident
+            .is_silence()
+            .then(|| incident.environments().map(str::to_owned).collect()),
         onset: time(incident.onset),
         end: incident.end.map(time),
         duration_seconds: u64::from(until.saturating_sub(incident.onset)) * 60,
@@ -59,7 +65,9 @@ fn build_timeline(incident: &Incident) -> Vec<IncidentTimelineEntry> {
         let what = if release.rollback { "Rollback" } else { "Release" };
         entry(release.since.clone(), "release", &format!("{what} of {release}"))
     });
-    let onset = Some(entry(time(incident.onset), "onset", "The first requests are hit"));
+    let what =
+        if incident.is_silence() { "Spans stop arriving" } else { "The first requests are hit" };
+    let onset = Some(entry(time(incident.onset), "onset", what));
     let end = incident.end.filter(|_| !incident.is_accepted());
     let recovery = end.map(|end| entry(time(end), "recovery", "Back to normal"));
     let mut timeline = Vec::from_iter([release, onset, recovery].into_iter().flatten());
@@ -72,7 +80,13 @@ fn build_timeline(incident: &Incident) -> Vec<IncidentTimelineEntry> {
 fn describe_event(event: &IncidentEvent) -> IncidentTimelineEntry {
     let verdict = event.verdict.as_str();
     let (kind, what, verdict) = match event.kind {
+        IncidentEventKind::Opened if event.is_muted => {
+            ("opened", "Incident opened, and muted", verdict)
+        }
         IncidentEventKind::Opened => ("opened", "Incident opened", verdict),
+        IncidentEventKind::Worsened => ("worsened", "Got worse", verdict),
+        IncidentEventKind::Muted => ("muted", "Muted", ""),
+        IncidentEventKind::Unmuted => ("unmuted", "No longer muted", ""),
         IncidentEventKind::CauseChanged => ("cause_changed", "Cause changed", verdict),
         IncidentEventKind::Reopened => ("reopened", "Incident reopened", verdict),
         IncidentEventKind::Ended => ("ended", "Incident ended", ""),

@@ -109,6 +109,8 @@ fn group_row(group: &ErrorGroupSummary) -> Value {
         "baseline_count": group.baseline_count,
         "sampled": group.sampled,
         "trend": group.trend,
+        "ordinary": group.ordinary,
+        "muted": group.mute.as_ref().map(|_| true),
         "first_seen": group.first_seen,
         "last_seen": group.last_seen,
         "versions": first_entries(&group.versions),

@@ -26,9 +26,9 @@ async fn list(call: &ToolCall) -> Result<ToolReport, ApiError> {
         range: TimeRangeParams { start, end, since: None },
         scope: arguments.scope(),
         service: arguments.text("service").map(str::to_owned),
-        slo: None,
         state: arguments.text("state").and_then(parse_variant),
         limit: Some(INCIDENTS_LIMIT.max),
+        ..IncidentsQuery::default()
     };
     let (found, _) = call.query(query).await?;
     let hint = match found.total {

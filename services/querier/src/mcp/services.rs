@@ -25,6 +25,7 @@ pub(super) async fn report_health(call: &ToolCall) -> Result<ToolReport, ApiErro
     let query = ServiceHealthQuery {
         range: window.range(),
         service: service.map(str::to_owned),
+        owner: None,
         scope: call.arguments.scope(),
     };
     let (found, note) = call.query(query).await?;

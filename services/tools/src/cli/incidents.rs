@@ -5,8 +5,20 @@ use clew_incident::IncidentId;
 
 use super::{ApiArgs, ScopeArgs, TimeRangeArgs};
 
-const LIST_OPTIONS: [&str; 9] =
-    ["state", "service", "slo", "limit", "environment", "namespace", "since", "start", "end"];
+const LIST_OPTIONS: [&str; 12] = [
+    "state",
+    "owner",
+    "severity",
+    "muted",
+    "service",
+    "slo",
+    "limit",
+    "environment",
+    "namespace",
+    "since",
+    "start",
+    "end",
+];
 
 /// Which incidents to show.
 #[derive(Debug, Args)]
@@ -33,6 +45,15 @@ pub struct IncidentsArgs {
     /// Only incidents that involve this SLO
     #[arg(long, value_name = "NAME")]
     pub(crate) slo: Option<String>,
+    /// Only incidents of this owner; '<none>' for those without one
+    #[arg(long, value_name = "NAME")]
+    pub(crate) owner: Option<String>,
+    /// Only incidents of this severity
+    #[arg(long, value_parser = ["page", "ticket"])]
+    pub(crate) severity: Option<String>,
+    /// Only muted incidents, or only the others
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) muted: Option<bool>,
     /// Number of incidents to list
     #[arg(long, default_value_t = 20)]
     pub(crate) limit: usize,

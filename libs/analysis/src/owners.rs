@@ -1,0 +1,70 @@
+//! Looks up who owns services, in a resource attribute of their latest spans.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use clew_coordinator::request::SearchRequest;
+use clew_model::time::HOUR_MINUTES;
+use clew_rollup::{Minute, ServiceIdentity};
+use clew_runtime::ServiceError;
+use clew_traceql::conditions::{any_of, service_equals};
+use clew_traceql::{AttributeScope, FieldRef};
+
+use crate::TenantReader;
+use crate::diagnose::time_range;
+use crate::span_counts::ServiceCountQuery;
+
+/// The last minutes of a range that are searched in turn. So only quiet services are searched for long.
+const LOOKBACK_MINUTES: [u32; 3] = [2, HOUR_MINUTES, 24 * HOUR_MINUTES];
+
+/// Maximum number of services that one query names.
+const NAMES_MAX: usize = 50;
+
+/// The owners of those `services` that have one. If their spans disagree, most of them decide.
+///
+/// # Errors
+/// If a limit is exceeded, or if nothing can be read.
+pub async fn find_owners(
+    reader: TenantReader<'_>,
+    attribute: &str,
+    mut services: BTreeSet<ServiceIdentity>,
+    minutes: Range<Minute>,
+) -> Result<BTreeMap<ServiceIdentity, String>, ServiceError> {
+    let field = FieldRef::attribute(Some(AttributeScope::Resource), attribute).to_string();
+    let (has_owner, mut owners) = (format!("{field} != nil"), BTreeMap::new());
+    let starts = LOOKBACK_MINUTES.map(|back| minutes.end.saturating_sub(back).max(minutes.start));
+    let [.., earliest] = starts;
+    let any = SearchRequest {
+        query: format!("{{ {has_owner} }}"),
+        range: Some(time_range(earliest, minutes.end)),
+        limit: 1,
+        spans_per_spanset: 1,
+        exemplars_only: true,
+        ..SearchRequest::default()
+    };
+    if reader.search(&any).await?.value.response.traces.is_empty() {
+        return Ok(owners);
+    }
+    let mut end = minutes.end;
+    for start in starts {
+        let names = Vec::from_iter(BTreeSet::from_iter(services.iter().map(|of| of.name.clone())));
+        for names in names.chunks(NAMES_MAX).filter(|_| start < end) {
+            let is_named = any_of(names.iter().map(|name| service_equals(name)));
+            let query = ServiceCountQuery {
+                condition: &format!("{has_owner} && {is_named}"),
+                minutes: start..end,
+                by: Some(&field),
+                ..ServiceCountQuery::default()
+            };
+            let mut counts = Vec::from_iter(query.run(reader, reader.limits()).await?);
+            counts.sort_by(|a, b| b.1.iter().sum::<f64>().total_cmp(&a.1.iter().sum()));
+            for ((service, owner), _) in counts {
+                if !owner.is_empty() && services.remove(&service) {
+                    owners.insert(service, owner);
+                }
+            }
+        }
+        end = start;
+    }
+    Ok(owners)
+}

@@ -1,0 +1,127 @@
+//! Reads and changes the mute rules of a tenant: those in the settings, and those in the catalog.
+
+use clew_api::mutes::MuteRequest;
+use clew_catalog::SetMute;
+use clew_incident::{Incident, IncidentId, MuteError, MuteRule};
+use clew_model::{ErrorKind, TenantId, UnixNanos};
+use clew_proto::metastore::v1::IncidentsRequest;
+use clew_runtime::ServiceError;
+
+use crate::config::MuteConfig;
+use crate::ruler::Ruler;
+
+impl MuteConfig {
+    /// `position` is its place in the list.
+    ///
+    /// # Errors
+    /// If it is invalid. It may be over, because settings outlive their rules.
+    pub fn to_rule(&self, position: usize) -> Result<MuteRule, MuteError> {
+        let MuteConfig { filter, start, end, author, comment, .. } = self.clone();
+        let (end, author) = (Some(end), Some(author));
+        let request = MuteRequest { filter, start, end, author, comment, ..MuteRequest::default() };
+        let rule = MuteRule::new(format!("settings-{}", position + 1), request, UnixNanos(0))?;
+        Ok(MuteRule { is_configured: true, ..rule })
+    }
+}
+
+fn invalid(error: &impl ToString) -> ServiceError {
+    ServiceError::new(ErrorKind::Invalid, "mute_refused", error.to_string())
+}
+
+/// All of these fail if the metastore is unavailable.
+impl Ruler {
+    /// The rules of a tenant, also those that have just ended.
+    pub async fn mutes(&self, tenant: &TenantId) -> Result<Vec<MuteRule>, ServiceError> {
+        let request = IncidentsRequest { tenant: tenant.to_string(), id: None, mutes_only: true };
+        Ok(self.decode_mutes(tenant, &self.coordinator.stored_incidents(request).await?.mutes))
+    }
+
+    /// The `stored` rules of a tenant, and its configured ones.
+    pub(crate) fn decode_mutes(&self, tenant: &TenantId, stored: &[String]) -> Vec<MuteRule> {
+        if !self.coordinator.supports_mutes() {
+            return Vec::new();
+        }
+        let configured = self.config.incidents.mutes.iter().enumerate();
+        let configured = configured
+            .filter(|(_, of)| of.tenant.as_deref().is_none_or(|name| name == tenant.as_str()))
+            .filter_map(|(position, of)| of.to_rule(position).ok());
+        let stored = stored.iter().filter_map(|document| serde_json::from_str(document).ok());
+        let now = self.deps.clock.now_unix();
+        stored.chain(configured).filter(|rule: &MuteRule| now < rule.expires_at()).collect()
+    }
+
+    /// Stores a new rule, and applies it to the open incidents.
+    pub async fn add_mute(
+        &self,
+        tenant: &TenantId,
+        request: MuteRequest,
+    ) -> Result<MuteRule, ServiceError> {
+        let (id, now) = (self.deps.rng.next_u64(), self.deps.clock.now_unix());
+        let mut rule =
+            MuteRule::new(format!("{id:016x}"), request, now).map_err(|of| invalid(&of))?;
+        rule.check_end(now).map_err(|error| invalid(&error))?;
+        let mut incidents = self.incidents(tenant).await?;
+        if let Some(wanted) = &rule.filter.incident
+            && !incidents.iter().any(|incident| incident.id.to_string() == *wanted)
+        {
+            let message = format!("there is no incident {wanted}");
+            return Err(ServiceError::new(ErrorKind::NotFound, "incident", message));
+        }
+        if rule.tolerated_harm.is_some() {
+            for incident in incidents.iter_mut().filter(|incident| incident.is_open()) {
+                self.find_error_groups(tenant, incident, std::slice::from_ref(&rule)).await;
+            }
+            rule.tolerate(&incidents, now);
+        }
+        let document = serde_json::to_string(&rule).map_err(|error| invalid(&error))?;
+        self.store_mute(SetMute {
+            tenant: tenant.clone(),
+            id,
+            document,
+            expires_at: rule.expires_at(),
+        })
+        .await?;
+        Ok(rule)
+    }
+
+    /// Removes a stored rule, if there is one with this ID.
+    pub async fn remove_mute(&self, tenant: &TenantId, id: u64) -> Result<(), ServiceError> {
+        let (tenant, document) = (tenant.clone(), String::new());
+        self.store_mute(SetMute { tenant, id, document, expires_at: UnixNanos(0) }).await
+    }
+
+    async fn store_mute(&self, command: SetMute) -> Result<(), ServiceError> {
+        let tenant = &command.tenant.clone();
+        self.coordinator.set_mute(command).await?;
+        // The watcher does the same each minute.
+        if let Err(error) = Box::pin(self.triage_open_incidents(tenant)).await {
+            tracing::info!(%tenant, reason = error.message, "cannot apply the mute rules yet");
+        }
+        Ok(())
+    }
+
+    async fn triage_open_incidents(&self, tenant: &TenantId) -> Result<(), ServiceError> {
+        let snapshot = self.incident_snapshot(tenant, None).await?;
+        for mut incident in snapshot.incidents.into_iter().filter(Incident::is_open) {
+            self.find_error_groups(tenant, &mut incident, &snapshot.mutes).await;
+            self.triage_stored(tenant, incident.id, &incident.error_groups, &snapshot.mutes)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Applies the rules to a stored incident that has these error groups.
+    pub(crate) async fn triage_stored(
+        &self,
+        tenant: &TenantId,
+        id: IncidentId,
+        error_groups: &[String],
+        mutes: &[MuteRule],
+    ) -> Result<(), ServiceError> {
+        let apply = |stored: &mut Incident| {
+            stored.error_groups = error_groups.to_vec();
+            self.triage(stored, stored.sequence(), mutes);
+        };
+        self.update_incident(tenant, id, apply).await.map(drop)
+    }
+}

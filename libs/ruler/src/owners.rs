@@ -1,0 +1,80 @@
+//! The owners of services, which rarely change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use clew_analysis::TenantReader;
+use clew_analysis::owners::find_owners;
+use clew_model::TenantId;
+use clew_rollup::{Minute, ServiceIdentity};
+use clew_runtime::ServiceError;
+use parking_lot::Mutex;
+
+use crate::ruler::Ruler;
+
+/// How long an owner is remembered, and how long it is that a service has none.
+const OWNER_LIFETIME: Duration = Duration::from_secs(300);
+const ABSENCE_LIFETIME: Duration = Duration::from_secs(60);
+
+/// Beyond so many services of all tenants, owners are looked up each time.
+const CACHED_SERVICES_MAX: usize = 20_000;
+
+#[derive(Default)]
+pub(crate) struct OwnerCache(Mutex<BTreeMap<(TenantId, ServiceIdentity), CachedOwner>>);
+
+struct CachedOwner {
+    owner: Option<String>,
+    /// On the monotonic clock.
+    expires_at: Duration,
+}
+
+impl Ruler {
+    /// The owners of those `services` that have one, by their last spans in `minutes`.
+    pub(crate) async fn read_owners(
+        &self,
+        tenant: &TenantId,
+        services: BTreeSet<ServiceIdentity>,
+        minutes: Range<Minute>,
+    ) -> Result<BTreeMap<ServiceIdentity, String>, ServiceError> {
+        let attribute = &self.config.incidents.owner_attribute;
+        if attribute.is_empty() || services.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let reader = TenantReader::new(&self.coordinator, std::slice::from_ref(tenant));
+        Box::pin(find_owners(reader, attribute, services, minutes)).await
+    }
+
+    /// The owners of those `services` that have one. They may be five minutes old.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the spans of `minutes` cannot be read.
+    pub async fn owners(
+        &self,
+        tenant: &TenantId,
+        mut services: BTreeSet<ServiceIdentity>,
+        minutes: Range<Minute>,
+    ) -> Result<BTreeMap<ServiceIdentity, String>, ServiceError> {
+        let (now, mut owners) = (self.deps.clock.monotonic(), BTreeMap::new());
+        {
+            let mut cache = self.owners.0.lock();
+            cache.retain(|_, cached| now < cached.expires_at);
+            services.retain(|service| {
+                let Some(cached) = cache.get(&(tenant.clone(), service.clone())) else {
+                    return true;
+                };
+                owners.extend(cached.owner.clone().map(|owner| (service.clone(), owner)));
+                false
+            });
+        }
+        let found = self.read_owners(tenant, services.clone(), minutes).await?;
+        let mut cache = self.owners.0.lock();
+        for service in services.into_iter().take(CACHED_SERVICES_MAX.saturating_sub(cache.len())) {
+            let owner = found.get(&service).cloned();
+            let expires_at = now + if owner.is_some() { OWNER_LIFETIME } else { ABSENCE_LIFETIME };
+            cache.insert((tenant.clone(), service), CachedOwner { owner, expires_at });
+        }
+        owners.extend(found);
+        Ok(owners)
+    }
+}

@@ -1,0 +1,78 @@
+//! `clew mute`: adds, lists and removes mute rules.
+
+use clew_api::ScopeQuery;
+use clew_api::mutes::{MUTES_PATH, MuteFilter, MuteList, MuteReport, MuteRequest};
+use clew_status::table::format_table;
+use reqwest::Method;
+use reqwest::header::CONTENT_TYPE;
+use serde_json::json;
+
+use crate::api_client::{ApiClient, NO_PARAMETERS};
+use crate::cli::{MuteArgs, MuteCommand, NewMuteArgs};
+use crate::terminal::{escape, format_pretty_json};
+
+/// Runs `clew mute` and returns what to print.
+pub async fn run(MuteArgs { command }: MuteArgs) -> Result<String, String> {
+    match command {
+        MuteCommand::Add(args) => add(*args).await,
+        MuteCommand::Remove { id, api } => {
+            api.note_inherited();
+            let (client, path) = (ApiClient::new(&api)?, format!("{MUTES_PATH}/{id}"));
+            client.fetch_text(client.request(Method::DELETE, &path, NO_PARAMETERS)).await?;
+            Ok(format!("rule {id} is removed\n"))
+        }
+        MuteCommand::List { json, api } => {
+            let client = ApiClient::new(&api)?;
+            let request = client.request(Method::GET, MUTES_PATH, NO_PARAMETERS);
+            if json {
+                return Ok(format_pretty_json(&client.fetch(request).await?));
+            }
+            let MuteList { mutes } = client.fetch(request).await?;
+            let rows = Vec::from_iter(mutes.iter().map(table_row));
+            Ok(match rows.is_empty() {
+                true => "nothing is muted\n".to_owned(),
+                false => format_table(["id", "mutes", "start", "end", "author", "comment"], &rows),
+            })
+        }
+    }
+}
+
+async fn add(args: NewMuteArgs) -> Result<String, String> {
+    let NewMuteArgs { incident, error_group, service, operation, owner, api, .. } = args;
+    let ScopeQuery { environment, namespace } = args.scope.to_query();
+    let rule = MuteRequest {
+        filter: MuteFilter {
+            incident,
+            error_group,
+            service,
+            operation,
+            namespace,
+            environment,
+            owner,
+        },
+        start: args.start,
+        end: args.end,
+        duration: args.duration,
+        until_worse: args.until_worse.then_some(true),
+        author: args.author,
+        comment: args.comment,
+    };
+    api.note_inherited();
+    let client = ApiClient::new(&api)?;
+    let request = client.request(Method::POST, MUTES_PATH, NO_PARAMETERS);
+    let request = request.header(CONTENT_TYPE, "application/json").body(json!(rule).to_string());
+    let added: MuteReport = client.fetch(request).await?;
+    let (id, filter) = (&added.id, describe_filter(&added.filter));
+    Ok(escape(&format!("rule {id} mutes {filter} {}", added.describe())) + "\n")
+}
+
+fn describe_filter(filter: &MuteFilter) -> String {
+    let fields = Vec::from_iter(filter.fields().map(|(name, value)| format!("{name}={value}")));
+    if fields.is_empty() { "everything".to_owned() } else { fields.join(" ") }
+}
+
+fn table_row(rule: &MuteReport) -> [String; 6] {
+    let end = format!("{}{}", rule.end, if rule.until_worse { ", or worse" } else { "" });
+    [&rule.id, &describe_filter(&rule.filter), &rule.start, &end, &rule.author, &rule.comment]
+        .map(|cell| escape(cell))
+}
