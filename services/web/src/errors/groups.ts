@@ -27,7 +27,8 @@ export const TREND_TONES: Record<ErrorGroupSummary['trend'], Tone> = {
   falling: 'good',
 };
 
-export const isGrowing = ({ trend }: ErrorGroupSummary) => trend === 'new' || trend === 'rising';
+/** Whether it needs attention, which a muted one does not. */
+export const isGrowing = ({ trend, mute }: ErrorGroupSummary) => !mute && (trend === 'new' || trend === 'rising');
 
 /** The exception's class without its package, or else the message. */
 export function titleOf({ exception_type: type, message, unavailable }: ErrorGroupSummary): string {

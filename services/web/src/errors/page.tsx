@@ -4,6 +4,7 @@ import { Spark } from '../chart/spark.tsx';
 import { completeValues } from '../chart/steps.ts';
 import type { ErrorGroupSummary, ErrorsResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
+import { MuteButton, MuteNotice } from '../mutes/button.tsx';
 import { change, href, place } from '../route.ts';
 import { environmentOf, scopeOf } from '../scope.ts';
 import { Badge, Card, Fact, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
@@ -77,7 +78,8 @@ function Groups({ found }: { found: ErrorsResponse }) {
     const text = [service, operation, peer, exception_type, message, ...frames].join(' ').toLowerCase();
     return words.every(word => text.includes(word));
   });
-  const withTrend = (trend: string) => groups.filter(group => group.trend === trend).length;
+  const withTrend = (trend: string) => groups.filter(group => group.trend === trend && !group.mute).length;
+  const muted = groups.filter(group => group.mute).length;
   const search = (
     <input
       type="search"
@@ -95,6 +97,7 @@ function Groups({ found }: { found: ErrorsResponse }) {
           <Stat label="Groups" value={count(groupsTotal)} />
           <Stat label="New" value={withTrend('new')} tone={withTrend('new') ? 'bad' : 'neutral'} />
           <Stat label="Rising" value={withTrend('rising')} tone={withTrend('rising') ? 'warn' : 'neutral'} />
+          {muted > 0 && <Stat label="Muted" value={muted} />}
         </div>
         <FailureChart found={found} height={130} />
       </Card>
@@ -132,7 +135,12 @@ export function GroupSummary(props: { group: ErrorGroupSummary; found: ErrorsRes
       <span class="item-text">
         <span class="row">
           <b class="cut">{titleOf(group)}</b>
-          <Badge tone={TREND_TONES[trend]}>{trend}</Badge>
+          {group.ordinary ? (
+            <Badge title="Occasional 404s, which only the client takes for failures">ordinary</Badge>
+          ) : (
+            <Badge tone={group.mute ? 'neutral' : TREND_TONES[trend]}>{trend}</Badge>
+          )}
+          {group.mute && <Badge title={group.mute.comment}>muted</Badge>}
         </span>
         {type && message && <span class="cut">{message}</span>}
         <span class="row faint">
@@ -182,7 +190,9 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
           from={Date.parse(group.first_seen)}
           to={Date.parse(group.last_seen)}
         />
+        {!group.mute && <MuteButton title="Mute this error" filter={{ error_group: group.id }} />}
       </div>
+      {group.mute && <MuteNotice rule={group.mute} />}
       {text && <pre>{[text, ...group.frames].join('\n  at ')}</pre>}
       <FailureChart found={found} group={group} height={170} />
       <dl class="fact-list">

@@ -40,6 +40,7 @@ export function HomePage() {
       </div>
     );
   }
+  const hasSilence = incidents.value?.incidents.some(each => each.silent_environments && !each.end);
   return (
     <div class="page">
       <h1 class="unseen">Home</h1>
@@ -52,7 +53,7 @@ export function HomePage() {
         </div>
       )}
       {/* Without a cause, the verdict says this. */}
-      {diagnosis.value?.silent_since && diagnosis.value.causes.length > 0 && (
+      {diagnosis.value?.silent_since && diagnosis.value.causes.length > 0 && !hasSilence && (
         <output class="notice bad">
           <span>
             <b>All traffic stopped</b> at <Since time={diagnosis.value.silent_since} />. Either the services

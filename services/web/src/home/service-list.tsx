@@ -12,6 +12,7 @@ import type { History } from '../service/history.ts';
 import { Badge, Card, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import { percent, type Span, short } from '../time.ts';
+import { OwnerFilter } from './owner-filter.tsx';
 import { loadSparklines } from './services.ts';
 
 type ServiceRow = ServiceHealth & {
@@ -47,12 +48,13 @@ interface Props {
 
 export function ServiceList({ range, load: { value: found, error }, causes }: Props) {
   const { query } = place.value;
-  const [filter, sort] = [query.get('name') ?? '', query.get('sort') ?? ''];
+  const [filter, sort, owner] = [query.get('name') ?? '', query.get('sort') ?? '', query.get('owner') ?? ''];
   const services = found?.services;
 
   const rows = useMemo(() => {
     const words = filter.toLowerCase().split(/\s+/);
     const all = (services ?? [])
+      .filter(service => !owner || service.owner === owner)
       .filter(service =>
         words.every(word => `${service.namespace ?? ''}/${service.name}`.toLowerCase().includes(word)),
       )
@@ -61,7 +63,7 @@ export function ServiceList({ range, load: { value: found, error }, causes }: Pr
         return { ...service, id, causeRank: causes.includes(id) ? causes.indexOf(id) : undefined };
       });
     return all.sort(ORDERS.get(sort) ?? causesFirst);
-  }, [services, causes.join(), filter, sort]);
+  }, [services, causes.join(), filter, sort, owner]);
 
   const pages = Math.max(1, Math.ceil(rows.length / PAGE_SIZE));
   const page = Math.min(pages, Math.max(1, Math.floor(Number(query.get('page'))) || 1));
@@ -76,9 +78,14 @@ export function ServiceList({ range, load: { value: found, error }, causes }: Pr
       title="Services"
       hint={
         services &&
-        `${filter ? `${rows.length.toLocaleString('en')} of ` : ''}${services.length.toLocaleString('en')}`
+        `${filter || owner ? `${rows.length.toLocaleString('en')} of ` : ''}${services.length.toLocaleString('en')}`
       }
-      actions={<NameFilter filter={filter} />}
+      actions={
+        <>
+          <OwnerFilter owners={(services ?? []).map(service => service.owner)} />
+          <NameFilter filter={filter} />
+        </>
+      }
       flush
     >
       {error && <Failure error={error} />}
@@ -179,6 +186,7 @@ function Row(props: { row: ServiceRow; history: History | undefined; rate: strin
       <td>
         <div class="home-service">
           <ServiceName name={name} scope={row} />
+          {row.owner && <small class="faint cut wide">{row.owner}</small>}
           {causeRank !== undefined && <Badge tone="bad">likely cause</Badge>}
           {failing && <Badge tone="bad">failing</Badge>}
           {slowdown && (

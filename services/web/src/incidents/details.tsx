@@ -14,15 +14,17 @@ import { Examples } from '../diagnose/examples.tsx';
 import { Affected } from '../errors/affected.tsx';
 import type { IncidentReport } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
+import { MuteButton, MuteNotice } from '../mutes/button.tsx';
 import { PinButton } from '../pins/button.tsx';
 import { href, NONE, place } from '../route.ts';
-import { Badge, Card, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
+import { Card, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
 import { short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { AcceptButton } from './accept.tsx';
-import { formatLength, STATE_LABELS, toneOfIncident } from './incident.ts';
+import { formatLength } from './incident.ts';
+import { IncidentBadges } from './list.tsx';
 
 export function IncidentDetails({ id }: { id: string }) {
   const path = `api/incidents/${encodeURIComponent(id)}`;
@@ -60,13 +62,16 @@ function Report({ incident, markdown }: { incident: IncidentReport; markdown: st
       <Card class="incident-summary">
         <header class="page-header">
           <p class="faint">
-            <Badge tone={toneOfIncident(incident)}>{STATE_LABELS[state]}</Badge> Incident <code>{id}</code>
+            <IncidentBadges incident={incident} /> Incident <code>{id}</code>
             {environment && ` in ${environment}`}
           </p>
           <div class="toolbar">
             <Copy text={permalink} label="Copy link" title="Copy the permanent link" />
             <Copy text={markdown} label="Copy as Markdown" title="Copy the incident for a post-mortem" />
             <PinButton kind="incident" id={id} />
+            {state === 'open' && !incident.mute && (
+              <MuteButton title="Mute this incident" filter={{ incident: id }} tenant={tenant} />
+            )}
             {state === 'open' && <AcceptButton incident={incident} />}
           </div>
         </header>
@@ -75,6 +80,7 @@ function Report({ incident, markdown }: { incident: IncidentReport; markdown: st
         <Figures incident={incident} />
         <CauseTiles causes={causes} selected={cause} />
       </Card>
+      {state === 'open' && incident.mute && <MuteNotice rule={incident.mute} tenant={tenant} />}
       {incident.notes.map(note => (
         <p class="notice" key={note}>
           {note}
@@ -102,7 +108,7 @@ function Report({ incident, markdown }: { incident: IncidentReport; markdown: st
 }
 
 function Figures({ incident }: { incident: IncidentReport }) {
-  const { onset, end, release, slos } = incident;
+  const { onset, end, release, slos, owner, silent_environments: silent } = incident;
   const sloLinks = slos.map(slo => {
     const [, service, name = slo] = /^(.*)\/(.*)$/.exec(slo) ?? [];
     return (
@@ -116,7 +122,9 @@ function Figures({ incident }: { incident: IncidentReport }) {
       <Stat label="Onset" value={<Since time={onset} />} />
       {end && <Stat label="End" value={<Since time={end} />} />}
       {end && <Stat label="Duration" value={formatLength(incident)} />}
-      <Stat label="Requests hit" value={`about ${short(incident.requests_hit)}`} />
+      {!silent && <Stat label="Requests hit" value={`about ${short(incident.requests_hit)}`} />}
+      {silent && silent.length > 1 && <Stat label="Environments" value={silent.join(', ')} />}
+      {owner && <Stat label="Owner" value={<a href={href('incidents', { owner })}>{owner}</a>} />}
       {release && <Stat label="Release" value={`${release.service} ${release.version}`} />}
       {slos.length > 0 && <Stat label="SLOs" value={<span class="toolbar">{sloLinks}</span>} />}
     </div>

@@ -22,10 +22,19 @@ export function leadsIncident(cause: CauseReport, { causes: [lead], onset, end }
 
 export const STATE_LABELS = { open: 'Open', ended: 'Ended', accepted: 'Accepted' };
 
-export const toneOfIncident = ({ state }: IncidentReport): Tone => (state === 'open' ? 'bad' : 'neutral');
+export function toneOfIncident({ state, severity, mute }: IncidentReport): Tone {
+  if (state !== 'open' || mute) return 'neutral';
+  return severity === 'ticket' ? 'warn' : 'bad';
+}
 
 /** `2 h 5 min` */
 export function formatLength({ duration_seconds: length }: IncidentReport): string {
   const [hours, minutes] = [Math.floor(length / 3600), Math.floor(length / 60) % 60];
   return hours > 0 ? `${hours} h ${minutes} min` : `${minutes} min`;
+}
+
+/** Such as `10 of 14, 2 muted`. */
+export function countHint({ incidents, total, muted }: IncidentsResponse): string {
+  const parts = [incidents.length < total && `${incidents.length} of ${total}`, muted > 0 && `${muted} muted`];
+  return parts.filter(Boolean).join(', ');
 }

@@ -21,8 +21,18 @@ export function IncidentList({ incidents }: { incidents: IncidentReport[] }) {
   );
 }
 
+export function IncidentBadges({ incident }: { incident: IncidentReport }) {
+  const { state, severity, mute } = incident;
+  return (
+    <>
+      <Badge tone={toneOfIncident(incident)}>{STATE_LABELS[state]}</Badge>{' '}
+      <Badge title="Severity">{severity}</Badge> {mute && <Badge title={mute.comment}>muted</Badge>}
+    </>
+  );
+}
+
 function IncidentItem({ incident }: { incident: IncidentReport }) {
-  const { id, tenant, state, onset, end, environment } = incident;
+  const { id, tenant, onset, end, environment, owner } = incident;
   const [series, tone] = [incident.causes[0]?.series, toneOfIncident(incident)];
   return (
     <li>
@@ -30,10 +40,11 @@ function IncidentItem({ incident }: { incident: IncidentReport }) {
         <span class="item-text">
           <b class="item-sentence">{headline(incident)}</b>
           <small class="cut">
-            <Badge tone={tone}>{STATE_LABELS[state]}</Badge> {end ? 'at' : 'since'}{' '}
+            <IncidentBadges incident={incident} /> {end ? 'at' : 'since'}{' '}
             <Since time={end ?? onset} />
             {end && `, after ${formatLength(incident)}`}
             {environment && ` · ${environment}`}
+            {owner && ` · ${owner}`}
           </small>
         </span>
         {series && (
@@ -47,8 +58,8 @@ function IncidentItem({ incident }: { incident: IncidentReport }) {
           </span>
         )}
         <span class="item-figure incident-hit wide">
-          <b>about {short(incident.requests_hit)}</b>
-          <small>requests hit</small>
+          <b>{incident.silent_environments ? 'no spans' : `about ${short(incident.requests_hit)}`}</b>
+          <small>{incident.silent_environments ? 'arrived' : 'requests hit'}</small>
         </span>
         <Icon name="right" />
       </a>

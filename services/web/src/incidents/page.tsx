@@ -1,12 +1,14 @@
 // All incidents that are kept, or the one that the address names.
 import { json } from '../api.ts';
 import type { IncidentsResponse } from '../generated/api.ts';
+import { OwnerFilter } from '../home/owner-filter.tsx';
 import { useLoad, useRefresh } from '../load.ts';
+import { MutesCard } from '../mutes/card.tsx';
 import { change, href, place } from '../route.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
 import { IncidentDetails } from './details.tsx';
-import { STATE_LABELS } from './incident.ts';
+import { countHint, STATE_LABELS } from './incident.ts';
 import { IncidentList } from './list.tsx';
 
 const REFRESH_EVERY = 60_000;
@@ -20,16 +22,18 @@ export function IncidentsPage() {
 
 function AllIncidents() {
   const selected = place.value.query.get('state') ?? '';
-  const { value, error } = useLoad(selected, signal =>
+  const owner = place.value.query.get('owner') || undefined;
+  const { value, error } = useLoad(`${selected}/${owner}`, signal =>
     json<IncidentsResponse>(
       'api/incidents',
-      { state: selected || undefined, limit: INCIDENTS_MAX },
+      { state: selected || undefined, owner, limit: INCIDENTS_MAX },
       { signal },
     ),
   );
   return (
     <div class="page">
       <PageHeader title="Incidents" subtitle="What Clew has noticed, in all environments.">
+        <OwnerFilter owners={value?.incidents.map(incident => incident.owner) ?? []} />
         <div class="segmented">
           {Object.entries({ '': 'All', ...STATE_LABELS }).map(([state, label]) => (
             <button
@@ -57,12 +61,13 @@ function AllIncidents() {
       {value && value.total > 0 && (
         <Card
           title={value.total === 1 ? '1 incident' : `${value.total} incidents`}
-          hint={value.total > INCIDENTS_MAX && `the latest ${INCIDENTS_MAX}`}
+          hint={countHint(value)}
           flush
         >
           <IncidentList incidents={value.incidents} />
         </Card>
       )}
+      <MutesCard />
     </div>
   );
 }

@@ -5,7 +5,7 @@ import { href } from '../route.ts';
 import { Card } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
 import type { Span } from '../time.ts';
-import { loadIncidents } from './incident.ts';
+import { countHint, loadIncidents } from './incident.ts';
 import { IncidentList } from './list.tsx';
 
 /** A shorter range would hide what happened last night. */
@@ -26,7 +26,7 @@ export function RecentIncidents({ load: { value, error } }: { load: Loaded<Incid
   const { incidents = [], total = 0, warning } = value ?? {};
   // That the watcher is switched off needs no reminder on every visit.
   if (total === 0 && !error && (!warning || warning.includes('querier.incidents.enabled'))) return null;
-  const hint = incidents.length < total && `${incidents.length} of ${total}`;
+  const hint = value && countHint(value);
   return (
     <Card title="Incidents" hint={hint} actions={<a href={href('incidents')}>All incidents</a>} flush>
       {error && <Failure error={error} />}

@@ -14,6 +14,7 @@ import {
   nodesNamed,
   parseKind,
 } from '../map/graph.ts';
+import { MuteButton } from '../mutes/button.tsx';
 import { change, href, place, scopeKey, setRange } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Card, PageHeader, Skeleton, Tabs } from '../shell/components.tsx';
@@ -29,6 +30,7 @@ import { LagCard } from './lag.tsx';
 import { Neighbours } from './neighbours.tsx';
 import { OperationTreeCard } from './operation-tree.tsx';
 import { Overview } from './overview.tsx';
+import { OwnerLink, ServiceMutes, useOwner } from './ownership.tsx';
 import { ReleaseCard } from './release-card.tsx';
 import { loadReleases } from './releases.ts';
 import { StatementsCard } from './statements-card.tsx';
@@ -54,11 +56,19 @@ function NamedPage({ name, kind }: { name: string; kind: NodeKind | undefined })
     () => found && node && { ...node, range: found.range, seconds: found.seconds },
     [node],
   );
+  const owner = useOwner(subject);
+  const subtitle = subject && (
+    <>
+      {describe(subject)}
+      {owner && <>, owned by {<OwnerLink owner={owner} />}</>}
+    </>
+  );
   return (
     <div class="page">
-      <PageHeader title={serviceLabel(name, subject)} subtitle={subject && describe(subject)}>
+      <PageHeader title={serviceLabel(name, subject)} subtitle={subtitle}>
         {subject && <Links subject={subject} />}
       </PageHeader>
+      {subject && <ServiceMutes subject={subject} owner={owner} />}
       {error && <Failure error={error} />}
       {node && namesakes.length > 1 && <Namesakes nodes={namesakes} selected={node} />}
       <Lacking of={found} />
@@ -135,6 +145,9 @@ function Links({ subject }: { subject: Subject }) {
       </a>
       {kind === 'service' && (
         <LogsButton label="External logs" service={name} from={subject.range.from} to={subject.range.to} />
+      )}
+      {name && kind !== 'queue' && (
+        <MuteButton title={`Mute this ${kind}`} filter={{ service: name, ...exactScope(subject) }} />
       )}
     </>
   );

@@ -1,0 +1,22 @@
+// Chooses the parameter `owner` of the address. It is hidden while nothing has an owner.
+import { change, place } from '../route.ts';
+
+export function OwnerFilter({ owners }: { owners: (string | undefined)[] }) {
+  const chosen = place.value.query.get('owner') ?? '';
+  const names = [...new Set([...owners, chosen])].filter(Boolean).sort();
+  if (names.length === 0) return null;
+  return (
+    <select
+      aria-label="Filter by owner"
+      value={chosen}
+      onChange={event => change({ owner: event.currentTarget.value || undefined, page: undefined }, true)}
+    >
+      <option value="">All owners</option>
+      {names.map(name => (
+        <option key={name} value={name}>
+          {name}
+        </option>
+      ))}
+    </select>
+  );
+}
