@@ -70,6 +70,7 @@ SETTINGS_BY_TYPE = {
     "size or auto": {"type": ["string", "integer"], "minimum": 0, "pattern":
                      "^ *([0-9._]+ *(k|M|G|T|(?i:k|[kmgt]i|[kmgt]i?b|b|bytes?))?|auto) *$"},
     "list": {"type": ["array", "string"], "items": {"type": ["string", "number"]}},
+    "list of maps": OBJECTS,
     "map": {"type": ["object", "array", "string"]},
     "map of secrets": {"type": ["object", "array", "string"]},
     "text": {"type": ["string", "number", "boolean"]},
@@ -109,6 +110,23 @@ RULES = [
     ("config", settings()),
     ("configStorageType", words("ConfigMap", "Secret")),
     ("redaction", TEXTS),
+    ("incidents.receivers", {"type": "array", "maxItems": 100, "items": {
+        "type": "object", "required": ["name"], "additionalProperties": False,
+        "oneOf": [{"required": [key]} for key in ("alertmanagers", "webhookUrlKey", "slackUrlKey")],
+        "properties": {
+            "name": {"type": "string", "pattern": "^[a-zA-Z0-9_-]{1,40}$"},
+            **dict.fromkeys(("webhookUrlKey", "slackUrlKey", "authorizationKey"),
+                            {"type": "string", "pattern": "^[a-zA-Z0-9_.-]+$"}),
+            **dict.fromkeys(("alertmanagers", "tenants", "environments", "owners"), TEXTS),
+            "severities": {"type": "array", "items": words("page", "ticket")},
+            "sloAlerts": {"type": "boolean"}}}}),
+    ("incidents.mutes", {"type": "array", "maxItems": 200, "items": {
+        "type": "object", "required": ["filter", "author", "end"], "additionalProperties": False,
+        "properties": {
+            **dict.fromkeys(("tenant", "start", "end", "author", "comment"), {"type": "string"}),
+            "filter": {"type": "object", "additionalProperties": False, "properties": dict.fromkeys(
+                ("incident", "error_group", "service", "operation", "namespace", "environment", "owner"),
+                {"type": "string", "minLength": 1})}}}}),
     ("slos", {"type": "array", "items": {"type": "object", "required": ["name", "target"]}}),
     ("incidents.alertmanagers", {"type": "array", "items": {"type": "string", "pattern": "^https?://.+"}}),
     ("pinnedBytesMax", {"anyOf": [{"const": ""}, SETTINGS_BY_TYPE["size"]]}),

@@ -86,6 +86,13 @@ incidents:
   alertmanagers: []
   # -- Each tenant's quota for pinned traces and incidents, such as `1GiB`. Empty: nothing can be pinned.
   pinnedBytesMax: ""
+  # -- Receivers that are limited by `tenants`, `environments`, `owners` and `severities`. Each has a
+  # `name`, and one of `alertmanagers`, `webhookUrlKey` and `slackUrlKey`. These keys and
+  # `authorizationKey` are in `existingSecret`. With `sloAlerts: true`, it also gets the alerts of SLOs.
+  receivers: []
+  # -- Maintenance windows and expected errors, each with a `filter`, an `author` and an `end`
+  # (docs/guides/incidents.md).
+  mutes: []
   existingSecret:
     # -- The secret that holds the URLs of webhooks, and HTTP headers.
     name: ""

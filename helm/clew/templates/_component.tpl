@@ -88,6 +88,17 @@
 {{- if eq (toString .enabled) "false" }}{{ $_ := set $incidents "enabled" false }}{{ end -}}
 {{- with .alertmanagers }}{{ $_ := set $incidents "alertmanagers" . }}{{ end -}}
 {{- with .pinnedBytesMax }}{{ $_ := set $incidents "pinned_bytes_max" . }}{{ end -}}
+{{- with .mutes }}{{ $_ := set $incidents "mutes" . }}{{ end -}}
+{{- $receivers := list -}}
+{{- range $given := .receivers -}}
+{{- $receiver := pick $given "name" "alertmanagers" "tenants" "environments" "owners" "severities" -}}
+{{- if $given.sloAlerts }}{{ $_ := set $receiver "slo_alerts" true }}{{ end -}}
+{{- range $key, $setting := dict "webhookUrlKey" "webhook_url_file" "slackUrlKey" "slack_url_file" "authorizationKey" "authorization_file" -}}
+{{- with get $given $key }}{{ $_ := set $receiver $setting (printf "/etc/clew-receivers/%s" .) }}{{ end -}}
+{{- end -}}
+{{- $receivers = append $receivers $receiver -}}
+{{- end -}}
+{{- with $receivers }}{{ $_ := set $incidents "receivers" . }}{{ end -}}
 {{- end -}}
 {{- with $incidents }}{{ $_ := set $config.querier "incidents" . }}{{ end -}}
 {{- if .Values.access.existingSecret.name }}{{ $_ := set $config "access" (dict "file" "/etc/clew-access/access.yaml") }}{{ end -}}
@@ -231,7 +242,14 @@
 {{- end -}}
 {{- end -}}
 
-{{/* The same for the receivers of incidents. */}}
+{{/* Not empty if `incidents.receivers` have keys in the secret. */}}
+{{- define "clew.receiverKeys" -}}
+{{- range (.Values.incidents).receivers -}}
+{{- list .webhookUrlKey .slackUrlKey .authorizationKey | compact | join "" -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The secrets of the other receivers of incidents, as environment variables. */}}
 {{- define "clew.incidentsEnv" -}}
 {{- with (.Values.incidents).existingSecret -}}
 {{- include "clew.secretEnv" (list .name (dict

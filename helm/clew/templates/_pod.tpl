@@ -228,6 +228,9 @@ spec:
         {{- end }}
         {{- include "clew.rpcTlsMount" $root | nindent 8 }}
         {{- include "clew.accessMount" $root | nindent 8 }}
+        {{- if and (has .role (list "single" "querier")) (include "clew.receiverKeys" $root) }}
+        - {name: receivers, mountPath: /etc/clew-receivers, readOnly: true}
+        {{- end }}
         {{- with concat $tls.mounts (default list $c.extraVolumeMounts) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -257,6 +260,9 @@ spec:
     {{- end }}
     {{- include "clew.rpcTlsVolume" $root | nindent 4 }}
     {{- include "clew.accessVolume" $root | nindent 4 }}
+    {{- if and (has .role (list "single" "querier")) (include "clew.receiverKeys" $root) }}
+    - {name: receivers, secret: {secretName: {{ $root.Values.incidents.existingSecret.name | quote }}}}
+    {{- end }}
     {{- with concat $tls.volumes (default list $c.extraVolumes) }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

@@ -114,12 +114,15 @@ spec:
     {{- $alertmanagers := dig "querier" . "alertmanagers" list (include "clew.config" $root | fromYaml) }}
     {{- if kindIs "slice" $alertmanagers }}{{ $outside = concat $outside $alertmanagers }}{{ end }}
     {{- end }}
+    {{- range dig "querier" "incidents" "receivers" list (include "clew.config" $root | fromYaml) }}
+    {{- $outside = concat $outside (default list .alertmanagers) }}
+    {{- end }}
     {{- range without (uniq $outside) "" }}
     # Metrics and alerts from spans.
     - ports: [{port: {{ include "clew.urlPort" . }}, protocol: TCP}]
     {{- end }}
     {{- with ($root.Values.incidents).existingSecret }}
-    {{- if or .webhookUrlKey .slackUrlKey }}
+    {{- if or .webhookUrlKey .slackUrlKey (include "clew.receiverKeys" $root) }}
     {{- range default (list 443) $policy.webhookPorts }}
     # Webhooks for incidents.
     - ports: [{port: {{ . }}, protocol: TCP}]

@@ -164,13 +164,18 @@
   {{- end -}}
 {{- end -}}
 {{- with (.Values.incidents).existingSecret -}}
-  {{- if ne (empty .name) (omit . "name" | values | compact | empty) -}}
+  {{- if ne (empty .name) (append (omit . "name" | values) (include "clew.receiverKeys" $) | compact | empty) -}}
     {{- fail "incidents.existingSecret: set the name of the secret and at least one of its keys, such as slackUrlKey" -}}
   {{- end -}}
 {{- end -}}
 {{- range $key := list "webhook_url" "slack_url" -}}
   {{- if dig "querier" "incidents" $key "" $.Values.config -}}
     {{- fail (printf "config.querier.incidents.%s: the URL of a webhook is a credential. Use incidents.existingSecret" $key) -}}
+  {{- end -}}
+  {{- range dig "querier" "incidents" "receivers" list $.Values.config -}}
+    {{- if get . $key -}}
+      {{- fail (printf "config.querier.incidents.receivers: %s is a credential. Use incidents.receivers and incidents.existingSecret" $key) -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
 {{- range $key := list "secret_access_key" "session_token" "account_key" "access_key_id" "sse_customer_key" -}}
