@@ -13,6 +13,7 @@ from cluster import wait_until
 from harness import Clew, free_ports, http
 from proxy import Proxy
 from storefront import MARKUP, PRODUCTS, Storefront
+from watched_service import WatchedService, list_incidents, wait_for_states, wait_judged
 
 ACCEPT = [(200, {}, b"ok")] * 20
 ACCEPT_WITH_XML = [(200, {"Content-Type": "text/xml"}, b'<?xml version="1.0"?><Response><Id>7</Id></Response>')] * 20
@@ -69,6 +70,66 @@ def test_every_receiver_learns_of_an_incident_and_its_end_once(
     assert (webhook.requests[0][1]["Authorization"], slack.requests[0][1]["Authorization"]) == ("Bearer canary", None)
 
 
+def test_each_receiver_gets_only_its_own_incidents_and_a_muted_one_reaches_none(
+    start: Callable[..., Clew], alertmanager: str, pager: tuple[list[dict], int], tmp_path: Path
+) -> None:
+    alerts, _ = pager
+    with Proxy("", ACCEPT) as checkout, Proxy("", ACCEPT) as tickets:
+        (tmp_path / "url").write_text(checkout.url + "\n")
+        receivers = [
+            {"name": "on-call", "alertmanagers": [alertmanager], "tenants": ["a"], "severities": ["page"]},
+            {"name": "checkout", "webhook_url_file": str(tmp_path / "url"), "tenants": ["a"], "owners": ["checkout"],
+             "environments": ["production"], "slo_alerts": True},
+            {"name": "tickets", "webhook_url": tickets.url, "severities": ["ticket"]}]
+        server = start("multitenancy_enabled=true", f"querier.incidents.receivers={json.dumps(receivers)}")
+        a, b = server.as_tenant("a"), server.as_tenant("b")
+
+        def post(path: str, body: dict, method: str = "POST") -> dict:
+            response = http(method, server.url + path, json.dumps(body).encode(), a.headers)
+            assert response.status == 200, response
+            return response.json()
+
+        def told(webhook: Proxy) -> list[tuple[str, str]]:
+            return sorted((body["labels"]["service"], body["event"]) for body in bodies(webhook) if "incident" in body)
+
+        def settle() -> None:
+            rounds = server.metric("clew_querier_notification_rounds_total") + 1
+            wait_until(lambda: server.metric("clew_querier_notification_rounds_total") > rounds, "a whole round")
+
+        rule = post("/api/mutes", {"filter": {"service": "cart"}, "duration": "1h"})
+        for view, environment, name, owner, onset in [
+            (a, "production", "orders", "checkout", 42), (a, "production", "cart", "checkout", 46),
+            (a, "production", "search", "discovery", 50), (a, "staging", "mail", "checkout", 50),
+            (b, "production", "billing", "checkout", 50),
+        ]:
+            WatchedService(environment, name, owner).send(view, range(25, 59), failing=range(onset, 59))
+        wait_judged(server)
+        wait_for_states(a, *["open"] * 4)
+        wait_for_states(b, "open")
+        wait_until(lambda: len(alerts) > 1, "the alerts")
+        settle()
+        known = http("GET", f"{alertmanager}/api/v2/alerts").json()
+        assert sorted((each["labels"]["service"], each["labels"]["owner"]) for each in known) == [
+            ("orders", "checkout"), ("search", "discovery")]
+        assert (told(checkout), told(tickets)) == ([("orders", "opened")], [("mail", "opened")])
+        assert bodies(tickets)[0]["labels"]["severity"] == "ticket"
+
+        [search] = list_incidents(a, owner="discovery")
+        post("/api/mutes", {"filter": {"incident": search["id"]}, "until_worse": True})
+        wait_until(lambda: len(http("GET", f"{alertmanager}/api/v2/alerts").json()) == 1, "a resolved alert")
+        for service in ("orders", "cart"):
+            post(f"/api/slos/{service}", {"service": service, "environment": "production", "target": 99.9}, "PUT")
+        wait_until(lambda: any("slo" in body for body in bodies(checkout)), "the alert of an SLO")
+        rounds = server.metric("clew_querier_slo_evaluations_total") + 1
+        wait_until(lambda: server.metric("clew_querier_slo_evaluations_total") > rounds, "a whole evaluation")
+        assert [(body["slo"], body["labels"]["owner"]) for body in bodies(checkout)
+                if "slo" in body and body["labels"]["severity"] == "page"] == [("orders", "checkout")]
+
+        assert http("DELETE", f"{server.url}/api/mutes/{rule['id']}", headers=a.headers).status == 204
+        wait_until(lambda: ("cart", "unmuted") in told(checkout), "the incident that is no longer muted")
+        assert told(checkout) == [("cart", "unmuted"), ("orders", "opened")]
+
+
 def test_an_slo_alert_has_its_own_cause_and_its_alertmanager_gets_no_incidents(
     start: Callable[..., Clew], alertmanager: str, pager: tuple[list[dict], int], tmp_path: Path
 ) -> None:
@@ -112,9 +173,26 @@ def test_the_chart_gives_queriers_their_receivers() -> None:
     assert {8443, 9093} <= {port["port"] for rule in egress for port in rule["ports"]}
 
 
+def test_the_chart_has_limited_receivers_and_mute_rules() -> None:
+    mute = {"filter": {"service": "cart"}, "author": "ops", "end": "2030-01-01T00:00:00Z"}
+    objects = render(merged(BUCKET, {"incidents": {"existingSecret": {"name": "hooks"}, "mutes": [mute], "receivers": [
+        {"name": "shop", "slackUrlKey": "slack", "owners": ["shop"], "sloAlerts": True},
+        {"name": "on-call", "alertmanagers": ["http://alertmanager:9094"], "severities": ["page"]}]}}))
+    assert yaml.safe_load(settings(objects))["querier"]["incidents"] == {"mutes": [mute], "receivers": [
+        {"name": "shop", "slack_url_file": "/etc/clew-receivers/slack", "owners": ["shop"], "slo_alerts": True},
+        {"name": "on-call", "alertmanagers": ["http://alertmanager:9094"], "severities": ["page"]}]}
+    volume = {"name": "receivers", "secret": {"secretName": "hooks"}}
+    assert [owner["metadata"]["name"] for owner, pod in pod_specs(objects)
+            if volume in pod.get("volumes", [])] == ["clew-querier"]
+    egress = named(objects, "NetworkPolicy", "clew-querier")["spec"]["egress"]
+    assert {443, 9094} <= {port["port"] for rule in egress for port in rule["ports"]}
+
+
 @pytest.mark.parametrize("values", [
     {"incidents": {"existingSecret": {"name": "hooks"}}},
     {"incidents": {"existingSecret": {"slackUrlKey": "slack"}}},
+    {"incidents": {"receivers": [{"name": "a", "slackUrlKey": "slack"}]}},
+    {"config": {"querier": {"incidents": {"receivers": [{"name": "a", "slack_url": "https://hooks.example/a"}]}}}},
     {"config": {"querier": {"incidents": {"slack_url": "https://hooks.example/a"}}}},
 ])
 def test_the_chart_takes_webhooks_only_from_a_secret(values: dict) -> None:

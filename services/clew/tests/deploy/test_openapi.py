@@ -22,7 +22,7 @@ OPERATIONS = {
     for method, operation in item.items()
     if method in ("get", "put", "post", "delete", "options")
 }
-PERMISSIONS = ["write", "read", "delete", "monitor", "operate"]
+PERMISSIONS = ["write", "read", "delete", "mute", "monitor", "operate"]
 FORM = "application/x-www-form-urlencoded"
 
 NOW = int(time.time())
@@ -201,6 +201,9 @@ def test_differences_of_traces_match_their_schema(server):
 
 def test_incidents_match_their_schemas(server):
     values = {"id": wait_until(lambda: check(server, "listIncidents")["incidents"], "an incident")[0]["id"]}
+    rule = check(server, "addMute", body={"filter": {"incident": values["id"]}, "duration": "1h"})
+    assert check(server, "listMutes")["mutes"] == [rule] == [check(server, "getIncident", values)["mute"]]
+    check(server, "deleteMute", {"id": rule["id"]}, status=204)
     check(server, "acceptIncident", values, status=204)
     assert check(server, "getIncident", values)["end"]
     check(server, "getIncident", {**values, "format": "markdown"})
@@ -242,7 +245,8 @@ def test_operations_need_the_described_permissions(start, tmp_path):
         assert made.returncode == 0, made.stderr
         headers[permission] = {"Authorization": f"Bearer {made.stdout.strip()}"}
     server = start(f"access.file={file}")
-    accepted = {"none": PERMISSIONS, "authenticated": PERMISSIONS, "monitor": ["monitor", "operate"]}
+    accepted = {"none": PERMISSIONS, "authenticated": PERMISSIONS, "monitor": ["monitor", "operate"],
+                "mute": ["mute", "operate"]}
     wrong = []
     for name, (_, _, _, operation) in OPERATIONS.items():
         needed = operation["x-permission"]

@@ -20,8 +20,8 @@ SETTLING_ROUNDS = 5
 class WatchedService:
     """Minutes count from an hour ago."""
 
-    def __init__(self, environment: str = "production", name: str = "orders") -> None:
-        self.name, self.environment = name, environment
+    def __init__(self, environment: str = "production", name: str = "orders", owner: str = "") -> None:
+        self.name, self.environment, self.owner = name, environment, owner
         self.start = (int(time.time()) // 60 - 60) * 60
 
     def time(self, minute: int) -> str:
@@ -40,7 +40,8 @@ class WatchedService:
                     spans[-1].events.add(name="exception", time_unix_nano=start, attributes=[
                         attribute("exception.type", "Declined"), attribute("exception.message", MESSAGE)])
         body = request(spans, self.name, deployment__environment__name=self.environment,
-                       service__namespace="shop").SerializeToString()
+                       service__namespace="shop", **({"service__owner": self.owner} if self.owner else {})
+                       ).SerializeToString()
         headers = {**server.headers, "Content-Type": "application/x-protobuf"}
         wait_until(lambda: http("POST", server.otlp_http, body, headers).status == 200, "an acknowledgement")
 
@@ -69,7 +70,7 @@ def wait_judged(server: Any) -> None:
 
 def send_open_and_ended(server: Any) -> tuple[WatchedService, Json, Json]:
     """The incident that has ended begins later than the open one."""
-    orders, search = WatchedService(), WatchedService("staging", "search")
+    orders, search = WatchedService(owner="checkout-team"), WatchedService("staging", "search")
     search.start = orders.start
     orders.send(server, range(15, 45), failing=range(35, 45))
     search.send(server, range(20, 54), slow=range(40, 46))

@@ -34,11 +34,27 @@ await run({
 
     assert.match(await copy('Copy as Markdown'), /^# 50 % of POST.*orders fails.*about 150.*## Timeline/s);
     assert.equal(await copy('Copy link'), `${address}/#/incidents/${data.id}`);
+    await page.getByRole('link', { name: 'checkout-team' }).waitFor();
+    await page.getByRole('button', { name: 'Mute', exact: true }).click();
+    await page.getByLabel('Why').fill('known <b>bug</b>');
+    await page.getByRole('button', { name: 'Mute this incident', exact: true }).click();
+    await page.getByText(/Muted until .*: known <b>bug<\/b>/).waitFor();
+    await press('Unmute');
+    await card('Timeline').getByText('No longer muted').waitFor();
     await press('Accept as normal');
     await press('Accept and end the incident');
     await card('Timeline').getByText('Accepted as the new normal').waitFor();
 
+    await here(page, '#/service/orders?from=now-2h');
+    await page.getByRole('link', { name: 'checkout-team' }).waitFor();
+    await page.getByRole('button', { name: 'Mute', exact: true }).click();
+    await page.getByRole('button', { name: 'Mute this service', exact: true }).click();
+    await page.getByText(/Muted until .*service orders/).waitFor();
+    await here(page, '#/errors?from=now-2h');
+    await card('Error groups').getByText('muted', { exact: true }).waitFor();
+
     await here(page, '#/incidents?state=ended');
+    await card('Mute rules').getByText(/service orders/).waitFor();
     await card('1 incident').getByText(/search was \d+ ms slower/).waitFor();
     await here(page, `#/incidents/${'0'.repeat(16)}`);
     await page.getByText('No such incident').waitFor();
