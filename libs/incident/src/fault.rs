@@ -112,11 +112,15 @@ impl TrackedFault {
         }
         let CauseExtent { upstream, downstream, .. } = &cause.extent;
         let is_on_path = upstream.iter().chain(downstream).any(|name| **name == *self.service);
+        // If a caller stops calling one service, the others get a larger share of its calls.
+        let is_diverted = !self.caller.is_empty()
+            && *self.caller == *cause.caller
+            && [self.symptom, cause.about()].contains(&Symptom::Traffic);
         // Each namespace may have its own people on call.
         let namespaces = [&*self.namespace, &*cause.namespace];
         let coincides = self.onset_distance(cause) <= COINCIDENCE_MINUTES
             && (namespaces[0] == namespaces[1] || namespaces.contains(&""))
-            && (is_on_path || is_widespread && self.symptom == cause.about());
+            && (is_on_path || is_diverted || is_widespread && self.symptom == cause.about());
         coincides || self.is_related(cause) && cause.minutes.start <= self.minutes.end
     }
 

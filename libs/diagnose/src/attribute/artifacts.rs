@@ -46,7 +46,7 @@ fn is_recounted(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool 
 
 /// While a system starts, its proxies and gateways answer without the services behind them.
 fn is_starting_up(table: &DiagnosisTable<'_>, more_calls: &CauseCandidate) -> bool {
-    table.timeline.begins_late && more_calls.period.steps.start <= SHORT_WINDOW_STEPS + 1
+    table.timeline.begins_late && more_calls.period.baseline().count() <= SHORT_WINDOW_STEPS + 1
 }
 
 /// Whether a change begins as a fault ends, and is only one if that fault is taken for normal: the
@@ -65,7 +65,11 @@ fn lacks_server_spans(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool
     let [answered, unanswered] =
         [&calls.answered, &calls.unanswered].map(|of| slow.period.totals(of));
     let whole = slow.period.totals(calls.sent());
-    answered[0].count > unanswered[0].count
+    // Messages on the same edge are never answered, so there only the loss of answers tells.
+    let visits = slow.period.totals(table.cells(FaultSite::visits(slow.site.observer())));
+    let lost = ratio(answered[0].count, visits[0].count) * visits[1].count - answered[1].count;
+    (answered[0].count > unanswered[0].count
+        || calls.is_messaging && accounts_for(lost, slow.affected))
         && accounts_for(unanswered[1].count, slow.affected)
         && (added_ms(whole) < MAJOR_SHARE * slow.added_ms
             && added_failures(whole) < MINOR_SHARE * slow.affected

@@ -145,7 +145,9 @@ fn a_service_without_telemetry_opens_nothing() {
                     is_gradual: false,
                 }];
                 let incidents = watch(&Scenario { faults, ..system.clone() }, |_| None).incidents();
-                let verdicts = Vec::from_iter(incidents.iter().map(|of| &of.timeline[0].verdict));
+                let verdicts = Vec::from_iter(
+                    incidents.iter().map(|of| (&of.verdict, &of.faults, of.timeline[0].at / 60)),
+                );
                 assert!(
                     verdicts.is_empty(),
                     "seed {}, {node}, {target:?}: {verdicts:?}",

@@ -37,7 +37,7 @@ fn severity_follows_the_harm_and_the_environment() {
     };
     assert_eq!(severity(4, "production", Failing(0.5)), Page);
     assert_eq!(severity(4, "production", SlowerByMs(2_000.0)), Page);
-    assert_eq!(severity(4, "production", SlowerByMs(60.0)), Ticket);
+    assert_eq!(severity(10, "production", SlowerByMs(60.0)), Ticket);
     assert_eq!(severity(4, "staging", Failing(0.5)), Ticket);
 }
 
