@@ -28,7 +28,8 @@ export const TREND_TONES: Record<ErrorGroupSummary['trend'], Tone> = {
 };
 
 /** Whether it needs attention, which a muted one does not. */
-export const isGrowing = ({ trend, mute }: ErrorGroupSummary) => !mute && (trend === 'new' || trend === 'rising');
+export const isGrowing = ({ trend, mute }: ErrorGroupSummary) =>
+  !mute && (trend === 'new' || trend === 'rising');
 
 /** The exception's class without its package, or else the message. */
 export function titleOf({ exception_type: type, message, unavailable }: ErrorGroupSummary): string {

@@ -35,6 +35,9 @@ export function formatLength({ duration_seconds: length }: IncidentReport): stri
 
 /** Such as `10 of 14, 2 muted`. */
 export function countHint({ incidents, total, muted }: IncidentsResponse): string {
-  const parts = [incidents.length < total && `${incidents.length} of ${total}`, muted > 0 && `${muted} muted`];
+  const parts = [
+    incidents.length < total && `${incidents.length} of ${total}`,
+    muted > 0 && `${muted} muted`,
+  ];
   return parts.filter(Boolean).join(', ');
 }

@@ -40,8 +40,7 @@ function IncidentItem({ incident }: { incident: IncidentReport }) {
         <span class="item-text">
           <b class="item-sentence">{headline(incident)}</b>
           <small class="cut">
-            <IncidentBadges incident={incident} /> {end ? 'at' : 'since'}{' '}
-            <Since time={end ?? onset} />
+            <IncidentBadges incident={incident} /> {end ? 'at' : 'since'} <Since time={end ?? onset} />
             {end && `, after ${formatLength(incident)}`}
             {environment && ` · ${environment}`}
             {owner && ` · ${owner}`}
