@@ -9,6 +9,7 @@ use clew_runtime::Deps;
 
 use crate::config::RulerConfig;
 use crate::metrics::RulerMetrics;
+use crate::owners::OwnerCache;
 use crate::slo::state::SloState;
 
 /// The age that periodic tasks accept. It is too low to have heads summed for them, which would cost
@@ -22,12 +23,20 @@ pub struct Ruler {
     pub(crate) coordinator: Arc<QueryCoordinator>,
     pub(crate) metrics: RulerMetrics,
     pub(crate) slos: SloState,
+    pub(crate) owners: OwnerCache,
 }
 
 impl Ruler {
     pub fn new(config: RulerConfig, deps: Deps, coordinator: Arc<QueryCoordinator>) -> Ruler {
         let metrics = RulerMetrics::new(&deps.metrics);
-        Ruler { config, deps, coordinator, metrics, slos: SloState::default() }
+        Ruler {
+            config,
+            deps,
+            coordinator,
+            metrics,
+            slos: SloState::default(),
+            owners: OwnerCache::default(),
+        }
     }
 
     /// Runs a query of a periodic task, within the memory for reads.
