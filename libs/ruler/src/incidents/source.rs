@@ -38,7 +38,7 @@ impl ClusterSource<'_> {
         read: BoxFuture<'_, Result<T, ServiceError>>,
     ) -> Result<T, ServiceError> {
         let Ruler { deps, coordinator, .. } = self.ruler;
-        let read = deps.reads.run_root(self.tenant.as_str(), read);
+        let read = self.ruler.read(self.tenant, read);
         deps.clock.timeout(coordinator.query_timeout(), read).await.unwrap_or_else(|| {
             Err(ServiceError::new(
                 ErrorKind::Unavailable,

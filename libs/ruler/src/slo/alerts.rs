@@ -93,7 +93,7 @@ impl AlertEvaluator<'_> {
     async fn firing_alerts(&mut self, tenant: &TenantId) -> Result<Vec<FiringAlert>, ServiceError> {
         let statuses = self.ruler.slo_statuses(std::slice::from_ref(tenant));
         let SloStatuses { mut slos, missing, .. } =
-            Box::pin(self.ruler.deps.reads.run_root(tenant.as_str(), statuses)).await?;
+            Box::pin(self.ruler.read(tenant, statuses)).await?;
         if let Some(missing) = missing.message() {
             tracing::info!(%tenant, missing, "evaluated the SLOs without some of the spans");
         }
@@ -128,7 +128,7 @@ impl AlertEvaluator<'_> {
     /// Finds the owners of alerts, and mutes them. What cannot be read stays as in the last round.
     async fn triage(&self, tenant: &TenantId, firing: &mut [FiringAlert]) {
         let (ruler, now) = (self.ruler, self.ruler.deps.clock.now_unix());
-        let read = ruler.deps.reads.run_root(tenant.as_str(), self.read_owners(tenant, firing));
+        let read = ruler.read(tenant, self.read_owners(tenant, firing));
         let (owners, mutes) = (Box::pin(read).await, ruler.mutes(tenant).await);
         for alert in firing {
             let mut known = self.firing.get(tenant).into_iter().flatten();

@@ -70,8 +70,7 @@ impl BurnCauseCache {
             return cause;
         }
         let reader = TenantReader::new(&ruler.coordinator, std::slice::from_ref(tenant));
-        let refresh =
-            ruler.deps.reads.run_root(tenant.as_str(), Box::pin(cause.refresh(reader, slo)));
+        let refresh = ruler.read(tenant, Box::pin(cause.refresh(reader, slo)));
         let outcome = clock.timeout(self.time_left, refresh).await;
         let failure = outcome.map_or(Some("out of time".to_owned()), |of| Some(of.err()?.message));
         if let Some(reason) = failure {
