@@ -1,5 +1,6 @@
 //! A block written by the first release, which every later one must open.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{BlockFooter, BlockOptions, SectionKind, SpanTable, TablePrefix, write_block};
+use clew_block::{BlockOptions, SpanTable, TablePrefix, write_block};
 use clew_model::TraceId;
 use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
 use clew_model::semconv::CountingRules;
@@ -513,6 +513,21 @@ fn a_block_is_corrected_by_the_rules_that_it_was_counted_with() {
             assert_eq!(calls(&retracted), [(queue.to_owned(), 3 - undecided as u64)], "{rules:?}");
         }
     });
+}
+
+/// A client span with attributes that name a server without spans.
+fn client(id: u8, peers: &[(&str, &str)]) -> Bytes {
+    let span = SpanWriter::new([id; 16], [id; 8])
+        .name("call")
+        .kind(CLIENT.into())
+        .times(SECOND, 3 * SECOND)
+        .attributes(peers)
+        .finish();
+    encode_request(
+        &encode_resource([("service.name", "shop"), ("service.namespace", "eu")]),
+        [span],
+    )
+    .into()
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{Block, BlockOptions, SpanTable, TablePrefix, write_block_with_logs};
+use clew_model::TraceId;
 use clew_query::{
     QueryEngine, QueryLimits, RollupPlan, SettledRollup, SpanSource, TableRows, TableSource,
 };
@@ -65,7 +66,7 @@ proptest! {
                 let rows = table.read().row_count() as usize;
                 let [cut, settled] = [cut, settled].map(|at| u32::try_from(at.index(rows) + 1).unwrap());
                 for selection in selections() {
-                    let plan = RollupPlan::new(selection).with_split([split.get(&traces).id]);
+                    let plan = RollupPlan::new(selection).with_split([TraceId([split.get(&traces).id; 16])]);
                     let mut results = Vec::new();
                     for source in [with_sums(cut, settled), source(cut)] {
                         let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(source)];
