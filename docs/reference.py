@@ -23,8 +23,7 @@ FIELD = re.compile(r"((?:^ *///[^\n]*\n)*)((?:^ *#\[[^\n]*\]\n)*)^ *pub(?:\(crat
 
 KINDS = {"ByteSize": "size", "AutoBytes": "size or auto", "HumanDuration": "duration", "bool": "true or false", "String": "text",
          "Option<HumanDuration>": "duration", "Option<u32>": "whole number", "Option<bool>": "true or false",
-         "Secret": "secret", "Vec<String>": "list of texts",
-         "Vec<ReceiverConfig>": "list of maps", "Vec<MuteConfig>": "list of maps", "f64": "number",
+         "Secret": "secret", "Vec<String>": "list of texts", "f64": "number",
          "BTreeMap<String, String>": "map", "BTreeMap<String, Secret>": "map of secrets"}
 
 HEAD = """# Configuration

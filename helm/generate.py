@@ -70,13 +70,14 @@ SETTINGS_BY_TYPE = {
     "size or auto": {"type": ["string", "integer"], "minimum": 0, "pattern":
                      "^ *([0-9._]+ *(k|M|G|T|(?i:k|[kmgt]i|[kmgt]i?b|b|bytes?))?|auto) *$"},
     "list": {"type": ["array", "string"], "items": {"type": ["string", "number"]}},
-    "list of maps": OBJECTS,
     "map": {"type": ["object", "array", "string"]},
     "map of secrets": {"type": ["object", "array", "string"]},
     "text": {"type": ["string", "number", "boolean"]},
     "secret": {"type": ["string", "number", "boolean"]},
 }
 SETTINGS_BY_KEY = {
+    "querier.incidents.receivers": OBJECTS,
+    "querier.incidents.mutes": OBJECTS,
     "telemetry.log_format": {"type": "string", "pattern": "(?i)^(text|json)$"},
     "bucket.sse": {"type": "string", "pattern": "(?i)^(default|s3|kms|kms-dsse|customer)$"},
 }
