@@ -744,6 +744,9 @@ paths:
         - {"name":"service","in":"query","required":false,"description":"Only those with this service as a cause, as its caller, or among the affected endpoints.","schema":{"type":"string"}}
         - {"name":"slo","in":"query","required":false,"description":"Only those that involve this SLO: `NAME`, or `SERVICE/NAME`.","schema":{"type":"string"}}
         - {"name":"state","in":"query","required":false,"description":"Only those in this state.","schema":{"$ref":"#/components/schemas/IncidentState"}}
+        - {"name":"owner","in":"query","required":false,"description":"Only those of this owner. `<none>` selects those without one.","schema":{"type":"string"}}
+        - {"name":"severity","in":"query","required":false,"description":"Only those of this severity.","schema":{"$ref":"#/components/schemas/AlertSeverity"}}
+        - {"name":"muted","in":"query","required":false,"description":"Only those that are muted, or only the others.","schema":{"type":"boolean"}}
         - {"name":"limit","in":"query","required":false,"description":"The number of incidents to return.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":50}}
       responses:
         "200": {"description":"The incidents that match. Those after the first 20 come without texts from spans.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/IncidentsResponse"}}}}
@@ -824,6 +827,7 @@ paths:
         - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"service","in":"query","required":false,"description":"Only this service, with its operations.","schema":{"type":"string"}}
+        - {"name":"owner","in":"query","required":false,"description":"Only the services of this owner. `<none>` selects those without one.","schema":{"type":"string"}}
       responses:
         "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceHealthResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
@@ -2377,6 +2381,11 @@ components:
         target: {"$ref":"#/components/schemas/PatchTarget"}
         span: {"$ref":"#/components/schemas/PatchSpan"}
       required: ["target","span"]
+    AlertSeverity:
+      oneOf:
+        - {"type":"string","const":"ticket","description":"It can wait for working hours."}
+        - {"type":"string","const":"page","description":"Somebody has to look now."}
+      description: "How urgent an incident or the alert of an SLO is."
     AnyValue:
       type: "object"
       properties:
@@ -2763,6 +2772,8 @@ components:
         examples: {"type":"array","items":{"$ref":"#/components/schemas/SpanReference"},"description":"The newest failures from up to three traces."}
         query: {"type":"string","description":"TraceQL that finds the failed spans."}
         peer: {"type":"string","description":"The server without spans that the failed call went to."}
+        ordinary: {"type":"boolean","description":"True for occasional 404s that only the client takes for failures. They are never new or rising."}
+        mute: {"description":"The rule that mutes it.","$ref":"#/components/schemas/MuteReport"}
       required: ["id","service","operation","exception_type","message","example_message","frames","unavailable","count","baseline_count","sampled","new","trend","series","first_seen","last_seen","versions","entry_points","examples","query"]
       description: "Failures that began in the same operation, with the same exception, frames and message."
     ErrorTrend:
@@ -2782,7 +2793,7 @@ components:
         sampled: {"type":"boolean","description":"Whether some counts are estimates, because not all failures could be read."}
         estimated: {"type":"boolean","description":"Whether counts use the weights of senders that sample."}
         suggestion: {"type":"string","description":"What to try instead, if the service, the scope or the tenant has no spans at all."}
-        groups: {"type":"array","items":{"$ref":"#/components/schemas/ErrorGroupSummary"},"description":"New and rising groups first, then the most frequent."}
+        groups: {"type":"array","items":{"$ref":"#/components/schemas/ErrorGroupSummary"},"description":"New and rising groups first, then the most frequent, then ordinary and muted ones."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
       required: ["start","end","baseline_start","baseline_end","step_seconds","total","groups_total","sampled","estimated","groups"]
@@ -2874,6 +2885,10 @@ components:
         tenant: {"type":"string","description":"Only with multitenancy."}
         environment: {"type":"string","description":"Empty if the spans name none."}
         state: {"$ref":"#/components/schemas/IncidentState"}
+        severity: {"$ref":"#/components/schemas/AlertSeverity"}
+        owner: {"type":"string","description":"The owner of the service of its first cause. For a database or a host, that of the caller."}
+        mute: {"description":"The rule that mutes it, or did at its end.","$ref":"#/components/schemas/MuteReport"}
+        silent_environments: {"type":"array","items":{"type":"string"},"description":"Only if all traffic has stopped: in which environments. Such an incident has no causes."}
         headline: {"type":"string","description":"What happened, in at most 100 characters."}
         verdict: {"type":"string","description":"What happened, in one sentence."}
         onset: {"type":"string","format":"date-time"}
@@ -2888,7 +2903,7 @@ components:
         slos: {"type":"array","items":{"type":"string"},"description":"The SLOs that are involved, each as `SERVICE/NAME`."}
         timeline: {"type":"array","items":{"$ref":"#/components/schemas/IncidentTimelineEntry"},"description":"The earliest first."}
         notes: {"type":"array","items":{"type":"string"},"description":"What is missing from this report, as sentences."}
-      required: ["id","environment","state","headline","verdict","onset","duration_seconds","baseline_start","baseline_end","causes","endpoints","requests_hit","slos","timeline","notes"]
+      required: ["id","environment","state","severity","headline","verdict","onset","duration_seconds","baseline_start","baseline_end","causes","endpoints","requests_hit","slos","timeline","notes"]
       description: "A fault, with its causes and its impact."
     IncidentState:
       oneOf:
@@ -2898,17 +2913,18 @@ components:
       type: "object"
       properties:
         at: {"type":"string","format":"date-time"}
-        kind: {"type":"string","description":"What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as `opened`, `cause_changed`, `ended`, `reopened` or `accepted`."}
+        kind: {"type":"string","description":"What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as `opened`, `cause_changed`, `worsened`, `muted`, `unmuted`, `ended`, `reopened` or `accepted`."}
         text: {"type":"string"}
       required: ["at","kind","text"]
       description: "Something that happened in an incident."
     IncidentsResponse:
       type: "object"
       properties:
-        incidents: {"type":"array","items":{"$ref":"#/components/schemas/IncidentReport"},"description":"The open ones by their onset, then the others by their end; the latest first."}
+        incidents: {"type":"array","items":{"$ref":"#/components/schemas/IncidentReport"},"description":"The open ones by their severity and harm, with the muted ones last. Then the others, those that ended last first."}
         total: {"type":"integer","format":"int64","minimum":0,"description":"How many match, including those beyond the limit."}
+        muted: {"type":"integer","format":"int64","minimum":0,"description":"How many of these are open and muted."}
         warning: {"type":"string","description":"Why incidents may be missing or out of date at present."}
-      required: ["incidents","total"]
+      required: ["incidents","total","muted"]
       description: "The incidents that match. Those after the first 20 come without texts from spans."
     InstantSeries:
       type: "object"
@@ -3034,6 +3050,50 @@ components:
         span: {"$ref":"#/components/schemas/PatchSpan"}
         changes: {"type":"array","items":{"$ref":"#/components/schemas/PatchChange"}}
       required: ["span","changes"]
+    MuteFilter:
+      type: "object"
+      additionalProperties: false
+      properties:
+        incident: {"type":"string","description":"The ID of an incident."}
+        error_group: {"type":"string","description":"The ID of an error group."}
+        service: {"type":"string","description":"The service of an incident's first cause, of an error group, or of an SLO."}
+        operation: {"type":"string","description":"The operation of that cause or error group."}
+        namespace: {"type":"string","description":"`<none>` selects the services without one, as for `environment` and `owner`."}
+        environment: {"type":"string"}
+        owner: {"type":"string"}
+      description: "What a rule mutes. All given fields must match, so `{}` mutes the whole tenant."
+    MuteList:
+      type: "object"
+      properties:
+        mutes: {"type":"array","items":{"$ref":"#/components/schemas/MuteReport"}}
+      required: ["mutes"]
+      description: "The rules that are in effect or will be, those that end first at the top."
+    MuteReport:
+      type: "object"
+      properties:
+        id: {"type":"string"}
+        filter: {"$ref":"#/components/schemas/MuteFilter"}
+        start: {"type":"string","format":"date-time"}
+        end: {"type":"string","format":"date-time"}
+        until_worse: {"type":"boolean"}
+        author: {"type":"string","description":"Empty if it is not known."}
+        comment: {"type":"string"}
+        configured: {"type":"boolean","description":"Whether it comes from the settings, so that only an operator can remove it."}
+      required: ["id","filter","start","end","until_worse","author","comment","configured"]
+      description: "A rule by which nobody is notified of something."
+    MuteRequest:
+      type: "object"
+      additionalProperties: false
+      properties:
+        filter: {"$ref":"#/components/schemas/MuteFilter"}
+        start: {"type":"string","description":"In RFC 3339, like `end`. By default, now."}
+        end: {"type":"string","description":"At most a year from now."}
+        duration: {"type":"string","description":"The time from `start`, such as `2h`, instead of `end`."}
+        until_worse: {"type":"boolean","description":"Leaves out incidents that do twice the harm of the worst matching one of the last day. Without `end` and `duration`, the rule lasts a week."}
+        author: {"type":"string","description":"Only used without access control. Otherwise the author is the caller."}
+        comment: {"type":"string"}
+      required: ["filter"]
+      description: "A new rule. It needs `end`, `duration` or `until_worse`."
     NodeDisk:
       type: "object"
       properties:
@@ -3496,6 +3556,7 @@ components:
         health: {"$ref":"#/components/schemas/Health","description":"Never `lagging`, which only the service graph knows."}
         slowdown: {"anyOf":[{"$ref":"#/components/schemas/LatencyShift"},{"type":"null"}],"description":"Set if it is slower, even if it is also failing."}
         filter: {"type":"string","description":"The TraceQL condition for the counted spans."}
+        owner: {"type":"string","description":"The value of the resource attribute in `querier.incidents.owner_attribute`."}
       required: ["name","unit","requests","failures","mean_ms","p50_ms","p99_ms","health","slowdown","filter"]
       description: "The requests of a service or an operation."
     ServiceHealthResponse:

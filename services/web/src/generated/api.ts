@@ -3,6 +3,11 @@
 export type AddedOrRemovedSpan = { target: PatchTarget, span: PatchSpan, };
 
 /**
+ * How urgent an incident or the alert of an SLO is.
+ */
+export type AlertSeverity = "ticket" | "page";
+
+/**
  * A value of OTLP. At most one of the properties is set.
  */
 export type AnyValue = { stringValue?: string, boolValue?: boolean, intValue?: Int64, doubleValue?: Double, bytesValue?: string, arrayValue?: ArrayValue, kvlistValue?: KeyValueList, };
@@ -622,6 +627,14 @@ query: string,
  */
 peer?: string,
 /**
+ * True for occasional 404s that only the client takes for failures. They are never new or rising.
+ */
+ordinary?: boolean,
+/**
+ * The rule that mutes it.
+ */
+mute?: MuteReport,
+/**
  * Left out if there is none, like `environment`.
  */
 namespace?: string, environment?: string, };
@@ -703,7 +716,7 @@ estimated: boolean,
  */
 suggestion?: string,
 /**
- * New and rising groups first, then the most frequent.
+ * New and rising groups first, then the most frequent, then ordinary and muted ones.
  */
 groups: Array<ErrorGroupSummary>,
 /**
@@ -825,7 +838,19 @@ tenant?: string,
 /**
  * Empty if the spans name none.
  */
-environment: string, state: IncidentState,
+environment: string, state: IncidentState, severity: AlertSeverity,
+/**
+ * The owner of the service of its first cause. For a database or a host, that of the caller.
+ */
+owner?: string,
+/**
+ * The rule that mutes it, or did at its end.
+ */
+mute?: MuteReport,
+/**
+ * Only if all traffic has stopped: in which environments. Such an incident has no causes.
+ */
+silent_environments?: Array<string>,
 /**
  * What happened, in at most 100 characters.
  */
@@ -883,7 +908,7 @@ export type IncidentState = "open" | "ended" | "accepted";
 export type IncidentTimelineEntry = { at: string,
 /**
  * What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as
- * `opened`, `cause_changed`, `ended`, `reopened` or `accepted`.
+ * `opened`, `cause_changed`, `worsened`, `muted`, `unmuted`, `ended`, `reopened` or `accepted`.
  */
 kind: string, text: string, };
 
@@ -905,6 +930,18 @@ slo?: string,
  * Only those in this state.
  */
 state?: IncidentState,
+/**
+ * Only those of this owner. `<none>` selects those without one.
+ */
+owner?: string,
+/**
+ * Only those of this severity.
+ */
+severity?: AlertSeverity,
+/**
+ * Only those that are muted, or only the others.
+ */
+muted?: boolean,
 /**
  * The number of incidents to return.
  */
@@ -935,13 +972,18 @@ namespace?: string, };
  */
 export type IncidentsResponse = {
 /**
- * The open ones by their onset, then the others by their end; the latest first.
+ * The open ones by their severity and harm, with the muted ones last. Then the others, those
+ * that ended last first.
  */
 incidents: Array<IncidentReport>,
 /**
  * How many match, including those beyond the limit.
  */
 total: number,
+/**
+ * How many of these are open and muted.
+ */
+muted: number,
 /**
  * Why incidents may be missing or out of date at present.
  */
@@ -1046,6 +1088,75 @@ status?: PartialStatus,
 message?: string, };
 
 export type ModifiedSpan = { span: PatchSpan, changes: Array<PatchChange>, };
+
+/**
+ * What a rule mutes. All given fields must match, so `{}` mutes the whole tenant.
+ */
+export type MuteFilter = {
+/**
+ * The ID of an incident.
+ */
+incident?: string,
+/**
+ * The ID of an error group.
+ */
+error_group?: string,
+/**
+ * The service of an incident's first cause, of an error group, or of an SLO.
+ */
+service?: string,
+/**
+ * The operation of that cause or error group.
+ */
+operation?: string,
+/**
+ * `<none>` selects the services without one, as for `environment` and `owner`.
+ */
+namespace?: string, environment?: string, owner?: string, };
+
+/**
+ * The rules that are in effect or will be, those that end first at the top.
+ */
+export type MuteList = { mutes: Array<MuteReport>, };
+
+/**
+ * A rule by which nobody is notified of something.
+ */
+export type MuteReport = { id: string, filter: MuteFilter, start: string, end: string, until_worse: boolean,
+/**
+ * Empty if it is not known.
+ */
+author: string, comment: string,
+/**
+ * Whether it comes from the settings, so that only an operator can remove it.
+ */
+configured: boolean, };
+
+/**
+ * A new rule. It needs `end`, `duration` or `until_worse`.
+ */
+export type MuteRequest = { filter: MuteFilter,
+/**
+ * In RFC 3339, like `end`. By default, now.
+ */
+start?: string,
+/**
+ * At most a year from now.
+ */
+end?: string,
+/**
+ * The time from `start`, such as `2h`, instead of `end`.
+ */
+duration?: string,
+/**
+ * Leaves out incidents that do twice the harm of the worst matching one of the last day. Without
+ * `end` and `duration`, the rule lasts a week.
+ */
+until_worse?: boolean,
+/**
+ * Only used without access control. Otherwise the author is the caller.
+ */
+author?: string, comment?: string, };
 
 export type NodeDisk = { size_bytes: number, available_bytes: number, };
 
@@ -1750,7 +1861,11 @@ export type ServiceHealth = {
 /**
  * The TraceQL condition for the counted spans.
  */
-filter: string, name: string, unit: TrafficUnit,
+filter: string,
+/**
+ * The value of the resource attribute in `querier.incidents.owner_attribute`.
+ */
+owner?: string, name: string, unit: TrafficUnit,
 /**
  * Of the whole range and accurate to 1 %, like `p99_ms`.
  */
@@ -1782,6 +1897,10 @@ export type ServiceHealthQuery = {
  * Only this service, with its operations.
  */
 service?: string,
+/**
+ * Only the services of this owner. `<none>` selects those without one.
+ */
+owner?: string,
 /**
  * The start of the time range; by default, an hour before its end.
  */
