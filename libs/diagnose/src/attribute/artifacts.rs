@@ -1,13 +1,16 @@
 //! Recognises changes in the measurement, as opposed to the system.
 
+use std::ops::Range;
+
 use super::{accounts_for, failed_calls};
 use crate::account::lacks_time;
 use crate::detect::CauseCandidate;
 use crate::diagnosis::CauseKind;
 use crate::stats::{FaultPeriod, ratio};
-use crate::table::{DiagnosisTable, FaultSite, added_failures, added_ms};
+use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, added_failures, added_ms};
 use crate::thresholds::{
-    BRIEF_STEPS, DRASTIC_GROWTH, GROWTH_MIN, MAJOR_SHARE, MINOR_SHARE, SHORT_WINDOW_STEPS,
+    BRIEF_STEPS, CLEAR_GROWTH, DRASTIC_GROWTH, GROWTH_MIN, MAJOR_SHARE, MINOR_SHARE,
+    SHORT_WINDOW_STEPS,
 };
 
 pub(super) fn is_artifact(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool {
@@ -18,6 +21,7 @@ pub(super) fn is_artifact(table: &DiagnosisTable<'_>, candidate: &CauseCandidate
                 has_only_moved(table, candidate)
                     || awaits_consumers(table, candidate)
                     || is_starting_up(table, candidate)
+                    || ends_dip(table, candidate)
             }
             CauseKind::Call => lacks_server_spans(table, candidate),
             _ => false,
@@ -47,6 +51,26 @@ fn is_recounted(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool 
 /// While a system starts, its proxies and gateways answer without the services behind them.
 fn is_starting_up(table: &DiagnosisTable<'_>, more_calls: &CauseCandidate) -> bool {
     table.timeline.begins_late && more_calls.period.baseline().count() <= SHORT_WINDOW_STEPS + 1
+}
+
+/// Whether calls are only back from a dip, at the level with which the baseline began.
+fn ends_dip(table: &DiagnosisTable<'_>, more_calls: &CauseCandidate) -> bool {
+    let CauseCandidate { site, ref period, .. } = *more_calls;
+    let [calls, visits] =
+        [site, FaultSite::visits(site.observer())].map(|of| table.site_totals(of));
+    let per_visit = |steps: Range<usize>| {
+        ratio(
+            SeriesTotals::sum(&calls[steps.clone()]).count,
+            SeriesTotals::sum(&visits[steps]).count,
+        )
+    };
+    let (first, onset) = (table.timeline.baseline_start, period.steps.start);
+    let length = onset.saturating_sub(first) / 3;
+    let now = per_visit(period.steps.clone());
+    // The step before the onset may have some of the additional calls.
+    length >= BRIEF_STEPS
+        && CLEAR_GROWTH * per_visit(onset - 1 - BRIEF_STEPS..onset - 1) <= now
+        && GROWTH_MIN * per_visit(first..first + length) >= now
 }
 
 /// Whether a change begins as a fault ends, and is only one if that fault is taken for normal: the

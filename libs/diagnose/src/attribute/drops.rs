@@ -5,7 +5,9 @@ use crate::detect::traffic::SystemActivity;
 use crate::diagnosis::{CauseKind, TrafficLoss};
 use crate::stats::{FaultPeriod, largest, poisson_deviance, ratio, score_needed};
 use crate::table::{DiagnosisTable, FaultSite, StepCell};
-use crate::thresholds::{BRIEF_STEPS, DRASTIC_GROWTH, MAJOR_SHARE, REMAINING_MAX, SIGNIFICANCE};
+use crate::thresholds::{
+    BRIEF_STEPS, DRASTIC_GROWTH, MAJOR_SHARE, MINOR_SHARE, REMAINING_MAX, SIGNIFICANCE, TRACES_MIN,
+};
 
 /// Where the calls went that a service did not get.
 #[derive(Debug, Default)]
@@ -137,7 +139,12 @@ pub(super) fn locate(
 ) -> bool {
     let (service, period) = (drop.culprit, &drop.period);
     let comparison = DropComparison { table, service, period, scale: activity.scale(period) };
-    let (missing, (usual, now)) = (comparison.missing_calls(), comparison.visits(service));
+    let (mut missing, (usual, now)) = (comparison.missing_calls(), comparison.visits(service));
+    // A service that answers calls without spans also takes its messages without them.
+    let served = comparison.counts(table.served(service)).1;
+    if missing.unmatched >= f64::max(2.0 * TRACES_MIN, MINOR_SHARE * served) {
+        missing.unmatched += missing.by_queue.drain(..).map(|(_, count)| count).sum::<f64>();
+    }
     let expected = usual - missing.idle;
     // If its callers are nearly idle, a service may get no requests at all by chance.
     let [before, _] = period.totals(table.cells(drop.site));

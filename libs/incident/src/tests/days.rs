@@ -3,6 +3,7 @@
 #[path = "../../../diagnose/tests/scenarios/sums.rs"]
 mod sums;
 
+use clew_model::otlp::view::kind;
 use clew_rollup::MINUTE_NANOS;
 use clew_workload::scenario::{
     FaultEffect as Effect, FaultTarget, NodeKind, Scenario, ScenarioFault, SkeletonSpan,
@@ -134,7 +135,12 @@ fn a_service_without_telemetry_opens_nothing() {
     let mut cases = 0;
     for system in healthy_systems(|of| of.system.nodes.len() > 5) {
         let nodes = &system.system.nodes;
-        for node in (0..nodes.len() - 1).filter(|at| nodes[*at].kind.is_traced()).rev().take(3) {
+        // Only callers can tell that it still works. A mere consumer looks like one that has stopped.
+        let mut is_called = vec![false; nodes.len()];
+        Scenario { window: 0..1, ..system.clone() }.run(|trace| {
+            trace.iter().for_each(|span| is_called[span.node] |= span.kind == kind::SERVER);
+        });
+        for node in (0..nodes.len() - 1).filter(|at| is_called[*at]).rev().take(3) {
             for target in [FaultTarget::Visits(1.0), FaultTarget::Visits(0.5)] {
                 let faults = vec![ScenarioFault {
                     node,
@@ -173,7 +179,7 @@ fn the_traffic_that_returns_after_a_proxy_has_answered_404_is_no_fault() {
             for incident in watched.incidents() {
                 let is_outage = minutes.contains(&u64::from(incident.onset - START))
                     && incident.end.is_some_and(|end| u64::from(end - START) <= minutes.end + 1);
-                let found = (watched.summary(), incident.verdict);
+                let found = (watched.summary(), incident.faults, incident.timeline);
                 assert!(is_outage, "seed {}, from {start}: {found:?}", system.seed);
             }
             assert!(start < 30 || watched.incidents().len() == 1, "{:?}", watched.summary());

@@ -79,8 +79,12 @@ fn is_baseline_too_short(cause: &Cause) -> bool {
 /// The cause of a diagnosis that best explains one that screening has found.
 fn confirming_cause<'a>(cause: &Cause, diagnosis: &'a Diagnosis) -> Option<&'a Cause> {
     let fault = TrackedFault::new(cause);
-    let explaining =
-        diagnosis.causes.iter().filter(|of| of.kind != CauseKind::Mix && fault.is_explained_by(of));
+    // In the recent minutes alone, the end of a dip looks like more calls.
+    let may_confirm = |of: &Cause| cause.kind != CauseKind::MoreCalls || of.kind == cause.kind;
+    let explaining = diagnosis
+        .causes
+        .iter()
+        .filter(|of| of.kind != CauseKind::Mix && fault.is_explained_by(of) && may_confirm(of));
     explaining.min_by_key(|of| !fault.is_same(of))
 }
 
