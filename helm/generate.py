@@ -70,7 +70,6 @@ SETTINGS_BY_TYPE = {
     "size or auto": {"type": ["string", "integer"], "minimum": 0, "pattern":
                      "^ *([0-9._]+ *(k|M|G|T|(?i:k|[kmgt]i|[kmgt]i?b|b|bytes?))?|auto) *$"},
     "list": {"type": ["array", "string"], "items": {"type": ["string", "number"]}},
-    "list of maps": OBJECTS,
     "map": {"type": ["object", "array", "string"]},
     "map of secrets": {"type": ["object", "array", "string"]},
     "text": {"type": ["string", "number", "boolean"]},
@@ -78,6 +77,8 @@ SETTINGS_BY_TYPE = {
 }
 SETTINGS_BY_KEY = {
     "querier.link_patterns": {"type": ["array", "string"], "items": {"type": "object", "required": ["url"]}},
+    "querier.incidents.receivers": OBJECTS,
+    "querier.incidents.mutes": OBJECTS,
     "telemetry.log_format": {"type": "string", "pattern": "(?i)^(text|json)$"},
     "bucket.sse": {"type": "string", "pattern": "(?i)^(default|s3|kms|kms-dsse|customer)$"},
 }
