@@ -652,6 +652,7 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
@@ -661,7 +662,7 @@ paths:
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"service","in":"query","required":false,"description":"Only this service, and its dependencies in both directions.","schema":{"type":"string"}}
       responses:
-        "200": {"description":"The changes within a time range. Each `_total` is the length of a list before it was cut.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ChangesResponse"}}}}
+        "200": {"description":"The changes within a time range. Each `_total` is the length of a list before it was cut.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ChangesResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -679,6 +680,7 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
@@ -692,7 +694,7 @@ paths:
         - {"name":"about","in":"query","required":false,"description":"By default, whatever got worse.","schema":{"$ref":"#/components/schemas/Symptom"}}
         - {"name":"quantile","in":"query","required":false,"description":"The quantile of the durations in `changed`: more than 0, and less than 1.","schema":{"type":"number","format":"double","default":0.99}}
       responses:
-        "200": {"description":"What changed, and why.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/DiagnoseResponse"}}}}
+        "200": {"description":"What changed, and why.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/DiagnoseResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -710,6 +712,7 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
@@ -722,7 +725,7 @@ paths:
         - {"name":"q","in":"query","required":false,"description":"Only failures in traces that match this TraceQL filter.","schema":{"type":"string"}}
         - {"name":"limit","in":"query","required":false,"description":"The maximum number of groups.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":100}}
       responses:
-        "200": {"description":"The failures within a time range.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ErrorsResponse"}}}}
+        "200": {"description":"The failures within a time range.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ErrorsResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -740,6 +743,7 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
@@ -753,7 +757,7 @@ paths:
         - {"name":"muted","in":"query","required":false,"description":"Only those that are muted, or only the others.","schema":{"type":"boolean"}}
         - {"name":"limit","in":"query","required":false,"description":"The number of incidents to return.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":50}}
       responses:
-        "200": {"description":"The incidents that match. Those after the first 20 come without texts from spans.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/IncidentsResponse"}}}}
+        "200": {"description":"The incidents that match. Those after the first 20 come without texts from spans.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/IncidentsResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -771,6 +775,7 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
@@ -783,7 +788,7 @@ paths:
         - {"name":"slowest","in":"query","required":false,"description":"Only the slowest 5 % of the requests of each period.","schema":{"type":"boolean"}}
         - {"name":"compare","in":"query","required":false,"description":"Whether to add the period of the same length before. A baseline implies this.","schema":{"type":"boolean"}}
       responses:
-        "200": {"description":"The operations of an endpoint.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/OperationTreeResponse"}}}}
+        "200": {"description":"The operations of an endpoint.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/OperationTreeResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -801,13 +806,14 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"q","in":"query","required":false,"description":"Words, phrases and conditions, such as `timeout service=cart -status=4xx`.","schema":{"type":"string"}}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
         - {"name":"suggest","in":"query","required":false,"description":"Whether to look for reasons why the search finds nothing.","schema":{"type":"boolean"}}
       responses:
-        "200": {"description":"What a text in the search syntax means.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/TranslateResponse"}}}}
+        "200": {"description":"What a text in the search syntax means.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/TranslateResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -825,6 +831,7 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
@@ -833,7 +840,7 @@ paths:
         - {"name":"service","in":"query","required":false,"description":"Only this service, with its operations.","schema":{"type":"string"}}
         - {"name":"owner","in":"query","required":false,"description":"Only the services of this owner. `<none>` selects those without one.","schema":{"type":"string"}}
       responses:
-        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceHealthResponse"}}}}
+        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceHealthResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -851,6 +858,7 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
@@ -860,7 +868,7 @@ paths:
         - {"name":"kind","in":"query","required":false,"description":"Only the nodes of this kind, with all their edges.","schema":{"$ref":"#/components/schemas/NodeKind"}}
         - {"name":"details","in":"query","required":false,"description":"Adds percentiles and operations. It needs `name`.","schema":{"type":"boolean"}}
       responses:
-        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceGraphResponse"}}}}
+        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceGraphResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -878,6 +886,7 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
@@ -887,7 +896,7 @@ paths:
         - {"name":"kind","in":"query","required":false,"description":"By default, `service`.","schema":{"$ref":"#/components/schemas/NodeKind"}}
         - {"name":"steps","in":"query","required":false,"description":"About how many steps there are at most.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":360,"default":90}}
       responses:
-        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceHistoryResponse"}}}}
+        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceHistoryResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -905,13 +914,14 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
         - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
       responses:
-        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ScopesResponse"}}}}
+        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ScopesResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -929,10 +939,11 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
       responses:
-        "200": {"description":"The SLOs from files and those set by API.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/SlosResponse"}}}}
+        "200": {"description":"The SLOs from files and those set by API.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/SlosResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -950,6 +961,7 @@ paths:
         - {"$ref":"#/components/parameters/Tenant"}
         - {"$ref":"#/components/parameters/AllowPartial"}
         - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
         - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
@@ -958,7 +970,7 @@ paths:
         - {"name":"service","in":"query","required":false,"description":"Only this service.","schema":{"type":"string"}}
         - {"name":"limit","in":"query","required":false,"description":"The maximum length of each list.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":10000,"default":100}}
       responses:
-        "200": {"description":"Services, operations and attributes are listed with the most bytes first.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/UsageResponse"}}}}
+        "200": {"description":"Services, operations and attributes are listed with the most bytes first.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/UsageResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}

@@ -46,17 +46,18 @@ pub fn balance_replicas(nodes: &[CandidateNode], shards: &mut [Vec<usize>], coun
 fn complete_shard(shard: &mut Vec<usize>, zones: &[usize], count: usize, loads: &mut NodeLoads) {
     let present = std::mem::take(shard);
     present.iter().for_each(|node| loads.counts[*node] -= 1);
+    let position = |node: &usize| present.iter().position(|of| of == node).unwrap_or(usize::MAX);
     while shard.len() < count {
         let rank = |node: &usize| {
             let is_zone_taken = shard.iter().any(|other| zones[*other] == zones[*node]);
-            let position = present.iter().position(|other| other == node).unwrap_or(usize::MAX);
-            (is_zone_taken, position, loads.next_cost(*node))
+            (is_zone_taken, position(node), loads.next_cost(*node))
         };
         let free = (0..zones.len()).filter(|node| !shard.contains(node));
         let Some(node) = free.min_by_key(rank) else { break };
         loads.counts[node] += 1;
         shard.push(node);
     }
+    shard.sort_by_key(position);
 }
 
 /// The replicas that can leave a node without costing their shard a zone. Followers come first,

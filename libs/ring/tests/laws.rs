@@ -1,7 +1,7 @@
 //! The guarantees of placement: stable results across releases, balance, and little movement.
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clew_model::{TenantId, TraceId};

@@ -1,27 +1,26 @@
 //! The server that `clew demo` starts for itself.
 
-use std::io::Write as _;
 use std::net::TcpListener;
 use std::path::Path;
 
 use clew_config::LoadedConfig;
-use clew_tools::cli::DemoArgs;
-use clew_tools::demo;
 use clew_wiring::Config;
 
 use crate::serve::{self, ServeError};
 
-/// Runs the server and the shop until a signal arrives, and then removes the data.
-pub(crate) async fn run_with_server(mut args: DemoArgs) -> Result<(), ServeError> {
+/// Runs the server and the shop until a signal arrives, and then removes the data. `run_shop` gets the
+/// server's URL.
+pub(crate) async fn run_with_server(
+    mut settings: Vec<String>,
+    run_shop: impl AsyncFnOnce(String) -> Result<(), String>,
+) -> Result<(), ServeError> {
     let create = |parent: &Path| tempfile::Builder::new().prefix("clew-demo-").tempdir_in(parent);
     // The container image has no /tmp.
     let directory =
         create(&std::env::temp_dir()).or_else(|_| create(Path::new("."))).map_err(|error| {
             ServeError::Demo(format!("cannot create a temporary directory (set TMPDIR): {error}"))
         })?;
-    let mut settings = vec!["telemetry.log_level=warn".to_owned()];
-    settings.extend(args.http_addr.iter().map(|addr| format!("http_addr={addr}")));
-    settings.append(&mut args.settings);
+    settings.insert(0, "telemetry.log_level=warn".to_owned());
     // The environment may name the bucket and the receivers of a real cluster, so it is left out.
     let LoadedConfig::<Config> { mut config, mut warnings } =
         clew_config::load(None, [], &settings)?;
@@ -41,13 +40,7 @@ pub(crate) async fn run_with_server(mut args: DemoArgs) -> Result<(), ServeError
     }
     warnings.extend(config.resolve_trace_horizon());
     config.check()?;
-    args.url = Some(format!("http://{}", config.http_addr.replace("0.0.0.0:", "127.0.0.1:")));
-    let shop = async {
-        demo::wait_for_server(&args).await?;
-        // If standard output is closed, the shop goes on without it.
-        let print = &mut |text: &str| drop(std::io::stdout().write_all(text.as_bytes()));
-        demo::run(args, print).await.map_err(|error| error.to_string())
-    };
+    let shop = run_shop(format!("http://{}", config.http_addr.replace("0.0.0.0:", "127.0.0.1:")));
     // Otherwise the shop would hold up the shutdown, and complain about it.
     let shop = async {
         tokio::select! {

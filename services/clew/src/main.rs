@@ -22,7 +22,7 @@ use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 use clew_config::LoadedConfig;
-use clew_tools::cli::{MigrateConfigArgs, ProbeArgs, SloCheckArgs, SloCommand};
+use clew_tools::cli::{DemoArgs, MigrateConfigArgs, ProbeArgs, SloCheckArgs, SloCommand};
 use clew_tools::query::{self, QueryCommandError, ResultStatus};
 use clew_tools::{
     blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, pin, probe, rollback, slo,
@@ -65,7 +65,7 @@ fn main() -> ExitCode {
         ClewCommand::Demo(args) if args.has_server() => {
             run_streaming(async |out| clew_tools::demo::run(args, out).await)
         }
-        ClewCommand::Demo(args) => serve(demo::run_with_server(args)),
+        ClewCommand::Demo(args) => run_demo_with_server(args),
         ClewCommand::Config(options) => {
             let text = options.settings().and_then(|c| c.to_yaml().map_err(|e| e.to_string()));
             text.map_or_else(|error| usage_error(&error), |text| print(&(text + ACCESS_SETUPS)))
@@ -123,6 +123,19 @@ fn main() -> ExitCode {
         ClewCommand::Completion(options) => completion(options.shell),
         ClewCommand::Version => print(&format!("clew {}\n", env!("CARGO_PKG_VERSION"))),
     }
+}
+
+fn run_demo_with_server(mut args: DemoArgs) -> ExitCode {
+    let mut settings =
+        Vec::from_iter(args.http_addr.iter().map(|addr| format!("http_addr={addr}")));
+    settings.append(&mut args.settings);
+    serve(demo::run_with_server(settings, async |url| {
+        args.url = Some(url);
+        clew_tools::demo::wait_for_server(&args).await?;
+        // If standard output is closed, the shop goes on without it.
+        let print = &mut |text: &str| drop(std::io::stdout().write_all(text.as_bytes()));
+        clew_tools::demo::run(args, print).await.map_err(|error| error.to_string())
+    }))
 }
 
 fn serve(server: impl Future<Output = Result<(), serve::ServeError>>) -> ExitCode {

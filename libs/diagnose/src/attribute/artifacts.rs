@@ -15,6 +15,7 @@ use crate::thresholds::{
 
 pub(super) fn is_artifact(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool {
     is_recounted(table, candidate)
+        || candidate.is_slowdown() && was_idle(table, candidate)
         || match candidate.kind {
             CauseKind::OwnTime => has_only_moved(table, candidate),
             CauseKind::MoreCalls => {
@@ -46,6 +47,15 @@ fn is_recounted(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool 
     let is_a_count =
         matches!(candidate.kind, CauseKind::MoreCalls | CauseKind::Mix | CauseKind::Traffic);
     is_renamed || (is_a_count && old_steps <= SHORT_WINDOW_STEPS)
+}
+
+/// Whether traffic has only come back: the mean did not grow, and the baseline has just the few visits
+/// or calls that got through an outage.
+fn was_idle(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool {
+    let CauseCandidate { site, ref period, each: (from_ms, to_ms), .. } = *slow;
+    let [before, now] = period.totals(table.cells(site));
+    let usual_per_step = ratio(before.count, period.baseline().count() as f64);
+    to_ms <= from_ms && usual_per_step < MINOR_SHARE * ratio(now.count, period.steps.len() as f64)
 }
 
 /// While a system starts, its proxies and gateways answer without the services behind them.
@@ -92,8 +102,9 @@ fn lacks_server_spans(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool
     // Messages on the same edge are never answered, so there only the loss of answers tells.
     let visits = slow.period.totals(table.cells(FaultSite::visits(slow.site.observer())));
     let lost = ratio(answered[0].count, visits[0].count) * visits[1].count - answered[1].count;
-    (answered[0].count > unanswered[0].count
-        || calls.is_messaging && accounts_for(lost, slow.affected))
+    let is_explained = accounts_for(lost, slow.affected)
+        || accounts_for(lost * answered[0].mean_ms(), slow.added_ms);
+    (answered[0].count > unanswered[0].count || calls.is_messaging && is_explained)
         && accounts_for(unanswered[1].count, slow.affected)
         && (added_ms(whole) < MAJOR_SHARE * slow.added_ms
             && added_failures(whole) < MINOR_SHARE * slow.affected

@@ -5,7 +5,6 @@
 
 mod evidence;
 mod sentences;
-mod sums;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,15 +16,13 @@ use clew_diagnose::{
     find_suspects,
 };
 use clew_model::otlp::view::kind;
-use clew_rollup::SeriesFamily::{Calls, Gaps, OwnTimes, Requests};
+use clew_rollup::SeriesFamily::{self, Calls, Gaps, OwnTimes, Requests};
 use clew_rollup::{
-    ConnectionType, MINUTE_NANOS, Minute, Rollup, RollupBuilder, RollupParent, RollupSelection,
-    RollupSpan, ServiceSet, SpanTraits, UninstrumentedPeer,
+    ConnectionType, FamilySet, MINUTE_NANOS, Minute, Rollup, RollupBuilder, RollupParent,
+    RollupSelection, RollupSpan, ServiceSet, SpanTraits, UninstrumentedPeer,
 };
 use clew_workload::WorkloadRng;
 use clew_workload::scenario::{FaultEffect, FaultImpact, Scenario};
-
-use self::sums::select;
 
 /// The minute at which every scenario begins.
 const START: Minute = 30_000_000;
@@ -33,7 +30,12 @@ const START: Minute = 30_000_000;
 const HEALTHY: &str = "healthy";
 
 fn count_traffic(scenario: &Scenario) -> (Rollup, FaultImpact) {
-    sums::count_traffic(scenario, START, |_| None)
+    clew_workload::scenario::count_traffic(scenario, START, |_| None)
+}
+
+fn select(families: &[SeriesFamily], services: ServiceSet) -> RollupSelection {
+    let families = FamilySet::from_slice(families);
+    RollupSelection { families, histograms: families, services, ..RollupSelection::ALL }
 }
 
 /// The two rounds of a diagnosis that read rollups.

@@ -1,12 +1,10 @@
 //! The watcher on days of [random systems with many faults](Scenario::generate_hours).
 
-#[path = "../../../diagnose/tests/scenarios/sums.rs"]
-mod sums;
-
 use clew_model::otlp::view::kind;
 use clew_rollup::MINUTE_NANOS;
 use clew_workload::scenario::{
     FaultEffect as Effect, FaultTarget, NodeKind, Scenario, ScenarioFault, SkeletonSpan,
+    count_traffic,
 };
 
 use super::*;
@@ -18,7 +16,7 @@ fn watch(
     scenario: &Scenario,
     change: impl Fn(&[SkeletonSpan]) -> Option<Vec<SkeletonSpan>>,
 ) -> WatchedSystem {
-    let (all, _) = sums::count_traffic(scenario, START, change);
+    let (all, _) = count_traffic(scenario, START, change);
     let minutes = START..START + scenario.window.end;
     let mut watched = WatchedSystem::new(0, &[]);
     let by_minute = minutes.map(|minute| (minute, all.subset(&(minute..minute + 1), |_| true)));

@@ -1,27 +1,30 @@
-//! Counts the traffic of a scenario in a rollup. The tests of `clew-incident` include this file, too.
+//! Counts the traffic of a scenario in a rollup, without encoding its spans.
 
 use clew_model::otlp::view::{kind, status};
-use clew_rollup::SeriesFamily::{self, Calls, Gaps, OwnTimes, Requests};
+use clew_rollup::SeriesFamily::{Calls, Gaps, OwnTimes, Requests};
 use clew_rollup::{
     ConnectionType, FamilySet, MINUTE_NANOS, Minute, Rollup, RollupBuilder, RollupParent,
-    RollupSelection, RollupSpan, ServiceSet, SpanTraits, UninstrumentedPeer,
+    RollupSelection, RollupSpan, SpanTraits, UninstrumentedPeer,
 };
-use clew_workload::scenario::{FaultImpact, NodeKind, Scenario, SkeletonSpan};
 
-pub(crate) fn select(families: &[SeriesFamily], services: ServiceSet) -> RollupSelection {
-    let families = FamilySet::from_slice(families);
-    RollupSelection { families, histograms: families, services, ..RollupSelection::ALL }
-}
+use super::{FaultImpact, NodeKind, Scenario, SkeletonSpan};
 
-/// `change` may replace a trace. The scenario begins at the minute `start`.
-pub(crate) fn count_traffic(
+/// The series that diagnoses read, for a scenario that begins at the minute `start`. `change` may
+/// replace a trace.
+// Kinds and statuses fit a byte, and a trace has few spans.
+#[expect(clippy::cast_possible_truncation)]
+pub fn count_traffic(
     scenario: &Scenario,
     start: Minute,
     change: impl Fn(&[SkeletonSpan]) -> Option<Vec<SkeletonSpan>>,
 ) -> (Rollup, FaultImpact) {
     let nodes = &scenario.system.nodes;
-    let mut builder =
-        RollupBuilder::new(select(&[Requests, OwnTimes, Gaps, Calls], ServiceSet::All));
+    let families = FamilySet::from_slice(&[Requests, OwnTimes, Gaps, Calls]);
+    let mut builder = RollupBuilder::new(RollupSelection {
+        families,
+        histograms: families,
+        ..RollupSelection::ALL
+    });
     let services = Vec::from_iter(nodes.iter().map(|node| builder.service(&node.name, "")));
     let addresses = Vec::from_iter(nodes.iter().map(|node| builder.intern_text(&node.name)));
     let names =
@@ -46,14 +49,14 @@ pub(crate) fn count_traffic(
         parents.clear();
         for span in change(trace).as_deref().unwrap_or(trace) {
             parents.push(match span.is_sent {
-                true => RollupParent::Span(u32::try_from(spans.len()).unwrap()),
+                true => RollupParent::Span(spans.len() as u32),
                 false => RollupParent::Missing,
             });
             spans.extend(span.is_sent.then(|| RollupSpan {
                 service: services[span.node],
                 name: names[span.target.0][span.target.1],
-                kind: u8::try_from(span.kind).unwrap(),
-                status: u8::try_from(if span.is_error { status::ERROR } else { 0 }).unwrap(),
+                kind: span.kind as u8,
+                status: if span.is_error { status::ERROR as u8 } else { 0 },
                 start: u64::from(start) * MINUTE_NANOS + span.start,
                 nanos: span.nanos,
                 bytes: 0,
