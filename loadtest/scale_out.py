@@ -117,15 +117,17 @@ def run_cluster(server: str, folder: Path, shards: int, rate: int) -> Iterator[C
                 "ingester.flush.age_max=30m", "querier.incidents.enabled=false",
                 # So many processes on one machine would otherwise miss heartbeats.
                 "ingester.raft_heartbeat=500ms", "metastore.raft_heartbeat=500ms"]
-    roles = ["metastore", "distributor", "compactor", *["ingester"] * max(3, shards), *["querier"] * max(1, shards // 2)]
+    roles = ["metastore", "distributor", "compactor"]
+    roles += ["ingester"] * max(3, shards) + ["querier"] * max(1, shards // 2)
     (folder / "bucket").mkdir()
     with contextlib.ExitStack() as stack:
         nodes = []
         for number, role in enumerate(roles):
             name, (http, otlp_grpc, otlp_http) = f"{role}-{number:02}", (free_address() for _ in range(3))
             command = [server, "serve", "--role", role, "--data-dir", str(folder / name), "--http-addr", http,
-                       "--rpc-addr", metastore if role == "metastore" else free_address(), "--otlp-grpc-addr", otlp_grpc,
-                       "--otlp-http-addr", otlp_http, *(f"--set={each}" for each in [f"node.name={name}", *settings])]
+                       "--rpc-addr", metastore if role == "metastore" else free_address(),
+                       "--otlp-grpc-addr", otlp_grpc, "--otlp-http-addr", otlp_http,
+                       *(f"--set={each}" for each in [f"node.name={name}", *settings])]
             log = stack.enter_context((folder / f"{name}.log").open("wb"))
             process = stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
             stack.callback(process.kill)
@@ -200,7 +202,8 @@ def main() -> None:
     parser.add_argument("server", help="the program clew")
     parser.add_argument("loadtest", help="the program clew-loadtest")
     parser.add_argument("--shards", type=int, nargs="+", default=[1, 8], help="the sizes to compare")
-    parser.add_argument("--rate", type=int, default=FULL_RATE, help="spans per second and shard; flushes shrink with it")
+    parser.add_argument("--rate", type=int, default=FULL_RATE,
+                        help="spans per second and shard; flushes shrink with it")
     arguments = parser.parse_args()
     columns = [measure_cluster(arguments, shards) for shards in arguments.shards]
     print("| shards |", " | ".join(map(str, arguments.shards)), "|\n|---|" + "---|" * len(columns))

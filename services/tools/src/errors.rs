@@ -91,7 +91,8 @@ fn format_group(group: &ErrorGroupSummary, args: &ComparisonArgs) -> Vec<String>
             format_sparkline(&group.series),
             format_failures(group.count, group.sampled)
         ),
-        format!("first {}, last {}, group {}", group.first_seen, group.last_seen, group.id),
+        format!("first {}, last {}", group.first_seen, group.last_seen),
+        format!("group {}", group.id),
     ];
     details.extend(group.mute.as_ref().map(|rule| format!("muted {}", rule.describe())));
     details.splice(1..1, group.frames.first().map(|frame| format!("at {frame}")));

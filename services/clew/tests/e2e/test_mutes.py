@@ -75,7 +75,8 @@ def send_proxied(server: Any, start: int, minutes: range, not_found: range, refu
                            http__response__status_code=502 if is_lost else code, **common)]
             backend.append(span(trace, rng.randbytes(8), call, http__response__status_code=code, **common))
     body = request(proxy, "proxy").SerializeToString() + request(backend, "backend").SerializeToString()
-    assert http("POST", server.otlp_http, body, {**server.headers, "Content-Type": "application/x-protobuf"}).status == 200
+    headers = {**server.headers, "Content-Type": "application/x-protobuf"}
+    assert http("POST", server.otlp_http, body, headers).status == 200
 
 
 def test_ordinary_404s_are_no_failures_anywhere_and_hide_no_outage(server: Any) -> None:

@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
-use clew_api::params::{ParamError, format_duration, format_time, parse_duration};
+use clew_api::params::{ParamError, format_time, parse_duration};
 use clew_coordinator::{MAX_AGE_LIMIT, ReadFreshness};
 use clew_model::UnixNanos;
 use http::HeaderMap;
@@ -21,7 +21,7 @@ const COMPLETE_UNTIL_HEADER: &str = "x-clew-complete-until";
 
 fn parse_max_age(name: &str, text: &str) -> Result<Duration, ParamError> {
     let age = Some(parse_duration(name, text.trim())?).filter(|age| *age <= MAX_AGE_LIMIT);
-    let advice = || format!("use at most {}", format_duration(MAX_AGE_LIMIT));
+    let advice = || format!("use at most {}m", MAX_AGE_LIMIT.as_secs() / 60);
     age.ok_or_else(|| ParamError::invalid(name, text, &advice()))
 }
 

@@ -44,7 +44,8 @@ await run({
 
   async hostile(page) {
     await here(page, '');
-    await page.getByRole('main').getByText('fails in').first().waitFor();
+    // As soon as the watcher has opened an incident, its headline replaces the verdict.
+    await page.getByRole('main').getByText(/fails in|Requests to <img .* fail\./).first().waitFor();
     await card(page, 'New errors').getByText('LongException').waitFor();
     await assertNoOverflow(page);
     await card(page, 'New errors').getByText('LongException').click();

@@ -25,10 +25,10 @@ await run({
     await page.getByRole('heading', { name: 'api', exact: true }).waitFor();
     shown.Service = await textOf(page, 'apple');
 
-    // Apart from stored incidents and a few examples, these two pages only ask for results that viewers can share.
+    // Apart from incidents, mute rules and a few examples, these two pages only ask for results that viewers can share.
     const unshared = requests.filter(url => url.pathname.startsWith('/api/') && !url.searchParams.has('max_age'));
     const paths = new Set(unshared.map(url => url.pathname));
-    assert.deepEqual(paths, new Set(['/api/session', '/api/search', '/api/incidents']));
+    assert.deepEqual(paths, new Set(['/api/session', '/api/search', '/api/incidents', '/api/mutes']));
 
     const links = page.getByRole('navigation', { name: 'Pages' }).getByRole('link');
     const unscoped = ['Incidents', 'Cluster'];
