@@ -102,8 +102,7 @@ fn lacks_server_spans(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool
     // Messages on the same edge are never answered, so there only the loss of answers tells.
     let visits = slow.period.totals(table.cells(FaultSite::visits(slow.site.observer())));
     let lost = ratio(answered[0].count, visits[0].count) * visits[1].count - answered[1].count;
-    let is_explained = accounts_for(lost, slow.affected)
-        || accounts_for(lost * answered[0].mean_ms(), slow.added_ms);
+    let is_explained = accounts_for(lost, MAJOR_SHARE * slow.affected);
     (answered[0].count > unanswered[0].count || calls.is_messaging && is_explained)
         && accounts_for(unanswered[1].count, slow.affected)
         && (added_ms(whole) < MAJOR_SHARE * slow.added_ms
