@@ -103,11 +103,13 @@ fn lacks_server_spans(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool
     let visits = slow.period.totals(table.cells(FaultSite::visits(slow.site.observer())));
     let lost = ratio(answered[0].count, visits[0].count) * visits[1].count - answered[1].count;
     let is_explained = accounts_for(lost, MAJOR_SHARE * slow.affected);
+    // Only the slowest of the calls without an answer may count as affected.
+    let delay_ms = ratio(slow.added_ms, slow.affected.max(lost.min(unanswered[1].count)));
     (answered[0].count > unanswered[0].count || calls.is_messaging && is_explained)
         && accounts_for(unanswered[1].count, slow.affected)
         && (added_ms(whole) < MAJOR_SHARE * slow.added_ms
             && added_failures(whole) < MINOR_SHARE * slow.affected
-            || slow.delay_ms() < DRASTIC_GROWTH * whole[0].mean_ms())
+            || delay_ms < DRASTIC_GROWTH * whole[0].mean_ms())
 }
 
 /// Until the consumer's span arrives, a message counts as a call to its queue, and is missing from
