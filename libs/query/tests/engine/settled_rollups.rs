@@ -62,7 +62,9 @@ proptest! {
                 source(rows).with_settled_rollup(Arc::clone(&sums), TableRows { spans, logs: 0 })
             };
             for (arrivals, [cut, settled, split]) in steps {
-                arrivals.iter().for_each(|at| drop(table.write().push(at.get(&spans)).unwrap()));
+                for at in arrivals {
+                    table.write().push(at.get(&spans)).unwrap();
+                }
                 let rows = table.read().row_count() as usize;
                 let [cut, settled] = [cut, settled].map(|at| u32::try_from(at.index(rows) + 1).unwrap());
                 for selection in selections() {
