@@ -539,8 +539,9 @@ def test_whoever_calls_clew_has_a_token():
         assert source["jsonData"]["httpHeaderName1"] == "X-Scope-OrgID"
         assert source["jsonData"]["httpHeaderName2"] == "Authorization"
         assert source["secureJsonData"] == {"httpHeaderValue1": "team-a", "httpHeaderValue2": "Bearer ${CLEW_TOKEN}",
-                                            "httpHeaderValue3": "tempo"}
+                                            "httpHeaderValue3": "tempo", "httpHeaderValue4": "30s"}
         assert source["jsonData"]["httpHeaderName3"] == "X-Clew-Fields"
+        assert source["jsonData"]["httpHeaderName4"] == "X-Clew-Max-Age"
 
 
 def test_zones_have_a_set_each():

@@ -51,7 +51,8 @@ def test_scrapes_data_sources_and_the_collector_have_certificates():
     (sources,) = named(objects, "ConfigMap", "clew-datasource")["data"].values()
     for source in yaml.safe_load(sources)["datasources"]:
         assert source["url"].startswith("https://") and source["jsonData"]["tlsAuth"]
-        assert set(source["secureJsonData"]) == {"httpHeaderValue1", "tlsCACert", "tlsClientCert", "tlsClientKey"}
+        assert set(source["secureJsonData"]) == {"httpHeaderValue1", "httpHeaderValue2", "tlsCACert", "tlsClientCert",
+                                                 "tlsClientKey"}
     config = yaml.safe_load(named(objects, "ConfigMap", "clew-collector")["data"]["config.yaml"])
     spec = named(objects, "DaemonSet", "clew-collector")["spec"]["template"]["spec"]
     folders = {mount["name"]: mount["mountPath"] for mount in spec["containers"][0]["volumeMounts"]}
