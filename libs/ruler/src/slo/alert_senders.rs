@@ -101,7 +101,7 @@ impl<'a> SloAlertSender<'a> {
         }
     }
 
-    /// The labels of an alert for this receiver, if that takes it.
+    /// The labels of an alert for this receiver, or `None` if the receiver does not get it.
     fn labels(&self, tenant: &TenantId, alert: &FiringAlert) -> Option<AlertLabels> {
         let mut labels = alert.labels.clone();
         if self.receiver.has_plain_labels {

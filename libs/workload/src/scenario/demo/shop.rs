@@ -3,7 +3,7 @@
 use super::super::system::{LatencyModel, NodeOperation, OutgoingCall};
 use super::super::{NodeKind, RandomSystem, SystemNode};
 
-/// Each service with the team that owns it. Users call the last.
+/// Each service with the team that owns it. The last service is the entry point for users.
 pub(super) const SERVICES: [(&str, &str); 14] = [
     ("assistant", "support"),
     ("auth", "platform"),
