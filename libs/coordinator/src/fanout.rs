@@ -7,6 +7,7 @@ pub(crate) mod blocks;
 pub(crate) mod context;
 mod filter_cache;
 pub(crate) mod heads;
+pub(crate) mod join_cache;
 mod leaf;
 pub(crate) mod leaf_query;
 pub(crate) mod local_blocks;

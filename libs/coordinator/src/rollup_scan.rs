@@ -4,6 +4,7 @@
 //! Blocks that a checkpoint has summed are only read for the traces that continue in other sources.
 //! These are counted as a whole, and what the sums have of them is retracted.
 
+mod cached_joins;
 mod detached_logs;
 mod split_traces;
 
@@ -94,9 +95,11 @@ impl ShardQuery for RollupPlan {
         // Every span counts at its own start or end, so blocks outside of the range have none.
         let mut blocks = scope.blocks(false, missing);
         // Without spans, stats count from the start of their hour.
-        blocks.extend(scope.snapshot.select_blocks(scope.range.widened(HOUR_NANOS), |kept| {
+        let without_spans = scope.snapshot.select_blocks(scope.range.widened(HOUR_NANOS), |kept| {
             kept.spans == 0 && plan.overlaps(kept.min_time, kept.max_time, 0)
-        }));
+        });
+        inject_bug!("bug::sums_without_sampled", let without_spans = Vec::new());
+        blocks.extend(without_spans);
         if plan.counts_usage() {
             let known = BTreeSet::from_iter(blocks.iter().map(|block| block.object));
             let mut with_logs = scope.snapshot.blocks_with_spans_or_logs(scope.range);
@@ -116,6 +119,8 @@ impl ShardQuery for RollupPlan {
         if scope.snapshot.has_summed_blocks() {
             // A new fragment outside of the range can change how the summed ones in it count.
             partial.split = split.ids().to_vec();
+            let counter = SplitTraceCounter { scope, plan: self };
+            partial = Box::pin(counter.add_cached_joins(partial, deferred)).await?;
         }
         self.join(scope, partial, deferred, missing).await
     }
@@ -160,20 +165,8 @@ impl TraceQuery for RollupPlan {
         }
         let mut reservation = memory_budget::new_reservation();
         reservation.set(partial.bytes()).await?;
-        let (mut whole, _reservation) =
-            SplitTraceCounter { scope, plan: self }.count(&ids, missing).await?;
-        let retracts = scope.snapshot.has_summed_blocks();
-        inject_bug!("bug::checkpoint_without_retractions", let retracts = false);
-        if retracts {
-            let summed = scope.snapshot.with_summed(true);
-            let counter = SplitTraceCounter { scope: scope.with_snapshot(&summed), plan: self };
-            whole.retracted = counter.count(&ids, missing).await?.0.rollup;
-        }
-        let add = move || {
-            whole.rollup.cancel_equal_cells(&mut whole.retracted);
-            partial.merge(whole);
-            partial
-        };
-        Ok(scope.context.compute(add).await?)
+        let (whole, _reservation) =
+            SplitTraceCounter { scope, plan: self }.join(&ids, missing).await?;
+        Ok(scope.add_rollups(vec![partial, whole]).await?)
     }
 }

@@ -397,18 +397,21 @@ impl ClientActors {
         let from = usize::try_from(self.rng.below(self.ledger.len().max(1) as u64)).unwrap_or(0);
         let count = usize::try_from(1 + self.rng.below(DELETED_MAX)).unwrap_or(1);
         let traces = self.ledger.settled_traces(tenant, now.saturating_sub(settled), from, count);
-        if traces.is_empty() {
-            return;
+        if !traces.is_empty() {
+            self.delete_traces(tenant, &traces).await;
         }
+    }
+
+    pub(crate) async fn delete_traces(&self, tenant: usize, traces: &[TraceIndex]) {
         let ids: Vec<String> = traces.iter().map(|at| self.ledger.trace(*at).hex()).collect();
         let path = format!("/api/deletions?traceID={}", ids.join("&traceID="));
-        self.ledger.record_deletion(&traces, DeletionState::Unknown);
+        self.ledger.record_deletion(traces, DeletionState::Unknown);
         let querier = self.pick(&self.queriers);
         let asked = self.client.post_json(querier, &path, tenant, Bytes::new(), RESPONSE_TIMEOUT);
         let status = asked.await.map_or(0, |response| response.status);
         self.journal.record(format_args!("delete {} via {querier}: {status}", ids.join(",")));
         if status == 200 {
-            self.ledger.record_deletion(&traces, DeletionState::Done);
+            self.ledger.record_deletion(traces, DeletionState::Done);
             self.stats.lock().deleted += traces.len() as u64;
         }
     }

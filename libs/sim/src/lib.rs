@@ -18,6 +18,7 @@ mod chaos;
 mod cluster;
 mod counts;
 mod fault_kind;
+mod head_sums;
 mod http_client;
 mod incidents;
 mod injected_bugs;

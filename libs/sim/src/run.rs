@@ -18,6 +18,7 @@ use crate::actors::{ActorStats, ClientActors, QUERY_KINDS, SpeedUpFlag};
 use crate::chaos::FaultInjector;
 use crate::cluster::SimCluster;
 use crate::counts::CountQuery;
+use crate::head_sums::has_head_sums;
 use crate::http_client::SimHttpClient;
 use crate::incidents::has_incident;
 use crate::injected_bugs::triggering_fault;
@@ -327,6 +328,9 @@ impl Simulation {
         } else if self.journal.is_clean() && options.seed.is_multiple_of(2) {
             Box::pin(self.actors.check_busy_flushes(&self.cluster)).await;
             Box::pin(self.actors.check_added_shards(&self.cluster, &self.metastore)).await;
+            if has_head_sums(options.seed) {
+                Box::pin(self.actors.check_head_sums(&self.cluster)).await;
+            }
         }
         faults
     }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::actors::ClientActors;
 use crate::cluster::SimCluster;
+use crate::counts::DASHBOARD_MAX_AGE;
 use crate::http_client::tenant_name;
 
 const TENANT: usize = 42;
@@ -65,6 +66,16 @@ impl ClientActors {
             cluster.clock.sleep(POLL).await;
         }
         let range = format!("start={}&end={}", began.as_seconds() - 60, began.as_seconds() + 120);
+        self.check_failures_and_calls(&range).await;
+        // The first request causes head sums, which the others read.
+        for _ in 0..3 {
+            let max_age = DASHBOARD_MAX_AGE.as_secs();
+            self.check_failures_and_calls(&format!("{range}&max_age={max_age}s")).await;
+            cluster.clock.sleep(POLL).await;
+        }
+    }
+
+    async fn check_failures_and_calls(&self, range: &str) {
         let Some(errors) = self.read_json(TENANT, &format!("/api/errors?{range}")).await else {
             return;
         };

@@ -10,6 +10,7 @@ use clew_runtime::{Clock, Deps, MemoryBudget, ServiceError};
 use clew_storage::Bucket;
 
 use super::block_placer::BlockPlacer;
+use super::join_cache::JoinCache;
 use super::local_blocks::BlockExecutor;
 use crate::config::CoordinatorConfig;
 use crate::error::to_service_error;
@@ -28,6 +29,7 @@ pub(crate) struct QueryContext {
     pub(crate) shards: ShardClients,
     pub(crate) blocks: BlockExecutor,
     pub(crate) placer: BlockPlacer,
+    pub(crate) joins: JoinCache,
     pub(super) reports: DamageReports,
     pub(crate) clock: Clock,
     pub(crate) reads: MemoryBudget,
@@ -64,6 +66,7 @@ impl QueryContext {
             shards,
             blocks: BlockExecutor::new(bucket, disk, deps, &config),
             placer: BlockPlacer::new(clock.clone(), config.hedge_after.0),
+            joins: JoinCache::new(deps.memory),
             reports,
             clock: clock.clone(),
             reads: deps.reads.clone(),

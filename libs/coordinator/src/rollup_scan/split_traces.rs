@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use clew_model::{Trace, TraceId};
+use clew_model::{Trace, TraceId, inject_bug};
 use clew_query::{PartialRollup, RollupPlan, SplitSet, count_span_trees};
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
@@ -27,7 +27,31 @@ pub(super) struct SplitTraceCounter<'a> {
 }
 
 impl SplitTraceCounter<'_> {
-    pub(super) async fn count(
+    /// The rollup of the whole traces, and the retraction of what summed blocks have of them.
+    pub(super) async fn join(
+        self,
+        split: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> ReadResult<(PartialRollup, MemoryReservation)> {
+        let (mut whole, mut reservation) = self.count(split, missing).await?;
+        let retracts = self.scope.snapshot.has_summed_blocks();
+        inject_bug!("bug::checkpoint_without_retractions", let retracts = false);
+        if retracts {
+            let summed = self.scope.snapshot.with_summed(true);
+            let counter = SplitTraceCounter { scope: self.scope.with_snapshot(&summed), ..self };
+            let (retracted, _reservation) = counter.count(split, missing).await?;
+            let cancel = move || {
+                whole.retracted = retracted.rollup;
+                whole.rollup.cancel_equal_cells(&mut whole.retracted);
+                whole
+            };
+            whole = self.scope.context.compute(cancel).await?;
+            reservation.set(whole.bytes()).await?;
+        }
+        Ok((whole, reservation))
+    }
+
+    async fn count(
         self,
         split: &SplitSet,
         missing: &mut MissingSources,

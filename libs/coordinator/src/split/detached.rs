@@ -20,6 +20,7 @@ use crate::error::ReadResult;
 use crate::fanout::leaf_query::LeafQuery;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
+use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The number of traces whose spans one request looks for.
@@ -107,8 +108,7 @@ impl QueryScope<'_> {
         let mut extents = BTreeMap::<_, Vec<_>>::new();
         for ids in ids.ids().chunks(PROBED_IDS_MAX) {
             let blocks = self.context.blocks.candidate_blocks(&self.blocks(true, missing), ids);
-            let lists = self.query_leaves(&blocks, &ExtentsLeafQuery::Traces(ids), missing).await?;
-            for extent in lists.into_iter().flat_map(|list| list.extents) {
+            for extent in self.extents(&blocks, ids, missing).await? {
                 if let Some(id) = trace_id(&extent) {
                     extents.entry(id).or_default().push(extent);
                 }
@@ -119,6 +119,17 @@ impl QueryScope<'_> {
                 && parts.iter().any(|part| UnixNanos(part.end_unix_nanos) >= self.range.start)
         });
         Ok(extents)
+    }
+
+    /// The extents of the fragments in some blocks, and in all heads.
+    pub(crate) async fn extents(
+        self,
+        blocks: &[BlockRef],
+        ids: &[TraceId],
+        missing: &mut MissingSources,
+    ) -> ReadResult<Vec<SplitTraceExtent>> {
+        let lists = self.query_leaves(blocks, &ExtentsLeafQuery::Traces(ids), missing).await?;
+        Ok(lists.into_iter().flat_map(|list| list.extents).collect())
     }
 }
 

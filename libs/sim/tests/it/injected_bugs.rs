@@ -14,17 +14,23 @@ fn cheapest_options(name: &str) -> &'static str {
         }
         "cut_without_flushed" => "--layout single --from 3",
         "list_drained_first" | "unknown_is_new" => "--layout single --from 2",
-        "horizon_from_now" | "late_is_new" | "fragments_count_alone" | "span_parts_replace" => {
-            "--layout single --seconds 5"
-        }
+        "horizon_from_now"
+        | "late_is_new"
+        | "sums_without_sampled"
+        | "fragments_count_alone"
+        | "span_parts_replace" => "--layout single --seconds 5",
         "no_drain"
         | "checkpoint_without_retractions"
+        | "joined_for_ever"
+        | "head_sums_of_deleted"
         | "traces_stay_home"
         | "replay_skips_traces"
         | "moved_is_split"
         | "probe_without_head"
         | "merge_without_probe" => "--layout single --seconds 5 --from 2",
-        "no_lease" | "former_home_unmarked" => "--layout separate --seconds 5 --from 2",
+        "no_lease" | "former_home_unmarked" | "head_sums_without_shard" => {
+            "--layout separate --seconds 5 --from 2"
+        }
         "members_of_now" | "no_compare_and_set" => "--layout separate --from 2",
         // These need no faults, and are checked at the end.
         "merged_rollup_without_heads" => "--layout single --seconds 20",

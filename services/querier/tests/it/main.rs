@@ -5,6 +5,7 @@
 mod api;
 mod block_placement;
 mod changes;
+mod checkpoints;
 mod cluster;
 mod diagnose;
 mod error_counts;

@@ -186,7 +186,7 @@ impl CountedTraces {
             return Ok(false);
         }
         let all = TableRows { spans: u32::MAX, logs: u32::MAX };
-        let mut traces = source.traces_between(TableRows::default(), settled);
+        let mut traces = RowSet::from_range(0..source.table.read(SpanTable::trace_count));
         traces.subtract(&source.traces_between(settled, all));
         let new_spans: u64 = source.table.read(|table| {
             // Every query would have to subtract these.

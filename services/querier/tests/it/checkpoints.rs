@@ -1,0 +1,88 @@
+//! Traces that continue after a checkpoint count once, and are only joined again if they change.
+
+use clew_model::TraceId;
+use clew_querier::QuerierConfig;
+use clew_runtime::units::ByteSize;
+
+use crate::receiver::advance_until;
+use crate::traffic::{END, SpanDraft, Traffic, items, row, rows, text};
+
+fn metric(traffic: &Traffic, name: &str) -> u64 {
+    let metrics = traffic.cluster.metrics.render().unwrap();
+    let value = |line: &str| line.strip_prefix(name)?.trim().parse().ok();
+    metrics.lines().find_map(value).unwrap()
+}
+
+/// Twenty requests whose calls are in a checkpoint, while the servers' spans are in the head. Returns
+/// the roots.
+async fn continued_traces() -> (Traffic, Vec<SpanDraft>) {
+    let config = QuerierConfig { merge_rollups_above: ByteSize(1), ..QuerierConfig::default() };
+    let traffic = Traffic::with(config);
+    let roots = Vec::from_iter((0..20).map(|_| traffic.add(traffic.root("shop", 58))));
+    let call = |root| traffic.add(traffic.child(root, "shop").client());
+    let calls = Vec::from_iter(roots.iter().map(call));
+    traffic.flush().await;
+    let cluster = &traffic.cluster;
+    cluster.share_blocks("first", &[]);
+    let is_summed = || {
+        metric(&traffic, "clew_querier_rollup_checkpoint_rounds_total") > 0
+            && metric(&traffic, "clew_querier_unsummed_blocks") == 0
+    };
+    tokio::select! {
+        () = cluster.querier.sum_rollups(cluster.stop.clone()) => {}
+        () = advance_until(cluster, is_summed) => {}
+    }
+    traffic.append(&Vec::from_iter(calls.iter().map(|call| traffic.child(call, "api"))));
+    (traffic, roots)
+}
+
+/// The calls from the shop with their errors, and all spans.
+async fn counts(traffic: &Traffic) -> String {
+    let graph = traffic.get_hour("/api/service-graph", &[]).await;
+    let edges = items(&graph["edges"]).iter().filter(|edge| edge["from"]["name"] == "shop");
+    let edges = Vec::from_iter(edges.map(|edge| row(edge, "to/name requests errors")));
+    let query = "round(sum(increase(traces_spanmetrics_calls_total[1h])))";
+    let spans = traffic.get("/prometheus/api/v1/query", &[("query", &query), ("time", &END)]).await;
+    format!("{}, {} spans", edges.join("; "), text(&spans["data"]["result"][0]["value"][1]))
+}
+
+/// The traces that were read from the head since the last call.
+fn take_fetched(traffic: &Traffic) -> Vec<TraceId> {
+    std::mem::take(&mut *traffic.cluster.shards[0].fetches.lock()).into_keys().collect()
+}
+
+#[tokio::test]
+async fn only_the_traces_that_have_changed_are_joined_again() {
+    let (traffic, roots) = continued_traces().await;
+    assert_eq!(counts(&traffic).await, "api 20 0, 60 spans");
+    assert!(metric(&traffic, "clew_querier_rollup_checkpoint_reads_total") >= 2);
+    assert_eq!(take_fetched(&traffic).len(), 20);
+
+    traffic.add(traffic.root("shop", 59));
+    assert_eq!(counts(&traffic).await, "api 20 0, 61 spans");
+    assert_eq!(take_fetched(&traffic), []);
+
+    // The call is at first unanswered, so what was joined before has to be taken back.
+    let call = traffic.add(traffic.child(&roots[0], "shop").client().with("peer.service", "x"));
+    assert_eq!(counts(&traffic).await, "api 20 0; x 1 0, 62 spans");
+    traffic.add(traffic.child(&call, "api"));
+    assert_eq!(counts(&traffic).await, "api 21 0, 63 spans");
+    assert_eq!(take_fetched(&traffic), [TraceId(roots[0].trace_id)]);
+
+    traffic.add(roots[1].clone());
+    assert_eq!(counts(&traffic).await, "api 21 0, 63 spans");
+    assert_eq!(take_fetched(&traffic), [TraceId(roots[1].trace_id)]);
+    traffic.flush().await;
+    assert_eq!(counts(&traffic).await, "api 21 0, 63 spans");
+}
+
+#[tokio::test]
+async fn a_failure_moves_to_its_origin_when_that_arrives() {
+    let (traffic, roots) = continued_traces().await;
+    let groups =
+        async || rows(&traffic.get_hour("/api/errors", &[]).await["groups"], "service count");
+    let call = traffic.add(traffic.child(&roots[0], "shop").client().failed());
+    assert_eq!(groups().await, ["shop 1"]);
+    traffic.add(traffic.child(&call, "api").failed());
+    assert_eq!(groups().await, ["api 1"]);
+}
