@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 
 use crate::diagnosis::Symptom;
 use crate::stats::{FaultPeriod, length, ratio};
-use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepCell, added_ms};
+use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepStats, added_ms};
 use crate::thresholds::{BRIEF_STEPS, CLEAR_SCORE, MINOR_SHARE};
 
 /// Requests whose change is accounted for.
 #[derive(Debug, Clone)]
 pub(crate) struct AccountedRequests<'a> {
-    pub(crate) cells: &'a [StepCell<'a>],
+    pub(crate) cells: &'a [StepStats<'a>],
     /// Their class, if they are of one and visits are known by theirs.
     pub(crate) class: Option<u32>,
     /// The services in which they enter.

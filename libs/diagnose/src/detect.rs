@@ -80,7 +80,7 @@ impl CauseCandidate {
     }
 
     /// Whether requests take longer because of it.
-    pub(crate) const fn is_delay(&self) -> bool {
+    pub(crate) const fn delays_requests(&self) -> bool {
         self.is_slowdown() || matches!(self.kind, CauseKind::MoreCalls | CauseKind::Mix)
     }
 

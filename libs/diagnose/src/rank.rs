@@ -29,13 +29,13 @@ pub(crate) fn rank(
     // A fault loads its neighbours, so there are nearly always some lesser delays beside it.
     let is_overshadowed = |cause: &CauseCandidate| {
         let rivals = causes.iter().filter(|of| {
-            of.is_delay()
+            of.delays_requests()
                 && environment(of) == environment(cause)
                 && of.period.overlaps(&cause.period)
         });
         let share = if 1.0 + cause.impact >= CLEAR_GROWTH { NEGLIGIBLE_SHARE } else { MINOR_SHARE };
         largest(rivals, |of| urgency(table, of)).is_some_and(|worst| {
-            cause.is_delay() && urgency(table, cause) < share * urgency(table, worst)
+            cause.delays_requests() && urgency(table, cause) < share * urgency(table, worst)
         })
     };
     causes.iter().filter(|cause| !is_overshadowed(cause)).take(CAUSES_MAX).cloned().collect()

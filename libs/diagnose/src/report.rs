@@ -176,7 +176,8 @@ pub(crate) fn describe(
         .map(|of| share(table, of, all))
         .sum();
     let share = share(table, candidate, all);
-    let ms_per_request = if candidate.is_delay() { per_request(table, candidate) } else { 0.0 };
+    let ms_per_request =
+        if candidate.delays_requests() { per_request(table, candidate) } else { 0.0 };
     let (affected, series) = affected::find_affected(table, candidate, input.now.is_none()).unzip();
     Cause {
         namespace: Arc::clone(&identity.namespace),
@@ -229,7 +230,7 @@ pub(crate) fn describe(
 /// The milliseconds or failures that a cause adds to a request, or the requests that are missing.
 fn per_request(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> f64 {
     let [_, requests] = cause.period.sum_steps(&table.requests(cause.culprit).by_step);
-    let is_time = cause.is_delay() || cause.backlog.is_some();
+    let is_time = cause.delays_requests() || cause.backlog.is_some();
     (if is_time { cause.added_ms } else { cause.affected }) / requests.count.max(1.0)
 }
 
@@ -240,9 +241,9 @@ fn share(table: &DiagnosisTable<'_>, cause: &CauseCandidate, all: &[CauseCandida
             && table.identity(of.culprit).environment == table.identity(cause.culprit).environment
     });
     // No request waits for a queue, so queues have a share only if nothing else got slower.
-    let has_delays = neighbours.clone().any(CauseCandidate::is_delay);
+    let has_delays = neighbours.clone().any(CauseCandidate::delays_requests);
     let amount = |of: &CauseCandidate| {
-        if has_delays == of.is_delay() { per_request(table, of) } else { 0.0 }
+        if has_delays == of.delays_requests() { per_request(table, of) } else { 0.0 }
     };
     let requests = cause.period.sum_steps(&table.requests(cause.culprit).by_step);
     let whole = if has_delays { ratio(added_ms(requests), requests[1].count) } else { 0.0 };

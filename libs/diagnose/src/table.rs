@@ -10,7 +10,7 @@ use std::sync::Arc;
 use clew_rollup::{Minute, ServiceIdentity, ServiceSet};
 
 pub(crate) use self::timeline::DiagnosisTimeline;
-pub(crate) use self::totals::{SeriesTotals, StepCell, added_failures, added_ms, durations};
+pub(crate) use self::totals::{SeriesTotals, StepStats, added_failures, added_ms, durations};
 use crate::input::DiagnosisQuery;
 use crate::stats::FaultPeriod;
 
@@ -40,28 +40,28 @@ impl FaultSite {
 }
 
 /// The cells of each operation, ordered by class.
-pub(crate) type OperationCells<'a> = BTreeMap<Arc<str>, Vec<StepCell<'a>>>;
+pub(crate) type OperationCells<'a> = BTreeMap<Arc<str>, Vec<StepStats<'a>>>;
 
 /// The whole calls from one service to another.
 #[derive(Debug, Default)]
 pub(crate) struct CallCells<'a> {
     /// As the client measured them, if the server has sent a span.
-    pub(crate) answered: Vec<StepCell<'a>>,
-    pub(crate) unanswered: Vec<StepCell<'a>>,
+    pub(crate) answered: Vec<StepStats<'a>>,
+    pub(crate) unanswered: Vec<StepStats<'a>>,
     /// As the server measured them.
-    pub(crate) served: Vec<StepCell<'a>>,
+    pub(crate) served: Vec<StepStats<'a>>,
     /// The time that messages waited.
-    pub(crate) lags: Vec<StepCell<'a>>,
+    pub(crate) lags: Vec<StepStats<'a>>,
     pub(crate) is_messaging: bool,
 }
 
 impl<'a> CallCells<'a> {
-    pub(crate) fn sent(&self) -> impl Iterator<Item = &StepCell<'a>> {
+    pub(crate) fn sent(&self) -> impl Iterator<Item = &StepStats<'a>> {
         self.answered.iter().chain(&self.unanswered)
     }
 
     /// Messages, at the time at which they were consumed.
-    pub(crate) fn consumed(&self) -> &[StepCell<'a>] {
+    pub(crate) fn consumed(&self) -> &[StepStats<'a>] {
         if self.lags.is_empty() { &self.served } else { &self.lags }
     }
 }
@@ -82,13 +82,13 @@ pub(crate) struct ServiceNode<'a> {
 pub(crate) struct EntryEndpoint<'a> {
     pub(crate) service: usize,
     pub(crate) operation: Arc<str>,
-    pub(crate) requests: Vec<StepCell<'a>>,
+    pub(crate) requests: Vec<StepStats<'a>>,
 }
 
 /// The requests of one environment that the query is about.
 #[derive(Debug)]
 pub(crate) struct SelectedRequests<'a> {
-    pub(crate) cells: Vec<StepCell<'a>>,
+    pub(crate) cells: Vec<StepStats<'a>>,
     pub(crate) by_step: Vec<SeriesTotals>,
 }
 
@@ -168,11 +168,11 @@ impl<'a> DiagnosisTable<'a> {
     pub(crate) fn operations(
         &self,
         site: FaultSite,
-    ) -> impl Iterator<Item = (&Arc<str>, &Vec<StepCell<'a>>)> + Clone {
+    ) -> impl Iterator<Item = (&Arc<str>, &Vec<StepStats<'a>>)> + Clone {
         self.sites.get(&site).into_iter().flatten()
     }
 
-    pub(crate) fn cells(&self, site: FaultSite) -> impl Iterator<Item = &StepCell<'a>> + Clone {
+    pub(crate) fn cells(&self, site: FaultSite) -> impl Iterator<Item = &StepStats<'a>> + Clone {
         self.operations(site).flat_map(|(_, cells)| cells)
     }
 
@@ -191,7 +191,7 @@ impl<'a> DiagnosisTable<'a> {
     pub(crate) fn cells_by_class(
         &self,
         site: FaultSite,
-    ) -> BTreeMap<Option<u32>, Vec<StepCell<'a>>> {
+    ) -> BTreeMap<Option<u32>, Vec<StepStats<'a>>> {
         let mut classes = BTreeMap::<_, Vec<_>>::new();
         self.cells(site).for_each(|cell| classes.entry(cell.class).or_default().push(*cell));
         classes
@@ -203,7 +203,7 @@ impl<'a> DiagnosisTable<'a> {
     }
 
     /// The whole calls to a service, as it measured them.
-    pub(crate) fn served(&self, service: usize) -> impl Iterator<Item = &StepCell<'a>> {
+    pub(crate) fn served(&self, service: usize) -> impl Iterator<Item = &StepStats<'a>> {
         let callers = self.services[service].callers.iter();
         let calls =
             callers.filter_map(move |caller| self.calls(FaultSite::calls(*caller, service)));

@@ -51,7 +51,7 @@ pub use plan::SearchPlan;
 pub use rollup::{
     DELETED_NAME, DeletedNames, IndexRollup, LocatedFailure, PartialRollup, RecountedCalls,
     RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_trace, count_trace_with_logs,
-    encode_rollup_options, locate_failures, recount_calls, trace_failures,
+    encode_rollup_options, locate_failures, recount_calls,
 };
 pub use search::merge::{merge_search, merge_traces};
 pub use search::order::{SearchAfter, SearchPage, SortField, SortOrder};

@@ -134,7 +134,7 @@ impl RollupBuilder {
                         .iter()
                         .map(|tree| tree.names.rules)
                         .fold(CountingRules::V0, Ord::max);
-                    if rules >= CountingRules::V2 && self.needs_errors(spans) {
+                    if rules >= CountingRules::V2 && self.needs_error_details(spans) {
                         unjoined.push(of_trace[0].id);
                     } else {
                         self.add_trace_by_rules(spans, rules.min(self.options.rules));

@@ -4,7 +4,7 @@ use clew_traceql::Intrinsic;
 use clew_traceql::conditions::escape_regex;
 
 use crate::keys::is_short_key;
-use crate::lexer::{TextKind, split_bare, split_key, split_quoted, split_while};
+use crate::lexer::{TextKind, split_key, split_quoted, split_unquoted_value, split_while};
 
 /// Longer ones first, so that the first that fits is the longest.
 const OPERATORS: [&str; 9] = ["!=", "=~", "!~", "<=", ">=", "==", "<", ">", "="];
@@ -200,7 +200,7 @@ fn split_value(text: &str) -> Option<(ComparedValue, &str)> {
     if let Some((text, rest)) = split_quoted(text) {
         return Some((ComparedValue::quoted(text), rest));
     }
-    let (bare, rest) = split_bare(text);
+    let (bare, rest) = split_unquoted_value(text);
     let text = bare.strip_suffix([',', ';']).filter(|text| !text.is_empty()).unwrap_or(bare);
     (!text.is_empty()).then(|| (ComparedValue::bare(text), rest))
 }
@@ -253,7 +253,7 @@ fn split_array(text: &str) -> Option<(ValueTest, &str)> {
     let (elements, rest) = split_list(text).filter(|_| text.starts_with('['))?;
     let whole = ComparedValue::quoted(text[..text.len() - rest.len()].to_owned());
     // Not `[::1]:80`.
-    split_bare(rest).0.is_empty().then_some((ValueTest::Array(whole, elements), rest))
+    split_unquoted_value(rest).0.is_empty().then_some((ValueTest::Array(whole, elements), rest))
 }
 
 /// Takes the unit of `duration > 2 sec` from `rest`.
@@ -261,7 +261,7 @@ fn append_time_unit<'a>(comparison: &mut Comparison<'_>, rest: &'a str) -> Optio
     let ValueTest::Compare(_, values) = &mut comparison.test else { return None };
     let value =
         values.first_mut().filter(|value| !value.is_quoted && value.text.parse::<f64>().is_ok())?;
-    let (word, rest) = split_bare(rest.trim_start());
+    let (word, rest) = split_unquoted_value(rest.trim_start());
     let unit = time_unit(word).filter(|_| comparison.key.to_lowercase().ends_with("duration"))?;
     value.text.push_str(unit);
     Some(rest)

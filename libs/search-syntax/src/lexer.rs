@@ -118,7 +118,7 @@ fn split_token(text: &str, text_kind: TextKind) -> (Option<TokenKind<'_>>, &str)
     if let Some((comparison, rest)) = split_comparison(text, text_kind) {
         return (Some(TokenKind::Term(Term::Comparison(comparison))), rest);
     }
-    let (word, rest) = split_bare(text);
+    let (word, rest) = split_unquoted_value(text);
     let word = trim_punctuation(word);
     let is_noise = word.chars().all(|c| c.is_ascii_punctuation() || "–—→•·".contains(c));
     ((!is_noise).then_some(TokenKind::Term(Term::Word(word))), rest)
@@ -153,7 +153,7 @@ fn starts_stages(text: &str) -> bool {
 }
 
 /// Up to white space, the stages, or a `)` that it has not opened.
-pub(crate) fn split_bare(text: &str) -> (&str, &str) {
+pub(crate) fn split_unquoted_value(text: &str) -> (&str, &str) {
     let mut depth = 0usize;
     for (at, character) in text.char_indices() {
         match character {

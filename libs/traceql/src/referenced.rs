@@ -13,12 +13,6 @@ pub fn referenced_fields(query: &Query) -> Vec<FieldRef> {
 }
 
 impl Query {
-    /// Whether the query has a phrase or a wildcard.
-    pub fn uses_text_search(&self) -> bool {
-        let found = ReferencedFields::from_query(self);
-        found.has_phrase || found.has_wildcard
-    }
-
     /// Whether its result can depend on events, and so on log records.
     pub fn reads_events(&self) -> bool {
         let found = ReferencedFields::from_query(self);
@@ -61,7 +55,6 @@ struct ReferencedFields {
     fields: Vec<FieldRef>,
     seen: std::collections::HashSet<FieldRef>,
     has_phrase: bool,
-    has_wildcard: bool,
 }
 
 impl ReferencedFields {
@@ -89,10 +82,7 @@ impl ReferencedFields {
             FieldExpr::Literal(_) => {}
             FieldExpr::Field(field) => self.visit_field(field),
             FieldExpr::Phrase(_) => self.has_phrase = true,
-            FieldExpr::Wildcard(scope) => {
-                self.has_wildcard = true;
-                self.visit_field(&FieldRef::attribute(*scope, WILDCARD));
-            }
+            FieldExpr::Wildcard(scope) => self.visit_field(&FieldRef::attribute(*scope, WILDCARD)),
             FieldExpr::Not(inner) | FieldExpr::Negate(inner) => self.visit_expr(inner),
             FieldExpr::Match { value, .. } => self.visit_expr(value),
             FieldExpr::Arithmetic { left, right, .. } | FieldExpr::Compare { left, right, .. } => {

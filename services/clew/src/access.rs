@@ -34,7 +34,7 @@ use self::audit::peer_address;
 use self::file::AccessFile;
 use self::keys::JwksSource;
 pub(crate) use self::port::PortKind;
-use self::resource_metadata::ResourceMetadata;
+use self::resource_metadata::ProtectedResourceMetadata;
 use crate::http_client::FileFetcher;
 use crate::protocol_ports::enabled_ports;
 
@@ -49,7 +49,7 @@ struct AccessGuard {
     file: Option<AccessFile>,
     /// The identity provider, and the source of its keys.
     issuer: Option<(JwtIssuer, JwksSource)>,
-    metadata: Option<ResourceMetadata>,
+    metadata: Option<ProtectedResourceMetadata>,
     routes: RouteTable,
     clock: Clock,
     refused: IntCounterVec,
@@ -104,7 +104,7 @@ impl AccessControl {
         Ok(AccessControl(Some(Arc::new(AccessGuard {
             file,
             issuer: issuer.transpose()?,
-            metadata: ResourceMetadata::new(config),
+            metadata: ProtectedResourceMetadata::new(config),
             routes: RouteTable::new(
                 crate::status::route_access(),
                 &config.querier.http_api_prefix,

@@ -16,7 +16,7 @@ use clew_diagnose::{
 use clew_rollup::{Minute, to_minute};
 use clew_runtime::ServiceError;
 
-use self::messages::{EdgeMessage, EdgeSampler, MessageProbe, message_query};
+use self::messages::{EdgeSampler, MessageProbe, QueueEdgeMessage, message_query};
 use crate::reader::TenantReader;
 
 /// Maximum number of linked edges that are sampled.
@@ -50,7 +50,7 @@ pub(super) struct QueueSample {
     pub(super) edges: Vec<QueueEdge>,
     /// Of the edges that got a closer look.
     pub(super) lags: Vec<(QueueEdge, LagHistory)>,
-    messages: Vec<EdgeMessage>,
+    messages: Vec<QueueEdgeMessage>,
 }
 
 /// Up to `count` of the minutes of a range in which an edge has messages, evenly spread, including
@@ -62,11 +62,11 @@ fn spread_minutes(edge: &QueueEdge, range: &Range<Minute>, count: usize) -> Vec<
     (1..=count).map(|at| minutes[at * minutes.len() / count - 1]).collect()
 }
 
-const fn location(message: &EdgeMessage) -> SpanLocation {
+const fn location(message: &QueueEdgeMessage) -> SpanLocation {
     SpanLocation { trace_id: message.consumed.trace_id, span_id: message.consumed.span_id }
 }
 
-fn lag_history(messages: &[EdgeMessage], edge: usize) -> LagHistory {
+fn lag_history(messages: &[QueueEdgeMessage], edge: usize) -> LagHistory {
     let mut history = LagHistory::default();
     for message in messages.iter().filter(|message| message.edge == edge) {
         history.add(to_minute(message.consumed.consumed_at), message.lag_nanos);
@@ -176,7 +176,7 @@ fn onset_probes(
     query: &DiagnosisQuery,
     edge: &QueueEdge,
     at: usize,
-    messages: &[EdgeMessage],
+    messages: &[QueueEdgeMessage],
 ) -> Vec<MessageProbe> {
     let history = lag_history(messages, at);
     let Some(onset) = history.find_backlog(query, 1).map(|backlog| backlog.minutes.start) else {
@@ -216,9 +216,9 @@ fn close_probes(query: &DiagnosisQuery, edge: &QueueEdge, at: usize) -> (Vec<Mes
     (probes.chain(latest.map(|minute| MessageProbe::new(at, minute, TRACES.2))).collect(), step)
 }
 
-fn add_examples(cause: &mut Cause, edge: usize, messages: &[EdgeMessage]) {
+fn add_examples(cause: &mut Cause, edge: usize, messages: &[QueueEdgeMessage]) {
     let sorted = |minutes: &Range<Minute>| {
-        let is_wanted = |of: &&EdgeMessage| {
+        let is_wanted = |of: &&QueueEdgeMessage| {
             of.edge == edge && minutes.contains(&to_minute(of.consumed.consumed_at))
         };
         let mut sorted = Vec::from_iter(messages.iter().filter(is_wanted));
@@ -228,14 +228,14 @@ fn add_examples(cause: &mut Cause, edge: usize, messages: &[EdgeMessage]) {
     let mut late = sorted(&cause.minutes);
     late.reverse();
     let Some(worst) = late.first().copied() else { return };
-    let is_alike = |of: &&EdgeMessage| of.consumed.queue == worst.consumed.queue;
+    let is_alike = |of: &&QueueEdgeMessage| of.consumed.queue == worst.consumed.queue;
     late.retain(|of| is_alike(of) && of.lag_nanos >= worst.lag_nanos / 4);
     let mut normal = sorted(&cause.normal_minutes);
     normal.retain(|of| is_alike(of) && of.lag_nanos < worst.lag_nanos / 4);
     // The median comes first.
     normal.truncate(normal.len().div_ceil(2));
     normal.reverse();
-    let trace_ids = |messages: &[&EdgeMessage]| {
+    let trace_ids = |messages: &[&QueueEdgeMessage]| {
         let mut seen = BTreeSet::new();
         let ids = messages.iter().map(|message| message.consumed.trace_id);
         ids.filter(|id| seen.insert(*id)).take(EXAMPLES).collect()

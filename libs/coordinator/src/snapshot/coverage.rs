@@ -30,16 +30,16 @@ impl SpanCoverage {
 
     /// Marks a response that needs all spans.
     pub fn report(&self, missing: &mut MissingSources) {
-        self.report_as(THINNED, "sampling has thinned them", missing);
+        self.report_with_reason(THINNED, "sampling has thinned them", missing);
     }
 
     /// Marks a response that extrapolates from the spans that are left.
     pub fn report_estimates(&self, missing: &mut MissingSources) {
         let why = "sampling has thinned them, so values are estimated from those that are left";
-        self.report_as(ESTIMATED, why, missing);
+        self.report_with_reason(ESTIMATED, why, missing);
     }
 
-    fn report_as(&self, reason: &'static str, why: &str, missing: &mut MissingSources) {
+    fn report_with_reason(&self, reason: &'static str, why: &str, missing: &mut MissingSources) {
         let expired = (self.expired, EXPIRED, "they have expired (retention)");
         for (period, reason, why) in [expired, (self.thinned, reason, why)] {
             if period.is_known() {

@@ -218,10 +218,10 @@ fn time_to_fail(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
 /// A call that times out is the fault of whatever its server was waiting for.
 fn timeouts(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
-    let is_delay = cause.is_slowdown() || cause.kind == CauseKind::Error;
+    let delays_requests = cause.is_slowdown() || cause.kind == CauseKind::Error;
     let is_on_path = pair.is_below_effect() || cause.site == effect.site;
     if effect.kind != CauseKind::Error
-        || !is_delay
+        || !delays_requests
         || !is_on_path
         || cause.delay_ms() < TIMEOUT_MS_MIN
     {
@@ -249,9 +249,9 @@ fn timeouts(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
 /// While its workers or connections wait for something slow, all requests to a service queue up.
 fn saturation(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, all, .. } = *pair;
-    let is_delay = |of: &CauseCandidate| of.is_slowdown() || of.kind == CauseKind::Error;
-    if !is_delay(cause)
-        || !is_delay(effect)
+    let delays_requests = |of: &CauseCandidate| of.is_slowdown() || of.kind == CauseKind::Error;
+    if !delays_requests(cause)
+        || !delays_requests(effect)
         || cause.culprit == effect.culprit
         || !pair.is_below_effect()
     {

@@ -4,7 +4,7 @@ use crate::detect::CauseCandidate;
 use crate::detect::traffic::SystemActivity;
 use crate::diagnosis::{CauseKind, TrafficLoss};
 use crate::stats::{FaultPeriod, largest, poisson_deviance, ratio, score_needed};
-use crate::table::{DiagnosisTable, FaultSite, StepCell};
+use crate::table::{DiagnosisTable, FaultSite, StepStats};
 use crate::thresholds::{
     BRIEF_STEPS, DRASTIC_GROWTH, MAJOR_SHARE, MINOR_SHARE, REMAINING_MAX, SIGNIFICANCE, TRACES_MIN,
 };
@@ -46,7 +46,7 @@ struct DropComparison<'a> {
 
 impl<'a> DropComparison<'a> {
     /// The count that the baseline predicts for the time of the drop, and the actual one.
-    fn counts(&self, cells: impl IntoIterator<Item = &'a StepCell<'a>>) -> (f64, f64) {
+    fn counts(&self, cells: impl IntoIterator<Item = &'a StepStats<'a>>) -> (f64, f64) {
         let [before, now] = self.period.totals(cells);
         (before.count * self.scale, now.count)
     }
@@ -55,7 +55,7 @@ impl<'a> DropComparison<'a> {
         self.counts(self.table.cells(FaultSite::visits(service)))
     }
 
-    fn added_errors(&self, cells: impl IntoIterator<Item = &'a StepCell<'a>>) -> f64 {
+    fn added_errors(&self, cells: impl IntoIterator<Item = &'a StepStats<'a>>) -> f64 {
         let [before, now] = self.period.totals(cells);
         (now.errors - before.errors * self.scale).max(0.0)
     }

@@ -13,7 +13,7 @@ use super::{CauseCandidate, best_per_period, delay_harm};
 use crate::account::{AccountedRequests, ChangeLedger};
 use crate::diagnosis::{CauseKind, CauseUnit, SlowTail, Symptom};
 use crate::stats::{FaultPeriod, largest, ratio, score_needed};
-use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepCell, added_ms, durations};
+use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepStats, added_ms, durations};
 use crate::thresholds::{
     BRIEF_STEPS, CLEAR_GROWTH, DRASTIC_GROWTH, DRASTIC_SIGNIFICANCE, DRASTIC_TRACES_MIN,
     GROWTH_MIN, JITTER_MS, MAJOR_SHARE, MINOR_SHARE, NOTICEABLE_MS, SIGNIFICANCE, STEPS_ENOUGH,
@@ -27,7 +27,7 @@ const MEASURED_MAX: usize = 8;
 struct LatencyStratum<'a> {
     operation: &'a Arc<str>,
     class: Option<u32>,
-    cells: Vec<StepCell<'a>>,
+    cells: Vec<StepStats<'a>>,
 }
 
 /// How a stratum got slower.
@@ -152,9 +152,9 @@ fn stratify_by_class<'a>(
 
 fn stratify<'a>(table: &'a DiagnosisTable<'_>, site: FaultSite) -> Vec<LatencyStratum<'a>> {
     let mut strata = Vec::new();
-    let is_recent = |cell: &StepCell<'_>| cell.step >= table.timeline.baseline_start;
+    let is_recent = |cell: &StepStats<'_>| cell.step >= table.timeline.baseline_start;
     for (operation, cells) in table.operations(site) {
-        let mut add = |cells: Vec<StepCell<'a>>| {
+        let mut add = |cells: Vec<StepStats<'a>>| {
             let Some((first, last)) = cells.first().zip(cells.last()) else { return };
             let class = first.class.filter(|_| first.class == last.class);
             strata.push(LatencyStratum { operation, class, cells });

@@ -7,7 +7,7 @@ use super::{count_traces, repetition_growth, shows_correlation};
 use crate::stats::{
     ChangePoint, ChangePointSearch, FaultPeriod, Proportion, dispersion, to_count, to_f64,
 };
-use crate::table::{SeriesTotals, StepCell, durations};
+use crate::table::{SeriesTotals, StepStats, durations};
 use crate::thresholds::{DRASTIC_TRACES_MIN, GROWTH_MIN, JITTER_MS};
 
 const SLOWEST_HALF: usize = 2;
@@ -31,13 +31,13 @@ pub(super) struct TailCounts(Vec<Vec<Proportion>>);
 
 impl TailCounts {
     /// Counts in multiples of `unit_weight`.
-    pub(super) fn new(cells: &[StepCell<'_>], steps: usize, unit_weight: f64) -> TailCounts {
+    pub(super) fn new(cells: &[StepStats<'_>], steps: usize, unit_weight: f64) -> TailCounts {
         let histograms = cells.iter().map(|cell| &cell.stats.durations);
         let (first, last) = DurationHistogram::bucket_extent(histograms).unwrap_or_default();
         let mut sums = vec![0f64; usize::from(last - first) + 1];
         // Most series use few of the buckets between their extremes.
         let mut used = Vec::new();
-        for StepCell { stats, weight, .. } in cells {
+        for StepStats { stats, weight, .. } in cells {
             stats.durations.for_each(|bucket, count| {
                 let at = usize::from(bucket - first);
                 if sums[at] == 0.0 {
@@ -108,7 +108,7 @@ impl TailCounts {
     pub(super) fn search<'a>(
         &self,
         search: &ChangePointSearch<'_>,
-        cells: impl Iterator<Item = &'a StepCell<'a>> + Clone,
+        cells: impl Iterator<Item = &'a StepStats<'a>> + Clone,
         totals: &[SeriesTotals],
         site: &TailCounts,
     ) -> Vec<TailChange> {
@@ -149,7 +149,7 @@ impl TailCounts {
 
 /// The time of a typical one among the slowest `share` of some samples, before and during a fault.
 pub(super) fn typical_ms<'a>(
-    cells: impl IntoIterator<Item = &'a StepCell<'a>>,
+    cells: impl IntoIterator<Item = &'a StepStats<'a>>,
     period: &FaultPeriod,
     share: f64,
 ) -> (f64, f64) {

@@ -9,7 +9,7 @@ use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::stats::{
     FaultPeriod, Proportion, dispersion, largest, poisson_deviance, ratio, score_needed,
 };
-use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepCell, durations};
+use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepStats, durations};
 use crate::thresholds::{
     BRIEF_STEPS, BURSTY_DISPERSION, CLEAR_GROWTH, CLEAR_SCORE, DOUBTFUL_SCORE, GROWTH_MIN,
     NOTICEABLE_MS, SIGNIFICANCE, TRACES_MIN, VISIBLE_GROWTH,
@@ -70,7 +70,7 @@ pub(super) fn find_more_calls(
 fn pair_classes(
     table: &DiagnosisTable<'_>,
     site: FaultSite,
-    visits: &BTreeMap<Option<u32>, Vec<StepCell<'_>>>,
+    visits: &BTreeMap<Option<u32>, Vec<StepStats<'_>>>,
 ) -> Vec<CallsPerVisit> {
     let (calls, timeline) = (table.cells_by_class(site), &table.timeline);
     // If some have lost their class, only the sums are comparable.

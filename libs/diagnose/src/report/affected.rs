@@ -10,7 +10,7 @@ use crate::diagnosis::{
     AffectedRequests, CauseKind, CauseUnit, RequestMetric, RequestMetricSeries,
 };
 use crate::stats::{FaultPeriod, largest, ratio, to_count};
-use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepCell, durations};
+use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepStats, durations};
 use crate::thresholds::{
     CLEAR_GROWTH, HALF_FAILURE_MS, INDIRECT_HARM, NEGLIGIBLE_SHARE, TRACES_MIN, VISIBLE_GROWTH,
 };
@@ -39,13 +39,13 @@ type FigureChange = (RequestMetric, (f64, f64));
 /// Some requests, visits or calls.
 pub(super) struct RequestGroup<'a> {
     table: &'a DiagnosisTable<'a>,
-    by_step: Vec<Vec<&'a StepCell<'a>>>,
+    by_step: Vec<Vec<&'a StepStats<'a>>>,
 }
 
 impl<'a> RequestGroup<'a> {
     pub(super) fn new(
         table: &'a DiagnosisTable<'a>,
-        cells: impl IntoIterator<Item = &'a StepCell<'a>>,
+        cells: impl IntoIterator<Item = &'a StepStats<'a>>,
     ) -> Self {
         let mut by_step = vec![Vec::new(); table.timeline.len()];
         cells.into_iter().for_each(|cell| by_step[cell.step].push(cell));

@@ -11,7 +11,7 @@ use clew_rollup::{
 
 use super::{
     DiagnosisTable, DiagnosisTimeline, EntryEndpoint, FaultSite, SelectedRequests, ServiceNode,
-    StepCell,
+    StepStats,
 };
 use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 
@@ -137,7 +137,7 @@ impl<'a> DiagnosisTable<'a> {
                 continue;
             };
             for (series, stats) in cells {
-                by_series[series].push(StepCell { class: None, step, weight: 1.0, stats });
+                by_series[series].push(StepStats { class: None, step, weight: 1.0, stats });
             }
         }
         for (series, mut cells) in rollup.series().iter().zip(by_series) {
@@ -166,7 +166,7 @@ impl<'a> DiagnosisTable<'a> {
         series: &RollupSeries,
         endpoint: Option<u32>,
         [own, other]: [Option<usize>; 2],
-    ) -> Option<&mut Vec<StepCell<'a>>> {
+    ) -> Option<&mut Vec<StepStats<'a>>> {
         let (site, operation) = match series {
             RollupSeries::Request { .. } => {
                 return Some(&mut self.classes[endpoint? as usize].requests);
@@ -214,7 +214,7 @@ impl<'a> DiagnosisTable<'a> {
     /// which none begin, the calls to them.
     fn select_requests(&mut self) {
         let environments = self.services.iter().map(|node| &node.identity.environment);
-        let mut lists = BTreeMap::<_, [Vec<StepCell<'a>>; 2]>::from_iter(
+        let mut lists = BTreeMap::<_, [Vec<StepStats<'a>>; 2]>::from_iter(
             environments.map(|of| (of, Default::default())),
         );
         for site in self.entry_calls() {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use clew_rollup::Minute;
 
-use super::{SeriesTotals, StepCell};
+use super::{SeriesTotals, StepStats};
 use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 use crate::stats::{ChangePointSearch, FaultPeriod};
 use crate::thresholds::{BRIEF_STEPS, SHORT_WINDOW_STEPS, STEPS_ENOUGH};
@@ -114,7 +114,7 @@ impl DiagnosisTimeline {
     /// The totals of some cells in each step.
     pub(crate) fn by_step<'a>(
         &self,
-        cells: impl IntoIterator<Item = &'a StepCell<'a>>,
+        cells: impl IntoIterator<Item = &'a StepStats<'a>>,
     ) -> Vec<SeriesTotals> {
         let mut totals = vec![SeriesTotals::default(); self.len()];
         cells.into_iter().for_each(|cell| totals[cell.step].add(cell));

@@ -6,7 +6,7 @@ use crate::stats::{FaultPeriod, NANOS_PER_MS, Proportion, WeightedDurations, rat
 
 /// The stats of a series in one step.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct StepCell<'a> {
+pub(crate) struct StepStats<'a> {
     /// The ordinal of the class of requests, if the series has one.
     pub(crate) class: Option<u32>,
     pub(crate) step: usize,
@@ -28,7 +28,7 @@ pub(crate) struct SeriesTotals {
 }
 
 impl SeriesTotals {
-    pub(crate) fn add(&mut self, &StepCell { weight, stats, .. }: &StepCell<'_>) {
+    pub(crate) fn add(&mut self, &StepStats { weight, stats, .. }: &StepStats<'_>) {
         self.count += weight * to_f64(stats.count);
         self.errors += weight * to_f64(stats.errors);
         self.traces += weight * to_f64(stats.count.saturating_sub(stats.repeated));
@@ -37,7 +37,7 @@ impl SeriesTotals {
         self.failed_samples += to_f64(stats.errors);
     }
 
-    pub(crate) fn of<'a>(cells: impl IntoIterator<Item = &'a StepCell<'a>>) -> SeriesTotals {
+    pub(crate) fn of<'a>(cells: impl IntoIterator<Item = &'a StepStats<'a>>) -> SeriesTotals {
         let mut sum = SeriesTotals::default();
         cells.into_iter().for_each(|cell| sum.add(cell));
         sum
@@ -85,7 +85,7 @@ impl SeriesTotals {
 }
 
 pub(crate) fn durations<'a>(
-    cells: impl IntoIterator<Item = &'a StepCell<'a>>,
+    cells: impl IntoIterator<Item = &'a StepStats<'a>>,
 ) -> WeightedDurations {
     WeightedDurations::new(cells.into_iter().map(|cell| (&cell.stats.durations, cell.weight)))
 }
@@ -94,8 +94,8 @@ pub(crate) fn durations<'a>(
 impl FaultPeriod {
     pub(crate) fn cells<'a>(
         &self,
-        cells: impl IntoIterator<Item = &'a StepCell<'a>>,
-    ) -> [Vec<&'a StepCell<'a>>; 2] {
+        cells: impl IntoIterator<Item = &'a StepStats<'a>>,
+    ) -> [Vec<&'a StepStats<'a>>; 2] {
         let mut sides = [Vec::new(), Vec::new()];
         for cell in cells {
             if let Some(side) = self.side(cell.step) {
@@ -107,7 +107,7 @@ impl FaultPeriod {
 
     pub(crate) fn totals<'a>(
         &self,
-        cells: impl IntoIterator<Item = &'a StepCell<'a>>,
+        cells: impl IntoIterator<Item = &'a StepStats<'a>>,
     ) -> [SeriesTotals; 2] {
         self.cells(cells).map(SeriesTotals::of)
     }

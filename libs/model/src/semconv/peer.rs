@@ -203,9 +203,9 @@ impl PeerAttribute {
 
 /// Positions in [`PEER_ATTRIBUTES`], as bits.
 #[derive(Clone, Copy)]
-struct PositionSet(u64);
+struct PeerAttributeSet(u64);
 
-impl Iterator for PositionSet {
+impl Iterator for PeerAttributeSet {
     type Item = usize;
 
     #[inline]
@@ -218,14 +218,14 @@ impl Iterator for PositionSet {
 
 /// Built at compile time, so that no span pays for a search through the table.
 struct PeerAttributeIndex {
-    by_name_length: [PositionSet; 64],
-    by_role: [[PositionSet; PeerRole::COUNT]; CountingRules::ALL.len()],
+    by_name_length: [PeerAttributeSet; 64],
+    by_role: [[PeerAttributeSet; PeerRole::COUNT]; CountingRules::ALL.len()],
 }
 
 static INDEX: PeerAttributeIndex = {
     let mut index = PeerAttributeIndex {
-        by_name_length: [PositionSet(0); _],
-        by_role: [[PositionSet(0); _]; _],
+        by_name_length: [PeerAttributeSet(0); _],
+        by_role: [[PeerAttributeSet(0); _]; _],
     };
     assert!(PEER_ATTRIBUTES.len() <= u64::BITS as usize);
     let mut at = 0;

@@ -17,14 +17,14 @@ const NO_ROW: u32 = u32::MAX;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LogMatches {
     lookups: Vec<(Prefilter, LookupResult)>,
-    values: Vec<RecordValues>,
+    values: Vec<LogRecordValues>,
     /// The trace, the span and the row of each record, in ascending order.
     records: Vec<(TraceId, [u8; 8], u32)>,
     row_count: u32,
 }
 
 #[derive(Debug, Clone)]
-struct RecordValues {
+struct LogRecordValues {
     field: ScopedField,
     rows: Vec<(Static, Vec<u32>)>,
     /// The records whose value is not in the index.
@@ -56,7 +56,7 @@ impl LogMatches {
                 of_value.for_each(|row| list.push(row));
                 rows.push((value.clone(), list));
             })?;
-            found.values.push(RecordValues { field: field.clone(), rows, unknown });
+            found.values.push(LogRecordValues { field: field.clone(), rows, unknown });
         }
         let traces = columns.traces(&rows);
         if !index.is_missing_index_parts() {

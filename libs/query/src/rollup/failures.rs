@@ -51,17 +51,6 @@ pub(super) fn read_errors(
 ///
 /// # Errors
 /// [`WireError`] if its bytes are damaged.
-pub fn trace_failures(
-    trace: &Trace,
-    options: &RollupOptions,
-) -> Result<Vec<TraceFailure>, WireError> {
-    Ok(locate_failures(trace, options)?.into_iter().map(|found| found.failure).collect())
-}
-
-/// Like [`trace_failures`], with their series.
-///
-/// # Errors
-/// [`WireError`] if its bytes are damaged.
 pub fn locate_failures(
     trace: &Trace,
     options: &RollupOptions,

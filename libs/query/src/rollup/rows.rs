@@ -188,7 +188,7 @@ fn count(
         spans.extend(
             (0..of_trace.count()).filter_map(|at| values.span(&mut builder, of_trace.as_ref(), at)),
         );
-        if builder.needs_errors(&spans) {
+        if builder.needs_error_details(&spans) {
             return found.undecided.push(trace);
         }
         found.spans += spans.len();

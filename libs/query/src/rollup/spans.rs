@@ -36,7 +36,7 @@ pub fn count_trace_with_logs(
 ) -> Result<(), WireError> {
     let view = TraceView::new(trace)?;
     let spans = rollup_spans(trace, &view, builder);
-    if builder.needs_errors(&spans) {
+    if builder.needs_error_details(&spans) {
         let (ids, mut errors) = read_errors(trace, &view, builder);
         carriers.into_iter().for_each(|carriers| errors.add_carriers(carriers));
         builder.add_failed_trace(&spans, &ids, &errors);

@@ -41,11 +41,6 @@ impl SpanPruner {
         Ok(SpanPruner { filter: SpanFilter::new(filter), up, down })
     }
 
-    /// Whether every span matches.
-    pub fn keeps_all(&self) -> bool {
-        self.filter.is_always()
-    }
-
     /// Removes the other spans of a whole trace, and returns their number.
     ///
     /// # Errors
@@ -195,6 +190,6 @@ mod tests {
             assert!(SpanPruner::new(query, None, None).is_err(), "{query}");
         }
         assert!(SpanPruner::new("{ span:childCount > 1 && parent.a = 1 }", None, None).is_ok());
-        assert!(SpanPruner::new("{ }", None, None).unwrap().keeps_all());
+        assert!(SpanPruner::new("{ }", None, None).unwrap().filter.is_always());
     }
 }

@@ -38,7 +38,7 @@ impl RollupBuilder {
     }
 
     /// Whether these spans must be counted [with their errors](RollupBuilder::add_failed_trace).
-    pub fn needs_errors(&self, spans: &[RollupSpan]) -> bool {
+    pub fn needs_error_details(&self, spans: &[RollupSpan]) -> bool {
         self.selection.counts_failures(&self.options) && spans.iter().any(RollupSpan::failed)
     }
 
@@ -50,7 +50,7 @@ impl RollupBuilder {
         errors: &TraceErrors,
     ) -> Vec<FailureOrigin> {
         self.add_trace(spans);
-        if !self.needs_errors(spans) {
+        if !self.needs_error_details(spans) {
             return Vec::new();
         }
         let origins = self.find_origins(spans, &errors.failed, &self.walk.normalized.duplicates);

@@ -9,7 +9,7 @@ use clew_incident::{Incident, IncidentUpdate, TenantWatcher};
 use clew_rollup::Minute;
 use clew_runtime::ServiceError;
 
-use super::source::ClusterSource;
+use super::source::WatcherReader;
 use super::store::{IncidentSnapshot, WRITE_ATTEMPTS, conflict_error};
 use super::triage::add_owner;
 use crate::slo::SloStatus;
@@ -34,10 +34,10 @@ impl TenantEvaluator {
     /// Returns the number of open incidents.
     pub(super) async fn evaluate(
         &mut self,
-        source: &ClusterSource<'_>,
+        source: &WatcherReader<'_>,
         minutes: Range<Minute>,
     ) -> Result<usize, ServiceError> {
-        let ClusterSource { ruler, tenant, .. } = *source;
+        let WatcherReader { ruler, tenant, .. } = *source;
         let mut known = ruler.incident_snapshot(tenant, None).await?;
         if std::mem::replace(&mut self.last_deletion, known.last_deletion) != known.last_deletion {
             self.watcher.forget_sums();
@@ -82,11 +82,11 @@ impl TenantEvaluator {
 
 /// Fails if anything has changed that the judgement was based on. Deliveries do not count.
 async fn store(
-    source: &ClusterSource<'_>,
+    source: &WatcherReader<'_>,
     known: &mut IncidentSnapshot,
     judged: Incident,
 ) -> Result<(), ServiceError> {
-    let (ClusterSource { ruler, tenant, .. }, id) = (source, judged.id);
+    let (WatcherReader { ruler, tenant, .. }, id) = (source, judged.id);
     let progress = |of: &Incident| (of.id, of.sequence(), of.bad_until());
     let before = known.incidents.iter().find(|of| of.id == id).map(Incident::sequence);
     for _ in 0..WRITE_ATTEMPTS {
@@ -115,7 +115,7 @@ async fn store(
 }
 
 async fn add_slos(
-    source: &ClusterSource<'_>,
+    source: &WatcherReader<'_>,
     update: &mut IncidentUpdate,
     causes: &[CauseReport],
 ) -> Result<(), ServiceError> {

@@ -21,14 +21,14 @@ use crate::ruler::Ruler;
 /// The error reason if a read takes too long.
 pub(super) const TIMEOUT: &str = "timeout";
 
-pub(super) struct ClusterSource<'a> {
+pub(super) struct WatcherReader<'a> {
     pub(super) ruler: &'a Ruler,
     pub(super) tenant: &'a TenantId,
     /// Whether to go on without the shards and blocks that cannot be read at the moment.
     pub(super) allows_partial: bool,
 }
 
-impl ClusterSource<'_> {
+impl WatcherReader<'_> {
     pub(super) fn reader(&self) -> TenantReader<'_> {
         TenantReader::new(&self.ruler.coordinator, std::slice::from_ref(self.tenant))
     }
@@ -64,7 +64,7 @@ fn lacks_sums(missing: &MissingSources) -> bool {
 }
 
 #[async_trait]
-impl WatchSource for ClusterSource<'_> {
+impl WatchSource for WatcherReader<'_> {
     type Error = ServiceError;
 
     fn now(&self) -> UnixNanos {

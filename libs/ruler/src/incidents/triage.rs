@@ -10,7 +10,7 @@ use clew_model::TenantId;
 use clew_rollup::{ServiceIdentity, ServiceScope};
 use clew_runtime::ServiceError;
 
-use super::source::ClusterSource;
+use super::source::WatcherReader;
 use crate::ruler::Ruler;
 
 /// The error groups of an incident are those of so many of its latest minutes.
@@ -44,7 +44,7 @@ impl Ruler {
         let is_needed = mutes.iter().any(|rule| rule.filter.error_group.is_some());
         let lead = incident.causes.first().filter(|of| is_needed && of.kind == CauseKind::Error);
         let Some(lead) = lead else { return incident.error_groups.clear() };
-        let source = ClusterSource { ruler: self, tenant, allows_partial: true };
+        let source = WatcherReader { ruler: self, tenant, allows_partial: true };
         match source.run(Box::pin(read_error_groups(&source, incident, lead))).await {
             Ok(groups) => incident.error_groups = groups,
             Err(error) => {
@@ -55,7 +55,7 @@ impl Ruler {
 }
 
 async fn read_error_groups(
-    source: &ClusterSource<'_>,
+    source: &WatcherReader<'_>,
     incident: &Incident,
     lead: &CauseReport,
 ) -> Result<Vec<String>, ServiceError> {
@@ -90,7 +90,7 @@ async fn read_error_groups(
 
 /// Sets the owner of the first cause's service or, as for a database, of its caller.
 pub(super) async fn add_owner(
-    source: &ClusterSource<'_>,
+    source: &WatcherReader<'_>,
     incident: &mut Incident,
 ) -> Result<(), ServiceError> {
     let Some(CauseReport { service, caller, scope, .. }) = incident.causes.first() else {

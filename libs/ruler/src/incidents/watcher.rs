@@ -15,7 +15,7 @@ use futures::future::{BoxFuture, Either, select};
 use futures::stream::{FuturesUnordered, StreamExt};
 
 use super::evaluation::TenantEvaluator;
-use super::source::{ClusterSource, TIMEOUT};
+use super::source::{TIMEOUT, WatcherReader};
 use crate::ruler::Ruler;
 
 const LEASE: &str = "incidents";
@@ -230,7 +230,7 @@ impl ClusterWatcher<'_> {
             let (tenant, minutes) = (tenant.clone(), pending.minutes.clone());
             let allows_partial = pending.failures >= STRICT_ATTEMPTS;
             self.running.push(Box::pin(async move {
-                let source = ClusterSource { ruler, tenant: &tenant, allows_partial };
+                let source = WatcherReader { ruler, tenant: &tenant, allows_partial };
                 let result = evaluator.evaluate(&source, minutes).await;
                 (tenant, evaluator, result)
             }));

@@ -11,7 +11,7 @@ use serde_json::json;
 const WELL_KNOWN_PATH: &str = "/.well-known/oauth-protected-resource";
 const MCP_PATH: &str = "/api/mcp";
 
-pub(super) struct ResourceMetadata {
+pub(super) struct ProtectedResourceMetadata {
     issuer: String,
     /// Whether permissions are scopes, which a client has to ask for.
     has_scopes: bool,
@@ -19,11 +19,11 @@ pub(super) struct ResourceMetadata {
     api_prefix: String,
 }
 
-impl ResourceMetadata {
+impl ProtectedResourceMetadata {
     /// `None` without an identity provider.
-    pub(super) fn new(config: &Config) -> Option<ResourceMetadata> {
+    pub(super) fn new(config: &Config) -> Option<ProtectedResourceMetadata> {
         let jwt = &config.access.jwt;
-        (!jwt.issuer.is_empty()).then(|| ResourceMetadata {
+        (!jwt.issuer.is_empty()).then(|| ProtectedResourceMetadata {
             issuer: jwt.issuer.clone(),
             has_scopes: matches!(&*jwt.rights_claim, "scope" | "scp"),
             ui_url: config.querier.slo.ui_url.clone(),

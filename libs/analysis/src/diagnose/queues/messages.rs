@@ -39,7 +39,7 @@ impl MessageProbe {
 }
 
 /// A message with the position of its edge.
-pub(super) type EdgeMessage = SampledMessage<usize>;
+pub(super) type QueueEdgeMessage = SampledMessage<usize>;
 
 /// The edges of each consumer: their position, source, and whether they are linked.
 type EdgesByConsumer = BTreeMap<ServiceIdentity, Vec<(usize, Arc<str>, bool)>>;
@@ -111,7 +111,7 @@ impl<'a> EdgeSampler<'a> {
         &mut self,
         mut probes: Vec<MessageProbe>,
         missing: &mut MissingSources,
-    ) -> Result<Vec<EdgeMessage>, ServiceError> {
+    ) -> Result<Vec<QueueEdgeMessage>, ServiceError> {
         // Edges are sorted by their traffic, so those in one search are about equally busy.
         probes.sort_unstable();
         let Some((first, last)) = probes.first().zip(probes.last()) else { return Ok(Vec::new()) };

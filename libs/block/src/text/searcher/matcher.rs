@@ -169,7 +169,7 @@ fn find_terms(
         let text = stream.key().get(KEY_PREFIX_BYTES..).unwrap_or_default();
         let text = std::str::from_utf8(text).map_err(io::Error::other)?;
         // The index does not record the size of the texts, but is hardly larger.
-        budget.add_text(text.len() + list_bytes(stream.value()));
+        budget.add_text(text.len() + posting_list_bytes(stream.value()));
         budget.spend(STEPS_PER_TERM + patterns.len())?;
         for (pattern, token) in patterns.iter().zip(found.iter_mut().flatten()) {
             token.terms.extend(pattern.test(text).map(|fit| (stream.value().clone(), fit)));
@@ -178,7 +178,7 @@ fn find_terms(
     Ok(found)
 }
 
-fn list_bytes(term: &TermInfo) -> usize {
+fn posting_list_bytes(term: &TermInfo) -> usize {
     postings_range(term).len() + term.positions_range.len()
 }
 
@@ -187,7 +187,7 @@ fn plan_phrase(phrase: &TokenPhrase, mut tokens: Vec<TokenTerms>) -> Option<Term
     if tokens.iter().any(|token| token.terms.is_empty()) {
         return None;
     }
-    let bytes = |(term, _): &(TermInfo, _)| list_bytes(term);
+    let bytes = |(term, _): &(TermInfo, _)| posting_list_bytes(term);
     tokens.sort_by_cached_key(|token| token.terms.iter().map(bytes).sum::<usize>());
     let first = tokens.first().map(|token| token.offset);
     tokens.retain(|token| Some(token.offset) == first || token.terms.len() <= TERMS_PER_TOKEN_MAX);
@@ -239,7 +239,7 @@ fn token_starts(
 ) -> LookupOutcome<Vec<PhraseStart>> {
     let (mut starts, mut positions) = (Vec::new(), Vec::new());
     for (term, certainty) in &token.terms {
-        budget.spend(STEPS_PER_TERM + list_bytes(term) / COPIED_BYTES_PER_STEP)?;
+        budget.spend(STEPS_PER_TERM + posting_list_bytes(term) / COPIED_BYTES_PER_STEP)?;
         let option = IndexRecordOption::WithFreqsAndPositions;
         let mut postings = index.read_postings_from_terminfo(term, option)?;
         while postings.doc() != TERMINATED {
