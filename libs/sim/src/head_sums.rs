@@ -34,9 +34,9 @@ impl ClientActors {
         self.send_spans(TENANT, &traces, 0..1).await;
         self.flush_all(cluster).await;
         cluster.clock.sleep(SUMMED).await;
-        // All continue, then a few do, and then these send a span again.
+        // With their roots sent again, the traces are joined even for a count of spans.
         let few = &traces[..TRACES / 4];
-        for (traces, spans) in [(&traces[..], 1..2), (few, 2..SPANS_PER_TRACE), (few, 0..1)] {
+        for (traces, spans) in [(&traces[..], 0..2), (few, 2..3), (&traces, 2..SPANS_PER_TRACE)] {
             self.send_spans(TENANT, traces, spans).await;
             self.check_count(group, CountQuery::Promql, querier).await;
         }

@@ -40,7 +40,7 @@ async fn continued_traces() -> (Traffic, Vec<SpanDraft>) {
 async fn counts(traffic: &Traffic) -> String {
     let graph = traffic.get_hour("/api/service-graph", &[]).await;
     let edges = items(&graph["edges"]).iter().filter(|edge| edge["from"]["name"] == "shop");
-    let edges = Vec::from_iter(edges.map(|edge| row(edge, "to/name requests errors")));
+    let edges = Vec::from_iter(edges.map(|edge| row(edge, "to/name requests failures")));
     let query = "round(sum(increase(traces_spanmetrics_calls_total[1h])))";
     let spans = traffic.get("/prometheus/api/v1/query", &[("query", &query), ("time", &END)]).await;
     format!("{}, {} spans", edges.join("; "), text(&spans["data"]["result"][0]["value"][1]))
