@@ -170,13 +170,19 @@ impl Shard {
 
     /// Completes once this node leads with its head ready, or another one leads.
     pub(crate) async fn wait_until_serving(&self) -> Result<(), IngesterError> {
-        let mut leadership = self.group.leadership();
-        let elsewhere = leadership.wait_for(|now| now.leader.is_some() && !now.is_leader);
         tokio::select! {
             biased;
             led = self.wait_until_leading() => led,
-            other = elsewhere => other.map(|_| ()).map_err(|_| IngesterError::Stopping),
+            other = self.wait_until_led_elsewhere() => other,
         }
+    }
+
+    /// `wait_for` returns a read lock, which must end here. A caller that still had it and read the
+    /// leadership again would deadlock with a change that waits in between.
+    async fn wait_until_led_elsewhere(&self) -> Result<(), IngesterError> {
+        let mut leadership = self.group.leadership();
+        let elsewhere = leadership.wait_for(|now| now.leader.is_some() && !now.is_leader).await;
+        elsewhere.map(drop).map_err(|_| IngesterError::Stopping)
     }
 
     /// As [`Shard::wait_until_leading`], for as long as a read may wait; at once if another node
@@ -185,13 +191,11 @@ impl Shard {
         if self.is_leading() {
             return Ok(());
         }
-        let mut leadership = self.group.leadership();
-        let elsewhere = leadership.wait_for(|now| now.leader.is_some() && !now.is_leader);
         let led = async {
             tokio::select! {
                 biased;
                 led = self.wait_until_leading() => led,
-                _ = elsewhere => Err(self.not_leading()),
+                _ = self.wait_until_led_elsewhere() => Err(self.not_leading()),
             }
         };
         let led = self.deps.clock.timeout(self.config.read_timeout.0, led).await;
