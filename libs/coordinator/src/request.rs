@@ -131,21 +131,26 @@ pub(crate) fn leaf_bounds(range: Option<TimeRange>) -> (u64, u64) {
     range.map_or((0, 0), |range| (range.start.0, range.end.0))
 }
 
-pub(crate) fn to_leaf_request(ask: &SearchRequest, config: &QueryConfig) -> query::SearchRequest {
-    let (start_unix_nanos, end_unix_nanos) = leaf_bounds(ask.range);
-    query::SearchRequest {
+pub(crate) fn to_leaf_request(
+    search: &SearchRequest,
+    config: &QueryConfig,
+) -> query::SearchRequest {
+    let (start_unix_nanos, end_unix_nanos) = leaf_bounds(search.range);
+    let mut request = query::SearchRequest {
         tenant: String::new(),
-        query: ask.query.clone(),
-        tags: ask.tags.clone(),
-        min_duration_nanos: ask.min_duration_nanos,
-        max_duration_nanos: ask.max_duration_nanos,
+        query: search.query.clone(),
+        tags: search.tags.clone(),
+        min_duration_nanos: search.min_duration_nanos,
+        max_duration_nanos: search.max_duration_nanos,
         start_unix_nanos,
         end_unix_nanos,
         // One more trace shows whether there is a next page.
-        limit: ask.limit.saturating_add(u32::from(ask.page.is_some())),
-        page: ask.page.map(SearchPage::to_message),
-        spans_per_spanset: ask.spans_per_spanset,
+        limit: search.limit.saturating_add(u32::from(search.page.is_some())),
+        page: search.page.map(SearchPage::to_message),
+        spans_per_spanset: search.spans_per_spanset,
         split_ids: bytes::Bytes::new(),
         weight_attribute: config.weight_attribute.clone(),
-    }
+    };
+    clew_query::push_down_trace_duration(&mut request);
+    request
 }

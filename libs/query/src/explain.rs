@@ -51,6 +51,10 @@ impl SearchPlan {
                 lines.push(decides("", false));
             }
         }
+        if selection.min_duration > 0 {
+            let duration = Static::Duration(selection.min_duration.try_into().unwrap_or(i64::MAX));
+            lines.push(format!("of these, the traces that last at least {duration}"));
+        }
         let which = match &selection.fragment {
             Prefilter::All => "all".to_owned(),
             fragment => format!("those with {}", explain_prefilter(fragment)),

@@ -47,7 +47,7 @@ pub use memory_size::{envelope_bytes, response_bytes, traces_bytes};
 pub use metrics::{
     GroupPartition, MetricsEvaluator, MetricsPlan, PartialMetrics, SeriesOptions, SourceMetrics,
 };
-pub use plan::SearchPlan;
+pub use plan::{SearchPlan, push_down_trace_duration};
 pub use rollup::{
     DELETED_NAME, DeletedNames, IndexRollup, LocatedFailure, PartialRollup, RecountedCalls,
     RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_trace, count_trace_with_logs,

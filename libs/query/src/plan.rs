@@ -2,6 +2,7 @@
 //! and what to show.
 
 mod legacy;
+mod trace_duration;
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use clew_traceql::plan::{Intrinsic, Prefilter, ScopedField, ValuePredicate, pref
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static, referenced_fields};
 
 pub(crate) use self::legacy::TagMatcher;
+pub use self::trace_duration::push_down_trace_duration;
 use crate::eval::index_filter::is_exact_prefilter;
 use crate::eval::pipeline::{CompiledPipeline, fragment_prefilter};
 use crate::eval::sample_weights::SampleWeightSource;
@@ -103,6 +105,12 @@ impl SearchPlan {
                 "span_duration needs a query in q that shows spans",
             ));
         }
+        let matches_all =
+            matches!(&compiled.matcher, TraceMatcher::Filter(filter) if filter.is_always());
+        // The newest traces are cheaper to decode than to describe from an index, but long ones are
+        // often large or split.
+        let describes_all =
+            matches_all && min > 0 && compiled.shown.iter().all(|of| is_span_level(&of.field));
         let selection = TraceSelection {
             conditions: compiled.conditions,
             fragment: compiled.fragment,
@@ -110,8 +118,8 @@ impl SearchPlan {
             min_duration: min,
             split,
             // Results from an index show the earliest spans.
-            decisive: compiled.decisive && !sorts_spans,
-            matches_all: matches!(&compiled.matcher, TraceMatcher::Filter(filter) if filter.is_always()),
+            decisive: (compiled.decisive || describes_all) && !sorts_spans,
+            matches_all,
             // Only the whole trace shows whether it exceeds the maximum duration, so candidates
             // must not be limited.
             limit: if max == 0 && !sorts_spans { limit } else { usize::MAX },

@@ -56,7 +56,9 @@ pub(crate) fn select_with_rows(
     if selection.matches_all {
         let (whole, cut) = scan_top_traces(index, selection, selection.limit, |_| true);
         let split = split_traces(index, selection)?;
-        return Ok(SelectedTraces { whole, split, cut, ..SelectedTraces::default() });
+        let all_rows = || Arc::new(RowSet::from_range(0..index.row_count()));
+        let matches = selection.decisive.then(all_rows);
+        return Ok(SelectedTraces { whole, split, matches, cut, ..SelectedTraces::default() });
     }
     let may_decide = selection.decisive && selection.conditions.len() == 1;
     let (mut whole, mut candidate_rows) = (OrdinalSet::All, None);

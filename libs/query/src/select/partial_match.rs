@@ -75,6 +75,7 @@ fn filter_rows(
     within: RowSet,
 ) -> Result<Option<Vec<Option<FilterRows>>>, BlockError> {
     match (plan.matcher(), plan.selection().conditions.as_slice()) {
+        (TraceMatcher::Filter(_), _) if plan.selection().matches_all => Ok(Some(vec![None])),
         (TraceMatcher::Filter(_), [condition]) => {
             let found = match condition {
                 Prefilter::And(parts) => {
