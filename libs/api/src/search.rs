@@ -9,6 +9,10 @@ use crate::params::TimeRangeParams;
 use crate::stats::{ExplainedQuery, QueryStats};
 use crate::{ApiQuery, KeyValue, PartialNotice, Uint64};
 
+/// The attribute of a span in a result that says where phrases matched its other attributes. It is for
+/// programs that mark these places, and was never sent with the span.
+pub const HIGHLIGHT_ATTRIBUTE: &str = "clew.highlight";
+
 /// The traces that match a query.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]

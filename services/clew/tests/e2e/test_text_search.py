@@ -11,7 +11,7 @@ from opentelemetry.proto.collector.trace.v1 import trace_service_pb2
 from opentelemetry.proto.common.v1 import common_pb2
 
 import wire
-from harness import http
+from harness import http, run_clew
 from ledger import Ledger, attribute, span
 from test_compaction import FAST, blocks, settle, wait_for
 
@@ -281,6 +281,17 @@ def test_an_excerpt_is_an_ordinary_attribute_in_protobuf(clew):
     pairs = map(common_pb2.KeyValue.FromString, wire.fields(message)[5])
     assert {pair.key: pair.value.string_value for pair in pairs} == {
         "event.exception.message": "dial tcp: Connection refused", "clew.highlight": "event.exception.message[10:28]"}
+
+
+def test_commands_and_tools_show_the_excerpt_without_its_positions(clew):
+    server = start(clew)
+    send(server, [failed_span()])
+    query = '{ "connection refused" }'
+    call = {"jsonrpc": "2.0", "id": 1, "method": "tools/call",
+            "params": {"name": "search_traces", "arguments": {"query": query}}}
+    tool = http("POST", f"{server.url}/api/mcp", json.dumps(call).encode(), {"Content-Type": "application/json"})
+    for text in (run_clew("search", query, "--url", server.url).stdout, tool.text):
+        assert "dial tcp: Connection refused" in text and "clew.highlight" not in text, text
 
 
 def test_the_index_decides_a_phrase_in_short_texts(clew):

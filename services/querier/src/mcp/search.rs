@@ -1,6 +1,6 @@
 //! The tool `search_traces`.
 
-use clew_api::search::TranslateQuery;
+use clew_api::search::{HIGHLIGHT_ATTRIBUTE, TranslateQuery};
 use clew_coordinator::SearchProgress;
 use clew_proto::common::v1::KeyValue;
 use clew_proto::tempopb::{Span, SpanSet, TraceSearchMetadata};
@@ -131,11 +131,13 @@ fn spanset_row(set: &SpanSet) -> Value {
 }
 
 fn span_row(span: &Span) -> Value {
+    let mut attributes = span.attributes.clone();
+    attributes.retain(|pair| pair.key != HIGHLIGHT_ATTRIBUTE);
     let row = json!({
         "span_id": span.span_id,
         "name": span.name,
         "duration_ms": millis(span.duration_nanos),
-        "attributes": plain_attributes(&span.attributes),
+        "attributes": plain_attributes(&attributes),
     });
     without(&row, &[])
 }

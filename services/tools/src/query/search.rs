@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
-use clew_api::search::{MatchedSpanSet, MatchedTrace, SearchResponse, ServiceSpanCounts};
+use clew_api::search::{
+    HIGHLIGHT_ATTRIBUTE, MatchedSpanSet, MatchedTrace, SearchResponse, ServiceSpanCounts,
+};
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
 use clew_runtime::Clock;
@@ -195,8 +197,8 @@ impl TracePrinter<'_> {
         let mut printed = 0;
         for span in &set.spans {
             let name = Some(escape(&span.name)).filter(|name| !name.is_empty());
-            let values: Vec<String> =
-                name.into_iter().chain(span.attributes.iter().map(format_attribute)).collect();
+            let attributes = span.attributes.iter().filter(|it| it.key != HIGHLIGHT_ATTRIBUTE);
+            let values = Vec::from_iter(name.into_iter().chain(attributes.map(format_attribute)));
             if !values.is_empty() {
                 let id = escape(&span.span_id);
                 let duration = format_duration(span.duration_nanos.0);
