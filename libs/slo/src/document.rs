@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clew_model::time::parse_duration;
+use clew_model::time::{DurationError, parse_duration};
 use serde_json::{Map, Value};
 
 use crate::definition::{MINUTES_MAX, Slo};
@@ -100,7 +100,7 @@ impl<'a> DocumentMapping<'a> {
                 .map_err(|error| self.error("environment", error))?,
             false => total,
         };
-        let limit = self.duration("faster_than")?;
+        let limit = self.duration("faster_than", "ms")?;
         let good = good_filter(&total, limit).map_err(|error| self.error("filter", error))?;
         let window = self.window("window")?.unwrap_or(WINDOW);
         let (target, note) = self.target("target", TargetUnit::PercentOrRatio)?;
@@ -175,9 +175,15 @@ impl<'a> DocumentMapping<'a> {
         parse_target(&self.required_text(key)?, unit).map_err(|message| self.error(key, message))
     }
 
-    fn duration(&self, key: &str) -> Result<Option<Duration>, SloError> {
+    /// A number alone is refused, with the advice to add `usual_unit`.
+    fn duration(&self, key: &str, usual_unit: &str) -> Result<Option<Duration>, SloError> {
         let duration = self.text(key)?.map(|text| parse_duration(&text)).transpose();
-        duration.map_err(|error| self.error(key, error.to_string()))
+        duration.map_err(|error| match error {
+            DurationError::MissingUnit(number) => {
+                self.error(key, format!("add a unit, such as {number}{usual_unit}"))
+            }
+            DurationError::Malformed(_) => self.error(key, error.to_string()),
+        })
     }
 
     /// A duration, which may also be in months or quarters.
@@ -193,7 +199,7 @@ impl<'a> DocumentMapping<'a> {
         });
         match days.and_then(|days| Duration::try_from_secs_f64(days * 86_400.0).ok()) {
             Some(window) => Ok(Some(window)),
-            None => self.duration(key),
+            None => self.duration(key, "d"),
         }
     }
 }
@@ -242,6 +248,8 @@ mod tests {
             ("window", json!("100d"), "slos[0].window: use a duration from 1m to 90d"),
             ("filter", json!("{} >> {}"), "slos[0].filter: use a single filter"),
             ("traget", json!(1), "slos[0].traget: unknown key"),
+            ("faster_than", json!(500), "slos[0].faster_than: add a unit, such as 500ms"),
+            ("window", json!(30), "slos[0].window: add a unit, such as 30d"),
             ("faster_than", json!([]), "slos[0].faster_than: use a string"),
         ] {
             let mut slo = good.clone();
