@@ -950,6 +950,33 @@ paths:
         "429": {"$ref":"#/components/responses/TooManyRequests"}
         "503": {"$ref":"#/components/responses/Unavailable"}
         default: {"$ref":"#/components/responses/Error"}
+  /api/slo-preview:
+    get:
+      operationId: "previewSlo"
+      summary: "Show how an SLO would have done lately, without saving it"
+      description: "The parameters are those of an SLO's definition. The preview covers seven days, or an hour if rollups lack a field of the filter."
+      tags: ["SLOs"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
+        - {"name":"service","in":"query","required":false,"description":"The service whose server and consumer spans count.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Its namespace.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Counts only spans of this deployment environment.","schema":{"type":"string"}}
+        - {"name":"operation","in":"query","required":false,"description":"The name of the spans. `*` stands for any text.","schema":{"type":"string"}}
+        - {"name":"filter","in":"query","required":false,"description":"A TraceQL filter that selects the requests instead.","schema":{"type":"string"}}
+        - {"name":"faster_than","in":"query","required":false,"description":"The longest duration of a good request, such as `500ms`.","schema":{"type":"string"}}
+        - {"name":"target","in":"query","required":true,"description":"The percentage of good requests.","schema":{"type":"string"}}
+      responses:
+        "200": {"description":"The requests of an SLO in each step. The last step is not over yet.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/SloPreview"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
   /api/usage:
     get:
       operationId: "getUsage"
@@ -1313,6 +1340,62 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/Error", description: No rules were set by API.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+  /api/sampling/forecast:
+    parameters:
+      - $ref: "#/components/parameters/Tenant"
+      - $ref: "#/components/parameters/AllowPartial"
+      - $ref: "#/components/parameters/Start"
+      - $ref: "#/components/parameters/End"
+      - $ref: "#/components/parameters/Since"
+    get:
+      operationId: getSamplingForecast
+      summary: Show what the current sampling rules keep, or propose rules for a target
+      tags: [Data]
+      x-permission: read
+      parameters:
+        - name: target_percent
+          in: query
+          description: Proposes rules that keep this percentage of the stored bytes. They are not applied.
+          schema: {type: integer, minimum: 1, maximum: 99}
+      responses:
+        "200":
+          description: What the rules would keep.
+          headers:
+            X-Clew-Partial: {$ref: "#/components/headers/Partial"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/SamplingForecast"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: trySamplingRules
+      summary: Show what sampling rules would keep, without applying them
+      tags: [Data]
+      x-permission: read
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/SamplingRules"}
+            example: {rules: ["keep all when { status = error }", "keep 10% after 6h"]}
+          application/yaml: {schema: {$ref: "#/components/schemas/SamplingRules"}}
+      responses:
+        "200":
+          description: What the rules would keep.
+          headers:
+            X-Clew-Partial: {$ref: "#/components/headers/Partial"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/SamplingForecast"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "413": {$ref: "#/components/responses/Error", description: The body is larger than 64 KiB.}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
@@ -2686,6 +2769,14 @@ components:
         sampled: {"type":"boolean","description":"Whether it is estimated from a sample, as for producers in other traces."}
       required: ["kind","name","mean_ms","series_ms","sampled"]
       description: "How long messages waited, from the end of the producer's span to the start of the consumer's."
+    CurrentSamplingRules:
+      type: "object"
+      properties:
+        source: {"$ref":"#/components/schemas/SamplingRulesSource"}
+        rules: {"type":"array","items":{"type":"string"}}
+        bytes_per_day: {"$ref":"#/components/schemas/NumberOrText"}
+      required: ["source","rules"]
+      description: "The rules that apply to a tenant now."
     DeletionList:
       type: "object"
       properties:
@@ -3483,12 +3574,41 @@ components:
         min_ms: {"type":"number","format":"double","description":"The least duration of a request that counts among the slowest, if only those were read."}
       required: ["start","end","requests","total_requests","mean_ms"]
       description: "The requests that were read from one period."
+    RequestUsage:
+      type: "object"
+      properties:
+        total: {"type":"integer","format":"int64","minimum":0}
+        background: {"type":"integer","format":"int64","minimum":0,"description":"Health checks and polling."}
+      required: ["total","background"]
+      description: "The requests to the endpoints of the selected services. Each is the root of a trace."
     RetentionStatus:
       type: "object"
       properties:
         paused: {"type":"boolean"}
         paused_since: {"type":["string","null"],"format":"date-time"}
       required: ["paused","paused_since"]
+    SamplingForecast:
+      type: "object"
+      properties:
+        start: {"type":"string","format":"date-time"}
+        end: {"type":"string","format":"date-time"}
+        current: {"$ref":"#/components/schemas/CurrentSamplingRules"}
+        rules: {"type":"array","items":{"type":"string"},"description":"The rules that were tried: the current, the given or the proposed ones."}
+        keeps_failed_traces: {"type":"boolean","description":"Whether they keep every trace with an error. This follows from the rules, not from the sample."}
+        spans: {"type":"integer","format":"int64","minimum":0,"description":"All spans of the range."}
+        sample: {"$ref":"#/components/schemas/TraceCounts"}
+        stages: {"type":"array","items":{"$ref":"#/components/schemas/SamplingStage"},"description":"One for each age at which the rules remove traces, ascending."}
+        services: {"type":"array","items":{"$ref":"#/components/schemas/ServiceSpans"},"description":"Up to ten services that lose the most spans of the sample."}
+        stored_bytes: {"type":"integer","format":"int64","minimum":0,"description":"About how many bytes the range has in the bucket now."}
+        kept_bytes: {"type":"integer","format":"int64","minimum":0,"description":"About how many of them stay at the highest age."}
+        retention_seconds: {"type":"integer","format":"int64","minimum":0,"description":"Absent if spans never expire by age, or if the metastore does not answer."}
+        bytes_at_retention: {"type":"integer","format":"int64","minimum":0,"description":"An estimate of the bytes at which the bucket levels off without sampling, if that is known."}
+        kept_bytes_at_retention: {"type":"integer","format":"int64","minimum":0,"description":"The same with these rules."}
+        warnings: {"type":"array","items":{"type":"string"}}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["start","end","current","rules","keeps_failed_traces","spans","sample","stages","services","stored_bytes","kept_bytes","warnings"]
+      description: "What sampling rules would keep, judged by a uniform sample of the traces of a time range."
     SamplingRules:
       type: "object"
       additionalProperties: false
@@ -3498,6 +3618,18 @@ components:
         warnings: {"type":"array","items":{"type":"string"},"description":"Ignored in requests, so that a response can be edited and sent back.","readOnly":true}
       required: ["rules"]
       description: "The rules of a tenant, with the same keys as in the settings."
+    SamplingRulesSource:
+      type: "string"
+      enum: ["api","settings"]
+      description: "Rules that were set by API take the place of those in the settings."
+    SamplingStage:
+      type: "object"
+      properties:
+        after_seconds: {"type":"integer","format":"int64","minimum":0}
+        kept: {"$ref":"#/components/schemas/TraceCounts"}
+        stored_share: {"type":"number","format":"double","description":"An estimate of the share of the bytes in the bucket, from 0 to 1."}
+      required: ["after_seconds","kept","stored_share"]
+      description: "What stays from some age on."
     ScopeLabels:
       type: "object"
       properties:
@@ -3673,6 +3805,14 @@ components:
         spanCount: {"type":"integer","format":"int64","minimum":0}
         errorCount: {"type":"integer","format":"int64","minimum":0}
       required: ["spanCount"]
+    ServiceSpans:
+      type: "object"
+      properties:
+        service: {"type":"string"}
+        spans: {"type":"integer","format":"int64","minimum":0}
+        kept_spans: {"type":"integer","format":"int64","minimum":0,"description":"Those that stay at the highest age."}
+      required: ["service","spans","kept_spans"]
+      description: "The spans of a service in a sample."
     ServiceUsage:
       type: "object"
       properties:
@@ -3688,6 +3828,7 @@ components:
         previous_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The bytes in a range of the same length just before, if that is known."}
         span_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The part of `bytes` that is the spans themselves, without their resources and scopes."}
         log_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The part that is log records, with their resources and scopes."}
+        stored_bytes: {"type":"integer","format":"int64","minimum":0,"description":"An estimate of its part of `stored.bytes`."}
         rule: {"$ref":"#/components/schemas/SuggestedRule"}
       required: ["service","spans","logs","filtered_logs","bytes","estimated","series","span_bytes","log_bytes"]
       description: "What tells a service from others of its name."
@@ -3745,6 +3886,18 @@ components:
         - {"type":"string","const":"no_requests","description":"There was no request in its window."}
         - {"type":"string","const":"idle","description":"There was none in the last 30 minutes, which may be a usual pause."}
       description: "How an SLO is doing: the first of these that applies."
+    SloPreview:
+      type: "object"
+      properties:
+        target: {"type":"number","format":"double","description":"A ratio."}
+        start: {"type":"integer","format":"int64","minimum":0,"description":"The Unix time at which the first step begins."}
+        step_seconds: {"type":"integer","format":"int64","minimum":0}
+        good: {"type":"array","items":{"type":"number","format":"double"}}
+        total: {"type":"array","items":{"type":"number","format":"double"}}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["target","start","step_seconds","good","total"]
+      description: "The requests of an SLO in each step. The last step is not over yet."
     SloReport:
       type: "object"
       properties:
@@ -3805,6 +3958,16 @@ components:
         span_id: {"type":"string"}
       required: ["trace_id","span_id"]
       description: "The IDs of a span, in hexadecimal. Leading zeros of the trace ID may be missing."
+    StoredUsage:
+      type: "object"
+      properties:
+        total_bytes: {"type":"integer","format":"int64","minimum":0,"description":"Of all services and all times. Only this number is exact."}
+        bytes: {"type":"integer","format":"int64","minimum":0,"description":"Of the selected services in the range, by their share of the received bytes."}
+        bytes_per_day: {"type":"integer","format":"int64","minimum":0,"description":"What these services add in a day at the rate of the range, before sampling. Absent until the first flush."}
+        retention_seconds: {"type":"integer","format":"int64","minimum":0,"description":"Absent if spans never expire by age, for several tenants, or if the metastore does not answer."}
+        bytes_at_retention: {"type":"integer","format":"int64","minimum":0,"description":"Where that growth levels off without sampling, if that is known."}
+      required: ["total_bytes","bytes"]
+      description: "The compressed bytes of blocks in the bucket. Spans that are not flushed yet have none."
     SuggestedRule:
       type: "object"
       properties:
@@ -3880,6 +4043,18 @@ components:
       type: "string"
       description: "Unix seconds, milliseconds, microseconds or nanoseconds, RFC 3339, a time of day in UTC, or a duration before now."
       examples: ["1767225600","2026-01-01T00:00:00Z","02:40","now-1h"]
+    TraceCounts:
+      type: "object"
+      properties:
+        traces: {"type":"integer","format":"int64","minimum":0}
+        spans: {"type":"integer","format":"int64","minimum":0}
+        bytes: {"type":"integer","format":"int64","minimum":0,"description":"Of their spans and log records as uncompressed OTLP, without resources and scopes."}
+        failed_traces: {"type":"integer","format":"int64","minimum":0,"description":"Those with a failed span."}
+        slow_traces: {"type":"integer","format":"int64","minimum":0,"description":"Those that took longer than the 95th percentile of their endpoint."}
+        rare_traces: {"type":"integer","format":"int64","minimum":0,"description":"Those of endpoints with fewer than ten traces in the sample."}
+        background_traces: {"type":"integer","format":"int64","minimum":0,"description":"Health checks and polling, which count as neither slow nor rare."}
+      required: ["traces","spans","bytes","failed_traces","slow_traces","rare_traces","background_traces"]
+      description: "Some traces of a sample."
     TraceLogRecord:
       type: "object"
       properties:
@@ -3969,6 +4144,8 @@ components:
         estimated: {"type":"boolean","description":"Whether the bytes are an estimate. Those of attributes always are."}
         series: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The bytes in each step."}
         previous_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The bytes in a range of the same length just before, if that is known."}
+        stored: {"description":"Older servers have none.","$ref":"#/components/schemas/StoredUsage"}
+        requests: {"description":"Absent if there are no requests of a known kind.","$ref":"#/components/schemas/RequestUsage"}
         services: {"type":"array","items":{"$ref":"#/components/schemas/ServiceUsage"}}
         services_total: {"type":"integer","format":"int64","minimum":0}
         operations: {"type":"array","items":{"$ref":"#/components/schemas/OperationUsage"}}

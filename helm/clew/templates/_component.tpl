@@ -133,6 +133,7 @@
 {{- /* What roles read from the sections of others. */ -}}
 {{- $borrowed := dict "ingester" (list "trace_horizon") "querier" (list "trace_horizon") "metastore" (list "members") -}}
 {{- if has .role (list "querier" "compactor") }}{{ $_ := set $borrowed "ingester" (list "trace_horizon" "replace_ids") }}{{ end -}}
+{{- if has "querier" $roles }}{{ $_ := set $borrowed "compactor" (list "retention" "sampling") }}{{ end -}}
 {{- $weight := dig "querier" "query" "weight_attribute" "" $config -}}
 {{- if and $weight (has .role (list "ingester" "compactor")) }}{{ $_ := set $config "weight_attribute" $weight }}{{ end -}}
 {{- if has .role (list "distributor" "metastore") }}{{ $_ := unset $config "span_metrics" }}{{ end -}}

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clew_block::StepGrid;
 use clew_coordinator::queries::export::{ExportCursor, ExportStep};
 use clew_coordinator::queries::messages::MessageSampler;
+use clew_coordinator::queries::storage::BlockComposition;
 use clew_coordinator::request::SearchRequest;
 use clew_coordinator::request::metrics::MetricsRequest;
 use clew_coordinator::{
@@ -16,10 +17,14 @@ use clew_model::{TenantId, TimeRange, Trace, TraceId, UnixNanos};
 use clew_promql::QueueWaitSample;
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{RollupOptions, RollupSelection, ServiceSet};
-use clew_runtime::ServiceError;
+use clew_runtime::{Clock, ServiceError};
+use clew_usage::{RetentionPolicy, StoredTotals};
 use futures::future::{BoxFuture, try_join_all};
 
 type Result<T> = std::result::Result<T, ServiceError>;
+
+/// How long a response waits for the metastore, if it can do without the retention.
+const RETENTION_WAIT: Duration = Duration::from_secs(3);
 
 /// Reads the rollups, search results and traces of some tenants, for one request. A read fails if it
 /// exceeds a limit, or if nothing can be read.
@@ -40,6 +45,10 @@ impl<'a> TenantReader<'a> {
 
     pub(crate) fn now(self) -> UnixNanos {
         self.coordinator.clock().now_unix()
+    }
+
+    pub(crate) fn clock(self) -> Clock {
+        self.coordinator.clock().clone()
     }
 
     pub(crate) fn monotonic(self) -> Duration {
@@ -107,6 +116,39 @@ impl TenantReader<'_> {
             reservations.extend(response.value.reservations);
         }
         coordinator.roll_up_traces(traces, plan, missing).await
+    }
+}
+
+/// The bucket.
+impl TenantReader<'_> {
+    pub(crate) async fn stored_totals(
+        self,
+        range: TimeRange,
+        missing: &mut MissingSources,
+    ) -> Result<StoredTotals> {
+        let empty = StoredTotals::new(range, self.now());
+        self.coordinator.fold_blocks(self.tenants, empty, StoredTotals::add, missing).await
+    }
+
+    pub(crate) async fn block_composition(
+        self,
+        tenant: &TenantId,
+        range: TimeRange,
+        missing: &mut MissingSources,
+    ) -> Result<BlockComposition> {
+        self.coordinator.block_composition(tenant, range, missing).await
+    }
+
+    /// The tenant's own retention, or else `default`. `None` for several tenants, and if the metastore
+    /// does not answer.
+    pub(crate) async fn retention(self, default: RetentionPolicy) -> Option<RetentionPolicy> {
+        let [tenant] = self.tenants else { return None };
+        let read = Box::pin(self.coordinator.tenant_retention(tenant));
+        let own = self.until(self.monotonic().saturating_add(RETENTION_WAIT), read).await?.ok()?;
+        Some(RetentionPolicy {
+            age: own.retention_nanos.map_or(default.age, Duration::from_nanos),
+            bytes: own.retention_bytes.unwrap_or(default.bytes),
+        })
     }
 }
 

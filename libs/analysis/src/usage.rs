@@ -1,5 +1,6 @@
 //! Reads the sums and the samples from which `clew_usage` reports.
 
+mod forecast;
 mod sample_cache;
 
 use std::collections::BTreeMap;
@@ -8,20 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_api::PartialNotice;
-use clew_api::usage::UsageResponse;
-use clew_coordinator::queries::export::ExportStep;
+use clew_api::usage::{RequestUsage, UsageResponse};
+use clew_coordinator::queries::export::{ExportCursor, ExportStep};
 use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_model::{TimeRange, Trace, UnixNanos};
 use clew_rollup::{
-    CallSide, FamilySet, Minute, RollupSelection, RollupSeries, SeriesFamily, ServiceIdentity,
-    ServiceScope, ServiceSet, USER_SERVICE,
+    CallSide, FamilySet, MINUTE_NANOS, Minute, RequestKind, RollupSelection, RollupSeries,
+    SeriesFamily, ServiceIdentity, ServiceScope, ServiceSet, USER_SERVICE,
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
-pub use clew_usage::RuleWriter;
+pub use clew_usage::{RetentionPolicy, RuleWriter};
 use clew_usage::{SamplePlan, SampleRequest, UsageReport, UsageSample, UsageTotals};
 
+pub use self::forecast::{ForecastRequest, ForecastSubject, forecast_sampling};
 use self::sample_cache::SampleOrigin;
 pub use self::sample_cache::UsageSampleCache;
 use crate::TenantReader;
@@ -40,6 +42,8 @@ pub struct UsageRequest {
     pub limit: usize,
     /// `None` if no rules are to be suggested.
     pub rules: Option<RuleWriter>,
+    /// That of tenants without their own.
+    pub retention: RetentionPolicy,
 }
 
 /// # Errors
@@ -49,20 +53,18 @@ pub async fn report_usage(
     request: &UsageRequest,
     samples: &UsageSampleCache,
 ) -> Result<PartialResult<UsageResponse>> {
-    let deadline = reader.monotonic().saturating_add(reader.timeout() / 2);
-    let stored = reader.stored_range(&request.minutes).await?;
-    let (minutes, resolution) = (stored.minutes.clone(), stored.resolution());
-    let mut scan =
-        UsageScan { reader, request, deadline, missing: stored.missing, reservations: Vec::new() };
-    let totals =
-        Arc::new(Box::pin(scan.read_totals(UsageTotals::new(minutes.clone(), resolution))).await?);
+    let (mut scan, empty) = Box::pin(UsageScan::start(reader, request)).await?;
+    let minutes = empty.selection().minutes;
+    let totals = scan.read_totals(empty, request.service.as_deref(), &request.scope);
+    let totals = Arc::new(Box::pin(totals).await?);
     let previous = Box::pin(scan.read_previous(&minutes)).await?;
     let root_servers = Box::pin(scan.read_root_servers(&minutes)).await?;
     let sample = Box::pin(scan.find_sample(&totals, samples)).await?;
     let UsageRequest { scope, service, limit, rules, .. } = request.clone();
+    let reported = Arc::clone(&totals);
     let report = move || {
         let report = UsageReport {
-            totals: &totals,
+            totals: &reported,
             previous: previous.as_ref(),
             sample: &sample,
             root_servers: &root_servers,
@@ -74,6 +76,8 @@ pub async fn report_usage(
         report.to_response()
     };
     let mut value = reader.compute(report).await?;
+    value.requests = Box::pin(scan.count_requests(&minutes)).await?;
+    Box::pin(scan.add_stored(&mut value, &totals)).await?;
     if value.services.is_empty() {
         value.suggestion =
             Box::pin(suggest(reader, minutes, request.service.as_deref(), &request.scope)).await?;
@@ -91,15 +95,38 @@ struct UsageScan<'a> {
     reservations: Vec<MemoryReservation>,
 }
 
-impl UsageScan<'_> {
-    async fn read_totals(&mut self, mut totals: UsageTotals) -> Result<UsageTotals> {
-        let named =
-            self.request.service.as_deref().map(|name| ServiceSet::Named(vec![name.into()]));
-        let selection =
-            RollupSelection { services: named.unwrap_or_default(), ..totals.selection() };
-        // A span costs the same, however many it stands for.
-        let mut pending =
-            vec![RollupSelection { weights: false, ..selection.in_scope(&self.request.scope) }];
+fn time_range(minutes: &Range<Minute>) -> TimeRange {
+    let time = |minute: Minute| UnixNanos(u64::from(minute).saturating_mul(MINUTE_NANOS));
+    TimeRange { start: time(minutes.start), end: time(minutes.end) }
+}
+
+fn narrow(all: RollupSelection, service: Option<&str>, scope: &ServiceScope) -> RollupSelection {
+    let named = service.map(|name| ServiceSet::Named(vec![name.into()]));
+    let selection = RollupSelection { services: named.unwrap_or_default(), ..all };
+    // A span costs the same, however many it stands for.
+    RollupSelection { weights: false, ..selection.in_scope(scope) }
+}
+
+impl<'a> UsageScan<'a> {
+    /// Also returns empty totals for the minutes that can be read.
+    async fn start(
+        reader: TenantReader<'a>,
+        request: &'a UsageRequest,
+    ) -> Result<(UsageScan<'a>, UsageTotals)> {
+        let deadline = reader.monotonic().saturating_add(reader.timeout() / 2);
+        let stored = reader.stored_range(&request.minutes).await?;
+        let totals = UsageTotals::new(stored.minutes.clone(), stored.resolution());
+        let (missing, reservations) = (stored.missing, Vec::new());
+        Ok((UsageScan { reader, request, deadline, missing, reservations }, totals))
+    }
+
+    async fn read_totals(
+        &mut self,
+        mut totals: UsageTotals,
+        service: Option<&str>,
+        scope: &ServiceScope,
+    ) -> Result<UsageTotals> {
+        let mut pending = vec![narrow(totals.selection(), service, scope)];
         let mut reservation = memory_budget::new_reservation();
         while let Some((_, PartialResult { value, missing })) =
             self.reader.next_rollups(&mut pending).await?
@@ -126,7 +153,52 @@ impl UsageScan<'_> {
         if self.reader.stored_range(&before).await?.minutes != before {
             return Ok(None);
         }
-        self.read_totals(UsageTotals::new(before, RollupSelection::WHOLE_RANGE)).await.map(Some)
+        let UsageRequest { service, scope, .. } = self.request;
+        let empty = UsageTotals::new(before, RollupSelection::WHOLE_RANGE);
+        self.read_totals(empty, service.as_deref(), scope).await.map(Some)
+    }
+
+    async fn count_requests(&mut self, minutes: &Range<Minute>) -> Result<Option<RequestUsage>> {
+        let all = RollupSelection {
+            minutes: minutes.clone(),
+            step: RollupSelection::WHOLE_RANGE,
+            families: FamilySet::NONE.with(SeriesFamily::Requests),
+            histograms: FamilySet::NONE,
+            ..RollupSelection::ALL
+        };
+        let UsageRequest { service, scope, .. } = self.request;
+        let read = self.reader.rollups(&narrow(all, service.as_deref(), scope)).await?;
+        self.missing.merge(read.missing);
+        let mut requests = RequestUsage::default();
+        for (series, stats) in read.value.rollup.minutes().flat_map(|(_, cells)| cells) {
+            if let RollupSeries::Request { class, .. } = series
+                && class.kind != RequestKind::Unclassified
+            {
+                requests.total += stats.count;
+                requests.background += if class.kind.is_background() { stats.count } else { 0 };
+            }
+        }
+        Ok((requests.total > 0).then_some(requests))
+    }
+
+    /// `totals` are those of the response.
+    async fn add_stored(
+        &mut self,
+        response: &mut UsageResponse,
+        totals: &UsageTotals,
+    ) -> Result<()> {
+        let minutes = totals.selection().minutes;
+        let stored = self.reader.stored_totals(time_range(&minutes), &mut self.missing).await?;
+        // Blocks mix all services, so the share of some depends on what the others have sent.
+        let is_narrowed = self.request.service.is_some() || self.request.scope != ServiceScope::ALL;
+        let mut of_all = None;
+        if is_narrowed && !stored.is_empty() {
+            let empty = UsageTotals::new(minutes, RollupSelection::WHOLE_RANGE);
+            of_all = Some(Box::pin(self.read_totals(empty, None, &ServiceScope::ALL)).await?);
+        }
+        let retention = self.reader.retention(self.request.retention).await;
+        stored.add_to(response, of_all.as_ref().unwrap_or(totals), retention);
+        Ok(())
     }
 
     async fn read_root_servers(
@@ -183,7 +255,7 @@ impl UsageScan<'_> {
             let request;
             (request, plan, sample) = self.reader.compute(choose).await?;
             let Some(request) = request else { break };
-            sample = self.read_sample(sample, request, &mut reservation).await?;
+            sample = self.read_sample(sample, &request, &mut reservation).await?;
         }
         self.reservations.push(reservation);
         Ok(sample)
@@ -192,32 +264,52 @@ impl UsageScan<'_> {
     async fn read_sample(
         &mut self,
         mut sample: UsageSample,
-        SampleRequest { query, nanos, traces_max, shard_share, is_typical }: SampleRequest,
+        request: &SampleRequest,
         reservation: &mut MemoryReservation,
     ) -> Result<UsageSample> {
-        let range = TimeRange { start: UnixNanos(nanos.start), end: UnixNanos(nanos.end) };
-        let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
-        let (mut cursor, mut spans) =
-            (self.reader.start_sample(&search, traces_max)?.with_shard_share(shard_share), 0);
-        while spans < SAMPLE_SPANS_MAX && self.has_time() {
-            reservation.set(sample.memory_bytes() as u64 + cursor.memory_bytes()).await?;
-            let batch = match Box::pin(self.reader.advance_sample(&mut cursor)).await? {
-                ExportStep::Listed => continue,
-                ExportStep::Finished => break,
-                ExportStep::Batch(batch) => batch,
-            };
-            spans += batch.traces.iter().map(|(_, spans)| spans.len()).sum::<usize>();
+        let (mut cursor, mut spans) = (self.start_sample(request)?, 0);
+        while spans < SAMPLE_SPANS_MAX {
+            let Some((traces, _memory)) = self.next_traces(&mut cursor).await? else { break };
+            spans += traces.iter().map(|trace| trace.spans.len()).sum::<usize>();
+            let is_typical = request.is_typical;
             let inspect = move || {
-                for (id, spans) in batch.traces {
-                    let spans = spans.into_iter().map(|span| span.span).collect();
-                    sample.add(&Trace { id, spans }, is_typical);
-                }
+                traces.iter().for_each(|trace| sample.add(trace, is_typical));
                 sample
             };
             sample = self.reader.compute(inspect).await?;
+            reservation.set(sample.memory_bytes() as u64 + cursor.memory_bytes()).await?;
         }
         self.missing.merge(cursor.take_missing());
         Ok(sample)
+    }
+
+    fn start_sample(&self, request: &SampleRequest) -> Result<ExportCursor> {
+        let SampleRequest { query, nanos, traces_max, shard_share, .. } = request;
+        let range = Some(TimeRange { start: UnixNanos(nanos.start), end: UnixNanos(nanos.end) });
+        let search = SearchRequest { query: query.clone(), range, ..SearchRequest::default() };
+        Ok(self.reader.start_sample(&search, *traces_max)?.with_shard_share(*shard_share))
+    }
+
+    /// The traces of the next step, which may be none, and their memory. `None` at the end of the
+    /// sample or of the time.
+    async fn next_traces(
+        &mut self,
+        cursor: &mut ExportCursor,
+    ) -> Result<Option<(Vec<Trace>, MemoryReservation)>> {
+        if !self.has_time() {
+            return Ok(None);
+        }
+        Ok(match Box::pin(self.reader.advance_sample(cursor)).await? {
+            ExportStep::Finished => None,
+            ExportStep::Listed => Some((Vec::new(), memory_budget::new_reservation())),
+            ExportStep::Batch(batch) => {
+                let traces = batch.traces.into_iter().map(|(id, spans)| Trace {
+                    id,
+                    spans: spans.into_iter().map(|span| span.span).collect(),
+                });
+                Some((traces.collect(), batch.reservation))
+            }
+        })
     }
 
     /// Marks the response if there is none left.

@@ -182,8 +182,52 @@ pub struct SloDefinition {
     pub warnings: Vec<String>,
 }
 
+/// Show how an SLO would have done lately, without saving it
+///
+/// The parameters are those of an SLO's definition. The preview covers seven days, or an hour if
+/// rollups lack a field of the filter.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct SloPreviewQuery {
+    /// The service whose server and consumer spans count.
+    pub service: Option<String>,
+    /// Its namespace.
+    pub namespace: Option<String>,
+    /// Counts only spans of this deployment environment.
+    pub environment: Option<String>,
+    /// The name of the spans. `*` stands for any text.
+    pub operation: Option<String>,
+    /// A TraceQL filter that selects the requests instead.
+    pub filter: Option<String>,
+    /// The longest duration of a good request, such as `500ms`.
+    pub faster_than: Option<String>,
+    /// The percentage of good requests.
+    pub target: String,
+}
+
+impl ApiQuery for SloPreviewQuery {
+    const PATH: &str = "/api/slo-preview";
+    type Response = SloPreview;
+}
+
+/// The requests of an SLO in each step. The last step is not over yet.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct SloPreview {
+    /// A ratio.
+    pub target: f64,
+    /// The Unix time at which the first step begins.
+    pub start: u64,
+    pub step_seconds: u32,
+    pub good: Vec<f64>,
+    pub total: Vec<f64>,
+    #[serde(flatten)]
+    pub partial: PartialNotice,
+}
+
 #[cfg(test)]
 pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
     api.query::<SlosQuery>("listSlos", "SLOs");
+    api.query::<SloPreviewQuery>("previewSlo", "SLOs");
     api.body::<SloDefinition>();
 }

@@ -50,6 +50,12 @@ pub struct UsageResponse {
     /// Of all services, including those beyond `limit`.
     #[serde(flatten)]
     pub volume: UsageVolume,
+    /// Older servers have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stored: Option<StoredUsage>,
+    /// Absent if there are no requests of a known kind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests: Option<RequestUsage>,
     pub services: Vec<ServiceUsage>,
     pub services_total: usize,
     pub operations: Vec<OperationUsage>,
@@ -64,6 +70,35 @@ pub struct UsageResponse {
     pub suggestion: Option<String>,
     #[serde(flatten)]
     pub partial: PartialNotice,
+}
+
+/// The compressed bytes of blocks in the bucket. Spans that are not flushed yet have none.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct StoredUsage {
+    /// Of all services and all times. Only this number is exact.
+    pub total_bytes: u64,
+    /// Of the selected services in the range, by their share of the received bytes.
+    pub bytes: u64,
+    /// What these services add in a day at the rate of the range, before sampling. Absent until the
+    /// first flush.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_per_day: Option<u64>,
+    /// Absent if spans never expire by age, for several tenants, or if the metastore does not answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention_seconds: Option<u64>,
+    /// Where that growth levels off without sampling, if that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_at_retention: Option<u64>,
+}
+
+/// The requests to the endpoints of the selected services. Each is the root of a trace.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct RequestUsage {
+    pub total: u64,
+    /// Health checks and polling.
+    pub background: u64,
 }
 
 /// Received bytes and their trend.
@@ -97,6 +132,9 @@ pub struct ServiceUsage {
     pub span_bytes: u64,
     /// The part that is log records, with their resources and scopes.
     pub log_bytes: u64,
+    /// An estimate of its part of `stored.bytes`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stored_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<SuggestedRule>,
 }

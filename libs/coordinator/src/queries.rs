@@ -10,6 +10,7 @@ pub mod promql;
 mod queue_waits;
 pub(crate) mod rollups;
 pub(crate) mod search;
+pub mod storage;
 pub(crate) mod tags;
 pub(crate) mod trace_by_id;
 mod trace_scan;

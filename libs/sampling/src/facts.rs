@@ -3,6 +3,7 @@
 //! This is much cheaper than decoding the spans, and enough for most rules, which are about errors
 //! and durations.
 
+use clew_model::TraceSummary;
 use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::plan::Intrinsic;
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Query, SpanStatus, Static};
@@ -18,6 +19,17 @@ pub struct WholeTraceFacts<'a> {
     pub errors: bool,
     /// Service and name of the root span, if it is there.
     pub root: Option<(&'a str, &'a str)>,
+}
+
+impl<'a> WholeTraceFacts<'a> {
+    pub fn from_summary(summary: &'a TraceSummary) -> WholeTraceFacts<'a> {
+        WholeTraceFacts {
+            start: summary.start.0,
+            duration: summary.duration_nanos(),
+            errors: summary.error_count > 0,
+            root: summary.root_service.as_deref().zip(summary.root_name.as_deref()),
+        }
+    }
 }
 
 /// Whether a trace with these facts matches the query; `None` if that takes its spans.

@@ -9,21 +9,30 @@
 //!   of them are kept.
 //! - [`SamplingBudget`]: chooses a ratio so that the kept traces fit into a number of bytes.
 //! - [`WholeTraceFacts`]: the summary of a trace, which is often enough to evaluate the rules.
+//! - [`TraceSample`]: forecasts what rules would keep, and proposes rules for a target.
 
 mod budget;
 mod classes;
 mod facts;
 mod floor;
+mod forecast;
 mod keep_ratio;
 mod order;
+mod proposal;
 mod rule;
 mod rules;
+mod sample;
 
 pub use self::budget::{DailyUsage, SamplingBudget};
 pub use self::classes::TraceClass;
 pub use self::facts::{WholeTraceFacts, evaluate};
 pub use self::floor::{FloorCandidate, SamplingFloor};
+pub use self::forecast::SampleForecast;
 pub use self::order::RuleWarning;
 pub use self::rule::{SamplingRule, SamplingRuleError, format_age};
 pub use self::rules::{RULES_MAX, SamplingRuleSet, TenantSamplingRules};
+pub use self::sample::{SampledTrace, SpanMatcher, TraceSample};
 pub use keep_ratio::{KeepRatio, TraceHash};
+
+#[cfg(test)]
+mod tests;

@@ -9,6 +9,9 @@ use clew_traceql::{Query, parse};
 
 use crate::keep_ratio::KeepRatio;
 
+/// The query for the traces with a failed span.
+pub(crate) const FAILED_TRACES: &str = "{ status = error }";
+
 /// Why sampling rules are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SamplingRuleError {

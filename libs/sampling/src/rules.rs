@@ -7,7 +7,7 @@ use clew_model::TenantId;
 
 use crate::keep_ratio::KeepRatio;
 use crate::order::{RuleWarning, check_order};
-use crate::rule::{SamplingRule, SamplingRuleError, format_age};
+use crate::rule::{FAILED_TRACES, SamplingRule, SamplingRuleError, format_age};
 
 /// The maximum number of rules.
 pub const RULES_MAX: usize = 1_000;
@@ -181,6 +181,17 @@ impl TenantSamplingRules {
             }
         }
         Ok(None)
+    }
+
+    /// Whether no trace with a failed span can be removed, whatever else is in it.
+    pub fn keeps_failed_traces(&self) -> bool {
+        let failed = clew_traceql::parse(FAILED_TRACES).ok();
+        self.ages().into_iter().all(|age| {
+            let mut rules = self.iter().filter(|rule| rule.after <= age && !rule.excepts_errors);
+            let deciding =
+                rules.find(|rule| rule.removes() || rule.when.is_none() || rule.when == failed);
+            deciding.is_none_or(|rule| !rule.removes())
+        })
     }
 
     /// The keep ratio of the rule with this index; everything is kept without a rule.

@@ -44,7 +44,7 @@ impl StepCounts {
         self.total > 0.0 || self.unknown > 0
     }
 
-    pub(crate) fn add(&mut self, other: StepCounts) {
+    pub fn add(&mut self, other: StepCounts) {
         self.good += other.good;
         self.total += other.total;
         self.spans = self.spans.saturating_add(other.spans);

@@ -4,6 +4,7 @@
 //! - [`SamplePlan`] chooses traces, so that rare services are among them.
 //! - [`UsageSample`] inspects these traces.
 //! - [`UsageReport`] makes a response of both, with rules from a [`RuleWriter`].
+//! - [`StoredTotals`] adds up blocks, for the bytes in the bucket.
 
 mod attributes;
 mod findings;
@@ -11,12 +12,14 @@ mod plan;
 mod report;
 mod rules;
 mod sample;
+mod stored;
 mod totals;
 
 pub use plan::{SamplePlan, SampleRequest};
 pub use report::UsageReport;
 pub use rules::RuleWriter;
 pub use sample::UsageSample;
+pub use stored::{RetentionPolicy, StoredTotals};
 pub use totals::UsageTotals;
 
 #[cfg(test)]

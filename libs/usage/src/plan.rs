@@ -164,6 +164,12 @@ impl SamplePlan {
 }
 
 impl UsageTotals {
+    /// A sample of the traces of all services.
+    pub fn uniform_sample(&self, traces_max: usize) -> SampleRequest {
+        let candidates = latest_spans(self, self.services.values());
+        SamplePlan::new(&ServiceScope::ALL, None).request(None, candidates, traces_max, true)
+    }
+
     /// The TraceQL condition for a service. If it `may_be_short`, and no other service has its name,
     /// that is all.
     pub(crate) fn condition(

@@ -43,28 +43,22 @@ pub(crate) fn printable(name: &str) -> String {
     find_secret("", name).map_or(name, |_| "(a name with a secret)").to_owned()
 }
 
-fn received_by_all(totals: &UsageTotals) -> ByteSeries {
-    let mut sum = ByteSeries::default();
-    totals.services.values().for_each(|sums| sum.merge(&sums.received(), 1.0));
-    sum
-}
-
 impl UsageReport<'_> {
     pub fn to_response(&self) -> UsageResponse {
         let UsageTotals { minutes, step, services } = self.totals;
         let time =
             |minute| format_rfc3339(UnixNanos(u64::from(minute).saturating_mul(MINUTE_NANOS)));
         let is_exact = services.values().all(ServiceSums::is_exact);
-        let previous = self.previous().map(|totals| received_by_all(totals).bytes());
+        let previous = self.previous().map(|totals| totals.received().bytes());
         let findings = self.findings();
         UsageResponse {
             start: time(minutes.start),
             end: time(minutes.end),
             step_seconds: step.saturating_mul(60),
-            spans: round(services.values().map(|sums| sums.spans.count).sum()),
+            spans: round(self.totals.spans()),
             logs: round(services.values().map(|sums| sums.logs.count).sum()),
             filtered_logs: round(services.values().map(|sums| sums.filtered_logs.count).sum()),
-            volume: self.volume(&received_by_all(self.totals), is_exact, previous),
+            volume: self.volume(&self.totals.received(), is_exact, previous),
             services: self.services(),
             services_total: self.senders().count(),
             operations: self.operations(),
@@ -132,6 +126,7 @@ impl UsageReport<'_> {
                 volume: self.volume(&sums.received(), sums.is_exact(), self.previous().map(bytes)),
                 span_bytes: round(sums.spans.bytes()),
                 log_bytes: round(sums.logs.bytes()),
+                stored_bytes: None,
                 rule: self.sampling_rule(service, None),
             }
         };

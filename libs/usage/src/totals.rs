@@ -166,6 +166,16 @@ impl UsageTotals {
         }
     }
 
+    pub fn spans(&self) -> f64 {
+        self.services.values().map(|sums| sums.spans.count).sum()
+    }
+
+    pub(crate) fn received(&self) -> ByteSeries {
+        let mut sum = ByteSeries::default();
+        self.services.values().for_each(|sums| sum.merge(&sums.received(), 1.0));
+        sum
+    }
+
     /// Approximate size in memory.
     pub fn memory_bytes(&self) -> usize {
         let entries =

@@ -105,7 +105,7 @@ fn main() -> ExitCode {
         ClewCommand::Tenant(command) => run_and_print(async |_| tenant::run(command).await),
         ClewCommand::Token(command) => run_and_print(async |_| token::run(command)),
         ClewCommand::Sampling(command) => {
-            run_and_print(async |_| blocks::sampling::run(command).await)
+            run_and_print(async |_| clew_tools::sampling::run(command).await)
         }
         ClewCommand::Block(command) => run_writing(async |out| blocks::run(command, out).await),
         ClewCommand::Analyse(command) => {

@@ -3,13 +3,16 @@
 mod deletions;
 mod pins;
 mod sampling;
+mod sampling_forecast;
+mod slo_preview;
 mod slos;
 
 use axum::routing::any;
 use clew_access::{DELETE, OPERATE, READ, Route};
 use clew_api::ApiQuery as _;
 use clew_api::pins::PINS_PATH;
-use clew_api::slos::SlosQuery;
+use clew_api::sampling::FORECAST_PATH;
+use clew_api::slos::{SloPreviewQuery, SlosQuery};
 
 use crate::http::query::handle;
 use crate::routes::ApiRoute;
@@ -22,6 +25,8 @@ pub(crate) fn routes() -> Vec<ApiRoute> {
         Route::new(PINS_PATH, READ, any(pins::list_pins)),
         Route::new("/api/pins/{kind}/{id}", OPERATE, any(pins::handle_pin)).readable(),
         Route::new("/api/sampling", OPERATE, any(sampling::handle_sampling)).readable(),
+        Route::new(FORECAST_PATH, READ, any(sampling_forecast::handle_forecast)),
+        Route::new(SloPreviewQuery::PATH, READ, any(handle::<SloPreviewQuery>)),
         Route::new(SlosQuery::PATH, READ, any(handle::<SlosQuery>)),
         Route::new("/api/slos/{name}", OPERATE, any(slos::handle_slo)).readable(),
     ]

@@ -5,6 +5,7 @@ mod receivers;
 
 use std::time::Duration;
 
+use clew_analysis::usage::RetentionPolicy;
 use clew_api::status::LinkPattern;
 use clew_config::hide_password;
 use clew_coordinator::{CoordinatorConfig, QueryConfig};
@@ -107,6 +108,24 @@ pub struct QuerierConfig {
     pub span_buckets: Vec<Duration>,
     #[serde(skip)]
     pub call_buckets: Vec<Duration>,
+    #[serde(skip)]
+    pub compactor: CompactorSettings,
+}
+
+/// What usage and forecasts need of the section `compactor`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CompactorSettings {
+    pub retention: RetentionPolicy,
+    pub sampling_rules: Vec<String>,
+    pub bytes_per_day: u64,
+}
+
+impl QuerierConfig {
+    /// The lowest age at which rules may remove traces, in whole seconds as they need it.
+    pub(crate) fn sampling_age_min(&self) -> Duration {
+        let age = self.trace_horizon.0.saturating_mul(2);
+        Duration::from_secs(age.as_secs().saturating_add((age.subsec_nanos() > 0).into()))
+    }
 }
 
 /// Local disk for sections of blocks, below the cache in memory.
@@ -160,6 +179,7 @@ impl Default for QuerierConfig {
             rollups: RollupOptions::DEFAULT,
             span_buckets: Vec::new(),
             call_buckets: Vec::new(),
+            compactor: CompactorSettings::default(),
         }
     }
 }

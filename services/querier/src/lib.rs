@@ -41,10 +41,11 @@ mod ui;
 mod usage;
 mod zipkin;
 
+pub use clew_analysis::usage::RetentionPolicy;
 pub use clew_coordinator::{LeaderConnection, LeafService, PeerQuerier, QueryConfig, ReadRouter};
 pub use clew_ruler::http_client::{HttpClient, HttpResponse};
 pub use clew_ruler::{RemoteWriteConfig, SloConfig};
-pub use config::{DiskCacheConfig, QuerierBuildError, QuerierConfig};
+pub use config::{CompactorSettings, DiskCacheConfig, QuerierBuildError, QuerierConfig};
 pub use jaeger::{JaegerUi, JaegerUiError};
 pub use mcp::origin::api_base_url;
 pub use querier::{Querier, QuerierDeps};

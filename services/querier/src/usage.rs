@@ -1,7 +1,5 @@
 //! `GET /api/usage`: who sends how much, and whose instrumentation is broken.
 
-use std::time::Duration;
-
 use clew_analysis::TenantReader;
 use clew_analysis::usage::{RuleWriter, UsageRequest, report_usage};
 use clew_api::usage::{USAGE_LIMIT, UsageQuery};
@@ -29,13 +27,10 @@ impl QueryHandler for UsageQuery {
     }
 
     async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<Self::Response> {
-        // Ages are whole seconds, and are rounded down.
-        let age_min =
-            api.config.trace_horizon.0.saturating_mul(2).saturating_add(Duration::from_millis(999));
         // A rule is for one tenant or for all, so there is none for a query of several.
         let rules = (tenants.len() == 1).then(|| RuleWriter {
             tenant: tenants.first().filter(|_| api.config.multitenancy_enabled).cloned(),
-            age_min: format_age(age_min),
+            age_min: format_age(api.config.sampling_age_min()),
         });
         let request = UsageRequest {
             minutes: resolve_minutes(self.range, api, tenants)?,
@@ -43,6 +38,7 @@ impl QueryHandler for UsageQuery {
             service: self.service.map(|name| truncate_text(&name).to_owned()),
             limit: self.limit.unwrap_or(USAGE_LIMIT.default).min(USAGE_LIMIT.max),
             rules,
+            retention: api.config.compactor.retention,
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
         Ok(report_usage(reader, &request, &api.usage_samples).await?)

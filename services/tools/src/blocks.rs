@@ -6,7 +6,7 @@ mod listing;
 mod parked;
 pub(crate) mod quarantined;
 mod read;
-pub mod sampling;
+pub(crate) mod sampling;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

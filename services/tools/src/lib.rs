@@ -27,6 +27,7 @@ pub mod pin;
 pub mod probe;
 pub mod query;
 pub mod rollback;
+pub mod sampling;
 mod scale;
 pub mod slo;
 pub mod tenant;

@@ -1,7 +1,8 @@
 //! `clew usage`: requests the usage, and formats it as text.
 
-use clew_api::usage::{SuggestedRule, UsageQuery, UsageResponse, UsageVolume};
+use clew_api::usage::{StoredUsage, SuggestedRule, UsageQuery, UsageResponse, UsageVolume};
 use clew_runtime::Clock;
+use clew_runtime::units::HumanDuration;
 use clew_status::table::format_rows;
 use indicatif::BinaryBytes;
 
@@ -17,7 +18,7 @@ const LARGE_SHARE: f64 = 0.05;
 
 /// A line of a table.
 struct UsageRow<'a> {
-    cells: [String; 3],
+    cells: Vec<String>,
     volume: &'a UsageVolume,
     rule: &'a Option<SuggestedRule>,
 }
@@ -51,9 +52,14 @@ fn format_report(found: &UsageResponse, args: &UsageArgs) -> String {
             "Not stored, for lack of a trace ID or for a low severity: about {records}."
         ));
     }
+    lines.extend(found.stored.iter().flat_map(format_stored));
+    if let Some(requests) = found.requests.as_ref().filter(|requests| requests.background > 0) {
+        let percent = 100.0 * requests.background as f64 / requests.total.max(1) as f64;
+        lines.push(format!("Health checks and polling are {percent:.1}% of the requests."));
+    }
     lines.extend(found.suggestion.clone());
     if !found.services.is_empty() {
-        lines.push("Bytes are uncompressed OTLP, and ~ marks estimates. CHANGE compares with the range before.".to_owned());
+        lines.push("BYTES are uncompressed OTLP, and ~ marks estimates. CHANGE compares with the range before.".to_owned());
         lines.extend(format_tables(found));
         lines.extend(format_findings(found, args));
         let scope = args.scope.to_query();
@@ -72,35 +78,58 @@ fn format_report(found: &UsageResponse, args: &UsageArgs) -> String {
     lines.iter().map(|line| escape(line) + "\n").collect()
 }
 
+fn format_stored(stored: &StoredUsage) -> Vec<String> {
+    if stored.total_bytes == 0 {
+        return vec!["Nothing has been flushed to the bucket yet.".to_owned()];
+    }
+    let (total, own) = (BinaryBytes(stored.total_bytes), BinaryBytes(stored.bytes));
+    let growth = stored.bytes_per_day.map(|per_day| {
+        let age = stored.retention_seconds.map(|it| format!(" of {}", HumanDuration::seconds(it)));
+        let level = stored.bytes_at_retention.map(|bytes| {
+            format!(", up to ~{} at the retention{}", BinaryBytes(bytes), age.unwrap_or_default())
+        });
+        let level = level.unwrap_or_default();
+        format!("Without sampling, it grows by ~{} a day{level}.", BinaryBytes(per_day))
+    });
+    let now = format!("The bucket holds ~{own} of this, and {total} in all.");
+    [now].into_iter().chain(growth).collect()
+}
+
 fn format_tables(found: &UsageResponse) -> Vec<String> {
     let services = found.services.iter().map(|it| {
-        let cells = [it.scope.describe(&it.service), it.spans.to_string(), it.logs.to_string()];
+        let stored = it.stored_bytes.map_or("-".to_owned(), |it| format!("~{}", BinaryBytes(it)));
+        let cells =
+            vec![it.scope.describe(&it.service), it.spans.to_string(), it.logs.to_string(), stored];
         UsageRow { cells, volume: &it.volume, rule: &it.rule }
     });
     let operations = found.operations.iter().map(|it| {
-        let cells = [it.operation.clone(), it.scope.describe(&it.service), it.spans.to_string()];
+        let cells =
+            vec![it.operation.clone(), it.scope.describe(&it.service), it.spans.to_string()];
         UsageRow { cells, volume: &it.volume, rule: &it.rule }
     });
     let attributes = found.attributes.iter().map(|it| {
-        let cells =
-            [format!("{}.{}", it.scope, it.key), it.services.join(", "), format!("~{}", it.count)];
+        let cells = vec![
+            format!("{}.{}", it.scope, it.key),
+            it.services.join(", "),
+            format!("~{}", it.count),
+        ];
         UsageRow { cells, volume: &it.volume, rule: &it.rule }
     });
     let total = found.volume.bytes;
     let tables = [
-        format_table(["SERVICE", "SPANS", "LOGS"], services, total),
-        format_table(["OPERATION", "SERVICE", "SPANS"], operations, total),
-        format_table(["ATTRIBUTE", "MOSTLY FROM", "COUNT"], attributes, total),
+        format_table(&["SERVICE", "SPANS", "LOGS", "STORED"], services, total),
+        format_table(&["OPERATION", "SERVICE", "SPANS"], operations, total),
+        format_table(&["ATTRIBUTE", "MOSTLY FROM", "COUNT"], attributes, total),
     ];
     tables.concat()
 }
 
 fn format_table<'a>(
-    header: [&str; 3],
+    header: &[&str],
     rows: impl Iterator<Item = UsageRow<'a>>,
     total: u64,
 ) -> Vec<String> {
-    let header = header.into_iter().chain(["BYTES", "SHARE", "CHANGE", "TREND"]);
+    let header = header.iter().copied().chain(["BYTES", "SHARE", "CHANGE", "TREND"]);
     let (mut table, mut rules) = (vec![Vec::from_iter(header.map(str::to_owned))], Vec::new());
     for UsageRow { cells, volume, rule } in rows {
         let share = volume.bytes as f64 / total.max(1) as f64;

@@ -277,6 +277,15 @@ impl Server {
         settings.span_buckets = BucketBound::sorted(&config.span_metrics.histogram_buckets);
         settings.call_buckets =
             BucketBound::sorted(&config.span_metrics.service_graph_histogram_buckets);
+        let (retention, sampling) = (&config.compactor.retention, &config.compactor.sampling);
+        settings.compactor = clew_querier::CompactorSettings {
+            retention: clew_querier::RetentionPolicy {
+                age: retention.age.0,
+                bytes: retention.bytes.0,
+            },
+            sampling_rules: sampling.rules.clone(),
+            bytes_per_day: sampling.bytes_per_day.0,
+        };
         let version =
             VersionInfo { version: env!("CARGO_PKG_VERSION").to_owned(), ..VersionInfo::default() };
         let parts = clew_querier::QuerierDeps {

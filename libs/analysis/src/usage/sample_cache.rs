@@ -80,7 +80,8 @@ mod tests {
     fn a_sample_stands_for_nearly_the_same_range_until_something_is_deleted() {
         let origin = |minutes, service: Option<&str>, last_deletion| {
             let (scope, service) = (ServiceScope::ALL, service.map(str::to_owned));
-            let request = UsageRequest { minutes, scope, service, limit: 1, rules: None };
+            let (rules, retention) = Default::default();
+            let request = UsageRequest { minutes, scope, service, limit: 1, rules, retention };
             SampleOrigin { tenants: Vec::new(), request, last_deletion, time: Duration::ZERO }
         };
         let hour = origin(100..160, None, 0);

@@ -149,6 +149,9 @@ READS = [
     ("diagnose", {"about": "errors", **INCIDENT}, "causes"),
     ("listErrors", {"limit": 5, **INCIDENT}, "groups"),
     ("listSlos", {}, "slos"),
+    ("previewSlo", {"service": "shop", "target": 99}, "total"),
+    ("getUsage", RANGE, "stored"),
+    ("getSamplingForecast", {"target_percent": 50, **RANGE}, "stages"),
     ("getSlo", {"name": "orders"}, "target"),
     ("getBuildInfo", {}, "version"),
     ("getStatus", {}, "roles"),
@@ -231,6 +234,7 @@ def test_changes_match_their_schemas(start):
     check(server, "deleteSlo", {"name": "orders"})
     check(server, "putSamplingRules", body={"rules": ["keep some after 6h"], "bytes_per_day": "1GiB"})
     check(server, "getSamplingRules")
+    assert check(server, "trySamplingRules", body={"rules": ["keep none after 6h"]})["current"]["bytes_per_day"]
     check(server, "deleteSamplingRules")
     assert check(server, "createDeletion", {"series": "lock", "withTraces": "true", "dryRun": "true"})["series"]
     assert check(server, "createDeletion", {"traceID": FAST})["deletions"]

@@ -41,7 +41,8 @@ SELECT = "{} | select(instrumentation:name)"
 SERIES = "traces_spanmetrics_calls_total"
 API_PARAMETERS = {
     "/api/search": {"q": SELECT, "spss": 100}, "/api/export": {"q": SELECT},
-    "/api/operation-tree": {"service": "shop"},
+    "/api/operation-tree": {"service": "shop"}, "/api/slo-preview": {"service": "shop", "target": 99},
+    "/api/sampling/forecast": {"target_percent": 50},
     "/api/metrics": {"q": "{} | rate() by (instrumentation:name)"},
     "/prometheus": {"query": SERIES, "match[]": SERIES, "step": 60}}
 BODIES = {

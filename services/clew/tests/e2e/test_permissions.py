@@ -57,6 +57,13 @@ def test_an_operator_changes_only_its_own_tenants(server, tokens, path):
         assert who in line and method in line and "127.0.0.1" in line, line
 
 
+def test_a_reader_may_try_rules_but_not_apply_them(server, tokens):
+    headers = {**tokens["admin"], "X-Scope-OrgID": "c"}
+    assert send(server, "POST", "/api/sampling/forecast", REMOVE_ALL, headers).status == 200
+    assert send(server, "PUT", "/api/sampling", REMOVE_ALL, headers).status == 403
+    assert send(server, "GET", "/api/sampling", headers=headers).status == 404
+
+
 def test_monitor_reads_metrics_and_status_and_nothing_else(server, tokens):
     for path in STATUS:
         statuses = {who: server.get(path, headers=token).status for who, token in tokens.items()}

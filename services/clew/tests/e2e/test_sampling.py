@@ -129,6 +129,37 @@ def test_rules_are_tried_before_they_are_turned_on(clew, tmp_path):
     assert missing.returncode == 1 and "there is no trace" in missing.stderr, missing
 
 
+def test_rules_are_tried_and_proposed_through_the_api(clew, tmp_path):
+    own = "keep 90% after 3d for single-tenant except errors"
+    server = clew(f"compactor.sampling.rules={json.dumps([own, 'keep none after 2h for other'])}")
+    ledger = Ledger(server)
+    send(ledger, 1, 3, status=2)
+    send(ledger, 2, 5)
+    rules = tmp_path / "rules.txt"
+    rules.write_text("keep all when { status = error } << { name = `none` }\n"
+                     "keep all when { name = `middle` } > { status = error }\nkeep none after 3h\n")
+    # Nothing is flushed, and the command has no bucket.
+    tried = run_clew("sampling", "try", str(rules), "--url", server.url)
+    assert "3h 37.5% 37.5% ~38% 3 of 3 0 of 0 3 of 8" in " ".join(tried.stdout.split()), tried
+    assert "shop 24 37.5%" in " ".join(tried.stdout.split()) and "can remove traces with errors" in tried.stdout
+    current = server.get("/api/sampling/forecast").json()
+    assert current["current"] == {"source": "settings", "rules": [own]} and current["keeps_failed_traces"]
+
+    send(ledger, 3, 100, name="GET /healthz")
+    proposed = run_clew("sampling", "try", "--target", "50%", "--url", server.url)
+    assert 'trace:rootName = "GET /healthz" }' in proposed.stdout and "Every trace with an error stays" in proposed.stdout
+    assert server.get("/api/sampling").status == 404
+    rules.write_text("keep none after 1h")
+    for arguments, cause in [([str(rules), "--url", server.url], "wait at least 2h"),
+                             (["--target", "50"], "need the query API"), (["--target", "100"], "invalid target")]:
+        refused = run_clew("sampling", "try", *arguments)
+        assert refused.returncode != 0 and cause in refused.stderr, refused
+    # As in earlier releases, --url may also name the internal port.
+    server.flush()
+    from_bucket = run_clew("sampling", "try", str(rules), f"--url=http://{server.rpc_addr}", f"--data-dir={server.data}")
+    assert "108 traces with 324 spans" in from_bucket.stdout, from_bucket
+
+
 def test_rules_that_cannot_work_are_refused():
     for rule, reason in [("keep 10%", "such as `after 6h`"), ("keep 10% after 1h", "at least 2h")]:
         refused = run_clew("config", "--set", f"compactor.sampling.rules={json.dumps([rule])}")

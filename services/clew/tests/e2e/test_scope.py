@@ -27,7 +27,7 @@ ROUTES: dict[str, dict[str, Any]] = {
 TESTED_APART = {"/api/deletions", "/api/mcp", "/api/scopes", "/api/search/translate", "/api/service-history",
                 "/api/incidents"}
 # These are about one trace, incident or SLO, a whole tenant or the server.
-UNSCOPED_ROUTES = (r"/api/(echo|import|mutes.*|openapi.yaml|pins.*|sampling|session|tenant"
+UNSCOPED_ROUTES = (r"/api/(echo|import|mutes.*|openapi.yaml|pins.*|sampling.*|session|slo-preview|tenant"
                    r"|(incidents|slos|status|.*traces)/.*)")
 COMMANDS = {"search": ["--limit=100"], "metrics": [BY_NAME], "diagnose": [], "errors": [], "changes": [],
             "export": ["{ status = error }"], "usage": [], "operations": ["--service=api"]}

@@ -106,3 +106,20 @@ def test_a_pipeline_checks_the_error_budget(clew):
     send(ledger, 95)
     send(ledger, 5, status=ERROR)
     assert [check(server, "orders", "--budget-min", share) for share in ("25%", "50%", "51%", "0.25")] == [0, 0, 1, 2]
+
+
+def test_a_preview_counts_from_rollups_or_else_from_the_spans_of_an_hour(clew):
+    server = clew()
+    ledger = Ledger(server)
+    send(ledger, 7)
+    send(ledger, 2, status=ERROR)
+    send(ledger, 5, minutes_ago=3 * 24 * 60)
+
+    def preview(**fields):
+        found = server.get("/api/slo-preview", target=99, **fields).json()
+        assert "status" not in found, found
+        return sum(found["good"]), sum(found["total"]), len(found["total"]) * found["step_seconds"]
+    assert preview(filter='{ resource.service.name = "shop" }') == (12, 14, 7 * 86_400)
+    assert preview(filter=BY_ATTRIBUTE) == (7, 9, 3_600)
+    assert preview(service="unknown")[:2] == (0, 0)
+    assert slos(server) == {}

@@ -62,6 +62,27 @@ def test_bytes_are_those_of_the_ledger_and_rare_faults_are_found(clew: Starter, 
         ("GET /users/*", 6)]
 
 
+def test_stored_bytes_are_those_of_the_bucket_and_grow_until_the_retention(clew: Starter) -> None:
+    server = clew("compactor.retention.age=10d")
+    window = dict(parse_qsl(send_recording(server, "healthy")))
+
+    def usage(**more: str) -> dict[str, Any]:
+        return server.get("/api/usage", start=window["from"], end=window["to"], **more).json()
+    assert usage()["stored"] == {"total_bytes": 0, "bytes": 0, "retention_seconds": 10 * 86_400}
+    server.flush()
+    found = usage()
+    stored = found["stored"]
+    assert stored["total_bytes"] == stored["bytes"] == sum(block["bytes"] for block in blocks(server))
+    assert sum(row["stored_bytes"] for row in found["services"]) == pytest.approx(stored["bytes"], abs=10)
+    largest = found["services"][0]
+    assert usage(service=largest["service"])["stored"]["bytes"] == largest["stored_bytes"]
+    assert stored["bytes_at_retention"] == pytest.approx(10 * stored["bytes_per_day"], abs=10)
+    # The recording has 540 health checks, and 374 queries and connections without a request.
+    assert found["requests"] == {"total": 2_174, "background": 540 + 374}
+    assert run_clew("tenant", "set", "single-tenant", "--retention=2d", f"--addr={server.rpc_addr}").returncode == 0
+    assert usage()["stored"]["bytes_at_retention"] == pytest.approx(2 * stored["bytes_per_day"], abs=10)
+
+
 def test_a_retry_counts_once_and_the_range_before_is_compared(server: Clew) -> None:
     ledger = UsageLedger(server)
     before = UsageLedger(server, seed=2, end=ledger.end - 600)
@@ -160,7 +181,8 @@ def test_rules_work_when_they_are_pasted(clew: Starter, tmp_path: Path) -> None:
     wait_for(lambda: max(count("span.body != nil"), count('resource.service.name = "second"') - 20) < 50, "traces go")
     assert count('name = "declined"') == 20
     assert count('name = "other"') == 20
-    assert ledger.usage()["services"] == after["services"]
+    # Only the stored bytes have changed.
+    assert [row | {"stored_bytes": 0} for row in ledger.usage()["services"]] == after["services"]
 
 
 def test_the_command_shows_rules_and_faults_but_no_secret(server: Clew) -> None:

@@ -78,12 +78,7 @@ impl RuleEvaluator {
     /// The text of the rule that applies to a trace, if any, and its decision.
     pub fn evaluate(&self, trace: &Trace) -> (Option<String>, SamplingDecision) {
         let summary = trace.summary();
-        let facts = WholeTraceFacts {
-            start: summary.start.0,
-            duration: summary.duration_nanos(),
-            errors: summary.error_count > 0,
-            root: summary.root_service.as_deref().zip(summary.root_name.as_deref()),
-        };
+        let facts = WholeTraceFacts::from_summary(&summary);
         let RuleVerdict::Rule(rule) = self.0.evaluate_spans(&facts, trace) else {
             return (None, SamplingDecision::Keep);
         };

@@ -25,7 +25,7 @@ use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 
 /// The rules of a request, and their budget.
-fn parse_body(body: Value) -> Result<(Vec<String>, Option<ByteSize>), ApiError> {
+pub(super) fn parse_body(body: Value) -> Result<(Vec<String>, Option<ByteSize>), ApiError> {
     let invalid = |error| ApiError::bad_request(format!("invalid body: {error}"));
     let SamplingRules { rules, bytes_per_day, .. } =
         serde_json::from_value(body).map_err(invalid)?;
@@ -50,9 +50,7 @@ pub(crate) async fn handle_sampling(
 ) -> Response {
     let peer = connection.map(|Extension(id)| id.0.to_string()).unwrap_or_default();
     run_limited(&api, "sampling", &headers, async {
-        let Ok([tenant]) = <[TenantId; 1]>::try_from(request_tenants(&headers, &api.config)?) else {
-            return Err(ApiError::bad_request("sampling rules are for one tenant"));
-        };
+        let tenant = single_tenant(&headers, &api)?;
         if method == Method::PUT {
             let (rules, budget) = parse_body(parse_document(&body, "the rules are")?)?;
             let sampling = validate_rules(&rules, budget, api.config.trace_horizon)?;
@@ -82,6 +80,13 @@ pub(crate) async fn handle_sampling(
     .await
 }
 
+pub(super) fn single_tenant(headers: &HeaderMap, api: &QuerierState) -> Result<TenantId, ApiError> {
+    let tenants = <[TenantId; 1]>::try_from(request_tenants(headers, &api.config)?);
+    let [tenant] =
+        tenants.map_err(|_| ApiError::bad_request("sampling rules are for one tenant"))?;
+    Ok(tenant)
+}
+
 /// Refuses a change that can remove traces, unless this querier allows deletions.
 fn check_deletions_enabled(api: &QuerierState, consequence: &str) -> Result<(), ApiError> {
     if api.config.deletions_enabled {
@@ -94,25 +99,35 @@ fn check_deletions_enabled(api: &QuerierState, consequence: &str) -> Result<(), 
     Err(ApiError::new(StatusCode::FORBIDDEN, message))
 }
 
+/// Parses rules, and refuses those that compactors cannot apply.
+pub(super) fn check_rules(
+    texts: &[String],
+    has_budget: bool,
+    horizon: HumanDuration,
+) -> Result<SamplingRuleSet, ApiError> {
+    let bad = |error: &dyn std::error::Error| ApiError::bad_request(format!("rules: {error}"));
+    let rules = SamplingRuleSet::parse(texts).map_err(|error| bad(&error))?;
+    rules.check(horizon.0, has_budget).map_err(|error| bad(&error))?;
+    for rule in rules.iter() {
+        let Some(query) = &rule.when else { continue };
+        SearchPlan::for_single_traces(query)
+            .map_err(|error| ApiError::bad_request(format!("rules: {:?}: {error}", rule.text())))?;
+    }
+    Ok(rules)
+}
+
 /// Validates the rules of a document, and converts them to the form that the catalog stores.
 fn validate_rules(
     texts: &[String],
     budget: Option<ByteSize>,
     horizon: HumanDuration,
 ) -> Result<TenantSampling, ApiError> {
-    let bad = |error: &dyn std::error::Error| ApiError::bad_request(format!("rules: {error}"));
-    let rules = SamplingRuleSet::parse(texts).map_err(|error| bad(&error))?;
+    let bytes_per_day = budget.map(|bytes| bytes.0).filter(|bytes| *bytes > 0);
+    let rules = check_rules(texts, bytes_per_day.is_some(), horizon)?;
     if let Some(rule) = rules.iter().find(|rule| rule.tenant.is_some()) {
         let message =
             format!("rules: leave out `for` in {:?}: all are for one tenant", rule.text());
         return Err(ApiError::bad_request(message));
-    }
-    let bytes_per_day = budget.map(|bytes| bytes.0).filter(|bytes| *bytes > 0);
-    rules.check(horizon.0, bytes_per_day.is_some()).map_err(|error| bad(&error))?;
-    for rule in rules.iter() {
-        let Some(query) = &rule.when else { continue };
-        SearchPlan::for_single_traces(query)
-            .map_err(|error| ApiError::bad_request(format!("rules: {:?}: {error}", rule.text())))?;
     }
     let ages = rules.declared_for(None).ages();
     Ok(TenantSampling { rules: texts.to_vec(), ages, bytes_per_day })

@@ -26,6 +26,15 @@ pub(super) async fn report_usage(call: &ToolCall) -> Result<ToolReport, ApiError
         found.inspected_spans,
         found.spans
     );
+    let stored = found.stored.as_ref().map(|stored| {
+        format!(
+            "The bucket holds {} bytes in all, and about {} of this range.",
+            stored.total_bytes, stored.bytes
+        )
+    });
+    let background = found.requests.as_ref().filter(|it| it.background > 0).map(|it| {
+        format!("{} of {} requests are health checks or polling.", it.background, it.total)
+    });
     Ok(ToolReport::new(window.to_json(), call.link("usage", Some(window), &[]))
         .with_list(ReportList::page("services", &found.services, offset, row))
         .with_list(ReportList::page("operations", &found.operations, offset, row))
@@ -34,6 +43,8 @@ pub(super) async fn report_usage(call: &ToolCall) -> Result<ToolReport, ApiError
         .with_notes(note)
         .with_notes(found.suggestion)
         .with_notes([summary])
+        .with_notes(stored)
+        .with_notes(background)
         .with_notes(["`keep` rules go into compactor.sampling.rules, others into distributor.redaction.rules."]))
 }
 

@@ -1,4 +1,4 @@
-//! `clew sampling`: previews rules on recent traces, or explains their decision for one trace.
+//! `clew sampling` on the bucket: tries rules on its newest traces, or explains their decision for one.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,8 +17,9 @@ use tonic::Code;
 use super::analyse::ratio;
 use super::read::{log_records, open, page};
 use super::{all_blocks, connect_from_settings, fetch_view, object_error, parse_tenant};
-use crate::cli::{SamplingArgs, SamplingCommand};
+use crate::cli::{SamplingArgs, SamplingCommand, TryRulesArgs};
 use crate::metastore::MetastoreConnection;
+use crate::sampling::read_rules;
 use crate::terminal::escape;
 
 /// Kinds of requests that are listed, those with the most spans first.
@@ -52,18 +53,22 @@ struct SamplingPreview {
     examples: [Vec<TraceId>; 2],
 }
 
-/// Runs `clew sampling`.
-pub async fn run(sampling: SamplingArgs) -> Result<String, String> {
+pub(crate) async fn run(sampling: SamplingArgs) -> Result<String, String> {
     let SamplingArgs { member, command } = sampling;
     let (tenant, rules, options, spans_max, only) = match command {
-        SamplingCommand::Try { file, tenant, spans_max, options } => {
-            let text = std::fs::read_to_string(&file);
-            let text = text.map_err(|error| format!("{}: {error}", file.display()))?;
-            (tenant, Some(read_rules(&text)?), options, spans_max, None)
+        SamplingCommand::Try(args) => {
+            let TryRulesArgs { file, json, spans_max, caller, settings, range, .. } = *args;
+            let file = file.filter(|_| !json && !range.is_given()).ok_or(
+                "--target, --json and a time range need the query API: add its address, as in \
+                 --url http://127.0.0.1:3200",
+            )?;
+            let rules = SamplingRuleSet::parse(&read_rules(&file)?);
+            let rules = rules.map_err(|error| error.to_string())?;
+            (caller.tenant, Some(rules), settings, spans_max, None)
         }
         SamplingCommand::Why { trace, tenant, options } => {
             let id = TraceId::parse_padded(&trace).map_err(|error| format!("{trace}: {error}"))?;
-            (tenant, None, options, u64::MAX, Some(id))
+            (tenant, None, *options, u64::MAX, Some(id))
         }
     };
     let tenant = match tenant {
@@ -159,14 +164,6 @@ async fn fetch_api_rules(
     rules.map_err(|error| format!("{addr}: {error}"))
 }
 
-/// The rules in a file: one on each line, apart from empty lines and comments.
-fn read_rules(text: &str) -> Result<SamplingRuleSet, String> {
-    let lines = text.lines().map(|line| line.trim().trim_start_matches("- "));
-    let lines: Vec<&str> =
-        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
-    SamplingRuleSet::parse(&lines).map_err(|error| error.to_string())
-}
-
 /// The decision for a trace at each age, with the deciding rule.
 fn explain_decisions(trace: &Trace, rules: &TenantSamplingRules) -> String {
     let mut text = String::from("FROM AGE\tTRACE\tRULE\n");
@@ -242,17 +239,5 @@ impl SamplingPreview {
             examples.iter().for_each(|id| text.push_str(&format!("  {id}\n")));
         }
         text
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_has_a_rule_on_each_line() {
-        let text = "# of the shop\n\n- keep all when { status = error }\nkeep 10% after 6h\n";
-        assert_eq!(read_rules(text).unwrap().iter().count(), 2);
-        assert!(read_rules("keep").unwrap_err().contains("begin with"));
     }
 }

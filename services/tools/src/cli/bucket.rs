@@ -3,9 +3,11 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use clew_api::params::{ParamError, parse_integer};
+use clew_api::sampling::TARGET_PERCENTS;
 
-use super::ConfigArgs;
-use super::connection::{TENANT_VARIABLE, unless_empty};
+use super::connection::{CallerArgs, TENANT_VARIABLE, unless_empty};
+use super::{ConfigArgs, TimeRangeArgs};
 use crate::metastore::MetastoreArgs;
 
 /// What to find out about sampling rules.
@@ -19,19 +21,11 @@ pub struct SamplingArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SamplingCommand {
-    /// Show what rules would keep of the newest traces in the bucket, without removing any
-    Try {
-        /// File with a rule on each line, such as: keep 10% after 6h
-        file: PathBuf,
-        /// Tenant; needed when multitenancy is enabled
-        #[arg(long, env = unless_empty(TENANT_VARIABLE))]
-        tenant: Option<String>,
-        /// Read up to this many spans, newest first
-        #[arg(long, value_name = "SPANS", default_value_t = 1_000_000)]
-        spans_max: u64,
-        #[command(flatten)]
-        options: ConfigArgs,
-    },
+    /// Show what rules would keep, or propose rules for a target, without removing any trace
+    ///
+    /// With the address of the query API, as in --url http://127.0.0.1:3200, the server tries the
+    /// rules on a sample of a time range. Otherwise, this reads the newest traces in the bucket.
+    Try(Box<TryRulesArgs>),
     /// Show which rule in the settings applies to a trace, at which age
     Why {
         /// ID of the trace
@@ -40,8 +34,35 @@ pub(crate) enum SamplingCommand {
         #[arg(long, env = unless_empty(TENANT_VARIABLE))]
         tenant: Option<String>,
         #[command(flatten)]
-        options: ConfigArgs,
+        options: Box<ConfigArgs>,
     },
+}
+
+/// Which rules to try, and on which traces.
+#[derive(Debug, Args)]
+pub(crate) struct TryRulesArgs {
+    /// File with a rule on each line, such as: keep 10% after 6h
+    #[arg(required_unless_present = "target")]
+    pub(crate) file: Option<PathBuf>,
+    /// Propose rules that keep this share of the stored bytes, such as 50%; needs the query API
+    #[arg(long, value_name = "PERCENT", value_parser = target_percent, conflicts_with = "file")]
+    pub(crate) target: Option<u32>,
+    /// Print the server's JSON; needs the query API
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Read up to this many spans from the bucket, newest first
+    #[arg(long, value_name = "SPANS", default_value_t = 1_000_000)]
+    pub(crate) spans_max: u64,
+    #[command(flatten)]
+    pub(crate) caller: CallerArgs,
+    #[command(flatten)]
+    pub(crate) settings: ConfigArgs,
+    #[command(flatten)]
+    pub(crate) range: TimeRangeArgs,
+}
+
+fn target_percent(text: &str) -> Result<u32, ParamError> {
+    parse_integer("target", text.strip_suffix('%').unwrap_or(text), TARGET_PERCENTS)
 }
 
 /// What to do with blocks.

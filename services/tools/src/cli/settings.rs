@@ -18,7 +18,7 @@ pub struct MigrateConfigArgs {
 }
 
 /// Settings. CLEW_… variables override the file, and these options override both.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct ConfigArgs {
     /// Role to run; repeat for several (default: all)
     #[arg(long = "role", value_name = "ROLE", value_enum)]

@@ -30,6 +30,10 @@ pub(crate) struct TimeRangeArgs {
 const HEADING: &str = "Time range";
 
 impl TimeRangeArgs {
+    pub(crate) const fn is_given(&self) -> bool {
+        self.since.is_some() || self.start.is_some() || self.end.is_some()
+    }
+
     /// The range at `now`. Commands differ in their exit code for a wrong value, so `refuse` makes
     /// that error.
     pub(crate) fn resolve(

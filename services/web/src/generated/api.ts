@@ -378,6 +378,11 @@ sampled: boolean, kind: NodeKind, name: string,
  */
 namespace?: string, environment?: string, };
 
+/**
+ * The rules that apply to a tenant now.
+ */
+export type CurrentSamplingRules = { source: SamplingRulesSource, rules: Array<string>, bytes_per_day?: NumberOrText, };
+
 export type DeletionList = { deletions: Array<DeletionStatus>, };
 
 /**
@@ -1669,7 +1674,69 @@ total_requests: number, mean_ms: number,
  */
 min_ms?: number, };
 
+/**
+ * The requests to the endpoints of the selected services. Each is the root of a trace.
+ */
+export type RequestUsage = { total: number,
+/**
+ * Health checks and polling.
+ */
+background: number, };
+
 export type RetentionStatus = { paused: boolean, paused_since: string | null, };
+
+/**
+ * What sampling rules would keep, judged by a uniform sample of the traces of a time range.
+ */
+export type SamplingForecast = { start: string, end: string, current: CurrentSamplingRules,
+/**
+ * The rules that were tried: the current, the given or the proposed ones.
+ */
+rules: Array<string>,
+/**
+ * Whether they keep every trace with an error. This follows from the rules, not from the sample.
+ */
+keeps_failed_traces: boolean,
+/**
+ * All spans of the range.
+ */
+spans: number, sample: TraceCounts,
+/**
+ * One for each age at which the rules remove traces, ascending.
+ */
+stages: Array<SamplingStage>,
+/**
+ * Up to ten services that lose the most spans of the sample.
+ */
+services: Array<ServiceSpans>,
+/**
+ * About how many bytes the range has in the bucket now.
+ */
+stored_bytes: number,
+/**
+ * About how many of them stay at the highest age.
+ */
+kept_bytes: number,
+/**
+ * Absent if spans never expire by age, or if the metastore does not answer.
+ */
+retention_seconds?: number,
+/**
+ * An estimate of the bytes at which the bucket levels off without sampling, if that is known.
+ */
+bytes_at_retention?: number,
+/**
+ * The same with these rules.
+ */
+kept_bytes_at_retention?: number, warnings: Array<string>,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
 
 /**
  * The rules of a tenant, with the same keys as in the settings.
@@ -1687,6 +1754,20 @@ bytes_per_day?: NumberOrText,
  * Ignored in requests, so that a response can be edited and sent back.
  */
 warnings?: Array<string>, };
+
+/**
+ * Rules that were set by API take the place of those in the settings.
+ */
+export type SamplingRulesSource = "api" | "settings";
+
+/**
+ * What stays from some age on.
+ */
+export type SamplingStage = { after_seconds: number, kept: TraceCounts,
+/**
+ * An estimate of the share of the bytes in the bucket, from 0 to 1.
+ */
+stored_share: number, };
 
 /**
  * What tells a service from others of its name.
@@ -2094,6 +2175,15 @@ export type ServiceShare = { service: string, share: number, };
 
 export type ServiceSpanCounts = { spanCount: number, errorCount?: number, };
 
+/**
+ * The spans of a service in a sample.
+ */
+export type ServiceSpans = { service: string, spans: number,
+/**
+ * Those that stay at the highest age.
+ */
+kept_spans: number, };
+
 export type ServiceUsage = { service: string, spans: number, logs: number,
 /**
  * About so many more records were dropped, for lack of a trace ID or for their severity.
@@ -2106,7 +2196,11 @@ span_bytes: number,
 /**
  * The part that is log records, with their resources and scopes.
  */
-log_bytes: number, rule?: SuggestedRule,
+log_bytes: number,
+/**
+ * An estimate of its part of `stored.bytes`.
+ */
+stored_bytes?: number, rule?: SuggestedRule,
 /**
  * Left out if there is none, like `environment`.
  */
@@ -2202,6 +2296,63 @@ export type SloFilters = { total: string, good: string, bad: string, };
 export type SloHealth = "burns_fast" | "silent" | "burns_slowly" | "missed" | "unknown" | "no_requests" | "idle" | "fine";
 
 /**
+ * The requests of an SLO in each step. The last step is not over yet.
+ */
+export type SloPreview = {
+/**
+ * A ratio.
+ */
+target: number,
+/**
+ * The Unix time at which the first step begins.
+ */
+start: number, step_seconds: number, good: Array<number>, total: Array<number>,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * Show how an SLO would have done lately, without saving it
+ *
+ * The parameters are those of an SLO's definition. The preview covers seven days, or an hour if
+ * rollups lack a field of the filter.
+ */
+export type SloPreviewQuery = {
+/**
+ * The service whose server and consumer spans count.
+ */
+service?: string,
+/**
+ * Its namespace.
+ */
+namespace?: string,
+/**
+ * Counts only spans of this deployment environment.
+ */
+environment?: string,
+/**
+ * The name of the spans. `*` stands for any text.
+ */
+operation?: string,
+/**
+ * A TraceQL filter that selects the requests instead.
+ */
+filter?: string,
+/**
+ * The longest duration of a good request, such as `500ms`.
+ */
+faster_than?: string,
+/**
+ * The percentage of good requests.
+ */
+target: string, };
+
+/**
  * The current state of an SLO.
  */
 export type SloReport = { name: string, service: string, description: string,
@@ -2283,6 +2434,32 @@ message?: string, };
  * The IDs of a span, in hexadecimal. Leading zeros of the trace ID may be missing.
  */
 export type SpanReference = { trace_id: string, span_id: string, };
+
+/**
+ * The compressed bytes of blocks in the bucket. Spans that are not flushed yet have none.
+ */
+export type StoredUsage = {
+/**
+ * Of all services and all times. Only this number is exact.
+ */
+total_bytes: number,
+/**
+ * Of the selected services in the range, by their share of the received bytes.
+ */
+bytes: number,
+/**
+ * What these services add in a day at the rate of the range, before sampling. Absent until the
+ * first flush.
+ */
+bytes_per_day?: number,
+/**
+ * Absent if spans never expire by age, for several tenants, or if the metastore does not answer.
+ */
+retention_seconds?: number,
+/**
+ * Where that growth levels off without sampling, if that is known.
+ */
+bytes_at_retention?: number, };
 
 /**
  * A sampling or redaction rule.
@@ -2376,6 +2553,31 @@ retentionBytes: number | null,
  * The limits that `clew tenant limit` has set, by the names of its options.
  */
 limits: { [key in string]: string }, };
+
+/**
+ * Some traces of a sample.
+ */
+export type TraceCounts = { traces: number, spans: number,
+/**
+ * Of their spans and log records as uncompressed OTLP, without resources and scopes.
+ */
+bytes: number,
+/**
+ * Those with a failed span.
+ */
+failed_traces: number,
+/**
+ * Those that took longer than the 95th percentile of their endpoint.
+ */
+slow_traces: number,
+/**
+ * Those of endpoints with fewer than ten traces in the sample.
+ */
+rare_traces: number,
+/**
+ * Health checks and polling, which count as neither slow nor rare.
+ */
+background_traces: number, };
 
 /**
  * A log record, with long texts cut. The event of its span has them in full.
@@ -2552,7 +2754,15 @@ step_seconds: number, spans: number, logs: number,
 /**
  * About so many more records were dropped, for lack of a trace ID or for their severity.
  */
-filtered_logs: number, services: Array<ServiceUsage>, services_total: number, operations: Array<OperationUsage>, attributes: Array<AttributeUsage>,
+filtered_logs: number,
+/**
+ * Older servers have none.
+ */
+stored?: StoredUsage,
+/**
+ * Absent if there are no requests of a known kind.
+ */
+requests?: RequestUsage, services: Array<ServiceUsage>, services_total: number, operations: Array<OperationUsage>, attributes: Array<AttributeUsage>,
 /**
  * The first of each kind of fault come first, so that `limit` hides no kind.
  */

@@ -1,0 +1,187 @@
+//! Proposes rules that shrink the stored bytes to a target.
+//!
+//! The rules name the endpoints that they thin out, and none applies to all traces. So an endpoint
+//! that is too rare to be in the sample, or that is deployed later, loses nothing.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use clew_redaction::find_secret;
+use clew_rollup::{RequestClass, id_pattern, without_ids};
+use clew_traceql::Static;
+use clew_traceql::conditions::{all_of, equals, service_equals};
+
+use crate::rule::{FAILED_TRACES, SamplingRuleError, format_age};
+use crate::rules::{SamplingRuleSet, TenantSamplingRules};
+use crate::sample::{Endpoint, EndpointTraces, TraceCategory, TraceSample};
+
+/// The length of all conditions that select traces to thin out, and of all that protect some of these.
+/// With the words around them, they fit into the 16 KiB that a tenant's rules may have.
+const THINNING_BYTES_MAX: usize = 8 << 10;
+const PROTECTING_BYTES_MAX: usize = 3 << 10;
+
+/// The lowest share that is proposed. Weights would get too large to estimate anything.
+const PERCENT_MIN: u32 = 1;
+
+/// The rules of a proposal, apart from their shares.
+struct ProposalDraft {
+    age: String,
+    /// The queries of the rules that keep all.
+    exceptions: Vec<String>,
+    /// The conditions for health checks and polling, which go first.
+    background: Vec<String>,
+    /// The conditions for the traces of frequent endpoints that are not slow.
+    frequent: Vec<String>,
+}
+
+impl ProposalDraft {
+    /// The number of steps from keeping everything to keeping as little as possible.
+    const STEPS: u32 = 2 * (100 - PERCENT_MIN);
+
+    /// Each step keeps one percent less: first of the background, and then of the frequent endpoints.
+    fn rules(&self, step: u32) -> Vec<String> {
+        let of_background = step.min(Self::STEPS / 2);
+        let groups = [
+            (&self.background, 100 - of_background),
+            (&self.frequent, 100 - (step - of_background)),
+        ];
+        let mut rules =
+            Vec::from_iter(self.exceptions.iter().map(|query| format!("keep all when {query}")));
+        for (conditions, percent) in groups.into_iter().filter(|(_, percent)| *percent < 100) {
+            let age = &self.age;
+            rules.extend(
+                conditions.iter().map(|it| format!("keep {percent}% after {age} when {{ {it} }}")),
+            );
+        }
+        rules
+    }
+}
+
+impl TraceSample<'_> {
+    /// Rules that keep at most `target` of the stored bytes from `age` on, or else as few as possible.
+    /// They keep failed, slow and rare traces, and what the `current` rules keep as exceptions.
+    ///
+    /// # Errors
+    /// [`SamplingRuleError`] if these exceptions leave no room for more rules.
+    pub fn propose(
+        &mut self,
+        target: f64,
+        age: Duration,
+        current: &TenantSamplingRules,
+    ) -> Result<Vec<String>, SamplingRuleError> {
+        let (background, frequent) = self.choose_endpoints();
+        let kept = current.iter().filter(|rule| !rule.removes());
+        let mut exceptions = vec![FAILED_TRACES.to_owned()];
+        exceptions.extend(kept.filter_map(|rule| rule.when.as_ref()).map(ToString::to_string));
+        exceptions.extend(self.protect_from(&[&background[..], &frequent[..]].concat()));
+        let mut seen = BTreeSet::new();
+        exceptions.retain(|text| {
+            clew_traceql::parse(text).is_ok_and(|query| seen.insert(query.to_string()))
+        });
+        let draft = ProposalDraft { age: format_age(age), exceptions, background, frequent };
+        // A smaller share keeps a subset, so the first step that reaches the target can be bisected.
+        let (mut low, mut high) = (0, ProposalDraft::STEPS);
+        while low < high {
+            let step = low.midpoint(high);
+            let rules = SamplingRuleSet::parse(&draft.rules(step))?.declared_for(None);
+            match self.forecast(&rules).stored_share() <= target {
+                true => high = step,
+                false => low = step + 1,
+            }
+        }
+        Ok(draft.rules(low))
+    }
+
+    /// The conditions for the background and for the other frequent endpoints, the largest first.
+    fn choose_endpoints(&mut self) -> (Vec<String>, Vec<String>) {
+        let mut candidates = Vec::new();
+        for (endpoint, own) in self.endpoints.iter().filter(|(_, own)| own.is_frequent()) {
+            let fast = own.slow_above.map(|nanos| duration_condition("<=", nanos));
+            let Some(condition) = self.condition(endpoint, own) else { continue };
+            let condition = all_of([condition].into_iter().chain(fast));
+            candidates.push((Reverse(own.bytes), endpoint.is_background, condition));
+        }
+        candidates.sort();
+        let (mut background, mut frequent, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for (_, is_background, condition) in candidates {
+            let is_known = background.contains(&condition) || frequent.contains(&condition);
+            if is_known || bytes + condition.len() > THINNING_BYTES_MAX {
+                continue;
+            }
+            let matching = self.matching(&condition);
+            // A health check can have the same name as the requests of users.
+            let is_ambiguous = is_background
+                && matching.iter().any(|at| self.categories[*at] != TraceCategory::Background);
+            if !matching.is_empty() && !is_ambiguous {
+                bytes += condition.len();
+                let group = if is_background { &mut background } else { &mut frequent };
+                group.push(condition);
+            }
+        }
+        (background, frequent)
+    }
+
+    /// The queries for slow and rare traces that meet the condition of another endpoint, as they do if
+    /// they call it.
+    fn protect_from(&mut self, conditions: &[String]) -> Vec<String> {
+        let thinned = BTreeSet::from_iter(conditions.iter().flat_map(|it| self.matching(it)));
+        let is_at_risk = |at: &usize| {
+            thinned.contains(at)
+                && matches!(self.categories[*at], TraceCategory::Slow | TraceCategory::Rare)
+        };
+        let at_risk = self.endpoints.iter().filter(|(_, own)| own.positions.iter().any(is_at_risk));
+        let queries = at_risk.filter_map(|(endpoint, own)| {
+            let slow = own.slow_above.map(|nanos| duration_condition(">", nanos));
+            let condition = all_of([self.condition(endpoint, own)?].into_iter().chain(slow));
+            Some(format!("{{ {condition} }}"))
+        });
+        let mut bytes = 0;
+        let fits = |query: &String| {
+            bytes += query.len();
+            bytes <= PROTECTING_BYTES_MAX
+        };
+        queries.take_while(fits).collect()
+    }
+
+    /// The positions of the traces that meet a condition.
+    fn matching(&mut self, condition: &str) -> Vec<usize> {
+        let Ok(query) = clew_traceql::parse(&format!("{{ {condition} }}")) else {
+            return Vec::new();
+        };
+        let matches = self.matches(&query);
+        (0..matches.len()).filter(|at| matches[*at] == Some(true)).collect()
+    }
+
+    /// `None` if a name has a secret, which the catalog must not store.
+    fn condition(&self, endpoint: &Endpoint, own: &EndpointTraces) -> Option<String> {
+        let Endpoint { root_service, service, operation, .. } = endpoint;
+        if [root_service, service, operation].iter().any(|name| find_secret("", name).is_some()) {
+            return None;
+        }
+        let has_its_name = |at: &usize| {
+            let name = self.traces[*at].summary.root_name.as_deref();
+            name.is_some_and(|name| without_ids(name) == **operation)
+        };
+        let is_named_by_root = root_service == service && own.positions.iter().all(has_its_name);
+        let pattern = id_pattern(operation);
+        // Compactors know the root of a trace without reading its spans.
+        let mut name = match &pattern {
+            _ if !is_named_by_root => RequestClass::operation_condition(operation),
+            Some(pattern) => format!("trace:rootName =~ {}", Static::string(pattern)),
+            None => equals("trace:rootName", operation),
+        };
+        if pattern.is_some() {
+            // An ID is one word, so `/user/*` must not select `/user/7/delete`.
+            name = name.replace(".+", "[^/ ]+");
+        }
+        let service = (!is_named_by_root).then(|| service_equals(service));
+        let root = equals("trace:rootService", root_service);
+        Some(all_of([root].into_iter().chain(service).chain([name])))
+    }
+}
+
+fn duration_condition(operator: &str, nanos: u64) -> String {
+    let duration = Static::Duration(i64::try_from(nanos).unwrap_or(i64::MAX));
+    format!("trace:duration {operator} {duration}")
+}

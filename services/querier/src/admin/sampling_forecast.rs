@@ -1,0 +1,86 @@
+//! `/api/sampling/forecast`: what the current, given or proposed rules would keep. It changes nothing.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::response::Response;
+use clew_analysis::TenantReader;
+use clew_analysis::usage::{ForecastRequest, ForecastSubject, forecast_sampling};
+use clew_api::NumberOrText;
+use clew_api::sampling::{CurrentSamplingRules, SamplingRulesSource, TARGET_PERCENTS};
+use clew_model::TenantId;
+use clew_runtime::units::ByteSize;
+use clew_sampling::SamplingRuleSet;
+use http::{HeaderMap, Method, StatusCode, Uri};
+
+use super::sampling::{check_rules, parse_body, single_tenant};
+use crate::http::admission::run_limited;
+use crate::http::body::parse_document;
+use crate::http::error::ApiError;
+use crate::http::query_string::QueryParams;
+use crate::http::response::serialize_json;
+use crate::services::resolve_minutes;
+use crate::state::QuerierState;
+
+/// `GET` is for the current rules or a target. `POST` has rules in its body, because proxies refuse
+/// long URLs.
+pub(crate) async fn handle_forecast(
+    State(api): State<Arc<QuerierState>>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
+    run_limited(&api, "sampling_forecast", &headers, async {
+        let tenant = single_tenant(&headers, &api)?;
+        let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
+        let subject = match (method, parameters.integer("target_percent", TARGET_PERCENTS)?) {
+            (Method::GET, None) => ForecastSubject::Current,
+            (Method::GET, Some(percent)) => ForecastSubject::Target {
+                share: f64::from(percent) / 100.0,
+                age: api.config.sampling_age_min(),
+            },
+            (Method::POST, None) => {
+                let (texts, _) = parse_body(parse_document(&body, "the rules are")?)?;
+                // A forecast ignores the budget, so it needs none.
+                check_rules(&texts, true, api.config.trace_horizon)?;
+                ForecastSubject::Rules(texts)
+            }
+            (Method::POST, Some(_)) => {
+                return Err(ApiError::bad_request("give either rules or target_percent"));
+            }
+            _ => return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET or POST")),
+        };
+        let tenants = std::slice::from_ref(&tenant);
+        let request = ForecastRequest {
+            tenant: tenant.clone(),
+            minutes: resolve_minutes(parameters.time_range()?, &api, tenants)?,
+            current: current_rules(&api, &tenant).await?,
+            subject,
+            retention: api.config.compactor.retention,
+        };
+        let reader = TenantReader::new(&api.coordinator, tenants);
+        let forecast = Box::pin(forecast_sampling(reader, request)).await?;
+        Ok(api.finish(serialize_json(&forecast.value)?, &forecast.missing))
+    })
+    .await
+}
+
+/// The rules that were set by API or, without any, those of the settings that apply to the tenant.
+async fn current_rules(
+    api: &QuerierState,
+    tenant: &TenantId,
+) -> Result<CurrentSamplingRules, ApiError> {
+    let (source, rules, budget) = match api.coordinator.sampling(tenant).await? {
+        Some(own) => (SamplingRulesSource::Api, own.rules, own.bytes_per_day.unwrap_or(0)),
+        None => {
+            let settings = &api.config.compactor;
+            let all = SamplingRuleSet::parse(&settings.sampling_rules).unwrap_or_default();
+            let rules = all.for_tenant(tenant).iter().map(ToString::to_string).collect();
+            (SamplingRulesSource::Settings, rules, settings.bytes_per_day)
+        }
+    };
+    let bytes_per_day = (budget > 0).then(|| NumberOrText::Text(ByteSize(budget).to_string()));
+    Ok(CurrentSamplingRules { source, rules, bytes_per_day })
+}
