@@ -14,6 +14,7 @@ import './style/home.css';
 import './style/import.css';
 import './style/incidents.css';
 import './style/map.css';
+import './style/sampling.css';
 import './style/search.css';
 import './style/service.css';
 import './style/slos.css';
@@ -36,6 +37,7 @@ const IncidentsPage = lazy(async () => (await import('./incidents/page.tsx')).In
 const ServicePage = lazy(async () => (await import('./service/page.tsx')).ServicePage);
 const MapPage = lazy(async () => (await import('./map/page.tsx')).MapPage);
 const PinsPage = lazy(async () => (await import('./pins/page.tsx')).PinsPage);
+const SamplingPage = lazy(async () => (await import('./sampling/page.tsx')).SamplingPage);
 const SearchPage = lazy(async () => (await import('./search/page.tsx')).SearchPage);
 const SlosPage = lazy(async () => (await import('./slos/page.tsx')).SlosPage);
 const TracePage = lazy(async () => (await import('./trace/page.tsx')).TracePage);
@@ -54,6 +56,7 @@ const PAGES: Page[] = [
   { path: 'compare', title: 'Compare', view: ComparePage, listed: false, ranged: false },
   { path: 'import', title: 'Import', view: ImportPage, listed: false, ranged: false },
   { path: 'pins', title: 'Pins', view: PinsPage, listed: false, ranged: false },
+  { path: 'sampling', title: 'Sampling', view: SamplingPage, listed: false, ranged: true },
   { path: 'trace', title: 'Trace', view: TracePage, listed: false, ranged: false },
   { path: 'service', title: 'Service', view: ServicePage, listed: false, ranged: true },
 ];

@@ -57,6 +57,37 @@ export function duration(nanos: number): string {
   return `${Math.floor(seconds / 3600)}h ${two(Math.floor((seconds % 3600) / 60))}m`;
 }
 
+/** A number of seconds as settings write it, in the largest unit that divides it: `14d`, `90m`. */
+export function period(seconds: number): string {
+  const units = Object.entries({ d: 86_400, h: 3_600, m: 60 });
+  const [unit, length] = units.find(([, length]) => seconds % length === 0) ?? ['s', 1];
+  return `${seconds / length}${unit}`;
+}
+
+const UTC_TIME = String.raw`(?:\d{4}-\d\d-\d\d )?\d\d:\d\d`;
+const UTC_PHRASE = new RegExp(
+  String.raw`\b(since|from|between) (${UTC_TIME})(?: (to|and) (${UTC_TIME}))? UTC\b`,
+  'g',
+);
+
+/**
+ * Moves the times in a text of the server, such as `since 17:00 UTC`, to the zone of the browser. Those
+ * without a date get the offset of the day of `near`.
+ */
+export function inLocalTime(text: string, near: number): string {
+  return text.replace(UTC_PHRASE, (whole, word: string, start: string, joint?: string, end?: string) => {
+    let day = partsOf(near, true).date;
+    const move = (written: string) => {
+      const hasDate = written.includes(' ');
+      if (hasDate) day = written.slice(0, 10);
+      const { date, time } = partsOf(Date.parse(`${day}T${written.slice(-5)}Z`), false);
+      return `${hasDate ? `${date} ` : ''}${time.slice(0, 5)}`;
+    };
+    const moved = `${word} ${move(start)}${end ? ` ${joint} ${move(end)}` : ''}`;
+    return moved.includes('?') || `${moved} UTC` === whole ? whole : moved;
+  });
+}
+
 function three(value: number): string {
   const size = Math.abs(value);
   return value.toFixed(size < 9.995 ? 2 : size < 99.95 ? 1 : 0);

@@ -2,7 +2,7 @@ import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SloReport } from '../src/generated/api.ts';
-import { byConcern, stateOf } from '../src/slos/slo.ts';
+import { byConcern, objectiveText, stateOf } from '../src/slos/slo.ts';
 
 const fine: SloReport = {
   name: 'fine',
@@ -36,4 +36,19 @@ test('SLOs with alerts come first, whatever their budget', () => {
   assert.deepEqual(byConcern([...slos].reverse()), slos);
   const states = slos.map(slo => stateOf(slo).text);
   assert.deepEqual(states, ['burns fast', 'silent', 'missed', 'fine', 'fine']);
+});
+
+test('an SLO says what it measures', () => {
+  const says = (total: string, good: string) => objectiveText({ ...fine, query: { total, good, bad: '' } });
+  const own = 'resource.service.name = "shop" && name = "GET /{id}" && (kind = server || kind = consumer)';
+  assert.equal(
+    says(`{ ${own} }`, `{ (${own}) && status != error && duration <= 500ms }`),
+    'Over 30d, 99% of the requests for "GET /{id}" that shop handles must succeed within 500ms.',
+  );
+  const vip = `${own} && span.vip = true`;
+  assert.equal(
+    says(`{ ${vip} }`, `{ ${vip} && status != error }`),
+    'Over 30d, 99% of the spans that match the filter for requests must succeed.',
+  );
+  assert.ok(says(`{ ${own} }`, '{ span.code < 500 }').endsWith('must match the filter for good ones.'));
 });

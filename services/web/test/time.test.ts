@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { moment, parseRange } from '../src/moment.ts';
-import { bytes, duration, partsOf, percent, short } from '../src/time.ts';
+import { bytes, duration, inLocalTime, partsOf, percent, short } from '../src/time.ts';
 
 const NOW = Date.UTC(2026, 0, 31, 12);
 
@@ -69,4 +69,21 @@ test('numbers are short and do not lie', () => {
 
 test('a moment is shown in UTC if that is chosen', () => {
   assert.deepEqual(partsOf(NOW + 7, true), { date: '2026-01-31', time: '12:00:00', fraction: '007' });
+});
+
+test('the times in a text of the server move to the zone of the browser', () => {
+  const before = process.env.TZ;
+  process.env.TZ = 'America/New_York';
+  for (const [text, expected] of [
+    ['cart fails, since 17:00 UTC: look', 'cart fails, since 12:00: look'],
+    ['failed from 2026-07-01 02:50 to 03:10 UTC', 'failed from 2026-06-30 22:50 to 23:10'],
+    ['between 09:00 and 09:05 UTC', 'between 04:00 and 04:05'],
+    ['"expired at 10:00 UTC" since 99:99 UTC', '"expired at 10:00 UTC" since 99:99 UTC'],
+  ] as const) {
+    assert.equal(inLocalTime(text, NOW), expected);
+  }
+  process.env.TZ = 'UTC';
+  assert.equal(inLocalTime('since 17:00 UTC', NOW), 'since 17:00 UTC');
+  if (before === undefined) delete process.env.TZ;
+  else process.env.TZ = before;
 });

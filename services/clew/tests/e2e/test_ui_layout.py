@@ -77,6 +77,7 @@ def test_every_page_fits(clew: Callable[..., Clew], use: Callable[..., Any], sys
         "slos": "slos",
         "slo": "slos/checkout?service=orders",
         "usage": "usage",
+        "sampling": "sampling",
         "pins": "pins",
         "cluster": "cluster",
         "import": "import",

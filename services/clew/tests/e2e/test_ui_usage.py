@@ -16,7 +16,7 @@ def test_the_page_leads_from_the_largest_sender_to_its_rule(server: Clew, use: C
     add_faults(ledger)
     ledger.send()
     shown = use("largest", server, window=f"from={ledger.end - 600}&to={ledger.end}")
-    assert shown["first"][:4] == ["uploads", "12", "0", "3.00 MiB"]
+    assert shown["first"][:3] + shown["first"][4:5] == ["uploads", "12", "0", "3.00 MiB"]
     assert "- 'cut body to 1024'" in shown["rule"]
     assert "psycopg2 and opentelemetry.instrumentation.sqlalchemy" in shown["page"]
     assert not any(secret in shown["page"] for secret in SECRETS)

@@ -8,7 +8,8 @@ import type {
   DiagnoseResponse,
   SpanReference,
 } from '../generated/api.ts';
-import { duration, percent, type Span, short } from '../time.ts';
+import { zone } from '../settings.ts';
+import { duration, inLocalTime, percent, type Span, short } from '../time.ts';
 
 /** The requests that the question is about. */
 export type Subject = {
@@ -48,7 +49,7 @@ function capitalise(text: string, [first]: CauseReport[]): string {
   const { service, namespace, caller, operation, affected } = first ?? {};
   const names = [service, namespace, caller, operation, affected?.service, affected?.operation];
   const startsWithName = names.some(name => name && text.startsWith(name));
-  return sentence(startsWithName ? text : text.charAt(0).toUpperCase() + text.slice(1));
+  return sentence(startsWithName ? text : text.charAt(0).toUpperCase() + text.slice(1), first?.since);
 }
 
 /** Older servers, and the incidents that they recorded, only have the verdict. */
@@ -98,9 +99,12 @@ export function formatShare({ about, exclusive_share: share, kind }: CauseReport
     : '';
 }
 
-/** A text of the server as a sentence. Its first letter stays as it is, since it may begin a name. */
-export function sentence(text: string): string {
-  return text
+/**
+ * A text of the server as a sentence, with its times in the viewer's zone. `near` is when it happened. Its
+ * first letter stays as it is, since it may begin a name.
+ */
+export function sentence(text: string, near?: string): string {
+  return (zone.value === 'utc' ? text : inLocalTime(text, near ? Date.parse(near) : Date.now()))
     .replaceAll(' -> ', ' → ')
     .replace(/(\d) %/g, '$1%')
     .replace(/(?<![.!?])$/, '.');

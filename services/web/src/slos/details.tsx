@@ -8,12 +8,20 @@ import { IncidentList } from '../incidents/list.tsx';
 import { useLoad, useRange } from '../load.ts';
 import { href } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
-import { Card, PageHeader, Skeleton, Stat } from '../shell/components.tsx';
+import { Card, Fact, PageHeader, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
 import { percent, short } from '../time.ts';
 import { SloEditor } from './form.tsx';
 import { loadHistory, type SloHistory } from './history.ts';
-import { budgetText, diagnosisHref, exactPercent, sloHref, stateOf, windowText } from './slo.ts';
+import {
+  budgetText,
+  diagnosisHref,
+  exactPercent,
+  objectiveText,
+  sloHref,
+  stateOf,
+  windowText,
+} from './slo.ts';
 
 const formatBurnRate = (rate: number) => `${short(rate)}×`;
 
@@ -63,6 +71,17 @@ export function SloDetails({ slo }: { slo: SloReport }) {
             hint="in the last hour"
           />
         </div>
+      </Card>
+      <Card title="What it measures" class="slo-objective">
+        <p>{objectiveText(slo)}</p>
+        <dl class="fact-list">
+          <Fact label="Requests">
+            <code>{slo.query.total}</code>
+          </Fact>
+          <Fact label="Good ones">
+            <code>{slo.query.good}</code>
+          </Fact>
+        </dl>
       </Card>
       <Card
         title="Over time"

@@ -4,9 +4,12 @@ import { json, Refusal, request } from '../api.ts';
 import type { SloDefinition, SloReport } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { environment, href, NONE, namespace, refreshed } from '../route.ts';
+import { environments, namespaces } from '../scope.ts';
 import { Card, Skeleton } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
+import { Preview } from './preview.tsx';
 import { sloHref } from './slo.ts';
+import { useSuggestions } from './suggestions.ts';
 
 type FieldName = Exclude<keyof SloDefinition, 'warnings'>;
 
@@ -23,6 +26,19 @@ const FIELDS: Record<FieldName, [label: string, hint: string]> = {
   description: ['Description', ''],
   filter: ['Filter', 'TraceQL, instead of service, namespace and operation'],
 };
+
+/** The others are folded away at first, unless the SLO has a filter. */
+const MAIN_FIELDS: FieldName[] = ['name', 'service', 'operation', 'faster_than', 'target'];
+
+const PREVIEW_FIELDS: FieldName[] = [
+  'service',
+  'namespace',
+  'environment',
+  'operation',
+  'filter',
+  'faster_than',
+  'target',
+];
 
 const pathOf = (name: string) => `api/slos/${encodeURIComponent(name)}`;
 
@@ -61,7 +77,14 @@ export function SloForm({ stored, onClose }: { stored?: SloDefinition; onClose: 
   const status = useSignal<{ isBusy?: boolean; problem?: string }>({});
   const text = (field: FieldName) => String(draft.value[field] ?? '');
   const fields = Object.keys(FIELDS) as FieldName[];
+  const filled = (names: FieldName[]): Record<string, string> =>
+    Object.fromEntries(names.map(field => [field, text(field).trim()]).filter(([, value]) => value));
   const name = stored?.name ?? text('name').trim();
+  const suggestions: Partial<Record<FieldName, string[]>> = {
+    ...useSuggestions(text('service').trim()),
+    environment: environments.value.filter(chosen),
+    namespace: namespaces.value.filter(chosen),
+  };
 
   const apply = async (send: () => Promise<unknown>, destination: string) => {
     status.value = { isBusy: true };
@@ -77,14 +100,9 @@ export function SloForm({ stored, onClose }: { stored?: SloDefinition; onClose: 
   };
   const save = (event: Event) => {
     event.preventDefault();
-    const filled = fields.map(field => [field, text(field).trim()]).filter(([, value]) => value);
     const send = async () => {
       if (!stored && (await loadDefinition(name))) throw new Error(`There already is an SLO “${name}”.`);
-      await request(
-        pathOf(name),
-        {},
-        { method: 'PUT', body: JSON.stringify({ ...Object.fromEntries(filled), name }) },
-      );
+      await request(pathOf(name), {}, { method: 'PUT', body: JSON.stringify({ ...filled(fields), name }) });
     };
     apply(send, sloHref({ name, service: text('service').trim() || name }));
   };
@@ -92,29 +110,43 @@ export function SloForm({ stored, onClose }: { stored?: SloDefinition; onClose: 
     if (confirm(`Delete the SLO “${name}”?`))
       apply(() => request(pathOf(name), {}, { method: 'DELETE' }), href('slos'));
   };
+  const input = (field: FieldName) => (
+    <div key={field} class="slo-field">
+      <label for={`slo-${field}`}>{FIELDS[field][0]}</label>
+      <input
+        id={`slo-${field}`}
+        aria-describedby={`slo-${field}-hint`}
+        autocomplete="off"
+        list={suggestions[field] && `slo-${field}-values`}
+        value={text(field)}
+        required={field === 'name' || field === 'target'}
+        disabled={field === 'name' && stored !== undefined}
+        onInput={event => {
+          draft.value = { ...draft.value, [field]: event.currentTarget.value };
+        }}
+      />
+      {suggestions[field] && (
+        <datalist id={`slo-${field}-values`}>
+          {suggestions[field].map(value => (
+            <option key={value} value={value} />
+          ))}
+        </datalist>
+      )}
+      <small id={`slo-${field}-hint`} class="faint">
+        {FIELDS[field][1]}
+      </small>
+    </div>
+  );
 
   return (
     <Card title={stored ? 'Edit the SLO' : 'New SLO'}>
       <form class="slo-form" onSubmit={save}>
-        {fields.map(field => (
-          <div key={field} class="slo-field">
-            <label for={`slo-${field}`}>{FIELDS[field][0]}</label>
-            <input
-              id={`slo-${field}`}
-              aria-describedby={`slo-${field}-hint`}
-              autocomplete="off"
-              value={text(field)}
-              required={field === 'name' || field === 'target'}
-              disabled={field === 'name' && stored !== undefined}
-              onInput={event => {
-                draft.value = { ...draft.value, [field]: event.currentTarget.value };
-              }}
-            />
-            <small id={`slo-${field}-hint`} class="faint">
-              {FIELDS[field][1]}
-            </small>
-          </div>
-        ))}
+        <div class="slo-fields">{MAIN_FIELDS.map(input)}</div>
+        <details open={Boolean(stored?.filter)}>
+          <summary>More: window, environment, filter</summary>
+          <div class="slo-fields">{fields.filter(field => !MAIN_FIELDS.includes(field)).map(input)}</div>
+        </details>
+        <Preview fields={filled(PREVIEW_FIELDS)} />
         {status.value.problem && (
           <p class="notice bad" role="alert">
             {status.value.problem}

@@ -3,9 +3,9 @@ import { json } from '../api.ts';
 import { maxAge } from '../freshness.ts';
 import type { SloHealth, SloReport, SlosResponse } from '../generated/api.ts';
 import { href, type Query } from '../route.ts';
-import { scopeQuery } from '../scope.ts';
+import { scopeQuery, serviceLabel } from '../scope.ts';
 import type { Tone } from '../shell/components.tsx';
-import { percent } from '../time.ts';
+import { percent, period } from '../time.ts';
 
 export function loadSlos(signal: AbortSignal): Promise<SlosResponse> {
   return json('api/slos', { ...scopeQuery(), max_age: maxAge() }, { signal });
@@ -42,16 +42,37 @@ export const diagnosisHref = ({ name, service }: SloReport, query: Query = {}) =
 
 export const LAST_HOUR = { from: 'now-1h', to: 'now' };
 
-export function budgetText({ total, budgetLeft }: SloReport): string {
+export function budgetText({ total, budgetLeft }: Pick<SloReport, 'total' | 'budgetLeft'>): string {
   if (total === 0) return '–';
   return budgetLeft < 0 ? 'used up' : percent(budgetLeft);
 }
 
 /** Such as `30d`. */
-export function windowText({ windowSeconds }: SloReport): string {
-  const minutes = Math.floor(windowSeconds / 60);
-  if (minutes % 1_440 === 0) return `${minutes / 1_440}d`;
-  return minutes % 60 === 0 ? `${minutes / 60}h` : `${minutes}m`;
+export const windowText = ({ windowSeconds }: SloReport) => period(windowSeconds - (windowSeconds % 60));
+
+const QUOTED = String.raw`"(?:[^"\\]|\\.)*"`;
+const OF_SERVICE = new RegExp(
+  String.raw`^resource\.service\.name = ${QUOTED}(?: && resource\.service\.namespace = ${QUOTED})?` +
+    String.raw`(?: && name = (${QUOTED}))? && kind = server \|\| kind = consumer` +
+    String.raw`(?: (?:&&|\|\|) resource\.deployment\.environment\S* = ${QUOTED})*$`,
+);
+
+/** What an SLO promises, in words. Filters that were written by hand are only referred to. */
+export function objectiveText(slo: SloReport): string {
+  const bare = (filter: string) =>
+    filter.replace(new RegExp(`${QUOTED}|[{}()]`, 'g'), part => (part.length > 1 ? part : '')).trim();
+  const [total, good] = [bare(slo.query.total), bare(slo.query.good)];
+  const own = OF_SERVICE.exec(total);
+  const requests = own
+    ? `requests ${own[1] ? `for ${own[1]} ` : ''}that ${serviceLabel(slo.service, slo)} handles`
+    : 'spans that match the filter for requests';
+  const demand =
+    good.startsWith(total) &&
+    /^ && status != error(?: && duration <= (\S+))?$/.exec(good.slice(total.length));
+  const verb = demand
+    ? `succeed${demand[1] ? ` within ${demand[1]}` : ''}`
+    : 'match the filter for good ones';
+  return `Over ${windowText(slo)}, ${exactPercent(slo.target)} of the ${requests} must ${verb}.`;
 }
 
 /** A share close to one, without rounding it up to one. */

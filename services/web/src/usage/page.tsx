@@ -13,6 +13,7 @@ import { Card, PageHeader, ServiceName, Skeleton, Stat } from '../shell/componen
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { bytes, short } from '../time.ts';
 import { Findings } from './findings.tsx';
+import { Stored } from './stored.tsx';
 import { UsageTable } from './table.tsx';
 import { bordersOf, changeOf, count, ratesOf, sizeOf } from './volume.ts';
 
@@ -31,7 +32,7 @@ export function UsagePage() {
     <div class="page">
       <PageHeader
         title={service ? `Usage of ${service}` : 'Usage'}
-        subtitle="Received bytes, as uncompressed OTLP. ~ marks estimates."
+        subtitle="What services send, as uncompressed OTLP, and what the bucket stores of it. ~ marks estimates."
       >
         <input
           type="search"
@@ -70,6 +71,7 @@ export function UsagePage() {
       {found && found.services_total > 0 && (
         <>
           <Overview found={found} />
+          <Stored found={found} />
           <Tables found={found} />
           <Findings found={found} />
         </>
@@ -137,7 +139,7 @@ function Tables({ found }: { found: UsageResponse }) {
         <ServiceName name={item.service} scope={item} plain />
       </a>
     ),
-    counts: [count(item.spans), count(item.logs)],
+    counts: [count(item.spans), count(item.logs), item.stored_bytes ? `~${bytes(item.stored_bytes)}` : '–'],
     item,
   }));
   const operations = found.operations.map(item => ({
@@ -157,7 +159,7 @@ function Tables({ found }: { found: UsageResponse }) {
       <UsageTable
         title="Services"
         hint="spans and logs, with their resources"
-        columns={['Spans', 'Logs']}
+        columns={['Spans', 'Logs', 'Stored']}
         rows={services}
         found={found}
       />

@@ -51,7 +51,7 @@ export function UsageTable({ title, hint, columns, rows, found }: Props) {
                 {column}
               </th>
             ))}
-            <th class="number">Bytes</th>
+            <th class="number">Received</th>
             <th class="usage-graphic wide">Share</th>
             <th class="usage-graphic wide">Trend</th>
             <th class="number wide" title="Compared with the range before">

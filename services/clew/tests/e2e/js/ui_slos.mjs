@@ -5,7 +5,7 @@ import { assertNoOverflow, here, run, settle } from './browser.mjs';
 await run({
   async slos(page) {
     const click = name => page.getByRole('button', { name, exact: true }).click();
-    const fill = (label, value) => page.getByRole('textbox', { name: label, exact: true }).fill(value);
+    const fill = (label, value) => page.getByLabel(label, { exact: true }).fill(value);
     const budget = page.locator('.stat', { hasText: 'Error budget left' });
 
     // 42 of 600 requests have failed, and 60 may.
@@ -18,6 +18,7 @@ await run({
       await chart.locator('.u-over').hover({ position: { x: width - 3, y: 20 } });
       assert.match(await chart.locator('.chart-tooltip').textContent(), value);
     }
+    await page.getByText(/^Over 30d, 90% of the requests for "GET .*" that web handles must succeed\.$/).waitFor();
     await page.getByRole('link', { name: 'Show all 30d' }).click();
     await settle(page);
     assert.equal(await page.getByRole('alert').count(), 0);
@@ -34,7 +35,18 @@ await run({
     await here(page, '#/slos');
     await click('New SLO');
     await fill('Name', 'pay / all');
+    const suggested = field => page.locator(`#slo-${field}-values option`);
+    await suggested('service').and(page.locator('[value=payments]')).waitFor({ state: 'attached' });
     await fill('Service', 'payments');
+    await suggested('operation').first().waitFor({ state: 'attached' });
+    const preview = page.getByRole('region', { name: 'Preview' });
+    await fill('Faster than', '500');
+    await preview.getByText('such as 500ms').waitFor();
+    await fill('Faster than', '');
+    await fill('Target', '40');
+    // The saved SLO has the same figure below.
+    await preview.locator('.stat', { hasText: 'Budget that would be left' }).getByText('50%').waitFor();
+    await assertNoOverflow(page);
     await fill('Target', '100');
     await click('Save');
     await page.getByRole('alert').getByText('target: use a percentage').waitFor();
