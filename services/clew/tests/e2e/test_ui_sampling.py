@@ -27,7 +27,8 @@ def test_the_stored_bytes_are_halved_and_every_failed_trace_stays(
         return sum(block["bytes"] for block in blocks(server))
 
     def failed() -> dict[str, set[str]]:
-        return {trace: set(server.trace_spans(trace)) for trace in server.found_ids("{ status = error }", limit=1_000, **whole)}
+        found = server.found_ids("{ status = error }", limit=1_000, **whole)
+        return {trace: set(server.trace_spans(trace)) for trace in found}
     before, failed_before = stored(), failed()
     assert len(failed_before) > 20
 
