@@ -247,6 +247,13 @@ impl DurationHistogram {
         })
     }
 
+    /// The lowest duration of each bucket with its count. This is quicker than [`Self::buckets`], but
+    /// they come in any order, and may repeat.
+    pub fn unordered_buckets(&self) -> impl Iterator<Item = (u64, u64)> {
+        let counted = self.counted.iter().map(|bin| (bounds(bin.bucket()).0, bin.count()));
+        self.unsorted.iter().map(|bucket| (bounds(*bucket).0, 1)).chain(counted)
+    }
+
     /// Total number of durations.
     pub fn total(&self) -> u64 {
         self.counted

@@ -190,10 +190,11 @@ fn aggregate_cells(
             spans = spans.saturating_add(*count);
             match accumulator.fold() {
                 FoldOp::Sketch => {
-                    let mut distribution = Distribution::default();
-                    durations
-                        .buckets()
-                        .for_each(|(low, _, count)| distribution.add(low as f64, weighted(count)));
+                    // Only queries with whole weights get here.
+                    let (mut distribution, weight) = (Distribution::default(), weighted(1));
+                    durations.unordered_buckets().for_each(|(low, count)| {
+                        distribution.add(low as f64, count.saturating_mul(weight));
+                    });
                     accumulator.add_distributions(group, [(step, distribution)])?;
                 }
                 FoldOp::Sum => accumulator.add_steps(
