@@ -24,8 +24,8 @@ pub use clew_usage::{RetentionPolicy, RuleWriter};
 use clew_usage::{SamplePlan, SampleRequest, UsageReport, UsageSample, UsageTotals};
 
 pub use self::forecast::{ForecastRequest, ForecastSubject, forecast_sampling};
-use self::sample_cache::SampleOrigin;
 pub use self::sample_cache::UsageSampleCache;
+use self::sample_cache::{CachedSample, SampleOrigin};
 use crate::TenantReader;
 use crate::services::suggest;
 
@@ -235,30 +235,49 @@ impl<'a> UsageScan<'a> {
             last_deletion: self.reader.last_deletion().await?,
             time: self.reader.monotonic(),
         };
-        if let Some(sample) = cache.get(&origin) {
-            return Ok(sample);
-        }
-        let sample = Arc::new(self.read_samples(totals).await?);
-        if !self.missing.is_temporary() && self.reader.monotonic() < self.deadline {
-            cache.insert(origin, &sample);
+        let unfinished = match cache.get(&origin) {
+            Some(CachedSample { sample, rest: None, .. }) => return Ok(sample),
+            Some(CachedSample { origin, sample, rest: Some(plan) }) => {
+                Arc::into_inner(sample).map(|sample| (origin, sample, plan))
+            }
+            None => None,
+        };
+        let (origin, sample, plan) = unfinished.unwrap_or_else(|| {
+            let sample = UsageSample::new(totals, self.reader.rollup_options(), self.reader.now());
+            (origin, sample, SamplePlan::new(&self.request.scope, self.request.service.as_deref()))
+        });
+        let (sample, rest) = self.read_samples(totals, sample, plan).await?;
+        let sample = Arc::new(sample);
+        if !self.missing.is_temporary() {
+            cache.insert(CachedSample { origin, sample: Arc::clone(&sample), rest });
         }
         Ok(sample)
     }
 
-    async fn read_samples(&mut self, totals: &Arc<UsageTotals>) -> Result<UsageSample> {
-        let mut plan = SamplePlan::new(&self.request.scope, self.request.service.as_deref());
-        let mut sample = UsageSample::new(totals, self.reader.rollup_options(), self.reader.now());
+    /// Also returns the rest of the plan, if the time has run out.
+    async fn read_samples(
+        &mut self,
+        totals: &Arc<UsageTotals>,
+        mut sample: UsageSample,
+        mut plan: SamplePlan,
+    ) -> Result<(UsageSample, Option<SamplePlan>)> {
         let mut reservation = memory_budget::new_reservation();
-        while self.has_time() {
+        let rest = loop {
             let totals = Arc::clone(totals);
             let choose = move || (plan.next_request(&totals, &sample), plan, sample);
             let request;
             (request, plan, sample) = self.reader.compute(choose).await?;
-            let Some(request) = request else { break };
-            sample = self.read_sample(sample, &request, &mut reservation).await?;
-        }
+            let Some(request) = request else { break None };
+            if self.has_time() {
+                sample = self.read_sample(sample, &request, &mut reservation).await?;
+            }
+            if !self.has_time() {
+                plan.repeat(request);
+                break Some(plan);
+            }
+        };
         self.reservations.push(reservation);
-        Ok(sample)
+        Ok((sample, rest))
     }
 
     async fn read_sample(

@@ -59,14 +59,20 @@ pub struct SamplePlan {
     services: BTreeSet<ServiceIdentity>,
     operations: BTreeSet<(ServiceIdentity, Arc<str>)>,
     operation_samples: usize,
+    interrupted: Option<SampleRequest>,
 }
 
 impl SamplePlan {
     pub fn new(scope: &ServiceScope, service: Option<&str>) -> SamplePlan {
         let scope =
             scope.condition().into_iter().chain(service.and_then(service_condition)).collect();
-        let (services, operations) = Default::default();
-        SamplePlan { scope, samples: 0, services, operations, operation_samples: 0 }
+        let (services, operations, interrupted) = Default::default();
+        SamplePlan { scope, samples: 0, services, operations, operation_samples: 0, interrupted }
+    }
+
+    /// Makes a request that was not read to its end the next one. A sample ignores the traces that it has.
+    pub fn repeat(&mut self, request: SampleRequest) {
+        self.interrupted = Some(request);
     }
 
     /// What to add to the sample next, if anything.
@@ -75,6 +81,9 @@ impl SamplePlan {
         totals: &UsageTotals,
         sample: &UsageSample,
     ) -> Option<SampleRequest> {
+        if self.interrupted.is_some() {
+            return self.interrupted.take();
+        }
         if sample.spans() >= INSPECTED_SPANS_MAX
             || totals.services.iter().all(|(service, sums)| sample.has_all(service, sums))
         {

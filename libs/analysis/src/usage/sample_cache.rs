@@ -1,11 +1,12 @@
 //! Keeps large samples for a few minutes. Instrumentation changes with releases, not with each refresh.
+//! If a request runs out of time, the next one continues its sample.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::TenantId;
-use clew_usage::UsageSample;
+use clew_usage::{SamplePlan, UsageSample};
 use parking_lot::Mutex;
 
 use super::UsageRequest;
@@ -46,24 +47,35 @@ impl SampleOrigin {
     }
 }
 
+pub(super) struct CachedSample {
+    pub(super) origin: SampleOrigin,
+    pub(super) sample: Arc<UsageSample>,
+    /// What is left to read, unless the sample is complete.
+    pub(super) rest: Option<SamplePlan>,
+}
+
 /// The newest first.
 #[derive(Default)]
-pub struct UsageSampleCache(Mutex<VecDeque<(SampleOrigin, Arc<UsageSample>)>>);
+pub struct UsageSampleCache(Mutex<VecDeque<CachedSample>>);
 
 impl UsageSampleCache {
-    pub(super) fn get(&self, wanted: &SampleOrigin) -> Option<Arc<UsageSample>> {
+    /// An unfinished sample is removed, so that only one request continues it.
+    pub(super) fn get(&self, wanted: &SampleOrigin) -> Option<CachedSample> {
         let mut samples = self.0.lock();
-        samples.retain(|(origin, _)| !origin.is_expired(wanted.time));
-        let found = samples.iter().find(|(origin, _)| origin.stands_for(wanted));
-        found.map(|(_, sample)| Arc::clone(sample))
+        samples.retain(|cached| !cached.origin.is_expired(wanted.time));
+        let at = samples.iter().position(|cached| cached.origin.stands_for(wanted))?;
+        let CachedSample { origin, sample, rest: None } = &samples[at] else {
+            return samples.remove(at);
+        };
+        Some(CachedSample { origin: origin.clone(), sample: Arc::clone(sample), rest: None })
     }
 
-    pub(super) fn insert(&self, origin: SampleOrigin, sample: &Arc<UsageSample>) {
-        if sample.spans() >= SPANS_MIN {
+    pub(super) fn insert(&self, cached: CachedSample) {
+        if cached.sample.spans() >= SPANS_MIN || cached.rest.is_some() {
             let (mut samples, mut bytes) = (self.0.lock(), 0);
-            samples.push_front((origin, Arc::clone(sample)));
-            samples.retain(|(_, sample)| {
-                bytes += sample.memory_bytes();
+            samples.push_front(cached);
+            samples.retain(|cached| {
+                bytes += cached.sample.memory_bytes();
                 bytes <= BYTES_MAX
             });
         }
@@ -72,9 +84,31 @@ impl UsageSampleCache {
 
 #[cfg(test)]
 mod tests {
-    use clew_rollup::ServiceScope;
+    use clew_model::UnixNanos;
+    use clew_rollup::{RollupOptions, ServiceScope};
+    use clew_usage::UsageTotals;
 
     use super::*;
+
+    #[test]
+    fn an_interrupted_sample_is_continued_once_where_it_ended() {
+        let (minutes, scope, rules, retention) =
+            (0..60, ServiceScope::ALL, None, Default::default());
+        let (totals, mut plan) =
+            (UsageTotals::new(minutes.clone(), 1), SamplePlan::new(&scope, None));
+        plan.repeat(totals.uniform_sample(7));
+        let request = UsageRequest { minutes, scope, service: None, limit: 1, rules, retention };
+        let origin =
+            SampleOrigin { tenants: Vec::new(), request, last_deletion: 0, time: Duration::ZERO };
+        let sample = Arc::new(UsageSample::new(&totals, RollupOptions::DEFAULT, UnixNanos(0)));
+        let cache = UsageSampleCache::default();
+        cache.insert(CachedSample { origin: origin.clone(), sample, rest: Some(plan) });
+        let CachedSample { sample, rest, .. } = cache.get(&origin).unwrap();
+        assert!(cache.get(&origin).is_none());
+        let mut plan = rest.unwrap();
+        let mut next = || plan.next_request(&totals, &sample).map(|request| request.traces_max);
+        assert_eq!([next(), next()], [Some(7), None]);
+    }
 
     #[test]
     fn a_sample_stands_for_nearly_the_same_range_until_something_is_deleted() {
