@@ -2002,6 +2002,21 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
+  /status/health:
+    get:
+      operationId: getClusterHealth
+      summary: Get the verdict on the cluster
+      tags: [Status]
+      x-permission: monitor
+      responses:
+        "200":
+          description: The verdict, even if it is bad, the metastore has no leader, or the process is starting.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/HealthResponse"}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
   /status/tenants:
     get:
       operationId: listTenants
@@ -2455,6 +2470,10 @@ components:
         rule: {"$ref":"#/components/schemas/SuggestedRule"}
       required: ["scope","key","count","bytes","estimated","series","services"]
       description: "The keys and values of one attribute."
+    Availability:
+      type: "string"
+      enum: ["full","partial","none"]
+      description: "Whether all requests of a kind succeed, some, or none."
     BuildInfo:
       type: "object"
       properties:
@@ -2597,6 +2616,11 @@ components:
         held: {"type":"integer","format":"int64","minimum":0,"description":"The blocks that retention holds back."}
         bucket_ahead_seconds: {"type":["number","null"],"format":"double"}
       required: ["agreed","alone","uncounted_seconds","held","bucket_ahead_seconds"]
+    ClusterHealth:
+      oneOf:
+        - {"type":"string","enum":["healthy"]}
+        - {"type":"string","const":"degraded","description":"Spans are accepted, but there is a problem."}
+        - {"type":"string","const":"down","description":"Some or all spans are refused, or no querier runs."}
     ClusterNode:
       type: "object"
       properties:
@@ -2613,6 +2637,14 @@ components:
         disk: {"anyOf":[{"$ref":"#/components/schemas/NodeDisk"},{"type":"null"}]}
         feature_levels: {"anyOf":[{"$ref":"#/components/schemas/NodeFeatureLevels"},{"type":"null"}]}
       required: ["node","addr","zone","capacity","state","alive","leaving","silent_ms","replica","clock_ahead_seconds","disk","feature_levels"]
+    ClusterProblem:
+      type: "object"
+      properties:
+        summary: {"type":"string","description":"A clause, without a capital or a full stop."}
+        advice: {"type":"string","description":"What to do. Commands and settings are in backticks."}
+        runbook: {"type":"string","description":"The name of the alert whose section in `docs/runbooks.md` applies."}
+        error: {"type":["string","null"],"description":"The message of the system that has failed."}
+      required: ["summary","advice","runbook","error"]
     ClusterReplica:
       type: "object"
       properties:
@@ -2648,6 +2680,22 @@ components:
         nodes: {"type":"array","items":{"$ref":"#/components/schemas/ClusterNode"}}
         shards: {"type":"array","items":{"$ref":"#/components/schemas/ClusterShard"}}
       required: ["cluster","revision","metastore","feature_level","clocks","retention","generations","nodes","shards"]
+    ClusterVerdict:
+      type: "object"
+      properties:
+        health: {"$ref":"#/components/schemas/ClusterHealth"}
+        headline: {"type":"string","description":"The health and the first problem, as a sentence."}
+        writes: {"$ref":"#/components/schemas/Availability"}
+        queries: {"$ref":"#/components/schemas/Availability"}
+        durability: {"$ref":"#/components/schemas/Durability"}
+        failures_tolerated: {"type":"integer","format":"int64","minimum":0,"description":"How many more nodes may fail, whichever they are, before writes or queries do."}
+        effects: {"type":"array","items":{"type":"string"},"description":"The four fields above and the age of the topology, as sentences."}
+        problems: {"type":"array","items":{"$ref":"#/components/schemas/ClusterProblem"},"description":"The most urgent comes first."}
+        observer: {"type":"string","description":"The node that has asked the others. One that is cut off from them sees an outage."}
+        checked_at: {"type":"string","format":"date-time"}
+        topology_age_seconds: {"type":["integer","null"],"format":"int64","minimum":0,"description":"If the metastore has no leader, how long ago it last confirmed the nodes and shards."}
+      required: ["health","headline","writes","queries","durability","failures_tolerated","effects","problems","observer","checked_at","topology_age_seconds"]
+      description: "Whether a cluster works, and what to do if it does not."
     ComparedOperation:
       type: "object"
       properties:
@@ -2771,6 +2819,12 @@ components:
         - {"type":"number"}
         - {"type":"string"}
       description: "A number, or `NaN`, `Infinity` or `-Infinity` as a string."
+    Durability:
+      oneOf:
+        - {"type":"string","const":"replicated","description":"On several disks, of which at least one is in a node that answers."}
+        - {"type":"string","const":"single_copy","description":"On one disk."}
+        - {"type":"string","const":"unconfirmed","description":"Some may only be on the disks of nodes that do not answer."}
+      description: "Where the accepted spans are that have not reached the bucket yet."
     EntryPointCount:
       type: "object"
       properties:
@@ -2885,6 +2939,12 @@ components:
       type: "string"
       enum: ["failing","lagging","slower","healthy"]
       description: "The first of these that applies."
+    HealthResponse:
+      type: "object"
+      properties:
+        verdict: {"$ref":"#/components/schemas/ClusterVerdict"}
+        cluster: {"$ref":"#/components/schemas/ClusterStatus","description":"As the same node sees it. `metastore.leader` is empty if there is none."}
+      required: ["verdict","cluster"]
     HexSpanId:
       type: "string"
       description: "The ID of a span, as 16 hexadecimal digits."
@@ -3645,6 +3705,7 @@ components:
         mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
         percentiles: {"description":"Only with `details`.","$ref":"#/components/schemas/LatencyPercentiles"}
         health: {"$ref":"#/components/schemas/Health"}
+        lag: {"description":"How the p90 of the time that its messages wait has risen, if it has.","$ref":"#/components/schemas/LatencyShift"}
         entry_requests: {"type":"number","format":"double","description":"The requests from outside the traced system, without health checks."}
         filter: {"type":"string","description":"The TraceQL condition for its requests."}
         consumer_filter: {"type":"string","description":"For a queue, the condition for the spans that consume from it."}

@@ -191,14 +191,14 @@ def causes():
               "Clew: a disk will be full within four days",
               "{{ $value | humanizePercentage }} is free on {{ $labels.instance }}.", "1h"),
         alert("ClewShardLost", "page", health % (BY, "lost"),
-              "Clew: shards have lost the majority of their replicas",
+              "Clew: shards are lost: they have no leader or no majority",
               "{{ $value }} shards accept no spans, and responses lack their recent ones.", "1m"),
         alert("ClewShardAtRisk", "page", health % (BY, "at_risk"),
-              "Clew: shards stop if they lose one more replica",
+              "Clew: shards are at risk: they stop if they lose one more replica",
               "{{ $value }} shards have only a bare majority of their replicas.", "15m"),
         alert("ClewMetastoreAtRisk", "page",
               f'sum by ({BY}) (clew_cluster_metastore_members{{state="silent"}}) > 0',
-              "Clew: a member of the metastore is down",
+              "Clew: a member of the metastore is silent",
               "{{ $value }} members do not answer. Without a majority, flushes and the cluster stand "
               "still.", "10m"),
         alert("ClewMetastoreNoLeader", "page", leaderless,
@@ -246,14 +246,14 @@ def causes():
               "Clew: the catalog is almost full",
               "It holds {{ $value }} objects. At about seven million, flushes stop, and then ingest.",
               "15m"),
-        alert("ClewCompactionStuck", "ticket",
-              f'({total("clew_ingester_flushes_total", "6h")} * 21600 > 100) and '
-              f'({total("clew_ingester_flushed_bytes_total", "6h")} / '
-              f'{total("clew_ingester_flushes_total", "6h")} < 14 * 2^20) unless '
-              f'({total("clew_compactor_input_objects_total", "6h")} > 0)',
-              "Clew: compaction does not merge anything",
-              "There are {{ $value | humanize }} new objects from the last six hours. Queries slow "
-              "down, and the catalog fills up.", "1h"),
+        alert("ClewCompactionStuck", "ticket", f"max by ({BY}) (clew_metastore_compaction_lag_seconds) > 3600",
+              "Clew: compaction is behind",
+              "It has been behind for {{ $value | humanizeDuration }}. Queries slow down, and retention, "
+              "sampling and deletions may wait.", "1h"),
+        alert("ClewSumsBehind", "ticket", f"max by ({BY}) (clew_metastore_checkpoint_lag_seconds) > 600",
+              "Clew: the sums of rollups are behind",
+              "They have been behind for {{ $value | humanizeDuration }}. Pages, dashboards and SLOs slow "
+              "down.", "15m"),
         alert("ClewObjectsParked", "ticket", f"max by ({BY}) (clew_compactor_parked_objects) > 0",
               "Clew: compaction cannot read some objects",
               "It leaves {{ $value }} objects as they are. clew block parked lists them.", "15m"),

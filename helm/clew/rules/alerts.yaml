@@ -192,7 +192,7 @@ groups:
     labels:
       severity: page
     annotations:
-      summary: 'Clew: shards have lost the majority of their replicas'
+      summary: 'Clew: shards are lost: they have no leader or no majority'
       description: '{{ $value }} shards accept no spans, and responses lack their recent ones.'
       runbook_url: docs/runbooks.md#clewshardlost
   - alert: ClewShardAtRisk
@@ -201,7 +201,7 @@ groups:
     labels:
       severity: page
     annotations:
-      summary: 'Clew: shards stop if they lose one more replica'
+      summary: 'Clew: shards are at risk: they stop if they lose one more replica'
       description: '{{ $value }} shards have only a bare majority of their replicas.'
       runbook_url: docs/runbooks.md#clewshardatrisk
   - alert: ClewMetastoreAtRisk
@@ -210,7 +210,7 @@ groups:
     labels:
       severity: page
     annotations:
-      summary: 'Clew: a member of the metastore is down'
+      summary: 'Clew: a member of the metastore is silent'
       description: '{{ $value }} members do not answer. Without a majority, flushes and the cluster stand
         still.'
       runbook_url: docs/runbooks.md#clewmetastoreatrisk
@@ -326,18 +326,25 @@ groups:
       description: It holds {{ $value }} objects. At about seven million, flushes stop, and then ingest.
       runbook_url: docs/runbooks.md#clewcatalogfull
   - alert: ClewCompactionStuck
-    expr: (sum by (cluster, namespace) (rate(clew_ingester_flushes_total[6h])) * 21600 > 100) and (sum
-      by (cluster, namespace) (rate(clew_ingester_flushed_bytes_total[6h])) / sum by (cluster, namespace)
-      (rate(clew_ingester_flushes_total[6h])) < 14 * 2^20) unless (sum by (cluster, namespace) (rate(clew_compactor_input_objects_total[6h]))
-      > 0)
+    expr: max by (cluster, namespace) (clew_metastore_compaction_lag_seconds) > 3600
     for: 1h
     labels:
       severity: ticket
     annotations:
-      summary: 'Clew: compaction does not merge anything'
-      description: There are {{ $value | humanize }} new objects from the last six hours. Queries slow
-        down, and the catalog fills up.
+      summary: 'Clew: compaction is behind'
+      description: It has been behind for {{ $value | humanizeDuration }}. Queries slow down, and retention,
+        sampling and deletions may wait.
       runbook_url: docs/runbooks.md#clewcompactionstuck
+  - alert: ClewSumsBehind
+    expr: max by (cluster, namespace) (clew_metastore_checkpoint_lag_seconds) > 600
+    for: 15m
+    labels:
+      severity: ticket
+    annotations:
+      summary: 'Clew: the sums of rollups are behind'
+      description: They have been behind for {{ $value | humanizeDuration }}. Pages, dashboards and SLOs
+        slow down.
+      runbook_url: docs/runbooks.md#clewsumsbehind
   - alert: ClewObjectsParked
     expr: max by (cluster, namespace) (clew_compactor_parked_objects) > 0
     for: 15m

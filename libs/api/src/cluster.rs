@@ -1,6 +1,86 @@
-//! `GET /status/cluster`: the nodes and shards of a cluster.
+//! `GET /status/cluster` and `/status/health`: the nodes and shards of a cluster, and the verdict
+//! on it.
 
 use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct HealthResponse {
+    pub verdict: ClusterVerdict,
+    /// As the same node sees it. `metastore.leader` is empty if there is none.
+    pub cluster: ClusterStatus,
+}
+
+/// Whether a cluster works, and what to do if it does not.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ClusterVerdict {
+    pub health: ClusterHealth,
+    /// The health and the first problem, as a sentence.
+    pub headline: String,
+    pub writes: Availability,
+    pub queries: Availability,
+    pub durability: Durability,
+    /// How many more nodes may fail, whichever they are, before writes or queries do.
+    pub failures_tolerated: u32,
+    /// The four fields above and the age of the topology, as sentences.
+    pub effects: Vec<String>,
+    /// The most urgent comes first.
+    pub problems: Vec<ClusterProblem>,
+    /// The node that has asked the others. One that is cut off from them sees an outage.
+    pub observer: String,
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub checked_at: String,
+    /// If the metastore has no leader, how long ago it last confirmed the nodes and shards.
+    pub topology_age_seconds: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum ClusterHealth {
+    Healthy,
+    /// Spans are accepted, but there is a problem.
+    Degraded,
+    /// Some or all spans are refused, or no querier runs.
+    Down,
+}
+
+/// Whether all requests of a kind succeed, some, or none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum Availability {
+    Full,
+    Partial,
+    None,
+}
+
+/// Where the accepted spans are that have not reached the bucket yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum Durability {
+    /// On several disks, of which at least one is in a node that answers.
+    Replicated,
+    /// On one disk.
+    SingleCopy,
+    /// Some may only be on the disks of nodes that do not answer.
+    Unconfirmed,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ClusterProblem {
+    /// A clause, without a capital or a full stop.
+    pub summary: String,
+    /// What to do. Commands and settings are in backticks.
+    pub advice: String,
+    /// The name of the alert whose section in `docs/runbooks.md` applies.
+    pub runbook: String,
+    /// The message of the system that has failed.
+    pub error: Option<String>,
+}
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
@@ -143,4 +223,5 @@ pub struct ClusterReplica {
 #[cfg(test)]
 pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
     api.body::<ClusterStatus>();
+    api.body::<HealthResponse>();
 }

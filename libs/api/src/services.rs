@@ -207,6 +207,10 @@ pub struct ServiceNode {
     #[cfg_attr(test, ts(optional))]
     pub percentiles: Option<LatencyPercentiles>,
     pub health: Health,
+    /// How the p90 of the time that its messages wait has risen, if it has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub lag: Option<LatencyShift>,
     /// The requests from outside the traced system, without health checks.
     pub entry_requests: f64,
     /// The TraceQL condition for its requests.

@@ -9,21 +9,19 @@ use clew_model::time::format_rfc3339;
 use clew_proto::metastore::v1::{ClockStatus, NodeStatus, StatusResponse};
 use clew_runtime::units::HumanDuration;
 
-/// Whether the clocks agree, and what retention holds back, in one line.
-pub(crate) fn summary_line(cluster_status: &StatusResponse) -> String {
-    let Some(clocks) = &cluster_status.clocks else { return "not known".to_owned() };
-    let mut line = match (clocks.agreed, clocks.alone) {
-        (true, _) => "most agree".to_owned(),
-        (false, true) => "there is only the clock of the leader".to_owned(),
-        (false, false) => "no majority agrees, so retention deletes nothing".to_owned(),
+/// A clause for each clock that is far from the others, and for what that does to retention.
+pub(crate) fn describe_wrong_clocks(cluster_status: &StatusResponse) -> Vec<String> {
+    let Some(clocks) = &cluster_status.clocks else { return Vec::new() };
+    let nodes = cluster_status.nodes.iter().map(|it| (it.node.as_str(), it.clock_ahead_nanos));
+    let describe = |(owner, ahead): (&str, Option<i64>)| {
+        Some(format!("the clock of {owner} is {}", format_offset(ahead?)?))
     };
-    if let Some(off) = clocks.bucket_ahead_nanos.and_then(format_offset) {
-        line.push_str(&format!("; the clock of the bucket is {off}"));
+    let all = nodes.chain([("the bucket", clocks.bucket_ahead_nanos)]);
+    let mut clauses = Vec::from_iter(all.filter_map(describe));
+    if !clauses.is_empty() && !clocks.agreed {
+        clauses.push("retention deletes nothing until most clocks agree".to_owned());
     }
-    if clocks.held > 0 {
-        line.push_str(&format!("; retention holds {} blocks back", clocks.held));
-    }
-    line
+    clauses
 }
 
 /// The offset of a node's clock; `None` if it is small or not reported.

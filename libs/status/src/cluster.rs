@@ -12,11 +12,15 @@ use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
 use clew_proto::metastore::v1::{NodeStatus, ReplicaReport, StatusResponse};
 
-use crate::clocks;
+use crate::survey::{ClusterSurvey, majority};
 use crate::table::format_table;
+use crate::{clocks, verdict};
 
 /// The role of a replica that does not vote yet.
-const JOINING: &str = "joining";
+pub(crate) const JOINING: &str = "joining";
+
+/// The role of the replica that the catalog sends requests to, if it also reports that it leads.
+pub(crate) const LEADER: &str = "leader";
 
 /// A replica of a shard, its node and its state.
 pub struct ReplicaRow<'a> {
@@ -41,20 +45,20 @@ pub fn replica_rows<'a>(
     let row = |replica: ReplicaId| {
         let node = topology.node_for_replica(replica);
         let node = node.map_or_else(|| "unknown".to_owned(), |info| info.node.to_string());
-        let role = match lead {
-            Some(lead) if lead.leader == replica => "leader",
-            Some(lead) if lead.voters.contains(&replica) && placement.placed.contains(&replica) => {
-                "voter"
-            }
-            Some(lead) if lead.voters.contains(&replica) => "leaving",
-            _ => JOINING,
-        };
         let reports = cluster_status.nodes.iter().filter(|status| status.alive);
         let report = reports.flat_map(|status| &status.replicas).find(|report| {
             report.shard == placement.shard.0
                 && report.incarnation == placement.incarnation.0
                 && report.replica == replica.0
         });
+        let role = match lead {
+            Some(lead) if lead.leader == replica && report.is_some_and(|it| it.leads) => LEADER,
+            Some(lead) if lead.voters.contains(&replica) && placement.placed.contains(&replica) => {
+                "voter"
+            }
+            Some(lead) if lead.voters.contains(&replica) => "leaving",
+            _ => JOINING,
+        };
         ReplicaRow { replica, node, role, report }
     };
     replicas.into_iter().map(row).collect()
@@ -69,15 +73,15 @@ fn lag(rows: &[ReplicaRow<'_>]) -> Option<u64> {
 
 pub fn shard_health(placement: &ShardPlacement, rows: &[ReplicaRow<'_>]) -> ShardHealth {
     let voters = Vec::from_iter(rows.iter().filter(|row| row.role != JOINING));
-    let reports = Vec::from_iter(voters.iter().filter_map(|row| row.report));
-    match reports.iter().any(|report| report.leads) {
-        true => quorum_health(voters.len(), reports.len(), placement.is_settled()),
+    let responding = voters.iter().filter(|row| row.report.is_some()).count();
+    match voters.iter().any(|row| row.role == LEADER) {
+        true => quorum_health(voters.len(), responding, placement.is_settled()),
         false => ShardHealth::Lost,
     }
 }
 
 const fn quorum_health(voters: usize, responding: usize, is_settled: bool) -> ShardHealth {
-    let majority = voters / 2 + 1;
+    let majority = majority(voters);
     if responding < majority {
         ShardHealth::Lost
     } else if responding == voters && is_settled {
@@ -181,28 +185,26 @@ fn state_name(state: NodeState) -> &'static str {
     }
 }
 
-/// The state of the cluster as text.
-pub fn text(topology: &Topology, cluster_status: &StatusResponse) -> String {
-    let mut out = String::new();
+/// The verdict and the state of the cluster as text.
+pub fn text(survey: &ClusterSurvey) -> String {
+    format_survey(survey, true)
+}
+
+/// The feature level matters to people who upgrade, and to others only if it is held back.
+fn format_survey(survey: &ClusterSurvey, always_show_level: bool) -> String {
+    let ClusterSurvey { topology, status, .. } = survey;
+    let mut out = verdict::text(&verdict::verdict(survey));
+    let leader = match survey.has_leader() {
+        true => format!("leader {} (term {})", status.leader, status.term),
+        false => "no leader".to_owned(),
+    };
+    let (revision, members) = (status.revision, status.voters.join(" "));
     // Writing into a string does not fail.
-    let _ = writeln!(
-        out,
-        "metastore  leader {} (term {}), revision {}, members {}",
-        cluster_status.leader,
-        cluster_status.term,
-        cluster_status.revision,
-        cluster_status.voters.join(" ")
-    );
-    let _ = writeln!(out, "features   {}", feature_line(cluster_status));
-    if let Some(since) = paused_since(cluster_status) {
-        let _ = writeln!(
-            out,
-            "retention  paused with sampling since the catalog was restored at {since}: check the \
-             settings of tenants, and then run `clew catalog resume`"
-        );
+    let _ = writeln!(out, "\nmetastore  {leader}, revision {revision}, members {members}");
+    if always_show_level || !status.held_by.is_empty() {
+        let _ = writeln!(out, "features   {}", feature_line(status));
     }
-    let _ = writeln!(out, "clocks     {}\n", clocks::summary_line(cluster_status));
-    out + &node_table(topology, cluster_status) + "\n" + &shard_table(topology, cluster_status)
+    out + "\n" + &node_table(topology, status) + "\n" + &shard_table(topology, status)
 }
 
 /// Leaves out stopped nodes without data, such as replaced pods: nothing waits for them.
@@ -235,10 +237,10 @@ fn node_health(status: Option<&NodeStatus>) -> String {
         Some(NodeStatus { alive: true, leaving: true, .. }) => "leaving".to_owned(),
         Some(NodeStatus { alive: true, .. }) => "alive".to_owned(),
         Some(NodeStatus { silent_millis: Some(silent), .. }) => {
-            format!("unreachable for {} s", silent / 1000)
+            format!("silent for {} s", silent / 1000)
         }
         // A new leader does not know when it was last seen.
-        _ => "unreachable".to_owned(),
+        _ => "silent".to_owned(),
     }
 }
 
@@ -259,7 +261,7 @@ fn shard_table(topology: &Topology, cluster_status: &StatusResponse) -> String {
     format_table(["shard", "health", "watermark", "lag", "replicas"], &rows)
 }
 
-fn paused_since(cluster_status: &StatusResponse) -> Option<String> {
+pub(crate) fn paused_since(cluster_status: &StatusResponse) -> Option<String> {
     cluster_status.retention_paused_unix_nanos.map(|nanos| format_rfc3339(UnixNanos(nanos)))
 }
 
@@ -274,8 +276,8 @@ fn feature_line(cluster_status: &StatusResponse) -> String {
 }
 
 /// The state of the cluster as an HTML page.
-pub fn page(topology: &Topology, cluster_status: &StatusResponse) -> String {
-    let text = text(topology, cluster_status);
+pub fn page(survey: &ClusterSurvey) -> String {
+    let text = format_survey(survey, false);
     let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     format!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Clew cluster</title>\

@@ -4,7 +4,11 @@
 pub mod clocks;
 pub mod cluster;
 mod metastore;
+pub mod survey;
 pub mod table;
 pub mod tenants;
+pub mod verdict;
 
-pub use self::metastore::{fetch_status, fetch_topology, report_client};
+pub use self::metastore::{
+    fetch_status, fetch_survey, fetch_topology, is_unsupported, report_client,
+};

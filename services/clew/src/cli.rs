@@ -123,7 +123,7 @@ pub(crate) enum ClewCommand {
     /// Monitor a cluster from outside: send test traces, read them back, and export the results as
     /// metrics
     Probe(ProbeArgs),
-    /// Check whether a process is ready; exits with 0 if it is
+    /// Check whether a process is ready, or with --cluster, whether the cluster is healthy
     Health(HealthArgs),
     /// Check that a Helm rollback keeps a release with its data; a hook of the chart runs this
     CheckRollback(CheckRollbackArgs),

@@ -23,6 +23,7 @@ use std::process::ExitCode;
 use clap::CommandFactory as _;
 use clew_config::LoadedConfig;
 use clew_tools::cli::{DemoArgs, MigrateConfigArgs, ProbeArgs, SloCheckArgs, SloCommand};
+use clew_tools::health::{self, CommandOutput};
 use clew_tools::query::{self, QueryCommandError, ResultStatus};
 use clew_tools::{
     blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, pin, probe, rollback, slo,
@@ -70,7 +71,7 @@ fn main() -> ExitCode {
             let text = options.settings().and_then(|c| c.to_yaml().map_err(|e| e.to_string()));
             text.map_or_else(|error| usage_error(&error), |text| print(&(text + ACCESS_SETUPS)))
         }
-        ClewCommand::Cluster(command) => run_and_print(async |_| cluster::run(command).await),
+        ClewCommand::Cluster(command) => run_with_exit_code(cluster::run(command)),
         ClewCommand::Search(search) => run_query(async |out| query::search::run(search, out).await),
         ClewCommand::Trace(trace) => run_query(async |out| query::trace::run(trace, out).await),
         ClewCommand::Metrics(metrics) => {
@@ -117,7 +118,7 @@ fn main() -> ExitCode {
         ClewCommand::Fsck(command) => run_streaming(async |out| fsck::run(command, out).await),
         ClewCommand::Log(args) => run_streaming(async |out| log_repair::run(args, out)),
         ClewCommand::Probe(options) => probe(options),
-        ClewCommand::Health(options) => run_and_print(async |_| probe::health(options).await),
+        ClewCommand::Health(options) => run_with_exit_code(health::run(options)),
         ClewCommand::CheckRollback(options) => run_and_print(async |_| rollback::check(&options)),
         ClewCommand::MigrateConfig(options) => migrate(options),
         ClewCommand::Completion(options) => completion(options.shell),
@@ -200,6 +201,19 @@ fn run_and_print<E: Into<QueryCommandError>>(
         out(&command(()).await?);
         Ok::<_, E>(())
     })
+}
+
+/// Runs a command whose exit code tells more than whether it has failed.
+fn run_with_exit_code(command: impl Future<Output = Result<CommandOutput, String>>) -> ExitCode {
+    let mut exit_code = None;
+    let ended = run_streaming(async |out| {
+        let output = command.await?;
+        out(&output.text);
+        output.error.iter().for_each(|error| print_error(error));
+        exit_code = Some(ExitCode::from(output.exit_code));
+        Ok::<_, String>(())
+    });
+    exit_code.unwrap_or(ended)
 }
 
 /// Runs a command that prints the result of a query.

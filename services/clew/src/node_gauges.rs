@@ -78,12 +78,13 @@ impl ClusterGauges {
             ),
             members: metrics.gauges(
                 "clew_cluster_metastore_members",
-                "Members of the metastore, by whether they respond.",
+                "Members of the metastore, by state: alive, or silent (it does not answer).",
                 &["state"],
             ),
             nodes: metrics.gauges(
                 "clew_cluster_ingesters",
-                "Ingesters that hold or may hold replicas, by whether they respond.",
+                "Ingesters that hold or may hold replicas, by state: alive, or silent (it does not \
+                 answer).",
                 &["state"],
             ),
             shards: metrics.gauges(

@@ -152,6 +152,7 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
         ended = &mut signalled => return ended,
     };
     status.set_unready_reason(server.unready_reason());
+    status.set_surveyor(server.surveyor());
     if let Some(listener) = listeners.rpc {
         serve(listener, server.internal_router(), ListenerLimits::default(), &deps, &stages.api);
     }

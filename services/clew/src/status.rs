@@ -19,8 +19,8 @@ use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_ring::NodeId;
 use clew_runtime::{Clock, Deps, MetricsRegistry, ServiceError};
 use clew_status::tenants::{fetch_usage, usage_list_json};
-use clew_status::{cluster, fetch_status};
-use clew_wiring::{Config, PublicServices, is_grpc};
+use clew_status::{cluster, fetch_status, verdict};
+use clew_wiring::{Config, PublicServices, Surveyor, is_grpc};
 use tower::ServiceExt;
 
 use crate::import::ImportService;
@@ -36,6 +36,7 @@ struct ProcessStatusInner {
     clock: Clock,
     ready: AtomicBool,
     unready_reason: OnceLock<Box<dyn Fn() -> Option<String> + Send + Sync>>,
+    surveyor: OnceLock<Surveyor>,
     api: OnceLock<PublicServices>,
     import: OnceLock<ImportService>,
 }
@@ -48,6 +49,7 @@ impl ProcessStatus {
             clock: deps.clock.clone(),
             ready: AtomicBool::new(false),
             unready_reason: OnceLock::new(),
+            surveyor: OnceLock::new(),
             api: OnceLock::new(),
             import: OnceLock::new(),
         }))
@@ -64,6 +66,11 @@ impl ProcessStatus {
         reason: impl Fn() -> Option<String> + Send + Sync + 'static,
     ) {
         self.0.unready_reason.get_or_init(|| Box::new(reason));
+    }
+
+    /// Sets where the verdict on the cluster comes from. Only the first call has an effect.
+    pub(crate) fn set_surveyor(&self, surveyor: Surveyor) {
+        self.0.surveyor.get_or_init(|| surveyor);
     }
 
     /// Adds the query API. Only the first call has an effect.
@@ -113,6 +120,7 @@ fn routes() -> Vec<(MountPoint, Route<MethodRouter<ProcessStatus>>)> {
         (Both, Route::new("/status", MONITOR, get(status))),
         (Both, Route::new("/status/cluster", MONITOR, get(cluster_status))),
         (Root, Route::new("/status/config", MONITOR, get(config))),
+        (Both, Route::new("/status/health", MONITOR, get(health))),
         (Root, Route::new("/status/services", MONITOR, get(services))),
         (Both, Route::new("/status/tenants", MONITOR, get(tenants))),
         // Says that the process is alive, also while it starts.
@@ -207,21 +215,30 @@ async fn version() -> String {
     format!("clew {}\n", env!("CARGO_PKG_VERSION"))
 }
 
-/// The state of the cluster, as JSON or as a page for browsers.
+/// The state of the cluster: as JSON from the leader of the metastore, or as a page with the verdict.
 async fn cluster_status(State(status): State<ProcessStatus>, headers: HeaderMap) -> Response {
+    let accepts = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    if accepts.is_some_and(|accepts| accepts.contains("text/html")) {
+        let Some(surveyor) = status.0.surveyor.get() else { return starting_response() };
+        let survey = surveyor.survey_cluster().await;
+        let code =
+            if survey.has_leader() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+        let content_type = [(header::CONTENT_TYPE, "text/html; charset=utf-8")];
+        return (code, content_type, cluster::page(&survey)).into_response();
+    }
     let Some(api) = status.0.api.get() else { return starting_response() };
     let PublicServices { metastore, topology, .. } = api;
     let topology = topology.borrow().clone();
-    let cluster_status = match fetch_status(metastore.clone()).await {
-        Ok(cluster_status) => cluster_status,
-        Err(error) => return (error.http_status(), format!("{error}\n")).into_response(),
-    };
-    let accepts = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
-    if accepts.is_some_and(|accepts| accepts.contains("text/html")) {
-        let page = cluster::page(&topology, &cluster_status);
-        return ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], page).into_response();
+    match fetch_status(metastore.clone()).await {
+        Ok(cluster_status) => json_response(&cluster::report(&topology, &cluster_status)),
+        Err(error) => (error.http_status(), format!("{error}\n")).into_response(),
     }
-    json_response(&cluster::report(&topology, &cluster_status))
+}
+
+/// The verdict on the cluster, which needs neither a leader nor a process that is ready.
+async fn health(State(status): State<ProcessStatus>) -> Response {
+    let Some(surveyor) = status.0.surveyor.get() else { return starting_response() };
+    json_response(&verdict::health_report(&surveyor.survey_cluster().await))
 }
 
 /// What each tenant has in the bucket, as `clew tenant list --json` prints it.

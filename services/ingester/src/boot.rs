@@ -177,6 +177,10 @@ impl IngesterHandle {
         self.hosted.reports()
     }
 
+    pub fn condition(&self) -> crate::IngesterCondition {
+        self.hosted.condition()
+    }
+
     /// Transfers the leadership of every local shard to another node, if one accepts it, and stops
     /// taking part in elections as a candidate.
     pub fn step_down(&self) -> BoxFuture<'_, ()> {

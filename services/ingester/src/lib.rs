@@ -49,3 +49,4 @@ pub use config::{FlushConfig, IngesterConfig};
 pub use error::IngesterError;
 pub use head::read_entry;
 pub use service::ShardServer;
+pub use shard::condition::IngesterCondition;

@@ -1,6 +1,7 @@
 //! One shard, as long as this node has a replica of it: follows the leadership, feeds the head from
 //! the committed log, and decides when to flush.
 
+pub(crate) mod condition;
 mod sealing;
 
 use std::sync::Arc;

@@ -84,7 +84,10 @@ impl Metastore {
             }
             let plan = self.inspect(|state| state.plan_job(&options, now));
             inject_bug!("bug::trust_own_clock", let plan = self.inspect(|state| state.plan_job(&options, time.clocks.own)));
-            let Some(plan) = plan else { break };
+            let Some(plan) = plan else {
+                self.0.backlog.record_idle_compactor(self.0.deps.clock.monotonic());
+                break;
+            };
             let begin = BeginJob {
                 inputs: plan.inputs,
                 level: plan.level,

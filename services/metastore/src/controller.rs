@@ -13,6 +13,7 @@ use clew_runtime::StopToken;
 use futures::future::BoxFuture;
 
 use crate::MetastoreError;
+use crate::backlog::CheckpointProgress;
 use crate::member::Metastore;
 
 /// How often the leader checks for dead nodes.
@@ -57,6 +58,7 @@ impl Metastore {
             }
             self.0.time.clear_leader_state();
             self.0.pause_gauge.clear();
+            self.0.backlog.clear();
         }
     }
 
@@ -67,6 +69,9 @@ impl Metastore {
         let mut settled = None;
         loop {
             inner.pause_gauge.report(self.inspect(CatalogState::retention_pause).is_some());
+            let clock = &inner.deps.clock;
+            let progress = self.inspect(|state| CheckpointProgress::read(state, clock.now_unix()));
+            inner.backlog.update(clock.monotonic(), progress);
             let planned = revision();
             if let Err(error) = self.control_once(&mut settled).await {
                 tracing::debug!(%error, "cannot update the cluster now, trying again");

@@ -5,6 +5,7 @@
 //! because it waits for a read index that was taken after the request arrived.
 
 mod awaiting_restore;
+mod backlog;
 mod backup;
 mod backup_scheduler;
 mod blocks;

@@ -13,6 +13,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::{HistogramVec, IntCounterVec, IntGauge};
 
+use crate::backlog::Backlog;
 use crate::backup_scheduler::BackupScheduler;
 use crate::cluster_time::ClusterTime;
 use crate::heartbeats::{HEARTBEAT_TIMEOUT, Heartbeats};
@@ -74,6 +75,7 @@ pub(crate) struct MetastoreInner {
     pub(crate) backups: BackupScheduler,
     pub(crate) time: ClusterTime,
     pub(crate) pause_gauge: PauseGauge,
+    pub(crate) backlog: Backlog,
 }
 
 pub(crate) struct MetastoreMetrics {
@@ -156,6 +158,7 @@ impl MetastoreConfig {
                 ),
                 time: ClusterTime::open(&parts.data_dir, deps.clock.monotonic(), &deps.metrics),
                 pause_gauge: PauseGauge::new(&deps.metrics),
+                backlog: Backlog::new(&deps.metrics),
                 deps,
                 metrics,
                 bucket: parts.bucket,

@@ -41,6 +41,9 @@ impl MetastoreInner {
             }
         };
         let pause = self.group.with_state(|machine| machine.state.retention_pause());
+        let (quarantined, gaps) = self.group.with_state(|machine| {
+            (machine.state.quarantined().count(), machine.state.gaps().len())
+        });
         let plan = self.level_plan(&topology);
         StatusResponse {
             feature_level: topology.feature_level.0,
@@ -54,6 +57,10 @@ impl MetastoreInner {
             shards: watermarks,
             clocks: Some(self.clock_status()),
             retention_paused_unix_nanos: pause.map(|pause| pause.since.0),
+            compaction_lag_seconds: self.backlog.compaction_lag_seconds(),
+            checkpoint_lag_seconds: self.backlog.checkpoint_lag_seconds(),
+            quarantined_blocks: quarantined as u64,
+            data_gaps: gaps as u64,
         }
     }
 }

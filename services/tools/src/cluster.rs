@@ -11,19 +11,23 @@ use clew_proto::metastore::v1::TrustClockRequest;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_runtime::{Rng, ServiceError};
 use clew_status::clocks::describe_status;
-use clew_status::cluster::{replica_rows, report, text, watermark};
+use clew_status::cluster::{replica_rows, watermark};
 use clew_status::{fetch_status, fetch_topology};
 
 use crate::cli::{ClusterArgs, ClusterCommand};
 use crate::drain::{REPLICAS, drain};
+use crate::health::{CommandOutput, cluster_status};
 use crate::metastore::{MetastoreConnection, apply, node_id, set_state};
 
 /// Runs `clew cluster` and returns what to print.
-pub async fn run(cluster: ClusterArgs) -> Result<String, String> {
+pub async fn run(cluster: ClusterArgs) -> Result<CommandOutput, String> {
     let MetastoreConnection { addr, channel } =
         cluster.member.connect(MutualTlsConfig::default())?;
+    let with_address = |error: ServiceError| format!("{addr}: {error}");
     let done = match cluster.command {
-        ClusterCommand::Status { json } => status(&channel, json).await,
+        ClusterCommand::Status { check, json } => {
+            return cluster_status(&channel, json, check).await.map_err(with_address);
+        }
         ClusterCommand::Drain { node, no_wait } => drain(&channel, &node, !no_wait).await,
         ClusterCommand::Undrain { node } => {
             set_state(&channel, &node, NodeState::Active).await.map(|()| String::new())
@@ -34,19 +38,10 @@ pub async fn run(cluster: ClusterArgs) -> Result<String, String> {
         ClusterCommand::Shards { count } => grow(&channel, count).await,
         ClusterCommand::TrustClock { yes } => trust_clock(&channel, yes).await,
     };
-    done.map_err(|error| format!("{addr}: {error}"))
+    done.map(CommandOutput::from).map_err(with_address)
 }
 
-async fn status(channel: &Channel, as_json: bool) -> Result<String, ServiceError> {
-    let (topology, cluster_status) =
-        (fetch_topology(channel).await?, fetch_status(channel.clone()).await?);
-    Ok(match as_json {
-        true => format!("{:#}\n", serde_json::json!(report(&topology, &cluster_status))),
-        false => text(&topology, &cluster_status),
-    })
-}
-
-/// Removes a node that is unreachable and has no replicas.
+/// Removes a node that is silent and has no replicas.
 async fn forget(channel: &Channel, name: &str) -> Result<String, ServiceError> {
     let node = node_id(name)?;
     let (topology, cluster_status) =

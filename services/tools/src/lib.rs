@@ -17,6 +17,7 @@ pub mod errors;
 pub mod explain;
 pub mod export;
 pub mod fsck;
+pub mod health;
 pub mod import;
 pub mod incidents;
 mod metastore;

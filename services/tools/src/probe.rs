@@ -274,8 +274,6 @@ async fn render(State(metrics): State<MetricsRegistry>) -> impl IntoResponse {
 ///
 /// # Errors
 /// It is not ready, or does not respond.
-pub async fn health(options: cli::HealthArgs) -> Result<String, String> {
-    target::get_ready(&options.server.parse()?, &options.login, &Clock::system())
-        .await
-        .map(|()| "ready\n".to_owned())
+pub(crate) async fn check_ready(options: &cli::HealthArgs) -> Result<(), String> {
+    target::get_ready(&options.server.parse()?, &options.login, &Clock::system()).await
 }

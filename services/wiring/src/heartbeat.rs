@@ -1,6 +1,6 @@
 //! Heartbeats: every process reports itself and the state of its replicas to the metastore.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clew_catalog::{FeatureRange, RegisterNode};
@@ -13,6 +13,8 @@ use clew_proto::metastore::v1::HeartbeatRequest;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_runtime::disk::DiskSpace;
 use clew_runtime::{Clock, ServiceError, StopToken};
+
+use crate::survey::Surveyor;
 
 const LOG_TARGET: &str = "clew::beat";
 
@@ -28,12 +30,18 @@ pub(crate) struct HeartbeatSender {
     pub(crate) clock: Clock,
     /// Triggered when the process begins to shut down.
     pub(crate) leaving: StopToken,
+    pub(crate) surveyor: Surveyor,
+}
+
+/// The space on the disk of a directory.
+pub(crate) fn disk_space(directory: Option<&Path>) -> Option<proto::DiskSpace> {
+    let disk = DiskSpace::for_directory(directory?)?;
+    Some(proto::DiskSpace { size_bytes: disk.size, available_bytes: disk.available })
 }
 
 impl HeartbeatSender {
     fn next(&self) -> HeartbeatRequest {
         let FeatureRange { oldest, newest } = self.node.features;
-        let disk = self.disk.as_deref().and_then(DiskSpace::for_directory);
         HeartbeatRequest {
             node: self.node.node.to_string(),
             addr: self.node.addr.clone(),
@@ -41,10 +49,7 @@ impl HeartbeatSender {
             leaving: self.leaving.is_stopped(),
             replicas: self.ingester.as_ref().map(IngesterHandle::reports).unwrap_or_default(),
             clock_unix_nanos: Some(self.clock.now_unix().0),
-            disk: disk.map(|disk| proto::DiskSpace {
-                size_bytes: disk.size,
-                available_bytes: disk.available,
-            }),
+            disk: disk_space(self.disk.as_deref()),
         }
     }
 
@@ -59,7 +64,7 @@ impl HeartbeatSender {
                 .await
             {
                 None => return,
-                Some(Some(Ok(_))) => {}
+                Some(Some(Ok(_))) => self.surveyor.record_heartbeat(),
                 Some(Some(Err(status))) => match ServiceError::from(status) {
                     error if error.kind == ErrorKind::Conflict => {
                         tracing::error!(

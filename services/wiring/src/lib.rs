@@ -19,6 +19,7 @@ mod router;
 mod server;
 mod span_metrics;
 mod stage;
+mod survey;
 pub mod telemetry;
 mod topology;
 
@@ -31,3 +32,4 @@ pub use router::ClusterRouter;
 pub use server::{Platform, Server, build};
 pub use span_metrics::{BucketBound, SpanMetricsConfig};
 pub use stage::{ShutdownStage, ShutdownStages};
+pub use survey::Surveyor;

@@ -214,6 +214,31 @@ impl BucketOwnership {
         state.denial.as_ref().map(|(_, summary)| format!("{summary}: {DENIAL_ADVICE}"))
     }
 
+    /// Whether the bucket responds, and is still the same. Unlike a check, this changes nothing and
+    /// waits for no other caller, so it may be cancelled.
+    pub(crate) async fn ping(&self) -> Result<(), BucketError> {
+        let inner = &self.0;
+        let found = inner.state.lock().found.clone().map(|(_, found)| found);
+        let expects_marker = inner.usage.writes && matches!(found, Some(OwnershipVerdict::Owned));
+        let cluster = inner.topology.borrow().cluster;
+        match inner.bucket.get_range(BucketMarker::KEY, 0..BucketMarker::HEAD_BYTES).await {
+            Ok(head) => match BucketMarker::decode(&head).zip(cluster) {
+                Some((mark, own)) if mark.cluster != own => {
+                    Err(foreign_bucket_error(mark.cluster, own))
+                }
+                _ => Ok(()),
+            },
+            Err(BucketError::NotFound { .. }) => match found {
+                Some(OwnershipVerdict::Refused(reason)) => Err(BucketError::Refused { reason }),
+                _ if expects_marker => Err(BucketError::Refused {
+                    reason: format!("{} is gone: is the volume mounted?", BucketMarker::KEY),
+                }),
+                _ => Ok(()),
+            },
+            Err(error) => Err(error),
+        }
+    }
+
     /// Checks until the bucket is known to be the right one, so that a wrong one is reported even
     /// if nothing is written.
     pub(crate) async fn run(self, stop: StopToken) {

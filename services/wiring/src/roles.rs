@@ -65,6 +65,7 @@ impl Server {
     async fn start_roles(&self) -> Result<PublicServices, StartupError> {
         let (config, platform) = (&self.config, &self.platform);
         let mut routes = RoutesBuilder::default();
+        routes.add_service(self.surveyor.server());
         if let Some(host) = &self.host {
             routes.add_service(PeerServer::server(host.clone()));
         }
@@ -102,6 +103,7 @@ impl Server {
         self.start_compactor(&metastore)?;
         if let Some(ingester) = ingester {
             self.ingester.get_or_init(|| ingester.handle());
+            self.surveyor.set_ingester(ingester.handle());
             platform.stages.logs.spawn(|stop| ingester.run(stop));
         }
         self.start_heartbeats(&metastore)?;
@@ -180,6 +182,7 @@ impl Server {
         if let Some(ownership) = &self.ownership {
             ownership.set_metastore(metastore.clone());
         }
+        self.surveyor.set_metastore(metastore.clone());
         let (clock, known) = (self.deps.clock.clone(), self.topology.clone());
         self.platform.stages.background.spawn(|stop| topology::follow(watched, clock, known, stop));
         Ok(metastore)
@@ -322,6 +325,7 @@ impl Server {
             disk: self.platform.disk.clone(),
             clock: self.deps.clock.clone(),
             leaving: self.leaving.clone(),
+            surveyor: self.surveyor.clone(),
         };
         self.platform.stages.background.spawn(|stop| heartbeats.run(metastore.clone(), stop));
         Ok(())

@@ -21,6 +21,7 @@ use crate::error::StartupError;
 use crate::internal_router::InternalRouter;
 use crate::ownership::{BucketAccess, BucketOwnership};
 use crate::stage::ShutdownStages;
+use crate::survey::{Surveyor, SurveyorDeps};
 use crate::topology;
 
 const LOG_TARGET: &str = "clew::serve";
@@ -66,6 +67,7 @@ pub struct Server {
     pub(crate) host: Option<RaftHost>,
     pub(crate) ownership: Option<BucketOwnership>,
     pub(crate) internal_router: InternalRouter,
+    pub(crate) surveyor: Surveyor,
     pub(crate) topology: watch::Sender<SharedTopology>,
     /// The addresses of the metastore's members.
     pub(crate) members: Vec<String>,
@@ -97,6 +99,18 @@ pub async fn build(
         platform.bucket = platform.bucket.owned_by(Arc::new(ownership.clone()));
     }
     let transport = (platform.transport)(topology::addresses(topology.subscribe()));
+    let leaving = StopToken::new();
+    let surveyor = Surveyor::new(SurveyorDeps {
+        node: config.node_name().to_owned(),
+        addr: config.advertised_addr().to_owned(),
+        members: members.clone(),
+        topology: topology.subscribe(),
+        pool: platform.pool.clone(),
+        ownership: ownership.clone(),
+        disk: platform.disk.clone(),
+        leaving: leaving.clone(),
+        clock: deps.clock.clone(),
+    });
     Ok(Server {
         host: platform.log.clone().map(|log| RaftHost::new(log, transport, deps.clone())),
         members,
@@ -110,7 +124,8 @@ pub async fn build(
         ingester: OnceLock::new(),
         querier: OnceLock::new(),
         restart: StopToken::new(),
-        leaving: StopToken::new(),
+        leaving,
+        surveyor,
     })
 }
 
@@ -141,6 +156,10 @@ impl Server {
     /// The routes of the internal port. Each service answers as soon as it exists.
     pub fn internal_router(&self) -> Router {
         self.internal_router.router()
+    }
+
+    pub fn surveyor(&self) -> Surveyor {
+        self.surveyor.clone()
     }
 
     /// The raft groups of this process.
@@ -177,6 +196,7 @@ impl Server {
         };
         futures::try_join!(self.check_bucket(), is_read_back)?;
         self.preload_catalog().await;
+        self.surveyor.set_ready();
         Ok(())
     }
 

@@ -267,6 +267,7 @@ impl GraphReport {
                 traffic: traffic.counts.figures(),
                 percentiles: request.has_details.then(|| traffic.percentiles()).flatten(),
                 health: assessment.health,
+                lag: assessment.lag,
                 entry_requests: node.entry_requests,
                 filter: restrict(filters.node(id, unit)),
                 consumer_filter: (id.kind == NodeKind::Queue)

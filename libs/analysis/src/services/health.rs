@@ -42,6 +42,7 @@ const LAG_MS_MIN: f64 = 1_000.0;
 pub(super) struct HealthAssessment {
     pub(super) health: Health,
     pub(super) slowdown: Option<LatencyShift>,
+    pub(super) lag: Option<LatencyShift>,
     /// How many requests suffer at least.
     affected: f64,
     requests: f64,
@@ -112,6 +113,7 @@ impl HealthCriteria {
         HealthAssessment {
             health: findings.iter().flatten().next().map_or(Health::Healthy, |(health, _)| *health),
             slowdown: slowdown.map(|(shift, _)| shift),
+            lag: lag.map(|(shift, _)| shift),
             affected: findings.iter().flatten().map(|(_, affected)| affected).sum(),
             requests: counts.requests,
         }

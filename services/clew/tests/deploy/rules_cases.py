@@ -115,15 +115,8 @@ CASES = {
     "ClewDamagedBlocks": counted("clew_querier_damaged_blocks_total"),
     "ClewDamagedBatches": counted("clew_ingester_damaged_batches_total"),
     "ClewCatalogFull": levels("clew_metastore_objects", 5_500_000, 1_500_000),
-    "ClewCompactionStuck": (
-        {s("clew_ingester_flushes_total"): "0+2x900", s("clew_ingester_flushed_bytes_total"): "0+2000000x900",
-         s("clew_compactor_input_objects_total"): "5x900"},
-        {s("clew_ingester_flushes_total"): "0+2x900", s("clew_ingester_flushed_bytes_total"): "0+2000000x900",
-         s("clew_compactor_input_objects_total"): "0+2x900",
-         # Large flushes need no merge.
-         'clew_ingester_flushes_total{cluster="busy"}': "0+2x900",
-         'clew_ingester_flushed_bytes_total{cluster="busy"}': "0+50000000x900"},
-        800),
+    "ClewCompactionStuck": levels("clew_metastore_compaction_lag_seconds", 4_000, 900, 120),
+    "ClewSumsBehind": levels("clew_metastore_checkpoint_lag_seconds", 900, 70),
     "ClewObjectsParked": levels("clew_compactor_parked_objects", 1, 0),
     "ClewOrphansKept": levels("clew_compactor_orphan_collection_stopped", 1, 0),
     "ClewDeletesFailing": ({s("clew_compactor_delete_failures_total"): "0+1x300"},

@@ -153,6 +153,7 @@ READS = [
     ("getBuildInfo", {}, "version"),
     ("getStatus", {}, "roles"),
     ("getClusterStatus", {}, "shards"),
+    ("getClusterHealth", {}, "verdict"),
     ("listTenants", {}, 0),
     ("promRules", {}, "data"),
     ("promAlerts", {}, "data"),

@@ -9,7 +9,8 @@ from test_access import bearer, new_token
 
 REMOVE_ALL = {"rules": ["keep none after 2h"]}
 DOCUMENTS = {"/api/sampling": REMOVE_ALL, "/api/slos/orders": {"service": "shop", "target": 99.5}}
-STATUS = ["/metrics", "/status", "/status/cluster", "/status/config", "/status/services", "/status/tenants"]
+STATUS = ["/metrics", "/status", "/status/cluster", "/status/config", "/status/health", "/status/services",
+          "/status/tenants"]
 
 
 def send(server, method, path, document=None, headers=None):

@@ -100,7 +100,7 @@ def test_the_status_fits_the_names_of_pods_and_drops_those_that_were_replaced(cl
 
     text = wait_until(status, "heartbeats")
     assert old not in text and new in text
-    header, *rows = text.split("\n\n")[1].splitlines()[:3]
+    header, *rows = text.split("\n\n")[2].splitlines()[:3]
     for row in rows:
         assert row[header.index("address"):].startswith("127.0.0.1:"), text
         assert row[header.index("state"):].startswith("active"), text

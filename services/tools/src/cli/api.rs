@@ -233,6 +233,10 @@ pub struct ProbeArgs {
 /// Which process to check.
 #[derive(Debug, Args)]
 pub struct HealthArgs {
+    /// Print the verdict on the whole cluster, and exit with 0 if it is healthy, 3 if it is
+    /// degraded, and 4 if it is down
+    #[arg(long)]
+    pub(crate) cluster: bool,
     #[command(flatten)]
     pub(crate) server: ServerArgs,
     #[command(flatten)]

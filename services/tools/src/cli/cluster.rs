@@ -18,8 +18,11 @@ pub struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Show nodes, shards, their leaders, and how far replicas lag behind
+    /// Show whether the cluster is healthy and what to do, then its nodes and shards
     Status {
+        /// Exit with 0 if the cluster is healthy, 3 if it is degraded, and 4 if it is down
+        #[arg(long)]
+        check: bool,
         /// Print JSON
         #[arg(long)]
         json: bool,

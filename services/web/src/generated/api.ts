@@ -48,6 +48,11 @@ series: Array<number>,
  */
 previous_bytes?: number, };
 
+/**
+ * Whether all requests of a kind succeed, some, or none.
+ */
+export type Availability = "full" | "partial" | "none";
+
 export type BuildInfo = {
 /**
  * The version of Tempo or Prometheus whose API Clew has.
@@ -298,11 +303,31 @@ uncounted_seconds: number,
  */
 held: number, bucket_ahead_seconds: number | null, };
 
+export type ClusterHealth = "healthy" | "degraded" | "down";
+
 export type ClusterNode = { node: string, addr: string, zone: string, capacity: number,
 /**
  * `active` or `draining`.
  */
 state: string, alive: boolean, leaving: boolean, silent_ms: number | null, replica: number | null, clock_ahead_seconds: number | null, disk: NodeDisk | null, feature_levels: NodeFeatureLevels | null, };
+
+export type ClusterProblem = {
+/**
+ * A clause, without a capital or a full stop.
+ */
+summary: string,
+/**
+ * What to do. Commands and settings are in backticks.
+ */
+advice: string,
+/**
+ * The name of the alert whose section in `docs/runbooks.md` applies.
+ */
+runbook: string,
+/**
+ * The message of the system that has failed.
+ */
+error: string | null, };
 
 export type ClusterReplica = { replica: number, node: string,
 /**
@@ -321,6 +346,35 @@ health?: ShardHealth, settled: boolean,
 lag: number | null, replicas: Array<ClusterReplica>, };
 
 export type ClusterStatus = { cluster: string | null, revision: number, metastore: MetastoreStatus, feature_level: FeatureLevelStatus, clocks: ClusterClocks | null, retention: RetentionStatus, generations: Array<GenerationStatus>, nodes: Array<ClusterNode>, shards: Array<ClusterShard>, };
+
+/**
+ * Whether a cluster works, and what to do if it does not.
+ */
+export type ClusterVerdict = { health: ClusterHealth,
+/**
+ * The health and the first problem, as a sentence.
+ */
+headline: string, writes: Availability, queries: Availability, durability: Durability,
+/**
+ * How many more nodes may fail, whichever they are, before writes or queries do.
+ */
+failures_tolerated: number,
+/**
+ * The four fields above and the age of the topology, as sentences.
+ */
+effects: Array<string>,
+/**
+ * The most urgent comes first.
+ */
+problems: Array<ClusterProblem>,
+/**
+ * The node that has asked the others. One that is cut off from them sees an outage.
+ */
+observer: string, checked_at: string,
+/**
+ * If the metastore has no leader, how long ago it last confirmed the nodes and shards.
+ */
+topology_age_seconds: number | null, };
 
 export type ComparedOperation = { operation: string, verdict: ReleaseVerdict, old: VersionStats, new: VersionStats, };
 
@@ -560,6 +614,11 @@ from_share?: number, to_share?: number, };
  */
 export type Double = number | string;
 
+/**
+ * Where the accepted spans are that have not reached the bucket yet.
+ */
+export type Durability = "replicated" | "single_copy" | "unconfirmed";
+
 export type EntryPointCount = { service: string, operation: string, count: number,
 /**
  * Left out if there is none, like `environment`.
@@ -775,6 +834,12 @@ export type GenerationStatus = { generation: number, shards: number, };
  * The first of these that applies.
  */
 export type Health = "failing" | "lagging" | "slower" | "healthy";
+
+export type HealthResponse = { verdict: ClusterVerdict,
+/**
+ * As the same node sees it. `metastore.leader` is empty if there is none.
+ */
+cluster: ClusterStatus, };
 
 /**
  * The ID of a span, as 16 hexadecimal digits.
@@ -2052,6 +2117,10 @@ export type ServiceNode = { unit: TrafficUnit,
  * Only with `details`.
  */
 percentiles?: LatencyPercentiles, health: Health,
+/**
+ * How the p90 of the time that its messages wait has risen, if it has.
+ */
+lag?: LatencyShift,
 /**
  * The requests from outside the traced system, without health checks.
  */
