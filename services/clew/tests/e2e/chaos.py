@@ -1,5 +1,6 @@
 """Does bad things to a cluster under load, drawn from a seed, and checks after each that nothing that was
-acknowledged is lost or doubled and no answer lacks something without saying so.
+acknowledged is lost or doubled and no answer lacks something without saying so. During each fault
+and after it, the verdict on the cluster has to agree with what writes and queries do.
 
     python chaos.py --seed 7 --minutes 10
 
@@ -24,6 +25,7 @@ from conftest import starter
 from faulty_store import FaultyStore
 from harness import run_clew
 from stores import moto, s3_settings
+from verdicts import VerdictChecker, is_down, is_healthy, lacks, runbooks
 
 SETTINGS = ["metastore.shards=6", "ingester.flush.spans_max=2000", "ingester.flush.age_max=5s",
             "metastore.dead_after=20s", "compactor.poll_interval=500ms", "compactor.lease=3s",
@@ -101,11 +103,12 @@ class Chaos:
         self.cluster, self.load, self.dice, self.log, self.store = cluster, load, dice, log, store
         self.actions = [self.kill, self.kill, self.kill_all, self.kill_leader, self.pause, self.pause_leader,
                         self.restart, self.rolling_restart, self.flush, self.lose_disk, self.slow_disk,
-                        self.scale, self.bucket_fails, self.bucket_fails]
+                        self.scale, self.bucket_fails, self.bucket_fails, self.kill_majority]
         if cluster.network:
             self.actions += [self.cut_off, self.cut_off, self.cut_one_way, self.flap, self.disk_full]
         # Each is done before one is done again.
         self.waiting = []
+        self.verdicts = VerdictChecker(cluster, load.ledger)
 
     def step(self):
         if not self.waiting:
@@ -116,7 +119,13 @@ class Chaos:
         action(node)
         self.cluster.wait_healthy()
         self.load.let_flow(10)
+        self.verdicts.check(node, is_healthy)
         self.log(f"  whole again after {time.monotonic() - began:.1f} s, {self.load.sent} batches")
+
+    def check_verdict(self, is_expected, faulty=None):
+        """Asks a node other than the faulty one."""
+        observer = next(node for node in self.cluster.alive() if node is not faulty)
+        self.log(f"  {observer.name}: {self.verdicts.check(observer, is_expected)['headline']}")
 
     def start(self, *nodes):
         for node in nodes:
@@ -127,12 +136,24 @@ class Chaos:
     def kill(self, node):
         node.kill9()
         self.load.let_flow(10)
+        self.check_verdict(lacks(node))
         self.start(node)
+
+    def kill_majority(self, survivor):
+        others = [node for node in self.cluster.nodes if node is not survivor]
+        for node in others:
+            node.kill9()
+        self.check_verdict(is_down)
+        self.start(*others)
 
     def kill_all(self, _):
         for node in self.cluster.nodes:
             node.kill9()
-        self.start(*self.cluster.nodes)
+        first, *others = self.cluster.nodes
+        first.start(wait=False)
+        self.check_verdict(is_down)
+        self.start(*others)
+        first.wait_ready(120)
 
     def leader(self):
         """A node that leads a shard."""
@@ -152,6 +173,7 @@ class Chaos:
         for path in node.data.iterdir():
             shutil.rmtree(path) if path.is_dir() else path.unlink()
         self.load.let_flow(10)
+        self.check_verdict(lacks(node))
         self.start(node)
 
     def slow_disk(self, node):
@@ -160,6 +182,7 @@ class Chaos:
         node.start(wait=False, env={"FAILPOINTS": "log::write=sleep(250)"})
         node.wait_ready(120)
         self.load.let_flow(20)
+        self.check_verdict(is_healthy)
         node.kill9()
         self.start(node)
 
@@ -172,6 +195,8 @@ class Chaos:
                 file.write(bytes(1 << 20))
         self.load.let_flow(20)
         time.sleep(self.dice.uniform(0, 5))
+        is_full = f"the disk of {node.name} is almost full"
+        self.check_verdict(lambda verdict: is_full in verdict["headline"] or lacks(node)(verdict), faulty=node)
         filler.unlink()
         node.kill9()
         self.start(node)
@@ -185,6 +210,9 @@ class Chaos:
             while time.monotonic() < until:
                 sent = self.load.sent
                 wait_until(lambda sent=sent: self.load.sent >= sent + 10, "acknowledgements")
+            # If only some requests fail, so do only some checks of the bucket.
+            allowed = [["ClewBucketErrors"]] if share == 1 else [["ClewBucketErrors"], []]
+            self.check_verdict(lambda verdict: runbooks(verdict) in allowed)
         self.log(f"  {share:.0%} of the requests failed: {self.store.faults - before}")
 
     def rolling_restart(self, _):
@@ -200,6 +228,7 @@ class Chaos:
                                for replica in shard["replicas"]), "replicas on the new nodes")
         self.cluster.wait_healthy()
         self.load.let_flow(10)
+        self.check_verdict(is_healthy)
         for node in added:
             done = run_clew("cluster", "drain", node.name, "--addr", self.cluster.nodes[0].rpc_addr,
                             timeout=180)
@@ -209,16 +238,28 @@ class Chaos:
             assert code == 0, f"{node.name} ended with {code}\n{node.tail()}"
             self.cluster.nodes.remove(node)
 
-    def pause(self, node):
+    @contextlib.contextmanager
+    def paused(self, node):
         node.paused = True
         node.process.send_signal(signal.SIGSTOP)
-        time.sleep(self.dice.uniform(0.3, 6))
-        node.process.send_signal(signal.SIGCONT)
-        node.paused = False
+        try:
+            yield
+        finally:
+            node.process.send_signal(signal.SIGCONT)
+            node.paused = False
+
+    def pause(self, node):
+        """Twice, because a pause that is over before the verdict notices it has dangers of its own."""
+        with self.paused(node):
+            time.sleep(self.dice.uniform(0.3, 6))
+        self.load.let_flow(10)
+        with self.paused(node):
+            self.check_verdict(lacks(node))
 
     def restart(self, node):
         code = node.stop(timeout=60)
         assert code == 0, f"{node.name} ended with {code}\n{node.tail()}"
+        self.check_verdict(lacks(node))
         self.start(node)
 
     def flush(self, _):
@@ -238,11 +279,13 @@ class Chaos:
         with self.cut(node):
             self.load.let_flow(10)
             time.sleep(self.dice.uniform(0, 6))
+            self.check_verdict(lacks(node))
 
     def cut_one_way(self, node):
         inward = self.dice.random() < 0.5
         with self.cut(node, inward=inward, outward=not inward):
             time.sleep(self.dice.uniform(2, 8))
+            self.check_verdict(lacks(node))
 
     def flap(self, node):
         for _ in range(5):
