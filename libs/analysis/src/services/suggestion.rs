@@ -52,6 +52,9 @@ pub async fn suggest(
 
 /// It names no other tenant, since the caller may not know which there are.
 fn describe_empty(tenants: &[TenantId]) -> String {
+    if tenants == [TenantId::single()] {
+        return "There are no spans in this time range. Try an earlier start.".to_owned();
+    }
     let names = Vec::from_iter(tenants.iter().map(TenantId::as_str)).join("|");
     format!(
         "The tenant {names:?} has no spans in this time range. Try an earlier start, or check the tenant's \
@@ -124,4 +127,15 @@ fn check_name<'a>(
 fn bigrams(name: &str) -> BTreeSet<(u8, u8)> {
     let bytes = || name.bytes().map(|byte| byte.to_ascii_lowercase());
     bytes().zip(bytes().skip(1)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_without_tenants_does_not_mention_them() {
+        assert!(!describe_empty(&[TenantId::single()]).contains("tenant"));
+        assert!(describe_empty(&[TenantId::parse("shop").unwrap()]).contains("tenant \"shop\""));
+    }
 }

@@ -30,6 +30,17 @@ pub(super) fn format_percent(share: f64) -> String {
     }
 }
 
+/// Two counts per minute as rates per second, the unit of all pages.
+fn format_rates(before: f64, now: f64) -> String {
+    let [before, now] = [before, now].map(|per_minute| match per_minute / 60.0 {
+        rate if rate >= 9.95 || rate == 0.0 => format!("{rate:.0}"),
+        rate if rate >= 0.995 => format!("{rate:.1}"),
+        rate if rate >= 0.0095 => format!("{rate:.2}"),
+        _ => "<0.01".to_owned(),
+    });
+    format!("{before} -> {now} a second")
+}
+
 /// The time of day in UTC, after the date unless that is the one of `reference`.
 pub(super) fn format_time(minute: Minute, reference: Minute) -> String {
     let (day, time) = (minute / DAY_MINUTES, minute % DAY_MINUTES);
@@ -47,7 +58,7 @@ impl Cause {
         match self.unit {
             CauseUnit::Ms => format!("{} -> {}", format_ms(before), format_ms(now)),
             CauseUnit::Calls => format!("{before:.1} -> {now:.1} calls"),
-            CauseUnit::PerMinute => format!("{before:.0} -> {now:.0} a minute"),
+            CauseUnit::PerMinute => format_rates(before, now),
             CauseUnit::Share | CauseUnit::Rate => {
                 format!("{} -> {}", format_percent(before), format_percent(now))
             }
@@ -77,7 +88,7 @@ impl Cause {
                 2.5..3.5 => "tripled".to_owned(),
                 factor => format!("grew {factor:.1}-fold"),
             };
-            format!(", while its traffic {growth} ({before:.0} -> {now:.0} a minute)")
+            format!(", while its traffic {growth} ({})", format_rates(before, now))
         });
         let host = self.found.shared_host.as_ref().map(|(host, services)| {
             format!(", as one of {services} services that got slower on host {host}")
@@ -281,5 +292,17 @@ impl Cause {
             }
             _ => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_per_second() {
+        assert_eq!(format_rates(1_200.0, 90.0), "20 -> 1.5 a second");
+        assert_eq!(format_rates(6.0, 0.0), "0.10 -> 0 a second");
+        assert_eq!(format_rates(30.0, 0.2), "0.50 -> <0.01 a second");
     }
 }

@@ -69,8 +69,8 @@ impl Diagnosis {
 
     fn verdict_without_cause(&self) -> String {
         if self.overview.is_empty {
-            return "there were no requests in this time, nor in the baseline: check the tenant and \
-                    the time range, and that spans arrive"
+            return "there were no requests in this time, nor in the baseline: check the time \
+                    range, and that spans arrive"
                 .to_owned();
         }
         if let Some(suggestion) = &self.overview.suggestion {

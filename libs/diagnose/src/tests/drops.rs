@@ -108,7 +108,7 @@ fn the_end_of_all_traffic_is_stated_plainly() {
     );
     let empty = diagnose_hour(|_| {});
     assert_eq!((empty.changed.minutes.clone(), &empty.overview.series), (WINDOW, &None));
-    assert!(empty.verdict().contains("check the tenant"));
+    assert!(empty.verdict().contains("check the time range"));
 }
 
 #[test]
