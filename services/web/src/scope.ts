@@ -30,13 +30,18 @@ export function scopeOf(labels: ScopeLabels) {
 /** What is known about the other end of a call. */
 export const environmentOf = ({ environment = '' }: ScopeLabels): ScopeLabels => ({ environment });
 
+/** The labels that not all services on the page have in common. The others are empty. */
+export function distinguishingScope(labels: ScopeLabels): Required<ScopeLabels> {
+  const ifTelling = (own: string | undefined, chosen: string, known: string[]) =>
+    own && own !== chosen && known.length > 1 ? own : '';
+  return {
+    namespace: ifTelling(labels.namespace, namespace.value, namespaces.value),
+    environment: ifTelling(labels.environment, environment.value, environments.value),
+  };
+}
+
 /** Such as `shop/api in staging`, without what all services on the page have in common. */
 export function serviceLabel(name: string, labels: ScopeLabels = {}): string {
-  const isTelling = (own: string | undefined, chosen: string, known: string[]) =>
-    own && own !== chosen && known.length > 1;
-  const prefix = isTelling(labels.namespace, namespace.value, namespaces.value) ? `${labels.namespace}/` : '';
-  const suffix = isTelling(labels.environment, environment.value, environments.value)
-    ? ` in ${labels.environment}`
-    : '';
-  return `${prefix}${name || 'unknown'}${suffix}`;
+  const own = distinguishingScope(labels);
+  return `${own.namespace && `${own.namespace}/`}${name || 'unknown'}${own.environment && ` in ${own.environment}`}`;
 }

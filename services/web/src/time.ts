@@ -51,7 +51,7 @@ export function duration(nanos: number): string {
   if (size < 1e3) return `${Math.round(nanos)} ns`;
   if (size < 999.5e3) return `${three(nanos / 1e3)} µs`;
   if (size < 999.5e6) return `${three(nanos / 1e6)} ms`;
-  if (size < 60e9) return `${three(nanos / 1e9)} s`;
+  if (size < 90e9) return `${three(nanos / 1e9)} s`;
   const seconds = Math.round(nanos / 1e9);
   if (size < 3600e9) return `${Math.floor(seconds / 60)}m ${two(seconds % 60)}s`;
   return `${Math.floor(seconds / 3600)}h ${two(Math.floor((seconds % 3600) / 60))}m`;
@@ -70,6 +70,11 @@ export function short(value: number): string {
   if (size >= 999.5) return `${three(value / 1e3)}k`;
   if (Number.isInteger(value)) return String(value);
   return size < 0.01 ? value.toPrecision(1) : three(value);
+}
+
+/** Always per second, so that rates can be compared across rows and pages. */
+export function formatRate(perSecond: number): string {
+  return perSecond > 0 && perSecond < 0.001 ? '<0.001/s' : `${short(perSecond)}/s`;
 }
 
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];

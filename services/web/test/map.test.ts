@@ -86,5 +86,5 @@ test('the bounds include edges that pass above or below all nodes', () => {
   const chain = [...'abcde'];
   const edges = chain.flatMap((from, at) => chain.slice(at + 1).map(to => edge(from, to)));
   const { top, height, edges: placed } = layOut(selectSubgraph(graphOf(edges), undefined, []));
-  for (const { label } of placed) assert.ok(label.y >= top && label.y <= top + height);
+  for (const { y } of placed.flatMap(each => each.labelPoints)) assert.ok(y >= top && y <= top + height);
 });

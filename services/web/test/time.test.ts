@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { moment, parseRange } from '../src/moment.ts';
-import { bytes, duration, partsOf, percent, short } from '../src/time.ts';
+import { bytes, duration, formatRate, partsOf, percent, short } from '../src/time.ts';
 
 const NOW = Date.UTC(2026, 0, 31, 12);
+
+test('rates are per second, however low', () => {
+  assert.deepEqual([0, 1e-5, 1 / 60, 2_500].map(formatRate), ['0/s', '<0.001/s', '0.02/s', '2.50k/s']);
+});
 
 test('times are read as people write them', () => {
   const cases: [string, number | undefined][] = [

@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 import pytest
 
+import browser
 from cluster import wait_until
 from demo_data import DEMO_CAUSES, load_demo
 from harness import BINARY, Clew, clean_env, http, run_clew
@@ -83,6 +84,11 @@ def test_the_demo_has_open_and_past_incidents(process: Clew, shop: Clew) -> None
     assert len(list_incidents(shop)) == len(found)
     assert found["catalog"]["release"]["version"] == "2.3.0"
     assert f"*{found['catalog']['verdict']}*" in README
+
+
+@pytest.mark.usefixtures("end")
+def test_no_labels_overlap_on_the_map_of_the_demo(process: Clew) -> None:
+    browser.runner("ui_map.mjs")("demo", process, tenant="demo")
 
 
 def test_its_own_server_gets_live_traffic_and_leaves_nothing_behind(clew: Starter, tmp_path: pathlib.Path) -> None:

@@ -40,6 +40,10 @@ def test_from_the_first_page_to_the_first_trace(server, use):
     use("first_span", server, port=server.otlp_http_port)
 
 
+def test_home_waits_for_the_figures_of_the_first_spans(shop, use):
+    use("stale_home", shop, trace=shop.found_ids("{}", limit=1)[0])
+
+
 @pytest.mark.parametrize("scenario", with_sample(["typo", "completion", "fold"], "completion"))
 def test_a_person_at_work(shop, use, scenario):
     use(scenario, shop)

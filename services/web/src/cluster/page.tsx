@@ -6,52 +6,68 @@ import { json } from '../api.ts';
 import type {
   ClusterNode,
   ClusterShard,
-  ClusterStatus,
+  ClusterVerdict,
+  HealthResponse,
+  NodeDisk,
   ProcessInfo,
   TenantStatus,
 } from '../generated/api.ts';
 import { useLoad, useRefresh } from '../load.ts';
+import { countOf } from '../search/metrics.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
-import { Failure } from '../shell/notices.tsx';
+import { Advice, Failure } from '../shell/notices.tsx';
 import { bytes, duration, percent, short } from '../time.ts';
 import { When } from '../when.tsx';
-import { problemsOf, usedOf } from './state.ts';
 
 const REFRESH_EVERY = 5_000;
 const SHARDS_SHOWN = 200;
 const TENANTS_SHOWN = 50;
 
+const usedOf = ({ size_bytes: size, available_bytes: free }: NodeDisk) => (size > 0 ? 1 - free / size : 0);
+
 export function ClusterPage() {
-  const load = useLoad('cluster', abort => json<ClusterStatus>('status/cluster', {}, { signal: abort }));
+  const load = useLoad('cluster', abort => json<HealthResponse>('status/health', {}, { signal: abort }));
   const status = useLoad('status', abort => json<ProcessInfo>('status', {}, { signal: abort }));
   useRefresh(REFRESH_EVERY);
   if (load.error) return <Failure error={load.error} />;
   if (!load.value) return <Skeleton />;
-  const { nodes, shards, metastore, feature_level: feature } = load.value;
-  const problems = problemsOf(load.value);
+  const { verdict, cluster } = load.value;
+  const { nodes, shards, metastore, feature_level: feature } = cluster;
+  const leader = nodes.find(({ addr }) => addr === metastore.leader)?.node ?? metastore.leader;
   const ill = shards.filter(shard => !shard.healthy);
   const ordered = [...ill, ...shards.filter(shard => shard.healthy)];
   return (
     <div class="page">
-      <PageHeader title={problems.length === 0 ? 'The cluster is healthy' : 'The cluster needs attention'} />
-      {problems.map(text => (
-        <p class="notice bad" key={text}>
-          {text}
-        </p>
-      ))}
+      <PageHeader
+        title={verdict.headline}
+        subtitle={
+          <>
+            Checked by {verdict.observer}, <When at={Date.parse(verdict.checked_at)} />
+          </>
+        }
+      />
+      <Problems verdict={verdict} />
+      <Card title="What this means">
+        <ul class="plain-list">
+          {verdict.effects.map(effect => (
+            <li key={effect}>{effect}</li>
+          ))}
+        </ul>
+      </Card>
       <Card>
         <dl class="fact-list">
           <dt>Metastore</dt>
           <dd>
-            led by {metastore.leader || 'nobody'}, voting members: {metastore.voters.length}
+            {leader ? `led by ${leader}` : 'no leader'}, {countOf(metastore.voters.length, 'member')}
           </dd>
-          <dt>Features</dt>
-          <dd>
-            level {feature.level}
-            {feature.next !== feature.level &&
-              feature.held_by.length > 0 &&
-              `, ${feature.next} waits for ${feature.held_by.join(', ')}`}
-          </dd>
+          {feature.next > feature.level && feature.held_by.length > 0 && (
+            <>
+              <dt>Upgrade</dt>
+              <dd>
+                Feature level {feature.next} waits for {feature.held_by.join(', ')}
+              </dd>
+            </>
+          )}
           {status.value && (
             <>
               <dt>This node</dt>
@@ -66,21 +82,47 @@ export function ClusterPage() {
           )}
         </dl>
       </Card>
-      <Table title="Nodes" heads={['Node', 'Address', 'Zone', 'State', 'Last heard', 'Replicas', 'Disk']}>
+      <Table
+        title="Nodes"
+        heads={['Node', 'Address', 'Zone', 'Health', 'Last heard', 'Replicas', 'Disk used']}
+      >
         {nodes.map(node => (
           <NodeRow key={node.node} node={node} shards={shards} />
         ))}
       </Table>
-      <Table title="Shards" heads={['Shard', 'State', 'Leader', 'Followers', 'Lag', 'In blocks up to']}>
+      <Table
+        title="Shards"
+        heads={['Shard', 'Health', 'Leader', 'Other replicas', 'Lag (entries)', 'Flushed to entry']}
+      >
         {ordered.slice(0, SHARDS_SHOWN).map(shard => (
           <ShardRow key={shard.shard} shard={shard} />
         ))}
       </Table>
       {shards.length > SHARDS_SHOWN && (
-        <p class="faint">{shards.length - SHARDS_SHOWN} more are healthy and not shown.</p>
+        <p class="faint">{shards.length - SHARDS_SHOWN} more are not shown.</p>
       )}
       <Tenants />
     </div>
+  );
+}
+
+function Problems({ verdict: { health, problems } }: { verdict: ClusterVerdict }) {
+  return (
+    <>
+      {problems.map(({ summary, advice, error, runbook }, at) => (
+        <div class={at === 0 && health === 'down' ? 'notice stacked bad' : 'notice stacked'} key={summary}>
+          <p>
+            {/* The headline has the first summary. */}
+            {at > 0 && <b>Also, {summary}. </b>}
+            <Advice text={advice} />
+          </p>
+          {error && <code>{error}</code>}
+          <small>
+            Runbook: <code>docs/runbooks.md#{runbook.toLowerCase()}</code>
+          </small>
+        </div>
+      ))}
+    </>
   );
 }
 
@@ -141,7 +183,7 @@ function Table({ title, heads, children }: { title: string; heads: string[]; chi
 function NodeRow({ node, shards }: { node: ClusterNode; shards: ClusterShard[] }) {
   const held = shards.flatMap(({ replicas }) => replicas.filter(replica => replica.node === node.node));
   const led = held.filter(({ role }) => role === 'leader').length;
-  const state = node.leaving ? 'leaving' : node.alive ? node.state : 'not answering';
+  const state = node.alive ? (node.leaving ? 'leaving' : 'alive') : 'silent';
   return (
     <tr>
       <td>
@@ -151,8 +193,13 @@ function NodeRow({ node, shards }: { node: ClusterNode; shards: ClusterShard[] }
         <code>{node.addr}</code>
       </td>
       <td>{node.zone || '–'}</td>
-      <td class={node.alive ? '' : 'bad'}>{state}</td>
-      <td>{node.silent_ms === null ? 'never' : `${duration(node.silent_ms * 1e6)} ago`}</td>
+      <td class={node.alive ? '' : 'bad'}>
+        {state}
+        {node.state === 'draining' && ', draining'}
+      </td>
+      <td>
+        {node.alive ? 'just now' : node.silent_ms === null ? '–' : `${duration(node.silent_ms * 1e6)} ago`}
+      </td>
       <td>
         {held.length}, leads {led}
       </td>
@@ -170,8 +217,8 @@ function ShardRow({ shard }: { shard: ClusterShard }) {
   return (
     <tr>
       <td>{shard.shard}</td>
-      <td class={shard.healthy ? '' : 'bad'}>
-        {shard.healthy ? 'ok' : (shard.health?.replace('_', ' ') ?? 'not ok')}
+      <td class={shard.healthy || shard.health === 'moving' ? '' : 'bad'}>
+        {shard.health?.replace('_', ' ') ?? 'ok'}
       </td>
       <td>{of(true) || <span class="bad">none</span>}</td>
       <td>{of(false) || '–'}</td>

@@ -17,6 +17,8 @@ interface FigureChartProps {
 
 export function FigureChart({ series, release, end }: FigureChartProps) {
   const { figure, unit, start, step_seconds: step, values, baseline, onset } = series;
+  // Rates are shown per second, and the ticks of the axis should be round in that unit.
+  const divisor = unit === 'per_minute' ? 60 : 1;
   const { times, lines } = useMemo(
     () => ({
       times: values.map((_, at) => unixSeconds(start) + at * step),
@@ -24,7 +26,7 @@ export function FigureChart({ series, release, end }: FigureChartProps) {
         {
           name: figureLabel(figure),
           colour: 'var(--accent)',
-          values: values.map(value => value ?? NaN),
+          values: values.map(value => (value ?? NaN) / divisor),
           filled: true,
         },
       ],
@@ -40,11 +42,11 @@ export function FigureChart({ series, release, end }: FigureChartProps) {
       times={times}
       lines={lines}
       complete={countComplete(times, step)}
-      show={value => formatFigure(value, unit)}
+      show={value => formatFigure(value * divisor, unit)}
       least={unit === 'rate' ? 0.01 : 0}
       height={170}
       markers={markers}
-      {...(baseline !== null && { baseline: { value: baseline } })}
+      {...(baseline !== null && { baseline: { value: baseline / divisor } })}
       {...(onset && { period: { from: unixSeconds(onset), ...(end && { to: unixSeconds(end) }) } })}
     />
   );

@@ -8,7 +8,7 @@ import type {
   DiagnoseResponse,
   SpanReference,
 } from '../generated/api.ts';
-import { duration, percent, type Span, short } from '../time.ts';
+import { duration, formatRate, percent, type Span } from '../time.ts';
 
 /** The requests that the question is about. */
 export type Subject = {
@@ -37,7 +37,7 @@ const KIND_LABELS: Record<string, string> = {
 };
 
 export function kindLabel({ kind, ended, spans_missing }: CauseReport): string {
-  if (ended) return 'Over';
+  if (ended) return 'Ended';
   return spans_missing ? 'Spans missing' : (KIND_LABELS[kind] ?? kind);
 }
 
@@ -81,7 +81,7 @@ export function figureLabel(figure: string): string {
 export function formatFigure(value: number | null | undefined, unit: CauseUnit): string {
   if (value == null) return '–';
   if (unit === 'ms') return duration(value * 1e6);
-  return unit === 'rate' ? percent(value) : `${short(value)}/min`;
+  return unit === 'rate' ? percent(value) : formatRate(value / 60);
 }
 
 /** `41 ms → 180 ms` */

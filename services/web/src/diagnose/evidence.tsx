@@ -85,7 +85,7 @@ export function Evidence({ cause, within }: { cause: CauseReport; within: Query 
       {formatShare(cause) && (
         <Fact label="Share">
           {formatShare(cause)}
-          {addedMs ? `, ${duration(addedMs * 1e6)} per request` : ''}
+          {addedMs ? `, ${duration(addedMs * 1e6)} on average over all requests` : ''}
         </Fact>
       )}
       {affected && (

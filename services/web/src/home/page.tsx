@@ -4,8 +4,7 @@ import { diagnose } from '../diagnose/diagnosis.ts';
 import { refreshInBackground } from '../freshness.ts';
 import { loadRecentIncidents, RecentIncidents } from '../incidents/recent.tsx';
 import { useLoad, useRange, useRefresh } from '../load.ts';
-import { serviceIdOf } from '../map/graph.ts';
-import { environment, liveRange, namespace, setRange, written } from '../route.ts';
+import { environment, href, liveRange, namespace, setRange, written } from '../route.ts';
 import { Welcome } from '../search/welcome.tsx';
 import { Failure, isAccessProblem } from '../shell/notices.tsx';
 import { loadSlos } from '../slos/slo.ts';
@@ -13,6 +12,7 @@ import { SloTable } from '../slos/table.tsx';
 import { Editor } from '../traceql/editor.tsx';
 import { Since } from '../when.tsx';
 import { BurningSlos, DiagnosisCard, NewErrors, RecentReleases } from './attention.tsx';
+import { ClusterNotice, loadVerdict } from './cluster-notice.tsx';
 import { ServiceList } from './service-list.tsx';
 import { loadServices } from './services.ts';
 
@@ -30,11 +30,13 @@ export function HomePage() {
   const diagnosis = useLoad(isEmpty ? undefined : range, signal => diagnose({}, range, signal));
   const incidents = useLoad(range, signal => loadRecentIncidents(range, signal));
   const slos = useLoad('slos', loadSlos);
+  const verdict = useLoad('verdict', loadVerdict).value;
   useRefresh(written.value.to === 'now' ? REFRESH_EVERY : undefined, refreshInBackground);
   if (health.error && isAccessProblem(health.error)) return <Failure error={health.error} />;
   if (isEmpty) {
     return (
       <div class="page">
+        <ClusterNotice verdict={verdict} />
         <RecentIncidents load={incidents} />
         <Welcome />
       </div>
@@ -44,6 +46,7 @@ export function HomePage() {
   return (
     <div class="page">
       <h1 class="unseen">Home</h1>
+      <ClusterNotice verdict={verdict} />
       {written.value.to !== 'now' && (
         <div class="notice">
           This is a time range in the past.
@@ -69,12 +72,13 @@ export function HomePage() {
         <NewErrors range={range} />
         <RecentReleases range={range} />
       </div>
-      <ServiceList
-        range={range}
-        load={health}
-        causes={diagnosis.value?.causes.map(cause => serviceIdOf(cause.service, cause)) ?? []}
-      />
+      <ServiceList range={range} load={health} causes={diagnosis.value?.causes ?? []} />
       {slos.value && <SloTable found={slos.value} />}
+      {verdict?.health === 'healthy' && (
+        <p class="faint">
+          {verdict.headline} <a href={href('cluster')}>Nodes and shards</a>
+        </p>
+      )}
     </div>
   );
 }

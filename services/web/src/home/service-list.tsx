@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { Spark } from '../chart/spark.tsx';
-import type { ServiceHealth, ServiceHealthResponse } from '../generated/api.ts';
+import type { CauseReport, ServiceHealth, ServiceHealthResponse } from '../generated/api.ts';
 import { type Loaded, useLoad } from '../load.ts';
 import { formatMillis } from '../map/format.ts';
 import { serviceIdOf } from '../map/graph.ts';
@@ -11,7 +11,7 @@ import { exactCount } from '../search/metrics.ts';
 import type { History } from '../service/history.ts';
 import { Badge, Card, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
-import { percent, type Span, short } from '../time.ts';
+import { formatRate, percent, type Span } from '../time.ts';
 import { OwnerFilter } from './owner-filter.tsx';
 import { loadSparklines } from './services.ts';
 
@@ -19,6 +19,7 @@ type ServiceRow = ServiceHealth & {
   id: string;
   /** Its place among the causes of the diagnosis, from 0. */
   causeRank: number | undefined;
+  isLagging: boolean;
 };
 
 const PAGE_SIZE = 25;
@@ -42,8 +43,8 @@ function causesFirst(a: ServiceRow, b: ServiceRow): number {
 interface Props {
   range: Span;
   load: Loaded<ServiceHealthResponse>;
-  /** The IDs of the services that the diagnosis blames, in its order. */
-  causes: string[];
+  /** What the diagnosis blames, in its order. */
+  causes: CauseReport[];
 }
 
 export function ServiceList({ range, load: { value: found, error }, causes }: Props) {
@@ -60,10 +61,14 @@ export function ServiceList({ range, load: { value: found, error }, causes }: Pr
       )
       .map(service => {
         const id = serviceIdOf(service.name, service);
-        return { ...service, id, causeRank: causes.includes(id) ? causes.indexOf(id) : undefined };
+        const isOwn = (cause: CauseReport) => serviceIdOf(cause.service, cause) === id;
+        const rank = causes.findIndex(isOwn);
+        // Its own figures do not show that.
+        const isLagging = causes.some(cause => isOwn(cause) && cause.kind === 'queue' && !cause.ended);
+        return { ...service, id, causeRank: rank < 0 ? undefined : rank, isLagging };
       });
     return all.sort(ORDERS.get(sort) ?? causesFirst);
-  }, [services, causes.join(), filter, sort, owner]);
+  }, [services, causes, filter, sort, owner]);
 
   const pages = Math.max(1, Math.ceil(rows.length / PAGE_SIZE));
   const page = Math.min(pages, Math.max(1, Math.floor(Number(query.get('page'))) || 1));
@@ -71,7 +76,6 @@ export function ServiceList({ range, load: { value: found, error }, causes }: Pr
   const shownNames = JSON.stringify(shown.map(({ name }) => name).sort());
   const charted = useMemo(() => shown, [services, shownNames]);
   const histories = useLoad(charted, signal => loadSparklines(charted, range, signal), { refresh: false });
-  const formatRate = rateFormatter(found?.seconds ?? 1, services ?? []);
 
   return (
     <Card
@@ -114,7 +118,7 @@ export function ServiceList({ range, load: { value: found, error }, causes }: Pr
                 key={row.id}
                 row={row}
                 history={histories.value?.byId.get(row.id)}
-                rate={formatRate(row.requests)}
+                rate={formatRate(row.requests / (found?.seconds ?? 1))}
               />
             ))}
           </tbody>
@@ -169,12 +173,6 @@ function Pager({ page, pages }: { page: number; pages: number }) {
   );
 }
 
-/** Turns counts into rates. All have the same unit, so that they can be compared at a glance. */
-function rateFormatter(seconds: number, services: ServiceHealth[]): (requests: number) => string {
-  const isBusy = services.some(({ requests }) => requests / seconds >= 10);
-  return requests => (isBusy ? `${short(requests / seconds)}/s` : `${short((requests / seconds) * 60)}/min`);
-}
-
 function Row(props: { row: ServiceRow; history: History | undefined; rate: string }) {
   const { row, history, rate } = props;
   const { name, requests, failures, slowdown, causeRank } = row;
@@ -189,6 +187,7 @@ function Row(props: { row: ServiceRow; history: History | undefined; rate: strin
           {row.owner && <small class="faint cut wide">{row.owner}</small>}
           {causeRank !== undefined && <Badge tone="bad">likely cause</Badge>}
           {failing && <Badge tone="bad">failing</Badge>}
+          {row.isLagging && <Badge tone="warn">lagging</Badge>}
           {slowdown && (
             <Badge
               tone="warn"

@@ -25,8 +25,8 @@ export function IncidentBadges({ incident }: { incident: IncidentReport }) {
   const { state, severity, mute } = incident;
   return (
     <>
-      <Badge tone={toneOfIncident(incident)}>{STATE_LABELS[state]}</Badge>{' '}
-      <Badge title="Severity">{severity}</Badge> {mute && <Badge title={mute.comment}>muted</Badge>}
+      <Badge tone={toneOfIncident(incident)}>{STATE_LABELS[state]}</Badge> <Badge>severity: {severity}</Badge>{' '}
+      {mute && <Badge title={mute.comment}>muted</Badge>}
     </>
   );
 }

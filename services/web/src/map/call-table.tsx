@@ -1,9 +1,12 @@
 // Calls with their rate, errors and latency; failing ones first.
+
 import type { ServiceEdge } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
 import { ErrorRate, useRowLimit } from '../service/table.tsx';
-import { formatMillis, formatRate } from './format.ts';
+import { Badge } from '../shell/components.tsx';
+import { formatRate } from '../time.ts';
+import { formatMillis } from './format.ts';
 import { compareEdges, edgeIdOf, isFailing } from './graph.ts';
 import { NodeName } from './node-name.tsx';
 
@@ -14,9 +17,21 @@ interface Props {
   ends: { from?: string; to?: string };
   /** Adds a column. */
   hasP99?: boolean;
+  /** How long the messages of an edge wait, if that has risen. */
+  lagOf?: (edge: ServiceEdge) => number | undefined;
 }
 
-export function CallTable({ edges, seconds, ends, hasP99 }: Props) {
+function LagBadge({ ms }: { ms: number | undefined }) {
+  if (ms === undefined) return null;
+  return (
+    <>
+      {' '}
+      <Badge tone="warn">lag {formatMillis(ms)}</Badge>
+    </>
+  );
+}
+
+export function CallTable({ edges, seconds, ends, hasP99, lagOf }: Props) {
   const [rows, more] = useRowLimit(edges.toSorted(compareEdges));
   // On a phone, two names leave room for only one figure.
   const minor = ends.from && ends.to ? 'number wide' : 'number';
@@ -44,6 +59,7 @@ export function CallTable({ edges, seconds, ends, hasP99 }: Props) {
               {ends.to && (
                 <td>
                   <NodeName node={edge.to} />
+                  <LagBadge ms={lagOf?.(edge)} />
                 </td>
               )}
               <td class={minor}>

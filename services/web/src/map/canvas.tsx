@@ -2,12 +2,12 @@
 
 import { useMemo } from 'preact/hooks';
 import { serviceColour } from '../colours.ts';
-import type { ServiceEdge } from '../generated/api.ts';
-import { serviceLabel } from '../scope.ts';
+import type { Health, ServiceEdge } from '../generated/api.ts';
+import { distinguishingScope, serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
 import { Icon } from '../shell/icon.tsx';
-import { percent } from '../time.ts';
-import { describeTraffic, formatMillis, formatRate } from './format.ts';
+import { formatRate, percent } from '../time.ts';
+import { describeTraffic, formatMillis } from './format.ts';
 import {
   edgeIdOf,
   errorRateOf,
@@ -16,6 +16,7 @@ import {
   idOf,
   isFailing,
   KIND_LABELS,
+  lagOf,
   neighboursOf,
 } from './graph.ts';
 import {
@@ -26,6 +27,7 @@ import {
   NODE_WIDTH,
   type PlacedEdge,
   type Point,
+  placeLabels,
 } from './layout.ts';
 import { outlineOf } from './node-name.tsx';
 import type { Subgraph } from './subgraph.ts';
@@ -33,6 +35,8 @@ import { useViewport } from './viewport.ts';
 
 const TEXT_LEFT = 15;
 const TEXT_WIDTH_MAX = NODE_WIDTH - TEXT_LEFT - 8;
+/** What a node grows by if some have a line for their namespace and environment. */
+const SCOPE_LINE_HEIGHT = 14;
 
 interface Props {
   graph: Graph;
@@ -42,13 +46,18 @@ interface Props {
 }
 
 export function MapCanvas({ graph, subgraph, selected, onSelect }: Props) {
-  const layout = useMemo(() => layOut(subgraph), [subgraph]);
+  const nodeHeight = NODE_HEIGHT + (subgraph.nodes.some(scopeLine) ? SCOPE_LINE_HEIGHT : 0);
+  const layout = useMemo(() => layOut(subgraph, nodeHeight), [subgraph, nodeHeight]);
   const { frame, content, zoomIn, zoomOut, fit, keys } = useViewport(layout);
   const shown = new Set(subgraph.nodes);
   const near = selected && new Set([selected, ...neighboursOf(graph, selected)]);
   const requestsMax = Math.max(1, ...subgraph.edges.map(({ requests }) => requests));
   const isDimmed = ({ from, to }: ServiceEdge) =>
     !!selected && idOf(from) !== selected.id && idOf(to) !== selected.id;
+  const labels = layout.edges
+    .filter(({ edge }) => !isDimmed(edge))
+    .map(placed => ({ ...placed, ...labelOf(graph, placed.edge) }))
+    .sort((a, b) => Number(a.health === 'healthy') - Number(b.health === 'healthy'));
   const onKeyDown = (event: KeyboardEvent) => {
     const action = event.key === 'Escape' ? () => onSelect(undefined) : keys[event.key];
     if (!action || event.ctrlKey || event.metaKey || event.altKey) return;
@@ -92,15 +101,14 @@ export function MapCanvas({ graph, subgraph, selected, onSelect }: Props) {
               isDimmed={isDimmed(placed.edge)}
             />
           ))}
-          {layout.edges
-            .filter(({ edge, hasRoom }) => !isDimmed(edge) && (hasRoom || selected))
-            .map(placed => (
-              <EdgeLabel key={`label ${edgeIdOf(placed.edge)}`} {...placed} seconds={graph.seconds} />
-            ))}
+          {placeLabels(layout, labels).map(label => (
+            <EdgeLabel key={`label ${edgeIdOf(label.edge)}`} {...label} seconds={graph.seconds} />
+          ))}
           {layout.nodes.map(({ node, centre }) => (
             <NodeBox
               key={node.id}
               {...{ node, centre, onSelect }}
+              height={nodeHeight}
               seconds={graph.seconds}
               hidden={neighboursOf(graph, node).filter(neighbour => !shown.has(neighbour)).length}
               isSelected={node === selected}
@@ -139,19 +147,27 @@ function EdgeLine({ edge, path, seconds, weight, isDimmed }: EdgeLineProps) {
   );
 }
 
-function EdgeLabel({ edge, label, seconds }: PlacedEdge & { seconds: number }) {
-  const lines = [formatRate(edge.requests / seconds), formatMillis(edge.mean_ms)];
-  if (isFailing(edge)) lines.push(`${percent(errorRateOf(edge))} failed`);
+/** The mean of messages is the time of their processing, which would look like good news beside a lag. */
+function labelOf(graph: Graph, edge: ServiceEdge): { lines: string[]; health: Health } {
+  const lag = lagOf(graph, edge);
+  const lines = [formatRate(edge.requests / graph.seconds)];
+  if (lag !== undefined) lines.push(`lag ${formatMillis(lag)}`);
+  else if (!edge.messaging || !graph.nodes.get(idOf(edge.to))?.lag) lines.push(formatMillis(edge.mean_ms));
+  if (isFailing(edge))
+    return { lines: [...lines, `${percent(errorRateOf(edge))} failed`], health: 'failing' };
+  return { lines, health: lag === undefined ? 'healthy' : 'lagging' };
+}
+
+type EdgeLabelProps = PlacedEdge & { centre: Point; lines: string[]; health: Health; seconds: number };
+
+function EdgeLabel({ edge, centre, lines, health, seconds }: EdgeLabelProps) {
   const height = lines.length * LABEL_LINE_HEIGHT;
   return (
-    <g
-      class={isFailing(edge) ? 'map-label failing' : 'map-label'}
-      transform={`translate(${label.x} ${label.y - height / 2})`}
-    >
+    <g class={`map-label ${health}`} transform={`translate(${centre.x} ${centre.y - height / 2})`}>
       <title>{describeEdge(edge, seconds)}</title>
       <rect x={-LABEL_WIDTH / 2 + 4} width={LABEL_WIDTH - 8} height={height} rx="4" />
       {lines.map((line, at) => (
-        <text key={line} y={(at + 1) * LABEL_LINE_HEIGHT - 2}>
+        <text key={line} y={(at + 1) * LABEL_LINE_HEIGHT - 3}>
           {line}
         </text>
       ))}
@@ -159,10 +175,12 @@ function EdgeLabel({ edge, label, seconds }: PlacedEdge & { seconds: number }) {
   );
 }
 
+type TextSize = '--text-xs' | '--text-md';
+
 const ruler = document.createElement('canvas').getContext('2d');
 
 /** Whether a line of text fits into a node, in a font of the style sheet. */
-function fits(text: string, weight: number, size: '--text-xs' | '--text-md'): boolean {
+function fits(text: string, weight: number, size: TextSize): boolean {
   if (!ruler) return true;
   const style = getComputedStyle(document.body);
   ruler.font = `${weight} ${style.getPropertyValue(size)} ${style.fontFamily}`;
@@ -170,31 +188,39 @@ function fits(text: string, weight: number, size: '--text-xs' | '--text-md'): bo
 }
 
 /** Long names often differ at their end, so the middle is left out. */
-function shorten(name: string): string {
+function shorten(name: string, weight: number, size: TextSize): string {
   const characters = [...name];
   let text = name;
-  for (let kept = Math.min(characters.length, 30); kept > 3 && !fits(text, 600, '--text-md'); kept--) {
+  for (let kept = Math.min(characters.length, 30); kept > 3 && !fits(text, weight, size); kept--) {
     const tail = Math.floor(kept / 3);
     text = `${characters.slice(0, kept - tail - 1).join('')}…${characters.slice(-tail).join('')}`;
   }
   return text;
 }
 
+const scopeLine = (node: GraphNode) => Object.values(distinguishingScope(node)).filter(Boolean).join(' · ');
+
+/** As much as fits into one line. */
 function statusOf(node: GraphNode, seconds: number): string {
-  const entry = node.entry_requests > 0 ? 'entry · ' : '';
+  const role = node.cause ? 'likely cause' : node.entry_requests > 0 && 'entry';
   const state = {
     failing: `${percent(errorRateOf(node))} failed`,
-    lagging: 'lagging',
+    lagging: node.lag ? `lag ${formatMillis(node.lag.after_ms)}` : 'lagging',
     slower: 'slower',
     healthy: formatMillis(node.mean_ms),
   }[node.health];
-  const full = `${entry}${formatRate(node.requests / seconds)} · ${state}`;
-  return fits(full, 400, '--text-xs') ? full : entry + state;
+  const choices = [
+    [role, formatRate(node.requests / seconds), state],
+    [role, state],
+  ];
+  const lines = choices.map(parts => parts.filter(Boolean).join(' · '));
+  return lines.find(line => fits(line, 400, '--text-xs')) ?? (role || state);
 }
 
 interface NodeBoxProps {
   node: GraphNode;
   centre: Point;
+  height: number;
   seconds: number;
   /** How many neighbours are not shown. */
   hidden: number;
@@ -203,58 +229,60 @@ interface NodeBoxProps {
   onSelect: (node: GraphNode) => void;
 }
 
-function NodeBox({ node, centre, seconds, hidden, isSelected, isDimmed, onSelect }: NodeBoxProps) {
+/** The outline is the button, so that its name need not repeat the figures that are drawn on top of it. */
+function NodeBox({ node, centre, height, seconds, hidden, isSelected, isDimmed, onSelect }: NodeBoxProps) {
   const { kind, health } = node;
-  const name = serviceLabel(node.name, node);
-  const qualified = serviceLabel(node.name, { ...node, environment: '' });
-  const label = useMemo(() => shorten(qualified), [qualified]);
+  const [name, scope] = [serviceLabel(node.name, node), scopeLine(node)];
+  const shortName = useMemo(() => shorten(serviceLabel(node.name), 600, '--text-md'), [node.name]);
+  const shortScope = useMemo(() => shorten(scope, 400, '--text-xs'), [scope]);
+  const textHeight = NODE_HEIGHT + (scope ? SCOPE_LINE_HEIGHT : 0);
+  // The lid of a database takes some room.
+  const top = (height - textHeight) / 2 + (kind === 'database' ? 4 : 0);
+  const traffic = describeTraffic(node, seconds);
   return (
-    // biome-ignore lint/a11y/useSemanticElements: SVG has no button element
     <g
       class={`map-node ${kind} ${health}${node.cause ? ' cause' : ''}${isDimmed ? ' dimmed' : ''}`}
-      transform={`translate(${centre.x - NODE_WIDTH / 2} ${centre.y - NODE_HEIGHT / 2})`}
-      role="button"
-      tabindex={0}
-      aria-label={`${KIND_LABELS[kind]} ${name}${health === 'healthy' ? '' : `, ${health}`}`}
-      aria-description={node.cause && 'likely cause'}
-      aria-pressed={isSelected}
-      onClick={() => onSelect(node)}
-      onKeyDown={event => {
-        if (event.key !== 'Enter' && event.key !== ' ') return;
-        event.preventDefault();
-        onSelect(node);
-      }}
+      transform={`translate(${centre.x - NODE_WIDTH / 2} ${centre.y - height / 2})`}
     >
-      <title>{`${name}: ${describeTraffic(node, seconds)}`}</title>
-      <path d={outlineOf(kind, NODE_WIDTH, NODE_HEIGHT)} />
+      <title>{`${name}: ${traffic}`}</title>
+      {/* biome-ignore lint/a11y/useSemanticElements: SVG has no button element */}
+      <path
+        d={outlineOf(kind, NODE_WIDTH, height)}
+        role="button"
+        tabindex={0}
+        aria-label={`${KIND_LABELS[kind]} ${name}${health === 'healthy' ? '' : `, ${health}`}`}
+        aria-description={node.cause ? `likely cause, ${traffic}` : traffic}
+        aria-pressed={isSelected}
+        onClick={() => onSelect(node)}
+        onKeyDown={event => {
+          if (event.key !== 'Enter' && event.key !== ' ') return;
+          event.preventDefault();
+          onSelect(node);
+        }}
+      />
       {kind === 'service' && (
         <rect
           x="6"
           y="8"
           width="3"
-          height={NODE_HEIGHT - 16}
+          height={height - 16}
           rx="1.5"
           fill={serviceColour(node.name, dark.value)}
         />
       )}
-      <text class="map-name" x={TEXT_LEFT} y={kind === 'database' ? 22 : 18}>
-        {label}
+      <text class="map-name" x={TEXT_LEFT} y={top + 18}>
+        {shortName}
       </text>
-      <text class="map-status" x={TEXT_LEFT} y={kind === 'database' ? 36 : 33}>
+      {scope && (
+        <text class="map-scope" x={TEXT_LEFT} y={top + 18 + SCOPE_LINE_HEIGHT}>
+          {shortScope}
+        </text>
+      )}
+      <text class="map-status" x={TEXT_LEFT} y={top + textHeight - 10}>
         {statusOf(node, seconds)}
       </text>
-      {name !== qualified && (
-        <text class="map-environment" x={TEXT_LEFT} y={NODE_HEIGHT + 4}>
-          {shorten(node.environment ?? '')}
-        </text>
-      )}
-      {node.cause && (
-        <text class="map-cause" x="4" y="-7">
-          likely cause
-        </text>
-      )}
       {hidden > 0 && (
-        <g class="map-more" transform={`translate(${NODE_WIDTH - 16} 0)`}>
+        <g class="map-more" transform={`translate(${NODE_WIDTH - 20} -2)`}>
           <rect x="-20" y="-7" width="40" height="14" rx="7" />
           <text y="4">+{hidden}</text>
         </g>

@@ -79,6 +79,13 @@ export const errorRateOf = ({ failures, requests }: Pick<ServiceEdge, 'failures'
 export const isFailing = ({ health }: { health: Health }) => health === 'failing';
 export const compareNodes = (a: GraphNode, b: GraphNode) => a.rank - b.rank;
 
+/** How long the messages of an edge wait, if its consumer lags and gets them from nowhere else. */
+export function lagOf(graph: Graph, edge: ServiceEdge): number | undefined {
+  const consumer = graph.nodes.get(idOf(edge.to));
+  const isOnlySource = consumer?.incoming.every(other => other === edge || !other.messaging);
+  return edge.messaging && isOnlySource ? consumer?.lag?.after_ms : undefined;
+}
+
 /** Failing calls first, then the most frequent. */
 export function compareEdges(a: ServiceEdge, b: ServiceEdge): number {
   return Number(isFailing(b)) - Number(isFailing(a)) || b.requests - a.requests;

@@ -1,15 +1,15 @@
 // Places nodes so that calls go from left to right.
 import dagre from '@dagrejs/dagre';
 import type { ServiceEdge } from '../generated/api.ts';
-import { edgeIdOf, type GraphNode, idOf, isFailing } from './graph.ts';
+import { edgeIdOf, type GraphNode, idOf } from './graph.ts';
 import type { Subgraph } from './subgraph.ts';
 
-export const NODE_WIDTH = 156;
+export const NODE_WIDTH = 176;
 export const NODE_HEIGHT = 42;
-const COLUMN_GAP = 92;
+const COLUMN_GAP = 104;
 const ARROW_LENGTH = 7;
-export const LABEL_WIDTH = 54;
-export const LABEL_LINE_HEIGHT = 12;
+export const LABEL_WIDTH = 62;
+export const LABEL_LINE_HEIGHT = 13;
 /** Where on a curve a label may be, by preference. Edges that fan out have parted near their end. */
 const LABEL_POSITIONS = [0.68, 0.5, 0.32];
 
@@ -21,10 +21,8 @@ export interface Point {
 export interface PlacedEdge {
   edge: ServiceEdge;
   path: string;
-  /** The centre of its label. */
-  label: Point;
-  /** Whether the label is clear of those of more important edges. */
-  hasRoom: boolean;
+  /** Where the centre of its label may be, by preference. */
+  labelPoints: Point[];
 }
 
 export interface Layout {
@@ -32,6 +30,7 @@ export interface Layout {
   top: number;
   width: number;
   height: number;
+  nodeHeight: number;
   /** With their centres. */
   nodes: { node: GraphNode; centre: Point }[];
   edges: PlacedEdge[];
@@ -54,21 +53,29 @@ function pointOn(from: Point, to: Point, t: number): Point {
   return { x: from.x + (to.x - from.x) * along, y: from.y + (to.y - from.y) * across };
 }
 
-/** Hands out places for labels, first come, first served. */
-function labelPlacer() {
-  const taken: (Point & { height: number })[] = [];
-  return (candidates: Point[], height: number) => {
-    const label = candidates.find(({ x, y }) =>
+/** Places labels, the first ones first, clear of nodes and of each other. Those without room are left out. */
+export function placeLabels<T extends PlacedEdge & { lines: string[] }>(layout: Layout, labels: T[]) {
+  const taken = layout.nodes.map(({ centre }) => ({
+    ...centre,
+    width: NODE_WIDTH,
+    height: layout.nodeHeight,
+  }));
+  return labels.flatMap(label => {
+    const height = LABEL_LINE_HEIGHT * label.lines.length + 2;
+    const centre = label.labelPoints.find(({ x, y }) =>
       taken.every(
-        other => Math.abs(other.x - x) >= LABEL_WIDTH || Math.abs(other.y - y) >= (other.height + height) / 2,
+        other =>
+          Math.abs(other.x - x) >= (other.width + LABEL_WIDTH) / 2 ||
+          Math.abs(other.y - y) >= (other.height + height) / 2,
       ),
     );
-    if (label) taken.push({ ...label, height });
-    return label;
-  };
+    if (!centre) return [];
+    taken.push({ ...centre, width: LABEL_WIDTH, height });
+    return [{ ...label, centre }];
+  });
 }
 
-export function layOut({ nodes, edges }: Subgraph): Layout {
+export function layOut({ nodes, edges }: Subgraph, nodeHeight = NODE_HEIGHT): Layout {
   const graph = new dagre.graphlib.Graph();
   graph.setGraph({ rankdir: 'LR', nodesep: 14, edgesep: 16, ranksep: COLUMN_GAP });
   // Numbers, because the library gives some characters in keys a meaning.
@@ -77,7 +84,7 @@ export function layOut({ nodes, edges }: Subgraph): Layout {
     v: keys.get(idOf(from)) ?? '',
     w: keys.get(idOf(to)) ?? '',
   });
-  for (const key of keys.values()) graph.setNode(key, { width: NODE_WIDTH, height: NODE_HEIGHT });
+  for (const key of keys.values()) graph.setNode(key, { width: NODE_WIDTH, height: nodeHeight });
   // In a fixed order, so that nodes stay in place when only the figures change.
   for (const edge of edges.toSorted((a, b) => (edgeIdOf(a) < edgeIdOf(b) ? -1 : 1))) {
     graph.setEdge(endsOf(edge), {});
@@ -87,11 +94,11 @@ export function layOut({ nodes, edges }: Subgraph): Layout {
   const bends: Point[] = graph.edges().flatMap(ends => graph.edge(ends).points);
   const top = Math.min(0, ...bends.map(({ y }) => y));
   const bottom = Math.max(nodesHeight, ...bends.map(({ y }) => y));
-  const placeLabel = labelPlacer();
   return {
     top,
     width,
     height: bottom - top,
+    nodeHeight,
     nodes: nodes.map((node, at) => ({ node, centre: graph.node(String(at)) })),
     edges: edges.map(edge => {
       const ends = endsOf(edge);
@@ -106,17 +113,17 @@ export function layOut({ nodes, edges }: Subgraph): Layout {
           at % 2 ? [shifted(point, -NODE_WIDTH / 2), shifted(point, NODE_WIDTH / 2)] : [],
         );
       const [start, end] = [shifted(from, NODE_WIDTH / 2), shifted(to, -NODE_WIDTH / 2 - ARROW_LENGTH)];
-      // On a level part if there is one, where fewer edges cross.
-      const [left = start, right = end] = passes;
       const fansIn = (graph.inEdges(ends.w)?.length ?? 0) > (graph.outEdges(ends.v)?.length ?? 0);
-      const positions = left.y === right.y ? [0.5] : LABEL_POSITIONS;
-      const candidates = positions.map(t => pointOn(left, right, fansIn ? 1 - t : t));
-      const label = placeLabel(candidates, LABEL_LINE_HEIGHT * (isFailing(edge) ? 3 : 2) + 2);
+      const pointsBetween = (left: Point, right: Point) =>
+        (left.y === right.y ? [0.5] : LABEL_POSITIONS).map(t => pointOn(left, right, fansIn ? 1 - t : t));
+      // On a level part if there is one, where fewer edges cross.
+      const [first, ...later] = [...passes, end].map((point, at) =>
+        pointsBetween(passes[at - 1] ?? start, point),
+      );
       return {
         edge,
         path: pathThrough([start, ...passes, end, shifted(end, ARROW_LENGTH - 1)]),
-        label: label ?? pointOn(left, right, 0.5),
-        hasRoom: label !== undefined,
+        labelPoints: [...later.flat(), ...(first ?? [])],
       };
     }),
   };

@@ -19,6 +19,7 @@ import {
   type GraphNode,
   KIND_LABELS,
   KINDS,
+  lagOf,
   loadGraph,
   needsAttention,
   neighboursOf,
@@ -136,7 +137,12 @@ function Explorer({ graph }: { graph: Graph }) {
       <UnhealthyNodes graph={graph} />
       {subgraph.edges.length > 0 && (
         <Card title="Calls on the map" flush>
-          <CallTable edges={subgraph.edges} seconds={graph.seconds} ends={{ from: 'From', to: 'To' }} />
+          <CallTable
+            edges={subgraph.edges}
+            seconds={graph.seconds}
+            ends={{ from: 'From', to: 'To' }}
+            lagOf={edge => lagOf(graph, edge)}
+          />
         </Card>
       )}
     </>
@@ -187,7 +193,7 @@ function Legend() {
       <li class="map-cause-key">Likely cause</li>
       <li class="bad">Failing</li>
       <li class="warn">Slower or lagging</li>
-      <li>Latencies are means</li>
+      <li>Latencies are means. A lag is the p90 of recent waits</li>
     </ul>
   );
 }

@@ -4,7 +4,7 @@ import { json } from '../api.ts';
 import type { PinKind, PinList } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { href, tenant } from '../route.ts';
-import { NO_QUOTA, pinPath, unpin } from './pins.ts';
+import { pinPath, unpin } from './pins.ts';
 
 export function PinButton({ kind, id }: { kind: PinKind; id: string }) {
   const [changes, isBusy, failure] = [useSignal(0), useSignal(false), useSignal('')];
@@ -14,7 +14,8 @@ export function PinButton({ kind, id }: { kind: PinKind; id: string }) {
   const { value: list, loading } = useLoad(key, signal => json<PinList>(path, {}, { signal }));
   if (!list) return null;
   const isPinned = list.pins.length > 0;
-  const lacksQuota = !isPinned && list.quotaBytes === 0;
+  // Without a quota, which is the default, nothing can be pinned.
+  if (!isPinned && list.quotaBytes === 0) return null;
   const toggle = async () => {
     [isBusy.value, failure.value] = [true, ''];
     await (isPinned ? unpin(kind, id) : json(path, {}, { method: 'PUT' })).catch((error: Error) => {
@@ -33,8 +34,8 @@ export function PinButton({ kind, id }: { kind: PinKind; id: string }) {
       {(isPinned || failure.value) && <a href={href('pins')}>All pins</a>}
       <button
         type="button"
-        title={lacksQuota ? NO_QUOTA : `A pin keeps this ${kind} beyond retention`}
-        disabled={lacksQuota || isBusy.value || loading}
+        title={`A pin keeps this ${kind} beyond retention`}
+        disabled={isBusy.value || loading}
         onClick={toggle}
       >
         {isPinned ? 'Unpin' : 'Pin'}

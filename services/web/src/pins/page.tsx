@@ -8,7 +8,9 @@ import { Badge, Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
 import { bytes } from '../time.ts';
 import { When } from '../when.tsx';
-import { NO_QUOTA, unpin } from './pins.ts';
+import { unpin } from './pins.ts';
+
+const NO_QUOTA = 'Pinning needs a quota, which an operator sets: querier.incidents.pinned_bytes_max';
 
 export function PinsPage() {
   const { value: list, error } = useLoad(tenant.value, signal => json<PinList>('api/pins', {}, { signal }));
@@ -22,7 +24,7 @@ export function PinsPage() {
       <Card flush>
         {pins.length === 0 ? (
           <Empty title="Nothing is pinned">
-            <p>Pin a trace or an incident on its page.</p>
+            {quotaBytes > 0 && <p>Pin a trace or an incident on its page.</p>}
           </Empty>
         ) : (
           <table>

@@ -2,8 +2,6 @@
 import { json } from '../api.ts';
 import type { PinKind, PinList } from '../generated/api.ts';
 
-export const NO_QUOTA = 'Pinning needs a quota, which an operator sets: querier.incidents.pinned_bytes_max';
-
 export const pinPath = (kind: PinKind, id: string) => `api/pins/${kind}s/${encodeURIComponent(id)}`;
 
 /** Returns `undefined` if the viewer decides to keep the pin. */

@@ -3,13 +3,15 @@ import { useMemo, useRef } from 'preact/hooks';
 import { json } from '../api.ts';
 import type { ProcessInfo, SearchResponse } from '../generated/api.ts';
 import { useLoad, useRefresh } from '../load.ts';
-import { change, span, tenant, written } from '../route.ts';
+import { change, environment, namespace, span, tenant, written } from '../route.ts';
 import { expiredUntil } from '../scope.ts';
 import { Copy } from '../shell/copy.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
 import { Since } from '../when.tsx';
 
 const LOOK_EVERY = 2_000;
+/** A sender's clock may be ahead by this much, and the range soon reaches its spans. */
+const AHEAD_MAX = 60_000;
 
 const portOf = (address: string | undefined) => /:(\d+)$/.exec(address ?? '')?.[1] ?? '4318';
 
@@ -34,13 +36,26 @@ export function Welcome() {
 }
 
 function NoTraces({ newestAt }: { newestAt: number }) {
-  const hasStopped = written.value.to === 'now' && newestAt < span().from;
+  const [{ from, to }, isLive] = [span(), written.value.to === 'now'];
+  const isInRange = newestAt >= from && newestAt <= to + (isLive ? AHEAD_MAX : 0);
+  // The page's own result is older than this trace, and the next refresh replaces it.
+  if (isInRange && !environment.value && !namespace.value) {
+    return (
+      <Empty title="The first spans have arrived">
+        <p class="faint" role="status">
+          <i class="pulse" /> They show up here in a moment.
+        </p>
+      </Empty>
+    );
+  }
+  const hasStopped = isLive && newestAt < from;
   const iso = (time: number) => new Date(Math.max(0, time)).toISOString();
   return (
     <Empty title={hasStopped ? 'All traffic has stopped' : 'No traces in this time range'}>
       <p>
         The newest trace is from <Since time={iso(newestAt)} />.
         {hasStopped && ' Either the services are down, or their spans do not reach Clew.'}
+        {newestAt > Date.now() + AHEAD_MAX && ' That is in the future: check the clock of its sender.'}
       </p>
       <button
         type="button"

@@ -1,12 +1,14 @@
 // Rate, errors and latency per operation, caller or statement.
+
 import type { ComponentChildren } from 'preact';
 import type { ServiceNodeId } from '../generated/api.ts';
-import { formatLatency, formatRate } from '../map/format.ts';
+import { formatLatency } from '../map/format.ts';
 import { errorRateOf } from '../map/graph.ts';
 import { NodeName } from '../map/node-name.tsx';
 import { change, href, place } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
 import { Card } from '../shell/components.tsx';
+import { formatRate } from '../time.ts';
 import { allOf } from '../traceql/compose.ts';
 import { ErrorRate, useRowLimit } from './table.tsx';
 

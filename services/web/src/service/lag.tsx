@@ -5,6 +5,7 @@ import { alignEarlier } from '../chart/options.tsx';
 import { seriesColour } from '../colours.ts';
 import { formatLatency, formatMillis } from '../map/format.ts';
 import { idOf } from '../map/graph.ts';
+import { NodeName } from '../map/node-name.tsx';
 import { serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
 import { Card, Stat } from '../shell/components.tsx';
@@ -13,6 +14,20 @@ import type { Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
 
 const CONSUMERS_MAX = 8;
+
+/** The latencies of a consumer leave out the wait, so they look normal while it lags. */
+export function LagNotice({ subject: { lag, incoming } }: { subject: Subject }) {
+  if (!lag) return null;
+  return (
+    <output class="notice" aria-label="Lag">
+      <span>
+        <b>Its messages wait {formatMillis(lag.after_ms)}</b>, up from {formatMillis(lag.before_ms)} (p90).
+        The latencies below do not include that.
+      </span>
+      {incoming.map(({ from }) => from.kind === 'queue' && <NodeName key={idOf(from)} node={from} />)}
+    </output>
+  );
+}
 
 export function LagCard({ subject, histories }: { subject: Subject; histories: ComparedHistories }) {
   const { times = [], complete, consumers: all = [] } = histories.value?.byId.get(subject.id) ?? {};

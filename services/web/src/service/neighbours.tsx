@@ -1,7 +1,8 @@
 // Who calls a service, and what it calls.
+
 import { CallTable } from '../map/call-table.tsx';
-import { formatRate } from '../map/format.ts';
 import { Card } from '../shell/components.tsx';
+import { formatRate } from '../time.ts';
 import type { Subject } from './subject.ts';
 
 export function Neighbours({ subject }: { subject: Subject }) {

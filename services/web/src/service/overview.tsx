@@ -2,12 +2,12 @@
 import { useMemo } from 'preact/hooks';
 import { Chart, type Marker } from '../chart/chart.tsx';
 import { alignEarlier } from '../chart/options.tsx';
-import { formatLatency, formatMillis, formatRate } from '../map/format.ts';
+import { formatLatency, formatMillis } from '../map/format.ts';
 import { errorRateOf, isFailing } from '../map/graph.ts';
 import { exactCount, FORMATS } from '../search/metrics.ts';
 import { Card, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
-import { percent } from '../time.ts';
+import { formatRate, percent } from '../time.ts';
 import type { ComparedHistories } from './history.ts';
 import { countInUnit, type Subject } from './subject.ts';
 

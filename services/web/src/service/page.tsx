@@ -26,7 +26,7 @@ import { BreakdownCard } from './breakdown.tsx';
 import { ErrorGroupsCard } from './error-groups.tsx';
 import { Examples } from './examples.tsx';
 import { type ComparedHistories, loadHistories } from './history.ts';
-import { LagCard } from './lag.tsx';
+import { LagCard, LagNotice } from './lag.tsx';
 import { Neighbours } from './neighbours.tsx';
 import { OperationTreeCard } from './operation-tree.tsx';
 import { Overview } from './overview.tsx';
@@ -199,6 +199,7 @@ function ServiceSections({ subject, histories }: SectionProps) {
   }));
   return (
     <>
+      <LagNotice subject={subject} />
       <Overview subject={subject} histories={histories} markers={markers} />
       {changes.error && (
         <Card title="Releases" flush>

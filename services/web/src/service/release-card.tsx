@@ -75,7 +75,7 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
           <thead>
             <tr>
               <th>Operation</th>
-              <th class="number wide">Requests</th>
+              <th class="number wide">Compared requests</th>
               <th class="number">Errors</th>
               <th class="number">p50</th>
               <th class="number">p99</th>
@@ -89,8 +89,9 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
                     {operation}
                   </a>
                 </td>
-                <td class="number wide">
-                  <Change from={short(old.requests)} to={short(current.requests)} />
+                {/* The periods differ in length, so this is no change of traffic. */}
+                <td class="number wide faint">
+                  {short(old.requests)} and {short(current.requests)}
                 </td>
                 <td class="number">
                   <ErrorChange from={old} to={current} isWorse={verdict === 'more_errors'} />

@@ -1,5 +1,7 @@
 // What stands where data would: an error, nothing found, or only a part.
+import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { type Incomplete, Refusal } from '../api.ts';
 import { refreshed, tenant } from '../route.ts';
 import { expiredUntil } from '../scope.ts';
@@ -13,6 +15,39 @@ const lacksTenant = (error: Error) =>
 /** Whether every other request of the page is refused for the same reason. */
 export function isAccessProblem(error: Error): boolean {
   return error instanceof Refusal && (error.status === 401 || error.status === 403);
+}
+
+/** A longer message of the server is folded away. */
+const MESSAGE_LENGTH_MAX = 200;
+
+/** The notices on the page, and what each is about. */
+const notices = signal<{ element: Element; subject: string }[]>([]);
+
+/** When the server fails, every card of a page does. Only the first has to say why. */
+function useRepetition<T extends Element>(subject: string) {
+  const ref = useRef<T>(null);
+  useLayoutEffect(() => {
+    const element = ref.current;
+    if (!element) return;
+    notices.value = [...notices.peek(), { element, subject }];
+    return () => {
+      notices.value = notices.peek().filter(notice => notice.element !== element);
+    };
+  }, [subject]);
+  const isAbove = (other: Element) =>
+    ref.current && ref.current.compareDocumentPosition(other) & Node.DOCUMENT_POSITION_PRECEDING;
+  const isRepeated = notices.value.some(other => other.subject === subject && isAbove(other.element));
+  return { ref, isRepeated };
+}
+
+function Message({ text, summary }: { text: string; summary: string }) {
+  if (text.length <= MESSAGE_LENGTH_MAX) return <span>{text}</span>;
+  return (
+    <details>
+      <summary>{summary}</summary>
+      {text}
+    </details>
+  );
 }
 
 /** An error of the API, with the way out of it. */
@@ -33,9 +68,27 @@ export function Failure({ error }: { error: Error }) {
       </div>
     );
   }
+  return <RequestFailure error={error} />;
+}
+
+function RequestFailure({ error }: { error: Error }) {
+  // An outage has many wordings, and none that the viewer could act on.
+  const isOutage = error instanceof Refusal && [503, 504].includes(error.status);
+  const { ref, isRepeated } = useRepetition<HTMLDivElement>(isOutage ? 'outage' : error.message);
+  if (isRepeated) {
+    return (
+      <div ref={ref} class="notice repeated">
+        Not available.
+      </div>
+    );
+  }
   return (
-    <div class="notice bad" role="alert">
-      <span>{error.message}</span>
+    <div ref={ref} class="notice bad" role="alert">
+      {isOutage ? (
+        <Message text={error.message} summary="Clew cannot read its data right now." />
+      ) : (
+        <span>{error.message}</span>
+      )}
       <button type="button" onClick={() => refreshed.value++}>
         Try again
       </button>
@@ -49,12 +102,21 @@ export function Lacking({ of }: { of: Incomplete | undefined }) {
   // `ExpiryNotice` says this once for the whole page.
   const isSaid = (part: string) => expiredUntil.value && part.includes('expired (retention)');
   const parts = (of.message ?? '').split('; ').filter(part => !isSaid(part));
-  if (parts.length === 0) return null;
+  return parts.length > 0 ? <PartialNotice message={parts.join('; ')} /> : null;
+}
+
+function PartialNotice({ message }: { message: string }) {
+  const { ref, isRepeated } = useRepetition<HTMLOutputElement>(message);
   return (
-    <output class="notice">
-      <b>Incomplete</b> <span>{parts.join('; ')}</span>
+    <output ref={ref} class="notice">
+      <b>Incomplete</b> {!isRepeated && <Message text={message} summary="What is missing" />}
     </output>
   );
+}
+
+/** Advice of the server, in which commands and settings are in backticks. */
+export function Advice({ text }: { text: string }) {
+  return <>{text.split('`').map((part, at) => (at % 2 ? <code key={part}>{part}</code> : part))}</>;
 }
 
 export function ExpiryNotice() {

@@ -1,10 +1,11 @@
 // The map, and the pages of services, databases, queues and hosts.
 import assert from 'node:assert/strict';
-import { assertNoOverflow, data, here, run } from './browser.mjs';
+import axe from 'axe-core';
+import { assertNoOverflow, data, here, run, settle } from './browser.mjs';
 
 const card = (page, name) => page.getByRole('region', { name, exact: true });
 const node = (page, name) => page.getByRole('application').getByRole('button', { name, exact: true });
-const labels = nodes => nodes.evaluateAll(all => all.map(each => each.getAttribute('aria-label')).sort());
+const labels = nodes => nodes.getByRole('button').evaluateAll(all => all.map(each => each.getAttribute('aria-label')).sort());
 const stat = (page, label) => page.locator('.stat', { has: page.getByText(label, { exact: true }) });
 const transform = page => page.locator('.map-canvas > svg > g').getAttribute('transform');
 const parameter = (page, name) => new URLSearchParams(page.url().split('?')[1]).get(name);
@@ -37,7 +38,46 @@ async function move(page, action) {
   return parameter(page, 'view')?.split(',').map(Number);
 }
 
+/** Runs in the page: texts of the map that overlap another text, or cross the outline of a node. */
+function findOverlaps() {
+  const boxes = selector =>
+    [...document.querySelectorAll(selector)].map(element => ({ element, box: element.getBoundingClientRect() }));
+  const [texts, outlines] = [boxes('.map-canvas text'), boxes('.map-node > path')];
+  // The box of a text is higher than its letters.
+  for (const { box } of texts) Object.assign(box, { y: box.y + 0.15 * box.height, height: 0.7 * box.height });
+  const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+  const contains = (a, b) => a.left <= b.left && b.right <= a.right && a.top <= b.top && b.bottom <= a.bottom;
+  return texts.flatMap(({ element, box }, at) => {
+    const isMisplaced = outline =>
+      outline.element.parentNode === element.parentNode ? !contains(outline.box, box) : overlap(outline.box, box);
+    // The count of hidden neighbours sits on the outline, and covers it.
+    const crossed = element.closest('.map-more') ? [] : outlines.filter(isMisplaced);
+    return [...texts.slice(at + 1).filter(other => overlap(box, other.box)), ...crossed].map(
+      other => `${element.textContent} / ${other.element.textContent || other.element.getAttribute('aria-label')}`,
+    );
+  });
+}
+
 await run({
+  async demo(page) {
+    await here(page, `#/map?tenant=${data.tenant}`);
+    await page.locator('.map-node.cause').first().waitFor();
+    await settle(page);
+    const texts = await page.locator('.map-canvas text').allTextContents();
+    assert.deepEqual(texts.filter(text => text.includes('…')), []);
+    for (const part of ['production', 'likely cause']) assert.ok(texts.some(text => text.includes(part)), part);
+    assert.deepEqual(await page.evaluate(findOverlaps), []);
+    for (const button of await page.locator('.map-node.cause').getByRole('button').all()) {
+      await button.press('Enter');
+      await button.and(page.locator('[aria-pressed=true]')).waitFor();
+      assert.deepEqual(await page.evaluate(findOverlaps), []);
+    }
+    await page.evaluate(axe.source);
+    const rules = { 'label-content-name-mismatch': { enabled: true } };
+    const { violations } = await page.evaluate(options => window.axe.run('.map-canvas', options), { rules });
+    assert.deepEqual(violations.map(({ id }) => id), []);
+  },
+
   async fleet(page) {
     await here(page, '#/map');
     await node(page, 'Service s900, failing').waitFor();
@@ -45,10 +85,11 @@ await run({
     assert.deepEqual(await labels(page.locator('.map-node.failing')), ['Service s900, failing']);
     assert.equal(await page.locator('.map-edge.failing').count(), 1);
     for (const name of ['s0', 's3', 's10', 's32', 's99', 's299']) await node(page, `Service ${name}`).waitFor();
+    assert.deepEqual(await page.evaluate(findOverlaps), []);
     const shown = await page.locator('.map-node').count();
     await page.getByText(`${1002 - shown} of 1,002 nodes are hidden`).waitFor();
 
-    await page.locator('.map-node:has(.map-more)').first().click();
+    await page.locator('.map-node:has(.map-more)').getByRole('button').first().click();
     await page.getByText(`${1002 - shown} of 1,002 nodes are hidden`).waitFor({ state: 'detached' });
     await fitted(page);
     const expanded = await labels(page.locator('.map-node'));
@@ -132,9 +173,12 @@ await run({
   async slowdowns(page) {
     await here(page, '#/map');
     await node(page, 'Queue jobs').waitFor();
+    assert.match(await page.locator('.map-label.lagging text').last().textContent(), /^lag (8\.9|9\.0)\d s$/);
     const unhealthy = await labels(page.locator('.map-node:not(.healthy)'));
     await card(page, 'Unhealthy').getByRole('link', { name: 'worker' }).click();
     await page.getByText('worker and its neighbours').waitFor();
+    await here(page, '#/service/worker');
+    await page.getByRole('status', { name: 'Lag' }).getByRole('link', { name: 'jobs' }).waitFor();
     return unhealthy;
   },
 

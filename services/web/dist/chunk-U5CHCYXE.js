@@ -1,1 +1,0 @@
-import{ba as e}from"./chunk-G3OMC7TI.js";var r="Pinning needs a quota, which an operator sets: querier.incidents.pinned_bytes_max",t=(n,i)=>`api/pins/${n}s/${encodeURIComponent(i)}`;async function s(n,i){if(confirm(`Unpin this ${n}? What only the pin has kept is deleted.`))return e(t(n,i),{},{method:"DELETE"})}export{r as a,t as b,s as c};
