@@ -93,6 +93,10 @@ impl ClusterSurvey {
             feature_level_next: topology.feature_level.0,
             ..StatusResponse::default()
         });
+        if status.voters.len() == 1 && !status.leader.is_empty() {
+            // A single process may have changed its address since it wrote its membership.
+            status.voters = vec![status.leader.clone()];
+        }
         let find = |addr: &str| responses.iter().find(|response| response.addr == addr);
         let answering = status.voters.iter().filter(|addr| find(addr).is_some()).count();
         let last_heartbeat = response.heartbeat_age_millis.map(Duration::from_millis);
@@ -104,8 +108,8 @@ impl ClusterSurvey {
         let (mut nodes, mut statuses) = (Vec::new(), Vec::new());
         for info in &topology.nodes {
             let (node, node_status) = survey_node(&topology, &status, info, find(&info.addr));
-            let is_expected =
-                info.roles.contains(RoleSet::INGESTER) && info.state == NodeState::Active;
+            // A node has no replica ID once its disk runs under another name.
+            let is_expected = info.replica.is_some() && info.state == NodeState::Active;
             if node.is_alive || node.has_data || is_expected {
                 nodes.push(node);
             }

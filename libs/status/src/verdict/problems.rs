@@ -189,7 +189,7 @@ impl Assessment<'_> {
         let nodes = non_empty(self.names(|node| {
             node.has_data && statuses.iter().any(|it| it.node == node.name && is_full(it))
         }))?;
-        let summary = format!("the disk of {} is almost full", list(&nodes, "and"));
+        let summary = format!("the disk is almost full on {}", list(&nodes, "and"));
         let advice = "Enlarge the volume. Do not delete Clew's files by hand.";
         Some(problem(summary, advice, "ClewDiskAlmostFull"))
     }

@@ -143,6 +143,14 @@ fn a_healthy_cluster_says_how_many_failures_it_survives() {
 }
 
 #[test]
+fn a_single_process_may_change_its_address() {
+    let mut cluster = TestCluster::new(1);
+    cluster.topology.nodes.push(node_info("former", RoleSet::ALL, None));
+    cluster.status().voters = vec!["former:9095".to_owned()];
+    assert_eq!(cluster.verdict().headline, "Clew is healthy.");
+}
+
+#[test]
 fn one_silent_node_degrades_the_cluster() {
     let verdict = TestCluster::new(3).keep(2).verdict();
     assert_eq!(verdict.headline, "Clew is degraded: 1 of 3 nodes does not answer.");

@@ -195,7 +195,7 @@ class Chaos:
                 file.write(bytes(1 << 20))
         self.load.let_flow(20)
         time.sleep(self.dice.uniform(0, 5))
-        is_full = f"the disk of {node.name} is almost full"
+        is_full = f"the disk is almost full on {node.name}"
         self.check_verdict(lambda verdict: is_full in verdict["headline"] or lacks(node)(verdict), faulty=node)
         filler.unlink()
         node.kill9()
