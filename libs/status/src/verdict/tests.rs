@@ -1,3 +1,5 @@
+//! Tests the verdict on clusters with each kind of fault.
+
 use std::sync::Arc;
 
 use clew_catalog::{
