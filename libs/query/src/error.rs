@@ -97,6 +97,7 @@ impl QueryError {
         match self {
             QueryError::TooManySeries { .. } => TOO_MANY_SERIES,
             QueryError::LimitExceeded { .. } => SCAN_LIMIT,
+            QueryError::Memory(refused) => refused.reason(),
             _ => "query",
         }
     }

@@ -3,26 +3,31 @@
 //!
 //! - Every query has a [`QueryMemoryAccount`], which travels with its task. Code that is about to
 //!   use memory for the query [reserves](new_reservation) it first.
-//! - Small queries do not wait. A larger one needs one of a few permits. It keeps that until it is
-//!   done, so queries cannot deadlock.
+//! - Small queries have a part of the budget to themselves. A larger one needs one of a few permits,
+//!   and waits while others have the memory. The [ledger] keeps them from waiting for each other.
 //! - Leaf queries have separate permits, because the root queries that wait for them may hold all
 //!   the others. Leaves make no further calls. Groups of shards, which a root waits for and which
 //!   wait for leaves, have their own as well.
 //! - The queries of a tenant can be limited to a share of the budget.
-//! - What does not fit is refused, with advice.
+//! - What would not even fit alone is refused, with advice.
+
+mod ledger;
+mod refusal;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use clew_model::ErrorKind;
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
+use tokio::sync::Notify;
 
+use self::ledger::{MemoryClass, MemoryLedger, QueryId};
+pub use self::refusal::{MemoryRefusal, OVER_SHARE, is_refusal, is_too_large};
 use crate::fair_semaphore::{FairPermit, FairSemaphore};
 use crate::units::ByteSize;
-use crate::{Clock, MetricsRegistry, ServiceError};
+use crate::{Clock, MetricsRegistry, tasks};
 
 /// By default, reads may use the memory of the process divided by this.
 pub const DEFAULT_BUDGET_DIVISOR: u64 = 4;
@@ -30,8 +35,9 @@ pub const DEFAULT_BUDGET_DIVISOR: u64 = 4;
 /// The minimum budget, in bytes, so that some queries fit.
 pub const BUDGET_MIN: u64 = 32 << 20;
 
-/// How long a large query waits for a permit.
-const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a query waits for a permit or for memory. That is less than the default timeout of
+/// queries, so that the error names the cause.
+const WAIT_MAX: Duration = Duration::from_secs(50);
 
 /// The queue length for large queries, for roots and leaves each.
 const WAITING_MAX: usize = 1_000;
@@ -42,84 +48,13 @@ const LARGE: u64 = 64 << 20;
 /// The most that a small query holds, in bytes.
 const SMALL_MAX: u64 = 16 << 20;
 
-/// The minimum retry hint.
+/// The range of retry hints.
 const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
-
-/// The reason of a [`ServiceError`] if a tenant has used up its share.
-pub const OVER_SHARE: &str = "read_memory_share";
-
-const OVER_BUDGET: &str = "read_memory";
-
-/// Whether a read failed, here or on another node, because it needs more memory than it may have.
-pub fn is_too_large(error: &ServiceError) -> bool {
-    error.kind == ErrorKind::Invalid && [OVER_BUDGET, OVER_SHARE].contains(&error.reason.as_str())
-}
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(10);
 
 tokio::task_local! {
     /// The account of the query that the current task runs.
     static CURRENT: QueryMemoryAccount;
-}
-
-/// Why a query does not get the memory that it needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum MemoryRefusal {
-    /// It needs more than one query may have.
-    #[error(
-        "the response needs more than {limit} of memory: use a smaller limit or spss, or a shorter \
-         time range"
-    )]
-    TooLarge {
-        /// What one query may have.
-        limit: ByteSize,
-    },
-    /// Other queries have reserved the memory.
-    #[error(
-        "too many large queries are running: try again later, or use a smaller limit or spss, or a \
-         shorter time range"
-    )]
-    Busy {
-        /// When they will be done, at their present pace.
-        retry_after: Duration,
-    },
-    /// Its tenant has used up its share.
-    #[error(
-        "the queries of this tenant need {asked} of memory, the limit is {limit} \
-         (queries_percent): run fewer at a time, or use a smaller limit or a shorter time range"
-    )]
-    OverShare {
-        limit: ByteSize,
-        asked: ByteSize,
-        /// `None` if the query would not fit alone either.
-        retry_after: Option<Duration>,
-    },
-}
-
-impl From<MemoryRefusal> for ServiceError {
-    fn from(refused: MemoryRefusal) -> ServiceError {
-        let is_of_tenant = matches!(refused, MemoryRefusal::OverShare { .. });
-        let reason = if is_of_tenant { OVER_SHARE } else { OVER_BUDGET };
-        let error = ServiceError::new(refused.kind(), reason, refused.to_string());
-        ServiceError { retry_after: refused.retry_after(), ..error }
-    }
-}
-
-impl MemoryRefusal {
-    /// What the caller should do about it.
-    pub const fn kind(self) -> ErrorKind {
-        match self.retry_after() {
-            None => ErrorKind::Invalid,
-            Some(_) => ErrorKind::Overloaded,
-        }
-    }
-
-    /// When to try again, if that makes sense.
-    pub const fn retry_after(self) -> Option<Duration> {
-        match self {
-            MemoryRefusal::TooLarge { .. } => None,
-            MemoryRefusal::Busy { retry_after } => Some(retry_after),
-            MemoryRefusal::OverShare { retry_after, .. } => retry_after,
-        }
-    }
 }
 
 /// The budget of a process. Cheap to clone.
@@ -128,7 +63,10 @@ pub struct MemoryBudget(Arc<MemoryBudgetInner>);
 
 struct MemoryBudgetInner {
     limit: u64,
-    reserved: AtomicU64,
+    ledger: Mutex<MemoryLedger>,
+    /// Wakes the queries that wait for memory.
+    released: Notify,
+    next_query: AtomicU64,
     /// Permits for large queries, by their place between the root and the leaves.
     roots: FairSemaphore,
     shard_groups: FairSemaphore,
@@ -167,7 +105,9 @@ impl MemoryBudget {
         }
         MemoryBudget(Arc::new(MemoryBudgetInner {
             limit,
-            reserved: AtomicU64::new(0),
+            ledger: Mutex::new(MemoryLedger::new(limit)),
+            released: Notify::new(),
+            next_query: AtomicU64::new(0),
             roots: FairSemaphore::new(large, WAITING_MAX, clock),
             shard_groups: FairSemaphore::new(large, WAITING_MAX, clock),
             leaves: FairSemaphore::new(large, WAITING_MAX, clock),
@@ -185,17 +125,17 @@ impl MemoryBudget {
 
     /// The bytes that one query may hold.
     pub fn query_limit(&self) -> u64 {
-        self.0.limit / 2
+        ledger::query_limit(self.0.limit)
     }
 
     /// The bytes that are currently reserved.
     pub fn reserved_bytes(&self) -> u64 {
-        self.0.reserved.load(Ordering::Relaxed)
+        self.0.ledger.lock().reserved()
     }
 
     /// Runs a root query of `tenant` with a new memory account.
     pub async fn run_root<F: Future>(&self, tenant: &str, query: F) -> F::Output {
-        self.run_with_account(tenant, &self.0.roots, None, query).await
+        self.run_with_account(tenant, QueryLevel::Root, None, query).await
     }
 
     /// Like [`Self::run_root`], for a tenant that is limited to `percent` of the budget.
@@ -206,7 +146,7 @@ impl MemoryBudget {
         query: F,
     ) -> F::Output {
         let share = (percent < 100).then(|| self.share(tenant, percent));
-        self.run_with_account(tenant, &self.0.roots, share, query).await
+        self.run_with_account(tenant, QueryLevel::Root, share, query).await
     }
 
     fn share(&self, tenant: &str, percent: u32) -> TenantMemoryShare {
@@ -222,7 +162,7 @@ impl MemoryBudget {
 
     /// Runs the part of another node's query that concerns a group of shards.
     pub async fn run_shard_group<F: Future>(&self, tenant: &str, part: F) -> F::Output {
-        self.run_with_account(tenant, &self.0.shard_groups, None, part).await
+        self.run_with_account(tenant, QueryLevel::ShardGroup, None, part).await
     }
 
     /// Runs a leaf query. It shares the account of its root if that runs in the same task.
@@ -230,28 +170,53 @@ impl MemoryBudget {
         if CURRENT.try_with(|_| ()).is_ok() {
             return part.await;
         }
-        self.run_with_account(tenant, &self.0.leaves, None, part).await
+        self.run_with_account(tenant, QueryLevel::Leaf, None, part).await
     }
 
     async fn run_with_account<F: Future>(
         &self,
         tenant: &str,
-        semaphore: &FairSemaphore,
+        level: QueryLevel,
         share: Option<TenantMemoryShare>,
         query: F,
     ) -> F::Output {
+        let semaphore = match level {
+            QueryLevel::Root => &self.0.roots,
+            QueryLevel::ShardGroup => &self.0.shard_groups,
+            QueryLevel::Leaf => &self.0.leaves,
+        };
         let account = QueryMemoryAccount(Arc::new(QueryMemoryAccountInner {
             budget: self.clone(),
+            id: self.0.next_query.fetch_add(1, Ordering::Relaxed),
+            level,
             tenant: Arc::from(tenant),
             semaphore: semaphore.clone(),
             share,
             reserved: AtomicU64::new(0),
             permit: Mutex::new(None),
         }));
-        let output = CURRENT.scope(account.clone(), query).await;
-        // Release the permit. The response keeps only its reservation.
-        account.0.permit.lock().take();
-        output
+        let _running = RunningQuery(account.clone());
+        CURRENT.scope(account, tasks::run_as_query(&self.0.clock, query)).await
+    }
+}
+
+/// The place of a query between the root and the leaves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum QueryLevel {
+    Root,
+    ShardGroup,
+    Leaf,
+}
+
+/// Lets other queries go on when one ends or is cancelled. Its response keeps only its reservation.
+struct RunningQuery(QueryMemoryAccount);
+
+impl Drop for RunningQuery {
+    fn drop(&mut self) {
+        let QueryMemoryAccountInner { budget, id, permit, .. } = &*self.0.0;
+        permit.lock().take();
+        budget.0.ledger.lock().finish(*id);
+        budget.0.released.notify_waiters();
     }
 }
 
@@ -276,6 +241,8 @@ struct QueryMemoryAccount(Arc<QueryMemoryAccountInner>);
 
 struct QueryMemoryAccountInner {
     budget: MemoryBudget,
+    id: QueryId,
+    level: QueryLevel,
     tenant: Arc<str>,
     semaphore: FairSemaphore,
     share: Option<TenantMemoryShare>,
@@ -286,29 +253,54 @@ struct QueryMemoryAccountInner {
 
 impl QueryMemoryAccountInner {
     async fn take(&self, bytes: u64) -> Result<(), MemoryRefusal> {
-        let MemoryBudgetInner { limit, reserved, gauge, .. } = &*self.budget.0;
+        if self.try_take(bytes)? {
+            return Ok(());
+        }
+        let MemoryBudgetInner { clock, released, .. } = &*self.budget.0;
+        let wait = async {
+            if !self.is_small_with(bytes) {
+                self.permit()?.granted().await;
+            }
+            loop {
+                // It sees every release from now on.
+                let next_release = released.notified();
+                if self.try_take(bytes)? {
+                    return Ok(());
+                }
+                next_release.await;
+            }
+        };
+        clock.timeout(WAIT_MAX, Box::pin(wait)).await.unwrap_or_else(|| Err(self.busy_error()))
+    }
+
+    fn is_small_with(&self, bytes: u64) -> bool {
+        let own = self.reserved.load(Ordering::Relaxed).saturating_add(bytes);
+        own <= (self.budget.limit() / 64).min(SMALL_MAX)
+    }
+
+    /// Returns `false` if the query has to wait.
+    fn try_take(&self, bytes: u64) -> Result<bool, MemoryRefusal> {
         let own = self.reserved.load(Ordering::Relaxed).saturating_add(bytes);
         if own > self.budget.query_limit() {
             return Err(MemoryRefusal::TooLarge { limit: ByteSize(self.budget.query_limit()) });
         }
-        let is_small = own <= (limit / 64).min(SMALL_MAX);
-        if !is_small {
-            self.wait_for_permit().await?;
-        }
+        let class = match self.level {
+            _ if bytes == 0 => return Ok(true),
+            _ if self.is_small_with(bytes) => MemoryClass::Small,
+            _ if !self.permit()?.is_granted() => return Ok(false),
+            QueryLevel::Root => MemoryClass::LargeRoot(self.id, own),
+            QueryLevel::ShardGroup | QueryLevel::Leaf => MemoryClass::LargePart,
+        };
         self.check_share(bytes, own)?;
-        // A quarter is for small queries alone.
-        let room = if is_small { *limit } else { limit - limit / 4 };
-        let grown =
-            |reserved: u64| reserved.checked_add(bytes).filter(|reserved| *reserved <= room);
-        if reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grown).is_err() {
-            return Err(self.busy_error());
+        if !self.budget.0.ledger.lock().try_grant(class, bytes) {
+            return Ok(false);
         }
-        gauge.add(to_i64(bytes));
+        self.budget.0.gauge.add(to_i64(bytes));
         self.reserved.fetch_add(bytes, Ordering::Relaxed);
         if let Some(share) = &self.share {
             share.reserved.fetch_add(bytes, Ordering::Relaxed);
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Queries that grow at the same moment may pass together. The budget still bounds them.
@@ -321,7 +313,7 @@ impl QueryMemoryAccountInner {
         let wait = self
             .semaphore
             .estimated_wait(Some(&self.tenant))
-            .clamp(RETRY_AFTER_MIN, PERMIT_TIMEOUT);
+            .clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX);
         let retry_after = (own <= *limit).then_some(wait);
         Err(MemoryRefusal::OverShare {
             limit: ByteSize(*limit),
@@ -335,37 +327,24 @@ impl QueryMemoryAccountInner {
             share.reserved.fetch_sub(bytes, Ordering::Relaxed);
         }
         self.reserved.fetch_sub(bytes, Ordering::Relaxed);
-        self.budget.0.reserved.fetch_sub(bytes, Ordering::Relaxed);
+        self.budget.0.ledger.lock().release(self.id, bytes);
         self.budget.0.gauge.sub(to_i64(bytes));
+        self.budget.0.released.notify_waiters();
     }
 
     /// All parts of a query wait for the same permit.
-    async fn wait_for_permit(&self) -> Result<(), MemoryRefusal> {
-        let permit = {
-            let mut permit = self.permit.lock();
-            match &*permit {
-                Some(permit) => Arc::clone(permit),
-                None => {
-                    let asked =
-                        self.semaphore.enqueue(&self.tenant).ok_or_else(|| self.busy_error())?;
-                    Arc::clone(permit.insert(Arc::new(asked)))
-                }
-            }
-        };
-        if permit.is_granted() {
-            return Ok(());
+    fn permit(&self) -> Result<Arc<FairPermit>, MemoryRefusal> {
+        let mut permit = self.permit.lock();
+        if let Some(permit) = &*permit {
+            return Ok(Arc::clone(permit));
         }
-        self.budget
-            .0
-            .clock
-            .timeout(PERMIT_TIMEOUT, permit.granted())
-            .await
-            .ok_or_else(|| self.busy_error())
+        let queued = self.semaphore.enqueue(&self.tenant).ok_or_else(|| self.busy_error())?;
+        Ok(Arc::clone(permit.insert(Arc::new(queued))))
     }
 
     fn busy_error(&self) -> MemoryRefusal {
         let left = self.semaphore.estimated_wait(None);
-        MemoryRefusal::Busy { retry_after: left.clamp(RETRY_AFTER_MIN, PERMIT_TIMEOUT) }
+        MemoryRefusal::Busy { retry_after: left.clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX) }
     }
 }
 
@@ -428,7 +407,7 @@ impl MemoryReservation {
     /// Releases all but `bytes`.
     pub fn shrink(&mut self, bytes: u64) {
         let less = self.bytes.saturating_sub(bytes);
-        if let Some(QueryMemoryAccount(account)) = &self.account {
+        if let Some(QueryMemoryAccount(account)) = self.account.as_ref().filter(|_| less > 0) {
             account.release(less);
         }
         self.bytes -= less;
@@ -448,118 +427,4 @@ impl std::fmt::Debug for MemoryReservation {
 }
 
 #[cfg(test)]
-mod tests {
-    use clew_model::UnixNanos;
-    use futures::future::join;
-
-    use super::*;
-    use crate::clock::ManualTime;
-
-    const MIB: u64 = 1 << 20;
-
-    /// A budget of 256 MiB with one large query at a time: small ones hold up to 4 MiB.
-    fn budget(time: &ManualTime) -> MemoryBudget {
-        MemoryBudget::new(256 * MIB, 1, &time.clock(), &MetricsRegistry::new())
-    }
-
-    async fn reserve(bytes: u64) -> Result<MemoryReservation, MemoryRefusal> {
-        let mut reservation = new_reservation();
-        reservation.grow(bytes).await?;
-        Ok(reservation)
-    }
-
-    #[tokio::test]
-    async fn a_tenant_stays_within_its_share() {
-        let budget = budget(&ManualTime::at(UnixNanos(0)));
-        let run = |tenant, mebi: u64| budget.run_root_within(tenant, 25, reserve(mebi * MIB));
-        let first = run("a", 40).await.unwrap();
-        let refused = run("a", 40).await.unwrap_err();
-        assert!(refused.to_string().contains("80MiB of memory, the limit is 64MiB"), "{refused}");
-        assert_eq!(refused.kind(), ErrorKind::Overloaded);
-        assert!(run("b", 40).await.is_ok());
-        drop(first);
-        assert!(run("a", 64).await.is_ok());
-        assert_eq!(run("a", 65).await.unwrap_err().kind(), ErrorKind::Invalid);
-    }
-
-    #[tokio::test]
-    async fn what_is_held_is_counted_until_it_is_dropped() {
-        let budget = budget(&ManualTime::at(UnixNanos(0)));
-        let mut response = budget.run_root("a", reserve(100 * MIB)).await.unwrap();
-        assert_eq!(budget.reserved_bytes(), 100 * MIB);
-        response.shrink(7);
-        assert_eq!(budget.reserved_bytes(), 7);
-        drop(response);
-        assert_eq!(budget.reserved_bytes(), 0);
-        // Without an account nothing is counted.
-        assert!(reserve(u64::MAX).await.is_ok());
-        assert_eq!(budget.reserved_bytes(), 0);
-    }
-
-    #[tokio::test]
-    async fn what_never_fits_is_refused_at_once() {
-        let budget = budget(&ManualTime::at(UnixNanos(0)));
-        let refused = budget.run_root("a", reserve(129 * MIB)).await.unwrap_err();
-        assert_eq!(refused, MemoryRefusal::TooLarge { limit: ByteSize::mebi(128) });
-        assert_eq!((refused.kind(), budget.reserved_bytes()), (ErrorKind::Invalid, 0));
-        assert!(refused.to_string().contains("smaller limit or spss"), "{refused}");
-    }
-
-    #[tokio::test]
-    async fn large_queries_wait_for_each_other_and_small_ones_for_nobody() {
-        let time = ManualTime::at(UnixNanos(0));
-        let budget = budget(&time);
-        let (go, wait) = tokio::sync::oneshot::channel::<()>();
-        let mut first = Box::pin(budget.run_root("a", async {
-            let reserved = reserve(60 * MIB).await;
-            wait.await.unwrap();
-            reserved
-        }));
-        assert!(futures::poll!(first.as_mut()).is_pending());
-        assert!(budget.run_root("a", reserve(4 * MIB)).await.is_ok());
-        // Parts of one query share its permit, even while one of them is not polled.
-        let mut second = Box::pin(budget.run_root("a", async {
-            let mut idle = Box::pin(reserve(5 * MIB));
-            assert!(futures::poll!(idle.as_mut()).is_pending());
-            reserve(5 * MIB).await
-        }));
-        assert!(futures::poll!(second.as_mut()).is_pending());
-        // Leaf queries have separate permits.
-        assert!(budget.run_leaf("a", reserve(5 * MIB)).await.is_ok());
-        go.send(()).unwrap();
-        let (first, second) = join(first, second).await;
-        assert!(first.is_ok() && second.is_ok());
-    }
-
-    #[tokio::test]
-    async fn a_permit_timeout_gives_a_retry_hint() {
-        let time = ManualTime::at(UnixNanos(0));
-        let budget = budget(&time);
-        let mut first = Box::pin(budget.run_root("a", async {
-            let _held = reserve(60 * MIB).await;
-            std::future::pending::<()>().await;
-        }));
-        assert!(futures::poll!(first.as_mut()).is_pending());
-        let mut second = Box::pin(budget.run_root("b", reserve(60 * MIB)));
-        assert!(futures::poll!(second.as_mut()).is_pending());
-        time.advance(PERMIT_TIMEOUT);
-        let refused = second.await.unwrap_err();
-        assert_eq!(
-            (refused, refused.kind()),
-            (MemoryRefusal::Busy { retry_after: PERMIT_TIMEOUT }, ErrorKind::Overloaded)
-        );
-    }
-
-    #[tokio::test]
-    async fn pending_responses_leave_room_for_small_queries() {
-        let budget = budget(&ManualTime::at(UnixNanos(0)));
-        let mut responses = Vec::new();
-        for _ in 0..3 {
-            responses.push(budget.run_root("a", reserve(64 * MIB)).await.unwrap());
-        }
-        let refused = budget.run_root("a", reserve(64 * MIB)).await.unwrap_err();
-        assert_eq!(refused.retry_after(), Some(RETRY_AFTER_MIN));
-        assert!(budget.run_root("a", reserve(4 * MIB)).await.is_ok());
-        assert!(budget.reserved_bytes() <= budget.limit());
-    }
-}
+mod tests;

@@ -1,5 +1,6 @@
 //! An injectable spawner for background tasks, and for CPU-heavy work off the async threads.
 
+mod query_time;
 mod queue;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -8,6 +9,8 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio_util::task::TaskTracker;
 
+use self::query_time::QueryComputeTime;
+pub(crate) use self::query_time::run_as_query;
 use self::queue::ComputeQueue;
 use crate::process::{self, Process, panic_message};
 
@@ -28,26 +31,30 @@ pub struct TaskSpawner {
     tracker: TaskTracker,
     compute: Arc<ComputeQueue>,
     urgent: Arc<ComputeQueue>,
+    /// For the jobs of [small queries](query_time), if these go first.
+    small_queries: Option<Arc<ComputeQueue>>,
 }
 
 impl TaskSpawner {
-    /// Runs at most `compute_max` pieces of heavy work at the same time.
+    /// Runs at most `compute_max` pieces of heavy work at the same time, and as many of small queries.
     pub fn new(compute_max: usize) -> TaskSpawner {
         let queue = || ComputeQueue::new(compute_max);
-        TaskSpawner { tracker: TaskTracker::new(), compute: queue(), urgent: queue() }
+        let (tracker, small_queries) = (TaskTracker::new(), Some(queue()));
+        TaskSpawner { tracker, compute: queue(), urgent: queue(), small_queries }
     }
 
     /// The same tasks with a separate queue, for short work that others wait for with a deadline.
     /// Behind queries and flushes, it would make a busy node look dead.
     #[must_use]
     pub fn urgent(&self) -> TaskSpawner {
-        TaskSpawner { compute: Arc::clone(&self.urgent), ..self.clone() }
+        TaskSpawner { compute: Arc::clone(&self.urgent), small_queries: None, ..self.clone() }
     }
 
     /// A spawner with its own compute limit, so that disk waits do not block CPU work.
     #[must_use]
     pub fn limited(&self, compute_max: usize) -> TaskSpawner {
-        TaskSpawner { tracker: self.tracker.clone(), ..TaskSpawner::new(compute_max) }
+        let tracker = self.tracker.clone();
+        TaskSpawner { tracker, small_queries: None, ..TaskSpawner::new(compute_max) }
     }
 
     /// Starts a background task that is waited for at shutdown.
@@ -82,12 +89,30 @@ impl TaskSpawner {
             return Ok(work());
         }
         let ((sender, receiver), tracked) = (oneshot::channel(), self.tracker.token());
-        self.compute.push(move |has_waited| {
+        let small = self.small_queries.as_ref().zip(QueryComputeTime::current());
+        let small = small.filter(|(_, time)| time.is_small());
+        let time = small.as_ref().map(|(_, time)| time.clone());
+        let job = move |has_waited| {
             if !(has_waited && sender.is_closed()) {
-                drop(sender.send(catch_unwind(AssertUnwindSafe(work))));
+                let work = || catch_unwind(AssertUnwindSafe(work));
+                drop(sender.send(match time {
+                    Some(time) => time.measure(work),
+                    None => work(),
+                }));
             }
             drop(tracked);
-        });
+        };
+        match small {
+            Some((queue, time)) => {
+                // A query may push many jobs before the first of them shows that it is large.
+                let large = Arc::clone(&self.compute);
+                queue.push(move |has_waited| match time.is_small() {
+                    true => job(has_waited),
+                    false => large.push(move |waits| job(has_waited || waits)),
+                });
+            }
+            None => self.compute.push(job),
+        }
         let outcome = receiver.await.map_err(|_| TaskError::ShuttingDown)?;
         outcome.map_err(|payload| TaskError::Panicked(panic_message(&*payload)))
     }
@@ -137,6 +162,25 @@ mod tests {
         drop(go);
         assert_eq!(held.await, Ok(true));
         finished.await;
+    }
+
+    #[tokio::test]
+    async fn a_query_goes_first_until_it_has_shown_that_it_is_large() {
+        let (tasks, time) = (TaskSpawner::new(1), Arc::new(crate::clock::ManualTime::default()));
+        let (go, wait) = std::sync::mpsc::channel::<()>();
+        let mut flush = Box::pin(tasks.compute(move || wait.recv().is_err()));
+        assert!(futures::poll!(&mut flush).is_pending());
+        let (clock, order) = (time.clock(), Arc::new(AtomicUsize::new(0)));
+        let take_turn = || {
+            let order = Arc::clone(&order);
+            tasks.compute(move || order.fetch_add(1, SeqCst))
+        };
+        let slow = tasks.compute(move || time.advance(query_time::SMALL_QUERY_TIME_MAX));
+        let mut large = Box::pin(run_as_query(&clock, futures::future::join(slow, take_turn())));
+        assert!(futures::poll!(&mut large).is_pending());
+        assert_eq!(run_as_query(&clock, take_turn()).await, Ok(0));
+        drop(go);
+        assert_eq!(large.await, (Ok(()), Ok(1)));
     }
 
     #[tokio::test]

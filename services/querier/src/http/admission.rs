@@ -35,6 +35,14 @@ impl Drop for RequestRecorder<'_> {
     }
 }
 
+/// Adds the parameters by which a request to this route can save memory, besides its time range.
+fn with_advice(mut error: ApiError, route: &str) -> ApiError {
+    if error.lacks_memory && ["search", "search_events", "stream_search"].contains(&route) {
+        error.message.push_str(", or a smaller limit or spss");
+    }
+    error
+}
+
 /// Runs a query of `route`, subject to the limiter and the query timeout.
 pub(crate) async fn run_limited<F>(
     api: &Arc<QuerierState>,
@@ -86,7 +94,7 @@ pub(crate) async fn run_admitted<T>(
     let deadline = api.config.query_timeout.0;
     let result = clock.timeout(deadline, limited).instrument(span.clone()).await;
     let response = match result {
-        Some(Ok(response)) => response,
+        Some(Ok(response)) => response.map_err(|error| with_advice(error, route)),
         Some(Err(error)) => Err(error),
         None => Err(ApiError::new(
             StatusCode::GATEWAY_TIMEOUT,

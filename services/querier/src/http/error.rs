@@ -6,8 +6,8 @@ use axum::response::{IntoResponse, Response};
 use clew_api::params::{ParamError, TenantsError};
 use clew_coordinator::{TenantLimit, is_evaluation_error};
 use clew_model::{ErrorKind, TenantError};
-use clew_runtime::ServiceError;
 use clew_runtime::error::http_status;
+use clew_runtime::{ServiceError, memory_budget};
 use http::{HeaderValue, StatusCode, header};
 
 /// The default for `Retry-After`.
@@ -20,12 +20,20 @@ pub(crate) struct ApiError {
     pub(crate) retry_after: Option<Duration>,
     /// The limit that the request exceeds, if it can be set per tenant.
     pub(crate) limit: Option<TenantLimit>,
+    /// Whether the request did not get the memory that it needs.
+    pub(crate) lacks_memory: bool,
 }
 
 impl ApiError {
     /// An error without a retry hint.
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> ApiError {
-        ApiError { status, message: message.into(), retry_after: None, limit: None }
+        ApiError {
+            status,
+            message: message.into(),
+            retry_after: None,
+            limit: None,
+            lacks_memory: false,
+        }
     }
 
     /// Names the limit that caused the error.
@@ -57,7 +65,8 @@ impl From<ServiceError> for ApiError {
         );
         let retry_after = retryable.then(|| error.retry_after.unwrap_or(RETRY_AFTER_DEFAULT));
         let limit = TenantLimit::exceeded_by(&error);
-        ApiError { retry_after, limit, ..ApiError::new(status, error.message) }
+        let lacks_memory = memory_budget::is_refusal(&error);
+        ApiError { retry_after, limit, lacks_memory, ..ApiError::new(status, error.message) }
     }
 }
 

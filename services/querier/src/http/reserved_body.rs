@@ -171,7 +171,6 @@ async fn reserve(bytes: u64) -> Result<MemoryReservation, ApiError> {
     let mut reservation = memory_budget::new_reservation();
     match reservation.grow(bytes).await {
         Ok(()) => Ok(reservation),
-        // The usual advice is about the parameters of Tempo's search.
         Err(MemoryRefusal::TooLarge { limit }) => Err(ApiError::bad_request(format!(
             "the response needs more than {limit} of memory, which is half of read_memory_max: use \
              a smaller limit or a shorter time range, or get large traces with `clew export`"
