@@ -193,6 +193,16 @@ impl DurationHistogram {
         self.counted = bins.into();
     }
 
+    /// Moves the durations of so many adjacent buckets into the one in their middle.
+    pub(crate) fn coarsen(&mut self, joined: u16) {
+        self.renumber(|bucket| {
+            (bucket - bucket % joined + joined / 2).min(duration_bucket(u64::MAX))
+        });
+        if self.unsorted.len() > SEARCHED_MAX {
+            *self = DurationHistogram::sum(std::iter::once(&*self));
+        }
+    }
+
     /// Visits numbers of buckets with counts, in any order. A bucket may occur repeatedly.
     #[inline]
     pub fn for_each(&self, mut visit: impl FnMut(u16, u64)) {
@@ -232,7 +242,7 @@ impl DurationHistogram {
 
     /// Size in memory, without the struct itself.
     #[inline]
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         let unsorted = if self.unsorted.spilled() { self.unsorted.capacity() } else { 0 };
         unsorted * size_of::<u16>() + size_of_val(&*self.counted)
     }
@@ -318,6 +328,18 @@ mod tests {
             prop_assert!(sum.unsorted.len() <= UNSORTED_MAX);
             prop_assert_eq!(sum.cancel(&mut each[0].clone()), parts[0].len() as u64);
             prop_assert_eq!(sum.bins(), expected(&parts[1..].concat()));
+        }
+    }
+
+    #[test]
+    fn a_coarse_histogram_keeps_its_total_and_roughly_its_quantiles() {
+        let fine = histogram(&Vec::from_iter((1..=900).map(|at| at * 99_991)));
+        let mut coarse = fine.clone();
+        coarse.coarsen(8);
+        assert!(coarse.total() == fine.total() && coarse.bytes() * 3 < fine.bytes());
+        for quantile in [0.1, 0.5, 0.99] {
+            let [exact, found] = [&fine, &coarse].map(|of| of.quantile(quantile).unwrap());
+            assert!(found.abs_diff(exact) * 14 < exact, "{quantile}: {found}, not {exact}");
         }
     }
 

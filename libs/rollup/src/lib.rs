@@ -74,5 +74,6 @@ pub use span_trees::{LinkedSpan, SpanTrees};
 pub use stats::SeriesStats;
 pub use store::chunk::{decode_chunks, verify_chunks};
 pub use store::directory::{DIRECTORY_READ_BYTES, RollupDirectory};
+pub use store::table::SHORT_STEP_MINUTES;
 pub use store::writer::RollupWriter;
 pub use usage::{AttributeOwner, UsageItem};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use crate::cells::SeriesCells;
-use crate::families::{FamilySet, SeriesFamily};
+use crate::families::SeriesFamily;
 use crate::histogram::DurationHistogram;
 use crate::identity::{ServiceScope, split_qualifier};
 use crate::ids::replace_ids_in;
@@ -112,6 +112,16 @@ impl Rollup {
         self.keys.shrink();
     }
 
+    /// Moves the minutes from `start` on into another rollup.
+    #[must_use]
+    pub fn split_off(&mut self, start: Minute) -> Rollup {
+        let (keys, minutes) = (self.keys.clone(), self.minutes.split_off(&start));
+        let mut later = Rollup { keys, minutes, without_ids: self.without_ids };
+        self.forget_unused();
+        later.forget_unused();
+        later
+    }
+
     /// A copy of some minutes and series.
     #[must_use]
     pub fn subset(
@@ -161,12 +171,6 @@ impl Rollup {
         Rollup { keys: self.keys.clone(), minutes, without_ids: self.without_ids }
     }
 
-    /// A copy of one family, without its [names](RollupSelection::names).
-    pub(crate) fn totals(&self, family: SeriesFamily) -> Rollup {
-        let families = FamilySet::NONE.with(family);
-        self.select(&RollupSelection { families, names: false, ..RollupSelection::STORED })
-    }
-
     /// A copy of what is selected, like the result of decoding this rollup.
     #[must_use]
     pub fn select(&self, selection: &RollupSelection) -> Rollup {
@@ -205,6 +209,25 @@ impl Rollup {
                     && side != CallSide::Queue
                 {
                     stats.durations = DurationHistogram::count_only(stats.count);
+                }
+            }
+        }
+    }
+
+    /// Keeps what it takes to screen sites for changes, in a fraction of the memory: histograms get buckets
+    /// that are about a tenth wide, and messages lose their second count by queue.
+    pub fn coarsen(&mut self) {
+        const JOINED_BUCKETS: u16 = 8;
+        self.remap(|key, _| match key.shape {
+            SeriesShape::Call { side, .. } if side.is_by_queue() => None,
+            _ => Some(key),
+        });
+        let keys = self.keys.all();
+        for cells in self.minutes.values_mut() {
+            for (series, stats) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
+                if matches!(keys[series as usize].shape, SeriesShape::Own(_) | SeriesShape::Gap(_))
+                {
+                    stats.durations.coarsen(JOINED_BUCKETS);
                 }
             }
         }

@@ -235,6 +235,24 @@ impl RollupSelection {
             && (self.minutes.end == Minute::MAX || divides(self.minutes.end))
     }
 
+    /// Divides the minutes into parts that each [fit](Self::fits_step) the longest possible of `steps`.
+    /// These are in ascending order.
+    pub(crate) fn divide_by_steps(&self, steps: &[u32]) -> Vec<RollupSelection> {
+        let Range { start, end } = self.minutes;
+        let mut borders = vec![start, end];
+        let is_short_enough =
+            |step: &&u32| self.step == Self::WHOLE_RANGE || self.step.is_multiple_of(**step);
+        for step in steps.iter().filter(is_short_enough) {
+            let first = start.checked_next_multiple_of(*step).unwrap_or(end);
+            let last = if end == Minute::MAX { end } else { end - end % step.max(&1) };
+            borders.extend([first, last].into_iter().filter(|_| first < last));
+        }
+        borders.sort_unstable();
+        borders.dedup();
+        let part = |ends: &[Minute]| RollupSelection { minutes: ends[0]..ends[1], ..self.clone() };
+        borders.windows(2).filter(|_| start < end).map(part).collect()
+    }
+
     /// Adds an attribute to the dimensions that are kept.
     pub fn add_dimension(&mut self, name: &str) {
         if let Some(names) = &mut self.dimensions

@@ -6,6 +6,7 @@
 
 pub(crate) mod chunk;
 pub(crate) mod directory;
+pub(crate) mod table;
 pub(crate) mod writer;
 
 #[cfg(test)]

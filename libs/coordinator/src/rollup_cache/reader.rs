@@ -1,7 +1,8 @@
-//! Reads the rollup of a scope. Whole hours and days come from merged rollups, and recent minutes from
+//! Reads the rollup of a scope. Earlier periods come from merged rollups, and recent minutes from
 //! a checkpoint, where these are up to date. The other minutes come from blocks and heads.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use clew_query::{PartialRollup, RollupPlan, RollupSum, SplitSet};
 use clew_rollup::{Minute, RollupSelection, decode_chunks};
@@ -101,11 +102,16 @@ impl RollupReader<'_> {
             Ok(directory) => directory,
             Err(error) => return Ok(Err(error)),
         };
-        let mut reads = stream::iter(directory.ranges(selection))
-            .map(|range| self.store.chunks(stored, range))
+        let mut reads = Vec::new();
+        for (part, ranges) in directory.reads(selection) {
+            let part = Arc::new(part);
+            reads.extend(ranges.into_iter().map(|range| (Arc::clone(&part), range)));
+        }
+        let mut reads = stream::iter(reads)
+            .map(|(part, range)| async move { (part, self.store.chunks(stored, range).await) })
             .buffered(READS_AT_ONCE);
-        while let Some(chunks) = reads.next().await {
-            let (total, selection) = (sum.clone(), selection.clone());
+        while let Some((selection, chunks)) = reads.next().await {
+            let total = sum.clone();
             let add = move || {
                 total.add(decode_chunks(&chunks?, &selection).map_err(damaged)?);
                 Ok(())

@@ -3,16 +3,17 @@
 //! It consists of its length, a checksum, a version, the options, the overflowing services, and the
 //! groups of chunks. Chunks follow in the order in which they are listed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::wire::put_varint;
 
 use super::chunk::{checksum, decode_chunks};
+use super::table::RollupTable;
 use crate::cardinality::ServiceOverflow;
 use crate::codec::input::{OUT_OF_RANGE, RollupDecodeError, RollupInput, SHORT, put_text, reader};
-use crate::families::SeriesFamily;
+use crate::families::{FamilySet, SeriesFamily};
 use crate::minute::Minute;
 use crate::options::RollupOptions;
 use crate::rollup::Rollup;
@@ -28,35 +29,6 @@ pub const DIRECTORY_READ_BYTES: u64 = 32 << 10;
 
 /// Adjacent chunks are read together up to this size.
 const READ_BYTES_MAX: u64 = 1 << 20;
-
-/// One way in which a family is stored. Every family has the plain table. Others make common queries
-/// cheaper.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct RollupTable {
-    pub(super) family: SeriesFamily,
-    pub(super) has_names: bool,
-    pub(super) has_histograms: bool,
-    /// Whether calls are partitioned by their server instead of their client.
-    pub(super) by_server: bool,
-    /// The minutes in one cell.
-    pub(super) step: u32,
-}
-
-impl RollupTable {
-    /// The minutes that a chunk covers at most: an hour of minutes, a day of hours, or 32 days.
-    pub(super) const fn period(&self) -> u32 {
-        match self.step {
-            ..60 => 60,
-            60..1440 => 1440,
-            _ => 32 * 1440,
-        }
-    }
-
-    fn has_details_for(&self, selection: &RollupSelection) -> bool {
-        (self.has_names || !selection.names)
-            && (self.has_histograms || !selection.histograms.contains(self.family))
-    }
-}
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ChunkEntry {
@@ -101,8 +73,7 @@ impl RollupDirectory {
             [*replaced, *dropped].into_iter().for_each(|spans| put_varint(&mut out, spans));
         }
         for ((table, start), chunks) in &self.groups {
-            let flags = [table.has_names, table.has_histograms, table.by_server].map(u8::from);
-            out.extend([table.family.number(), flags[0] | flags[1] << 1 | flags[2] << 2]);
+            out.extend([table.family.number(), table.flags()]);
             let mut put = |number: u32| put_varint(&mut out, number.into());
             [table.step, *start, u32::try_from(chunks.len()).unwrap_or(u32::MAX)]
                 .into_iter()
@@ -202,6 +173,40 @@ impl RollupDirectory {
         selection.families.iter().filter_map(best).flat_map(|(_, ranges)| ranges.clone()).collect()
     }
 
+    /// Like [`Self::ranges`], but a range of minutes may be divided, so that its middle comes from longer
+    /// steps than its ends. Each range is decoded with the selection beside it.
+    pub fn reads(&self, selection: &RollupSelection) -> Vec<(RollupSelection, Vec<Range<u64>>)> {
+        let read = |part: RollupSelection| {
+            let ranges = self.ranges(&part);
+            (part, ranges)
+        };
+        let bytes = |reads: &Vec<(RollupSelection, Vec<Range<u64>>)>| -> u64 {
+            reads.iter().flat_map(|(_, ranges)| ranges).map(|range| range.end - range.start).sum()
+        };
+        let mut reads = Vec::new();
+        for family in selection.families.iter() {
+            let whole =
+                RollupSelection { families: FamilySet::NONE.with(family), ..selection.clone() };
+            let tables = self.groups.keys().map(|(table, _)| table);
+            let tables = tables.filter(|of| of.family == family && of.has_details_for(selection));
+            let steps = Vec::from_iter(BTreeSet::from_iter(tables.map(|table| table.step)));
+            // If minutes were dropped, a part with an unaligned end would get a whole step.
+            let divisions = 1..=if steps.first() == Some(&1) { steps.len() } else { 1 };
+            let divide = |count: usize| {
+                let parts = whole.divide_by_steps(steps.get(1..count).unwrap_or_default());
+                Vec::from_iter(parts.into_iter().map(read))
+            };
+            reads.extend(divisions.map(divide).min_by_key(bytes).into_iter().flatten());
+        }
+        reads.retain(|(_, ranges)| !ranges.is_empty());
+        reads
+    }
+
+    /// The shortest step in which it has all details.
+    pub fn resolution(&self) -> u32 {
+        self.groups.keys().map(|(table, _)| table.step).min().unwrap_or(1)
+    }
+
     /// Decodes the selected part of a rollup that is entirely in memory.
     ///
     /// # Errors
@@ -212,10 +217,12 @@ impl RollupDirectory {
         selection: &RollupSelection,
     ) -> Result<Rollup, RollupDecodeError> {
         let mut sum = Rollup { without_ids: self.options.replace_ids, ..Rollup::default() };
-        for range in self.ranges(selection) {
-            let [start, end] =
-                [range.start, range.end].map(|at| usize::try_from(at).unwrap_or(usize::MAX));
-            sum.merge(decode_chunks(stored.get(start..end).ok_or(SHORT)?, selection)?);
+        for (part, ranges) in self.reads(selection) {
+            for range in ranges {
+                let [start, end] =
+                    [range.start, range.end].map(|at| usize::try_from(at).unwrap_or(usize::MAX));
+                sum.merge(decode_chunks(stored.get(start..end).ok_or(SHORT)?, &part)?);
+            }
         }
         Ok(sum)
     }
@@ -230,13 +237,8 @@ fn read_group(
     input: &mut RollupInput<'_>,
 ) -> Result<((RollupTable, Minute), Vec<ChunkEntry>), RollupDecodeError> {
     let [family, flags] = input.array()?;
-    let table = RollupTable {
-        family: *SeriesFamily::ALL.get(usize::from(family)).ok_or(OUT_OF_RANGE)?,
-        has_names: flags & 1 != 0,
-        has_histograms: flags & 2 != 0,
-        by_server: flags & 4 != 0,
-        step: input.varint_u32()?,
-    };
+    let family = *SeriesFamily::ALL.get(usize::from(family)).ok_or(OUT_OF_RANGE)?;
+    let table = RollupTable::from_flags(family, flags, input.varint_u32()?);
     let (start, mut chunks, mut last) = (input.varint_u32()?, Vec::new(), 0u32);
     for _ in 0..input.count(3)? {
         let first = last.wrapping_add(input.varint_u32()?);

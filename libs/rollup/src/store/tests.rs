@@ -1,5 +1,6 @@
 //! A stored rollup gives the same cells as one in memory, and a query reads little more than it needs.
 
+use clew_model::semconv::CountingRules;
 use proptest::prelude::*;
 
 use crate::codec::tests::{rollups, selected, selections};
@@ -9,19 +10,16 @@ use crate::{
 };
 
 fn write(rollup: &Rollup, partitions: u32, has_all_tables: bool) -> Vec<u8> {
-    let mut writer = RollupWriter::new(RollupOptions::DEFAULT, &[1, 60]).unwrap();
+    let options = RollupOptions::DEFAULT.with_rules(CountingRules::V3);
+    let mut writer = RollupWriter::new(options, &[1, 5, 15, 60]).unwrap();
     if has_all_tables {
         writer = writer.with_all_tables();
     }
     for number in 0..partitions {
-        let (set, [mut by_client, mut by_server]) =
-            (ServiceSet::partition(number, partitions), [(); 2].map(|()| rollup.clone()));
-        by_client.project(&RollupSelection { services: set.clone(), ..RollupSelection::STORED });
-        writer.add(&by_client).unwrap();
-        if has_all_tables {
-            by_server.project(&RollupSelection { servers: set, ..RollupSelection::STORED });
-            writer.add_calls_by_server(&by_server).unwrap();
-        }
+        let services = ServiceSet::partition(number, partitions);
+        writer
+            .add(&rollup.select(&RollupSelection { services, ..RollupSelection::STORED }))
+            .unwrap();
     }
     writer.finish()
 }
@@ -83,4 +81,29 @@ fn a_query_reads_only_the_services_and_the_level_that_it_needs() {
     let totals = RollupSelection { names: false, step: 60, ..all.clone() };
     assert!(bytes(&many, &totals) * 10 < bytes(&many, &all));
     assert_eq!(bytes(&many, &RollupSelection { minutes: 60..120, ..all }), 0);
+}
+
+#[test]
+fn only_the_ends_of_a_range_are_read_by_the_minute() {
+    let rollup = fleet(200);
+    let stored = write(&rollup, 3, true);
+    let directory = RollupDirectory::parse(&stored).unwrap();
+    let counts = |minutes, step| RollupSelection {
+        minutes,
+        step,
+        families: FamilySet::from_slice(&[SeriesFamily::Operations]),
+        histograms: FamilySet::NONE,
+        names: false,
+        ..RollupSelection::ALL
+    };
+    for step in [1, 2, 5, 10, 15, 60, RollupSelection::WHOLE_RANGE] {
+        for minutes in [0..60, 3..58, 14..16, 15..45, 16..29, 44..u32::MAX] {
+            let selection = counts(minutes, step);
+            let expected = rollup.select(&selection);
+            assert_eq!(directory.decode(&stored, &selection).unwrap(), expected, "{selection:?}");
+        }
+    }
+    let parts = directory.reads(&counts(3..58, RollupSelection::WHOLE_RANGE));
+    let by_minute = parts.iter().filter(|(part, _)| !part.fits_step(5));
+    assert_eq!(Vec::from_iter(by_minute.map(|(part, _)| part.minutes.clone())), [3..5, 55..58]);
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::chunk::ChunkWriter;
-use super::directory::{ChunkEntry, RollupDirectory, RollupTable};
+use super::directory::{ChunkEntry, RollupDirectory};
+use super::table::RollupTable;
 use crate::codec::RollupCell;
 use crate::codec::layout::SeriesLayout;
 use crate::families::{FamilySet, SeriesFamily};
-use crate::histogram::DurationHistogram;
 use crate::minute::Minute;
 use crate::options::RollupOptions;
 use crate::rollup::Rollup;
@@ -20,6 +20,9 @@ const CHUNK_CELLS: usize = 4096;
 /// In a block, a further table is only stored if it is this many times smaller than the plain one.
 const SAVING_MIN: usize = 4;
 
+/// In a sum, a longer step is stored if it has this many times fewer cells than the step before.
+const SUM_SAVING_MIN: usize = 2;
+
 /// A block with fewer cells of operations is read quickly enough without a table of totals.
 const TOTALS_CELLS_MIN: usize = 16 * CHUNK_CELLS;
 
@@ -30,7 +33,7 @@ const OVERFLOWING_SERVICES_MAX: usize = 16;
 pub struct RollupWriter {
     directory: RollupDirectory,
     steps: Vec<u32>,
-    /// Whether all tables are written, however little they save.
+    /// Whether the [further tables](RollupTable::reductions) of a sum are written.
     is_exhaustive: bool,
     /// The families that are added with their names.
     named: FamilySet,
@@ -68,6 +71,16 @@ impl FamilyExtent {
     }
 }
 
+/// The number of cells that a family would have in steps of this many minutes.
+fn count_cells(rollup: &Rollup, family: SeriesFamily, step: u32) -> usize {
+    let mut last_steps = vec![None; rollup.keys.all().len()];
+    let is_first = |(minute, series, _): &RollupCell<'_>| {
+        let at = minute / step.max(1);
+        last_steps[*series as usize].replace(at) != Some(at)
+    };
+    rollup.family_cells(family).filter(is_first).count()
+}
+
 impl RollupWriter {
     /// Each of `steps` is a number of minutes that are combined into one. The first is always
     /// written, and longer ones if they make long ranges much quicker to read.
@@ -86,8 +99,7 @@ impl RollupWriter {
         })
     }
 
-    /// Writes all steps, the totals of services, and these and calls without histograms. This is for a
-    /// rollup that exists only to make queries cheap.
+    /// Writes tables for all common queries. This is for a sum, which exists only to make them cheap.
     #[must_use]
     pub fn with_all_tables(self) -> RollupWriter {
         RollupWriter { is_exhaustive: true, ..self }
@@ -99,63 +111,72 @@ impl RollupWriter {
         RollupWriter { named, ..self }
     }
 
-    /// Adds the next partition of services, in ascending order.
+    /// Adds a partition of the services.
     ///
     /// # Errors
     /// If the compressor fails.
     pub fn add(&mut self, rollup: &Rollup) -> io::Result<()> {
         self.record_overflow(rollup);
         for family in SeriesFamily::ALL {
-            let plain = RollupTable {
-                family,
-                has_names: self.named.contains(family),
-                has_histograms: true,
-                by_server: false,
-                step: 1,
-            };
-            let Some(plain_bytes) = self.add_steps(rollup, plain, None)? else { continue };
-            if family == SeriesFamily::Operations {
+            let plain = RollupTable::plain(family, self.named.contains(family));
+            if self.is_exhaustive {
+                self.add_sum_tables(rollup, plain)?;
+            } else if let Some(plain_bytes) = self.add_steps(rollup, plain, None)?
+                && family == SeriesFamily::Operations
+            {
                 let table = RollupTable { has_names: false, ..plain };
                 let is_large = rollup.family_cells(family).count() >= TOTALS_CELLS_MIN;
                 if self.may_store(RollupTable { step: self.first_step(), ..table }, is_large) {
-                    let totals = rollup.totals(family);
-                    self.add_steps(&totals, table, Some(plain_bytes))?;
-                    if self.is_exhaustive {
-                        self.add_counts(totals, table)?;
-                    }
-                }
-            } else if family == SeriesFamily::Calls && self.is_exhaustive {
-                self.add_counts(rollup.downsample(family, 1), plain)?;
-            } else if family.has_totals() && plain.has_names && self.is_exhaustive {
-                let table = RollupTable { has_names: false, ..plain };
-                let totals = rollup.totals(family);
-                self.add_steps(&totals, table, None)?;
-                if family == SeriesFamily::OwnTimes {
-                    self.add_counts(totals, table)?;
+                    self.add_steps(&rollup.select(&table.selection()), table, Some(plain_bytes))?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Adds a table without its histograms, whose size grows with the traffic.
-    fn add_counts(&mut self, mut rollup: Rollup, table: RollupTable) -> io::Result<()> {
-        for stats in rollup.minutes.values_mut().flat_map(|cells| cells.all_stats_mut()) {
-            stats.durations = DurationHistogram::count_only(stats.count);
+    fn add_sum_tables(&mut self, rollup: &Rollup, plain: RollupTable) -> io::Result<()> {
+        if rollup.family_cells(plain.family).next().is_none() {
+            return Ok(());
         }
-        self.add_steps(&rollup, RollupTable { has_histograms: false, ..table }, None).map(drop)
+        self.add_sum_steps(rollup, plain)?;
+        let mut previous: Option<(RollupTable, Rollup)> = None;
+        for table in plain.reductions(self.directory.options.rules) {
+            if table.by_server {
+                self.add_sum_steps(rollup, table)?;
+            } else if self.steps.iter().any(|step| table.suits_step(*step)) {
+                let selection = table.selection();
+                let smaller = previous.as_ref().filter(|(of, _)| of.has_details_for(&selection));
+                let reduced = smaller.map_or(rollup, |(_, rollup)| rollup).select(&selection);
+                self.add_sum_steps(&reduced, table)?;
+                previous = Some((table, reduced));
+            }
+        }
+        Ok(())
     }
 
-    /// Adds the next partition of a second copy of the calls, in which those to one server are
-    /// adjacent. If this is used, it must get all calls.
-    ///
-    /// # Errors
-    /// If the compressor fails.
-    pub fn add_calls_by_server(&mut self, rollup: &Rollup) -> io::Result<()> {
-        let family = SeriesFamily::Calls;
-        let table =
-            RollupTable { family, has_names: true, has_histograms: true, by_server: true, step: 1 };
-        self.add_steps(rollup, table, None).map(drop)
+    /// Adds a table of a sum in the steps that suit it. Each is computed from the one before.
+    fn add_sum_steps(&mut self, rollup: &Rollup, table: RollupTable) -> io::Result<()> {
+        let (mut coarser, mut cells_before) = (None, usize::MAX);
+        for step in self.steps.clone().into_iter().filter(|step| table.suits_step(*step)) {
+            let (table, finer) =
+                (RollupTable { step, ..table }, coarser.as_ref().unwrap_or(rollup));
+            let cells = count_cells(finer, table.family, step);
+            if !*self.is_stored.entry(table).or_insert(cells <= cells_before / SUM_SAVING_MIN) {
+                continue;
+            }
+            cells_before = cells;
+            coarser = (step > 1).then(|| finer.downsample(table.family, step));
+            let chunks = self.encode_table(coarser.as_ref().unwrap_or(rollup), table)?;
+            self.store(table, chunks);
+        }
+        Ok(())
+    }
+
+    fn store(&mut self, table: RollupTable, chunks: TableChunks) {
+        for (start, entry, bytes) in chunks {
+            self.directory.groups.entry((table, start)).or_default().push(entry);
+            self.chunks.entry((table, start)).or_default().extend(bytes);
+        }
     }
 
     /// The size of the chunks so far.
@@ -166,6 +187,7 @@ impl RollupWriter {
     /// The directory and the chunks.
     pub fn finish(self) -> Vec<u8> {
         let mut out = self.directory.encode();
+        out.reserve_exact(self.chunks.values().map(Vec::len).sum());
         self.chunks.into_values().for_each(|chunks| out.extend(chunks));
         out
     }
@@ -187,13 +209,13 @@ impl RollupWriter {
 
     /// Whether a table is worth encoding. If it is not, that holds for later partitions as well.
     fn may_store(&mut self, table: RollupTable, is_promising: bool) -> bool {
-        if !is_promising && !self.is_exhaustive {
+        if !is_promising {
             self.is_stored.entry(table).or_insert(false);
         }
         self.is_stored.get(&table) != Some(&false)
     }
 
-    /// Adds a table in all steps that are worth it. `plain_bytes` is the size of the table that makes
+    /// Adds a table of a block in all steps that are worth it. `plain_bytes` is the size of the table that makes
     /// this one optional, if there is one. Returns the size in the first step, unless there are no
     /// cells.
     fn add_steps(
@@ -222,15 +244,11 @@ impl RollupWriter {
             let chunks = self.encode_table(coarser.as_ref().unwrap_or(rollup), table)?;
             let bytes: usize = chunks.iter().map(|(.., bytes)| bytes.len()).sum();
             // Calls are a small part of a rollup, and maps read them for days at a time.
-            let is_worth_it = self.is_exhaustive
-                || table.family == SeriesFamily::Calls
+            let is_worth_it = table.family == SeriesFamily::Calls
                 || first_bytes.or(plain_bytes).is_none_or(|larger| bytes * SAVING_MIN <= larger);
             first_bytes.get_or_insert(bytes);
             if *self.is_stored.entry(table).or_insert(is_worth_it) {
-                for (start, entry, bytes) in chunks {
-                    self.directory.groups.entry((table, start)).or_default().push(entry);
-                    self.chunks.entry((table, start)).or_default().extend(bytes);
-                }
+                self.store(table, chunks);
             } else if step == self.first_step() {
                 break;
             }

@@ -214,9 +214,9 @@ impl QueryScope<'_> {
 /// What to read of a run for a selection, if anything.
 fn select_from_run(run: &Run, selection: &RollupSelection) -> Option<RollupSelection> {
     let (start, end) = (selection.minutes.start.max(run.valid_from_minute), selection.minutes.end);
-    // Without bounds, the run may answer from its hourly totals.
-    let is_inside = start <= run.from_minute && run.until_minute <= end;
-    let minutes = if is_inside { 0..Minute::MAX } else { start..end };
+    // Without bounds, the run may answer from its longest steps.
+    let first = if start <= run.from_minute { 0 } else { start };
+    let minutes = first..if run.until_minute <= end { Minute::MAX } else { end };
     (start.max(run.from_minute) < end.min(run.until_minute)
         && run_services(run).overlaps(&selection.services))
     .then(|| RollupSelection { minutes, ..selection.clone() })

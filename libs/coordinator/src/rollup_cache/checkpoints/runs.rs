@@ -9,9 +9,9 @@ use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::rollup_checkpoint::Run;
 use clew_proto::query::v1::{WriteRunRequest, WriteRunResponse};
 use clew_query::{RollupPlan, SplitSet};
-use clew_rollup::{FamilySet, Minute, RollupSelection, ServiceSet};
+use clew_rollup::{FamilySet, Minute, RollupSelection, SHORT_STEP_MINUTES, ServiceSet};
 use clew_runtime::{Rng, ServiceError};
-use futures::future::try_join_all;
+use futures::stream::{self, StreamExt, TryStreamExt};
 
 use super::keys::run_key;
 use crate::error::{invalid_request, to_service_error};
@@ -19,12 +19,15 @@ use crate::fanout::block_placer::BlockClient;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::RollupReader;
-use crate::rollup_cache::encode::{require_complete, select_all};
+use crate::rollup_cache::encode::{SumSpec, require_complete, select_all};
 use crate::routing::PeerQuerier;
 use crate::timeout::with_timeout;
 
 /// A query about all services reads each partition, and each of them joins the split traces again.
 const PARTITIONS_MAX: u64 = 16;
+
+/// The expected size of a partition is at most the memory of a query divided by this.
+const OBJECT_MEMORY_DIVISOR: u64 = 3;
 
 /// What goes into a run.
 #[derive(Clone, Copy)]
@@ -81,7 +84,11 @@ impl RunWriter<'_> {
             queriers.clear();
         }
         let wanted = spec.bytes / context.config.merge_rollups_above.0.max(1);
-        let partitions = wanted.min(PARTITIONS_MAX).min(queriers.len() as u64).max(1);
+        // An object is held in memory until it is uploaded.
+        let fitting = spec.bytes.div_ceil(context.reads.query_limit() / OBJECT_MEMORY_DIVISOR);
+        let is_divisible = !queriers.is_empty();
+        let partitions = wanted.min(queriers.len() as u64).max(fitting * u64::from(is_divisible));
+        let partitions = partitions.clamp(1, PARTITIONS_MAX);
         let partitions = u32::try_from(partitions).unwrap_or(1);
         let (options, created_unix_nanos) = (context.rollup_options(), context.clock.now_unix().0);
         let all = RollupSelection { families: spec.families, ..select_all(spec.minutes, &options) };
@@ -105,7 +112,8 @@ impl RunWriter<'_> {
                 }
             }
         });
-        let written: Vec<WriteRunResponse> = try_join_all(Vec::from_iter(writes)).await?;
+        let writes = stream::iter(Vec::from_iter(writes)).buffered(queriers.len().max(1));
+        let written: Vec<WriteRunResponse> = writes.try_collect().await?;
         let passes = written.iter().map(|partition| partition.passes).max();
         history.passes.store(passes.unwrap_or(1), Ordering::Relaxed);
         Ok(written.into_iter().filter_map(|partition| partition.run).collect())
@@ -179,10 +187,15 @@ impl RunWriter<'_> {
             let sum = scope.with_range(plan.range()).roll_up(&plan, split, &mut missing).await;
             require_complete(sum, &missing)
         };
-        let steps: &[u32] = if run.level == 0 { &[1] } else { &[1, HOUR_MINUTES] };
-        let sum = context
-            .encode_sum(&snapshot.tenant, plan, steps, &mut passes, &|plan| Box::pin(read(plan)))
-            .await?;
+        let steps: &[u32] =
+            if run.level == 0 { &[1] } else { &[1, SHORT_STEP_MINUTES, HOUR_MINUTES] };
+        let mut blocks = match input {
+            RunInput::Sources(_) => snapshot.select_blocks(plan.range(), |_| true),
+            RunInput::Runs(_) => Vec::new(),
+        };
+        blocks.retain(|block| !block.is_summed);
+        let spec = SumSpec { tenant: &snapshot.tenant, plan, steps, blocks: &blocks };
+        let sum = context.encode_sum(spec, &mut passes, &|plan| Box::pin(read(plan))).await?;
         context.metrics.run_partitions.inc();
         let Some(minutes) = sum.minutes else { return Ok(WriteRunResponse { run: None, passes }) };
         let run = Run {

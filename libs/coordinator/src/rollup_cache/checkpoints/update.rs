@@ -9,7 +9,7 @@ use clew_model::UnixNanos;
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_proto::query::v1::rollup_checkpoint::{Run, StrayTraces};
 use clew_query::{SplitSet, decode_ids, encode_ids};
-use clew_rollup::{FamilySet, Minute, to_minute};
+use clew_rollup::{FamilySet, Minute, SHORT_STEP_MINUTES, to_minute};
 use clew_runtime::ServiceError;
 
 use super::manifest::MatchedCheckpoint;
@@ -28,6 +28,13 @@ const BACKFILL_MINUTES: u32 = 10;
 /// has few runs at any rate of flushes, and none has to be decoded for far more minutes than are needed.
 const MERGED_RUNS: usize = 8;
 const MERGE_PERIOD: Duration = Duration::from_secs(600);
+
+/// New flushes go into several runs if they end further apart than this, and each run gets this many.
+const RUN_MINUTES_MAX: u32 = 15;
+const FLUSHES_MIN: usize = 8;
+
+/// Up to this size in all, runs are merged whichever minutes they have.
+const SMALL_RUNS_BYTES: u64 = 16 << 20;
 
 /// Blocks are about this many times as large as their sum.
 const BLOCK_BYTES_PER_RUN_BYTE: u64 = 4;
@@ -79,9 +86,15 @@ impl CheckpointUpdate<'_> {
         let strays = self.scope.continued_strays(previous, &mut missing).await;
         let strays = require_complete(strays, &missing)?;
         let scope = self.scope.with_snapshot(&previous.sources);
-        let minutes = self.manifest.from_minute..Minute::MAX;
-        let run = self.write_run(scope, RunInput::Sources(&strays), minutes, 0).await?;
-        self.manifest.runs.extend(run);
+        let new = previous.sources.select_blocks(scope.range, |_| true);
+        let now = scope.context.clock.now_unix();
+        let ends = new.iter().filter(|of| !of.is_summed).map(|of| of.block.max_time.min(now));
+        let ends = Vec::from_iter(ends.map(|end| to_minute(end.0)));
+        for (minutes, level) in plan_runs(self.manifest.from_minute, ends) {
+            let scope = scope.with_range(time_range(&minutes));
+            let run = self.write_run(scope, RunInput::Sources(&strays), minutes, level).await?;
+            self.manifest.runs.extend(run);
+        }
         self.add_strays(scope).await
     }
 
@@ -174,6 +187,27 @@ impl CheckpointUpdate<'_> {
     }
 }
 
+/// The minutes and the level of each run for some flushes, whose spans end in these minutes. After an
+/// import or an outage, they may cover hours, which would not fit into memory at once.
+fn plan_runs(from: Minute, mut ends: Vec<Minute>) -> Vec<(Range<Minute>, u32)> {
+    ends.sort_unstable();
+    let (mut runs, mut start, mut rest) = (Vec::new(), from, ends.as_slice());
+    loop {
+        let first = rest.first().map_or(start, |first| start.max(*first));
+        let count = rest.partition_point(|end| *end < first.saturating_add(RUN_MINUTES_MAX));
+        let (taken, later) = rest.split_at(count.max(FLUSHES_MIN).min(rest.len()));
+        let last = taken.last().map_or(first, |last| first.max(*last));
+        // A long run is like one that was merged, and has the same tables.
+        let level = u32::from(last - first >= SHORT_STEP_MINUTES);
+        if later.is_empty() {
+            runs.push((start..Minute::MAX, level));
+            return runs;
+        }
+        runs.push((start..last + 1, level));
+        (start, rest) = (last + 1, later);
+    }
+}
+
 /// The partitions of the last runs, if these are due to be merged.
 fn mergeable_runs(all: &[Run]) -> Option<&[Run]> {
     let lengths = Vec::from_iter(all.chunk_by(is_same_run).map(<[Run]>::len));
@@ -181,5 +215,24 @@ fn mergeable_runs(all: &[Run]) -> Option<&[Run]> {
     let (first, last) = (runs.first()?, runs.last()?);
     let period = UnixNanos(last.created_unix_nanos).since(UnixNanos(first.created_unix_nanos));
     let are_alike = runs.iter().all(|run| run.level == first.level);
-    (period <= MERGE_PERIOD && first.level != BACKFILL_LEVEL && are_alike).then_some(runs)
+    // Large runs of different minutes have hardly a cell in common.
+    let end = |run: &Run| run.until_minute.min(to_minute(run.created_unix_nanos));
+    let overlap = end(first).abs_diff(end(last)) <= RUN_MINUTES_MAX
+        || runs.iter().map(|run| run.added_bytes).sum::<u64>() <= SMALL_RUNS_BYTES;
+    (period <= MERGE_PERIOD && first.level != BACKFILL_LEVEL && are_alike && overlap)
+        .then_some(runs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backlog_of_flushes_is_divided_by_time() {
+        assert_eq!(plan_runs(10, vec![]), [(10..Minute::MAX, 0)]);
+        assert_eq!(plan_runs(10, vec![100; 50]), [(10..Minute::MAX, 0)]);
+        assert_eq!(plan_runs(10, vec![20, 100]), [(10..Minute::MAX, 1)]);
+        let backlog = plan_runs(10, (100..132).collect());
+        assert_eq!(backlog, [(10..115, 1), (115..130, 1), (130..Minute::MAX, 0)]);
+    }
 }

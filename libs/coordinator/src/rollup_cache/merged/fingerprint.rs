@@ -5,14 +5,13 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use clew_catalog::{CatalogView, ObjectMeta, TenantBlock};
-use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_model::{TenantId, TimeRange, UnixNanos, inject_bug};
 use clew_ring::hash::hash;
 use clew_rollup::{RollupOptions, to_minute};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 
-use super::period::{RollupPeriod, time_range};
+use super::period::{PERIOD_LENGTHS, RollupPeriod, time_range};
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -99,13 +98,13 @@ impl FingerprintCache {
     }
 }
 
-/// The hours and the days whose rollups depend on a block.
-fn periods_near(block: &TenantBlock, horizon: u64) -> [RangeInclusive<RollupPeriod>; 2] {
+/// The periods of each length whose rollups depend on a block.
+fn periods_near(block: &TenantBlock, horizon: u64) -> [RangeInclusive<RollupPeriod>; 3] {
     // Late log records may name failures.
     let (start, end) = block.times_with_logs();
     let end = if block.has_only_logs() { end } else { end.max(block.time_bound()) };
     let near = TimeRange { start, end }.widened(horizon);
-    [HOUR_MINUTES, DAY_MINUTES].map(|length| {
+    PERIOD_LENGTHS.map(|length| {
         let containing = |time: UnixNanos| RollupPeriod::containing(to_minute(time.0), length);
         containing(near.start)..=containing(near.end.max(near.start))
     })

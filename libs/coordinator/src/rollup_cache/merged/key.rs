@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use clew_model::TenantId;
-use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 
-use super::period::RollupPeriod;
+use super::period::{PERIOD_LENGTHS, RollupPeriod};
 use crate::rollup_cache::store::{ObjectListing, tenant_hash};
 
 pub(super) const PREFIX: &str = "merged-rollups";
@@ -32,13 +31,24 @@ impl MergedRollupKey {
         MergedRollupKey { tenant: tenant_hash(tenant), period, fingerprint }
     }
 
+    /// Those of some keys that are of the [parts](RollupPeriod::parts) of this one.
+    pub(super) fn parts_among<T>(
+        self,
+        keys: &BTreeMap<MergedRollupKey, T>,
+    ) -> impl Iterator<Item = MergedRollupKey> {
+        let parts = self.period.parts().filter(move |part| *part != self.period);
+        parts.flat_map(move |period| {
+            let key = |fingerprint| MergedRollupKey { period, fingerprint, ..self };
+            keys.range(key(0)..=key(u128::MAX)).map(|(key, _)| *key)
+        })
+    }
+
     fn parse(key: &str) -> Option<MergedRollupKey> {
         let (tenant, name) = key.strip_prefix(PREFIX)?.strip_prefix('/')?.split_once('/')?;
         let [start, length, fingerprint] = *name.split('-').collect::<Vec<_>>() else {
             return None;
         };
-        let length =
-            length.parse().ok().filter(|length| [HOUR_MINUTES, DAY_MINUTES].contains(length))?;
+        let length = length.parse().ok().filter(|length| PERIOD_LENGTHS.contains(length))?;
         let parsed = MergedRollupKey {
             tenant: u64::from_str_radix(tenant, 16).ok()?,
             period: RollupPeriod::containing(start.parse().ok()?, length),
@@ -57,6 +67,8 @@ impl std::fmt::Display for MergedRollupKey {
 
 #[cfg(test)]
 mod tests {
+    use clew_model::time::HOUR_MINUTES;
+
     use super::*;
 
     #[test]

@@ -1,10 +1,11 @@
 //! Writes the merged rollups that are missing, and deletes those that are out of date.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::CatalogView;
+use clew_model::semconv::CountingRules;
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_model::{TenantId, TimeRange};
 use clew_query::{PartialRollup, RollupPlan};
@@ -19,15 +20,16 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::RollupCacheWriter;
 use crate::rollup_cache::RollupReader;
-use crate::rollup_cache::encode::{require_complete, select_all};
+use crate::rollup_cache::encode::{SumSpec, require_complete, select_all};
 use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The pause between two rounds. A period is merged once its blocks are the same in both.
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The pause is at least this many times as long as the round, so that queries get most of the CPU.
-const PAUSE_FACTOR: u32 = 3;
+/// An hour is divided into quarters if its blocks have this many bytes, and a day leaves the hours to
+/// their own objects if these have as many. An object is held in memory until it is uploaded.
+const LARGE_PERIOD_BYTES: u64 = 128 << 20;
 
 /// A round starts no further merge after this time.
 const ROUND_DURATION_MAX: Duration = Duration::from_secs(10);
@@ -52,6 +54,8 @@ pub(crate) struct RollupMerger<'a> {
     /// When the bucket was last found to have exactly those.
     complete_at: Option<Duration>,
     failed_at: BTreeMap<MergedRollupKey, Duration>,
+    /// The partitions that the last period of each tenant and length needed.
+    partitions: BTreeMap<(TenantId, u32), u32>,
 }
 
 impl<'a> RollupMerger<'a> {
@@ -61,6 +65,7 @@ impl<'a> RollupMerger<'a> {
             wanted: WantedRollups::new(),
             complete_at: None,
             failed_at: BTreeMap::new(),
+            partitions: BTreeMap::new(),
         }
     }
 
@@ -77,7 +82,8 @@ impl<'a> RollupMerger<'a> {
                 Some(Err(error)) => tracing::debug!(problem = %error, "cannot merge rollups"),
                 None => return,
             }
-            pause = ROUND_INTERVAL.max(clock.monotonic().saturating_sub(began) * PAUSE_FACTOR);
+            // Queries get at least half of the time.
+            pause = ROUND_INTERVAL.max(clock.monotonic().saturating_sub(began));
         }
     }
 
@@ -96,14 +102,15 @@ impl<'a> RollupMerger<'a> {
             return Ok(0);
         }
         self.complete_at = None;
-        let stored = parse_listing(&self.writer.store.list(PREFIX).await?);
+        let mut stored = parse_listing(&self.writer.store.list(PREFIX).await?);
         for key in stored.keys().filter(|key| !self.wanted.contains_key(key)) {
             self.writer.store.delete(&key.to_string()).await?;
         }
+        self.partitions.retain(|(tenant, _), _| view.tenants().any(|known| known == tenant));
         self.failed_at.retain(|_, at| began < *at + RETRY_DELAY);
         let mut missing: Vec<_> =
-            self.wanted.iter().filter(|(key, _)| !stored.contains_key(key)).collect();
-        // Recent hours are queried most, and days are computed from hours.
+            self.wanted.iter().filter(|(key, _)| !stored.contains_key(*key)).collect();
+        // Recent periods are queried most, and longer ones are computed from shorter ones.
         missing.sort_by_key(|(key, _)| (key.period.length, std::cmp::Reverse(key.period.start)));
         let mut unmerged = missing.len();
         for (key, tenant) in missing {
@@ -113,8 +120,25 @@ impl<'a> RollupMerger<'a> {
             if context.clock.monotonic() > began + ROUND_DURATION_MAX {
                 break;
             }
-            match self.writer.merge_period(tenant, *key, &options).await {
-                Ok(is_stored) => unmerged -= usize::from(is_stored),
+            let parts = Vec::from_iter(key.parts_among(&self.wanted));
+            // It would be computed from blocks, and that is wasted if a part is still changing.
+            let Some(parts_bytes) = parts.iter().map(|part| stored.get(part)).sum::<Option<u64>>()
+            else {
+                continue;
+            };
+            let is_large = match key.period.length {
+                DAY_MINUTES => parts_bytes >= LARGE_PERIOD_BYTES && divides_periods(&options),
+                _ => !parts.is_empty(),
+            };
+            let partitions =
+                self.partitions.entry((tenant.clone(), key.period.length)).or_insert(1);
+            let steps = key.period.steps(is_large);
+            match self.writer.merge_period(tenant, *key, steps, &options, partitions).await {
+                Ok(Some(size)) => {
+                    stored.insert(*key, size);
+                    unmerged -= 1;
+                }
+                Ok(None) => {}
                 Err(error) => {
                     tracing::warn!(%tenant, %key, problem = %error, "cannot merge rollups");
                     self.failed_at.insert(*key, context.clock.monotonic());
@@ -137,25 +161,44 @@ impl<'a> RollupMerger<'a> {
             if !snapshot.has_block_bytes(TimeRange::ALL, bytes_min) {
                 continue;
             }
-            let inputs = self.writer.store.fingerprints.inputs(
-                &snapshot,
-                periods.iter().copied(),
-                options,
-                context.horizon(),
-            );
-            for (period, PeriodInputs { fingerprint, block_bytes }) in inputs {
-                if block_bytes >= bytes_min {
-                    let key = MergedRollupKey::new(tenant, period, fingerprint);
-                    wanted.insert(key, tenant.clone());
-                }
+            let inputs_of = |periods: Vec<RollupPeriod>| {
+                self.writer.store.fingerprints.inputs(
+                    &snapshot,
+                    periods,
+                    options,
+                    context.horizon(),
+                )
+            };
+            let mut inputs = inputs_of(periods.clone());
+            inputs.retain(|_, inputs| inputs.block_bytes >= bytes_min);
+            let large_hours = inputs.iter().filter(|(period, inputs)| {
+                period.length == HOUR_MINUTES
+                    && inputs.block_bytes >= large_hour_bytes(bytes_min)
+                    && divides_periods(options)
+            });
+            let quarters = large_hours.flat_map(|(hour, _)| hour.parts()).collect();
+            for (period, PeriodInputs { fingerprint, .. }) in
+                inputs_of(quarters).iter().chain(&inputs)
+            {
+                wanted.insert(MergedRollupKey::new(tenant, *period, *fingerprint), tenant.clone());
             }
         }
         wanted
     }
 }
 
+/// Earlier releases expect every hour to have minutes, and cannot read sums of these rules.
+fn divides_periods(options: &RollupOptions) -> bool {
+    options.rules >= CountingRules::V3
+}
+
+/// A low `querier.merge_rollups_above` also lowers this limit, so that small data sets have all layouts.
+fn large_hour_bytes(bytes_min: u64) -> u64 {
+    LARGE_PERIOD_BYTES.min(bytes_min.saturating_mul(1 << 15))
+}
+
 /// The hours that have begun and the days that are over, as far back as they are merged.
-fn recent_periods(now: Minute) -> BTreeSet<RollupPeriod> {
+fn recent_periods(now: Minute) -> Vec<RollupPeriod> {
     let periods = |length: u32, ages: std::ops::Range<u32>| {
         let minutes = ages.step_by(length as usize).filter_map(move |age| now.checked_sub(age));
         minutes.map(move |minute| RollupPeriod::containing(minute, length))
@@ -173,17 +216,19 @@ impl RollupCacheWriter<'_> {
         }
     }
 
-    /// Computes and stores a merged rollup. Returns `false` if it is too early for that.
+    /// Computes and stores a merged rollup. Returns its size, or `None` if it is too early for that.
     async fn merge_period(
         &self,
         tenant: &TenantId,
         key: MergedRollupKey,
+        steps: &[u32],
         options: &RollupOptions,
-    ) -> Result<bool, ServiceError> {
+        partitions: &mut u32,
+    ) -> Result<Option<u64>, ServiceError> {
         let (period, mut snapshot) =
             (key.period, self.context.snapshots.take(tenant, ShardSelection::All).await?);
         let selection = RollupSelection {
-            step: period.steps()[0],
+            step: steps[0],
             families: merged_families(options),
             ..select_all(period.minutes(), options)
         };
@@ -199,7 +244,7 @@ impl RollupCacheWriter<'_> {
             || !has_all_heads
             || self.reader(&snapshot, &plan).has_head_spans(&plan, period.minutes()).await
         {
-            return Ok(false);
+            return Ok(None);
         }
         snapshot.cuts.clear();
         snapshot.head_split_ids.clear();
@@ -207,9 +252,7 @@ impl RollupCacheWriter<'_> {
         let read = |plan: RollupPlan| async move {
             let (mut selections, families) =
                 (vec![plan.selection().clone()], merged_totals(options));
-            // The pass that orders calls by their server needs nothing else.
-            if families != FamilySet::NONE && plan.selection().families == merged_families(options)
-            {
+            if families != FamilySet::NONE {
                 selections.push(RollupSelection {
                     families,
                     names: false,
@@ -231,10 +274,10 @@ impl RollupCacheWriter<'_> {
             }
             Ok(sum)
         };
-        let sum = self
-            .context
-            .encode_sum(tenant, &plan, &period.steps(), &mut 1, &|plan| Box::pin(read(plan)))
-            .await?;
-        self.store.put(&key.to_string(), sum.added).await.map(|()| true)
+        let blocks = &snapshot.select_blocks(plan.range(), |_| true);
+        let spec = SumSpec { tenant, plan: &plan, steps, blocks };
+        let sum = self.context.encode_sum(spec, partitions, &|plan| Box::pin(read(plan))).await?;
+        let size = sum.added.len() as u64;
+        self.store.put(&key.to_string(), sum.added).await.map(|()| Some(size))
     }
 }

@@ -12,7 +12,7 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 use tokio::sync::Mutex;
 
 use super::key::{MergedRollupKey, parse_listing, tenant_prefix};
-use super::period::{PeriodSlice, cover, time_range};
+use super::period::time_range;
 use crate::fanout::leaf_query::RollupLeafQuery;
 use crate::rollup_cache::RollupReader;
 use crate::rollup_cache::reader::has_dimensions;
@@ -20,15 +20,18 @@ use crate::rollup_cache::store::{DAMAGED, StoredRollup};
 
 /// The families that merged rollups have in full.
 pub(crate) fn merged_families(options: &RollupOptions) -> FamilySet {
-    match options.rules >= CountingRules::V2 {
-        true => FamilySet::ALL.without(SeriesFamily::OwnTimes).without(SeriesFamily::Gaps),
-        false => FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]),
+    match options.rules {
+        CountingRules::V3 => FamilySet::ALL,
+        CountingRules::V2 => {
+            FamilySet::ALL.without(SeriesFamily::OwnTimes).without(SeriesFamily::Gaps)
+        }
+        _ => FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]),
     }
 }
 
-/// Those that they have without names. The details are only read for some services or short ranges.
+/// Those that they only have without names.
 pub(crate) fn merged_totals(options: &RollupOptions) -> FamilySet {
-    match options.rules >= CountingRules::V2 {
+    match options.rules == CountingRules::V2 {
         true => FamilySet::from_slice(&[SeriesFamily::OwnTimes, SeriesFamily::Gaps]),
         false => FamilySet::NONE,
     }
@@ -39,7 +42,7 @@ const LISTING_AGE_MAX: Duration = Duration::from_secs(30);
 /// A part of a selection, and the merged rollup that has it.
 struct MergedRollupSlice {
     key: MergedRollupKey,
-    size: u64,
+    stored: StoredRollup,
     minutes: Range<Minute>,
 }
 
@@ -59,9 +62,10 @@ impl RollupReader<'_> {
             // A sum of its own, so that nothing counts twice if the read fails halfway.
             let (of_slice, slice_reservation) =
                 (RollupSum::new(selection), Mutex::new(memory_budget::new_reservation()));
-            let stored =
-                StoredRollup { object: slice.key.to_string().into(), bytes: 0..slice.size };
-            match self.read_stored_rollup(&stored, &part, &of_slice, &slice_reservation).await? {
+            match self
+                .read_stored_rollup(&slice.stored, &part, &of_slice, &slice_reservation)
+                .await?
+            {
                 Ok(()) => {
                     let total = sum.clone();
                     self.scope.context.compute(move || total.add(of_slice.take())).await?;
@@ -71,18 +75,59 @@ impl RollupReader<'_> {
                     remaining.push(next..slice.minutes.start);
                     next = slice.minutes.end;
                 }
-                Err(error) if error.reason == DAMAGED => {
-                    let key = slice.key;
-                    tracing::warn!(%key, problem = %error, "deleting a damaged merged rollup");
-                    // If this fails, the next query tries again.
-                    self.store.delete(&key.to_string()).await.ok();
-                }
-                Err(error) => tracing::debug!(problem = %error, "cannot read a merged rollup"),
+                Err(error) => self.give_up(slice.key, &error).await,
             }
         }
         remaining.push(next..selection.minutes.end);
         remaining.retain(|minutes| !minutes.is_empty());
         Ok(remaining)
+    }
+
+    /// Deletes a merged rollup that cannot be read, if it is damaged.
+    async fn give_up(self, key: MergedRollupKey, error: &ServiceError) {
+        if error.reason == DAMAGED {
+            tracing::warn!(%key, problem = %error, "deleting a damaged merged rollup");
+            // If this fails, the next query tries again.
+            self.store.delete(&key.to_string()).await.ok();
+        } else {
+            tracing::debug!(problem = %error, "cannot read a merged rollup");
+        }
+    }
+
+    /// Covers as much of a selection as possible, in ascending order and without overlaps. Longer
+    /// periods are preferred. `stored` has the size of each, and the shortest periods first.
+    async fn cover(
+        self,
+        selection: &RollupSelection,
+        stored: Vec<(MergedRollupKey, u64)>,
+    ) -> Vec<MergedRollupSlice> {
+        let (mut uncovered, mut slices) = (vec![selection.minutes.clone()], Vec::new());
+        for (key, size) in stored.into_iter().rev() {
+            let period = key.period;
+            let finest = period.steps(false)[0];
+            if uncovered.iter().all(|gap| period.slice(selection, gap, finest).is_none()) {
+                continue;
+            }
+            let stored = StoredRollup { object: key.to_string().into(), bytes: 0..size };
+            let resolution = match self.store.directory(&stored).await {
+                Ok(directory) => directory.resolution().max(finest),
+                Err(error) => {
+                    self.give_up(key, &error).await;
+                    continue;
+                }
+            };
+            for gap in std::mem::take(&mut uncovered) {
+                let Some(minutes) = period.slice(selection, &gap, resolution) else {
+                    uncovered.push(gap);
+                    continue;
+                };
+                let ends = [gap.start..minutes.start, minutes.end..gap.end];
+                uncovered.extend(ends.into_iter().filter(|end| !end.is_empty()));
+                slices.push(MergedRollupSlice { key, stored: stored.clone(), minutes });
+            }
+        }
+        slices.sort_by_key(|slice| slice.minutes.start);
+        slices
     }
 
     /// The parts of the plan for which there is a merged rollup of exactly the snapshot's blocks.
@@ -116,15 +161,11 @@ impl RollupReader<'_> {
             options,
             self.scope.context.horizon(),
         );
-        let listed = |period| {
-            let fingerprint = inputs.get(&period)?.fingerprint;
-            listing.get_key_value(&MergedRollupKey::new(&snapshot.tenant, period, fingerprint))
-        };
-        let current: Vec<_> = inputs.keys().copied().filter(|p| listed(*p).is_some()).collect();
-        let with_key = |PeriodSlice { period, minutes }| {
-            listed(period).map(|(key, size)| MergedRollupSlice { key: *key, size: *size, minutes })
-        };
-        cover(selection, &current).into_iter().filter_map(with_key).collect()
+        let current = inputs.iter().filter_map(|(period, inputs)| {
+            let key = MergedRollupKey::new(&snapshot.tenant, *period, inputs.fingerprint);
+            Some((key, *listing.get(&key)?))
+        });
+        self.cover(selection, Vec::from_iter(current)).await
     }
 
     /// The slices near which the heads have no spans, in ascending order. Usually that holds for all,
