@@ -487,6 +487,10 @@ paths:
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/TagLimit"
+        - name: sample
+          in: query
+          description: If the range has more than `querier.estimate_above_spans` spans, reads only six blocks. Rare names may be missing.
+          schema: {type: boolean, default: false}
         - $ref: "#/components/parameters/Fields"
       responses:
         "200":
@@ -583,6 +587,7 @@ paths:
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Since"
         - $ref: "#/components/parameters/MaxSeries"
+        - $ref: "#/components/parameters/Estimate"
         - $ref: "#/components/parameters/Explain"
         - $ref: "#/components/parameters/Fields"
         - name: step
@@ -624,6 +629,7 @@ paths:
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Since"
         - $ref: "#/components/parameters/MaxSeries"
+        - $ref: "#/components/parameters/Estimate"
         - $ref: "#/components/parameters/Explain"
         - $ref: "#/components/parameters/Fields"
       responses:
@@ -661,6 +667,8 @@ paths:
         - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"service","in":"query","required":false,"description":"Only this service, and its dependencies in both directions.","schema":{"type":"string"}}
+        - {"name":"releases_only","in":"query","required":false,"description":"Leaves the other lists empty, which is much quicker.","schema":{"type":"boolean"}}
+        - {"name":"hourly","in":"query","required":false,"description":"Compares whole hours, which is much quicker for a long range.","schema":{"type":"boolean"}}
       responses:
         "200": {"description":"The changes within a time range. Each `_total` is the length of a list before it was cut.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ChangesResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
@@ -724,6 +732,7 @@ paths:
         - {"name":"peer","in":"query","required":false,"description":"Only failed calls to this database, host or queue.","schema":{"type":"string"}}
         - {"name":"q","in":"query","required":false,"description":"Only failures in traces that match this TraceQL filter.","schema":{"type":"string"}}
         - {"name":"limit","in":"query","required":false,"description":"The maximum number of groups.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":100}}
+        - {"name":"hourly","in":"query","required":false,"description":"Counts whole hours, which is much quicker for a long range.","schema":{"type":"boolean"}}
       responses:
         "200": {"description":"The failures within a time range.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ErrorsResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
@@ -867,6 +876,11 @@ paths:
         - {"name":"name","in":"query","required":false,"description":"Only the nodes of this name, with all their edges.","schema":{"type":"string"}}
         - {"name":"kind","in":"query","required":false,"description":"Only the nodes of this kind, with all their edges.","schema":{"$ref":"#/components/schemas/NodeKind"}}
         - {"name":"details","in":"query","required":false,"description":"Adds percentiles and operations. It needs `name`.","schema":{"type":"boolean"}}
+        - {"name":"overview","in":"query","required":false,"description":"Of a large graph, only an excerpt to draw: what is unhealthy, the main entry points, and the paths between them. The following parameters add to it.","schema":{"type":"boolean"}}
+        - {"name":"include","in":"query","required":false,"description":"Puts the nodes of these names into the overview, as if they were unhealthy.","schema":{"type":"array","items":{"type":"string"}}}
+        - {"name":"expand","in":"query","required":false,"description":"Adds the nodes of these names, and twelve more neighbours each time that one is given.","schema":{"type":"array","items":{"type":"string"}}}
+        - {"name":"select","in":"query","required":false,"description":"Adds the nodes of this name, with all their edges and neighbours.","schema":{"type":"string"}}
+        - {"name":"find","in":"query","required":false,"description":"Adds up to 50 nodes that have all these words in their name, namespace or environment.","schema":{"type":"string"}}
       responses:
         "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceGraphResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
@@ -996,6 +1010,7 @@ paths:
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"service","in":"query","required":false,"description":"Only this service.","schema":{"type":"string"}}
         - {"name":"limit","in":"query","required":false,"description":"The maximum length of each list.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":10000,"default":100}}
+        - {"name":"quick","in":"query","required":false,"description":"If the range has many spans, inspects only a small sample, and does not look for rare services.","schema":{"type":"boolean"}}
       responses:
         "200": {"description":"Services, operations and attributes are listed with the most bytes first.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/UsageResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
@@ -2222,6 +2237,13 @@ components:
     End: {name: end, in: query, description: The end of the time range., schema: {$ref: "#/components/schemas/Time"}}
     Since: {name: since, in: query, description: "Without `start`, the length of the time range; an hour by default.", schema: {$ref: "#/components/schemas/Duration"}}
     Explain: {name: explain, in: query, description: Add the plan and the cost of each step., schema: {type: boolean, default: false}}
+    Estimate:
+      name: estimate
+      in: query
+      description: >-
+        Allows an estimate if the range has more than `querier.estimate_above_spans` spans. It comes from span metrics or
+        from some of the blocks, has no exemplars, and may miss rare values. The response then has `estimated`.
+      schema: {type: boolean, default: false}
     MetricsQuery:
       name: q
       in: query
@@ -3232,6 +3254,7 @@ components:
         metrics: {"$ref":"#/components/schemas/QueryStats"}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
+        estimated: {"type":"boolean","description":"Set if `estimate` was given, and the values are estimates."}
         explain: {"$ref":"#/components/schemas/ExplainedQuery"}
       required: ["series","metrics"]
       description: "One value for each series."
@@ -3242,6 +3265,7 @@ components:
         metrics: {"$ref":"#/components/schemas/QueryStats"}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
+        estimated: {"type":"boolean","description":"Set if `estimate` was given, and the values are estimates."}
         explain: {"$ref":"#/components/schemas/ExplainedQuery"}
       required: ["series","metrics"]
       description: "Series over time."
@@ -3325,6 +3349,13 @@ components:
     NodeKind:
       type: "string"
       enum: ["service","database","queue","host"]
+    NodePlacement:
+      type: "object"
+      properties:
+        in_overview: {"type":"boolean","description":"Whether it is drawn before anything is expanded."}
+        neighbours: {"type":"integer","format":"int64","minimum":0,"description":"The number of its callers and dependencies in the whole graph."}
+      required: ["in_overview","neighbours"]
+      description: "The place of a node in an excerpt of the graph."
     NumberOrText:
       anyOf:
         - {"type":"number"}
@@ -3777,12 +3808,23 @@ components:
         seconds: {"type":"number","format":"double","description":"How much of the widened range has passed. Divide by it to get rates."}
         nodes: {"type":"array","items":{"$ref":"#/components/schemas/ServiceNode"},"description":"Those with the most failed or slowed requests come first, then the busiest."}
         edges: {"type":"array","items":{"$ref":"#/components/schemas/ServiceEdge"},"description":"Failing ones come first, then the busiest. A service's calls to itself are left out. One end of an edge may be outside the scope, and is then not among the nodes."}
+        totals: {"description":"The size of the whole graph, if `overview` has left a part of it out.","$ref":"#/components/schemas/ServiceGraphTotals"}
         estimated: {"type":"boolean","description":"Whether some figures are extrapolated from sampling weights."}
         suggestion: {"type":"string","description":"Set if the service, namespace, environment or tenant has no spans: what may have been meant."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
       required: ["seconds","nodes","edges","estimated"]
       description: "The fields with which a response says that it is incomplete."
+    ServiceGraphTotals:
+      type: "object"
+      properties:
+        service: {"type":"integer","format":"int64","minimum":0}
+        database: {"type":"integer","format":"int64","minimum":0}
+        queue: {"type":"integer","format":"int64","minimum":0}
+        host: {"type":"integer","format":"int64","minimum":0}
+        unhealthy: {"type":"integer","format":"int64","minimum":0}
+      required: ["service","database","queue","host","unhealthy"]
+      description: "The number of nodes of each kind, and of those that are not healthy."
     ServiceHealth:
       type: "object"
       properties:
@@ -3841,6 +3883,7 @@ components:
         entry_requests: {"type":"number","format":"double","description":"The requests from outside the traced system, without health checks."}
         filter: {"type":"string","description":"The TraceQL condition for its requests."}
         consumer_filter: {"type":"string","description":"For a queue, the condition for the spans that consume from it."}
+        placement: {"description":"Only if the response has `totals`.","$ref":"#/components/schemas/NodePlacement"}
         operations: {"type":"array","items":{"$ref":"#/components/schemas/RequestHealth"},"description":"Only with `details`: its requests by the names of their spans. A queue has none."}
       required: ["kind","name","unit","requests","failures","mean_ms","health","entry_requests","filter"]
       description: "A service, or a peer as its callers see it."
@@ -4214,6 +4257,7 @@ components:
         findings: {"type":"array","items":{"$ref":"#/components/schemas/InstrumentationFinding"},"description":"The first of each kind of fault come first, so that `limit` hides no kind."}
         findings_total: {"type":"integer","format":"int64","minimum":0}
         inspected_spans: {"type":"integer","format":"int64","minimum":0,"description":"How many of the spans were read to find them."}
+        quick: {"type":"boolean","description":"Set if more would be read without the parameter `quick`."}
         suggestion: {"type":"string","description":"What to try instead, if the service, the scope or the tenant has no spans at all."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}

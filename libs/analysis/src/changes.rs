@@ -2,6 +2,7 @@
 
 mod span_versions;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -12,9 +13,10 @@ use clew_diagnose::changes::{
     ServiceOperation, ServiceRelease, ServiceTraffic, VersionTable, find_releases, operation_stats,
 };
 use clew_model::semconv::SERVICE_VERSION;
+use clew_model::time::HOUR_MINUTES;
 use clew_rollup::{
-    FamilySet, Minute, Rollup, RollupSelection, SeriesFamily, ServiceIdentity, ServiceScope,
-    ServiceSet,
+    FamilySet, Minute, Rollup, RollupSelection, SHORT_STEP_MINUTES, SeriesFamily, ServiceIdentity,
+    ServiceScope, ServiceSet,
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -45,6 +47,9 @@ pub struct ChangesRequest {
     /// If set, only this service and its dependencies in both directions count.
     pub service: Option<String>,
     pub scope: ServiceScope,
+    pub has_only_releases: bool,
+    /// Whether steps are at least an hour long.
+    pub is_hourly: bool,
 }
 
 impl ChangesRequest {
@@ -70,10 +75,12 @@ impl<T> BoundedList<T> {
     }
 }
 
+pub type ComparedReleases = BoundedList<(ServiceRelease, ReleaseComparison)>;
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct ChangeReport {
     pub timeline: ChangeTimeline,
-    pub releases: BoundedList<(ServiceRelease, ReleaseComparison)>,
+    pub releases: ComparedReleases,
     pub services: BoundedList<PresenceChange<ServiceIdentity>>,
     pub dependencies: BoundedList<PresenceChange<Dependency>>,
     pub operations: BoundedList<PresenceChange<ServiceOperation>>,
@@ -93,13 +100,30 @@ pub async fn find_changes(
     let window = reader.stored_range(&request.window).await?;
     let mut timeline = ChangeTimeline::new(window.minutes.clone(), request.baseline.clone());
     let baseline = reader.stored_range(&timeline.baseline).await?;
-    let resolution = window.resolution().max(baseline.resolution());
+    let resolution = match request.is_hourly {
+        true => HOUR_MINUTES,
+        false => window.resolution().max(baseline.resolution()),
+    };
     if timeline.step < resolution {
         timeline = ChangeTimeline::with_step(window.minutes, baseline.minutes, resolution);
     }
     let mut changes = ChangeReader::new(reader, &timeline, &request.scope);
     changes.missing.merge(window.missing);
     let only: Option<Arc<str>> = request.service.as_deref().map(Arc::from);
+    if request.has_only_releases {
+        let releases = changes.list_releases(request).await?;
+        let ChangeReader { missing, is_estimated, .. } = changes;
+        let value = ChangeReport {
+            releases,
+            services: BoundedList::new(Vec::new(), 0),
+            dependencies: BoundedList::new(Vec::new(), 0),
+            operations: BoundedList::new(Vec::new(), 0),
+            is_estimated,
+            suggestion: None,
+            timeline,
+        };
+        return Ok(PartialResult { value, missing });
+    }
     let is_named =
         |service: &ServiceIdentity| only.as_ref().is_none_or(|only| *only == service.name);
 
@@ -131,8 +155,7 @@ pub async fn find_changes(
     let operations = changes.find_operation_changes(only.as_ref()).await?.finish(&traffic);
     let services = traffic.changes.iter().filter(|change| request.selects(&change.subject));
 
-    let releases = BoundedList::new(changes.find_releases(versions).await?, RELEASES_MAX);
-    let entries = changes.compare_releases(releases.entries).await?;
+    let releases = changes.compare_versions(versions).await?;
     let ChangeReader { missing, is_estimated, .. } = changes;
     let suggestion = match dependencies.is_empty()
         && !traffic.services().any(|service| request.selects(service))
@@ -141,7 +164,7 @@ pub async fn find_changes(
         false => None,
     };
     let report = ChangeReport {
-        releases: BoundedList { entries, total: releases.total },
+        releases,
         services: BoundedList::new(services.cloned().collect(), CHANGES_MAX),
         dependencies: BoundedList::new(dependencies, CHANGES_MAX),
         operations: BoundedList::new(operations, CHANGES_MAX),
@@ -304,6 +327,58 @@ impl<'a> ChangeReader<'a> {
             self.missing.add("overflow", format!("the operations of {}", service.name), why);
         }
         Ok(changes)
+    }
+
+    /// Reads no more than the versions of the selected services.
+    async fn list_releases(
+        &mut self,
+        request: &ChangesRequest,
+    ) -> Result<ComparedReleases, ServiceError> {
+        let services = match request.service.as_deref() {
+            Some(name) => ServiceSet::Named(vec![name.into()]),
+            None => Box::pin(self.screen_releases(request)).await?,
+        };
+        let versions = self.read_versions(request, services).await?;
+        self.compare_versions(versions).await
+    }
+
+    /// The services that may have a release. Of many spans, those are found in longer steps.
+    async fn screen_releases(
+        &mut self,
+        request: &ChangesRequest,
+    ) -> Result<ServiceSet, ServiceError> {
+        let ChangeTimeline { window, baseline, step } = self.timeline.clone();
+        if step >= SHORT_STEP_MINUTES || !self.reader.has_many_spans(&window).await? {
+            return Ok(ServiceSet::All);
+        }
+        let timeline = ChangeTimeline::with_step(window, baseline, SHORT_STEP_MINUTES);
+        let mut coarse = ChangeReader::new(self.reader, &timeline, self.scope);
+        let versions = coarse.read_versions(request, ServiceSet::All).await?;
+        let releases = coarse.find_releases(versions).await?;
+        self.missing.merge(coarse.missing);
+        let names = BTreeSet::from_iter(releases.into_iter().map(|release| release.service.name));
+        Ok(ServiceSet::Named(Vec::from_iter(names)))
+    }
+
+    async fn read_versions(
+        &mut self,
+        request: &ChangesRequest,
+        services: ServiceSet,
+    ) -> Result<VersionTable, ServiceError> {
+        let selector = request.clone();
+        let count = move |timeline: &ChangeTimeline, rollup: &Rollup| {
+            VersionTable::from_rollup(timeline, rollup, |service| selector.selects(service))
+        };
+        self.evaluate(version_selection(services), count).await
+    }
+
+    async fn compare_versions(
+        &mut self,
+        versions: VersionTable,
+    ) -> Result<ComparedReleases, ServiceError> {
+        let releases = BoundedList::new(self.find_releases(versions).await?, RELEASES_MAX);
+        let entries = self.compare_releases(releases.entries).await?;
+        Ok(BoundedList { entries, total: releases.total })
     }
 
     /// The releases, after spans have told the versions that rollups lack.

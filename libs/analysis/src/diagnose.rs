@@ -2,18 +2,23 @@
 //! suspects, and a sample of traces for each cause. The reads of a round run concurrently.
 
 mod bad_requests;
+mod coarse;
 mod evidence;
 mod queues;
 mod rollups;
 mod sample;
 mod watch;
 
+use std::time::Duration;
+
 use clew_coordinator::{MissingSources, PartialResult};
 pub use clew_diagnose::DiagnosisQuery;
-use clew_diagnose::{Diagnosis, DiagnosisInput, diagnose, find_suspects, note_shared_hosts};
+use clew_diagnose::{
+    Diagnosis, DiagnosisInput, Symptom, diagnose, find_suspects, note_shared_hosts,
+};
 use clew_model::{TimeRange, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute, ServiceSet, to_minute};
-use clew_runtime::ServiceError;
+use clew_runtime::{ServiceError, memory_budget};
 use futures::FutureExt;
 
 pub use self::bad_requests::{BadRequestSample, are_unrelated};
@@ -22,7 +27,7 @@ use self::rollups::{RollupParts, RollupReader};
 pub use self::watch::{read_sums, read_visits, sample_lags};
 use crate::changes::releases_near;
 use crate::expiry::StoredRange;
-use crate::not_found::NotFoundBySegment;
+use crate::not_found::subtract_from_input;
 use crate::reader::TenantReader;
 use crate::services::suggest;
 
@@ -85,29 +90,36 @@ async fn find_causes(
 ) -> Result<(Diagnosis, QueueSample), ServiceError> {
     let deadline = reader.monotonic() + reader.timeout() * 3 / 5;
     let rollups = RollupReader::new(reader, query).await?;
-    let RollupParts { parts, peers, mut reservations, missing: unread } =
-        rollups.read_totals().boxed().await?;
+    let mut totals = rollups.read_totals().boxed().await?;
+    let input = DiagnosisInput {
+        totals: std::mem::take(&mut totals.parts),
+        peers: std::mem::take(&mut totals.peers),
+        now: Some(to_minute(reader.now().0)),
+        is_coarse: totals.is_coarse,
+        ..DiagnosisInput::default()
+    };
+    let owned = query.clone();
+    let (suspects, mut input) =
+        reader.compute(move || (find_suspects(&input, &owned), input)).await?;
+    totals.parts = std::mem::take(&mut input.totals);
+    match rollups.divide_steps(&mut totals, &suspects.vague).boxed().await {
+        // The changes then begin and end with whole steps.
+        Err(error) if memory_budget::is_too_large(&error) => {}
+        divided => divided?,
+    }
+    let RollupParts { parts, mut reservations, missing: unread, .. } = totals;
     missing.merge(unread);
     let segments = Vec::from_iter(
         parts.iter().filter(|of| !of.rollup.is_empty()).map(|of| of.segment.clone()),
     );
     let start = parts.iter().map(|of| of.segment.minutes.start).min().unwrap_or(query.window.start);
-    let now = Some(to_minute(reader.now().0));
-    let (input, owned) =
-        (DiagnosisInput { totals: parts, peers, now, ..DiagnosisInput::default() }, query.clone());
-    let (suspects, client_failures, mut input, owned) = reader
-        .compute(move || {
-            (find_suspects(&input, &owned), NotFoundBySegment::find_failures(&input), input, owned)
-        })
-        .await?;
-    let not_found = NotFoundBySegment::read(reader, client_failures).boxed();
+    input.totals = parts;
     let queues = QueueSample::read(reader, query, suspects.queues.clone(), missing).boxed();
-    let (details, history, failures, queues, not_found) = futures::try_join!(
+    let (details, history, failures, queues) = futures::try_join!(
         rollups.read_details(&segments, &suspects).boxed(),
         rollups.read_history(start, &suspects.lasting).boxed(),
         rollups.read_failures(&segments, &suspects).boxed(),
         reader.until(deadline, queues).map(Option::transpose),
-        reader.until(deadline, not_found).map(Ok),
     )?;
     let queues = queues.unwrap_or_else(|| {
         missing.add("evidence", "the lag of linked messages".to_owned(), OUT_OF_TIME);
@@ -123,12 +135,33 @@ async fn find_causes(
         missing.merge(read.missing);
     }
     input.lags.clone_from(&queues.lags);
-    let run = move || {
-        let _reservations = reservations;
-        not_found.unwrap_or_default().subtract_from(&mut input);
-        diagnose(&input, &owned, &suspects.services)
+    Ok((judge(reader, input, query, &suspects.services, deadline).boxed().await?, queues))
+}
+
+/// Ordinary 404s are counted in spans, so a large system only has that done if it seems to fail.
+async fn judge(
+    reader: TenantReader<'_>,
+    mut input: DiagnosisInput,
+    query: &DiagnosisQuery,
+    examined: &ServiceSet,
+    deadline: Duration,
+) -> Result<Diagnosis, ServiceError> {
+    let run = |input: DiagnosisInput| {
+        let (query, examined) = (query.clone(), examined.clone());
+        reader.compute(move || {
+            let diagnosis = diagnose(&input, &query, &examined);
+            (diagnosis, input)
+        })
     };
-    Ok((reader.compute(run).await?, queues))
+    if *examined != ServiceSet::All {
+        let diagnosis;
+        (diagnosis, input) = run(input).await?;
+        if diagnosis.causes.iter().all(|cause| cause.kind.symptom() != Symptom::Errors) {
+            return Ok(diagnosis);
+        }
+    }
+    let input = subtract_from_input(reader, input, examined.clone(), deadline).await?;
+    Ok(run(input).await?.0)
 }
 
 /// The time range from the start of minute `from` to the start of minute `to`.

@@ -54,6 +54,8 @@ pub struct ErrorsRequest {
     pub query: Option<String>,
     /// Maximum number of groups in the response.
     pub limit: usize,
+    /// Whether whole hours are counted, however short the window is.
+    pub is_hourly: bool,
 }
 
 impl ErrorsRequest {
@@ -152,13 +154,14 @@ pub async fn group_errors(
     reader: TenantReader<'_>,
     request: &ErrorsRequest,
 ) -> Result<PartialResult<ErrorsReport>, ServiceError> {
-    let (window, resolution) = readable_period(reader, &request.window).await?;
+    let (window, resolution) = readable_period(reader, &request.window, request.is_hourly).await?;
     let request = &ErrorsRequest { window: window.clone(), ..request.clone() };
     let baseline = request.baseline.clone().unwrap_or_else(|| {
         let minutes = (window.end - window.start).max(BASELINE_MINUTES_MIN);
         window.start.saturating_sub(minutes)..window.start
     });
-    let (mut baseline, baseline_resolution) = readable_period(reader, &baseline).await?;
+    let (mut baseline, baseline_resolution) =
+        readable_period(reader, &baseline, request.is_hourly).await?;
     // Whole hours must not make the two overlap.
     match baseline.start <= window.start {
         true => baseline.end = baseline.end.min(window.start),
@@ -229,9 +232,11 @@ pub async fn group_errors(
 async fn readable_period(
     reader: TenantReader<'_>,
     minutes: &Range<Minute>,
+    is_hourly: bool,
 ) -> Result<(Range<Minute>, u32), ServiceError> {
     let stored = reader.stored_range(minutes).await?;
-    let resolution = if minutes.len() > BY_MINUTE_MAX { HOUR_MINUTES } else { stored.resolution() };
+    let is_hourly = is_hourly || minutes.len() > BY_MINUTE_MAX;
+    let resolution = if is_hourly { HOUR_MINUTES } else { stored.resolution() };
     Ok((stored.minutes.start / resolution * resolution..stored.minutes.end, resolution))
 }
 

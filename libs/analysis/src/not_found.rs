@@ -1,13 +1,16 @@
 //! Reads which failures in sums are [ordinary 404s](clew_diagnose::not_found).
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clew_diagnose::not_found::{ClientFailures, NotFoundCounts, OrdinaryNotFound};
-use clew_diagnose::{DiagnosisInput, TimeSegment};
+use clew_diagnose::{DiagnosisInput, SegmentRollup, TimeSegment};
 use clew_rollup::SeriesFamily::{Calls, Gaps};
 use clew_rollup::{FamilySet, Minute, Rollup, RollupSelection, ServiceIdentity, ServiceSet};
 use clew_runtime::ServiceError;
+use clew_traceql::conditions::{all_of, any_of, service_equals};
 
 use crate::TenantReader;
 use crate::span_counts::{FAILED_CALLS, ServiceCountQuery, not_found_among};
@@ -18,6 +21,9 @@ const ORDINARY_GROUP_SHARE_MIN: f64 = 0.9;
 /// Maximum number of steps in which error groups are judged.
 const STEPS_MAX: u32 = 150;
 
+/// A longer list of services is left out of a query, where it only saves work.
+const SERVICES_LISTED_MAX: usize = 30;
+
 /// The ordinary 404s of sums in steps of `step` minutes, and all that clients have received. Spans
 /// that cannot be read stay failures.
 async fn explain(
@@ -26,13 +32,22 @@ async fn explain(
     step: u32,
 ) -> (OrdinaryNotFound, NotFoundCounts) {
     let Some(steps) = failures.steps() else { return Default::default() };
+    let among = |spans: &str, services: BTreeSet<&ServiceIdentity>| {
+        let listed = (1..=SERVICES_LISTED_MAX)
+            .contains(&services.len())
+            .then(|| any_of(services.into_iter().map(|service| service_equals(&service.name))));
+        all_of([not_found_among(spans)].into_iter().chain(listed))
+    };
+    let (calls, requests) =
+        (among(FAILED_CALLS, failures.clients()), among("kind = server", failures.servers()));
     let count = async |condition: &str| {
         let query = ServiceCountQuery {
-            condition: &not_found_among(condition),
+            condition,
             minutes: steps.start * step..steps.end * step,
             step: Some(step),
             by: None,
             as_stored: true,
+            may_estimate: true,
         };
         let mut counts = NotFoundCounts::new();
         for ((service, _), values) in query.run(reader, reader.limits()).await.unwrap_or_default() {
@@ -41,11 +56,11 @@ async fn explain(
         }
         counts
     };
-    let received = count(FAILED_CALLS).await;
+    let received = count(&calls).await;
     if received.is_empty() {
         return Default::default();
     }
-    (failures.explain(received.clone(), &count("kind = server").await), received)
+    (failures.explain(received.clone(), &count(&requests).await), received)
 }
 
 /// The sums of some minutes, in which ordinary 404s are successes.
@@ -62,36 +77,37 @@ pub(crate) async fn subtract_from_sums(
     reader.compute(subtract).await
 }
 
-/// The ordinary 404s in each part of the totals of a diagnosis.
-#[derive(Default)]
-pub(crate) struct NotFoundBySegment(Vec<(TimeSegment, OrdinaryNotFound)>);
-
-impl NotFoundBySegment {
-    pub(crate) fn find_failures(input: &DiagnosisInput) -> Vec<(TimeSegment, ClientFailures)> {
-        let parts = input.totals.iter();
-        parts
-            .map(|of| (of.segment.clone(), ClientFailures::new(&of.rollup, of.segment.step)))
-            .collect()
-    }
-
-    pub(crate) async fn read(
-        reader: TenantReader<'_>,
-        failures: Vec<(TimeSegment, ClientFailures)>,
-    ) -> NotFoundBySegment {
+/// Makes successes of the ordinary 404s that some clients got, as far as they are known by `deadline`.
+pub(crate) async fn subtract_from_input(
+    reader: TenantReader<'_>,
+    input: DiagnosisInput,
+    clients: ServiceSet,
+    deadline: Duration,
+) -> Result<DiagnosisInput, ServiceError> {
+    let find = move || {
+        let failures = input.totals.iter().map(|SegmentRollup { segment, rollup }| {
+            (segment.clone(), ClientFailures::new(rollup, segment.step).of_clients(&clients))
+        });
+        (Vec::from_iter(failures), input)
+    };
+    let (failures, mut input) = reader.compute(find).await?;
+    let read = async {
         let mut found = Vec::new();
         for (segment, failures) in failures {
             let (ordinary, _) = explain(reader, failures, segment.step).await;
             found.push((segment, ordinary));
         }
-        NotFoundBySegment(found)
-    }
-
-    pub(crate) fn subtract_from(&self, input: &mut DiagnosisInput) {
+        found
+    };
+    let found = reader.until(deadline, Box::pin(read)).await.unwrap_or_default();
+    let subtract = move || {
         for part in input.totals.iter_mut().chain(&mut input.details) {
-            let own = self.0.iter().filter(|(segment, _)| *segment == part.segment);
+            let own = found.iter().filter(|(segment, _)| *segment == part.segment);
             own.for_each(|(_, ordinary)| ordinary.subtract_from(&mut part.rollup));
         }
-    }
+        input
+    };
+    reader.compute(subtract).await
 }
 
 /// Those of the `clients` whose 404s are ordinary. `resolution` is that of the stored sums.

@@ -28,6 +28,10 @@ use crate::services::{is_request, suggest};
 const TRACES_MAX: usize = 200;
 const SPANS_MAX: usize = 100_000;
 
+/// From this many requests on, a few blocks of a long range have enough of them.
+const FREQUENT_REQUESTS: u64 = 2_000;
+const SAMPLED_BLOCKS_MAX: usize = 12;
+
 #[derive(Debug, Clone)]
 pub struct OperationTreeRequest {
     pub window: Range<Minute>,
@@ -162,6 +166,12 @@ impl EndpointScan<'_> {
             SampledPeriod { is_baseline, is_served, starts, nanos_min: nanos_min.unwrap_or(0) };
         let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
         let (mut cursor, mut spans) = (reader.start_sample(&search, TRACES_MAX)?, 0);
+        if stats.count >= FREQUENT_REQUESTS
+            && !request.is_slowest
+            && reader.has_many_spans(minutes).await?
+        {
+            cursor = cursor.with_blocks_max(SAMPLED_BLOCKS_MAX);
+        }
         let mut reservation = memory_budget::new_reservation();
         while spans < SPANS_MAX {
             reservation.set(cursor.memory_bytes()).await?;

@@ -17,6 +17,9 @@ use crate::span_counts::ServiceCountQuery;
 /// The last minutes of a range that are searched in turn. So only quiet services are searched for long.
 const LOOKBACK_MINUTES: [u32; 3] = [2, HOUR_MINUTES, 24 * HOUR_MINUTES];
 
+/// The lengths of time that are tried for having many spans.
+const BUSY_MINUTES: [u32; 3] = [4, 30, 3 * HOUR_MINUTES];
+
 /// Maximum number of services that one query names.
 const NAMES_MAX: usize = 50;
 
@@ -33,7 +36,13 @@ pub async fn find_owners(
     let field = FieldRef::attribute(Some(AttributeScope::Resource), attribute).to_string();
     let (has_owner, mut owners) = (format!("{field} != nil"), BTreeMap::new());
     let starts = LOOKBACK_MINUTES.map(|back| minutes.end.saturating_sub(back).max(minutes.start));
-    let [.., earliest] = starts;
+    // Among many spans, some recent ones would have an owner. Its absence shows only in every block.
+    let [latest, .., mut earliest] = starts;
+    for recent in BUSY_MINUTES.map(|back| latest.saturating_sub(back)).into_iter().rev() {
+        if recent > earliest && reader.has_many_spans(&(recent..minutes.end)).await? {
+            earliest = recent;
+        }
+    }
     let any = SearchRequest {
         query: format!("{{ {has_owner} }}"),
         range: Some(time_range(earliest, minutes.end)),

@@ -16,7 +16,7 @@ use clew_coordinator::{
 use clew_model::{TenantId, TimeRange, Trace, TraceId, UnixNanos};
 use clew_promql::QueueWaitSample;
 use clew_query::{PartialRollup, RollupPlan};
-use clew_rollup::{RollupOptions, RollupSelection, ServiceSet};
+use clew_rollup::{Minute, RollupOptions, RollupSelection, ServiceSet};
 use clew_runtime::{Clock, ServiceError};
 use clew_usage::{RetentionPolicy, StoredTotals};
 use futures::future::{BoxFuture, try_join_all};
@@ -128,6 +128,12 @@ impl TenantReader<'_> {
     ) -> Result<StoredTotals> {
         let empty = StoredTotals::new(range, self.now());
         self.coordinator.fold_blocks(self.tenants, empty, StoredTotals::add, missing).await
+    }
+
+    /// Whether some minutes have so many spans that a first view of them should not read all.
+    pub(crate) async fn has_many_spans(self, minutes: &Range<Minute>) -> Result<bool> {
+        let range = crate::diagnose::time_range(minutes.start, minutes.end);
+        self.coordinator.has_many_spans(self.tenants, range).await
     }
 
     pub(crate) async fn block_composition(

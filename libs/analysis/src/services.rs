@@ -5,12 +5,15 @@
 //! - `filters` has the TraceQL conditions for the spans that were counted.
 //! - `directory` knows which services there are, and `suggestion` which one a wrong name may mean.
 //! - `edges` connects the nodes. `queues` and `not_found` add what only spans know.
-//! - `list`, `graph` and `history` make the responses.
+//! - `graph` judges nodes and edges, and `excerpt` chooses those that a map draws.
+//! - `list`, `graph_response` and `history` make the responses.
 
 mod directory;
 mod edges;
+mod excerpt;
 mod filters;
 mod graph;
+mod graph_response;
 mod health;
 mod history;
 mod list;
@@ -22,7 +25,9 @@ mod traffic;
 
 pub(crate) use self::totals::is_request;
 pub use directory::{list_scopes, list_services};
+pub use excerpt::ExcerptRequest;
 pub use graph::{ServiceGraphRequest, service_graph};
+pub use graph_response::ServiceGraph;
 pub use history::{ServiceHistoryRequest, service_history};
 pub use list::{CallSummary, ServiceHealthRequest, list_calls, service_health};
 pub use suggestion::suggest;

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use clew_block::StepGrid;
 use clew_coordinator::QueryConfig;
-use clew_coordinator::request::metrics::MetricsParams;
+use clew_coordinator::request::metrics::{MetricsParams, MetricsSampling};
 use clew_model::semconv::ErrorRole;
 use clew_rollup::{MINUTE_NANOS, Minute, ServiceIdentity, truncate_text};
 use clew_runtime::ServiceError;
@@ -38,6 +38,8 @@ pub(crate) struct ServiceCountQuery<'a> {
     pub(crate) by: Option<&'a str>,
     /// Whether to ignore the weights of senders that sample.
     pub(crate) as_stored: bool,
+    /// Whether a sample of the blocks will do, if the minutes have many spans.
+    pub(crate) may_estimate: bool,
 }
 
 /// The count in each step, by service and by the text of the further field.
@@ -49,7 +51,7 @@ impl ServiceCountQuery<'_> {
         reader: TenantReader<'_>,
         limits: &QueryConfig,
     ) -> Result<ServiceCounts, ServiceError> {
-        let ServiceCountQuery { condition, minutes, step, by, as_stored } = self;
+        let ServiceCountQuery { condition, minutes, step, by, as_stored, may_estimate } = self;
         let environments = environment_fields();
         let mut fields = vec![SERVICE_FIELD, NAMESPACE_FIELD];
         fields.extend(environments.iter().map(String::as_str).chain(by));
@@ -63,6 +65,9 @@ impl ServiceCountQuery<'_> {
         };
         let mut request = parameters.check(limits, reader.now())?;
         request.as_stored = as_stored;
+        if may_estimate {
+            request.sampling = MetricsSampling::Estimate;
+        }
         let grid = step.and_then(|step| {
             let count = (minutes.end - minutes.start).div_ceil(step);
             StepGrid::new(request.grid.after(), nanos(step), count)

@@ -16,7 +16,7 @@ use clew_coordinator::{MissingSources, PartialResult};
 use clew_model::{TimeRange, Trace, UnixNanos};
 use clew_rollup::{
     CallSide, FamilySet, MINUTE_NANOS, Minute, RequestKind, RollupSelection, RollupSeries,
-    SeriesFamily, ServiceIdentity, ServiceScope, ServiceSet, USER_SERVICE,
+    SHORT_STEP_MINUTES, SeriesFamily, ServiceIdentity, ServiceScope, ServiceSet, USER_SERVICE,
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -32,6 +32,12 @@ use crate::services::suggest;
 /// A sample of large traces ends early, after this many spans.
 const SAMPLE_SPANS_MAX: usize = 100_000;
 
+/// From this length on, a quick report has steps that sums of operations are stored in.
+const QUICK_MINUTES_MIN: usize = 30;
+
+/// A quick sample comes from at most this many blocks.
+const QUICK_BLOCKS_MAX: usize = 3;
+
 type Result<T> = std::result::Result<T, ServiceError>;
 
 #[derive(Debug, Clone)]
@@ -42,6 +48,8 @@ pub struct UsageRequest {
     pub limit: usize,
     /// `None` if no rules are to be suggested.
     pub rules: Option<RuleWriter>,
+    /// Whether a small sample will do, if the range has many spans.
+    pub is_quick: bool,
     /// That of tenants without their own.
     pub retention: RetentionPolicy,
 }
@@ -53,6 +61,8 @@ pub async fn report_usage(
     request: &UsageRequest,
     samples: &UsageSampleCache,
 ) -> Result<PartialResult<UsageResponse>> {
+    let is_quick = request.is_quick && reader.has_many_spans(&request.minutes).await?;
+    let request = &UsageRequest { is_quick, ..request.clone() };
     let (mut scan, empty) = Box::pin(UsageScan::start(reader, request)).await?;
     let minutes = empty.selection().minutes;
     let totals = scan.read_totals(empty, request.service.as_deref(), &request.scope);
@@ -76,6 +86,7 @@ pub async fn report_usage(
         report.to_response()
     };
     let mut value = reader.compute(report).await?;
+    value.quick = is_quick.then_some(true);
     value.requests = Box::pin(scan.count_requests(&minutes)).await?;
     Box::pin(scan.add_stored(&mut value, &totals)).await?;
     if value.services.is_empty() {
@@ -115,7 +126,11 @@ impl<'a> UsageScan<'a> {
     ) -> Result<(UsageScan<'a>, UsageTotals)> {
         let deadline = reader.monotonic().saturating_add(reader.timeout() / 2);
         let stored = reader.stored_range(&request.minutes).await?;
-        let totals = UsageTotals::new(stored.minutes.clone(), stored.resolution());
+        let step_min = match request.is_quick && stored.minutes.len() >= QUICK_MINUTES_MIN {
+            true => stored.resolution().max(SHORT_STEP_MINUTES),
+            false => stored.resolution(),
+        };
+        let totals = UsageTotals::new(stored.minutes.clone(), step_min);
         let (missing, reservations) = (stored.missing, Vec::new());
         Ok((UsageScan { reader, request, deadline, missing, reservations }, totals))
     }
@@ -244,7 +259,8 @@ impl<'a> UsageScan<'a> {
         };
         let (origin, sample, plan) = unfinished.unwrap_or_else(|| {
             let sample = UsageSample::new(totals, self.reader.rollup_options(), self.reader.now());
-            (origin, sample, SamplePlan::new(&self.request.scope, self.request.service.as_deref()))
+            let plan = SamplePlan::new(&self.request.scope, self.request.service.as_deref());
+            (origin, sample, if self.request.is_quick { plan.quick() } else { plan })
         });
         let (sample, rest) = self.read_samples(totals, sample, plan).await?;
         let sample = Arc::new(sample);
@@ -306,7 +322,8 @@ impl<'a> UsageScan<'a> {
         let SampleRequest { query, nanos, traces_max, shard_share, .. } = request;
         let range = Some(TimeRange { start: UnixNanos(nanos.start), end: UnixNanos(nanos.end) });
         let search = SearchRequest { query: query.clone(), range, ..SearchRequest::default() };
-        Ok(self.reader.start_sample(&search, *traces_max)?.with_shard_share(*shard_share))
+        let cursor = self.reader.start_sample(&search, *traces_max)?.with_shard_share(*shard_share);
+        Ok(if self.request.is_quick { cursor.with_blocks_max(QUICK_BLOCKS_MAX) } else { cursor })
     }
 
     /// The traces of the next step, which may be none, and their memory. `None` at the end of the

@@ -16,6 +16,10 @@ pub struct ChangesQuery {
     pub scope: ScopeQuery,
     /// Only this service, and its dependencies in both directions.
     pub service: Option<String>,
+    /// Leaves the other lists empty, which is much quicker.
+    pub releases_only: Option<bool>,
+    /// Compares whole hours, which is much quicker for a long range.
+    pub hourly: Option<bool>,
 }
 
 impl ApiQuery for ChangesQuery {

@@ -28,6 +28,8 @@ pub struct ErrorsQuery {
     /// The maximum number of groups.
     #[cfg_attr(test, schemars(range(min = 1, max = GROUPS_LIMIT.max), extend("default" = GROUPS_LIMIT.default)))]
     pub limit: Option<usize>,
+    /// Counts whole hours, which is much quicker for a long range.
+    pub hourly: Option<bool>,
 }
 
 impl ApiQuery for ErrorsQuery {

@@ -15,6 +15,9 @@ pub struct MetricsRangeResponse {
     pub metrics: QueryStats,
     #[serde(flatten)]
     pub partial: PartialNotice,
+    /// Set if `estimate` was given, and the values are estimates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimated: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub explain: Option<ExplainedQuery>,
 }
@@ -54,6 +57,9 @@ pub struct MetricsInstantResponse {
     pub metrics: QueryStats,
     #[serde(flatten)]
     pub partial: PartialNotice,
+    /// Set if `estimate` was given, and the values are estimates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimated: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub explain: Option<ExplainedQuery>,
 }

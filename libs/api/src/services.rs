@@ -144,6 +144,17 @@ pub struct ServiceGraphQuery {
     pub kind: Option<NodeKind>,
     /// Adds percentiles and operations. It needs `name`.
     pub details: Option<bool>,
+    /// Of a large graph, only an excerpt to draw: what is unhealthy, the main entry points, and the paths
+    /// between them. The following parameters add to it.
+    pub overview: Option<bool>,
+    /// Puts the nodes of these names into the overview, as if they were unhealthy.
+    pub include: Option<Vec<String>>,
+    /// Adds the nodes of these names, and twelve more neighbours each time that one is given.
+    pub expand: Option<Vec<String>>,
+    /// Adds the nodes of this name, with all their edges and neighbours.
+    pub select: Option<String>,
+    /// Adds up to 50 nodes that have all these words in their name, namespace or environment.
+    pub find: Option<String>,
 }
 
 impl ApiQuery for ServiceGraphQuery {
@@ -161,6 +172,10 @@ pub struct ServiceGraphResponse {
     /// Failing ones come first, then the busiest. A service's calls to itself are left out.
     /// One end of an edge may be outside the scope, and is then not among the nodes.
     pub edges: Vec<ServiceEdge>,
+    /// The size of the whole graph, if `overview` has left a part of it out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub totals: Option<ServiceGraphTotals>,
     /// Whether some figures are extrapolated from sampling weights.
     #[serde(default)]
     pub estimated: bool,
@@ -170,6 +185,27 @@ pub struct ServiceGraphResponse {
     pub suggestion: Option<String>,
     #[serde(flatten)]
     pub partial: PartialNotice,
+}
+
+/// The number of nodes of each kind, and of those that are not healthy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ServiceGraphTotals {
+    pub service: usize,
+    pub database: usize,
+    pub queue: usize,
+    pub host: usize,
+    pub unhealthy: usize,
+}
+
+/// The place of a node in an excerpt of the graph.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct NodePlacement {
+    /// Whether it is drawn before anything is expanded.
+    pub in_overview: bool,
+    /// The number of its callers and dependencies in the whole graph.
+    pub neighbours: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -219,6 +255,10 @@ pub struct ServiceNode {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, ts(optional))]
     pub consumer_filter: Option<String>,
+    /// Only if the response has `totals`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub placement: Option<NodePlacement>,
     /// Only with `details`: its requests by the names of their spans. A queue has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(test, ts(as = "Option<_>", optional))]

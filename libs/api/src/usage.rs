@@ -25,6 +25,8 @@ pub struct UsageQuery {
     /// The maximum length of each list.
     #[cfg_attr(test, schemars(range(min = 1, max = USAGE_LIMIT.max), extend("default" = USAGE_LIMIT.default)))]
     pub limit: Option<usize>,
+    /// If the range has many spans, inspects only a small sample, and does not look for rare services.
+    pub quick: Option<bool>,
 }
 
 impl ApiQuery for UsageQuery {
@@ -65,6 +67,9 @@ pub struct UsageResponse {
     pub findings_total: usize,
     /// How many of the spans were read to find them.
     pub inspected_spans: u64,
+    /// Set if more would be read without the parameter `quick`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quick: Option<bool>,
     /// What to try instead, if the service, the scope or the tenant has no spans at all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub suggestion: Option<String>,

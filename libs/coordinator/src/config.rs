@@ -24,6 +24,7 @@ pub struct CoordinatorConfig {
     pub trace_horizon: HumanDuration,
     pub log_cap: TraceLogCap,
     pub merge_rollups_above: ByteSize,
+    pub estimate_above_spans: u64,
     pub split_set_max: u64,
     pub pinned_bytes_max: ByteSize,
     pub rollups: RollupOptions,

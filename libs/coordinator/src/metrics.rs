@@ -6,6 +6,7 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge};
 pub(crate) struct CoordinatorMetrics {
     pub(crate) restarts: IntCounter,
     pub(crate) blocks: IntCounter,
+    pub(crate) inspected_spans: IntCounter,
     /// By outcome.
     pub(crate) block_calls: IntCounterVec,
     pub(crate) damaged_blocks: IntCounter,
@@ -43,10 +44,14 @@ impl CoordinatorMetrics {
                 "clew_querier_blocks_total",
                 "Blocks that were searched, counted once per query.",
             ),
+            inspected_spans: metrics.counter(
+                "clew_querier_inspected_spans_total",
+                "Spans in blocks that queries have inspected.",
+            ),
             block_calls,
             merged_rollup_reads: metrics.counter(
                 "clew_querier_merged_rollup_reads_total",
-                "Hours and days that were read from merged rollups instead of blocks.",
+                "Periods that were read from merged rollups instead of blocks.",
             ),
             merge_rounds: metrics.counter(
                 "clew_querier_rollup_merge_rounds_total",
@@ -54,7 +59,7 @@ impl CoordinatorMetrics {
             ),
             unmerged_periods: metrics.gauge(
                 "clew_querier_unmerged_rollup_periods",
-                "Hours and days without a current merged rollup, including those that still receive \
+                "Periods without a current merged rollup, including those that still receive \
                  spans. 0 on all but the querier that merges.",
             ),
             checkpoint_reads: metrics.counter(

@@ -111,6 +111,8 @@ pub struct TagNamesQuery {
     pub range: Option<TimeRange>,
     /// Maximum number of names per scope, or 0 for all.
     pub limit: u32,
+    /// Whether some of the blocks will do, if the range has many spans.
+    pub may_sample: bool,
 }
 
 /// A request for the values of an attribute.

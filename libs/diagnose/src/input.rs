@@ -46,6 +46,8 @@ pub struct SegmentRollup {
 pub struct DiagnosisInput {
     /// The sums per service and edge.
     pub totals: Vec<SegmentRollup>,
+    /// Whether their steps are [long](TimeSegment::coarse) because they have many series.
+    pub is_coarse: bool,
     /// The same segments by operation and class, for some families and services. They replace
     /// their totals.
     pub details: Vec<SegmentRollup>,

@@ -37,9 +37,9 @@ pub use evidence::{
 };
 pub use input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 pub use report::headline_of;
-pub use segments::TimeSegment;
+pub use segments::{COARSE_STEPS_MAX, TimeSegment};
 pub use stats::is_significant_rise;
-pub use suspects::{DiagnosisSuspects, LastingFailure, find_suspects};
+pub use suspects::{DiagnosisSuspects, LastingFailure, VagueChange, find_suspects};
 pub use watch::{ScreeningResult, VisitsByMinute, count_visits, screen};
 
 use crate::table::DiagnosisTable;

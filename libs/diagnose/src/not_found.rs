@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceIdentity};
+use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceIdentity, ServiceSet};
 
 use crate::stats::{to_count, to_f64};
 use crate::thresholds::TRACES_MIN;
@@ -83,6 +83,21 @@ impl ClientFailures {
             b.has_server_spans.cmp(&a.has_server_spans).then(by_rate)
         });
         ClientFailures { step, edges }
+    }
+
+    /// Leaves out the calls of other clients.
+    pub fn of_clients(mut self, clients: &ServiceSet) -> ClientFailures {
+        self.edges.retain(|edge| clients.contains(&edge.key.0.name));
+        self
+    }
+
+    pub fn clients(&self) -> BTreeSet<&ServiceIdentity> {
+        self.edges.iter().map(|edge| &edge.key.0).collect()
+    }
+
+    /// The servers that have spans.
+    pub fn servers(&self) -> BTreeSet<&ServiceIdentity> {
+        self.edges.iter().filter(|edge| edge.has_server_spans).map(|edge| &edge.key.1).collect()
     }
 
     /// From the first to the last step with any, by their numbers.

@@ -25,6 +25,7 @@ use crate::diagnosis::{
 };
 use crate::evidence::SpanEvidence;
 use crate::input::DiagnosisInput;
+use crate::segments::COARSE_BASELINE_STEPS;
 use crate::stats::{FaultPeriod, largest, median, poisson_deviance, ratio, score_needed, to_count};
 use crate::table::{DiagnosisTable, SelectedRequests, SeriesTotals, added_ms, durations};
 use crate::thresholds::{
@@ -287,8 +288,9 @@ fn unexplained_change(
     }
     let mut period = timeline.window();
     let earlier = period.baseline().count();
-    if earlier == 0 || (earlier < STEPS_ENOUGH && query.baseline.is_none() && !timeline.is_short())
-    {
+    let is_brief = earlier < COARSE_BASELINE_STEPS as usize
+        || timeline.count_minutes(period.baseline()) < STEPS_ENOUGH as f64;
+    if earlier == 0 || (is_brief && query.baseline.is_none() && !timeline.is_short()) {
         period.steps.start = timeline.baseline_start.midpoint(timeline.len());
     }
     // Error groups call these new, so they are not passed over in silence.

@@ -111,3 +111,13 @@ impl WeightedDurations {
         Proportion { hits: above.map(|(_, weight)| weight).sum(), trials: self.total }
     }
 }
+
+/// The items with the highest ratings.
+pub(crate) fn top<T>(
+    rated: impl IntoIterator<Item = (T, f64)>,
+    count: usize,
+) -> impl Iterator<Item = T> {
+    let mut rated = Vec::from_iter(rated);
+    rated.sort_by(|a, b| b.1.total_cmp(&a.1));
+    rated.into_iter().take(count).map(|(item, _)| item)
+}

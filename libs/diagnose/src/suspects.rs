@@ -8,20 +8,25 @@ use std::sync::Arc;
 use clew_rollup::{Minute, ServiceIdentity, ServiceSet};
 
 use crate::detect::backlog::{QueueEdge, find_queue_edges};
-use crate::detect::detect;
 use crate::detect::failures::{doubtful_score, lasting_failures};
+use crate::detect::{CauseCandidate, detect};
 use crate::diagnosis::Symptom;
 use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 use crate::rank::urgency;
-use crate::stats::Proportion;
+use crate::segments::TimeSegment;
+use crate::stats::{Proportion, largest, top};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
 use crate::thresholds::{DOUBTFUL_SCORE, MINOR_SHARE, TRACES_MIN};
 
 /// Up to this many visits and calls, the details of all services are read.
 const SMALL_SYSTEM_SAMPLES: f64 = 500_000.0;
 
-/// Maximum number of services whose details are read otherwise.
+/// Maximum number of services whose details are read otherwise, and of queues whose lags are.
 const SUSPECTS_MAX: usize = 16;
+
+/// Maximum number of changes whose minutes are looked up.
+const VAGUE_CHANGES_MAX: usize = 3;
+const VAGUE_BASELINE_MINUTES: u32 = 30;
 
 /// Maximum number of sites whose error groups are read, and of those whose history is.
 const FAILING_SITES_MAX: usize = 3;
@@ -40,6 +45,53 @@ pub struct DiagnosisSuspects {
     /// The services whose failures rose too little to be sure without their error groups.
     pub doubtful: Vec<Arc<str>>,
     pub lasting: Vec<LastingFailure>,
+    /// The most urgent changes that began or ended in a step of several minutes.
+    pub vague: Vec<VagueChange>,
+}
+
+/// A change whose first or last minute is not known.
+#[derive(Debug, Clone)]
+pub struct VagueChange {
+    /// The service at which it shows, and the caller if it is in calls.
+    pub services: Vec<Arc<str>>,
+    /// Its steps, and the one on either side.
+    minutes: Range<Minute>,
+}
+
+impl VagueChange {
+    /// Its minutes and a baseline, in up to `steps_max` steps.
+    pub fn segment(&self, steps_max: u32) -> TimeSegment {
+        let Range { start, end } = self.minutes;
+        TimeSegment::covering(start.saturating_sub(VAGUE_BASELINE_MINUTES)..end, steps_max)
+    }
+
+    /// The minutes at which it began and ended, by the totals of its services in short steps.
+    pub fn locate(&self, input: &DiagnosisInput, query: &DiagnosisQuery) -> Vec<Minute> {
+        let query = DiagnosisQuery {
+            about: query.about,
+            quantile: query.quantile,
+            ..DiagnosisQuery::new(self.minutes.clone())
+        };
+        let table = &DiagnosisTable::new(input, &query);
+        let is_own = |site: FaultSite| {
+            let ends = [site.service, site.observer()];
+            ends.iter().all(|end| self.services.contains(&table.identity(*end).name))
+        };
+        let found = detect(table, input, is_own).into_iter().filter(|of| is_own(of.site));
+        let Some(worst) = largest(found, |candidate| candidate.harm) else { return Vec::new() };
+        let Range { start, end } = table.timeline.minutes_of(&worst.period.steps);
+        [start].into_iter().chain(table.timeline.is_over(&worst.period).then_some(end)).collect()
+    }
+
+    fn of(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> Option<VagueChange> {
+        let (timeline, Range { start, end }) = (&table.timeline, candidate.period.steps.clone());
+        let steps = start.saturating_sub(1)..timeline.len().min(end + 1);
+        let ends = [candidate.site.service, candidate.site.observer()];
+        timeline.steps[steps.clone()].iter().any(|step| step.len() > 1).then(|| VagueChange {
+            services: Vec::from(ends.map(|end| Arc::clone(&table.identity(end).name))),
+            minutes: timeline.minutes_of(&steps),
+        })
+    }
 }
 
 /// A site that was already failing when the baseline began.
@@ -76,13 +128,6 @@ impl LastingFailure {
     }
 }
 
-/// The items with the highest ratings.
-fn top<T>(rated: impl IntoIterator<Item = (T, f64)>, count: usize) -> impl Iterator<Item = T> {
-    let mut rated = Vec::from_iter(rated);
-    rated.sort_by(|a, b| b.1.total_cmp(&a.1));
-    rated.into_iter().take(count).map(|(item, _)| item)
-}
-
 pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> DiagnosisSuspects {
     let table = &DiagnosisTable::new(input, query);
     let name = |service: usize| Arc::clone(&table.identity(service).name);
@@ -90,8 +135,10 @@ pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> Diagnosi
     if table.timeline.window().steps.is_empty() {
         return DiagnosisSuspects { services: ServiceSet::Named(Vec::new()), ..suspects };
     }
+    let samples = SeriesTotals::of(table.sites.keys().flat_map(|site| table.cells(*site))).samples;
+    let is_large = samples > SMALL_SYSTEM_SAMPLES;
     if query.is_about(Symptom::Latency) {
-        suspects.queues = find_queue_edges(table);
+        suspects.queues = find_queue_edges(table, if is_large { SUSPECTS_MAX } else { usize::MAX });
     }
     // The minutes between a given baseline and the window are none of the query's business.
     if query.is_about(Symptom::Errors) && query.baseline.is_none() {
@@ -101,11 +148,17 @@ pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> Diagnosi
     let mut clients = BTreeSet::from_iter(nested.map(|edge| Arc::clone(&edge.source.name)));
     clients.extend(table.entry_calls().map(|site| name(site.observer())));
     suspects.clients = Vec::from_iter(clients);
-    let samples = SeriesTotals::of(table.sites.keys().flat_map(|site| table.cells(*site))).samples;
-    if samples > SMALL_SYSTEM_SAMPLES {
+    let found =
+        if is_large || input.is_coarse { detect(table, input, |_| true) } else { Vec::new() };
+    if input.is_coarse {
+        let rated = found.iter().map(|candidate| (candidate, urgency(table, candidate)));
+        let most_urgent = top(rated, VAGUE_CHANGES_MAX);
+        suspects.vague = most_urgent.filter_map(|of| VagueChange::of(table, of)).collect();
+    }
+    if is_large {
         let mut harm = BTreeMap::<usize, f64>::new();
-        for candidate in detect(table, input, |_| true) {
-            *harm.entry(candidate.site.observer()).or_default() += urgency(table, &candidate);
+        for candidate in &found {
+            *harm.entry(candidate.site.observer()).or_default() += urgency(table, candidate);
         }
         let mut names = BTreeSet::from_iter(top(harm, SUSPECTS_MAX).map(name));
         names.extend(suspects.doubtful.iter().cloned());

@@ -41,8 +41,8 @@ pub fn screen(
     turn: Option<Minute>,
 ) -> ScreeningResult {
     let table = &DiagnosisTable::new(input, query);
-    let mut linked_queues = find_queue_edges(table);
-    linked_queues.retain(|edge| edge.is_linked && services.contains(&edge.consumer.name));
+    let mut linked_queues = find_queue_edges(table, 0);
+    linked_queues.retain(|edge| services.contains(&edge.consumer.name));
     ScreeningResult { causes: find_causes(table, input, services, turn), linked_queues }
 }
 

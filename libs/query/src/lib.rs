@@ -45,7 +45,8 @@ pub use export::{ExportPlan, ExportedSpan};
 pub use logs::LogPlan;
 pub use memory_size::{envelope_bytes, response_bytes, traces_bytes};
 pub use metrics::{
-    GroupPartition, MetricsEvaluator, MetricsPlan, PartialMetrics, SeriesOptions, SourceMetrics,
+    GroupPartition, MetricsEvaluator, MetricsPlan, PartialMetrics, RollupEstimator, SeriesOptions,
+    SourceMetrics,
 };
 pub use plan::{SearchPlan, push_down_trace_duration};
 pub use rollup::{

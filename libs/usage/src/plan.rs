@@ -18,6 +18,9 @@ const UNIFORM_TRACES: usize = 5_000;
 /// The traces for which an index shows a fault.
 const SUSPECT_TRACES: usize = 500;
 
+/// A quick plan has only those two samples, which are this many times smaller.
+const QUICK_DIVISOR: usize = 10;
+
 /// A service is sampled by itself unless this many of its spans were seen.
 const SERVICE_SPANS_MIN: usize = 32;
 
@@ -60,6 +63,7 @@ pub struct SamplePlan {
     operations: BTreeSet<(ServiceIdentity, Arc<str>)>,
     operation_samples: usize,
     interrupted: Option<SampleRequest>,
+    is_quick: bool,
 }
 
 impl SamplePlan {
@@ -67,7 +71,21 @@ impl SamplePlan {
         let scope =
             scope.condition().into_iter().chain(service.and_then(service_condition)).collect();
         let (services, operations, interrupted) = Default::default();
-        SamplePlan { scope, samples: 0, services, operations, operation_samples: 0, interrupted }
+        SamplePlan {
+            scope,
+            samples: 0,
+            services,
+            operations,
+            operation_samples: 0,
+            interrupted,
+            is_quick: false,
+        }
+    }
+
+    /// A plan whose cost grows neither with the services nor with the range.
+    #[must_use]
+    pub fn quick(self) -> SamplePlan {
+        SamplePlan { is_quick: true, ..self }
     }
 
     /// Makes a request that was not read to its end the next one. A sample ignores the traces that it has.
@@ -90,14 +108,18 @@ impl SamplePlan {
             return None;
         }
         self.samples += 1;
-        let all = || latest_spans(totals, totals.services.values());
+        let divisor = if self.is_quick { QUICK_DIVISOR } else { 1 };
+        let (uniform, candidates) =
+            (UNIFORM_TRACES / divisor, CANDIDATE_SPANS_MAX / divisor as f64);
+        let all = || latest_spans(totals, totals.services.values(), candidates);
         match self.samples {
-            1 => Some(self.request(None, all(), UNIFORM_TRACES, true)),
+            1 => Some(self.request(None, all(), uniform, true)),
             // They are looked for in the same spans as the uniform sample is drawn from.
             2 => Some(SampleRequest {
-                traces_max: SUSPECT_TRACES,
-                ..self.request(Some(suspects(totals)), all(), UNIFORM_TRACES, false)
+                traces_max: SUSPECT_TRACES / divisor,
+                ..self.request(Some(suspects(totals)), all(), uniform, false)
             }),
+            _ if self.is_quick => None,
             _ => {
                 self.rare_services(totals, sample).or_else(|| self.rare_operations(totals, sample))
             }
@@ -131,7 +153,7 @@ impl SamplePlan {
         self.services.extend(group.iter().map(|(service, _)| (*service).clone()));
         let condition =
             any_of(group.iter().filter_map(|(service, _)| totals.condition(service, true)));
-        let nanos = latest_spans(totals, group.iter().map(|(_, sums)| *sums));
+        let nanos = latest_spans(totals, group.iter().map(|(_, sums)| *sums), CANDIDATE_SPANS_MAX);
         Some(self.request(Some(condition), nanos, group.len() * 2 * SERVICE_SPANS_MIN, true))
     }
 
@@ -165,7 +187,7 @@ impl SamplePlan {
         let busiest = sums.into_iter().max_by(|a, b| a.spans.count.total_cmp(&b.spans.count));
         Some(self.request(
             Some(condition),
-            (latest_spans(totals, busiest.into_iter()).0, 0.0),
+            (latest_spans(totals, busiest.into_iter(), CANDIDATE_SPANS_MAX).0, 0.0),
             traces_max,
             false,
         ))
@@ -175,7 +197,7 @@ impl SamplePlan {
 impl UsageTotals {
     /// A sample of the traces of all services.
     pub fn uniform_sample(&self, traces_max: usize) -> SampleRequest {
-        let candidates = latest_spans(self, self.services.values());
+        let candidates = latest_spans(self, self.services.values(), CANDIDATE_SPANS_MAX);
         SamplePlan::new(&ServiceScope::ALL, None).request(None, candidates, traces_max, true)
     }
 
@@ -211,10 +233,11 @@ fn suspects(totals: &UsageTotals) -> String {
     any_of(secrets.chain([all_of([codes, "status != error".to_owned()])]))
 }
 
-/// A time range with about [`CANDIDATE_SPANS_MAX`] of the latest spans of some services, and their number.
+/// A time range with about `spans_max` of the latest spans of some services, and their number.
 fn latest_spans<'a>(
     totals: &UsageTotals,
     services: impl Iterator<Item = &'a ServiceSums>,
+    spans_max: f64,
 ) -> (Range<u64>, f64) {
     let mut counts = ByteSeries::default();
     services.for_each(|sums| counts.add_steps(&sums.span_counts, 1.0));
@@ -226,12 +249,12 @@ fn latest_spans<'a>(
     let (end, mut later) = (start_of(counts.steps.len()), 0.0);
     for (at, spans) in counts.steps.iter().enumerate().rev() {
         // Its beginning, because the step may not be over.
-        if *spans > CANDIDATE_SPANS_MAX {
-            let length = (start_of(at + 1) - start_of(at)) as f64 * CANDIDATE_SPANS_MAX / spans;
-            return (start_of(at)..start_of(at) + round(length), CANDIDATE_SPANS_MAX);
+        if *spans > spans_max {
+            let length = (start_of(at + 1) - start_of(at)) as f64 * spans_max / spans;
+            return (start_of(at)..start_of(at) + round(length), spans_max);
         }
         later += spans;
-        if later > CANDIDATE_SPANS_MAX {
+        if later > spans_max {
             return (start_of(at)..end, later);
         }
     }

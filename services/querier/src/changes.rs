@@ -29,6 +29,8 @@ impl QueryHandler for ChangesQuery {
             comparison: parse_comparison(parameters)?,
             scope: parameters.scope(),
             service: parameters.get("service").map(str::to_owned),
+            releases_only: Some(parameters.flag("releases_only")?),
+            hourly: Some(parameters.flag("hourly")?),
         })
     }
 
@@ -41,6 +43,8 @@ impl QueryHandler for ChangesQuery {
             baseline,
             service: self.service,
             scope: resolve_scope(&self.scope)?,
+            has_only_releases: self.releases_only == Some(true),
+            is_hourly: self.hourly == Some(true),
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
         let PartialResult { value, missing } = find_changes(reader, &request).await?;

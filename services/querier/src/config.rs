@@ -86,6 +86,9 @@ pub struct QuerierConfig {
     /// least this size, and recent minutes are summed from eight times as much. The results are
     /// cached in the bucket. 0: never.
     pub merge_rollups_above: ByteSize,
+    /// If the blocks of a time range have more spans than this, the first view of a page comes from span
+    /// metrics or from a sample, and a diagnosis may compare steps of several minutes.
+    pub estimate_above_spans: u64,
     /// A query that meets more split traces than this is evaluated shard by shard, by all queriers.
     /// With eight times as many in one shard, it also reads a few hours at a time.
     pub split_set_max: u64,
@@ -170,6 +173,7 @@ impl Default for QuerierConfig {
             disk_cache: DiskCacheConfig::default(),
             filter_cache_bytes: ByteSize::mebi(128),
             merge_rollups_above: ByteSize::mebi(1),
+            estimate_above_spans: 1_000_000,
             split_set_max: 16_384,
             log_cap: TraceLogCap::default(),
             trace_horizon: HumanDuration::seconds(3_600),
@@ -234,6 +238,7 @@ impl QuerierConfig {
             cache_bytes: self.cache_bytes,
             filter_cache_bytes: self.filter_cache_bytes,
             merge_rollups_above: self.merge_rollups_above,
+            estimate_above_spans: self.estimate_above_spans,
             split_set_max: self.split_set_max,
             pinned_bytes_max: self.incidents.pinned_bytes_max,
             trace_horizon: self.trace_horizon,

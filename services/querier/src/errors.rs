@@ -40,6 +40,7 @@ impl QueryHandler for ErrorsQuery {
             peer: parameters.get("peer").map(str::to_owned),
             q: parameters.get("q").map(str::to_owned),
             limit: Some(parameters.limit(GROUPS_LIMIT)?),
+            hourly: Some(parameters.flag("hourly")?),
         })
     }
 
@@ -55,6 +56,7 @@ impl QueryHandler for ErrorsQuery {
             peer: self.peer,
             query: validate_filter(self.q, &limits)?,
             limit: self.limit.unwrap_or(GROUPS_LIMIT.default).min(GROUPS_LIMIT.max),
+            is_hourly: self.hourly == Some(true),
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
         let PartialResult { value, missing } = group_errors(reader, &request).await?;

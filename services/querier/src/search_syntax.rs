@@ -79,7 +79,13 @@ async fn read_attribute_names(
 ) -> Option<AttributeNames> {
     let TimeRange { start, end } = range.resolve(api.deps.clock.now_unix(), DEFAULT_LOOKBACK);
     let range = Some(TimeRange { start, end });
-    let request = TagNamesQuery { scope: TagScope::All, query: String::new(), range, limit: 0 };
+    let request = TagNamesQuery {
+        scope: TagScope::All,
+        query: String::new(),
+        range,
+        limit: 0,
+        may_sample: false,
+    };
     let PartialResult { value, missing } =
         api.coordinator.tag_names(tenants, &request).await.ok()?;
     let is_complete = missing.is_empty() && !value.scopes.is_empty();

@@ -1,11 +1,12 @@
 //! `GET /api/service-health`, `/api/service-graph`, `/api/service-history` and `/api/scopes`.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use clew_analysis::TenantReader;
 use clew_analysis::services::{
-    ServiceGraphRequest, ServiceHealthRequest, ServiceHistoryRequest, list_scopes, service_graph,
-    service_health, service_history,
+    ExcerptRequest, ServiceGraph, ServiceGraphRequest, ServiceHealthRequest, ServiceHistoryRequest,
+    list_scopes, service_graph, service_health, service_history,
 };
 use clew_api::params::{DEFAULT_LOOKBACK, ParamError, TimeRangeParams};
 use clew_api::parse_variant;
@@ -14,16 +15,22 @@ use clew_api::services::{
     ServiceHistoryQuery,
 };
 use clew_coordinator::request::metrics::check_range;
+use clew_coordinator::{PartialResult, ReadFreshness};
 use clew_model::{TenantId, TimeRange};
 use clew_rollup::{Minute, truncate_text};
+use clew_runtime::{ServiceError, memory_budget};
 
 use crate::comparison::overlapped_minutes;
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
+use crate::http::results_cache::{CacheableResult, ResultKey};
 use crate::owners::add_owners;
 use crate::scope::resolve_scope;
 use crate::state::QuerierState;
+
+/// Maximum number of names that add to the overview of a graph.
+const EXCERPT_NAMES_MAX: usize = 100;
 
 impl QueryHandler for ServiceHealthQuery {
     const ROUTE: &str = "service_health";
@@ -65,6 +72,11 @@ impl QueryHandler for ServiceGraphQuery {
             kind: parameters.parse_with("kind", parse_kind)?,
             scope: parameters.scope(),
             details: Some(details),
+            overview: Some(parameters.flag("overview")?),
+            include: Some(parameters.all("include")),
+            expand: Some(parameters.all("expand")),
+            select: parameters.get("select").map(str::to_owned),
+            find: parameters.get("find").map(str::to_owned),
         })
     }
 
@@ -80,9 +92,49 @@ impl QueryHandler for ServiceGraphQuery {
             scope: resolve_scope(&self.scope)?,
             has_details,
         };
+        let excerpt = (self.overview == Some(true)).then(|| ExcerptRequest {
+            included: self.include.unwrap_or_default(),
+            expanded: self.expand.unwrap_or_default(),
+            selected: self.select,
+            search: self.find,
+        });
+        if excerpt
+            .as_ref()
+            .is_some_and(|of| of.included.len() + of.expanded.len() > EXCERPT_NAMES_MAX)
+        {
+            let message =
+                format!("too many names to include and expand: at most {EXCERPT_NAMES_MAX}");
+            return Err(ApiError::bad_request(message));
+        }
+        let PartialResult { value: graph, missing } = shared_graph(api, tenants, request).await?;
+        let mut reservation = memory_budget::new_reservation();
+        let bytes = if excerpt.is_some() { 0 } else { graph.response_bytes() };
+        reservation.set(bytes as u64).await.map_err(ServiceError::from)?;
+        Ok(api.coordinator.compute(move || graph.to_response(excerpt.as_ref(), missing)).await?)
+    }
+}
+
+/// Every click on a map asks for another excerpt of the same graph.
+async fn shared_graph(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    request: ServiceGraphRequest,
+) -> QueryOutcome<Arc<ServiceGraph>> {
+    let (clock, limits) = (&api.deps.clock, api.limits.for_tenants(tenants));
+    let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
+    let key = ResultKey::of_request(ServiceGraphQuery::ROUTE, tenants, &request);
+    let read = Box::pin(async {
         let reader = TenantReader::new(&api.coordinator, tenants);
-        let limits = api.limits.for_tenants(tenants);
-        Ok(service_graph(reader, request, &limits, &api.deps.clock).await?)
+        let PartialResult { value, missing } =
+            service_graph(reader, request, &limits, clock).await?;
+        Ok(PartialResult { value: Arc::new(value), missing })
+    });
+    Ok(api.graphs.get_or_run(key, clock, &freshness, read).await?.body)
+}
+
+impl CacheableResult for Arc<ServiceGraph> {
+    fn bytes(&self) -> usize {
+        ServiceGraph::bytes(self)
     }
 }
 
@@ -90,11 +142,10 @@ impl QueryHandler for ServiceHistoryQuery {
     const ROUTE: &str = "service_history";
 
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
-        let names = parameters.iter().filter(|(parameter, _)| *parameter == "name");
         Ok(ServiceHistoryQuery {
             range: parameters.time_range()?,
             scope: parameters.scope(),
-            name: Some(names.map(|(_, name)| name.to_owned()).collect()),
+            name: Some(parameters.all("name")),
             kind: parameters.parse_with("kind", parse_kind)?,
             steps: parameters.integer("steps", 1..=HISTORY_STEPS.max)?,
         })

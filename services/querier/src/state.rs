@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use axum::response::Response;
+use bytes::Bytes;
+use clew_analysis::services::ServiceGraph;
 use clew_analysis::usage::UsageSampleCache;
 use clew_coordinator::{ESTIMATED, EXPIRED, MissingSources, QueryCoordinator, THINNED};
 use clew_ruler::Ruler;
@@ -32,7 +34,8 @@ pub(crate) struct QuerierState {
     pub(crate) version: VersionInfo,
     pub(crate) limiter: QueryLimiter,
     pub(crate) limits: TenantQueryLimits,
-    pub(crate) results: ResultsCache,
+    pub(crate) results: ResultsCache<Bytes>,
+    pub(crate) graphs: ResultsCache<Arc<ServiceGraph>>,
     pub(crate) usage_samples: UsageSampleCache,
     pub(crate) ruler: Arc<Ruler>,
 }

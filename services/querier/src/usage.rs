@@ -23,6 +23,7 @@ impl QueryHandler for UsageQuery {
             scope: parameters.scope(),
             service: parameters.get("service").map(str::to_owned),
             limit: Some(parameters.limit(USAGE_LIMIT)?),
+            quick: Some(parameters.flag("quick")?),
         })
     }
 
@@ -38,6 +39,7 @@ impl QueryHandler for UsageQuery {
             service: self.service.map(|name| truncate_text(&name).to_owned()),
             limit: self.limit.unwrap_or(USAGE_LIMIT.default).min(USAGE_LIMIT.max),
             rules,
+            is_quick: self.quick == Some(true),
             retention: api.config.compactor.retention,
         };
         let reader = TenantReader::new(&api.coordinator, tenants);

@@ -113,8 +113,13 @@ async fn respond(
             Ok(finish(reader, serialize_json(&found.value)?, &found.missing))
         }
         ZipkinRoute::AutocompleteKeys => {
-            let request =
-                TagNamesQuery { scope: TagScope::All, query: String::new(), range: None, limit: 0 };
+            let request = TagNamesQuery {
+                scope: TagScope::All,
+                query: String::new(),
+                range: None,
+                limit: 0,
+                may_sample: false,
+            };
             let found = reader.api.coordinator.tag_names(&reader.tenants, &request).await?;
             let scopes = found.value.scopes.into_iter();
             let scopes = scopes.filter(|scope| matches!(&*scope.name, "span" | "resource"));

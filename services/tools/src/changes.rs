@@ -26,6 +26,7 @@ pub async fn run(args: ComparisonArgs) -> Result<String, QueryCommandError> {
         comparison: resolve_periods(&args)?,
         scope: args.scope.to_query(),
         service: args.service.clone(),
+        ..ChangesQuery::default()
     };
     let format = |response: &ChangesResponse| {
         let range = [("from", response.start.as_str()), ("to", response.end.as_str())];

@@ -24,9 +24,9 @@ pub async fn run(args: ErrorsArgs) -> Result<String, QueryCommandError> {
         comparison: resolve_periods(&args.comparison)?,
         service: args.comparison.service.clone(),
         scope: args.comparison.scope.to_query(),
-        peer: None,
         q: args.query.clone(),
         limit: Some(args.limit),
+        ..ErrorsQuery::default()
     };
     let (api, is_json) = (&args.comparison.api, args.comparison.json);
     fetch_report(api, is_json, &query, |response| format_report(response, &args)).await

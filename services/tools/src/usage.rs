@@ -33,6 +33,7 @@ pub async fn run(args: UsageArgs) -> Result<String, QueryCommandError> {
         scope: args.scope.to_query(),
         service: args.service.clone(),
         limit: Some(args.limit),
+        quick: None,
     };
     fetch_report(&args.api, args.json, &query, |found| format_report(found, &args)).await
 }

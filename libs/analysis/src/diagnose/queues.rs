@@ -107,6 +107,10 @@ impl QueueSample {
         }
         let mut sampler = EdgeSampler::new(reader, &edges);
         let mut messages = sampler.sample(screening_probes(query, &edges), missing).await?;
+        // Most queues are usually empty, and then their baseline is of no interest.
+        let waiting = (0..edges.len()).filter(|at| lag_history(&messages, *at).may_be_late());
+        let probes = waiting.filter_map(|at| baseline_probe(query, &edges[at], at)).collect();
+        messages.extend(sampler.sample(probes, missing).await?);
         let suspicion = |at| (lag_history(&messages, at).suspicion(query), at);
         let mut suspects = Vec::from_iter((0..edges.len()).map(suspicion).filter(|of| of.0 > 1.0));
         suspects.sort_by(|a, b| b.0.total_cmp(&a.0));
@@ -187,15 +191,18 @@ fn onset_probes(
     minutes.map(|minute| MessageProbe::new(at, minute, TRACES.1)).collect()
 }
 
-/// One probe in the baseline of each edge, and some in the window, including its end.
+fn baseline_probe(query: &DiagnosisQuery, edge: &QueueEdge, at: usize) -> Option<MessageProbe> {
+    let minute = *spread_minutes(edge, &baseline(query, edge), 2).first()?;
+    Some(MessageProbe::new(at, minute, TRACES.0))
+}
+
+/// Some probes of each edge in the window, including its end.
 fn screening_probes(query: &DiagnosisQuery, edges: &[QueueEdge]) -> Vec<MessageProbe> {
     let (all, fewest, most) = SCREENING_PROBES;
     let count = (all / edges.len().max(1)).clamp(fewest, most);
     let mut probes = Vec::new();
     for (at, edge) in edges.iter().enumerate() {
-        let mut minutes = spread_minutes(edge, &baseline(query, edge), 2);
-        minutes.truncate(1);
-        minutes.extend(spread_minutes(edge, &query.window, count - 1));
+        let minutes = spread_minutes(edge, &query.window, count - 1);
         probes.extend(minutes.into_iter().map(|minute| MessageProbe::new(at, minute, TRACES.0)));
     }
     probes

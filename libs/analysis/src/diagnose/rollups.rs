@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use clew_coordinator::MissingSources;
 use clew_diagnose::{
-    DiagnosisQuery, DiagnosisSuspects, LastingFailure, SegmentRollup, TimeSegment,
+    COARSE_STEPS_MAX, DiagnosisQuery, DiagnosisSuspects, LastingFailure, SegmentRollup, TimeSegment,
 };
 use clew_model::time::HOUR_MINUTES;
 use clew_rollup::SeriesFamily::{self, Calls, Failures, Gaps, OwnTimes, Requests};
@@ -24,8 +24,8 @@ pub(super) const BASELINE_REQUESTS_MIN: u64 = 300;
 /// The default baseline of a long window has this many steps.
 const BASELINE_STEPS: u32 = 12;
 
-/// Maximum number of steps in a window. The second is for totals that would not fit into memory.
-const STEPS_MAX: (u32, u32) = (370, 30);
+/// Maximum number of steps in a window.
+pub(super) const STEPS_MAX: u32 = 370;
 
 /// The end of a long window that is read in short steps.
 const FINE_MINUTES: u32 = 20;
@@ -41,11 +41,12 @@ pub(super) struct RollupParts {
     pub(super) peers: PeerDirectory,
     pub(super) reservations: Vec<MemoryReservation>,
     pub(super) missing: MissingSources,
+    pub(super) is_coarse: bool,
 }
 
 impl RollupParts {
     /// The minutes from the first to the last step with data.
-    fn extent(&self) -> Option<Range<Minute>> {
+    pub(super) fn extent(&self) -> Option<Range<Minute>> {
         let steps = self
             .parts
             .iter()
@@ -69,7 +70,7 @@ pub(super) fn select(families: &[SeriesFamily], services: ServiceSet) -> RollupS
     RollupSelection { families, histograms: families, services, ..RollupSelection::ALL }
 }
 
-fn select_totals() -> RollupSelection {
+pub(super) fn select_totals() -> RollupSelection {
     let all = select(&FAMILIES, ServiceSet::All);
     RollupSelection { names: false, histograms: all.families.without(Calls), ..all }
 }
@@ -83,7 +84,7 @@ pub(super) struct RollupReader<'a> {
     pub(super) reader: TenantReader<'a>,
     pub(super) query: &'a DiagnosisQuery,
     /// Before this minute, spans have expired and left only hourly sums.
-    hourly_until: Minute,
+    pub(super) hourly_until: Minute,
 }
 
 impl<'a> RollupReader<'a> {
@@ -99,7 +100,7 @@ impl<'a> RollupReader<'a> {
     }
 
     /// Adds each selection for each segment.
-    async fn read(
+    pub(super) async fn read(
         self,
         mut read: RollupParts,
         segments: &[TimeSegment],
@@ -153,12 +154,7 @@ impl<'a> RollupReader<'a> {
 
     /// The sums per service and edge, in the window and in the baseline.
     pub(super) async fn read_totals(self) -> Result<RollupParts, ServiceError> {
-        let mut totals = match self.read_totals_in(STEPS_MAX.0).await {
-            Err(error) if memory_budget::is_too_large(&error) => {
-                self.read_totals_in(STEPS_MAX.1).await?
-            }
-            result => result?,
-        };
+        let mut totals = self.read_fitting_totals().await?;
         if totals
             .parts
             .iter()
@@ -170,10 +166,35 @@ impl<'a> RollupReader<'a> {
         Ok(totals)
     }
 
-    async fn read_totals_in(self, steps_max: u32) -> Result<RollupParts, ServiceError> {
+    /// Uses short steps unless they would have too many cells.
+    async fn read_fitting_totals(self) -> Result<RollupParts, ServiceError> {
+        let is_too_large =
+            |read: &Result<_, _>| read.as_ref().is_err_and(memory_budget::is_too_large);
+        let (window, [usual, fewest]) = (&self.query.window, COARSE_STEPS_MAX);
+        let recent = window.start.saturating_sub(BASELINE_MINUTES[0])..window.end;
+        if self.reader.has_many_spans(&recent).await? {
+            let step = TimeSegment::covering(window.clone(), STEPS_MAX).step;
+            match self.read_coarse_totals(usual).boxed().await {
+                Ok(totals) if totals.should_be_read_in(step) => {}
+                coarse if is_too_large(&coarse) => {
+                    return self.read_coarse_totals(fewest).boxed().await;
+                }
+                coarse => return coarse,
+            }
+        }
+        let mut totals = self.read_fine_totals().boxed().await;
+        for steps_max in COARSE_STEPS_MAX {
+            if is_too_large(&totals) {
+                totals = self.read_coarse_totals(steps_max).boxed().await;
+            }
+        }
+        totals
+    }
+
+    async fn read_fine_totals(self) -> Result<RollupParts, ServiceError> {
         let selection = &[select_totals()];
-        let cover = |minutes| TimeSegment::covering(minutes, steps_max);
-        let divide = |segment: TimeSegment| segment.with_fine_end(FINE_MINUTES, steps_max);
+        let cover = |minutes| TimeSegment::covering(minutes, STEPS_MAX);
+        let divide = |segment: TimeSegment| segment.with_fine_end(FINE_MINUTES, STEPS_MAX);
         let TimeSegment { minutes: window, step } = cover(self.query.window.clone());
         if let Some(baseline) = self.query.baseline.clone() {
             let segments = [vec![cover(baseline)], divide(cover(window))].concat();

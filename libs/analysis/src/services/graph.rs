@@ -5,12 +5,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_api::PartialNotice;
 use clew_api::services::{
-    Health, NodeKind, RequestHealth, ServiceEdge, ServiceGraphResponse, ServiceNode, ServiceNodeId,
-    TrafficUnit,
+    Health, NodeKind, RequestHealth, ServiceEdge, ServiceNode, ServiceNodeId, TrafficUnit,
 };
-use clew_coordinator::{MissingSources, PartialResult, QueryConfig};
+use clew_coordinator::{PartialResult, QueryConfig};
 use clew_model::semconv::CountingRules;
 use clew_rollup::SeriesFamily::{Calls, Gaps, Operations, Requests};
 use clew_rollup::{ConnectionType, FamilySet, Minute, RollupSelection, ServiceScope, ServiceSet};
@@ -19,6 +17,7 @@ use clew_runtime::{Clock, ServiceError, memory_budget};
 use super::directory::{ServiceDirectory, identity_of, read_counts};
 use super::edges::{NodeSelector, TrafficGraph};
 use super::filters::PeerFilters;
+use super::graph_response::{ENTRY_BYTES, GraphEdge, ServiceGraph};
 use super::health::HealthCriteria;
 use super::list::{assess, assess_operations};
 use super::not_found::NotFoundCounter;
@@ -31,12 +30,6 @@ use crate::TenantReader;
 /// Reading spans must not hold back for long what rollups have.
 const SPAN_READ_TIMEOUT: Duration = Duration::from_secs(10);
 const NOT_FOUND_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Maximum size of the filters of all nodes, and of all edges. They are most of a response.
-const FILTER_BYTES_MAX: usize = 16 << 20;
-
-/// What is reserved for a node or an edge while the response is made.
-const ENTRY_BYTES: usize = 2_048;
 
 #[derive(Debug, Clone)]
 pub struct ServiceGraphRequest {
@@ -65,7 +58,7 @@ pub async fn service_graph(
     request: ServiceGraphRequest,
     limits: &QueryConfig,
     clock: &Clock,
-) -> Result<PartialResult<ServiceGraphResponse>, ServiceError> {
+) -> Result<PartialResult<ServiceGraph>, ServiceError> {
     let stored = reader.stored_range(&request.minutes).await?;
     let request = ServiceGraphRequest { minutes: stored.minutes, ..request };
     let (mut totals, directory, criteria) = Box::pin(read_rollups(reader, &request)).await?;
@@ -92,8 +85,7 @@ pub async fn service_graph(
     }
 
     let mut reservation = memory_budget::new_reservation();
-    let bytes = (totals.services.len() + totals.calls.len()) * ENTRY_BYTES;
-    reservation.set(bytes.min(2 * FILTER_BYTES_MAX) as u64).await?;
+    reservation.set(((totals.services.len() + totals.calls.len()) * ENTRY_BYTES) as u64).await?;
     let filters = PeerFilters(reader.rollup_options());
     let seconds = elapsed_seconds(&request.minutes, reader.now());
     let ServiceGraphRequest { minutes, name, scope, .. } = request.clone();
@@ -107,7 +99,7 @@ pub async fn service_graph(
     if let Some(why) = failure_of(marked) {
         report.totals.missing.add("cut", "which failures are ordinary 404s".to_owned(), why);
     }
-    let mut response = reader.compute(move || report.into_response(seconds)).await?;
+    let mut response = reader.compute(move || report.into_graph(seconds)).await?;
     if response.value.nodes.is_empty() {
         response.value.suggestion = suggest(reader, minutes, name.as_deref(), &scope).await?;
     }
@@ -198,20 +190,26 @@ struct GraphReport {
 }
 
 impl GraphReport {
-    fn into_response(self, seconds: f64) -> PartialResult<ServiceGraphResponse> {
-        let mut missing = self.totals.missing.clone();
-        let nodes = self.list_nodes(&mut missing);
-        let edges = self.list_edges(&nodes, &mut missing);
+    fn into_graph(self, seconds: f64) -> PartialResult<ServiceGraph> {
+        let nodes = self.list_nodes();
+        let edges = self.list_edges(&nodes);
         let services =
             self.graph.nodes.keys().filter_map(|id| Some(self.own_spans(id)?.1.counts()));
         let calls = self.graph.edges.values().map(|edge| edge.traffic.counts);
-        let value = ServiceGraphResponse {
+        let is_weighted = services.chain(calls).any(|counts| counts.is_estimated());
+        let GraphReport {
+            totals: TrafficTotals { peers, missing, .. }, directory, filters, ..
+        } = self;
+        let suggestion = None;
+        let value = ServiceGraph {
             seconds,
             nodes,
             edges,
-            estimated: services.chain(calls).any(|counts| counts.is_estimated()),
-            suggestion: None,
-            partial: PartialNotice::new(missing.message()),
+            is_weighted,
+            suggestion,
+            peers,
+            directory,
+            filters,
         };
         PartialResult { value, missing }
     }
@@ -226,7 +224,7 @@ impl GraphReport {
         )
     }
 
-    fn list_nodes(&self, missing: &mut MissingSources) -> Vec<ServiceNode> {
+    fn list_nodes(&self) -> Vec<ServiceNode> {
         let GraphReport { request, totals, directory, criteria, filters, graph } = self;
         let mut assessed = Vec::from_iter(graph.nodes.iter().map(|(id, node)| {
             let own = self.own_spans(id);
@@ -272,13 +270,11 @@ impl GraphReport {
                 filter: restrict(filters.node(id, unit)),
                 consumer_filter: (id.kind == NodeKind::Queue)
                     .then(|| restrict(filters.consumers(&id.name))),
+                placement: None,
                 operations: self.list_operations(id),
             }
         });
-        let bytes = |node: &ServiceNode| {
-            node.filter.len() + node.consumer_filter.as_ref().map_or(0, String::len)
-        };
-        take_within_limit("nodes", nodes, bytes, missing)
+        nodes.collect()
     }
 
     fn list_operations(&self, id: &ServiceNodeId) -> Vec<RequestHealth> {
@@ -305,15 +301,11 @@ impl GraphReport {
         }
     }
 
-    /// Leaves out the edges of nodes for which the response has no room.
-    fn list_edges(&self, listed: &[ServiceNode], missing: &mut MissingSources) -> Vec<ServiceEdge> {
-        let GraphReport { request, totals, directory, criteria, filters, graph } = self;
+    fn list_edges(&self, listed: &[ServiceNode]) -> Vec<GraphEdge> {
+        let GraphReport { request, criteria, graph, .. } = self;
         let failing = listed.iter().filter(|node| node.health == Health::Failing);
         let failing = BTreeSet::from_iter(failing.map(|node| &node.id));
-        let listed = BTreeSet::from_iter(listed.iter().map(|node| &node.id));
-        let is_cut = |id: &ServiceNodeId| graph.nodes.contains_key(id) && !listed.contains(id);
-        let edges = graph.edges.iter().filter(|((from, to), _)| !is_cut(from) && !is_cut(to));
-        let mut assessed = Vec::from_iter(edges.map(|(ends, edge)| {
+        let mut assessed = Vec::from_iter(graph.edges.iter().map(|(ends, edge)| {
             let judged = edge.traffic.counts.without_failures(edge.not_found);
             let mut assessment = criteria.assess(&judged, None, None, None);
             if failing.contains(&ends.1) {
@@ -322,42 +314,20 @@ impl GraphReport {
             (assessment, ends, edge)
         }));
         assessed.sort_by(|(a, ..), (b, ..)| a.by_concern(b));
-        let edges = assessed.into_iter().map(|(assessment, (from, to), edge)| {
-            let [client, server] = [from, to].map(identity_of);
-            let others =
-                totals.peers.addresses(&client, &server).filter(|address| **address != server.name);
-            let addresses =
-                [&server.name].into_iter().chain(others).filter(|_| edge.has_unanswered);
-            let filter = filters.edge_with_addresses(from, to, addresses, directory);
-            ServiceEdge {
+        let positions = BTreeMap::from_iter(listed.iter().map(|node| &node.id).zip(0..));
+        let edges = assessed.into_iter().map(|(assessment, (from, to), edge)| GraphEdge {
+            ends: [from, to].map(|end| positions.get(end).copied()),
+            has_unanswered: edge.has_unanswered,
+            edge: ServiceEdge {
                 from: from.clone(),
                 to: to.clone(),
                 traffic: edge.traffic.counts.figures(),
                 percentiles: request.has_details.then(|| edge.traffic.percentiles()).flatten(),
                 health: assessment.health,
                 messaging: !edge.has_requests,
-                filter,
-            }
+                filter: String::new(),
+            },
         });
-        take_within_limit("edges", edges, |edge| edge.filter.len(), missing)
+        edges.collect()
     }
-}
-
-fn take_within_limit<T>(
-    what: &str,
-    entries: impl ExactSizeIterator<Item = T>,
-    filter_bytes: impl Fn(&T) -> usize,
-    missing: &mut MissingSources,
-) -> Vec<T> {
-    let (total, mut bytes) = (entries.len(), 0);
-    let taken = Vec::from_iter(entries.take_while(|entry| {
-        bytes += filter_bytes(entry);
-        bytes <= FILTER_BYTES_MAX
-    }));
-    if taken.len() < total {
-        let why =
-            format!("only {} of {total} fit into a response; ask for others by name", taken.len());
-        missing.add("list", what.to_owned(), why);
-    }
-    taken
 }

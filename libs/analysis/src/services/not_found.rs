@@ -75,7 +75,12 @@ impl NotFoundCounter<'_> {
     /// The spans with a 404 that meet a condition.
     async fn count(&self, condition: &str) -> Result<BTreeMap<ServiceIdentity, f64>, ServiceError> {
         let (condition, minutes) = (&not_found_among(condition), self.minutes.clone());
-        let query = ServiceCountQuery { condition, minutes, ..ServiceCountQuery::default() };
+        let query = ServiceCountQuery {
+            condition,
+            minutes,
+            may_estimate: true,
+            ..ServiceCountQuery::default()
+        };
         let counts = query.run(self.reader, self.limits).await?.into_iter();
         Ok(counts.map(|((service, _), steps)| (service, steps.iter().sum())).collect())
     }

@@ -261,7 +261,10 @@ pub(super) async fn add_linked_waits(
     consumers: &ServiceSet,
     totals: &mut TrafficTotals,
 ) -> Result<(), ServiceError> {
-    if totals.consumed.is_empty() {
+    // A sample of all the queues of a large system would say next to nothing about each.
+    if totals.consumed.is_empty()
+        || *consumers == ServiceSet::All && reader.has_many_spans(&totals.minutes).await?
+    {
         return Ok(());
     }
     let sample = reader.queue_waits(consumers, millis(&totals.minutes)).await?;

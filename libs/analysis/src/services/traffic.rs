@@ -3,12 +3,15 @@
 use std::ops::Range;
 
 use clew_api::services::{LatencyPercentiles, TrafficFigures};
-use clew_rollup::{Minute, SeriesStats};
+use clew_model::time::HOUR_MINUTES;
+use clew_rollup::{DurationHistogram, Minute, SHORT_STEP_MINUTES, SeriesStats};
 
 const NANOS_PER_MILLI: f64 = 1e6;
 
-/// Beyond this many entries, which is more than histograms have buckets, equal ones are combined.
-const DURATIONS_MAX: usize = 4_096;
+/// The parts of a range meet where stored steps do, so that fewer cells are read. A range must have
+/// enough of these steps for the parts to keep their size, roughly.
+const BORDER_STEPS: [u32; 3] = [SHORT_STEP_MINUTES, 15, HOUR_MINUTES];
+const BORDER_STEPS_MIN: u32 = 12;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RangePart {
@@ -27,7 +30,10 @@ impl RangePart {
     pub(super) fn split(minutes: &Range<Minute>) -> Vec<(RangePart, Range<Minute>)> {
         let Range { start, end } = *minutes;
         let length = end.saturating_sub(start);
-        let (middle, late) = (start + length / 2, end - length.div_ceil(4));
+        let fitting = BORDER_STEPS.into_iter().rfind(|step| step * BORDER_STEPS_MIN <= length);
+        let step = fitting.unwrap_or(1);
+        let [middle, late] =
+            [start + length / 2, end - length.div_ceil(4)].map(|at| at - at % step);
         let parts = [
             (RangePart::FirstHalf, start..middle),
             (RangePart::ThirdQuarter, middle..late),
@@ -104,31 +110,43 @@ impl RequestCounts {
 #[derive(Debug, Clone, Default)]
 pub(super) struct PeriodTraffic {
     pub(super) counts: RequestCounts,
-    /// The middle of a histogram's bucket in nanoseconds, and its weighted count. In no order.
-    durations: Vec<(u64, f64)>,
+    /// A histogram for each sampling weight.
+    durations: Vec<(f64, DurationHistogram)>,
 }
 
 impl PeriodTraffic {
     pub(super) fn add(&mut self, stats: &SeriesStats, weight: f64) {
         self.counts.add(&RequestCounts::new(stats, weight));
-        let buckets = stats.durations.buckets();
-        self.durations
-            .extend(buckets.map(|(low, high, count)| (low.midpoint(high), count as f64 * weight)));
-        if self.durations.len() > DURATIONS_MAX {
-            self.durations.sort_by_key(|(nanos, _)| *nanos);
-            let buckets = self.durations.chunk_by(|(a, _), (b, _)| a == b);
-            self.durations = buckets
-                .map(|same| (same[0].0, same.iter().map(|(_, count)| count).sum()))
-                .collect();
+        self.add_durations(weight, &stats.durations);
+    }
+
+    fn add_durations(&mut self, weight: f64, durations: &DurationHistogram) {
+        match self.durations.iter_mut().find(|(own, _)| *own == weight) {
+            Some((_, sum)) => sum.merge(durations),
+            None => {
+                self.durations.reserve_exact(1);
+                self.durations.push((weight, durations.clone()));
+            }
         }
+    }
+
+    /// The middle of each bucket in nanoseconds, and its weighted count. In no order.
+    fn buckets(&self) -> impl Iterator<Item = (u64, f64)> {
+        self.durations.iter().flat_map(|(weight, histogram)| {
+            let weigh = move |(low, high, count): (u64, u64, u64)| {
+                (low.midpoint(high), count as f64 * weight)
+            };
+            histogram.buckets().map(weigh)
+        })
     }
 
     pub(super) fn from_counts(counts: RequestCounts) -> PeriodTraffic {
         PeriodTraffic { counts, durations: Vec::new() }
     }
 
-    pub(super) const fn bytes(&self) -> usize {
-        size_of::<PeriodTraffic>() + self.durations.capacity() * size_of::<(u64, f64)>()
+    pub(super) fn bytes(&self) -> usize {
+        let histograms = self.durations.iter().map(|entry| size_of_val(entry) + entry.1.bytes());
+        size_of::<PeriodTraffic>() + histograms.sum::<usize>()
     }
 
     pub(super) fn percentiles(&self) -> Option<LatencyPercentiles> {
@@ -143,17 +161,17 @@ impl PeriodTraffic {
 
     pub(super) fn merge(&mut self, other: &PeriodTraffic) {
         self.counts.add(&other.counts);
-        self.durations.extend(&other.durations);
+        other.durations.iter().for_each(|(weight, more)| self.add_durations(*weight, more));
     }
 
     pub(super) fn share_above(&self, ms: f64) -> f64 {
-        let above = self.durations.iter().filter(|(nanos, _)| *nanos as f64 / NANOS_PER_MILLI > ms);
-        let all: f64 = self.durations.iter().map(|(_, count)| count).sum();
+        let above = self.buckets().filter(|(nanos, _)| *nanos as f64 / NANOS_PER_MILLI > ms);
+        let all: f64 = self.buckets().map(|(_, count)| count).sum();
         above.map(|(_, count)| count).sum::<f64>() / all.max(f64::MIN_POSITIVE)
     }
 
     pub(super) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
-        let mut durations = self.durations.clone();
+        let mut durations = Vec::from_iter(self.buckets());
         durations.sort_by_key(|(nanos, _)| *nanos);
         let rank = quantile * durations.iter().map(|(_, count)| count).sum::<f64>();
         let mut seen = 0.0;
@@ -205,9 +223,11 @@ mod tests {
 
     #[test]
     fn the_parts_of_a_range_have_every_minute_once() {
-        for end in 100..120 {
-            let minutes = RangePart::split(&(100..end)).into_iter().flat_map(|(_, part)| part);
-            assert!(minutes.eq(100..end), "{end}");
+        for end in 101..1_000 {
+            let minutes = RangePart::split(&(101..end)).into_iter().flat_map(|(_, part)| part);
+            assert!(minutes.eq(101..end), "{end}");
         }
+        let parts = RangePart::split(&(16..76)).into_iter().map(|(_, part)| part);
+        assert_eq!(Vec::from_iter(parts), [16..45, 45..60, 60..76]);
     }
 }

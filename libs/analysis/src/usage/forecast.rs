@@ -77,6 +77,7 @@ pub async fn forecast_sampling(
         service: None,
         limit: 0,
         rules: None,
+        is_quick: false,
         retention: request.retention,
     };
     let (mut scan, empty) = Box::pin(UsageScan::start(reader, &usage)).await?;

@@ -42,6 +42,7 @@ impl SampleOrigin {
         let shift_max = AGE_MINUTES_MAX.min((own.minutes.end - own.minutes.start) / 10);
         (&self.tenants, &own.scope, &own.service, self.last_deletion)
             == (&other.tenants, &wanted.scope, &wanted.service, other.last_deletion)
+            && own.is_quick == wanted.is_quick
             && own.minutes.start.abs_diff(wanted.minutes.start) <= shift_max
             && own.minutes.end.abs_diff(wanted.minutes.end) <= shift_max
     }
@@ -71,7 +72,8 @@ impl UsageSampleCache {
     }
 
     pub(super) fn insert(&self, cached: CachedSample) {
-        if cached.sample.spans() >= SPANS_MIN || cached.rest.is_some() {
+        let is_of_many = cached.sample.spans() >= SPANS_MIN || cached.origin.request.is_quick;
+        if is_of_many || cached.rest.is_some() {
             let (mut samples, mut bytes) = (self.0.lock(), 0);
             samples.push_front(cached);
             samples.retain(|cached| {
@@ -97,7 +99,15 @@ mod tests {
         let (totals, mut plan) =
             (UsageTotals::new(minutes.clone(), 1), SamplePlan::new(&scope, None));
         plan.repeat(totals.uniform_sample(7));
-        let request = UsageRequest { minutes, scope, service: None, limit: 1, rules, retention };
+        let request = UsageRequest {
+            minutes,
+            scope,
+            service: None,
+            limit: 1,
+            rules,
+            is_quick: false,
+            retention,
+        };
         let origin =
             SampleOrigin { tenants: Vec::new(), request, last_deletion: 0, time: Duration::ZERO };
         let sample = Arc::new(UsageSample::new(&totals, RollupOptions::DEFAULT, UnixNanos(0)));
@@ -115,7 +125,15 @@ mod tests {
         let origin = |minutes, service: Option<&str>, last_deletion| {
             let (scope, service) = (ServiceScope::ALL, service.map(str::to_owned));
             let (rules, retention) = Default::default();
-            let request = UsageRequest { minutes, scope, service, limit: 1, rules, retention };
+            let request = UsageRequest {
+                minutes,
+                scope,
+                service,
+                limit: 1,
+                rules,
+                is_quick: false,
+                retention,
+            };
             SampleOrigin { tenants: Vec::new(), request, last_deletion, time: Duration::ZERO }
         };
         let hour = origin(100..160, None, 0);

@@ -32,10 +32,14 @@ impl QueryContext {
         missing: &mut MissingSources,
     ) -> Result<Vec<Q::Response>, ServiceError> {
         self.metrics.blocks.inc_by(blocks.len() as u64);
+        let count = |response: &Q::Response| {
+            self.metrics.inspected_spans.inc_by(Q::inspected(response).map_or(0, |of| of.spans));
+        };
         let Some(groups) = self.placer.assign_blocks(&self.router.queriers(), blocks) else {
             let BlockResults { value, failed } = self.blocks.execute(blocks, query).await?;
             self.record_failures(snapshot, blocks, failed, missing);
             self.update_cache_gauge();
+            count(&value);
             return Ok(vec![value]);
         };
         let remote = groups.into_iter().map(|(peer, list)| async move {
@@ -52,6 +56,7 @@ impl QueryContext {
         for (list, response) in join_all(remote).await {
             let BlockResults { value, failed } = response?;
             self.record_failures(snapshot, &list, failed, missing);
+            count(&value);
             responses.push(value);
         }
         self.update_cache_gauge();

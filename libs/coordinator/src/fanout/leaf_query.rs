@@ -36,6 +36,11 @@ pub(crate) trait LeafQuery: Sync {
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<LeafOutcome<Self::Response>, QueryError>;
 
+    /// What the leaf has read for a response, if it says.
+    fn inspected(_response: &Self::Response) -> Option<&query::Inspected> {
+        None
+    }
+
     /// The traces that the query is limited to, if any.
     fn traces(&self) -> Option<&[TraceId]> {
         None
@@ -90,6 +95,10 @@ pub(crate) struct RollupLeafQuery<'a>(pub(crate) &'a RollupPlan);
 impl LeafQuery for SearchLeafQuery<'_> {
     type Response = query::SearchResponse;
 
+    fn inspected(response: &query::SearchResponse) -> Option<&query::Inspected> {
+        response.inspected.as_ref()
+    }
+
     fn message(&self) -> Message {
         Message::Search(self.request.clone())
     }
@@ -110,6 +119,10 @@ impl LeafQuery for SearchLeafQuery<'_> {
 #[async_trait]
 impl LeafQuery for FetchLeafQuery<'_> {
     type Response = FetchedTraces;
+
+    fn inspected(response: &FetchedTraces) -> Option<&query::Inspected> {
+        Some(&response.inspected)
+    }
 
     fn message(&self) -> Message {
         Message::Fetch(query::FetchRequest {
@@ -155,6 +168,10 @@ impl LeafQuery for FetchLeafQuery<'_> {
 impl LeafQuery for TagNamesLeafQuery<'_> {
     type Response = query::TagNamesResponse;
 
+    fn inspected(response: &query::TagNamesResponse) -> Option<&query::Inspected> {
+        response.inspected.as_ref()
+    }
+
     fn message(&self) -> Message {
         Message::TagNames(self.0.clone())
     }
@@ -175,6 +192,10 @@ impl LeafQuery for TagNamesLeafQuery<'_> {
 #[async_trait]
 impl LeafQuery for TagValuesLeafQuery<'_> {
     type Response = query::TagValuesResponse;
+
+    fn inspected(response: &query::TagValuesResponse) -> Option<&query::Inspected> {
+        response.inspected.as_ref()
+    }
 
     fn message(&self) -> Message {
         Message::TagValues(self.0.clone())
@@ -219,6 +240,10 @@ impl LeafQuery for SplitIdsLeafQuery {
 impl LeafQuery for MetricsLeafQuery<'_> {
     type Response = PartialMetrics;
 
+    fn inspected(response: &PartialMetrics) -> Option<&query::Inspected> {
+        Some(&response.inspected)
+    }
+
     fn message(&self) -> Message {
         Message::Metrics(self.request.clone())
     }
@@ -240,6 +265,10 @@ impl LeafQuery for MetricsLeafQuery<'_> {
 #[async_trait]
 impl LeafQuery for RollupLeafQuery<'_> {
     type Response = PartialRollup;
+
+    fn inspected(response: &PartialRollup) -> Option<&query::Inspected> {
+        Some(&response.inspected)
+    }
 
     fn message(&self) -> Message {
         Message::Rollup(self.0.request())

@@ -62,6 +62,8 @@ pub struct ExportCursor {
     listing: Option<TraceListing>,
     /// The share of the shards that is listed.
     shard_share: f64,
+    /// If set, at most this many of their blocks are listed.
+    blocks_max: Option<usize>,
     batch_traces: usize,
     policy: Arc<ExportPolicy>,
 }
@@ -103,6 +105,12 @@ impl ExportCursor {
         ExportCursor { shard_share, ..self }
     }
 
+    /// Draws a sample from at most this many blocks, which are spread over the range, and from the heads.
+    #[must_use]
+    pub fn with_blocks_max(self, blocks_max: usize) -> ExportCursor {
+        ExportCursor { blocks_max: Some(blocks_max), ..self }
+    }
+
     /// The sources that a sample did without.
     pub fn take_missing(&self) -> MissingSources {
         self.policy.take_missing()
@@ -134,6 +142,7 @@ impl QueryCoordinator {
             tenants: tenants.iter().cloned().collect(),
             listing: None,
             shard_share: 1.0,
+            blocks_max: None,
             batch_traces: FIRST_BATCH_TRACES,
             policy: Arc::new(ExportPolicy::Complete),
         })

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clew_model::time::HOUR_NANOS;
 use clew_model::{TenantId, TimeRange, Trace, TraceId};
 use clew_query::{ConsumedMessage, MessageOrigin, MessageProducer, MessagingSpans};
-use clew_runtime::ServiceError;
+use clew_runtime::{ServiceError, memory_budget};
 use futures::future::try_join_all;
 
 use crate::coordinator::QueryCoordinator;
@@ -18,8 +18,8 @@ use crate::request::SearchRequest;
 /// The TraceQL condition for spans that may link to a producer.
 pub const HAS_LINK: &str = "link:traceID != nil";
 
-/// Number of concurrent searches.
-const SEARCHES_AT_ONCE: usize = 16;
+/// Number of concurrent searches, if they fit into memory. Each may hold the index of a block.
+const SEARCHES_AT_ONCE: usize = 4;
 
 /// Maximum number of messages that are taken from one trace.
 const MESSAGES_PER_TRACE: usize = 8;
@@ -86,11 +86,20 @@ impl<'a, E: Clone + Send + Sync + 'static> MessageSampler<'a, E> {
             ..SearchRequest::default()
         }));
         let (mut ids, mut are_full, progress) = (Vec::new(), Vec::new(), SearchProgress::default());
-        for requests in requests.chunks(SEARCHES_AT_ONCE) {
+        let (mut pending, mut at_once) = (requests.as_slice(), SEARCHES_AT_ONCE);
+        while !pending.is_empty() {
+            let (requests, rest) = pending.split_at(at_once.min(pending.len()));
             let running = Vec::from_iter(
                 requests.iter().map(|of| coordinator.search(tenants, of, &progress)),
             );
-            let responses = try_join_all(running).await?;
+            let responses = match try_join_all(running).await {
+                Err(error) if at_once > 1 && memory_budget::is_too_large(&error) => {
+                    at_once = 1;
+                    continue;
+                }
+                responses => responses?,
+            };
+            pending = rest;
             for (request, response) in requests.iter().zip(responses) {
                 missing.merge(response.missing);
                 let traces = response.value.response.traces;

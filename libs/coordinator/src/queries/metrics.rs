@@ -1,6 +1,7 @@
 //! Runs TraceQL metrics queries: from rollups as far as these give the same answer, and otherwise from
 //! spans. The merged counts become series.
 
+mod estimate;
 mod from_rollups;
 mod passes;
 mod sampling;
@@ -12,7 +13,7 @@ use clew_catalog::FeatureLevel;
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
-use clew_query::PartialMetrics;
+use clew_query::{PartialMetrics, RollupEstimator};
 use clew_rollup::{FamilySet, LONG_SPAN_NANOS, RollupOptions, SeriesFamily};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -42,6 +43,8 @@ pub struct MetricsOutput {
     pub extent: SearchExtent,
     /// Where the series lack spans that are no longer stored.
     pub coverage: SpanCoverage,
+    /// Whether the request has allowed an [estimate](MetricsSampling::Estimate), and got one.
+    pub is_estimate: bool,
     pub explanation: QueryExplanation,
     /// The memory reserved for it.
     pub reservation: MemoryReservation,
@@ -79,6 +82,13 @@ impl SnapshotRead for MetricsRead<'_> {
     type Value = TenantPartials;
 
     fn families(&self) -> Option<FamilySet> {
+        if self.sampling == MetricsSampling::Estimate {
+            return self.parts.iter().try_fold(FamilySet::NONE, |all, scan| {
+                let families =
+                    RollupEstimator::new(&scan.plan, &self.options)?.selection().families;
+                Some(families.iter().fold(all, FamilySet::with))
+            });
+        }
         let has_rollups = |scan: &MetricsScan<'_>| scan.plan.select_rollup(&self.options).is_some();
         (self.sampling != MetricsSampling::Exemplars && self.parts.iter().all(has_rollups))
             .then_some(FamilySet::NONE.with(SeriesFamily::Operations))
@@ -127,6 +137,7 @@ impl MetricsRead<'_> {
         let one_in = match self.sampling {
             MetricsSampling::Never => None,
             MetricsSampling::IfNeeded(one_in) => Some(one_in),
+            MetricsSampling::Estimate => return scan.estimate(store, scope, missing).await,
             MetricsSampling::Exemplars => return scan.count_exemplars(scope).await,
         };
         let Some((counted, partial)) = Box::pin(scan.count_rollups(store, scope, missing)).await?

@@ -50,6 +50,30 @@ impl QueryCoordinator {
         Ok(sum)
     }
 
+    /// Whether the blocks of a range have so many spans that a first view of it should not read them all.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the catalog cannot be read.
+    pub async fn has_many_spans(
+        &self,
+        tenants: &[TenantId],
+        range: TimeRange,
+    ) -> Result<bool, ServiceError> {
+        let (mut spans, many) = (0u64, self.context.config.estimate_above_spans);
+        for tenant in tenants {
+            // The reads that follow report what is missing.
+            let missing = &mut MissingSources::default();
+            let view = self.context.snapshots.views.fresh_view(tenant, missing).await?;
+            for (_, block) in view.blocks_between(tenant, range.start, range.end) {
+                spans = spans.saturating_add(block.spans);
+                if spans > many {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
     /// The composition of the largest blocks that overlap `range`.
     ///
     /// # Errors

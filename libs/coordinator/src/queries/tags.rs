@@ -38,7 +38,13 @@ pub struct TagValuesResult {
     pub metrics: tempopb::MetadataMetrics,
 }
 
-struct TagNamesRead<'a>(&'a TagNamesQuery);
+/// Number of blocks in a sample of names.
+const SAMPLED_BLOCKS: usize = 6;
+
+struct TagNamesRead<'a> {
+    query: &'a TagNamesQuery,
+    is_sample: bool,
+}
 
 #[async_trait]
 impl SnapshotRead for TagNamesRead<'_> {
@@ -51,7 +57,7 @@ impl SnapshotRead for TagNamesRead<'_> {
         last: bool,
         missing: &mut MissingSources,
     ) -> ReadResult<TagNamesResponse> {
-        let tags_query = self.0;
+        let tags_query = self.query;
         let range = tags_query.range.unwrap_or(TimeRange::ALL);
         snapshot.report_known_missing(range, missing);
         let request = TagNamesRequest {
@@ -61,7 +67,13 @@ impl SnapshotRead for TagNamesRead<'_> {
             limit: tags_query.limit,
             ..Default::default()
         };
-        let scope = QueryScope::new(&coordinator.context, snapshot, range, last);
+        let sample = self.is_sample.then(|| {
+            let blocks = snapshot.blocks_in(range, 0, false);
+            let one_in = blocks.len().div_ceil(SAMPLED_BLOCKS).max(1);
+            snapshot.with_sources(blocks.into_iter().step_by(one_in).collect(), |_| true)
+        });
+        let scope =
+            QueryScope::new(&coordinator.context, sample.as_ref().unwrap_or(snapshot), range, last);
         TagScan::new(request)
             .run(scope, tag_query_needs_traces(&tags_query.query, None), missing)
             .await
@@ -112,7 +124,10 @@ impl QueryCoordinator {
         tags_query: &'a TagNamesQuery,
     ) -> BoxFuture<'a, Result<PartialResult<TagNamesResult>, ServiceError>> {
         Box::pin(async move {
-            let (found, mut missing) = self.run(tenants, &TagNamesRead(tags_query)).await?;
+            let range = tags_query.range.unwrap_or(TimeRange::ALL);
+            let is_sample = tags_query.may_sample && self.has_many_spans(tenants, range).await?;
+            let read = TagNamesRead { query: tags_query, is_sample };
+            let (found, mut missing) = self.run(tenants, &read).await?;
             let merged = merge_tag_names(found, tags_query.limit);
             let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
             let scope = |scope: clew_proto::query::v1::tag_names_response::Scope| {

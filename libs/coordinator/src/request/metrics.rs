@@ -51,6 +51,8 @@ pub enum MetricsSampling {
     Never,
     /// All if that is within its limits, and otherwise about one in this many.
     IfNeeded(u32),
+    /// All if they are few. Otherwise, the result is estimated from rollups or from some of the blocks.
+    Estimate,
     /// Only its exemplars.
     Exemplars,
 }

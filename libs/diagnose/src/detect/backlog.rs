@@ -12,7 +12,7 @@ use super::CauseCandidate;
 use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::input::{DiagnosisInput, DiagnosisQuery};
 use crate::stats::{
-    FaultPeriod, NANOS_PER_MS, Proportion, median, ratio, score_needed, to_count, to_f64,
+    FaultPeriod, NANOS_PER_MS, Proportion, median, ratio, score_needed, to_count, to_f64, top,
 };
 use crate::table::{CallCells, DiagnosisTable, FaultSite};
 use crate::thresholds::{
@@ -79,10 +79,10 @@ fn message_sites<'a>(
     })
 }
 
-/// The edges that need a closer look, the busiest first: those whose mean lag has grown, and all
-/// linked ones.
-pub(crate) fn find_queue_edges(table: &DiagnosisTable<'_>) -> Vec<QueueEdge> {
-    let (query, mut edges) = (table.query, Vec::new());
+/// The edges that need a closer look, the busiest first: all linked ones, and up to `grown_max` whose
+/// mean lag has grown.
+pub(crate) fn find_queue_edges(table: &DiagnosisTable<'_>, grown_max: usize) -> Vec<QueueEdge> {
+    let (query, mut edges, mut grown) = (table.query, Vec::new(), Vec::new());
     for (site, calls) in message_sites(table) {
         let is_linked = calls.lags.is_empty();
         let totals = table.timeline.by_step(calls.consumed());
@@ -96,13 +96,20 @@ pub(crate) fn find_queue_edges(table: &DiagnosisTable<'_>) -> Vec<QueueEdge> {
         };
         let means = Vec::from_iter(steps.iter().map(|(minute, of)| (*minute, of.mean_ms())));
         let usual = usual_value(&means, query);
-        let limit = usual + LATE_SHARE_MIN * (late_threshold(usual) - usual);
-        let has_grown =
-            means.iter().any(|(minute, ms)| query.window.contains(minute) && *ms >= limit);
-        if to_f64(edge.count(&query.window)) >= TRACES_MIN && (is_linked || has_grown) {
-            edges.push(edge);
+        // The share of a step's messages that would have to be late to give its mean.
+        let late =
+            steps.iter().filter(|(minute, _)| query.window.contains(minute)).map(|(_, of)| {
+                let share = (of.mean_ms() - usual) / (late_threshold(usual) - usual);
+                if share < LATE_SHARE_MIN { 0.0 } else { share.min(1.0) * of.count }
+            });
+        match late.sum::<f64>() {
+            _ if to_f64(edge.count(&query.window)) < TRACES_MIN => {}
+            _ if is_linked => edges.push(edge),
+            0.0 => {}
+            late => grown.push((edge, late)),
         }
     }
+    edges.extend(top(grown, grown_max));
     edges.sort_by_cached_key(|edge| std::cmp::Reverse(edge.count(&query.window)));
     edges
 }

@@ -79,10 +79,12 @@ impl DiagnosisTimeline {
         self.steps[*at].contains(&minute).then_some(*at)
     }
 
-    /// Whether there are too few steps to tell how much they usually differ.
-    pub(crate) const fn is_short(&self) -> bool {
-        self.window_start - self.baseline_start < STEPS_ENOUGH
-            && self.len() - self.window_start < 2 * STEPS_ENOUGH
+    /// Whether there are too few minutes to tell how much they usually differ.
+    pub(crate) fn is_short(&self) -> bool {
+        let minutes = |steps: &[Range<Minute>]| steps.iter().map(|step| step.len()).sum::<usize>();
+        let (earlier, window) = self.steps.split_at(self.window_start);
+        minutes(&earlier[self.baseline_start..]) < STEPS_ENOUGH
+            && minutes(window) < 2 * STEPS_ENOUGH
     }
 
     pub(crate) fn search(&self, score_min: f64) -> ChangePointSearch<'_> {

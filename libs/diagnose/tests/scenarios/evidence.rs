@@ -10,7 +10,7 @@ use clew_query::{SearchPlan, search_traces};
 use clew_rollup::{MINUTE_NANOS, Minute, RollupOptions};
 use clew_workload::scenario::{Scenario, ScenarioEncoder};
 
-use super::{START, count_traffic, diagnose_window};
+use super::{START, StepPlan, count_traffic, diagnose_window};
 
 /// About so many traces of each period are encoded.
 const TRACES: f64 = 2_000.0;
@@ -77,7 +77,10 @@ fn the_query_of_a_cause_finds_its_fault_and_no_symptom_explains_it() {
     for scenario in (0..30).map(Scenario::generate) {
         let [fault] = &scenario.faults[..] else { continue };
         let (rollup, _) = count_traffic(&scenario);
-        let Some(mut cause) = diagnose_window(&scenario.window, &rollup).causes.into_iter().next()
+        let Some(mut cause) = diagnose_window(&scenario.window, &rollup, StepPlan::ByMinute)
+            .causes
+            .into_iter()
+            .next()
         else {
             continue;
         };

@@ -9,11 +9,11 @@ mod sentences;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clew_diagnose::{
-    Diagnosis, DiagnosisInput, DiagnosisQuery, SegmentRollup, TimeSegment, TrafficLoss, diagnose,
-    find_suspects,
+    COARSE_STEPS_MAX, Diagnosis, DiagnosisInput, DiagnosisQuery, SegmentRollup, TimeSegment,
+    TrafficLoss, diagnose, find_suspects,
 };
 use clew_model::otlp::view::kind;
 use clew_rollup::SeriesFamily::{self, Calls, Gaps, OwnTimes, Requests};
@@ -27,6 +27,9 @@ use clew_workload::scenario::{FaultEffect, FaultImpact, Scenario};
 /// The minute at which every scenario begins.
 const START: Minute = 30_000_000;
 
+/// A large system that has run for less is diagnosed by the minute, because it has few cells.
+const COARSE_BASELINE_MINUTES: u32 = 30;
+
 const HEALTHY: &str = "healthy";
 
 fn count_traffic(scenario: &Scenario) -> (Rollup, FaultImpact) {
@@ -38,33 +41,80 @@ fn select(families: &[SeriesFamily], services: ServiceSet) -> RollupSelection {
     RollupSelection { families, histograms: families, services, ..RollupSelection::ALL }
 }
 
-/// The two rounds of a diagnosis that read rollups.
-fn diagnose_window(window: &Range<Minute>, all: &Rollup) -> Diagnosis {
-    let query = DiagnosisQuery::new(START + window.start..START + window.end);
-    let minutes = START..query.window.end;
-    let read = |selection: RollupSelection| {
-        let mut rollup = all.clone();
-        rollup.retain_minutes(&minutes);
-        rollup.project(&selection);
-        SegmentRollup { segment: TimeSegment { minutes: minutes.clone(), step: 1 }, rollup }
+/// How the totals are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum StepPlan {
+    ByMinute,
+    /// Like those of a large system, when somebody asks about the last hour.
+    Coarse,
+}
+
+fn read_segments(
+    all: &Rollup,
+    segments: &[TimeSegment],
+    selection: &RollupSelection,
+) -> Vec<SegmentRollup> {
+    let read = |segment: &TimeSegment| {
+        let TimeSegment { minutes, step } = segment.clone();
+        let rollup = all.select(&RollupSelection { minutes, step, ..selection.clone() });
+        SegmentRollup { segment: segment.clone(), rollup }
+    };
+    segments.iter().map(read).collect()
+}
+
+/// The rounds of a diagnosis that read rollups.
+fn diagnose_window(window: &Range<Minute>, all: &Rollup, plan: StepPlan) -> Diagnosis {
+    let (end, is_coarse) = (START + window.end, plan == StepPlan::Coarse);
+    let query = DiagnosisQuery::new(if is_coarse { end - 60 } else { START + window.start }..end);
+    let mut segments = match plan {
+        StepPlan::ByMinute => vec![TimeSegment { minutes: START..end, step: 1 }],
+        StepPlan::Coarse => TimeSegment::coarse(&query.window, None, end, COARSE_STEPS_MAX[0]),
     };
     let totals = select(&[Requests, OwnTimes, Gaps, Calls], ServiceSet::All);
     let totals =
         RollupSelection { names: false, histograms: totals.families.without(Calls), ..totals };
-    let mut input =
-        DiagnosisInput { totals: vec![read(totals)], now: Some(minutes.end), ..Default::default() };
+    let read_totals = |segments: &[TimeSegment]| {
+        let mut parts = read_segments(all, segments, &totals);
+        parts.iter_mut().filter(|_| is_coarse).for_each(|part| part.rollup.coarsen());
+        parts
+    };
+    let mut input = DiagnosisInput {
+        totals: read_totals(&segments),
+        is_coarse,
+        now: Some(end),
+        ..Default::default()
+    };
     let suspects = find_suspects(&input, &query);
-    input.details = vec![
+    for change in &suspects.vague {
+        let own = RollupSelection {
+            services: ServiceSet::Named(change.services.clone()),
+            ..totals.clone()
+        };
+        let totals = read_segments(all, &[change.segment(Minute::MAX)], &own);
+        for border in
+            change.locate(&DiagnosisInput { totals, now: Some(end), ..Default::default() }, &query)
+        {
+            if let Some(at) = segments.iter().position(|of| of.divides_step_at(border)) {
+                let TimeSegment { minutes, step } = segments[at].clone();
+                let halves = [minutes.start..border, border..minutes.end];
+                segments.splice(at..=at, halves.map(|minutes| TimeSegment { minutes, step }));
+                input.totals = read_totals(&segments);
+            }
+        }
+    }
+    let read = |selection: RollupSelection| read_segments(all, &segments, &selection);
+    input.details = [
         read(select(&[Requests], ServiceSet::All)),
         read(select(&[OwnTimes, Gaps], suspects.services.clone())),
         read(select(&[Calls], ServiceSet::Named(suspects.clients))),
-    ];
+    ]
+    .concat();
     diagnose(&input, &query, &suspects.services)
 }
 
 /// The kind of a scenario, and a description if its diagnosis is wrong. `None` if users would not
 /// have noticed its faults.
-fn judge(seed: u64) -> Option<(&'static str, Option<String>)> {
+fn judge(seed: u64, plan: StepPlan) -> Option<(&'static str, Option<String>)> {
     let scenario = Scenario::generate(seed);
     let (rollup, impact) = count_traffic(&scenario);
     let mut faults = scenario.faults.iter().filter(|of| of.effect != FaultEffect::WithoutTelemetry);
@@ -76,7 +126,7 @@ fn judge(seed: u64) -> Option<(&'static str, Option<String>)> {
         [fault] => fault.effect.name(),
         _ => "two faults",
     };
-    let diagnosis = diagnose_window(&scenario.window, &rollup);
+    let diagnosis = diagnose_window(&scenario.window, &rollup, plan);
     sentences::check_figures(seed, &diagnosis);
     let system = &scenario.system;
     let is_right = match diagnosis.causes.first() {
@@ -111,11 +161,11 @@ fn judge(seed: u64) -> Option<(&'static str, Option<String>)> {
 struct ScenarioScore(BTreeMap<&'static str, (usize, Vec<String>)>);
 
 impl ScenarioScore {
-    fn measure(seeds: Range<u64>, threads: usize) -> ScenarioScore {
-        let next = AtomicU64::new(seeds.start);
+    fn measure(seeds: &[u64], threads: usize, plan: StepPlan) -> ScenarioScore {
+        let next = AtomicUsize::new(0);
         let work = || {
             let own = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-            Vec::from_iter(own.take_while(|seed| *seed < seeds.end).filter_map(judge))
+            Vec::from_iter(own.map_while(|at| seeds.get(at)).filter_map(|seed| judge(*seed, plan)))
         };
         let mut score = ScenarioScore::default();
         std::thread::scope(|scope| {
@@ -154,16 +204,28 @@ impl ScenarioScore {
 
 #[test]
 fn most_faults_are_found_and_healthy_systems_have_no_cause() {
-    let score = ScenarioScore::measure(0..30, 1);
+    let score = ScenarioScore::measure(&Vec::from_iter(0..30), 1, StepPlan::ByMinute);
     let (cases, misses) = score.faults();
     assert!(cases >= 12 && misses * 10 <= cases, "{}", score.report());
+    assert!(score.0[HEALTHY].1.is_empty(), "{}", score.report());
+}
+
+fn with_long_baseline(seeds: Range<u64>) -> Vec<u64> {
+    seeds.filter(|seed| Scenario::generate(*seed).window.start >= COARSE_BASELINE_MINUTES).collect()
+}
+
+#[test]
+fn the_long_steps_of_a_large_system_find_them_too() {
+    let score = ScenarioScore::measure(&with_long_baseline(0..40), 1, StepPlan::Coarse);
+    let (cases, misses) = score.faults();
+    assert!(cases >= 8 && misses * 8 <= cases, "{}", score.report());
     assert!(score.0[HEALTHY].1.is_empty(), "{}", score.report());
 }
 
 #[test]
 fn the_calls_that_return_after_an_outage_are_no_cause() {
     for seed in [134, 450] {
-        assert_eq!(judge(seed), Some(("failing at once", None)));
+        assert_eq!(judge(seed, StepPlan::ByMinute), Some(("failing at once", None)));
     }
 }
 
@@ -223,9 +285,9 @@ fn fifty_stalls_are_a_finding_unless_they_are_in_a_few_requests() {
     let spread = count_queries(|request, query| request % 50 == 0 && query == 4);
     let together = count_queries(|request, _| request % 900 == 0);
     for window in [0..60, 45..60, 55..60] {
-        let verdict = diagnose_window(&window, &spread).verdict();
+        let verdict = diagnose_window(&window, &spread, StepPlan::ByMinute).verdict();
         assert_eq!(verdict, "db answers api more slowly (0.2 % of the calls take 1.5 s)");
-        assert_eq!(diagnose_window(&window, &together).causes, []);
+        assert_eq!(diagnose_window(&window, &together, StepPlan::ByMinute).causes, []);
     }
 }
 
@@ -236,5 +298,12 @@ fn score() {
     let number = |name: &str| std::env::var(name).unwrap().parse::<u64>().unwrap();
     let seeds = number("FIRST_SEED")..number("FIRST_SEED") + number("SEEDS");
     let threads = std::thread::available_parallelism().unwrap().get();
-    println!("{}", ScenarioScore::measure(seeds, threads).report());
+    if std::env::var_os("COARSE").is_none() {
+        let score = ScenarioScore::measure(&Vec::from_iter(seeds), threads, StepPlan::ByMinute);
+        return println!("{}", score.report());
+    }
+    let seeds = with_long_baseline(seeds);
+    for plan in [StepPlan::ByMinute, StepPlan::Coarse] {
+        println!("{plan:?}\n{}", ScenarioScore::measure(&seeds, threads, plan).report());
+    }
 }

@@ -3,8 +3,8 @@
 use clew_block::{NO_STEP, StepGrid};
 use clew_model::otlp::round_weight;
 use clew_rollup::{
-    FamilySet, MINUTE_NANOS, Minute, Rollup, RollupFilter, RollupOptions, RollupSelection,
-    RollupSeries, SeriesFamily, SeriesStats,
+    DurationHistogram, FamilySet, Interner, MINUTE_NANOS, Minute, Rollup, RollupFilter,
+    RollupOptions, RollupSelection, RollupSeries, SeriesFamily, SeriesStats,
 };
 use clew_traceql::ast::{MetricsFunction, MetricsQuery};
 use clew_traceql::plan::Intrinsic;
@@ -12,7 +12,8 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::{FieldRef, ScopedField, Static};
 
 use super::PartialMetrics;
-use super::accumulator::FoldOp;
+use super::accumulator::{FoldOp, SeriesAccumulator};
+use super::bucket::histogram_bucket;
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
 use super::plan::MetricsPlan;
@@ -21,7 +22,7 @@ use super::sketch::Distribution;
 use crate::error::QueryError;
 
 /// The group of a series, and the weight of its spans. `None` if it does not match the filter.
-type SeriesGroup = Option<(Vec<LabelValue>, f64)>;
+pub(super) type SeriesGroup = Option<(Vec<LabelValue>, f64)>;
 
 impl MetricsPlan {
     /// What rollups with these options have of the answer, if anything. Only a query with a single
@@ -29,7 +30,8 @@ impl MetricsPlan {
     pub fn select_rollup(&self, options: &RollupOptions) -> Option<RollupSelection> {
         let has_weights = !options.is_legacy()
             && options.weight_attribute.as_deref() == self.weight_source().attribute();
-        let selection = select_rollup(self.rollup_filter()?, self.query(), *self.grid(), options)?;
+        let selection = select_rollup(self.rollup_filter()?, self.query(), *self.grid(), options)
+            .filter(|_| !self.has_buckets())?;
         (has_weights && !self.is_empty()).then_some(RollupSelection { weights: true, ..selection })
     }
 }
@@ -48,7 +50,9 @@ impl PartialMetrics {
         let has_whole_weights = |groups: &Vec<SeriesGroup>| {
             groups.iter().flatten().all(|(_, weight)| weight.fract() == 0.0)
         };
-        let Some(groups) = group_series(rollup, plan, false).filter(has_whole_weights) else {
+        let groups =
+            plan.rollup_filter().and_then(|of| group_series(rollup.series(), of, plan, false));
+        let Some(groups) = groups.filter(has_whole_weights) else {
             return Ok(None);
         };
         let mut partial = PartialMetrics::empty(plan);
@@ -76,7 +80,7 @@ pub(crate) fn aggregate_block_rollup(
     counted_spans: CountedSpanIds,
     is_downsampled: bool,
 ) -> Option<Result<SourceMetrics, QueryError>> {
-    let groups = group_series(rollup, plan, is_downsampled)?;
+    let groups = group_series(rollup.series(), plan.rollup_filter()?, plan, is_downsampled)?;
     Some(aggregate_cells(rollup, &groups, plan).map(|(counts, spans)| SourceMetrics {
         counts,
         undecided: Vec::new(),
@@ -97,18 +101,22 @@ pub(super) fn is_span_duration(field: &FieldRef) -> bool {
         && matches!(field, FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
 }
 
-fn select_rollup(
+pub(super) fn select_rollup(
     filter: &RollupFilter,
     query: &MetricsQuery,
     grid: StepGrid,
     options: &RollupOptions,
 ) -> Option<RollupSelection> {
-    use MetricsFunction::{AvgOverTime, CountOverTime, QuantileOverTime, Rate, SumOverTime};
+    use MetricsFunction::{
+        AvgOverTime, CountOverTime, HistogramOverTime, QuantileOverTime, Rate, SumOverTime,
+    };
     let families = FamilySet::from_slice(&[SeriesFamily::Operations]);
     let histograms = match &query.function {
         Rate | CountOverTime => FamilySet::NONE,
         AvgOverTime(field) | SumOverTime(field) if is_span_duration(field) => FamilySet::NONE,
-        QuantileOverTime(field, _) if is_span_duration(field) => families,
+        QuantileOverTime(field, _) | HistogramOverTime(field) if is_span_duration(field) => {
+            families
+        }
         _ => return None,
     };
     // Durations are only known by their buckets.
@@ -143,19 +151,19 @@ fn select_rollup(
 }
 
 /// The group of each series, or `None` if that is unknown for one of them.
-fn group_series(
-    rollup: &Rollup,
+pub(super) fn group_series(
+    all: &[RollupSeries],
+    filter: &RollupFilter,
     plan: &MetricsPlan,
-    is_downsampled: bool,
+    is_approximate: bool,
 ) -> Option<Vec<SeriesGroup>> {
-    let filter = plan.rollup_filter()?;
     let fields = Vec::from_iter(plan.by().iter().flat_map(|by| by.field.fields()));
     // Only spans tell an empty service name from an absent one. After sampling, that is not worth
     // turning all counts into estimates.
     let label = |series: &RollupSeries, field: &ScopedField| {
         series
             .field(field)
-            .or_else(|| (is_downsampled && series.is_blank(field)).then_some(Static::Nil))
+            .or_else(|| (is_approximate && series.is_blank(field)).then_some(Static::Nil))
     };
     let group = |series: &RollupSeries| match filter.matches(series)? {
         true => {
@@ -165,18 +173,20 @@ fn group_series(
         }
         false => Some(None),
     };
-    rollup.series().iter().map(group).collect()
+    all.iter().map(group).collect()
 }
 
 /// Also returns the number of spans, without their weights.
 #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-fn aggregate_cells(
+pub(super) fn aggregate_cells(
     rollup: &Rollup,
     groups: &[SeriesGroup],
     plan: &MetricsPlan,
 ) -> Result<(SpanAggregates, u64), QueryError> {
     let (mut counts, mut spans, grid) = (SpanAggregates::empty(plan), 0u64, plan.grid());
     let accumulator = &mut counts.accumulator;
+    let needs_histograms = accumulator.fold() == FoldOp::Sketch || plan.has_buckets();
+    let mut histograms = HistogramGroups::new(if needs_histograms { groups } else { &[] });
     for (minute, cells) in rollup.indexed() {
         // The cells of a single step are under minute 0.
         let step =
@@ -185,27 +195,67 @@ fn aggregate_cells(
             cells.filter(|_| step != NO_STEP)
         {
             let Some((group, weight)) = &groups[series] else { continue };
-            let weighted =
-                |count: u64| round_weight(count as f64 * weight, u64::from(minute) << 32 ^ count);
+            let weighted = round_weight(*count as f64 * weight, u64::from(minute) << 32 ^ count);
             spans = spans.saturating_add(*count);
             match accumulator.fold() {
-                FoldOp::Sketch => {
-                    // Only queries with whole weights get here.
-                    let (mut distribution, weight) = (Distribution::default(), weighted(1));
-                    durations.unordered_buckets().for_each(|(low, count)| {
-                        distribution.add(low as f64, count.saturating_mul(weight));
-                    });
-                    accumulator.add_distributions(group, [(step, distribution)])?;
+                _ if needs_histograms => histograms.add(series, step, durations),
+                FoldOp::Sum => {
+                    accumulator.add_steps(group, step, &[weighted], &[*nanos as f64 * weight])?;
                 }
-                FoldOp::Sum => accumulator.add_steps(
-                    group,
-                    step,
-                    &[weighted(*count)],
-                    &[*nanos as f64 * weight],
-                )?,
-                _ => accumulator.add_counts(group, &[(step, weighted(*count))])?,
+                _ => accumulator.add_counts(group, &[(step, weighted)])?,
             }
         }
     }
+    histograms.aggregate(accumulator)?;
     Ok((counts, spans))
+}
+
+/// Collects the histograms of each group and step. Adding them up in one table is much quicker than
+/// converting each.
+struct HistogramGroups<'a> {
+    /// Each with its weight, which is a whole number.
+    groups: Interner<(&'a [LabelValue], u64)>,
+    /// The number of the group of each series.
+    numbers: Vec<u32>,
+    cells: Vec<(u32, u32, &'a DurationHistogram)>,
+}
+
+impl<'a> HistogramGroups<'a> {
+    fn new(of_series: &'a [SeriesGroup]) -> HistogramGroups<'a> {
+        let mut groups = Interner::default();
+        let number = |group: &'a SeriesGroup| match group {
+            Some((labels, weight)) => groups.intern((labels.as_slice(), round_weight(*weight, 0))),
+            None => 0,
+        };
+        let numbers = of_series.iter().map(number).collect();
+        HistogramGroups { groups, numbers, cells: Vec::new() }
+    }
+
+    fn add(&mut self, series: usize, step: u32, durations: &'a DurationHistogram) {
+        self.cells.push((self.numbers[series], step, durations));
+    }
+
+    #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
+    fn aggregate(mut self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
+        self.cells.sort_unstable_by_key(|(group, step, _)| (*group, *step));
+        for cells in self.cells.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
+            let ((labels, weight), step) = (self.groups.all()[cells[0].0 as usize], cells[0].1);
+            let sum = DurationHistogram::sum(cells.iter().map(|(.., durations)| *durations));
+            let buckets = sum.unordered_buckets();
+            let buckets = buckets.map(|(low, count)| (low as f64, count.saturating_mul(weight)));
+            if accumulator.fold() == FoldOp::Sketch {
+                let distribution = Distribution::from_counts(buckets, sum.total() * weight);
+                accumulator.add_distributions(labels, [(step, distribution)])?;
+                continue;
+            }
+            // A bucket of a rollup may begin with a power of two, which alone belongs to the row below.
+            let rows = buckets.map(|(low, count)| (histogram_bucket(low.next_up()), count));
+            for row in Vec::from_iter(rows).chunk_by(|a, b| a.0 == b.0) {
+                let group = [labels, &[LabelValue(Static::Float(row[0].0))]].concat();
+                let count = row.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
+                accumulator.add_counts(&group, &[(step, count)])?;
+            }
+        }
+        Ok(())
+    }
 }

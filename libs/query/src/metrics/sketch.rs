@@ -17,6 +17,9 @@ use super::sample_buffer::{CompactBucket, SampleBuffer};
 /// many buckets, so compacting earlier would cost time and save little memory.
 const BUFFERED_SAMPLES_MAX: usize = 16_384;
 
+/// Up to this many values take less memory as samples than as counts.
+const FEW_SAMPLES: u64 = 1_024;
+
 /// The largest relative error of a quantile of durations.
 const ERROR_MAX: f64 = 0.0099;
 
@@ -99,6 +102,20 @@ impl Distribution {
         samples: SampleBuffer,
     ) -> Distribution {
         Distribution { counts, samples, compacted: 0 }
+    }
+
+    /// Values with their counts, which add up to `total`.
+    pub(super) fn from_counts(
+        values: impl Iterator<Item = (f64, u64)>,
+        total: u64,
+    ) -> Distribution {
+        let mut distribution = Distribution::default();
+        match total <= FEW_SAMPLES {
+            true => values
+                .for_each(|(value, count)| (0..count).for_each(|_| distribution.add(value, 1))),
+            false => distribution.counts.extend(values.map(|(value, n)| (float_bucket(value), n))),
+        }
+        distribution
     }
 
     /// Adds a value with a sample weight.

@@ -73,6 +73,11 @@ impl QueryParams {
         self.parse_with(name, |name, text| params::parse_integer(name, text, allowed))
     }
 
+    /// The values of a parameter that may be repeated.
+    pub(crate) fn all(&self, name: &str) -> Vec<String> {
+        self.iter().filter(|(key, _)| *key == name).map(|(_, value)| value.to_owned()).collect()
+    }
+
     /// A boolean that is false by default.
     pub(crate) fn flag(&self, name: &str) -> Result<bool, ApiError> {
         Ok(self.parse_with(name, params::parse_bool)?.unwrap_or(false))

@@ -53,37 +53,64 @@ impl ResultKey {
         ResultKey { route, tenants: tenants.to_vec(), minutes, parameters }
     }
 
+    /// The key of a request whose time range is resolved.
+    pub(crate) fn of_request(
+        route: &'static str,
+        tenants: &[TenantId],
+        request: &impl std::fmt::Debug,
+    ) -> ResultKey {
+        let parameters = vec![(String::new(), format!("{request:?}"))];
+        ResultKey { route, tenants: tenants.to_vec(), minutes: [0; 2], parameters }
+    }
+
     fn bytes(&self) -> usize {
         self.parameters.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>()
             + size_of_val(self.parameters.as_slice())
     }
 }
 
+/// A result that is cheap to clone.
+pub(crate) trait CacheableResult: Clone {
+    /// Its size in memory.
+    fn bytes(&self) -> usize;
+}
+
+impl CacheableResult for Bytes {
+    fn bytes(&self) -> usize {
+        self.len()
+    }
+}
+
 #[derive(Debug, Clone)]
-pub(crate) struct CachedResult {
-    pub(crate) body: PartialResult<Bytes>,
+pub(crate) struct CachedResult<T> {
+    pub(crate) body: PartialResult<T>,
     /// How old its data is, if it was made for another request.
     pub(crate) age: Option<Duration>,
 }
 
 /// The latest response to a request, and up to when it is complete. It is locked while a query runs.
-type ResultSlot = tokio::sync::Mutex<Option<(PartialResult<Bytes>, Duration)>>;
+type ResultSlot<T> = tokio::sync::Mutex<Option<(PartialResult<T>, Duration)>>;
 
 /// Keeps a slot alive after its requests have ended.
-struct RetainedSlot {
-    slot: Arc<ResultSlot>,
+struct RetainedSlot<T> {
+    slot: Arc<ResultSlot<T>>,
     bytes: usize,
     expires_at: Duration,
 }
 
-#[derive(Default)]
-pub(crate) struct ResultsCache {
-    slots: Mutex<BTreeMap<ResultKey, Weak<ResultSlot>>>,
+pub(crate) struct ResultsCache<T> {
+    slots: Mutex<BTreeMap<ResultKey, Weak<ResultSlot<T>>>>,
     /// The newest first.
-    retained: Mutex<Vec<RetainedSlot>>,
+    retained: Mutex<Vec<RetainedSlot<T>>>,
 }
 
-impl ResultsCache {
+impl<T> Default for ResultsCache<T> {
+    fn default() -> ResultsCache<T> {
+        ResultsCache { slots: Mutex::default(), retained: Mutex::default() }
+    }
+}
+
+impl<T: CacheableResult> ResultsCache<T> {
     /// A response that is fresh enough for the request. If there is none, `query` makes it, and it
     /// is kept for later requests if this one accepts some age. Failures are not shared.
     pub(crate) async fn get_or_run(
@@ -91,8 +118,8 @@ impl ResultsCache {
         key: ResultKey,
         clock: &Clock,
         freshness: &ReadFreshness,
-        query: impl Future<Output = Result<PartialResult<Bytes>, ApiError>>,
-    ) -> Result<CachedResult, ApiError> {
+        query: impl Future<Output = Result<PartialResult<T>, ApiError>>,
+    ) -> Result<CachedResult<T>, ApiError> {
         let (arrived_at, max_age) = (freshness.began_at(), freshness.max_age());
         self.retained.lock().retain(|retained| retained.expires_at > arrived_at);
         let (key_bytes, slot) = (key.bytes(), self.slot(key));
@@ -113,7 +140,7 @@ impl ResultsCache {
 
         let mut retained = self.retained.lock();
         retained.retain(|other| !Arc::ptr_eq(&other.slot, &slot));
-        let bytes = key_bytes + body.value.len();
+        let bytes = key_bytes + body.value.bytes();
         if max_age.is_some() && !body.missing.is_temporary() && bytes <= RETAINED_BYTES_MAX {
             retained.insert(
                 0,
@@ -129,7 +156,7 @@ impl ResultsCache {
         Ok(CachedResult { body, age: None })
     }
 
-    fn slot(&self, key: ResultKey) -> Arc<ResultSlot> {
+    fn slot(&self, key: ResultKey) -> Arc<ResultSlot<T>> {
         let mut slots = self.slots.lock();
         slots.retain(|_, slot| slot.strong_count() > 0);
         let slot = slots.get(&key).and_then(Weak::upgrade).unwrap_or_default();
@@ -147,7 +174,7 @@ mod tests {
 
     /// Whether a request gets the response to another. Its own would have so many bytes.
     async fn is_shared(
-        cache: &ResultsCache,
+        cache: &ResultsCache<Bytes>,
         time: &ManualTime,
         route: &'static str,
         max_age: Option<Duration>,

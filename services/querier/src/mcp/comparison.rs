@@ -69,8 +69,8 @@ pub(super) async fn list_error_groups(call: &ToolCall) -> Result<ToolReport, Api
         service: service(call),
         q: call.arguments.query(),
         scope: call.arguments.scope(),
-        peer: None,
         limit: Some(offset.saturating_add(GROUPS_PER_PAGE)),
+        ..ErrorsQuery::default()
     };
     let (found, incomplete) = call.query(query).await?;
     let list = ReportList::page("groups", &found.groups, offset, group_row);
@@ -125,6 +125,7 @@ pub(super) async fn list_changes(call: &ToolCall) -> Result<ToolReport, ApiError
         comparison: comparison(call)?,
         scope: call.arguments.scope(),
         service: service(call),
+        ..ChangesQuery::default()
     };
     let (is_overview, offset) = (query.service.is_none(), call.arguments.offset());
     let (found, incomplete) = call.query(query).await?;

@@ -14,7 +14,7 @@ pub(super) async fn report_usage(call: &ToolCall) -> Result<ToolReport, ApiError
         range: window.range(),
         scope: call.arguments.scope(),
         service: call.arguments.text("service").map(str::to_owned),
-        limit: None,
+        ..UsageQuery::default()
     };
     let (found, note) = call.query(query).await?;
     let window = window.whole_minutes();

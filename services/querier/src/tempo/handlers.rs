@@ -260,10 +260,10 @@ macro_rules! metrics_routes {
                 let no_progress = SeriesProgress::default();
                 let PartialResult { value, missing } =
                     $respond(&api, &context.tenants, &request, context.fields, &no_progress).await?;
-                let MetricsResult { mut response, explanation, reservation } = value;
+                let MetricsResult { mut response, is_estimate, explanation, reservation } = value;
                 context.fields.restrict_search_metrics(&mut response.metrics);
                 let explained = explain.then(|| explain_query(&request.expr.to_string(), &explanation));
-                let chunks = $json(response, context.fields.extension(explained.as_ref()));
+                let chunks = $json(response, is_estimate, context.fields.extension(explained.as_ref()));
                 let response = json(series_body(chunks, reservation, &api.deps.clock)?);
                 Ok(api.finish(response, &missing))
             })

@@ -2,7 +2,7 @@
 
 use clew_api::params::DEFAULT_LOOKBACK;
 use clew_coordinator::QueryConfig;
-use clew_coordinator::request::metrics::{MetricsParams, MetricsRequest};
+use clew_coordinator::request::metrics::{MetricsParams, MetricsRequest, MetricsSampling};
 use clew_model::{TimeRange, UnixNanos};
 use clew_proto::tempopb;
 
@@ -28,7 +28,11 @@ pub(crate) fn parse_metrics(
         series: parameters.integer("maxSeries", 0..)?.unwrap_or(0),
         instant,
     };
-    Ok(request.check(limits, now)?)
+    let mut request = request.check(limits, now)?;
+    if parameters.flag("estimate")? {
+        request.sampling = MetricsSampling::Estimate;
+    }
+    Ok(request)
 }
 
 /// Converts a request for series from gRPC.

@@ -251,6 +251,7 @@ pub(crate) fn parse_grpc_tag_names(
         query: request.query,
         range: range_in_seconds(request.start, request.end)?,
         limit: request.max_tags_per_scope,
+        may_sample: false,
     })
 }
 
@@ -289,6 +290,7 @@ pub(crate) fn parse_tag_names(
         query: parse_tag_filter(parameters, limits)?,
         range: resolve_range(parse_search_range(parameters)?, now)?,
         limit: parse_lenient_limit(parameters, "limit"),
+        may_sample: parameters.flag("sample")?,
     })
 }
 

@@ -58,6 +58,7 @@ pub(crate) fn show_first_spanset(trace: &mut tempopb::TraceSearchMetadata) {
 /// The response to a metrics query.
 pub(crate) struct MetricsResult<T> {
     pub(crate) response: T,
+    pub(crate) is_estimate: bool,
     pub(crate) explanation: QueryExplanation,
     pub(crate) reservation: MemoryReservation,
 }
@@ -65,6 +66,7 @@ pub(crate) struct MetricsResult<T> {
 impl<T: Message> MetricsResult<T> {
     async fn new(
         response: T,
+        is_estimate: bool,
         explanation: QueryExplanation,
         mut reservation: MemoryReservation,
     ) -> Result<Self, ApiError> {
@@ -72,7 +74,7 @@ impl<T: Message> MetricsResult<T> {
             .set(MESSAGE_GROWTH * response.encoded_len() as u64)
             .await
             .map_err(ServiceError::from)?;
-        Ok(MetricsResult { response, explanation, reservation })
+        Ok(MetricsResult { response, is_estimate, explanation, reservation })
     }
 }
 
@@ -86,7 +88,8 @@ pub(crate) async fn run_metrics_range(
 ) -> Result<PartialResult<MetricsResult<tempopb::QueryRangeResponse>>, ApiError> {
     let PartialResult { value, missing } =
         query_metrics(api, tenants, request, fields, progress).await?;
-    let MetricsOutput { series, inspected, extent, explanation, reservation, .. } = value;
+    let MetricsOutput { series, inspected, extent, is_estimate, explanation, reservation, .. } =
+        value;
     let (status, message) = partial_status(&missing);
     let value = tempopb::QueryRangeResponse {
         series: all_time_series(series, request),
@@ -94,7 +97,10 @@ pub(crate) async fn run_metrics_range(
         status,
         message,
     };
-    Ok(PartialResult { value: MetricsResult::new(value, explanation, reservation).await?, missing })
+    Ok(PartialResult {
+        value: MetricsResult::new(value, is_estimate, explanation, reservation).await?,
+        missing,
+    })
 }
 
 /// The values of a metrics query over its whole range.
@@ -107,7 +113,8 @@ pub(crate) async fn run_metrics_instant(
 ) -> Result<PartialResult<MetricsResult<tempopb::QueryInstantResponse>>, ApiError> {
     let PartialResult { value, missing } =
         query_metrics(api, tenants, request, fields, progress).await?;
-    let MetricsOutput { series, inspected, extent, explanation, reservation, .. } = value;
+    let MetricsOutput { series, inspected, extent, is_estimate, explanation, reservation, .. } =
+        value;
     let (status, message) = partial_status(&missing);
     let value = tempopb::QueryInstantResponse {
         series: series.into_iter().map(instant_series).collect(),
@@ -115,7 +122,10 @@ pub(crate) async fn run_metrics_instant(
         status,
         message,
     };
-    Ok(PartialResult { value: MetricsResult::new(value, explanation, reservation).await?, missing })
+    Ok(PartialResult {
+        value: MetricsResult::new(value, is_estimate, explanation, reservation).await?,
+        missing,
+    })
 }
 
 pub(crate) async fn query_metrics(

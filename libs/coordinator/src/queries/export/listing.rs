@@ -202,8 +202,11 @@ impl QueryCoordinator {
             };
             // The rest can take hours, and reads no head of this snapshot.
             snapshot.cut_guards.clear();
-            let blocks =
-                snapshot.blocks_in(cursor.range, self.context.horizon(), !split.is_empty());
+            let is_wide = !split.is_empty() && cursor.blocks_max.is_none();
+            let blocks = snapshot.blocks_in(cursor.range, self.context.horizon(), is_wide);
+            let one_in =
+                cursor.blocks_max.map_or(1, |max| blocks.len().div_ceil(max.max(1)).max(1));
+            let blocks = blocks.into_iter().step_by(one_in).collect();
             let mut listing = TraceListing {
                 plan: cursor.plan.with_split(&split),
                 snapshot,

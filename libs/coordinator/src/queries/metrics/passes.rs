@@ -16,7 +16,7 @@ use crate::error::{invalid_request, to_service_error};
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SeriesProgress;
 use crate::queries::search::{QueryExplanation, SearchExtent};
-use crate::request::metrics::MetricsRequest;
+use crate::request::metrics::{MetricsRequest, MetricsSampling};
 use crate::snapshot::coverage::SpanCoverage;
 
 /// Maximum number of passes of a query.
@@ -88,6 +88,15 @@ impl QueryCoordinator {
         metrics: &MetricsRequest,
         progress: &SeriesProgress,
     ) -> Result<PartialResult<MetricsOutput>, ServiceError> {
+        let planned;
+        let metrics = match metrics.sampling {
+            MetricsSampling::Estimate => {
+                planned = self.plan_estimate(tenants, metrics).await?;
+                &planned
+            }
+            _ => metrics,
+        };
+        let is_estimate = metrics.sampling == MetricsSampling::Estimate;
         let streamed = (tenants.len() == 1 && metrics.is_monotonic()).then_some(metrics);
         let mut parts = Vec::new();
         for query in metrics.expr.queries() {
@@ -144,7 +153,15 @@ impl QueryCoordinator {
         let mut explanation = explain(&parts, passes);
         explanation.steps = steps;
         let inspected = cost.inspected;
-        let value = MetricsOutput { series, inspected, extent, coverage, explanation, reservation };
+        let value = MetricsOutput {
+            series,
+            inspected,
+            extent,
+            coverage,
+            is_estimate,
+            explanation,
+            reservation,
+        };
         Ok(PartialResult { value, missing })
     }
 

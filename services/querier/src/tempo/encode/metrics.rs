@@ -36,19 +36,27 @@ pub(crate) struct SeriesJson<T> {
 /// Series over time. `explained` says how the query ran, if that was requested.
 pub(crate) fn range_json(
     response: QueryRangeResponse,
+    is_estimate: bool,
     explained: Option<&ExplainedQuery>,
 ) -> serde_json::Result<SeriesJson<TimeSeries>> {
     let QueryRangeResponse { series, metrics, status, message } = response;
-    Ok(SeriesJson::new(series, response_tail((metrics.as_ref(), status, &message), explained)?))
+    Ok(SeriesJson::new(
+        series,
+        response_tail((metrics.as_ref(), status, &message), is_estimate, explained)?,
+    ))
 }
 
 /// The same with one value per series.
 pub(crate) fn instant_json(
     response: QueryInstantResponse,
+    is_estimate: bool,
     explained: Option<&ExplainedQuery>,
 ) -> serde_json::Result<SeriesJson<InstantSeries>> {
     let QueryInstantResponse { series, metrics, status, message } = response;
-    Ok(SeriesJson::new(series, response_tail((metrics.as_ref(), status, &message), explained)?))
+    Ok(SeriesJson::new(
+        series,
+        response_tail((metrics.as_ref(), status, &message), is_estimate, explained)?,
+    ))
 }
 
 /// A series of either kind.
@@ -99,6 +107,7 @@ impl<T: EncodableSeries> Iterator for SeriesJson<T> {
 /// What follows the series. Some versions of Grafana reject unknown fields.
 fn response_tail(
     (metrics, status, message): (Option<&SearchMetrics>, i32, &str),
+    is_estimate: bool,
     explained: Option<&ExplainedQuery>,
 ) -> serde_json::Result<Vec<u8>> {
     let mut end = Vec::new();
@@ -107,6 +116,9 @@ fn response_tail(
     if status == i32::from(PartialStatus::Partial) {
         put(out, r#","status":"#, &PARTIAL)?;
         put(out, r#","message":"#, &message)?;
+    }
+    if is_estimate {
+        put(out, r#","estimated":"#, &true)?;
     }
     if let Some(explained) = explained {
         put(out, r#","explain":"#, explained)?;
@@ -246,12 +258,12 @@ mod tests {
             exemplars: vec![Exemplar::default()],
         }];
         let range = QueryRangeResponse { series, metrics: None, status, message: message.clone() };
-        let chunks = range_json(range, Some(&explained())).unwrap();
+        let chunks = range_json(range, true, Some(&explained())).unwrap();
         assert_reads_as::<MetricsRangeResponse>(&Vec::from_iter(chunks.flat_map(Result::unwrap)));
 
         let series = vec![InstantSeries { labels: Vec::new(), value: f64::NAN }];
         let instant = QueryInstantResponse { series, metrics: None, status, message };
-        let chunks = instant_json(instant, Some(&explained())).unwrap();
+        let chunks = instant_json(instant, true, Some(&explained())).unwrap();
         assert_reads_as::<MetricsInstantResponse>(&Vec::from_iter(chunks.flat_map(Result::unwrap)));
     }
 
@@ -264,7 +276,7 @@ mod tests {
             };
             let series = (0..count).map(series).collect();
             let response = QueryRangeResponse { series, ..QueryRangeResponse::default() };
-            let parts = range_json(response, Some(&explained())).unwrap().map(Result::unwrap);
+            let parts = range_json(response, true, Some(&explained())).unwrap().map(Result::unwrap);
             let parts = Vec::from_iter(parts);
             assert_eq!(parts.len(), chunks, "{count}");
             let whole: Value = serde_json::from_slice(&parts.concat()).unwrap();

@@ -1,0 +1,103 @@
+//! Estimates a metrics query from rollups, where these are close to the spans but not the same.
+//!
+//! Their buckets of durations stand in for those of a histogram, and their requests for root spans.
+//! They also count the spans that sampling has removed, whatever the query asks for.
+
+use clew_model::semconv::ENVIRONMENT_ATTRIBUTES;
+use clew_rollup::{
+    Dimensions, FamilySet, NamePrecision, Rollup, RollupFilter, RollupOptions, RollupSelection,
+    RollupSeries, SeriesDetail, SeriesFamily,
+};
+use clew_traceql::{AttributeScope, FieldExpr, FieldRef, Static};
+
+use super::PartialMetrics;
+use super::from_rollup::{aggregate_cells, group_series, select_rollup};
+use super::plan::MetricsPlan;
+use crate::error::QueryError;
+use crate::plan::as_single_filter;
+
+const ROOT_SPANS: &str = "nestedSetParent < 0";
+
+/// What to read for an estimate, and how to count it.
+pub struct RollupEstimator {
+    plan: MetricsPlan,
+    filter: RollupFilter,
+    selection: RollupSelection,
+}
+
+impl RollupEstimator {
+    /// `None` if rollups with these options know too little.
+    pub fn new(plan: &MetricsPlan, options: &RollupOptions) -> Option<RollupEstimator> {
+        let query = plan.query();
+        let terms = match as_single_filter(&query.pipeline)? {
+            FieldExpr::And(terms) => terms.clone(),
+            term => vec![term.clone()],
+        };
+        let (roots, others): (Vec<_>, Vec<_>) =
+            terms.into_iter().partition(|term| term.to_string() == ROOT_SPANS);
+        let condition = FieldExpr::and(others);
+        let filter = RollupFilter::new(&condition);
+        let mut selection = select_rollup(&filter, query, *plan.grid(), options)?;
+        selection.weights = true;
+        if !roots.is_empty() {
+            let is_of_resource = |field: &FieldRef| {
+                matches!(field, FieldRef::Attribute { scope: Some(AttributeScope::Resource), .. })
+            };
+            if !condition.fields().iter().chain(&query.by).all(is_of_resource) {
+                return None;
+            }
+            let requests = FamilySet::NONE.with(SeriesFamily::Requests);
+            if selection.histograms != FamilySet::NONE {
+                selection.histograms = requests;
+            }
+            (selection.families, selection.environments) = (requests, true);
+        }
+        (!plan.is_empty() && !options.is_legacy()).then(|| RollupEstimator {
+            plan: plan.clone(),
+            filter,
+            selection,
+        })
+    }
+
+    pub const fn selection(&self) -> &RollupSelection {
+        &self.selection
+    }
+
+    /// Counts the selected part of a rollup. `None` if it has lost a detail that the query needs.
+    ///
+    /// # Errors
+    /// [`QueryError`] if there are too many series or values.
+    pub fn estimate(&self, rollup: &Rollup) -> Result<Option<PartialMetrics>, QueryError> {
+        let series = Vec::from_iter(rollup.series().iter().map(as_operation));
+        let Some(groups) = group_series(&series, &self.filter, &self.plan, true) else {
+            return Ok(None);
+        };
+        let mut partial = PartialMetrics::empty(&self.plan);
+        (partial.counts, _) = aggregate_cells(rollup, &groups, &self.plan)?;
+        Ok(Some(partial))
+    }
+}
+
+/// The root spans of some requests, of which only the service is known.
+fn as_operation(series: &RollupSeries) -> RollupSeries {
+    let RollupSeries::Request { class, dimensions } = series else { return series.clone() };
+    let environment = Some(&class.service.environment).filter(|name| !name.is_empty());
+    let values =
+        [environment.map_or(Static::Nil, |name| Static::String(name.clone())), Static::Nil];
+    let values = ENVIRONMENT_ATTRIBUTES.into_iter().zip(values);
+    let dimensions = Dimensions::new(
+        values.map(|(name, value)| (AttributeScope::Resource, name, value)),
+        dimensions.weight().unwrap_or(1.0),
+    );
+    RollupSeries::Operation {
+        service: class.service.clone(),
+        name: class.operation.clone(),
+        kind: 0,
+        status: 0,
+        detail: SeriesDetail {
+            dimensions,
+            precision: NamePrecision::Overflow,
+            ..Default::default()
+        },
+    }
+}
