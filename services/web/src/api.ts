@@ -94,6 +94,12 @@ export function analysis<T>(
   return json(path, { ...scopeQuery(), ...parameters, ...seconds(range), max_age: maxAge() }, { signal });
 }
 
+/** From this length on, a range is analysed by the hour. */
+const LONG_RANGE_MS = 12 * 3_600_000;
+
+/** The parameter that keeps a long range about as cheap as an hour. */
+export const hourlyIfLong = (range: Span) => (range.to - range.from >= LONG_RANGE_MS ? { hourly: true } : {});
+
 /** An attribute's value in OTLP's JSON. */
 export interface AnyValue {
   stringValue?: string;

@@ -2,7 +2,7 @@ import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServiceEdge, ServiceNode, ServiceNodeId } from '../src/generated/api.ts';
-import { buildGraph, compareEdges, idOf } from '../src/map/graph.ts';
+import { buildGraph, compareEdges, countHidden, idOf } from '../src/map/graph.ts';
 import { layOut, NODE_HEIGHT, NODE_WIDTH } from '../src/map/layout.ts';
 import { EDGES_MAX, NODES_MAX, selectSubgraph } from '../src/map/subgraph.ts';
 
@@ -42,16 +42,23 @@ const fleet = (size: number) =>
     edge(`s${at}`, 'flags'),
   ]).flat();
 
-test('a large graph opens on what is unhealthy, and the path to it', () => {
-  const graph = graphOf(fleet(2000));
-  const names = selectSubgraph(graph, undefined, []).nodes.map(({ name }) => name);
-  for (const name of ['s1500', 's499', 's166', 's55', 's18', 's5', 's1', 's0'])
-    assert.ok(names.includes(name), name);
-  assert.ok(names.length <= 20);
+test('an excerpt opens on the overview of the server, which also counts the hidden neighbours', () => {
+  const graph = graphOf(fleet(50));
+  for (const node of graph.nodes.values()) {
+    node.placement = { in_overview: ['s0', 's1'].includes(node.name), neighbours: 700 };
+  }
+  const { nodes, edges } = selectSubgraph(graph, undefined, []);
+  assert.deepEqual([nodes.map(({ name }) => name), edges.length], [['s0', 's1'], 1]);
+  assert.deepEqual(
+    nodes.map(node => countHidden(graph, node, nodes)),
+    [699, 699],
+  );
 });
 
 test('no number of expansions exceeds the limits, and the last one shows', () => {
   const graph = graphOf(fleet(2000));
+  for (const node of graph.nodes.values())
+    node.placement = { in_overview: node.name === 's0', neighbours: 6 };
   const { nodes, edges } = selectSubgraph(graph, undefined, [
     ...new Array(30).fill('service:auth'),
     'service:s600',

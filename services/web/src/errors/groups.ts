@@ -1,5 +1,5 @@
 // What `/api/errors` answers: failures grouped by where they began.
-import { analysis } from '../api.ts';
+import { analysis, hourlyIfLong } from '../api.ts';
 import type { ErrorGroupSummary, ErrorsQuery, ErrorsResponse } from '../generated/api.ts';
 import { place } from '../route.ts';
 import type { Tone } from '../shell/components.tsx';
@@ -17,7 +17,7 @@ export function loadErrorGroups(
   range: Span,
   signal: AbortSignal,
 ): Promise<ErrorsResponse> {
-  return analysis('api/errors', filter, range, signal);
+  return analysis('api/errors', { ...filter, ...hourlyIfLong(range) }, range, signal);
 }
 
 export const TREND_TONES: Record<ErrorGroupSummary['trend'], Tone> = {

@@ -232,6 +232,14 @@ export type ChangesQuery = {
  */
 service?: string,
 /**
+ * Leaves the other lists empty, which is much quicker.
+ */
+releases_only?: boolean,
+/**
+ * Compares whole hours, which is much quicker for a long range.
+ */
+hourly?: boolean,
+/**
  * The start of a normal time to compare with; by default, at least the hour before the range.
  */
 baseline_start?: string,
@@ -735,6 +743,10 @@ q?: string,
  */
 limit?: number,
 /**
+ * Counts whole hours, which is much quicker for a long range.
+ */
+hourly?: boolean,
+/**
  * The start of a normal time to compare with; by default, at least the hour before the range.
  */
 baseline_start?: string,
@@ -1164,7 +1176,11 @@ export type MetastoreStatus = { leader: string, term: number, voters: Array<stri
 /**
  * One value for each series.
  */
-export type MetricsInstantResponse = { series: Array<InstantSeries>, metrics: QueryStats, explain?: ExplainedQuery,
+export type MetricsInstantResponse = { series: Array<InstantSeries>, metrics: QueryStats,
+/**
+ * Set if `estimate` was given, and the values are estimates.
+ */
+estimated?: boolean, explain?: ExplainedQuery,
 /**
  * Only in incomplete responses.
  */
@@ -1177,7 +1193,11 @@ message?: string, };
 /**
  * Series over time.
  */
-export type MetricsRangeResponse = { series: Array<RangeSeries>, metrics: QueryStats, explain?: ExplainedQuery,
+export type MetricsRangeResponse = { series: Array<RangeSeries>, metrics: QueryStats,
+/**
+ * Set if `estimate` was given, and the values are estimates.
+ */
+estimated?: boolean, explain?: ExplainedQuery,
 /**
  * Only in incomplete responses.
  */
@@ -1279,6 +1299,19 @@ consumers: Array<ConsumerLag>, kind: NodeKind, name: string,
 namespace?: string, environment?: string, };
 
 export type NodeKind = "service" | "database" | "queue" | "host";
+
+/**
+ * The place of a node in an excerpt of the graph.
+ */
+export type NodePlacement = {
+/**
+ * Whether it is drawn before anything is expanded.
+ */
+in_overview: boolean,
+/**
+ * The number of its callers and dependencies in the whole graph.
+ */
+neighbours: number, };
 
 /**
  * A number or a string.
@@ -1982,6 +2015,27 @@ kind?: NodeKind,
  */
 details?: boolean,
 /**
+ * Of a large graph, only an excerpt to draw: what is unhealthy, the main entry points, and the paths
+ * between them. The following parameters add to it.
+ */
+overview?: boolean,
+/**
+ * Puts the nodes of these names into the overview, as if they were unhealthy.
+ */
+include?: Array<string>,
+/**
+ * Adds the nodes of these names, and twelve more neighbours each time that one is given.
+ */
+expand?: Array<string>,
+/**
+ * Adds the nodes of this name, with all their edges and neighbours.
+ */
+select?: string,
+/**
+ * Adds up to 50 nodes that have all these words in their name, namespace or environment.
+ */
+find?: string,
+/**
  * The start of the time range; by default, an hour before its end.
  */
 start?: string,
@@ -2017,6 +2071,10 @@ nodes: Array<ServiceNode>,
  */
 edges: Array<ServiceEdge>,
 /**
+ * The size of the whole graph, if `overview` has left a part of it out.
+ */
+totals?: ServiceGraphTotals,
+/**
  * Whether some figures are extrapolated from sampling weights.
  */
 estimated: boolean,
@@ -2032,6 +2090,11 @@ status?: PartialStatus,
  * What is missing or estimated, and why.
  */
 message?: string, };
+
+/**
+ * The number of nodes of each kind, and of those that are not healthy.
+ */
+export type ServiceGraphTotals = { service: number, database: number, queue: number, host: number, unhealthy: number, };
 
 export type ServiceHealth = {
 /**
@@ -2214,6 +2277,10 @@ filter: string,
  * For a queue, the condition for the spans that consume from it.
  */
 consumer_filter?: string,
+/**
+ * Only if the response has `totals`.
+ */
+placement?: NodePlacement,
 /**
  * Only with `details`: its requests by the names of their spans. A queue has none.
  */
@@ -2792,6 +2859,10 @@ service?: string,
  */
 limit?: number,
 /**
+ * If the range has many spans, inspects only a small sample, and does not look for rare services.
+ */
+quick?: boolean,
+/**
  * The start of the time range; by default, an hour before its end.
  */
 start?: string,
@@ -2840,6 +2911,10 @@ findings: Array<InstrumentationFinding>, findings_total: number,
  * How many of the spans were read to find them.
  */
 inspected_spans: number,
+/**
+ * Set if more would be read without the parameter `quick`.
+ */
+quick?: boolean,
 /**
  * What to try instead, if the service, the scope or the tenant has no spans at all.
  */

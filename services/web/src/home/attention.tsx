@@ -34,6 +34,8 @@ import { Since } from '../when.tsx';
 
 const CAUSES_MAX = 5;
 const ITEMS_MAX = 3;
+/** New and rising groups come first, and each costs the server a trace. */
+const ERROR_GROUPS_MAX = 20;
 
 /** A problem with access is the same for all cards, so the page reports it once. */
 function CardFailure({ error }: { error: Error | undefined }) {
@@ -179,7 +181,7 @@ export function BurningSlos({ load }: { load: Loaded<SlosResponse> }) {
 }
 
 export function NewErrors({ range }: { range: Span }) {
-  const load = useLoad(range, signal => loadErrorGroups({}, range, signal));
+  const load = useLoad(range, signal => loadErrorGroups({ limit: ERROR_GROUPS_MAX }, range, signal));
   const items = (load.value?.groups ?? []).filter(isGrowing).map(group => (
     <Item
       key={group.id}

@@ -9,6 +9,7 @@ import { Icon } from '../shell/icon.tsx';
 import { formatRate, percent } from '../time.ts';
 import { describeTraffic, formatMillis } from './format.ts';
 import {
+  countHidden,
   edgeIdOf,
   errorRateOf,
   type Graph,
@@ -49,7 +50,6 @@ export function MapCanvas({ graph, subgraph, selected, onSelect }: Props) {
   const nodeHeight = NODE_HEIGHT + (subgraph.nodes.some(scopeLine) ? SCOPE_LINE_HEIGHT : 0);
   const layout = useMemo(() => layOut(subgraph, nodeHeight), [subgraph, nodeHeight]);
   const { frame, content, zoomIn, zoomOut, fit, keys } = useViewport(layout);
-  const shown = new Set(subgraph.nodes);
   const near = selected && new Set([selected, ...neighboursOf(graph, selected)]);
   const requestsMax = Math.max(1, ...subgraph.edges.map(({ requests }) => requests));
   const isDimmed = ({ from, to }: ServiceEdge) =>
@@ -110,7 +110,7 @@ export function MapCanvas({ graph, subgraph, selected, onSelect }: Props) {
               {...{ node, centre, onSelect }}
               height={nodeHeight}
               seconds={graph.seconds}
-              hidden={neighboursOf(graph, node).filter(neighbour => !shown.has(neighbour)).length}
+              hidden={countHidden(graph, node, subgraph.nodes)}
               isSelected={node === selected}
               isDimmed={near?.has(node) === false}
             />

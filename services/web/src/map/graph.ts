@@ -8,6 +8,7 @@ import type {
   ServiceEdge,
   ServiceGraphQuery,
   ServiceGraphResponse,
+  ServiceGraphTotals,
   ServiceNode,
   ServiceNodeId,
 } from '../generated/api.ts';
@@ -37,12 +38,15 @@ export interface Graph {
   edges: ServiceEdge[];
   /** The length of the period that was counted. */
   seconds: number;
+  /** The size of the whole graph, if this is an excerpt. */
+  totals?: ServiceGraphTotals;
 }
 
 export const idOf = (node: ServiceNodeId) =>
   `${node.kind}${scopeKey(node) && `/${scopeKey(node)}`}:${node.name}`;
 export const serviceIdOf = (name: string, { namespace = '', environment = '' }: ScopeLabels) =>
   idOf({ kind: 'service', name, namespace, environment });
+export const nameOf = (id: string) => id.slice(id.indexOf(':') + 1);
 export const edgeIdOf = ({ from, to }: ServiceEdge) => JSON.stringify([idOf(from), idOf(to)]);
 
 export function parseKind(text: string | null): NodeKind | undefined {
@@ -120,7 +124,7 @@ export function withCauses(graph: Graph, causes: CauseReport[]): Graph {
 
 export const needsAttention = ({ health, cause }: GraphNode) => health !== 'healthy' || cause !== undefined;
 
-/** The whole graph or, with a `name` and perhaps a `kind`, those nodes and their edges. */
+/** An `overview` of the graph or, with a `name` and perhaps a `kind`, those nodes and their edges. */
 export async function loadGraph(
   focus: ServiceGraphQuery,
   range: Span,
@@ -134,4 +138,22 @@ export async function loadGraph(
 export function neighboursOf(graph: Graph, node: GraphNode): GraphNode[] {
   const ends = [...node.incoming.map(({ from }) => from), ...node.outgoing.map(({ to }) => to)];
   return [...new Set(ends.map(idOf))].flatMap(id => graph.nodes.get(id) ?? []).sort(compareNodes);
+}
+
+/** How many callers and dependencies of a node are not drawn. An excerpt does not have all of them. */
+export function countHidden(graph: Graph, node: GraphNode, drawn: GraphNode[]): number {
+  const known = neighboursOf(graph, node);
+  return (node.placement?.neighbours ?? known.length) - known.filter(each => drawn.includes(each)).length;
+}
+
+/** The number of nodes of some kinds in the whole graph. */
+export function countNodes({ nodes, totals }: Graph, kinds = KINDS): number {
+  if (totals) return kinds.reduce((sum, kind) => sum + totals[kind], 0);
+  return [...nodes.values()].filter(({ kind }) => kinds.includes(kind)).length;
+}
+
+/** The same for those that need attention. */
+export function countUnhealthy({ nodes, totals }: Graph): number {
+  const known = [...nodes.values()].filter(needsAttention);
+  return totals ? totals.unhealthy + known.filter(({ health }) => health === 'healthy').length : known.length;
 }

@@ -1,7 +1,8 @@
 // The map: who calls whom, how often, how long it takes and how much of it fails.
 
-import { useMemo } from 'preact/hooks';
+import { useMemo, useRef } from 'preact/hooks';
 import { diagnose } from '../diagnose/diagnosis.ts';
+import type { CauseReport, ServiceGraphQuery } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, go, href, place } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
@@ -9,11 +10,15 @@ import { countOf, exactCount } from '../search/metrics.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { lazy } from '../shell/lazy.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
+import type { Span } from '../time.ts';
 import { CallTable } from './call-table.tsx';
 import { NodeDetails } from './details.tsx';
 import { NodeFinder } from './finder.tsx';
 import {
   chooseNode,
+  countHidden,
+  countNodes,
+  countUnhealthy,
   focusQuery,
   type Graph,
   type GraphNode,
@@ -21,8 +26,8 @@ import {
   KINDS,
   lagOf,
   loadGraph,
+  nameOf,
   needsAttention,
-  neighboursOf,
   nodesNamed,
   parseKind,
   withCauses,
@@ -37,9 +42,10 @@ const EXPANSIONS_MAX = 40;
 
 export function MapPage() {
   const range = useRange();
-  const { value: graph, error } = useLoad(range, signal => loadGraph({}, range, signal));
-  // The map does not wait for the diagnosis, and does without one that fails.
-  const causes = useLoad(range, signal => diagnose({}, range, signal)).value?.causes;
+  // The map does not wait for the diagnosis.
+  const diagnosis = useLoad(range, signal => diagnose({}, range, signal));
+  const causes = diagnosis.value?.causes;
+  const { value: graph, error, loading } = useExcerpt(range, causes ?? []);
   const diagnosed = useMemo(
     () => (graph && causes?.length ? withCauses(graph, causes) : graph),
     [graph, causes],
@@ -54,11 +60,19 @@ export function MapPage() {
           </a>
         )}
         {graph && graph.nodes.size > 0 && (
-          <NodeFinder graph={graph} onPick={node => go('map', { ...focusQuery(node), node: node.id })} />
+          <NodeFinder
+            graph={graph}
+            range={range}
+            onPick={node => go('map', { ...focusQuery(node), node: node.id })}
+          />
         )}
       </PageHeader>
       {error && <Failure error={error} />}
       <Lacking of={graph} />
+      {graph && diagnosis.error && (
+        <output class="notice wrap">Likely causes are not marked: {diagnosis.error.message}</output>
+      )}
+      <Lacking of={diagnosis.value} />
       <EstimateNotice when={graph?.estimated} />
       {!error && !graph && (
         <Card>
@@ -72,14 +86,33 @@ export function MapPage() {
           </Empty>
         </Card>
       )}
-      {diagnosed && diagnosed.nodes.size > 0 && <Explorer graph={diagnosed} />}
+      {diagnosed && diagnosed.nodes.size > 0 && <Explorer graph={diagnosed} isLoading={loading} />}
     </div>
   );
 }
 
-function describeSize({ nodes }: Graph): string {
-  const all = [...nodes.values()];
-  return KINDS.map(kind => [all.filter(node => node.kind === kind).length, kind] as const)
+/** Loads what the address shows of the graph. A small graph comes whole, and is only loaded once. */
+function useExcerpt(range: Span, causes: CauseReport[]) {
+  const { query } = place.value;
+  const [focus, selected] = [query.get('service'), query.get('node')];
+  const wanted: ServiceGraphQuery = {
+    overview: true,
+    include: causes.filter(({ ended }) => !ended).map(({ service }) => service),
+    expand: [...(focus ? [focus, focus] : []), ...parseExpanded(query.get('expanded')).map(nameOf)],
+    ...(selected && { select: nameOf(selected) }),
+  };
+  const last = useRef<{ range: Span; key: string; isWhole: boolean } | undefined>(undefined);
+  const isKept = last.current?.isWhole && last.current.range === range;
+  const key = (isKept && last.current?.key) || JSON.stringify([range, wanted]);
+  return useLoad(key, async signal => {
+    const graph = await loadGraph(wanted, range, signal);
+    last.current = { range, key, isWhole: !graph.totals };
+    return graph;
+  });
+}
+
+function describeSize(graph: Graph): string {
+  return KINDS.map(kind => [countNodes(graph, [kind]), kind] as const)
     .filter(([count]) => count > 0)
     .map(([count, kind]) => countOf(count, KIND_LABELS[kind].toLowerCase()))
     .join(' · ');
@@ -94,7 +127,7 @@ function parseExpanded(text: string | null): string[] {
   }
 }
 
-function Explorer({ graph }: { graph: Graph }) {
+function Explorer({ graph, isLoading }: { graph: Graph; isLoading: boolean }) {
   const { query } = place.value;
   const focusName = query.get('service');
   const focusKind = parseKind(query.get('kind'));
@@ -105,17 +138,15 @@ function Explorer({ graph }: { graph: Graph }) {
     [graph, focus, query.get('expanded')],
   );
   const selected = subgraph.nodes.find(({ id }) => id === query.get('node'));
-  const countHidden = (node: GraphNode) =>
-    neighboursOf(graph, node).filter(neighbour => !subgraph.nodes.includes(neighbour)).length;
   const expand = ({ id }: GraphNode) =>
     change({ node: id, expanded: JSON.stringify([...expanded, id].slice(-EXPANSIONS_MAX)), view: undefined });
   const select = (node: GraphNode | undefined) => {
-    if (node && countHidden(node) > 0) expand(node);
+    if (node && countHidden(graph, node, subgraph.nodes) > 0) expand(node);
     else change({ node: node?.id }, true);
   };
   return (
     <>
-      {focusName && !focus && (
+      {focusName && !focus && !isLoading && (
         <output class="notice wrap">“{focusName}” has no spans or calls in this time range.</output>
       )}
       <section class="card map" aria-label="Service map">
@@ -128,7 +159,7 @@ function Explorer({ graph }: { graph: Graph }) {
           <NodeDetails
             node={selected}
             seconds={graph.seconds}
-            hiddenNeighbours={countHidden(selected)}
+            hiddenNeighbours={countHidden(graph, selected, subgraph.nodes)}
             onExpand={() => expand(selected)}
             onClose={() => select(undefined)}
           />
@@ -159,10 +190,9 @@ function Summary({
   subgraph: Subgraph;
   focus: GraphNode | undefined;
 }) {
-  const hidden = graph.nodes.size - subgraph.nodes.length;
+  const hidden = countNodes(graph) - subgraph.nodes.length;
   if (hidden === 0 && subgraph.hiddenEdges === 0) return null;
-  const countUnhealthy = (nodes: GraphNode[]) => nodes.filter(needsAttention).length;
-  const hiddenUnhealthy = countUnhealthy([...graph.nodes.values()]) - countUnhealthy(subgraph.nodes);
+  const hiddenUnhealthy = countUnhealthy(graph) - subgraph.nodes.filter(needsAttention).length;
   return (
     <output class="map-summary">
       {hidden > 0 && (
@@ -172,7 +202,7 @@ function Summary({
               ? `${serviceLabel(focus.name, focus)} and its neighbours.`
               : 'Entry points and what is unhealthy.'}
           </b>{' '}
-          {exactCount(hidden)} of {exactCount(graph.nodes.size)} nodes are hidden
+          {exactCount(hidden)} of {exactCount(countNodes(graph))} nodes are hidden
           {hiddenUnhealthy > 0 && `, ${exactCount(hiddenUnhealthy)} of them unhealthy`}. Click a node to add
           its neighbours.{' '}
         </>

@@ -1,20 +1,7 @@
 // Which part of the graph the map shows. The limits keep it readable, and bound the time that the layout takes.
 import type { ServiceEdge } from '../generated/api.ts';
-import {
-  compareEdges,
-  compareNodes,
-  type Graph,
-  type GraphNode,
-  idOf,
-  needsAttention,
-  neighboursOf,
-} from './graph.ts';
+import { compareEdges, compareNodes, type Graph, type GraphNode, idOf, neighboursOf } from './graph.ts';
 
-/** Up to this size, a graph is shown whole. */
-const WHOLE_NODES_MAX = 40;
-const OVERVIEW_NODES = 20;
-const OVERVIEW_UNHEALTHY_MAX = 10;
-const OVERVIEW_ENTRY_POINTS_MAX = 5;
 export const NEIGHBOURS_PER_EXPANSION = 12;
 export const NODES_MAX = 80;
 export const EDGES_MAX = 140;
@@ -26,42 +13,10 @@ export interface Subgraph {
   hiddenEdges: number;
 }
 
-/** Services that requests enter at, or that call others without being called; the busiest first. */
-function entryPointsOf(graph: Graph): GraphNode[] {
-  return [...graph.nodes.values()]
-    .filter(node => node.entry_requests > 0 || (node.incoming.length === 0 && node.outgoing.length > 0))
-    .sort((a, b) => b.entry_requests - a.entry_requests || compareNodes(a, b));
-}
-
-/** For each node that an entry point reaches, its caller on a shortest path. Entry points have none. */
-function callersOnShortestPaths(graph: Graph, entryPoints: GraphNode[]) {
-  const callers = new Map<GraphNode, GraphNode | undefined>(entryPoints.map(node => [node, undefined]));
-  // A Map visits what is added meanwhile, which makes this a breadth-first search.
-  for (const node of callers.keys()) {
-    for (const { to } of [...node.outgoing].sort(compareEdges)) {
-      const callee = graph.nodes.get(idOf(to));
-      if (callee && !callers.has(callee)) callers.set(callee, node);
-    }
-  }
-  return callers;
-}
-
-/** What is unhealthy, the main entry points, the paths between them, and busy neighbours if there is room. */
+/** The server chooses it, unless the graph is small. */
 function overviewOf(graph: Graph): Set<GraphNode> {
   const ranked = [...graph.nodes.values()].sort(compareNodes);
-  if (ranked.length <= WHOLE_NODES_MAX) return new Set(ranked);
-  const entryPoints = entryPointsOf(graph);
-  const callers = callersOnShortestPaths(graph, entryPoints);
-  const unhealthy = ranked.filter(needsAttention).slice(0, OVERVIEW_UNHEALTHY_MAX);
-  const shown = new Set([...unhealthy, ...entryPoints.slice(0, OVERVIEW_ENTRY_POINTS_MAX)]);
-  for (const node of unhealthy) {
-    const path: GraphNode[] = [];
-    for (let caller = callers.get(node); caller; caller = callers.get(caller)) path.push(caller);
-    if (new Set([...shown, ...path]).size <= WHOLE_NODES_MAX) for (const caller of path) shown.add(caller);
-  }
-  const neighbours = [...shown].flatMap(node => neighboursOf(graph, node)).sort(compareNodes);
-  for (const node of [...neighbours, ...ranked]) if (shown.size < OVERVIEW_NODES) shown.add(node);
-  return shown;
+  return new Set(ranked.filter(({ placement }) => placement?.in_overview ?? true));
 }
 
 /**

@@ -12,7 +12,7 @@ import { FieldPicker, useFields } from './field-picker.tsx';
 import { commonFields, fieldsParameter, titleOf } from './fields.ts';
 import { type Box, durationsOf } from './heat.ts';
 import { addConditions, conditionsIn, removeCondition, type SpanSelection, selectionQuery } from './input.ts';
-import { exactCount, incompleteOf, queryInstant, unweighted, valueCounts } from './metrics.ts';
+import { incompleteOf, mayEstimate, queryInstant, shownCount, unweighted, valueCounts } from './metrics.ts';
 
 const PHONE = matchMedia('(max-width: 800px)');
 const DURATIONS = ['10ms', '100ms', '1s', '5s'];
@@ -115,14 +115,15 @@ function Facet(props: Props & { field: string; isOpen: boolean }) {
   );
 }
 
-async function countValues(query: string, field: string, range: Span, abort: AbortSignal) {
+async function countValues(query: string, field: string, range: Span, abort: AbortSignal, estimate: boolean) {
   // One more for the spans without the field, and one to see whether there are more.
   const stages = `count_over_time() by (${field}) | topk(${VALUES_MAX + 2})`;
-  const response = await queryInstant(unweighted(query, stages), range, abort);
+  const response = await queryInstant(unweighted(query, stages), range, abort, estimate);
   const values = valueCounts(response, field);
   return {
     values: values.slice(0, VALUES_MAX),
     hasMore: values.length > VALUES_MAX,
+    isEstimate: response.estimated,
     ...incompleteOf(response),
   };
 }
@@ -139,12 +140,13 @@ function Values({ field, selection, range, box, onChange }: Props & { field: str
       ? [`${field} =~ ${quote(`(?i).*${part.value.replace(/[\\^$.|?*+()[\]{}]/g, '\\$&')}.*`)}`]
       : []),
   );
-  const { value, error, isStale } = useCached(['facet', field, query, box ?? range], abort =>
-    countValues(query, field, box ?? range, abort),
+  const estimate = mayEstimate(query);
+  const { value, error, isStale } = useCached(['facet', field, query, box ?? range, estimate], abort =>
+    countValues(query, field, box ?? range, abort, estimate),
   );
   if (error) return <small class="facet-note wrap">No counts: {error.message}</small>;
   if (!value) return <Skeleton lines={2} />;
-  const { values, hasMore, status, message } = value;
+  const { values, hasMore, isEstimate, status, message } = value;
   const has = (condition: Condition) => own.some(each => isSameCondition(each, condition));
   const toggle = (condition: Condition, opposite: Condition) =>
     onChange(
@@ -181,7 +183,7 @@ function Values({ field, selection, range, box, onChange }: Props & { field: str
               </span>{' '}
               <small>
                 {status && '≥ '}
-                {exactCount(count)}
+                {shownCount(count, isEstimate)}
               </small>
             </button>
             <button

@@ -5,9 +5,9 @@ import { tenant } from '../route.ts';
 import { fields } from '../traceql/complete.ts';
 import { fieldOfKey } from '../traceql/keys.ts';
 
-/** The fields of the tenant's spans, once they are known. */
+/** The fields of the tenant's spans, once they are known. Of many spans, rare ones may be missing. */
 export function useFields(): string[] | undefined {
-  return useLoad(`fields|${tenant.value}`, () => fields()).value?.map(({ text }) => text);
+  return useLoad(`fields|${tenant.value}`, () => fields(undefined, true)).value?.map(({ text }) => text);
 }
 
 export function FieldPicker({ label, onPick }: { label: string; onPick: (field: string) => void }) {

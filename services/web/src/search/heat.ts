@@ -21,6 +21,7 @@ export interface Heat extends Incomplete {
   /** By row and column. */
   counts: Float64Array;
   most: number;
+  isEstimate?: boolean;
 }
 
 const STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1200, 1800, 3600, 7200, 14400, 43200, 86400, 604800];
@@ -35,10 +36,24 @@ export function stepOf(range: Span, columns: number): number {
 export const ROOT_SPANS = '{ nestedSetParent < 0 }';
 const COLUMNS = 90;
 
-export async function heatOf(query: string, range: Span, abort: AbortSignal): Promise<Heat> {
-  const step = stepOf(range, COLUMNS);
-  const response = await queryRange(pipe(query, 'histogram_over_time(duration)'), range, step, abort);
-  return { ...gridOf(response.series, range, step), ...incompleteOf(response) };
+/** From this length on, an estimate has columns that the server has sums for. */
+const LONG_RANGE_MS = 15 * 60_000;
+
+export async function heatOf(
+  query: string,
+  range: Span,
+  abort: AbortSignal,
+  estimate: boolean,
+): Promise<Heat> {
+  const shortest = stepOf(range, COLUMNS);
+  const step = estimate && range.to - range.from >= LONG_RANGE_MS ? Math.max(60, shortest) : shortest;
+  const histogram = pipe(query, 'histogram_over_time(duration)');
+  const response = await queryRange(histogram, range, step, abort, estimate);
+  return {
+    ...gridOf(response.series, range, step),
+    isEstimate: !!response.estimated,
+    ...incompleteOf(response),
+  };
 }
 
 const ROWS_MAX = 40;

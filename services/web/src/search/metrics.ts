@@ -1,7 +1,9 @@
 // Requests for metrics, and the text of their values.
 
 import { type Incomplete, json, type KeyValue, seconds, textOf } from '../api.ts';
+import { maxAge } from '../freshness.ts';
 import type { MetricsInstantResponse, MetricsRangeResponse } from '../generated/api.ts';
+import { place } from '../route.ts';
 import { scopeQuery } from '../scope.ts';
 import { bytes, duration, percent, type Span, short } from '../time.ts';
 import { type Condition, labelCondition } from '../traceql/conditions.ts';
@@ -10,17 +12,31 @@ import { pipe, splitHints } from '../traceql/syntax.ts';
 
 const EXEMPLARS = 40;
 
-/** One value for each series, over the whole range. */
-export function queryInstant(q: string, range: Span, signal: AbortSignal) {
-  return json<MetricsInstantResponse>(
-    'api/metrics/query',
-    { q, ...scopeQuery(), ...seconds(range) },
-    { signal },
-  );
+/**
+ * Whether the figures of a search may be estimates. Before anything is typed, they are about all spans of the
+ * range, and the viewer has not asked for them.
+ */
+export function mayEstimate(search: string): boolean {
+  return /^\s*(\{\s*\})?\s*$/.test(search) && !place.value.query.has('exact');
 }
 
-export function queryRange(q: string, range: Span, step: number, signal: AbortSignal) {
-  const parameters = { q, ...scopeQuery(), ...seconds(range), step, exemplars: EXEMPLARS };
+const estimation = (isAllowed: boolean) => (isAllowed ? { estimate: true, max_age: maxAge() } : {});
+
+/** One value for each series, over the whole range. */
+export function queryInstant(q: string, range: Span, signal: AbortSignal, estimate = false) {
+  const parameters = { q, ...scopeQuery(), ...seconds(range), ...estimation(estimate) };
+  return json<MetricsInstantResponse>('api/metrics/query', parameters, { signal });
+}
+
+export function queryRange(q: string, range: Span, step: number, signal: AbortSignal, estimate = false) {
+  const parameters = {
+    q,
+    ...scopeQuery(),
+    ...seconds(range),
+    step,
+    exemplars: EXEMPLARS,
+    ...estimation(estimate),
+  };
   return json<MetricsRangeResponse>('api/metrics/query_range', parameters, { signal });
 }
 
@@ -57,6 +73,10 @@ export function valueCounts(response: MetricsInstantResponse, field: string): Va
 
 /** A count with all of its digits. */
 export const exactCount = (count: number) => Math.round(count).toLocaleString('en-US');
+
+/** The same, unless it is an estimate. */
+export const shownCount = (count: number, isEstimate: boolean | undefined) =>
+  isEstimate ? `~${short(count)}` : exactCount(count);
 
 export const countOf = (count: number, noun: string) =>
   `${exactCount(count)} ${noun}${count === 1 ? '' : 's'}`;

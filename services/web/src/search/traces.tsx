@@ -18,7 +18,7 @@ import { type SearchRequest, SORTS, search } from './found.ts';
 import { type Box, durationsOf, heatOf, ROOT_SPANS, timeRangeOf, written } from './heat.ts';
 import { HEATMAP_HEIGHT, Heatmap } from './heatmap.tsx';
 import { acrossSpans, type Input } from './input.ts';
-import { countOf, FORMATS, queryInstant, unweighted } from './metrics.ts';
+import { countOf, FORMATS, mayEstimate, queryInstant, shownCount, unweighted } from './metrics.ts';
 import type { Selection } from './operations.ts';
 import { Results } from './results.tsx';
 
@@ -110,7 +110,10 @@ function Durations({
   box,
   about,
 }: Pick<Props, 'range' | 'box'> & { query: string; about: string | undefined }) {
-  const heat = useCached(['heat', query, range], abort => heatOf(query || ROOT_SPANS, range, abort));
+  const estimate = mayEstimate(query);
+  const heat = useCached(['heat', query, range, estimate], abort =>
+    heatOf(query || ROOT_SPANS, range, abort, estimate),
+  );
   const onBox = (next: Box | undefined) =>
     change({ box: next && written(next), about: undefined, limit: undefined });
   const question = (key: string, title: string) => (
@@ -130,10 +133,23 @@ function Durations({
       <Icon name="close" />
     </button>
   ) : (
-    <span class="wide">of {query ? 'matching' : 'root'} spans. Draw a box to filter and compare.</span>
+    <span class="wide">
+      of {query ? 'matching' : 'root'} spans{heat.value?.isEstimate && ', estimated'}. Draw a box to filter
+      and compare.
+    </span>
   );
   const actions = (
     <>
+      {heat.value?.isEstimate && (
+        <button
+          type="button"
+          class="small"
+          title="Reads all spans of the time range, for the filters too"
+          onClick={() => change({ exact: '1' })}
+        >
+          Count exactly
+        </button>
+      )}
       {question('slow', 'What is slow?')}
       {question('errors', 'What fails?')}
     </>
@@ -155,13 +171,17 @@ function Durations({
 function List({ found }: { found: TraceSearch }) {
   const { value, error, loading, isStale, request, limit } = found;
   const { query, range } = request;
-  const total = useCached(['count', query, range], abort =>
-    queryInstant(unweighted(query, 'count_over_time()'), range, abort),
+  const estimate = mayEstimate(query);
+  const total = useCached(['count', query, range, estimate], abort =>
+    queryInstant(unweighted(query, 'count_over_time()'), range, abort, estimate),
   );
   const traces = value?.traces ?? [];
   const hasMore = value?.nextCursor !== undefined || (loading && limit > PAGE_SIZE);
-  const spans =
-    total.value && !total.isStale && countOf(Number(total.value.series[0]?.value ?? 0), 'matching span');
+  const matches = Number(total.value?.series[0]?.value ?? 0);
+  const counted = total.value?.estimated
+    ? `${shownCount(matches, true)} spans`
+    : countOf(matches, 'matching span');
+  const spans = total.value && !total.isStale && counted;
   const status = [
     loading ? 'Searching…' : `${value?.nextCursor ? 'First ' : ''}${countOf(traces.length, 'trace')}`,
     spans && `${total.value?.status ? 'at least ' : ''}${spans} in all`,

@@ -1,11 +1,12 @@
 // The releases that `/api/changes` reports.
-import { analysis } from '../api.ts';
+import { analysis, hourlyIfLong } from '../api.ts';
 import type { ChangesQuery, ChangesResponse, ReleaseVerdict } from '../generated/api.ts';
 import type { Tone } from '../shell/components.tsx';
 import type { Span } from '../time.ts';
 
 export function loadReleases(filter: ChangesQuery, range: Span, signal: AbortSignal) {
-  return analysis<ChangesResponse>('api/changes', filter, range, signal);
+  const parameters = { ...filter, ...hourlyIfLong(range), releases_only: true };
+  return analysis<ChangesResponse>('api/changes', parameters, range, signal);
 }
 
 const VERDICT_BADGES: Record<ReleaseVerdict, [Tone, string]> = {

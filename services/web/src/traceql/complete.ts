@@ -100,18 +100,18 @@ export function ranked(options: Completion[], partial: string): Completion[] {
   return found.filter(({ option }) => option.text !== partial).map(({ option }) => option);
 }
 
-let known: { at: number; tenant: string; fields: Promise<Completion[]> } | undefined;
+/** By whether they are from a sample. */
+const known = new Map<boolean, { at: number; tenant: string; fields: Promise<Completion[]> }>();
 
-/** Every field there is, asked for at most once in half a minute. */
-export function fields(abort?: AbortSignal): Promise<Completion[]> {
-  if (known?.tenant === tenant.value && Date.now() - known.at < 3e4) return known.fields;
-  const asked = json<TagNamesV2>('api/v2/search/tags', { limit: 2000 }).then(({ scopes }) =>
+/** Every field there is, or those in a `sample` of many spans. Asked for at most once in half a minute. */
+export function fields(abort?: AbortSignal, sample = false): Promise<Completion[]> {
+  const last = known.get(sample);
+  if (last?.tenant === tenant.value && Date.now() - last.at < 3e4) return last.fields;
+  const asked = json<TagNamesV2>('api/v2/search/tags', { limit: 2000, sample }).then(({ scopes }) =>
     scopes.flatMap(({ name, tags = [] }) => tags.map(tag => ({ text: fieldName(name, tag), note: name }))),
   );
-  known = { at: Date.now(), tenant: tenant.value, fields: asked };
-  asked.catch(() => {
-    known = undefined;
-  });
+  known.set(sample, { at: Date.now(), tenant: tenant.value, fields: asked });
+  asked.catch(() => known.delete(sample));
   abort?.throwIfAborted();
   return asked;
 }

@@ -1,6 +1,6 @@
 // Broken instrumentation, service by service.
 import type { InstrumentationFault, InstrumentationFinding, UsageResponse } from '../generated/api.ts';
-import { href, scopeKey } from '../route.ts';
+import { change, href, scopeKey } from '../route.ts';
 import { Badge, Card, ServiceName, type Tone } from '../shell/components.tsx';
 import { Empty } from '../shell/notices.tsx';
 import { Rule } from './rule.tsx';
@@ -27,8 +27,18 @@ export function Findings({ found }: { found: UsageResponse }) {
   }
   const shown = total > findings.length ? `${findings.length} of ${count(total)} ` : '';
   const hint = `${shown}in ${inspected < spans ? 'a sample of' : 'all'} ${count(inspected)} spans`;
+  const more = found.quick && (
+    <button
+      type="button"
+      class="small"
+      title="The sample may lack rare services. A larger one takes some seconds."
+      onClick={() => change({ thorough: '1' })}
+    >
+      Inspect all services
+    </button>
+  );
   return (
-    <Card title="Broken instrumentation" hint={hint} class="usage-findings" flush>
+    <Card title="Broken instrumentation" hint={hint} actions={more} class="usage-findings" flush>
       {total === 0 && <Empty title={inspected > 0 ? 'Nothing found' : 'No spans to inspect'} />}
       <ul class="item-list">
         {[...services].map(([key, all]) => (

@@ -21,12 +21,13 @@ const LINES_MAX = 5;
 
 export function UsagePage() {
   const [range, service] = [useRange(), place.value.query.get('service') ?? ''];
+  const quick = !place.value.query.has('thorough');
   const {
     value: found,
     error,
     loading,
-  } = useLoad(JSON.stringify([service, range]), signal =>
-    analysis<UsageResponse>('api/usage', service ? { service } : {}, range, signal),
+  } = useLoad(JSON.stringify([service, range, quick]), signal =>
+    analysis<UsageResponse>('api/usage', { ...(service && { service }), quick }, range, signal),
   );
   return (
     <div class="page">
