@@ -51,6 +51,10 @@ bench-cost: $(PRODUCTION_BUILD) python ## Measure what a span of production traf
 bench-scale-out: $(PRODUCTION_BUILD) ## Compare the cost of ingest and queries with one shard and with eight (ARGS="--shards 1 4")
 	loadtest/scale_out.py $(SERVER) $(LOADTEST) $(ARGS)
 
+.PHONY: bench-pages
+bench-pages: $(PRODUCTION_BUILD) python browser ## Compare the CPU time of each page with that of ingest (ARGS="--hours 24 --rate 200")
+	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/page_cost.py $(ARGS)
+
 .PHONY: bench-watch
 bench-watch: $(PRODUCTION_BUILD) python ## Compare the CPU time of watching for incidents with that of ingest (ARGS="--rate 2500")
 	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(VENV)/bin/python services/clew/tests/bench/watch_cost.py $(ARGS)
