@@ -10,9 +10,10 @@ use clew_diagnose::{DiagnosisInput, SegmentRollup, TimeSegment};
 use clew_rollup::SeriesFamily::{Calls, Gaps};
 use clew_rollup::{FamilySet, Minute, Rollup, RollupSelection, ServiceIdentity, ServiceSet};
 use clew_runtime::ServiceError;
-use clew_traceql::conditions::{all_of, any_of, service_equals};
+use clew_traceql::conditions::all_of;
 
 use crate::TenantReader;
+use crate::services::in_any_service;
 use crate::span_counts::{FAILED_CALLS, ServiceCountQuery, not_found_among};
 
 /// If this share of a client's 404s is ordinary, so are their error groups.
@@ -20,9 +21,6 @@ const ORDINARY_GROUP_SHARE_MIN: f64 = 0.9;
 
 /// Maximum number of steps in which error groups are judged.
 const STEPS_MAX: u32 = 150;
-
-/// A longer list of services is left out of a query, where it only saves work.
-const SERVICES_LISTED_MAX: usize = 30;
 
 /// The ordinary 404s of sums in steps of `step` minutes, and all that clients have received. Spans
 /// that cannot be read stay failures.
@@ -33,9 +31,7 @@ async fn explain(
 ) -> (OrdinaryNotFound, NotFoundCounts) {
     let Some(steps) = failures.steps() else { return Default::default() };
     let among = |spans: &str, services: BTreeSet<&ServiceIdentity>| {
-        let listed = (1..=SERVICES_LISTED_MAX)
-            .contains(&services.len())
-            .then(|| any_of(services.into_iter().map(|service| service_equals(&service.name))));
+        let listed = in_any_service(services.into_iter().map(|service| &*service.name));
         all_of([not_found_among(spans)].into_iter().chain(listed))
     };
     let (calls, requests) =

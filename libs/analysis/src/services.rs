@@ -23,6 +23,7 @@ mod suggestion;
 mod totals;
 mod traffic;
 
+pub(crate) use self::filters::in_any_service;
 pub(crate) use self::totals::is_request;
 pub use directory::{list_scopes, list_services};
 pub use excerpt::ExcerptRequest;

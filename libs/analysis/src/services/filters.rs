@@ -36,6 +36,8 @@ const TRUNCATED_BYTES_MIN: usize = TEXT_BYTES_MAX - 3;
 /// length.
 const ADDRESSES_MAX: usize = 4;
 
+const SERVICES_LISTED_MAX: usize = 30;
+
 /// Only a string that is not empty is a name.
 fn has_name(field: &str) -> String {
     format!("{field} != \"\"")
@@ -64,6 +66,11 @@ fn is_named(field: &str, name: &str) -> String {
 
 pub(super) fn in_service(name: &str) -> String {
     is_named(SERVICE_FIELD, name)
+}
+
+/// Narrows a query to some services, to save work. `None` if they are too many to list, or none.
+pub(crate) fn in_any_service<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> Option<String> {
+    (1..=SERVICES_LISTED_MAX).contains(&names.len()).then(|| any_of(names.map(in_service)))
 }
 
 /// The spans by which a service is judged.
@@ -373,5 +380,21 @@ impl PeerFilters {
             Some(any_of([condition(field)].into_iter().chain(later)))
         });
         nested.unwrap_or_else(|| "false".to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_that_rollups_have_cut_is_listed_as_a_prefix() {
+        let long = "s".repeat(TEXT_BYTES_MAX + 1);
+        let listed = in_any_service(["cart", clew_rollup::truncate_text(&long)].into_iter());
+        let prefix = &long[..TEXT_BYTES_MAX];
+        let expected =
+            format!(r#"({SERVICE_FIELD} = "cart" || {SERVICE_FIELD} =~ "(?s)({prefix}).*")"#);
+        assert_eq!(listed, Some(expected));
+        assert_eq!(in_any_service(["cart"; SERVICES_LISTED_MAX + 1].into_iter()), None);
     }
 }

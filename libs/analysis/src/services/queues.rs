@@ -14,16 +14,13 @@ use clew_traceql::conditions::{SERVICE_FIELD, all_of, any_of};
 use futures::future::try_join_all;
 
 use super::directory::{EdgeEnds, node_id};
-use super::filters::{CONSUMER_SPANS, PeerFilters, QueueNameSource, in_service, sending_spans};
+use super::filters::{CONSUMER_SPANS, PeerFilters, QueueNameSource, in_any_service, sending_spans};
 use super::totals::{ConsumedMessages, TrafficTotals, start_of};
 use super::traffic::{PeriodTraffic, RangePart, RequestCounts};
 use crate::TenantReader;
 
 /// More queues between two services are taken to be temporary ones.
 const QUEUES_PER_PAIR_MAX: usize = 10;
-
-/// A longer list of services is left out of a query, where it only saves work.
-const SERVICES_LISTED_MAX: usize = 30;
 
 /// Messages by service and queue.
 type MessageCounts = BTreeMap<ServiceIdentity, BTreeMap<ServiceIdentity, PeriodTraffic>>;
@@ -138,8 +135,7 @@ impl MessageCounter<'_> {
         let mut sources =
             if services.is_empty() { Vec::new() } else { filters.queue_name_sources() };
         for (condition, _) in &mut sources {
-            let listed = (services.len() <= SERVICES_LISTED_MAX)
-                .then(|| any_of(services.iter().map(|name| in_service(name))));
+            let listed = in_any_service(services.iter().copied());
             let other_queues = queue.map(|name| format!("!({})", filters.queue(name)));
             *condition =
                 all_of([Some(condition.clone()), listed, other_queues].into_iter().flatten());
