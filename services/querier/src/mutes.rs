@@ -23,9 +23,11 @@ use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
 use crate::http::error::ApiError;
 use crate::http::response::serialize_json;
-use crate::http::tenant::request_tenants;
+use crate::http::tenant::single_tenant;
 use crate::routes::ApiRoute;
 use crate::state::QuerierState;
+
+const SEVERAL_TENANTS: &str = "mute rules belong to a single tenant";
 
 /// Error groups are listed even if the metastore does not respond.
 const MARKING_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,20 +39,13 @@ pub(crate) fn routes() -> Vec<ApiRoute> {
     ]
 }
 
-fn single_tenant(api: &QuerierState, head: &Parts) -> Result<TenantId, ApiError> {
-    match <[TenantId; 1]>::try_from(request_tenants(&head.headers, &api.config)?) {
-        Ok([tenant]) => Ok(tenant),
-        Err(_) => Err(ApiError::bad_request("mute rules belong to a single tenant")),
-    }
-}
-
 fn caller(head: &Parts) -> Option<&str> {
     head.extensions.get::<Arc<Credential>>().map(|who| truncate_text(&who.name))
 }
 
 async fn list_or_add(State(api): State<Arc<QuerierState>>, head: Parts, body: Bytes) -> Response {
     run_limited(&api, "mutes", &head.headers, async {
-        let tenant = single_tenant(&api, &head)?;
+        let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
         match head.method {
             Method::GET => {
                 let (mut rules, now) = (api.ruler.mutes(&tenant).await?, api.deps.clock.now_unix());
@@ -82,7 +77,7 @@ async fn remove(
         if head.method != Method::DELETE {
             return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use DELETE"));
         }
-        let tenant = single_tenant(&api, &head)?;
+        let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
         if !api.ruler.mutes(&tenant).await?.iter().any(|rule| rule.id == id) {
             let message = "there is no such mute rule; it may have ended, or be another tenant's";
             return Err(ApiError::new(StatusCode::NOT_FOUND, message));

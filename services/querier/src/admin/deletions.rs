@@ -22,10 +22,12 @@ use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
-use crate::http::tenant;
+use crate::http::tenant::single_tenant;
 use crate::scope::restrict_query;
 use crate::state::QuerierState;
 use crate::tempo::params;
+
+const SEVERAL_TENANTS: &str = "a deletion must be for a single tenant";
 
 /// Maximum number of traces in a request.
 const IDS_MAX: usize = 1_000;
@@ -39,7 +41,7 @@ pub(crate) async fn handle_deletions(
     body: Bytes,
 ) -> Response {
     run_limited(&api, "deletions", &headers, async {
-        let tenant = single_tenant(&api, &headers)?;
+        let tenant = single_tenant(&headers, &api.config, SEVERAL_TENANTS)?;
         if method == Method::GET {
             let records = api.coordinator.deletions(&tenant).await?;
             let deletions = records.into_iter().map(deletion_status).collect();
@@ -173,7 +175,7 @@ pub(crate) async fn remove_tenant(
     headers: HeaderMap,
 ) -> Response {
     run_limited(&api, "remove_tenant", &headers, async {
-        let tenant = single_tenant(&api, &headers)?;
+        let tenant = single_tenant(&headers, &api.config, SEVERAL_TENANTS)?;
         check_allowed(&api, &method, Method::DELETE)?;
         // Without multitenancy, the header is ignored, and a mistake would delete everything.
         let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
@@ -197,13 +199,6 @@ fn check_allowed(api: &QuerierState, method: &Method, wanted: Method) -> Result<
         return Err(ApiError::new(StatusCode::FORBIDDEN, message));
     }
     Ok(())
-}
-
-fn single_tenant(api: &QuerierState, headers: &HeaderMap) -> Result<TenantId, ApiError> {
-    match <[TenantId; 1]>::try_from(tenant::request_tenants(headers, &api.config)?) {
-        Ok([tenant]) => Ok(tenant),
-        Err(_) => Err(ApiError::bad_request("a deletion must be for a single tenant")),
-    }
 }
 
 fn resolve_traces(

@@ -21,10 +21,12 @@ use http::{Method, StatusCode};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::response::serialize_json;
-use crate::http::tenant::request_tenants;
+use crate::http::tenant::single_tenant;
 use crate::incidents;
 use crate::state::QuerierState;
 use crate::tempo::params::parse_trace_id;
+
+const SEVERAL_TENANTS: &str = "pins belong to a single tenant";
 
 /// The number of titles that are read from the bucket at the same time.
 const TITLES_AT_ONCE: usize = 32;
@@ -34,7 +36,7 @@ pub(crate) async fn list_pins(State(api): State<Arc<QuerierState>>, head: Parts)
         if head.method != Method::GET {
             return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET"));
         }
-        let tenant = single_tenant(&api, &head)?;
+        let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
         let evidence = api.coordinator.evidence(&tenant).await?;
         let incidents = api.ruler.incidents(&tenant).await?;
         let (mut pins, mut reads) = (Vec::new(), Vec::new());
@@ -68,7 +70,7 @@ pub(crate) async fn handle_pin(
     head: Parts,
 ) -> Response {
     run_limited(&api, "pin", &head.headers, async {
-        let tenant = single_tenant(&api, &head)?;
+        let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
         let subject = match kind.as_str() {
             "traces" => EvidenceSubject::TracePin(parse_trace_id(&id)?),
             "incidents" => EvidenceSubject::IncidentPin(incidents::parse_id(&id)?.0),
@@ -150,11 +152,4 @@ fn respond(
 ) -> Result<Response, ApiError> {
     let quota_bytes = api.config.incidents.pinned_bytes_max.0;
     serialize_json(&PinList { pins, used_bytes: evidence.pinned_bytes(), quota_bytes })
-}
-
-fn single_tenant(api: &QuerierState, head: &Parts) -> Result<TenantId, ApiError> {
-    match <[TenantId; 1]>::try_from(request_tenants(&head.headers, &api.config)?) {
-        Ok([tenant]) => Ok(tenant),
-        Err(_) => Err(ApiError::bad_request("pins belong to a single tenant")),
-    }
 }

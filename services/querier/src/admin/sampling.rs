@@ -9,7 +9,6 @@ use axum::response::Response;
 use clew_api::NumberOrText;
 use clew_api::sampling::SamplingRules;
 use clew_catalog::TenantSampling;
-use clew_model::TenantId;
 use clew_net::http_server::ConnectionId;
 use clew_query::SearchPlan;
 use clew_runtime::units::{ByteSize, HumanDuration};
@@ -21,8 +20,10 @@ use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
 use crate::http::error::ApiError;
 use crate::http::response::serialize_json;
-use crate::http::tenant::request_tenants;
+use crate::http::tenant::single_tenant;
 use crate::state::QuerierState;
+
+pub(super) const SEVERAL_TENANTS: &str = "sampling rules are for one tenant";
 
 /// The rules of a request, and their budget.
 pub(super) fn parse_body(body: Value) -> Result<(Vec<String>, Option<ByteSize>), ApiError> {
@@ -50,7 +51,7 @@ pub(crate) async fn handle_sampling(
 ) -> Response {
     let peer = connection.map(|Extension(id)| id.0.to_string()).unwrap_or_default();
     run_limited(&api, "sampling", &headers, async {
-        let tenant = single_tenant(&headers, &api)?;
+        let tenant = single_tenant(&headers, &api.config, SEVERAL_TENANTS)?;
         if method == Method::PUT {
             let (rules, budget) = parse_body(parse_document(&body, "the rules are")?)?;
             let sampling = validate_rules(&rules, budget, api.config.trace_horizon)?;
@@ -78,13 +79,6 @@ pub(crate) async fn handle_sampling(
         serialize_json(&build_response(known.rules, known.bytes_per_day.map(ByteSize)))
     })
     .await
-}
-
-pub(super) fn single_tenant(headers: &HeaderMap, api: &QuerierState) -> Result<TenantId, ApiError> {
-    let tenants = <[TenantId; 1]>::try_from(request_tenants(headers, &api.config)?);
-    let [tenant] =
-        tenants.map_err(|_| ApiError::bad_request("sampling rules are for one tenant"))?;
-    Ok(tenant)
 }
 
 /// Refuses a change that can remove traces, unless this querier allows deletions.

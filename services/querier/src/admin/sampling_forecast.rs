@@ -14,12 +14,13 @@ use clew_runtime::units::ByteSize;
 use clew_sampling::SamplingRuleSet;
 use http::{HeaderMap, Method, StatusCode, Uri};
 
-use super::sampling::{check_rules, parse_body, single_tenant};
+use super::sampling::{SEVERAL_TENANTS, check_rules, parse_body};
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
+use crate::http::tenant::single_tenant;
 use crate::services::resolve_minutes;
 use crate::state::QuerierState;
 
@@ -33,7 +34,7 @@ pub(crate) async fn handle_forecast(
     body: Bytes,
 ) -> Response {
     run_limited(&api, "sampling_forecast", &headers, async {
-        let tenant = single_tenant(&headers, &api)?;
+        let tenant = single_tenant(&headers, &api.config, SEVERAL_TENANTS)?;
         let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
         let subject = match (method, parameters.integer("target_percent", TARGET_PERCENTS)?) {
             (Method::GET, None) => ForecastSubject::Current,

@@ -28,7 +28,7 @@ use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
-use crate::http::tenant::request_tenants;
+use crate::http::tenant::single_tenant;
 use crate::scope::resolve_scope;
 use crate::services::resolve_minutes;
 use crate::state::QuerierState;
@@ -72,9 +72,7 @@ pub(crate) async fn handle_slo(
     body: Bytes,
 ) -> Response {
     run_limited(&api, "slo", &headers, async {
-        let Ok([tenant]) = <[TenantId; 1]>::try_from(request_tenants(&headers, &api.config)?) else {
-            return Err(ApiError::bad_request("an SLO must belong to a single tenant"));
-        };
+        let tenant = single_tenant(&headers, &api.config, "an SLO must belong to a single tenant")?;
         let document = match method {
             Method::PUT => {
                 let (slo, mut document) = clew_slo::read_one(&name, &parse_document(&body, "the SLO is")?)

@@ -21,6 +21,16 @@ pub(crate) fn request_tenants(
     Ok(parse_tenants(header.unwrap_or_default(), policy)?)
 }
 
+/// The tenant of a request that cannot be for several. `refusal` is the message if it is.
+pub(crate) fn single_tenant(
+    headers: &HeaderMap,
+    config: &QuerierConfig,
+    refusal: &str,
+) -> Result<TenantId, ApiError> {
+    let tenants = <[TenantId; 1]>::try_from(request_tenants(headers, config)?);
+    tenants.map(|[tenant]| tenant).map_err(|_| ApiError::bad_request(refusal))
+}
+
 #[cfg(test)]
 mod tests {
     use http::StatusCode;
