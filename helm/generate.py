@@ -351,7 +351,8 @@ def readme(text, values):
     generic = {path[1:]: told for path, told in known.items() if path[0] in ("single", "distributor")}
     lines = ["| value | default | what |", "|---|---|---|"]
     for path, default in leaves(values):
-        told = known.get(path) or generic.get(path[1:], "")
+        similar = "single" if path[0] in ("metastore", "ingester") else "distributor"
+        told = known.get(path) or known.get((similar, *path[1:])) or generic.get(path[1:], "")
         shown = json.dumps(default) if default is not None else "null"
         lines.append(f"| `{'.'.join(path)}` | `{shown}` | {told} |")
     return HEAD + presets() + "\n## Values\n\n" + "\n".join(lines) + "\n"

@@ -439,6 +439,7 @@ distributor:
   replicas: null
   resources: {}
   autoscaling: &scaling
+    # -- Scales the pods with their load.
     enabled: false
     # -- `hpa`, or `keda` for a ScaledObject.
     type: hpa
