@@ -11,4 +11,5 @@ pub(crate) mod join_cache;
 mod leaf;
 pub(crate) mod leaf_query;
 pub(crate) mod local_blocks;
+pub(crate) mod resumable;
 pub(crate) mod scope;

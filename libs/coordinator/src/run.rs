@@ -16,7 +16,7 @@ use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// How many times a query starts again because a head no longer has its cut.
-const RESTARTS_MAX: usize = 4;
+pub(crate) const RESTARTS_MAX: usize = 4;
 
 /// Number of tenants that a query reads concurrently.
 const TENANTS_AT_ONCE: usize = 8;

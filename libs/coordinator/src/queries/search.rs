@@ -17,6 +17,7 @@ use self::scan::{PartialSearch, SearchScan};
 use crate::coordinator::QueryCoordinator;
 use crate::cost::{StepCost, StepCosts};
 use crate::error::{ReadResult, to_service_error};
+use crate::fanout::resumable::ResumableScope;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SearchProgress;
@@ -78,6 +79,7 @@ impl SnapshotRead for SearchRead<'_> {
             skipped: search.skipped_split_traces.iter().copied().collect(),
         };
         let (mut found, mut reservation) = (None, memory_budget::new_reservation());
+        let mut sources = ResumableScope::new(scope, self.shards);
         for slice in scope.time_slices() {
             if slice != range {
                 (scan.request.start_unix_nanos, scan.request.end_unix_nanos) =
@@ -85,7 +87,17 @@ impl SnapshotRead for SearchRead<'_> {
                 scan.plan = SearchPlan::from_request(&scan.request).map_err(to_service_error)?;
             }
             extent.add(SearchExtent::from_blocks(&snapshot.blocks_in(slice, 0, false)));
-            let mut part = scope.with_range(slice).evaluate(&scan, &scan.skipped, missing).await?;
+            let mut part = loop {
+                let scope = sources.current().with_range(slice);
+                let part = scope.evaluate(&scan, &scan.skipped, missing).await;
+                // There is no progress to keep yet.
+                if found.is_none() {
+                    break part?;
+                }
+                if let Some(part) = sources.finish_step(part, missing).await? {
+                    break part;
+                }
+            };
             if let Some(newer) = found.take() {
                 part = scan.merge(scope, [newer, part]).await?;
             }

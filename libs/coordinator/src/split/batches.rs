@@ -82,7 +82,7 @@ impl QueryScope<'_> {
     }
 
     /// All fragments of the next batch of traces, or `None` if all were fetched. A trace that is
-    /// too large for a response is reported as missing.
+    /// too large for a response is reported as missing. After an error, the batch stays pending.
     pub(crate) async fn next_fragments(
         self,
         pending: &mut PendingSplitTraces,
@@ -106,7 +106,10 @@ impl QueryScope<'_> {
                         }
                     }
                 }
-                Err(error) => return Err(error),
+                Err(error) => {
+                    pending.batches.push(ids);
+                    return Err(error);
+                }
             }
         }
         Ok(None)

@@ -105,6 +105,24 @@ async fn a_flush_between_cut_and_read_starts_the_query_again() {
 }
 
 #[tokio::test]
+async fn a_search_keeps_its_progress_if_a_flush_takes_its_cut() {
+    // The index decides the first filter, and the second one needs the spans.
+    for query in ["{ kind = server }", "{ duration * 2 > 0ns }"] {
+        let cluster = TestCluster::new(1);
+        let (shard, parent) = (&cluster.shards[0], root(1, 60));
+        cluster.append(0, std::slice::from_ref(&parent));
+        shard.flush().await.unwrap();
+        cluster.append(0, &[child(&parent, 2), root(2, 120)]);
+        shard.flushes_before_fetch.store(1, SeqCst);
+        let response = cluster.search(query, "").await;
+        assert_eq!((response.ids().join(" "), response.partial()), ("2 1".to_owned(), None));
+        assert_eq!(response.json()["traces"][1]["serviceStats"]["db"]["spanCount"], 1);
+        assert_eq!(shard.flushes_before_fetch.load(SeqCst), 0, "{query}");
+        assert_eq!(shard.searches.load(SeqCst), 1, "{query}");
+    }
+}
+
+#[tokio::test]
 async fn a_shard_that_flushes_during_every_attempt_is_reported_missing() {
     let cluster = TestCluster::new(1);
     fill(&cluster, 1);

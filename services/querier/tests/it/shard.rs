@@ -44,6 +44,10 @@ pub(crate) struct FakeShard {
     pub(crate) flushes_before_cut: Arc<AtomicUsize>,
     /// The shard flushes before each of this many next reads.
     pub(crate) flushes_before_read: Arc<AtomicUsize>,
+    /// The same for the reads that fetch traces by their IDs.
+    pub(crate) flushes_before_fetch: Arc<AtomicUsize>,
+    /// How often the head was searched.
+    pub(crate) searches: Arc<AtomicUsize>,
     /// While set, every flush is followed by an entry of trace 1.
     pub(crate) grows: Arc<AtomicBool>,
     /// While set, flushed objects reach the bucket damaged.
@@ -122,6 +126,8 @@ impl FakeShard {
             unavailable: Arc::default(),
             flushes_before_cut: Arc::default(),
             flushes_before_read: Arc::default(),
+            flushes_before_fetch: Arc::default(),
+            searches: Arc::default(),
             grows: Arc::default(),
             damages: Arc::default(),
             recent_max: Arc::new(AtomicUsize::new(64)),
@@ -282,7 +288,10 @@ impl FakeShard {
     ) -> Result<Result<leaf_response::Answer, HeadLookup>, Status> {
         self.check_available()?;
         self.maybe_flush(&self.flushes_before_read).await;
+        self.searches
+            .fetch_add(usize::from(matches!(question, Question::Search(_))), Ordering::SeqCst);
         if let Question::Fetch(request) = &question {
+            self.maybe_flush(&self.flushes_before_fetch).await;
             for id in clew_query::decode_ids(&request.trace_ids).unwrap() {
                 *self.fetches.lock().entry(id).or_default() += 1;
             }

@@ -11,16 +11,19 @@ use clew_query::{
     response_bytes,
 };
 use clew_runtime::{ServiceError, memory_budget};
+use futures::FutureExt;
 
 use crate::cost::StepCost;
 use crate::error::{ReadResult, to_service_error};
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::{SearchLeafQuery, decode_leaf_response};
+use crate::fanout::resumable::ResumableScope;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::progress::SearchProgress;
 use crate::queries::search::split_traces::{LargeSplitTrace, SplitSearch};
 use crate::shard_groups::{ShardQuery, TraceQuery};
+use crate::snapshot::selection::ShardSelection;
 use crate::split::detached::DetachedTraces;
 
 pub(crate) struct SearchScan {
@@ -97,15 +100,20 @@ impl ShardQuery for SearchScan {
         let (query, leaves) =
             (SearchLeafQuery { request, plan }, blocks.len() + snapshot.cuts.len());
         self.progress.add_steps(leaves);
-        let ((responses, blocks_nanos), (heads, heads_nanos)) = futures::join!(
-            context.timed(context.query_blocks(snapshot, &blocks, &query, missing)),
-            context.timed(context.query_heads(snapshot, &query))
-        );
-        let mut responses = responses?;
+        let mut heads_missing = MissingSources::default();
+        // If a head no longer has the cut, there is no point in waiting for the blocks.
+        let ((mut responses, blocks_nanos), (heads, heads_nanos)) = futures::try_join!(
+            context
+                .timed(context.query_blocks(snapshot, &blocks, &query, missing))
+                .map(|(responses, nanos)| ReadResult::Ok((responses?, nanos))),
+            context.timed(context.query_heads(snapshot, &query)).map(|(heads, nanos)| {
+                Ok((collect_head_responses(heads, last, &mut heads_missing)?, nanos))
+            })
+        )?;
+        missing.merge(heads_missing);
         let cost = leaf_cost("search blocks", blocks.len(), blocks_nanos, &responses);
         context.check_cost(&cost.inspected)?;
         scope.record(cost);
-        let heads = collect_head_responses(heads, last, missing)?;
         let heads: Vec<_> = heads.into_iter().map(|(_, response)| response).collect();
         scope.record(leaf_cost("search heads", heads.len(), heads_nanos, &heads));
         responses.extend(heads);
@@ -187,14 +195,19 @@ impl TraceQuery for SearchScan {
         let mut reservation = memory_budget::new_reservation();
         reservation.grow(response_bytes(response)).await?;
         let mut split = SplitSearch {
-            scope,
+            sources: ResumableScope::new(scope, ShardSelection::All),
             scan: self,
             merged: partial.response,
             reservation,
             large: partial.large,
         };
         if let Some(ids) = candidates.to_rerank(&split.merged, plan) {
-            let extents = Box::pin(scope.extents_in_range(&ids, missing)).await?;
+            let extents = loop {
+                let read = Box::pin(split.sources.current().extents_in_range(&ids, missing)).await;
+                if let Some(extents) = split.sources.finish_step(read, missing).await? {
+                    break extents;
+                }
+            };
             candidates.rerank(extents.into_values().flatten().collect(), plan);
         }
         let mut ids = candidates.next_batch(&split.merged, plan);

@@ -13,10 +13,10 @@ use clew_runtime::memory_budget::MemoryReservation;
 
 use super::scan::SearchScan;
 use crate::cost::StepCost;
-use crate::error::{ReadError, ReadResult};
+use crate::error::ReadResult;
 use crate::fanout::context::QueryContext;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
-use crate::fanout::scope::QueryScope;
+use crate::fanout::resumable::ResumableScope;
 use crate::partial::missing::MissingSources;
 use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
 use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
@@ -51,7 +51,7 @@ impl LargeSplitTrace {
 
 /// The state of a search while it evaluates its split traces.
 pub(crate) struct SplitSearch<'a> {
-    pub(crate) scope: QueryScope<'a>,
+    pub(crate) sources: ResumableScope<'a>,
     pub(crate) scan: &'a SearchScan,
     /// The result so far.
     pub(crate) merged: query::SearchResponse,
@@ -68,23 +68,21 @@ impl SplitSearch<'_> {
         ids: Vec<TraceId>,
         missing: &mut MissingSources,
     ) -> ReadResult<Vec<TraceId>> {
-        let needs_logs = || self.scan.plan.log_plan().is_some() && self.scope.has_logs();
+        let needs_logs =
+            || self.scan.plan.log_plan().is_some() && self.sources.current().has_logs();
         if !self.scan.plan.supports_partial_matches() || ids.is_empty() || needs_logs() {
             return Ok(ids);
         }
-        let (scope, context) = (self.scope, self.scope.context);
+        let context = self.sources.context();
         let mut cost = StepCost::new("judge split traces by index", ids.len());
         let mut rest = Vec::new();
         for ids in ids.chunks(PARTIAL_MATCH_BATCH_IDS) {
             let fetch =
                 FetchLeafQuery { ids, detail: FetchDetail::PartialMatches(self.scan.leaf_query()) };
-            let mut batch_missing = MissingSources::default();
-            let fragments = scope.gather_fragments(fetch, &mut batch_missing);
-            let (fragments, nanos) = context.timed(fragments).await;
+            let (fragments, nanos) = context.timed(self.gather_fragments(fetch, missing)).await;
             cost.nanos = cost.nanos.saturating_add(nanos);
             match fragments {
                 Ok(mut fragments) => {
-                    missing.merge(batch_missing);
                     fragments.partial_matches.sort_by(|a, b| a.trace_id.cmp(&b.trace_id));
                     let by_trace =
                         fragments.partial_matches.chunk_by(|a, b| a.trace_id == b.trace_id);
@@ -103,14 +101,28 @@ impl SplitSearch<'_> {
                     self.reservation.set(response_bytes(&self.merged)).await?;
                 }
                 // The traces' spans are fetched instead, in smaller batches.
-                Err(ReadError::Failed(error)) if exceeds_fetch_limit(&error) => {
-                    rest.extend_from_slice(ids)
-                }
-                Err(error) => return Err(error),
+                Err(error) if exceeds_fetch_limit(&error) => rest.extend_from_slice(ids),
+                Err(error) => return Err(error.into()),
             }
         }
-        self.scope.record(cost);
+        self.sources.current().record(cost);
         Ok(rest)
+    }
+
+    /// An attempt that fails reports nothing as missing.
+    async fn gather_fragments(
+        &mut self,
+        fetch: FetchLeafQuery<'_>,
+        missing: &mut MissingSources,
+    ) -> Result<FetchedFragments, ServiceError> {
+        loop {
+            let mut unread = MissingSources::default();
+            let read = self.sources.current().gather_fragments(fetch, &mut unread).await;
+            if let Some(fragments) = self.sources.finish_step(read, missing).await? {
+                missing.merge(unread);
+                return Ok(fragments);
+            }
+        }
     }
 
     /// Evaluates traces by their spans.
@@ -119,15 +131,16 @@ impl SplitSearch<'_> {
         ids: &[TraceId],
         missing: &mut MissingSources,
     ) -> ReadResult<()> {
-        let (scope, context, plan) = (self.scope, self.scope.context, &self.scan.plan);
+        let (context, plan) = (self.sources.context(), &self.scan.plan);
         let mut pending = PendingSplitTraces::for_query(ids, plan.log_plan());
         self.scan.progress.add_steps(pending.steps());
         let mut cost = StepCost::new("gather split traces", ids.len());
         loop {
-            let next = scope.next_fragments(&mut pending, missing);
+            let next = self.sources.current().next_fragments(&mut pending, missing);
             let (next, nanos) = context.timed(next).await;
             cost.nanos = cost.nanos.saturating_add(nanos);
-            let Some(fragments) = next? else { break };
+            let Some(next) = self.sources.finish_step(next, missing).await? else { continue };
+            let Some(fragments) = next else { break };
             let FetchedFragments { traces, inspected, weights, .. } = fragments;
             let traces = merge_traces(traces);
             self.large.extend(traces.iter().filter_map(|trace| {
@@ -150,9 +163,9 @@ impl SplitSearch<'_> {
             context.check_cost(&cost.inspected)?;
             evaluated.into_iter().for_each(|part| self.add(part));
             self.reservation.set(response_bytes(&self.merged)).await?;
-            self.scan.report(self.scope, 1, &self.merged);
+            self.scan.report(self.sources.current(), 1, &self.merged);
         }
-        self.scope.record(cost);
+        self.sources.current().record(cost);
         Ok(())
     }
 
