@@ -21,6 +21,10 @@ const SEARCHED_MAX: usize = 32;
 /// This many durations need no allocation.
 const INLINE: usize = 11;
 
+/// So many buckets become one in a coarse histogram. There are fewer than 4,096 in all.
+const JOINED_BUCKETS: u16 = 8;
+const WIDE_BUCKETS: usize = 4096 / JOINED_BUCKETS as usize;
+
 /// The buckets of single durations, in any order.
 type UnsortedBuckets = SmallVec<[u16; INLINE]>;
 
@@ -193,16 +197,6 @@ impl DurationHistogram {
         self.counted = bins.into();
     }
 
-    /// Moves the durations of so many adjacent buckets into the one in their middle.
-    pub(crate) fn coarsen(&mut self, joined: u16) {
-        self.renumber(|bucket| {
-            (bucket - bucket % joined + joined / 2).min(duration_bucket(u64::MAX))
-        });
-        if self.unsorted.len() > SEARCHED_MAX {
-            *self = DurationHistogram::sum(std::iter::once(&*self));
-        }
-    }
-
     /// Visits numbers of buckets with counts, in any order. A bucket may occur repeatedly.
     #[inline]
     pub fn for_each(&self, mut visit: impl FnMut(u16, u64)) {
@@ -264,6 +258,11 @@ impl DurationHistogram {
         self.unsorted.iter().map(|bucket| (bounds(*bucket).0, 1)).chain(counted)
     }
 
+    /// The lowest duration of every bucket that there is, in the order of their numbers.
+    pub fn lower_bounds() -> impl Iterator<Item = u64> {
+        (0..=duration_bucket(u64::MAX)).map(|bucket| bounds(bucket).0)
+    }
+
     /// Total number of durations.
     pub fn total(&self) -> u64 {
         self.counted
@@ -286,6 +285,40 @@ impl DurationHistogram {
             }
         }
         found
+    }
+}
+
+/// Makes the buckets of histograms about a tenth wide.
+pub(crate) struct HistogramCoarsener {
+    /// The count of each wide bucket. All are zero between two histograms.
+    counts: [u64; WIDE_BUCKETS],
+    highest: u16,
+}
+
+impl HistogramCoarsener {
+    pub(crate) fn new() -> HistogramCoarsener {
+        HistogramCoarsener { counts: [0; WIDE_BUCKETS], highest: duration_bucket(u64::MAX) }
+    }
+
+    /// Moves the durations of adjacent buckets into the one in their middle.
+    pub(crate) fn coarsen(&mut self, histogram: &mut DurationHistogram) {
+        let middle = |wide: u16| (wide * JOINED_BUCKETS + JOINED_BUCKETS / 2).min(self.highest);
+        if histogram.counted.is_empty() && histogram.unsorted.len() <= SEARCHED_MAX {
+            histogram.unsorted.iter_mut().for_each(|at| *at = middle(*at / JOINED_BUCKETS));
+            return;
+        }
+        let (mut first, mut last) = (u16::MAX, 0);
+        histogram.for_each(|bucket, count| {
+            let wide = bucket / JOINED_BUCKETS;
+            let sum = &mut self.counts[usize::from(wide) % WIDE_BUCKETS];
+            (*sum, first, last) = (sum.wrapping_add(count), first.min(wide), last.max(wide));
+        });
+        let counts = &mut self.counts[usize::from(first)..=usize::from(last)];
+        let mut bins = Vec::with_capacity(counts.iter().filter(|count| **count > 0).count());
+        for (wide, count) in (first..).zip(counts).filter(|(_, count)| **count > 0) {
+            bins.push(PackedBucket::new(middle(wide), std::mem::take(count)));
+        }
+        *histogram = DurationHistogram::from_bins(bins);
     }
 }
 
@@ -335,7 +368,7 @@ mod tests {
     fn a_coarse_histogram_keeps_its_total_and_roughly_its_quantiles() {
         let fine = histogram(&Vec::from_iter((1..=900).map(|at| at * 99_991)));
         let mut coarse = fine.clone();
-        coarse.coarsen(8);
+        HistogramCoarsener::new().coarsen(&mut coarse);
         assert!(coarse.total() == fine.total() && coarse.bytes() * 3 < fine.bytes());
         for quantile in [0.1, 0.5, 0.99] {
             let [exact, found] = [&fine, &coarse].map(|of| of.quantile(quantile).unwrap());

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::cells::SeriesCells;
 use crate::families::SeriesFamily;
-use crate::histogram::DurationHistogram;
+use crate::histogram::{DurationHistogram, HistogramCoarsener};
 use crate::identity::{ServiceScope, split_qualifier};
 use crate::ids::replace_ids_in;
 use crate::interner::Interner;
@@ -217,7 +217,7 @@ impl Rollup {
     /// Keeps what it takes to screen sites for changes, in a fraction of the memory: histograms get buckets
     /// that are about a tenth wide, and messages lose their second count by queue.
     pub fn coarsen(&mut self) {
-        const JOINED_BUCKETS: u16 = 8;
+        let mut coarsener = HistogramCoarsener::new();
         self.remap(|key, _| match key.shape {
             SeriesShape::Call { side, .. } if side.is_by_queue() => None,
             _ => Some(key),
@@ -227,7 +227,7 @@ impl Rollup {
             for (series, stats) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
                 if matches!(keys[series as usize].shape, SeriesShape::Own(_) | SeriesShape::Gap(_))
                 {
-                    stats.durations.coarsen(JOINED_BUCKETS);
+                    coarsener.coarsen(&mut stats.durations);
                 }
             }
         }

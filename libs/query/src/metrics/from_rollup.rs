@@ -240,14 +240,15 @@ impl<'a> HistogramGroups<'a> {
         self.cells.sort_unstable_by_key(|(group, step, _)| (*group, *step));
         for cells in self.cells.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
             let ((labels, weight), step) = (self.groups.all()[cells[0].0 as usize], cells[0].1);
-            let sum = DurationHistogram::sum(cells.iter().map(|(.., durations)| *durations));
-            let buckets = sum.unordered_buckets();
-            let buckets = buckets.map(|(low, count)| (low as f64, count.saturating_mul(weight)));
+            let parts = cells.iter().map(|(.., durations)| *durations);
             if accumulator.fold() == FoldOp::Sketch {
-                let distribution = Distribution::from_counts(buckets, sum.total() * weight);
+                let distribution = Distribution::from_histograms(parts, weight);
                 accumulator.add_distributions(labels, [(step, distribution)])?;
                 continue;
             }
+            let sum = DurationHistogram::sum(parts);
+            let buckets = sum.unordered_buckets();
+            let buckets = buckets.map(|(low, count)| (low as f64, count.saturating_mul(weight)));
             // A bucket of a rollup may begin with a power of two, which alone belongs to the row below.
             let rows = buckets.map(|(low, count)| (histogram_bucket(low.next_up()), count));
             for row in Vec::from_iter(rows).chunk_by(|a, b| a.0 == b.0) {

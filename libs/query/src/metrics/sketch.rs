@@ -7,9 +7,11 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::f64::consts::LOG10_2;
+use std::sync::LazyLock;
 
 use clew_block::QuantizedDuration;
 use clew_model::log_buckets::{FLOAT_DROPPED_BITS, float_bounds, float_bucket};
+use clew_rollup::DurationHistogram;
 
 use super::sample_buffer::{CompactBucket, SampleBuffer};
 
@@ -29,6 +31,13 @@ pub(super) type SketchBucket = u32;
 pub(super) const BUCKET_MAX: SketchBucket = (1 << (64 - FLOAT_DROPPED_BITS)) - 1;
 
 const COMPACT_ZERO: CompactBucket = CompactBucket::MIN;
+
+/// For each bucket of rollups, that of its lowest duration.
+#[allow(clippy::cast_precision_loss, reason = "series are doubles")]
+static ROLLUP_BUCKETS: LazyLock<Vec<CompactBucket>> = LazyLock::new(|| {
+    let compact = |nanos: u64| to_compact(float_bucket(nanos as f64)).unwrap_or(COMPACT_ZERO);
+    DurationHistogram::lower_bounds().map(compact).collect()
+});
 
 #[inline]
 fn to_compact(bucket: SketchBucket) -> Option<CompactBucket> {
@@ -104,18 +113,30 @@ impl Distribution {
         Distribution { counts, samples, compacted: 0 }
     }
 
-    /// Values with their counts, which add up to `total`.
-    pub(super) fn from_counts(
-        values: impl Iterator<Item = (f64, u64)>,
-        total: u64,
+    /// The durations of some histograms of rollups, each of which counts `weight` times.
+    pub(super) fn from_histograms<'a>(
+        parts: impl Iterator<Item = &'a DurationHistogram> + Clone,
+        weight: u64,
     ) -> Distribution {
-        let mut distribution = Distribution::default();
-        match total <= FEW_SAMPLES {
-            true => values
-                .for_each(|(value, count)| (0..count).for_each(|_| distribution.add(value, 1))),
-            false => distribution.counts.extend(values.map(|(value, n)| (float_bucket(value), n))),
+        let compact_buckets = ROLLUP_BUCKETS.as_slice();
+        let total = parts.clone().map(DurationHistogram::total).fold(0, u64::saturating_add);
+        if weight == 1 && total <= FEW_SAMPLES {
+            let mut samples = Vec::with_capacity(usize::try_from(total).unwrap_or(0));
+            for part in parts {
+                part.for_each(|bucket, count| {
+                    let sample = compact_buckets[usize::from(bucket)].to_le_bytes();
+                    (0..count).for_each(|_| samples.push(sample));
+                });
+            }
+            return Distribution::new(Vec::new(), SampleBuffer::from_encoded(&samples));
         }
-        distribution
+        let sum = DurationHistogram::sum(parts);
+        let mut counts = Vec::with_capacity(sum.bytes() / size_of::<u64>());
+        sum.for_each(|bucket, count| {
+            let bucket = from_compact(compact_buckets[usize::from(bucket)]);
+            counts.push((bucket, count.saturating_mul(weight)));
+        });
+        Distribution::new(counts, SampleBuffer::default())
     }
 
     /// Adds a value with a sample weight.
@@ -159,7 +180,9 @@ impl Distribution {
             let below = usize::try_from(rank(share, self.samples.len() as u64) - 1).unwrap_or(0);
             return value(from_compact(self.samples.nth(below)));
         }
-        self.compact();
+        if self.samples.len() > 0 || !self.counts.is_sorted_by_key(|(bucket, _)| *bucket) {
+            self.compact();
+        }
         let total = self.counts.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
         let mut left = rank(share, total);
         let found = self.counts.iter().find(|(_, count)| {
