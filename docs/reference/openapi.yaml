@@ -701,6 +701,7 @@ paths:
         - {"name":"slo","in":"query","required":false,"description":"The name of an SLO, to explain its bad requests. `service` then selects among SLOs of this name.","schema":{"type":"string"}}
         - {"name":"about","in":"query","required":false,"description":"By default, whatever got worse.","schema":{"$ref":"#/components/schemas/Symptom"}}
         - {"name":"quantile","in":"query","required":false,"description":"The quantile of the durations in `changed`: more than 0, and less than 1.","schema":{"type":"number","format":"double","default":0.99}}
+        - {"name":"quick","in":"query","required":false,"description":"If the time range has many spans, reads about a fifth as many traces for each cause. It may then miss an attribute that the affected requests share.","schema":{"type":"boolean"}}
       responses:
         "200": {"description":"What changed, and why.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/DiagnoseResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
@@ -733,6 +734,8 @@ paths:
         - {"name":"q","in":"query","required":false,"description":"Only failures in traces that match this TraceQL filter.","schema":{"type":"string"}}
         - {"name":"limit","in":"query","required":false,"description":"The maximum number of groups.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":100}}
         - {"name":"hourly","in":"query","required":false,"description":"Counts whole hours, which is much quicker for a long range.","schema":{"type":"boolean"}}
+        - {"name":"brief","in":"query","required":false,"description":"Leaves out the versions and entry points of groups, which is quicker.","schema":{"type":"boolean"}}
+        - {"name":"growing_only","in":"query","required":false,"description":"Lists only the groups that are new or rising. The totals still count all.","schema":{"type":"boolean"}}
       responses:
         "200": {"description":"The failures within a time range.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ErrorsResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}

@@ -22,6 +22,7 @@ use clew_runtime::{ServiceError, memory_budget};
 use futures::FutureExt;
 
 pub use self::bad_requests::{BadRequestSample, are_unrelated};
+use self::evidence::EvidenceSampleSize;
 use self::queues::QueueSample;
 use self::rollups::{RollupParts, RollupReader};
 pub use self::watch::{read_sums, read_visits, sample_lags};
@@ -34,6 +35,9 @@ use crate::services::suggest;
 /// Why samples are missing. On an overloaded cluster, a cause without them is better than a timeout.
 const OUT_OF_TIME: &str = "reading it took too long";
 
+/// The memory of a cause with its series, generously.
+const CAUSE_BYTES: usize = 16 << 10;
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct DiagnoseRequest {
     pub query: DiagnosisQuery,
@@ -41,18 +45,40 @@ pub struct DiagnoseRequest {
     pub filter: Option<String>,
 }
 
+/// The result of the first two rounds, which have read no traces for the causes.
+pub struct PreliminaryDiagnosis {
+    diagnosis: Diagnosis,
+    query: DiagnosisQuery,
+    queues: QueueSample,
+}
+
+impl PreliminaryDiagnosis {
+    /// Approximate size in memory.
+    pub fn bytes(&self) -> usize {
+        (1 + self.diagnosis.causes.len()) * CAUSE_BYTES + self.queues.bytes()
+    }
+}
+
 pub async fn run_diagnosis(
     reader: TenantReader<'_>,
-    DiagnoseRequest { query, filter }: &DiagnoseRequest,
+    request: &DiagnoseRequest,
 ) -> Result<PartialResult<Diagnosis>, ServiceError> {
-    let deadline = reader.monotonic() + reader.timeout() * 5 / 6;
+    let began = reader.monotonic();
+    let PartialResult { value, missing } = begin_diagnosis(reader, request).boxed().await?;
+    finish_diagnosis(reader, &value, missing, began, false).boxed().await
+}
+
+pub async fn begin_diagnosis(
+    reader: TenantReader<'_>,
+    DiagnoseRequest { query, filter }: &DiagnoseRequest,
+) -> Result<PartialResult<PreliminaryDiagnosis>, ServiceError> {
     let StoredRange { minutes: window, mut missing, .. } =
         reader.stored_range(&query.window).await?;
-    let query = &DiagnosisQuery { window, ..query.clone() };
-    let (mut diagnosis, queues) = match filter {
-        None => find_causes(reader, query, &mut missing).boxed().await?,
+    let query = DiagnosisQuery { window, ..query.clone() };
+    let (diagnosis, queues) = match filter {
+        None => find_causes(reader, &query, &mut missing).boxed().await?,
         Some(filter) => {
-            let input = sample::read_sample(reader, query, filter, &mut missing).boxed().await?;
+            let input = sample::read_sample(reader, &query, filter, &mut missing).boxed().await?;
             let query = query.clone();
             (
                 reader.compute(move || diagnose(&input, &query, &ServiceSet::All)).await?,
@@ -60,8 +86,25 @@ pub async fn run_diagnosis(
             )
         }
     };
+    Ok(PartialResult { value: PreliminaryDiagnosis { diagnosis, query, queues }, missing })
+}
+
+/// The third round. `began` is when the request did, on the monotonic clock. If it `is_quick`, a window
+/// with many spans gets small samples.
+pub async fn finish_diagnosis(
+    reader: TenantReader<'_>,
+    PreliminaryDiagnosis { diagnosis, query, queues }: &PreliminaryDiagnosis,
+    mut missing: MissingSources,
+    began: Duration,
+    is_quick: bool,
+) -> Result<PartialResult<Diagnosis>, ServiceError> {
+    let (mut diagnosis, deadline) = (diagnosis.clone(), began + reader.timeout() * 5 / 6);
+    let size = match is_quick && reader.has_many_spans(&query.window).await? {
+        true => EvidenceSampleSize::QUICK,
+        false => EvidenceSampleSize::FULL,
+    };
     let (explained, releases) = futures::join!(
-        evidence::explain_all(reader, &diagnosis.causes, &queues, deadline).boxed(),
+        evidence::explain_all(reader, &diagnosis.causes, queues, size, deadline).boxed(),
         releases_near(reader, &diagnosis.causes, query.window.end, &mut missing).boxed(),
     );
     missing.merge(explained.missing);

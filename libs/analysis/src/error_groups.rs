@@ -56,9 +56,21 @@ pub struct ErrorsRequest {
     pub limit: usize,
     /// Whether whole hours are counted, however short the window is.
     pub is_hourly: bool,
+    /// Whether versions and entry points are left out.
+    pub is_brief: bool,
+    /// Whether only new and rising groups are listed.
+    pub has_only_growing: bool,
 }
 
 impl ErrorsRequest {
+    /// Keeps the `groups` that are listed, which must be ranked. Returns the number of the others.
+    fn cut(&self, groups: &mut Vec<ReportedGroup>) -> usize {
+        let is_listed = |reported: &ReportedGroup| {
+            !self.has_only_growing || matches!(reported.trend, ErrorTrend::New | ErrorTrend::Rising)
+        };
+        groups.drain(groups.partition_point(is_listed).min(self.limit)..).len()
+    }
+
     fn selects(&self, series: &FailureSeries) -> bool {
         self.scope.contains(&series.service)
             && self
@@ -170,7 +182,7 @@ pub async fn group_errors(
     let step = (window.end - window.start).div_ceil(STEPS_MAX).max(1).next_multiple_of(resolution);
     let counting_step = if request.service.is_some() { resolution } else { step };
     let mut scan = ErrorScan::new(reader, request);
-    let grouper = ErrorGrouper::new(window.start, counting_step);
+    let grouper = ErrorGrouper::new(window.start, counting_step, !request.is_brief);
     let (grouper, active) =
         Box::pin(scan.count_period(grouper, ErrorPeriod::Window, &window, resolution)).await?;
     let (grouper, active_before) = match grouper.is_empty() {
@@ -204,13 +216,13 @@ pub async fn group_errors(
     }
     Box::pin(scan.confirm_new_groups(&mut groups, &timeline, &baseline, &history)).await?;
     rank(&mut groups);
-    let hidden = groups.len().saturating_sub(request.limit);
-    groups.truncate(request.limit);
+    let mut hidden = request.cut(&mut groups);
     Box::pin(scan.read_examples(&mut groups)).await?;
     Box::pin(scan.resolve_peers(&mut groups)).await?;
     Box::pin(scan.name_by_logs(&mut groups, &timeline)).await?;
     Box::pin(scan.mark_ordinary(&mut groups, resolution)).await?;
     rank(&mut groups);
+    hidden += request.cut(&mut groups);
     let ErrorScan { sampled, is_weighted, mut missing, expired, reservation, .. } = scan;
     missing.merge(expired);
     let (groups_total, is_sampled) = (groups.len() + hidden, !sampled.is_empty());

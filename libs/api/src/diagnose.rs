@@ -29,6 +29,9 @@ pub struct DiagnoseQuery {
     /// The quantile of the durations in `changed`: more than 0, and less than 1.
     #[cfg_attr(test, schemars(extend("default" = DEFAULT_QUANTILE)))]
     pub quantile: Option<f64>,
+    /// If the time range has many spans, reads about a fifth as many traces for each cause. It may then
+    /// miss an attribute that the affected requests share.
+    pub quick: Option<bool>,
 }
 
 impl ApiQuery for DiagnoseQuery {

@@ -30,6 +30,10 @@ pub struct ErrorsQuery {
     pub limit: Option<usize>,
     /// Counts whole hours, which is much quicker for a long range.
     pub hourly: Option<bool>,
+    /// Leaves out the versions and entry points of groups, which is quicker.
+    pub brief: Option<bool>,
+    /// Lists only the groups that are new or rising. The totals still count all.
+    pub growing_only: Option<bool>,
 }
 
 impl ApiQuery for ErrorsQuery {

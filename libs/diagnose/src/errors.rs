@@ -4,6 +4,7 @@
 //! variants of one message. An [`ErrorTimeline`] gives each group its [`ErrorTrend`].
 //! `docs/design/errors.md` explains the design.
 
+mod counts;
 mod group;
 mod grouper;
 #[cfg(test)]
@@ -11,6 +12,7 @@ mod tests;
 mod trend;
 mod variants;
 
+pub use self::counts::SortedCounts;
 pub use self::group::{EntryPoint, ErrorGroup, ErrorSite, GroupStats};
 pub use self::grouper::{ErrorGrouper, ErrorPeriod, FailureCount};
 pub use self::trend::{ErrorTimeline, ErrorTrend};

@@ -1,11 +1,16 @@
 //! `GET /api/diagnose`: why requests are slow, or fail.
 
+use std::sync::Arc;
+
 use clew_analysis::TenantReader;
-use clew_analysis::diagnose::{BadRequestSample, DiagnoseRequest, DiagnosisQuery, run_diagnosis};
+use clew_analysis::diagnose::{
+    BadRequestSample, DiagnoseRequest, DiagnosisQuery, PreliminaryDiagnosis, begin_diagnosis,
+    finish_diagnosis,
+};
 use clew_api::diagnose::{DEFAULT_QUANTILE, DiagnoseQuery, DiagnoseResponse, Symptom};
 use clew_api::params::ParamError;
 use clew_api::{PartialNotice, parse_variant};
-use clew_coordinator::{PartialResult, QueryConfig};
+use clew_coordinator::{PartialResult, QueryConfig, ReadFreshness};
 use clew_diagnose::encode::build_response;
 use clew_model::{TenantId, UnixNanos};
 use clew_slo::Slo;
@@ -15,6 +20,7 @@ use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
+use crate::http::results_cache::{CacheableResult, ResultKey};
 use crate::scope::resolve_scope;
 use crate::state::QuerierState;
 
@@ -30,15 +36,20 @@ impl QueryHandler for DiagnoseQuery {
             slo: parameters.get("slo").map(str::to_owned),
             about: parameters.parse_with("about", parse_symptom)?,
             quantile: parameters.parse_with("quantile", parse_quantile)?,
+            quick: Some(parameters.flag("quick")?),
         })
     }
 
     async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<DiagnoseResponse> {
-        let slo = self.slo.clone();
+        let (slo, is_quick) = (self.slo.clone(), self.quick == Some(true));
         let request = resolve(self, &api.limits.for_tenants(tenants), api.deps.clock.now_unix())?;
         let reader = TenantReader::new(&api.coordinator, tenants);
         let PartialResult { value, missing } = match slo {
-            None => run_diagnosis(reader, &request).await?,
+            None => {
+                let began = api.deps.clock.monotonic();
+                let PartialResult { value, missing } = begin_shared(api, tenants, &request).await?;
+                Box::pin(finish_diagnosis(reader, &value, missing, began, is_quick)).await?
+            }
             Some(name) => {
                 let slo = find_slo(api, tenants, &name, request.query.service.as_deref()).await?;
                 let mut sample =
@@ -50,6 +61,29 @@ impl QueryHandler for DiagnoseQuery {
             value: build_response(&value, PartialNotice::new(missing.message())),
             missing,
         })
+    }
+}
+
+/// Quick and full diagnoses share their first two rounds.
+async fn begin_shared(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    request: &DiagnoseRequest,
+) -> QueryOutcome<Arc<PreliminaryDiagnosis>> {
+    let clock = &api.deps.clock;
+    let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
+    let key = ResultKey::of_request(DiagnoseQuery::ROUTE, tenants, request);
+    let read = Box::pin(async {
+        let reader = TenantReader::new(&api.coordinator, tenants);
+        let PartialResult { value, missing } = begin_diagnosis(reader, request).await?;
+        Ok(PartialResult { value: Arc::new(value), missing })
+    });
+    Ok(api.diagnoses.get_or_run(key, clock, &freshness, read).await?.body)
+}
+
+impl CacheableResult for Arc<PreliminaryDiagnosis> {
+    fn bytes(&self) -> usize {
+        PreliminaryDiagnosis::bytes(self)
     }
 }
 
@@ -73,7 +107,7 @@ async fn find_slo(
 }
 
 fn resolve(
-    DiagnoseQuery { comparison, scope, service, q, slo, about, quantile }: DiagnoseQuery,
+    DiagnoseQuery { comparison, scope, service, q, slo, about, quantile, .. }: DiagnoseQuery,
     limits: &QueryConfig,
     now: UnixNanos,
 ) -> Result<DiagnoseRequest, ApiError> {

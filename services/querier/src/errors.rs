@@ -1,6 +1,5 @@
 //! `GET /api/errors`: what is failing.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clew_analysis::TenantReader;
@@ -41,6 +40,8 @@ impl QueryHandler for ErrorsQuery {
             q: parameters.get("q").map(str::to_owned),
             limit: Some(parameters.limit(GROUPS_LIMIT)?),
             hourly: Some(parameters.flag("hourly")?),
+            brief: Some(parameters.flag("brief")?),
+            growing_only: Some(parameters.flag("growing_only")?),
         })
     }
 
@@ -57,6 +58,8 @@ impl QueryHandler for ErrorsQuery {
             query: validate_filter(self.q, &limits)?,
             limit: self.limit.unwrap_or(GROUPS_LIMIT.default).min(GROUPS_LIMIT.max),
             is_hourly: self.hourly == Some(true),
+            is_brief: self.brief == Some(true),
+            has_only_growing: self.growing_only == Some(true),
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
         let PartialResult { value, missing } = group_errors(reader, &request).await?;
@@ -64,7 +67,7 @@ impl QueryHandler for ErrorsQuery {
         request.window = value.window.clone();
         let mut response = build_response(&request, &value, PartialNotice::new(missing.message()));
         mark_muted_groups(api, tenants, request.window.clone(), &mut response.groups).await;
-        if response.groups.is_empty() {
+        if response.groups_total == 0 {
             let ErrorsRequest { window, service, scope, .. } = request;
             response.suggestion = suggest(reader, window, service.as_deref(), &scope).await?;
         }
@@ -111,7 +114,7 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
     let ErrorGroup { site, stats, .. } = &reported.group;
     let (window, error) = (&request.window, reported.error());
     let mut series = vec![0.0; window.len().div_ceil(step as usize)];
-    for (minute, count) in &stats.minutes {
+    for (minute, count) in stats.minutes.iter() {
         series[((minute - window.start) / step) as usize] += count;
     }
     let versions = most_frequent(&stats.versions)
@@ -156,7 +159,7 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
     }
 }
 
-fn most_frequent<K>(counts: &BTreeMap<K, f64>) -> impl Iterator<Item = (&K, u64)> {
+fn most_frequent<K>(counts: &[(K, f64)]) -> impl Iterator<Item = (&K, u64)> {
     let mut counts: Vec<_> = counts.iter().map(|(key, count)| (key, round_count(*count))).collect();
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     counts.into_iter().take(BREAKDOWN_MAX)

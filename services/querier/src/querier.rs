@@ -84,6 +84,7 @@ impl QuerierConfig {
             limiter,
             limits,
             results: ResultsCache::default(),
+            diagnoses: ResultsCache::default(),
             graphs: ResultsCache::default(),
             usage_samples: Default::default(),
             ruler,

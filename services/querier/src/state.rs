@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use bytes::Bytes;
+use clew_analysis::diagnose::PreliminaryDiagnosis;
 use clew_analysis::services::ServiceGraph;
 use clew_analysis::usage::UsageSampleCache;
 use clew_coordinator::{ESTIMATED, EXPIRED, MissingSources, QueryCoordinator, THINNED};
@@ -36,6 +37,7 @@ pub(crate) struct QuerierState {
     pub(crate) limits: TenantQueryLimits,
     pub(crate) results: ResultsCache<Bytes>,
     pub(crate) graphs: ResultsCache<Arc<ServiceGraph>>,
+    pub(crate) diagnoses: ResultsCache<Arc<PreliminaryDiagnosis>>,
     pub(crate) usage_samples: UsageSampleCache,
     pub(crate) ruler: Arc<Ruler>,
 }

@@ -37,6 +37,7 @@ pub async fn run(diagnose: DiagnoseArgs) -> Result<String, QueryCommandError> {
         slo,
         about: about.as_deref().and_then(parse_variant),
         quantile: None,
+        quick: None,
     };
     let mut scope = query.clone();
     scope.comparison.range = TimeRangeParams::default();

@@ -21,13 +21,23 @@ use super::queues::QueueSample;
 use super::{OUT_OF_TIME, time_range};
 use crate::reader::TenantReader;
 
-/// A time range is searched in this many slices, because a search finds the newest traces.
-const SLICES: u32 = 4;
+/// How many traces the evidence of a cause is drawn from at most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct EvidenceSampleSize {
+    /// A time range is searched in this many slices, because a search finds the newest traces.
+    slices: u32,
+    /// From the minutes of the cause, from the baseline, and of the suspects in each.
+    now: u32,
+    baseline: u32,
+    suspects: u32,
+}
 
-/// Maximum number of traces from the minutes of a cause, from the baseline, and of suspects.
-const TRACES_NOW: u32 = 256;
-const TRACES_BASELINE: u32 = 200;
-const TRACES_SUSPECT: u32 = 80;
+impl EvidenceSampleSize {
+    pub(super) const FULL: Self = Self { slices: 4, now: 256, baseline: 200, suspects: 80 };
+
+    /// Enough to tell what happened, but not to prove a weak link to an attribute.
+    pub(super) const QUICK: Self = Self { slices: 2, now: 48, baseline: 48, suspects: 32 };
+}
 
 /// Once the traces of a slice have this many spans, no more of them are read.
 const SLICE_SPANS_ENOUGH: u64 = 6_000;
@@ -40,6 +50,7 @@ struct PeriodSampler<'a> {
     reader: TenantReader<'a>,
     cause: &'a Cause,
     range: TimeRange,
+    slices: u32,
     read: BTreeSet<TraceId>,
     reservations: Vec<MemoryReservation>,
     missing: MissingSources,
@@ -50,10 +61,13 @@ pub(super) async fn explain_all(
     reader: TenantReader<'_>,
     causes: &[Cause],
     queues: &QueueSample,
+    size: EvidenceSampleSize,
     deadline: Duration,
 ) -> PartialResult<Vec<Cause>> {
     let reads = Vec::from_iter(
-        causes.iter().map(|cause| reader.until(deadline, explain(reader, cause, queues).boxed())),
+        causes
+            .iter()
+            .map(|cause| reader.until(deadline, explain(reader, cause, queues, size).boxed())),
     );
     let (mut value, mut missing) = (Vec::new(), MissingSources::default());
     for (cause, result) in causes.iter().zip(join_all(reads).await) {
@@ -75,6 +89,7 @@ async fn explain(
     reader: TenantReader<'_>,
     cause: &Cause,
     queues: &QueueSample,
+    size: EvidenceSampleSize,
 ) -> Result<(Cause, MissingSources), ServiceError> {
     let (mut cause, mut missing) = (cause.clone(), MissingSources::default());
     if let Some(edge) = queues.edge_of(&cause) {
@@ -84,13 +99,13 @@ async fn explain(
             return Ok((cause, missing));
         }
     }
-    let narrow = collect(reader, &cause, &mut missing).await?;
+    let narrow = collect(reader, &cause, size, &mut missing).await?;
     if narrow.kind != CauseKind::OwnTime || narrow.callee.is_empty() {
         return Ok((narrow, missing));
     }
     // The other operations may show whether the service computes, or waits for a connection.
     let operation = std::mem::take(&mut cause.operation);
-    let mut wide = collect(reader, &cause, &mut missing).await?;
+    let mut wide = collect(reader, &cause, size, &mut missing).await?;
     wide.operation = operation;
     Ok((if wide.kind == CauseKind::Wait { wide } else { narrow }, missing))
 }
@@ -98,12 +113,14 @@ async fn explain(
 async fn collect(
     reader: TenantReader<'_>,
     cause: &Cause,
+    size: EvidenceSampleSize,
     missing: &mut MissingSources,
 ) -> Result<Cause, ServiceError> {
     let sampler = |minutes: &Range<Minute>| PeriodSampler {
         reader,
         cause,
         range: time_range(minutes.start, minutes.end),
+        slices: size.slices,
         read: BTreeSet::new(),
         reservations: Vec::new(),
         missing: MissingSources::default(),
@@ -111,8 +128,8 @@ async fn collect(
     let (mut now, mut before) = (sampler(&cause.minutes), sampler(&cause.normal_minutes));
     let (query, mut sample) = (candidate_query(cause), EvidenceSample::default());
     (sample.now, sample.baseline) = futures::try_join!(
-        now.read(Some(&query), TRACES_NOW).boxed(),
-        before.read(Some(&query), TRACES_BASELINE).boxed()
+        now.read(Some(&query), size.now).boxed(),
+        before.read(Some(&query), size.baseline).boxed()
     )?;
     let mut result = cause.clone();
     let plan = move || {
@@ -122,8 +139,8 @@ async fn collect(
     let (needs, query);
     (needs, query, result, sample) = reader.compute(plan).await?;
     (sample.suspects, sample.baseline_suspects) = futures::try_join!(
-        now.read(query.as_deref().filter(|_| needs.0), TRACES_SUSPECT).boxed(),
-        before.read(query.as_deref().filter(|_| needs.1), TRACES_SUSPECT).boxed()
+        now.read(query.as_deref().filter(|_| needs.0), size.suspects).boxed(),
+        before.read(query.as_deref().filter(|_| needs.1), size.suspects).boxed()
     )?;
     // By now, the footers of these blocks are cached.
     for (range, unread) in [(now.range, now.missing), (before.range, before.missing)] {
@@ -146,7 +163,7 @@ impl PeriodSampler<'_> {
         query: Option<&str>,
         limit: u32,
     ) -> Result<Vec<SpanObservation>, ServiceError> {
-        let reader = self.reader;
+        let (reader, count) = (self.reader, self.slices);
         let Some(query) = query.filter(|_| self.range.start < self.range.end) else {
             return Ok(Vec::new());
         };
@@ -154,14 +171,14 @@ impl PeriodSampler<'_> {
             let request = SearchRequest {
                 query: query.to_owned(),
                 range: Some(range),
-                limit: limit / SLICES,
+                limit: limit / count,
                 spans_per_spanset: 1,
                 exemplars_only: true,
                 ..SearchRequest::default()
             };
             reader.search(&request).await
         };
-        let searches = Vec::from_iter(slices(self.range, reader.now()).map(search));
+        let searches = Vec::from_iter(slices(self.range, count, reader.now()).map(search));
         let mut ids = Vec::new();
         for found in try_join_all(searches).await? {
             self.missing.merge(found.missing);
@@ -196,9 +213,9 @@ impl PeriodSampler<'_> {
 }
 
 /// Divides a range evenly, up to the present. The last slice has the rest.
-fn slices(range: TimeRange, now: UnixNanos) -> impl Iterator<Item = TimeRange> {
+fn slices(range: TimeRange, count: u32, now: UnixNanos) -> impl Iterator<Item = TimeRange> {
     let end = if now > range.start { now.min(range.end) } else { range.end };
-    let (count, start) = (u64::from(SLICES), range.start.0);
+    let (count, start) = (u64::from(count), range.start.0);
     let length = (end.0 - start) / count;
     (0..count).map(move |at| TimeRange {
         start: UnixNanos(start + at * length),

@@ -92,6 +92,12 @@ pub(super) async fn find_late_edges(
 }
 
 impl QueueSample {
+    /// Approximate size in memory.
+    pub(super) fn bytes(&self) -> usize {
+        let lags: usize = self.lags.iter().map(|(_, lags)| lags.bytes()).sum();
+        lags + size_of_val(self.edges.as_slice()) + size_of_val(self.messages.as_slice())
+    }
+
     /// `edges` are sorted by priority.
     pub(super) async fn read(
         reader: TenantReader<'_>,

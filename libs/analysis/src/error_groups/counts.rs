@@ -80,7 +80,7 @@ impl ErrorScan<'_> {
             families: FamilySet::from_slice(&[SeriesFamily::Failures]),
             histograms: FamilySet::NONE,
             // Only the window is broken down by version and entry point.
-            names: period == ErrorPeriod::Window,
+            names: period == ErrorPeriod::Window && !self.request.is_brief,
             services,
             ..RollupSelection::ALL
         };

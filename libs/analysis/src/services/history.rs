@@ -10,8 +10,8 @@ use clew_coordinator::{MissingSources, PartialResult};
 use clew_model::time::DAY_MINUTES;
 use clew_rollup::SeriesFamily::{Calls, Operations, Requests};
 use clew_rollup::{
-    CallSide, ConnectionType, Minute, RollupSelection, RollupSeries, SeriesStats, ServiceIdentity,
-    ServiceScope, ServiceSet,
+    CallSide, ConnectionType, Minute, RollupSelection, RollupSeries, SHORT_STEP_MINUTES,
+    SeriesStats, ServiceIdentity, ServiceScope, ServiceSet,
 };
 use clew_runtime::{ServiceError, memory_budget};
 
@@ -73,8 +73,9 @@ pub async fn service_history(
     request: ServiceHistoryRequest,
 ) -> Result<PartialResult<ServiceHistoryResponse>, ServiceError> {
     let stored = reader.stored_range(&request.minutes).await?;
-    let (mut history, mut reservation) =
-        (HistoryBuilder::new(request, stored), memory_budget::new_reservation());
+    let has_many_spans = reader.has_many_spans(&stored.minutes).await?;
+    let mut history = HistoryBuilder::new(request, stored, has_many_spans);
+    let mut reservation = memory_budget::new_reservation();
     for selection in history.selections() {
         let read = reader.rollups(&selection).await?;
         let add = move || {
@@ -106,12 +107,18 @@ pub async fn service_history(
 }
 
 impl HistoryBuilder {
-    fn new(request: ServiceHistoryRequest, stored: StoredRange) -> HistoryBuilder {
+    fn new(
+        request: ServiceHistoryRequest,
+        stored: StoredRange,
+        has_many_spans: bool,
+    ) -> HistoryBuilder {
         let resolution = stored.resolution();
         let request = ServiceHistoryRequest { minutes: stored.minutes, ..request };
         // Widening has added up to a minute.
         let length = request.minutes.len().saturating_sub(1);
         let least = u32::try_from(length.div_ceil(request.steps_max)).unwrap_or(DAY_MINUTES);
+        // Stored sums have no steps between one and five minutes, so these cost as much as minutes.
+        let least = if has_many_spans && least > 1 { least.max(SHORT_STEP_MINUTES) } else { least };
         let step = STEP_MINUTES
             .into_iter()
             .find(|step| *step >= least.max(resolution))

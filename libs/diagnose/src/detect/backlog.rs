@@ -213,6 +213,11 @@ fn count_late(lags: &DurationHistogram, threshold_ms: f64) -> f64 {
 }
 
 impl LagHistory {
+    /// Approximate size in memory.
+    pub fn bytes(&self) -> usize {
+        self.lags.values().map(|lags| 2 * size_of_val(lags) + lags.bytes()).sum()
+    }
+
     pub fn add(&mut self, consumed: Minute, lag_nanos: u64) {
         self.lags.entry(consumed).or_default().count(lag_nanos);
     }

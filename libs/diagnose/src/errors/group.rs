@@ -1,12 +1,13 @@
 //! An error group and its counts.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_model::semconv::ErrorFingerprint;
 use clew_rollup::{FailureExemplar, FailureSeries, Minute, ServiceIdentity, without_ids};
+use smallvec::SmallVec;
 
+use super::counts::SortedCounts;
 use super::variants::MessageVariation;
 
 /// Number of versions, and of entry points, that a group tells apart.
@@ -33,7 +34,7 @@ impl From<&FailureSeries> for ErrorSite {
     }
 }
 
-pub(super) fn name_without_ids(name: &Arc<str>) -> Arc<str> {
+fn name_without_ids(name: &Arc<str>) -> Arc<str> {
     match without_ids(name) {
         Cow::Borrowed(_) => Arc::clone(name),
         Cow::Owned(pattern) => pattern.into(),
@@ -51,7 +52,7 @@ pub struct EntryPoint {
 #[derive(Debug, Clone, Default)]
 pub struct GroupStats {
     /// Weighted failures, under the first minute of each step.
-    pub minutes: BTreeMap<Minute, f64>,
+    pub minutes: SortedCounts<Minute>,
     pub baseline_count: f64,
     /// Number of spans in the window and in the baseline, regardless of weights.
     pub observed: u64,
@@ -59,10 +60,10 @@ pub struct GroupStats {
     pub is_in_history: bool,
     /// The first and last start of a span, in nanoseconds. They include the baseline.
     pub seen: Option<(u64, u64)>,
-    pub versions: BTreeMap<Arc<str>, f64>,
-    pub entry_points: BTreeMap<EntryPoint, f64>,
+    pub versions: SortedCounts<Arc<str>>,
+    pub entry_points: SortedCounts<EntryPoint>,
     /// The newest failures, each from another trace.
-    pub examples: Vec<FailureExemplar>,
+    pub examples: SmallVec<[FailureExemplar; 1]>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -89,23 +90,17 @@ pub struct ErrorGroup {
 impl GroupStats {
     /// The weighted failures in the window.
     pub fn count(&self) -> f64 {
-        self.minutes.values().sum()
+        self.minutes.iter().map(|(_, count)| count).sum()
     }
 
     pub fn merge(&mut self, other: GroupStats) {
-        for (minute, count) in other.minutes {
-            *self.minutes.entry(minute).or_default() += count;
-        }
+        self.minutes.merge(other.minutes, usize::MAX);
         self.baseline_count += other.baseline_count;
         self.observed += other.observed;
         self.is_in_history |= other.is_in_history;
         other.seen.into_iter().for_each(|seen| self.extend_seen(seen));
-        for (version, count) in other.versions {
-            add_to_breakdown(&mut self.versions, version, count);
-        }
-        for (entry, count) in other.entry_points {
-            add_to_breakdown(&mut self.entry_points, entry, count);
-        }
+        self.versions.merge(other.versions, BREAKDOWN_MAX);
+        self.entry_points.merge(other.entry_points, BREAKDOWN_MAX);
         self.add_examples(&other.examples);
     }
 
@@ -115,24 +110,31 @@ impl GroupStats {
     }
 
     pub fn add_examples(&mut self, examples: &[FailureExemplar]) {
-        self.examples.extend(examples);
-        self.examples.sort_unstable_by(|a, b| b.cmp(a));
-        if self.examples.len() > 1 {
-            let mut traces = BTreeSet::new();
-            self.examples.retain(|example| traces.insert(example.trace_id));
+        for example in examples.iter().rev() {
+            let at = self.examples.partition_point(|other| other > example);
+            let is_same_trace = |other: &FailureExemplar| other.trace_id == example.trace_id;
+            if at < EXAMPLES_MAX && !self.examples[..at].iter().any(is_same_trace) {
+                self.examples.retain(|other| !is_same_trace(other));
+                self.examples.truncate(EXAMPLES_MAX - 1);
+                self.examples.insert(at, *example);
+            }
         }
-        self.examples.truncate(EXAMPLES_MAX);
+    }
+
+    /// Adds failures of the window to their version and entry point.
+    pub(super) fn add_to_breakdown(&mut self, series: &FailureSeries, count: f64) {
+        if !series.version.is_empty() {
+            self.versions.add(Arc::clone(&series.version), count, BREAKDOWN_MAX);
+        }
+        let entry = EntryPoint {
+            service: series.class.service.clone(),
+            operation: name_without_ids(&series.class.operation),
+        };
+        self.entry_points.add(entry, count, BREAKDOWN_MAX);
     }
 
     /// The number of entries in its maps.
     pub(super) fn entry_count(&self) -> usize {
         self.minutes.len() + self.versions.len() + self.entry_points.len()
-    }
-}
-
-/// Adds to the count of a key, unless it is new and the map is full.
-pub(super) fn add_to_breakdown<K: Ord>(counts: &mut BTreeMap<K, f64>, key: K, count: f64) {
-    if counts.len() < BREAKDOWN_MAX || counts.contains_key(&key) {
-        *counts.entry(key).or_default() += count;
     }
 }

@@ -10,9 +10,7 @@ use clew_rollup::{
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 
-use super::group::{
-    EntryPoint, ErrorGroup, ErrorSite, GroupStats, add_to_breakdown, name_without_ids,
-};
+use super::group::{ErrorGroup, ErrorSite, GroupStats};
 use super::variants::{MessageVariation, SiteErrors, combine, join_variants};
 use crate::stats::to_count;
 
@@ -32,7 +30,7 @@ const VANISHED_GROUPS_MIN: usize = 2;
 const VANISHED_SITES_MAX: usize = 256;
 
 /// Approximate memory of a fingerprint with empty maps, and of an entry in a map.
-const FINGERPRINT_BYTES: usize = 2_000;
+const FINGERPRINT_BYTES: usize = 1_000;
 const ENTRY_BYTES: usize = 32;
 
 /// The periods of a comparison, in the order in which they are added.
@@ -60,6 +58,7 @@ pub struct FailureCount<'a> {
 pub struct ErrorGrouper {
     window_start: Minute,
     step: u32,
+    has_breakdown: bool,
     sites: HashMap<ErrorSite, SiteErrors>,
     /// How many of these have no failure in the window.
     vanished_sites: usize,
@@ -70,12 +69,13 @@ pub struct ErrorGrouper {
 }
 
 impl ErrorGrouper {
-    /// The window is counted in steps of `step` minutes.
-    pub fn new(window_start: Minute, step: u32) -> ErrorGrouper {
+    /// The window is counted in steps of `step` minutes and, with `has_breakdown`, by version and entry point.
+    pub fn new(window_start: Minute, step: u32, has_breakdown: bool) -> ErrorGrouper {
         let (sites, overflow) = Default::default();
         ErrorGrouper {
             window_start,
             step: step.max(1),
+            has_breakdown,
             sites,
             overflow,
             vanished_sites: 0,
@@ -87,6 +87,7 @@ impl ErrorGrouper {
     pub fn add(&mut self, period: ErrorPeriod, failures: FailureCount<'_>) {
         let FailureCount { series, minute, spans, weight, exemplars } = failures;
         let step = minute - minute.saturating_sub(self.window_start) % self.step;
+        let has_breakdown = self.has_breakdown;
         let Some(stats) = self.stats_mut(period, series) else { return };
         if period == ErrorPeriod::History {
             stats.is_in_history = true;
@@ -103,15 +104,10 @@ impl ErrorGrouper {
             return;
         }
         let entries = stats.entry_count();
-        *stats.minutes.entry(step).or_default() += count;
-        if !series.version.is_empty() {
-            add_to_breakdown(&mut stats.versions, Arc::clone(&series.version), count);
+        stats.minutes.add(step, count, usize::MAX);
+        if has_breakdown {
+            stats.add_to_breakdown(series, count);
         }
-        let entry = EntryPoint {
-            service: series.class.service.clone(),
-            operation: name_without_ids(&series.class.operation),
-        };
-        add_to_breakdown(&mut stats.entry_points, entry, count);
         stats.add_examples(exemplars);
         let added = stats.entry_count() - entries;
         self.entries += added;
@@ -169,14 +165,13 @@ impl ErrorGrouper {
     /// The groups that have failures in the window.
     pub fn finish(self) -> Vec<ErrorGroup> {
         let is_rare = |group: &ErrorGroup| (1..=RARE_OBSERVED_MAX).contains(&group.stats.observed);
-        let (mut groups, mut vanished) = (Vec::new(), 0);
+        let (mut groups, mut vanished) = (Vec::with_capacity(self.fingerprints), 0);
         let nameless = self.overflow.get(&ServiceIdentity::named(OVERFLOW_NAME));
         let mut sites = Vec::from_iter(self.sites);
         sites.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         for (site, errors) in sites {
-            let (mut present, absent): (Vec<_>, Vec<_>) = join_variants(errors)
-                .into_iter()
-                .partition(|group| !group.stats.minutes.is_empty());
+            let mut present = join_variants(errors);
+            let absent = Vec::from_iter(present.extract_if(.., |of| of.stats.minutes.is_empty()));
             vanished += absent.iter().filter(|group| is_rare(group)).count();
             let overflow = self.overflow.get(&site.service).or(nameless);
             let is_crowded = overflow.is_some() || present.len() + absent.len() > SITE_GROUPS_MAX;

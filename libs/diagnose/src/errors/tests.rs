@@ -5,7 +5,8 @@ use std::ops::Range;
 use clew_model::otlp::SpanView;
 use clew_model::otlp::writer::SpanWriter;
 use clew_model::semconv::SpanError;
-use clew_rollup::{FailureSeries, Minute};
+use clew_model::{SpanId, TraceId};
+use clew_rollup::{FailureExemplar, FailureSeries, Minute};
 
 use super::*;
 
@@ -22,7 +23,7 @@ fn group(
     failures: impl IntoIterator<Item = (Minute, FailureSeries)>,
     weight: f64,
 ) -> Vec<ErrorGroup> {
-    let mut grouper = ErrorGrouper::new(WINDOW.start, 1);
+    let mut grouper = ErrorGrouper::new(WINDOW.start, 1, true);
     for (minute, series) in failures {
         let period = match minute {
             ..BASELINE_START => ErrorPeriod::History,
@@ -137,4 +138,14 @@ fn a_group_is_not_new_if_it_is_known_or_rare_groups_come_and_go() {
         group(failures.into_iter().map(|(minute, message)| (minute, series(message))), 1.0);
     let new = groups.iter().filter(|group| timeline(BASELINE_START).is_new(group));
     assert_eq!(Vec::from_iter(new.map(|group| group.key)), [series("often").fingerprint]);
+}
+
+#[test]
+fn examples_are_the_newest_failures_of_three_traces() {
+    let mut stats = GroupStats::default();
+    for (start, trace) in [(5, 1), (1, 2), (7, 3), (4, 1), (6, 4), (9, 1), (9, 1), (2, 5)] {
+        let (trace_id, span_id) = (TraceId([trace; 16]), SpanId([1; 8]));
+        stats.add_examples(&[FailureExemplar { start, trace_id, span_id }]);
+    }
+    assert_eq!(Vec::from_iter(stats.examples.iter().map(|example| example.start)), [9, 7, 6]);
 }

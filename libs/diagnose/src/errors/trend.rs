@@ -76,7 +76,7 @@ impl ErrorTimeline {
     /// Whether the group began in the window, judging by the failures that were read.
     pub fn is_new(&self, group: &ErrorGroup) -> bool {
         let stats = &group.stats;
-        let Some((first, _)) = stats.minutes.first_key_value() else { return false };
+        let Some((first, _)) = stats.minutes.first() else { return false };
         if group.key.is_none()
             || stats.is_in_history
             || stats.baseline_count > 0.0
@@ -99,7 +99,7 @@ impl ErrorTimeline {
     /// The part of the window in which a new group must not occur, besides the baseline. A sample
     /// sees a group later than it began, so this is the first half of the time before.
     pub fn quiet_range(&self, group: &ErrorGroup) -> Option<Range<Minute>> {
-        let (first, _) = group.stats.minutes.first_key_value().filter(|_| !self.has_baseline())?;
+        let (first, _) = group.stats.minutes.first().filter(|_| !self.has_baseline())?;
         let quiet = self.window.partition_point(|minute| minute < first);
         Some(*self.window.first()?..*self.window[..quiet].get(quiet / 2)?)
     }
@@ -117,7 +117,7 @@ impl ErrorTimeline {
         let scale = stats.observed as f64 / total;
         let mut splits = vec![(self.baseline_minutes, stats.baseline_count)];
         let mut earlier = stats.baseline_count;
-        for (minute, count) in &stats.minutes {
+        for (minute, count) in stats.minutes.iter() {
             splits.push((self.minutes_before(*minute), earlier));
             earlier += count;
             splits.push((self.minutes_before(minute.saturating_add(self.step)), earlier));

@@ -46,14 +46,13 @@ impl MessageVariation {
 
 /// The groups of one site, without the site.
 pub(super) fn join_variants(mut errors: SiteErrors) -> Vec<ErrorGroup> {
-    let mut classes: BTreeMap<ErrorFingerprint, Vec<ErrorFingerprint>> = BTreeMap::new();
-    for fingerprint in errors.keys() {
-        classes.entry(fingerprint.without_message()).or_default().push(*fingerprint);
-    }
-    let mut groups = Vec::new();
-    for (class, members) in classes {
-        let mut joined = join_by_word(&members, &mut errors);
-        for member in members {
+    let mut all = Vec::from_iter(errors.keys().copied());
+    all.sort_by_key(|fingerprint| fingerprint.without_message());
+    let mut groups = Vec::with_capacity(all.len());
+    for members in all.chunk_by(|a, b| a.without_message() == b.without_message()) {
+        let class = members[0].without_message();
+        let mut joined = join_by_word(members, &mut errors);
+        for &member in members {
             if errors.contains_key(&member) {
                 joined.push(take_group(
                     member,

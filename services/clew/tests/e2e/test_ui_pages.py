@@ -63,6 +63,14 @@ def test_ten_times_the_spans_cost_a_page_little_more(clew: Callable[..., Clew],
     spans = server.get("/api/metrics/query", q="{} | count_over_time()", **hour).json()["series"][0]["value"]
     assert f"{round(spans):,} matching spans" in exact["traces"] and "~" not in exact["service"], exact
 
+    quick, full = (server.get("/api/diagnose", quick=flag, **hour).json() for flag in ("true", "false"))
+    assert quick["verdict"] == full["verdict"] and quick["causes"][0]["service"] == "checkout"
+
+    # Short steps that stored sums lack are lengthened, unless they are minutes.
+    histories = [server.get("/api/service-history", name="checkout", steps=steps, **hour).json() for steps in (30, 60)]
+    assert [each["times"][2] - each["times"][1] for each in histories] == [300, 60]
+    assert len({sum(sum(node["requests"]) for node in each["nodes"]) for each in histories}) == 1
+
     def values(query: str, **parameters: Any) -> dict[str, float]:
         found = server.get("/api/metrics/query", q=query, **hour, **parameters).json()
         assert found.get("estimated") == ("estimate" in parameters or None)

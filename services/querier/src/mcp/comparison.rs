@@ -32,6 +32,7 @@ pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
         q: call.arguments.query(),
         about: call.arguments.text("about").and_then(parse_variant),
         quantile: None,
+        quick: None,
     };
     let (mut found, incomplete) = call.query(query).await?;
     let causes = std::mem::take(&mut found.causes);

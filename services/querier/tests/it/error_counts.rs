@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clew_model::otlp::view::kind;
 use clew_model::time::{MINUTE_NANOS, parse_timestamp};
 use clew_querier::QuerierConfig;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::traffic::{
     END, MILLI, Parameters, START, SpanDraft, Traffic, hex, items, minute_start, number, row, rows,
@@ -191,6 +191,15 @@ async fn groups_are_exact_in_heads_and_blocks() {
             let trends =
                 ["new true", "rising false", "steady false", "steady false", "steady false"];
             assert_eq!(rows(&found["groups"], "trend new"), trends);
+            let brief = traffic.get_hour("/api/errors", &[("brief", &true)]).await;
+            let mut expected = found["groups"].clone();
+            for group in expected.as_array_mut().unwrap() {
+                (group["versions"], group["entry_points"]) = (json!([]), json!([]));
+            }
+            assert_eq!(brief["groups"], expected);
+            let growing = traffic.get_hour("/api/errors", &[("growing_only", &true)]).await;
+            assert_eq!(items(&growing["groups"]), &groups[..2]);
+            assert_eq!(row(&growing, "total groups_total"), row(&found, "total groups_total"));
             ids.push(BTreeMap::from_iter(rows(&found["groups"], "id").into_iter().zip(keys)));
         }
         traffic.flush().await;

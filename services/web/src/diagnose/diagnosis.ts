@@ -20,6 +20,11 @@ export function diagnose(subject: Subject, range: Span, signal: AbortSignal): Pr
   return analysis('api/diagnose', subject, range, signal);
 }
 
+/** For the pages that name the causes, but do not show their evidence. */
+export function diagnoseQuickly(range: Span, signal: AbortSignal): Promise<DiagnoseResponse> {
+  return analysis('api/diagnose', { quick: true }, range, signal);
+}
+
 /** Names a cause in a link. Its place in the list would not do, as that changes with the data. */
 export function causeKey(cause: CauseReport): string {
   const { kind, service, operation, caller, namespace, environment, ended, since } = cause;

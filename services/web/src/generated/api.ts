@@ -513,6 +513,11 @@ about?: Symptom,
  */
 quantile?: number,
 /**
+ * If the time range has many spans, reads about a fifth as many traces for each cause. It may then
+ * miss an attribute that the affected requests share.
+ */
+quick?: boolean,
+/**
  * The start of a normal time to compare with; by default, at least the hour before the range.
  */
 baseline_start?: string,
@@ -746,6 +751,14 @@ limit?: number,
  * Counts whole hours, which is much quicker for a long range.
  */
 hourly?: boolean,
+/**
+ * Leaves out the versions and entry points of groups, which is quicker.
+ */
+brief?: boolean,
+/**
+ * Lists only the groups that are new or rising. The totals still count all.
+ */
+growing_only?: boolean,
 /**
  * The start of a normal time to compare with; by default, at least the hour before the range.
  */

@@ -34,7 +34,7 @@ import { Since } from '../when.tsx';
 
 const CAUSES_MAX = 5;
 const ITEMS_MAX = 3;
-/** New and rising groups come first, and each costs the server a trace. */
+/** Each costs the server a trace. */
 const ERROR_GROUPS_MAX = 20;
 
 /** A problem with access is the same for all cards, so the page reports it once. */
@@ -71,6 +71,15 @@ export function DiagnosisCard({
         ))}
       </ul>
     </section>
+  );
+}
+
+/** Stands in for the diagnosis if incidents already have the main causes. */
+export function DiagnosisOffer() {
+  return (
+    <p class="faint">
+      <a href={href('diagnose')}>Diagnose this time range</a> to find smaller causes besides these incidents.
+    </p>
   );
 }
 
@@ -181,7 +190,9 @@ export function BurningSlos({ load }: { load: Loaded<SlosResponse> }) {
 }
 
 export function NewErrors({ range }: { range: Span }) {
-  const load = useLoad(range, signal => loadErrorGroups({ limit: ERROR_GROUPS_MAX }, range, signal));
+  const load = useLoad(range, signal =>
+    loadErrorGroups({ limit: ERROR_GROUPS_MAX, brief: true, growing_only: true }, range, signal),
+  );
   const items = (load.value?.groups ?? []).filter(isGrowing).map(group => (
     <Item
       key={group.id}

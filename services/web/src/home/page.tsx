@@ -1,6 +1,6 @@
 // The first page: what is wrong now, then all services.
 
-import { diagnose } from '../diagnose/diagnosis.ts';
+import { diagnoseQuickly } from '../diagnose/diagnosis.ts';
 import { refreshInBackground } from '../freshness.ts';
 import { loadRecentIncidents, RecentIncidents } from '../incidents/recent.tsx';
 import { useLoad, useRange, useRefresh } from '../load.ts';
@@ -11,7 +11,8 @@ import { loadSlos } from '../slos/slo.ts';
 import { SloTable } from '../slos/table.tsx';
 import { Editor } from '../traceql/editor.tsx';
 import { Since } from '../when.tsx';
-import { BurningSlos, DiagnosisCard, NewErrors, RecentReleases } from './attention.tsx';
+import { BurningSlos, DiagnosisCard, DiagnosisOffer, NewErrors, RecentReleases } from './attention.tsx';
+import { causeSource } from './causes.ts';
 import { ClusterNotice, loadVerdict } from './cluster-notice.tsx';
 import { ServiceList } from './service-list.tsx';
 import { loadServices } from './services.ts';
@@ -27,8 +28,11 @@ export function HomePage() {
   const health = useLoad(range, signal => loadServices(range, signal));
   const isEmpty =
     health.value?.services.length === 0 && !health.value.status && !environment.value && !namespace.value;
-  const diagnosis = useLoad(isEmpty ? undefined : range, signal => diagnose({}, range, signal));
   const incidents = useLoad(range, signal => loadRecentIncidents(range, signal));
+  const source = causeSource(range, incidents, health);
+  const needsDiagnosis = source === 'diagnosis' && !isEmpty;
+  const diagnosis = useLoad(needsDiagnosis ? range : undefined, signal => diagnoseQuickly(range, signal));
+  const incidentCauses = Array.isArray(source) ? source : undefined;
   const slos = useLoad('slos', loadSlos);
   const verdict = useLoad('verdict', loadVerdict).value;
   useRefresh(written.value.to === 'now' ? REFRESH_EVERY : undefined, refreshInBackground);
@@ -66,13 +70,17 @@ export function HomePage() {
       )}
       <Editor value="" onSubmit={search} />
       <RecentIncidents load={incidents} />
-      <DiagnosisCard load={diagnosis} incidents={incidents.value?.incidents ?? []} />
+      {incidentCauses ? (
+        <DiagnosisOffer />
+      ) : (
+        <DiagnosisCard load={diagnosis} incidents={incidents.value?.incidents ?? []} />
+      )}
       <div class="card-grid">
         <BurningSlos load={slos} />
         <NewErrors range={range} />
         <RecentReleases range={range} />
       </div>
-      <ServiceList range={range} load={health} causes={diagnosis.value?.causes ?? []} />
+      <ServiceList range={range} load={health} causes={incidentCauses ?? diagnosis.value?.causes ?? []} />
       {slos.value && <SloTable found={slos.value} />}
       {verdict?.health === 'healthy' && (
         <p class="faint">

@@ -1,7 +1,7 @@
 // The map: who calls whom, how often, how long it takes and how much of it fails.
 
 import { useMemo, useRef } from 'preact/hooks';
-import { diagnose } from '../diagnose/diagnosis.ts';
+import { diagnoseQuickly } from '../diagnose/diagnosis.ts';
 import type { CauseReport, ServiceGraphQuery } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, go, href, place } from '../route.ts';
@@ -43,7 +43,7 @@ const EXPANSIONS_MAX = 40;
 export function MapPage() {
   const range = useRange();
   // The map does not wait for the diagnosis.
-  const diagnosis = useLoad(range, signal => diagnose({}, range, signal));
+  const diagnosis = useLoad(range, signal => diagnoseQuickly(range, signal));
   const causes = diagnosis.value?.causes;
   const { value: graph, error, loading } = useExcerpt(range, causes ?? []);
   const diagnosed = useMemo(
