@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 use tokio::sync::Notify;
 
-use self::ledger::{MemoryClass, MemoryLedger, QueryId};
+use self::ledger::{MemoryClass, MemoryLedger, QueryId, SMALL_MAX};
 pub use self::refusal::{MemoryRefusal, OVER_SHARE, is_refusal, is_too_large};
 use crate::fair_semaphore::{FairPermit, FairSemaphore};
 use crate::units::ByteSize;
@@ -44,9 +44,6 @@ const WAITING_MAX: usize = 1_000;
 
 /// The expected size of a large query. The budget divided by this is the number of permits.
 const LARGE: u64 = 64 << 20;
-
-/// The most that a small query holds, in bytes.
-const SMALL_MAX: u64 = 16 << 20;
 
 /// The range of retry hints.
 const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
@@ -275,7 +272,7 @@ impl QueryMemoryAccountInner {
 
     fn is_small_with(&self, bytes: u64) -> bool {
         let own = self.reserved.load(Ordering::Relaxed).saturating_add(bytes);
-        own <= (self.budget.limit() / 64).min(SMALL_MAX)
+        own <= ledger::small_limit(self.budget.limit())
     }
 
     /// Returns `false` if the query has to wait.
@@ -284,11 +281,12 @@ impl QueryMemoryAccountInner {
         if own > self.budget.query_limit() {
             return Err(MemoryRefusal::TooLarge { limit: ByteSize(self.budget.query_limit()) });
         }
+        let is_small = self.is_small_with(bytes);
         let class = match self.level {
             _ if bytes == 0 => return Ok(true),
-            _ if self.is_small_with(bytes) => MemoryClass::Small,
-            _ if !self.permit()?.is_granted() => return Ok(false),
-            QueryLevel::Root => MemoryClass::LargeRoot(self.id, own),
+            _ if !is_small && !self.permit()?.is_granted() => return Ok(false),
+            QueryLevel::Root => MemoryClass::Root(self.id, own),
+            _ if is_small => MemoryClass::SmallPart,
             QueryLevel::ShardGroup | QueryLevel::Leaf => MemoryClass::LargePart,
         };
         self.check_share(bytes, own)?;

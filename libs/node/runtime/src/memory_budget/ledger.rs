@@ -4,35 +4,47 @@
 //! of the budget and wait for the rest. The banker's algorithm prevents that: memory is only granted
 //! if the largest root query can then still grow to the limit of one query. When that has finished,
 //! the same holds for the next.
+//!
+//! Every query starts small, and keeps that memory while it waits to become large. So the largest one
+//! does not count what small root queries hold, or it would wait for those that wait for it. If they
+//! hold more than their quarter, the budget is exceeded by the difference until it ends.
 
 use std::collections::BTreeMap;
 
 /// The identity of a query within one process.
 pub(super) type QueryId = u64;
 
-/// How a query takes part in the budget.
+/// The most that a small query holds, in bytes.
+pub(super) const SMALL_MAX: u64 = 16 << 20;
+
+/// How a query takes part in the budget. Small ones may use all of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MemoryClass {
-    /// It may use the whole budget.
-    Small,
+    /// A small part of another node's query.
+    SmallPart,
     /// A large part of another node's query. That node may hold memory while it waits for the part,
     /// so the part only waits if the budget is used up.
     LargePart,
-    /// A large root query, with the bytes that it holds after the grant.
-    LargeRoot(QueryId, u64),
+    /// A root query, with the bytes that it holds after the grant.
+    Root(QueryId, u64),
 }
 
 #[derive(Debug)]
 pub(super) struct MemoryLedger {
     limit: u64,
     reserved: u64,
-    /// What the large root queries hold while they run.
+    /// What the root queries hold while they run.
     roots: BTreeMap<QueryId, u64>,
 }
 
 /// The bytes that one query may hold.
 pub(super) const fn query_limit(limit: u64) -> u64 {
     limit / 2
+}
+
+/// Up to these bytes, a query is small.
+pub(super) fn small_limit(limit: u64) -> u64 {
+    (limit / 64).min(SMALL_MAX)
 }
 
 impl MemoryLedger {
@@ -46,23 +58,37 @@ impl MemoryLedger {
 
     /// Returns `false` if the query has to wait.
     pub(super) fn try_grant(&mut self, class: MemoryClass, bytes: u64) -> bool {
-        // A quarter is for small queries alone.
-        let large_room = self.limit - self.limit / 4;
-        let room = if class == MemoryClass::Small { self.limit } else { large_room };
-        if self.reserved.saturating_add(bytes) > room {
-            return false;
-        }
-        if let MemoryClass::LargeRoot(query, held) = class {
-            let others = self.roots.iter().filter(|(id, _)| **id != query).map(|(_, held)| *held);
-            let all = others.chain([held]);
-            let (total, largest) = (all.clone().sum::<u64>(), all.max().unwrap_or(0));
-            if total - largest + query_limit(self.limit) > large_room {
-                return false;
+        let reserved = self.reserved.saturating_add(bytes);
+        let fits = match class {
+            MemoryClass::LargePart => reserved <= self.large_room(),
+            MemoryClass::Root(query, held) if held > small_limit(self.limit) => {
+                self.has_room_for_large_root(query, held, reserved)
             }
-            self.roots.insert(query, held);
+            MemoryClass::SmallPart | MemoryClass::Root(..) => reserved <= self.limit,
+        };
+        if fits {
+            self.reserved = reserved;
+            if let MemoryClass::Root(query, held) = class {
+                self.roots.insert(query, held);
+            }
         }
-        self.reserved += bytes;
-        true
+        fits
+    }
+
+    /// A quarter is for small queries alone.
+    const fn large_room(&self) -> u64 {
+        self.limit - self.limit / 4
+    }
+
+    /// `held` and `reserved` include the grant.
+    fn has_room_for_large_root(&self, query: QueryId, held: u64, reserved: u64) -> bool {
+        let others = self.roots.iter().filter(|(id, _)| **id != query).map(|(_, held)| *held);
+        let is_large = |held: &u64| *held > small_limit(self.limit);
+        let large = others.clone().filter(is_large).chain([held]);
+        let (total, largest) = (large.clone().sum::<u64>(), large.max().unwrap_or(0));
+        let ignored = if held == largest { others.filter(|of| !is_large(of)).sum() } else { 0 };
+        total - largest + query_limit(self.limit) <= self.large_room()
+            && reserved.saturating_sub(ignored) <= self.large_room()
     }
 
     pub(super) fn release(&mut self, query: QueryId, bytes: u64) {

@@ -136,6 +136,34 @@ async fn queries_that_would_fit_alone_all_finish() {
     assert_eq!(futures::future::join_all([8, 16, 8, 32].map(query)).await, [Ok(()); 4]);
 }
 
+/// Those that wait for a permit keep what they took while they were small.
+#[test]
+fn a_queue_of_growing_queries_does_not_block_the_largest() {
+    for count in [8, 25, 60] {
+        let clock = ManualTime::at(UnixNanos(0)).clock();
+        let budget = MemoryBudget::new(256 * MIB, 4, &clock, &MetricsRegistry::new());
+        let query = |_| {
+            budget.run_root("a", async {
+                let mut reservation = new_reservation();
+                while reservation.bytes() < budget.query_limit() {
+                    reservation.grow(MIB).await?;
+                    // The room of large queries, and what the others took while they were small.
+                    assert!(budget.reserved_bytes() <= (192 + 4 * count) * MIB);
+                    tokio::task::yield_now().await;
+                }
+                Ok::<_, MemoryRefusal>(())
+            })
+        };
+        let mut running = Vec::from_iter((0..count).map(query).map(Box::pin));
+        let context = &mut std::task::Context::from_waker(std::task::Waker::noop());
+        for _ in 0..count * 256 {
+            running
+                .retain_mut(|query| query.as_mut().poll(context).map(Result::unwrap).is_pending());
+        }
+        assert_eq!(running.len(), 0, "of {count}");
+    }
+}
+
 #[tokio::test]
 async fn a_cancelled_query_lets_the_next_one_grow() {
     let clock = ManualTime::at(UnixNanos(0)).clock();
