@@ -26,7 +26,7 @@ MINUTES ?= 10
 soak: bench-build ## Load a server, kill it in between, and check everything (MINUTES=10)
 	$(BENCH_PROGRAMS)/clew-loadtest soak --duration $(MINUTES)m $(ARGS)
 
-# The programs of the next six targets. Naming both skips the build.
+# The programs of the next eight targets. Naming both skips the build.
 SERVER ?= $(BENCH_PROGRAMS)/clew
 LOADTEST ?= $(BENCH_PROGRAMS)/clew-loadtest
 PRODUCTION_BUILD = $(if $(filter file,$(origin SERVER) $(origin LOADTEST)),bench-build)
@@ -54,6 +54,12 @@ bench-scale-out: $(PRODUCTION_BUILD) ## Compare the cost of ingest and queries w
 .PHONY: bench-pages
 bench-pages: $(PRODUCTION_BUILD) python browser ## Compare the CPU time of each page with that of ingest (ARGS="--hours 24 --rate 200")
 	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/page_cost.py $(ARGS)
+
+.PHONY: bench-hours
+bench-hours: MINUTES = 90
+bench-hours: $(PRODUCTION_BUILD) python ## Draw memory, CPU time, requests and query times of three nodes and S3 under load (MINUTES=90 ARGS="--rate 2000")
+	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/long_run.py \
+	  --minio ".ci/conda minio:minio-server=2025.01" --minutes $(MINUTES) $(ARGS)
 
 .PHONY: bench-watch
 bench-watch: $(PRODUCTION_BUILD) python ## Compare the CPU time of watching for incidents with that of ingest (ARGS="--rate 2500")

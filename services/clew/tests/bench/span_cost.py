@@ -80,9 +80,11 @@ def total(nodes: list[Clew], metric: str) -> float:
 
 
 def by_label(nodes: list[Clew], metric: str) -> dict[str, float]:
+    """The sums of a metric by its first label."""
     sums: dict[str, float] = {}
     for node in nodes:
-        for label, value in re.findall(rf'^{metric}\{{\w+="(.*)"\}} (.*)$', node.get("/metrics").text, re.MULTILINE):
+        pattern = rf'^{metric}\{{\w+="(.*?)".*\}} (.*)$'
+        for label, value in re.findall(pattern, node.get("/metrics").text, re.MULTILINE):
             sums[label] = sums.get(label, 0) + float(value)
     return sums
 
