@@ -160,9 +160,12 @@ def dashboard(start: int) -> dict[str, Query]:
         return "/prometheus/api/v1/query", {"query": query, "time": end + 300}
 
     p99 = "{} | quantile_over_time(duration, .99) by (resource.service.name)"
+    # Rollups lack this attribute.
+    by_status = "{} | rate() by (span.http.response.status_code)"
     return {
         "rate of one service": promql('sum(rate(traces_spanmetrics_calls_total{service="checkout"}[10m]))'),
         "p99 by service": ("/api/metrics/query_range", {"q": p99, "step": "60s", **period}),
+        "rate by status code": ("/api/metrics/query_range", {"q": by_status, "step": "60s", **period}),
         "service map": promql("sum by (client, server) (rate(traces_service_graph_request_total[10m]))"),
         "traces over 2 s, newest 20": ("/api/search", {"q": "{ trace:duration > 2s }", **period}),
         "error groups": ("/api/errors", period),
