@@ -1,5 +1,5 @@
 # Collectors between agents and Clew. CLEW_OTLP_ENDPOINT is host:4317, CLEW_TENANT the tenant.
-# Clew makes span metrics and the service graph itself: keep the connectors only for further dimensions.
+# Clew makes span metrics and the service graph itself: the connectors below are optional.
 extensions:
   health_check: {endpoint: "0.0.0.0:13133"}
   # Mount a volume here that the user of the collector (10001 in its images) can write to.

@@ -80,8 +80,8 @@ pub struct DistributorConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LogsConfig {
-    /// Whether OTLP [logs](../guides/logs.md) are accepted. Unset: they are in a new cluster, but
-    /// not in one that was created before 0.3.0, whose redaction rules were written for spans.
+    /// Whether OTLP [logs](../guides/logs.md) are accepted. Unset: they are in a new cluster. An
+    /// [upgrade](../operations/upgrade.md#from-020) never turns them on.
     #[serde(deserialize_with = "clew_config::deserialize_optional_bool")]
     pub enabled: Option<bool>,
     /// The lowest severity that is kept: `trace`, `debug`, `info`, `warn`, `error` or `fatal`.

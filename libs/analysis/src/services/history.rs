@@ -98,7 +98,7 @@ pub async fn service_history(
             .await?
             .has_earlier_rules
         {
-            let why = "before feature level 6, span metrics did not count them by their queue";
+            let why = "their span metrics were stored without the name of the queue";
             history.missing.add("cut", "earlier messages".to_owned(), why);
         }
     }
