@@ -4,6 +4,7 @@
 
 pub(crate) mod attributes;
 mod calls;
+mod counter;
 pub(crate) mod dimension_cache;
 pub(crate) mod failures;
 mod messages;
@@ -14,16 +15,19 @@ pub(crate) mod roles;
 mod trace;
 mod walker;
 
+use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use clew_model::log_buckets::integer_bucket;
 use clew_model::semconv::CountingRules;
 
+use self::counter::{CellCounter, SeriesEvent};
 use self::dimension_cache::DimensionCache;
 use self::names::NameCategory;
 use self::walker::{RequestClassId, TraceWalker};
 use crate::buckets::{duration_bucket, from_legacy_bucket};
+use crate::cells::SeriesCells;
 use crate::families::SeriesFamily;
 use crate::histogram::DurationHistogram;
 use crate::identity::{RequestKind, qualifier, split_qualifier};
@@ -39,7 +43,6 @@ use crate::series::{
     CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, SeriesTiming, TEXT_BYTES_MAX,
 };
 use crate::span::{RollupSpan, ServiceId, StringId};
-use crate::stats::SeriesStats;
 
 /// Cuts a name where rollups do.
 pub fn truncate_text(text: &str) -> &str {
@@ -142,18 +145,6 @@ impl InternedSeries {
     }
 }
 
-/// Durations wait until there are this many. Then they are sorted by bucket all at once, which is
-/// much cheaper than inserting each into its histogram.
-const WAITING_MAX: usize = 1 << 20;
-
-/// A series in a minute.
-#[derive(Debug, Default)]
-struct SeriesMinute {
-    stats: SeriesStats,
-    /// The number of the last trace that was counted here.
-    trace: u64,
-}
-
 #[derive(Debug)]
 pub struct RollupBuilder {
     selection: RollupSelection,
@@ -169,11 +160,7 @@ pub struct RollupBuilder {
     dimensions: DimensionCache,
     classes: Interner<(ServiceId, StringId, RequestKind)>,
     failure_keys: Interner<SeriesKey>,
-    /// Numbers the cells.
-    cell_keys: Interner<(Minute, InternedSeries)>,
-    cells: Vec<SeriesMinute>,
-    /// Cell and bucket of the durations that are not in histograms yet.
-    waiting: Vec<(u32, u16)>,
+    cells: CellCounter,
     /// The number of the current trace.
     pub(crate) trace: u64,
     /// The rules by which the current trace counts.
@@ -194,9 +181,7 @@ impl RollupBuilder {
             name_category: NameCache::default(),
             classes: Interner::default(),
             failure_keys: Interner::default(),
-            cell_keys: Interner::default(),
-            cells: Vec::new(),
-            waiting: Vec::new(),
+            cells: CellCounter::default(),
             trace: 0,
             trace_rules: CountingRules::LATEST,
             walk: TraceWalker::default(),
@@ -263,36 +248,33 @@ impl RollupBuilder {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.cells.is_empty()
+        self.len() == 0
     }
 
     /// Returns and resets what was counted. Numbers of names stay valid.
     pub fn take(&mut self) -> Rollup {
-        self.fill_histograms();
-        let cell_keys = std::mem::take(&mut self.cell_keys).into_all();
+        let (cell_keys, stats) = std::mem::take(&mut self.cells).finish();
         let mut rollup = Rollup { without_ids: self.options.replace_ids, ..Rollup::default() };
         let keys = cell_keys.iter().map(|(_, series)| self.key(*series));
         let numbers = rollup.keys.import(self.texts.all(), keys);
         self.failure_keys = Interner::default();
-        for (((minute, series), number), SeriesMinute { mut stats, .. }) in
-            cell_keys.into_iter().zip(numbers).zip(std::mem::take(&mut self.cells))
+        let mut lengths = BTreeMap::<Minute, usize>::new();
+        cell_keys.iter().for_each(|(minute, _)| *lengths.entry(*minute).or_default() += 1);
+        rollup.minutes.extend(
+            lengths
+                .into_iter()
+                .map(|(minute, length)| (minute, SeriesCells::with_capacity(length))),
+        );
+        for (((minute, series), number), mut stats) in cell_keys.into_iter().zip(numbers).zip(stats)
         {
-            if !self.selection.histograms.contains(series.family()) {
-                stats.durations = DurationHistogram::count_only(stats.count);
+            match self.selection.histograms.contains(series.family()) {
+                true => stats.durations.sort(),
+                false => stats.durations = DurationHistogram::count_only(stats.count),
             }
             rollup.minutes.entry(minute).or_default().push(number, stats);
         }
         rollup.project(&self.selection);
         rollup
-    }
-
-    fn fill_histograms(&mut self) {
-        let histograms = DurationHistogram::build_many(self.cells.len(), &self.waiting);
-        for (cell, more) in self.cells.iter_mut().zip(histograms) {
-            let earlier = std::mem::replace(&mut cell.stats.durations, more);
-            cell.stats.durations.merge(&earlier);
-        }
-        self.waiting.clear();
     }
 
     pub(crate) fn is_selected(&self, family: SeriesFamily) -> bool {
@@ -318,10 +300,15 @@ impl RollupBuilder {
         failed: bool,
         bytes: u64,
     ) {
-        if let Some(minute) = self.selected_minute(time, service) {
-            let number = self.cell_keys.intern((minute, series));
-            self.count_in(number, series.family(), nanos, failed, bytes);
-        }
+        let Some(step) = self.selected_minute(time, service) else { return };
+        let bucket = self.selection.histograms.contains(series.family()).then(|| {
+            match self.options.is_legacy() {
+                true => from_legacy_bucket(integer_bucket(nanos)),
+                false => duration_bucket(nanos),
+            }
+        });
+        let (cell, trace, minute) = ((step, series), self.trace, to_minute(time));
+        self.cells.add(SeriesEvent { cell, trace, minute, nanos, bytes, failed, bucket });
     }
 
     /// Calls `count` with the times at which an event counts.
@@ -365,20 +352,12 @@ impl RollupBuilder {
         }
         let (dimensions, failed) = (self.call_dimensions(served), call.failed() || served.failed());
         self.for_each_timing(call.start, call.nanos.max(served.nanos), |builder, time, timing| {
-            let Some(minute) = builder.selected_minute(time, client) else { return };
-            let cell = |side| {
-                (
-                    minute,
-                    InternedSeries::Call { client, server, connection, side, dimensions, timing },
-                )
-            };
-            // The cell of the server's side is always the next one, which saves a search.
-            let number = builder.cell_keys.intern(cell(CallSide::Client));
-            if number as usize == builder.cells.len() {
-                builder.cell_keys.add(cell(CallSide::Server));
+            for (side, nanos) in [(CallSide::Client, call.nanos), (CallSide::Server, served.nanos)]
+            {
+                let series =
+                    InternedSeries::Call { client, server, connection, side, dimensions, timing };
+                builder.count(time, client, series, nanos, failed, 0);
             }
-            builder.count_in(number, SeriesFamily::Calls, call.nanos, failed, 0);
-            builder.count_in(number + 1, SeriesFamily::Calls, served.nanos, failed, 0);
         });
     }
 
@@ -395,36 +374,6 @@ impl RollupBuilder {
             };
             let waited = consumer.start.saturating_sub(producer.end());
             self.count(consumer.start, producer.service, series, waited, false, 0);
-        }
-    }
-
-    /// Counts an event in a cell, which may be the next new one.
-    #[inline(always)]
-    fn count_in(
-        &mut self,
-        number: u32,
-        family: SeriesFamily,
-        nanos: u64,
-        failed: bool,
-        bytes: u64,
-    ) {
-        if number as usize == self.cells.len() {
-            self.cells.push(SeriesMinute::default());
-        }
-        let SeriesMinute { stats, trace } = &mut self.cells[number as usize];
-        stats.add_to_totals(nanos, failed, bytes);
-        if matches!(family, SeriesFamily::OwnTimes | SeriesFamily::Gaps) {
-            stats.repeated += u64::from(std::mem::replace(trace, self.trace) == self.trace);
-        }
-        if self.selection.histograms.contains(family) {
-            let bucket = match self.options.is_legacy() {
-                true => from_legacy_bucket(integer_bucket(nanos)),
-                false => duration_bucket(nanos),
-            };
-            self.waiting.push((number, bucket));
-            if self.waiting.len() >= WAITING_MAX {
-                self.fill_histograms();
-            }
         }
     }
 

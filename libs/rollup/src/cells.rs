@@ -11,6 +11,13 @@ pub(crate) struct SeriesCells {
 }
 
 impl SeriesCells {
+    pub(crate) fn with_capacity(cells: usize) -> SeriesCells {
+        SeriesCells {
+            series: Interner::from_distinct(Vec::with_capacity(cells)),
+            stats: Vec::with_capacity(cells),
+        }
+    }
+
     pub(crate) const fn len(&self) -> usize {
         self.stats.len()
     }

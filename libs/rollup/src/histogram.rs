@@ -44,36 +44,7 @@ impl PartialEq for DurationHistogram {
 
 impl Eq for DurationHistogram {}
 
-/// A stable counting sort by small keys.
-fn counting_sort<T: Copy + Default>(items: &[T], key: impl Fn(&T) -> usize) -> Vec<T> {
-    let mut next = vec![0; items.iter().map(&key).max().map_or(0, |last| last + 1)];
-    items.iter().for_each(|item| next[key(item)] += 1);
-    let mut before = 0;
-    next.iter_mut().for_each(|count| before += std::mem::replace(count, before));
-    let mut sorted = vec![T::default(); items.len()];
-    for item in items {
-        let place = &mut next[key(item)];
-        sorted[*place] = *item;
-        *place += 1;
-    }
-    sorted
-}
-
 impl DurationHistogram {
-    /// Builds `count` histograms at once, from pairs of the number of a histogram and a bucket.
-    pub(crate) fn build_many(count: usize, durations: &[(u32, u16)]) -> Vec<DurationHistogram> {
-        // Encoding needs them in order, and this is quicker than sorting each histogram.
-        let by_bucket = counting_sort(durations, |(_, bucket)| usize::from(*bucket));
-        let by_number = counting_sort(&by_bucket, |(number, _)| *number as usize);
-        let mut all = vec![DurationHistogram::default(); count];
-        for of_one in by_number.chunk_by(|a, b| a.0 == b.0) {
-            let one = &mut all[of_one[0].0 as usize];
-            one.unsorted.extend(of_one.iter().map(|(_, bucket)| *bucket));
-            one.count_if_crowded();
-        }
-        all
-    }
-
     /// Makes room for this many durations in an empty histogram. The caller fills in their buckets,
     /// which must be [valid](crate::buckets::bucket_numbered).
     #[inline]
@@ -100,8 +71,18 @@ impl DurationHistogram {
 
     /// Adds a duration.
     pub fn count(&mut self, nanos: u64) {
-        self.unsorted.push(duration_bucket(nanos));
+        self.count_bucket(duration_bucket(nanos));
+    }
+
+    #[inline]
+    pub(crate) fn count_bucket(&mut self, bucket: u16) {
+        self.unsorted.push(bucket);
         self.count_if_crowded();
+    }
+
+    /// Saves later readers from sorting a copy.
+    pub(crate) fn sort(&mut self) {
+        self.unsorted.sort_unstable();
     }
 
     pub fn merge(&mut self, other: &DurationHistogram) {
@@ -232,6 +213,19 @@ impl DurationHistogram {
         }
         let bins = run_length_encode(&unsorted);
         Cow::Owned(if self.counted.is_empty() { bins } else { merge_bins(&self.counted, &bins) })
+    }
+
+    /// Puts the [bins](Self::bins) into a buffer, which saves most histograms an allocation.
+    #[inline]
+    pub(crate) fn copy_bins(&self, bins: &mut Vec<PackedBucket>) {
+        bins.clear();
+        if self.unsorted.spilled() || !self.counted.is_empty() {
+            return bins.extend_from_slice(&self.bins());
+        }
+        let mut sorted = UnsortedBuckets::from_slice(&self.unsorted);
+        sorted.sort_unstable();
+        let runs = sorted.chunk_by(|a, b| a == b);
+        bins.extend(runs.map(|run| PackedBucket::new(run[0], run.len() as u64)));
     }
 
     /// Size in memory, without the struct itself.

@@ -10,8 +10,8 @@ pub struct SeriesStats {
     /// Size of the spans encoded as OTLP. Only for operations and usage. In older blocks, this is
     /// based on the mean of many spans.
     pub bytes: u64,
-    /// How many belong to a trace that was already counted here. Only for visits and gaps. The
-    /// spans of one trace are often slow together.
+    /// How many belong to a trace that was already counted in the same minute. Only for visits and
+    /// gaps. The spans of one trace are often slow together.
     pub repeated: u64,
     /// Sum of the durations in nanoseconds.
     pub nanos: u64,

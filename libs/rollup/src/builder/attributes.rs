@@ -123,7 +123,9 @@ impl AttributeColumns {
             self.columns.resize(field.column + 1, Vec::new());
         }
         let column = &mut self.columns[field.column];
-        column.resize(self.spans, InternedValue::ABSENT);
+        if column.is_empty() {
+            column.resize(self.spans, InternedValue::ABSENT);
+        }
         let Some(cell) = column.get_mut(span) else { return };
         let text = |value: &InternedValue| value.text().map(|text| builder.resolve_text(text));
         *cell = match *cell {

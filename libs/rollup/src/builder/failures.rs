@@ -7,7 +7,6 @@ use super::origins::parent_of;
 use super::{InternedSeries, RollupBuilder};
 use crate::exemplars::FailureExemplar;
 use crate::failures::{FailedSpan, FailureSeries, TraceErrors, error_name};
-use crate::families::SeriesFamily;
 use crate::identity::RequestKind;
 use crate::keys::{SeriesKey, SeriesShape, ServiceCache};
 use crate::minute::{Minute, to_minute};
@@ -66,9 +65,8 @@ impl RollupBuilder {
                 FailureExemplar { start: span.start, trace_id: errors.trace_id, span_id: ids[at] };
             if let Some(minute) = self.selected_minute(counting_time(span), span.service) {
                 let series = InternedSeries::Failure(self.failure_keys.intern(key));
-                let cell = self.cell_keys.intern((minute, series));
-                self.count_in(cell, SeriesFamily::Failures, 0, true, 0);
-                self.cells[cell as usize].stats.exemplars.add(exemplar);
+                self.count(counting_time(span), span.service, series, 0, true, 0);
+                self.cells.stats_mut((minute, series)).exemplars.add(exemplar);
             }
             failures.push(FailureOrigin {
                 span: at,

@@ -315,3 +315,18 @@ fn the_steps_of_a_driver_are_no_queries() {
     assert_eq!(found["buy: shop to db SELECT carts"], (1, 0, 20));
     assert_eq!(found["buy: shop to db Ping"], (1, 0, 5));
 }
+
+#[test]
+fn a_long_step_has_the_repeats_of_its_minutes() {
+    let query = |start| ("shop", "SELECT", kind::CLIENT, Some(0), start, start + 5);
+    let mut rows = vec![("shop", "buy", kind::SERVER, None, 59_000, 62_000)];
+    rows.extend([59_100, 61_000, 59_200, 61_100, 61_200].map(query));
+    for step in [1, 5, RollupSelection::WHOLE_RANGE] {
+        let mut builder = RollupBuilder::new(RollupSelection { step, ..RollupSelection::ALL });
+        let spans = spans(&mut builder, &rows);
+        (0..100).for_each(|_| builder.add_trace(&spans));
+        let rollup = builder.take();
+        let repeats = rollup.family_cells(SeriesFamily::Gaps).map(|(.., stats)| stats.repeated);
+        assert_eq!(repeats.sum::<u64>(), 300, "steps of {step} minutes");
+    }
+}
