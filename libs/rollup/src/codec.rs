@@ -16,15 +16,13 @@ mod part;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hashbrown::HashMap;
-
 use self::input::{RollupDecodeError, reader};
 use self::layout::SeriesLayout;
 use self::names::{put_series, read_series};
 use self::part::{PartEncoding, RollupPart, SeriesRenumbering, put_parts};
 use crate::families::SeriesFamily;
 use crate::interner::Interner;
-use crate::keys::{SeriesKey, SeriesKeys};
+use crate::keys::SeriesKeys;
 use crate::minute::Minute;
 use crate::options::RollupFormat;
 use crate::projection::Projection;
@@ -72,10 +70,12 @@ impl Rollup {
         step: u32,
         layout: SeriesLayout,
     ) -> Vec<u8> {
-        let mut series: Vec<u32> = cells.iter().map(|(_, series, _)| *series).collect();
-        series.sort_unstable();
-        series.dedup();
-        let keys: Vec<SeriesKey> = series.iter().map(|at| self.keys.all()[*at as usize]).collect();
+        let mut series = Interner::default();
+        series.reserve_total(cells.len());
+        let cells = Vec::from_iter(
+            cells.iter().map(|&(minute, at, stats)| (minute, series.intern(at), stats)),
+        );
+        let keys = Vec::from_iter(series.all().iter().map(|at| self.keys.all()[*at as usize]));
         let version = match layout {
             SeriesLayout::Rows => VERSION,
             SeriesLayout::Columns => COLUMNAR_VERSION,
@@ -83,9 +83,8 @@ impl Rollup {
         let mut out = vec![version, u8::from(self.without_ids)];
         let positions =
             put_series(&mut out, self.keys.names(), &keys, RollupFormat::Current, layout);
-        let positions: HashMap<u32, u64> = series.into_iter().zip(positions).collect();
         let encoding = PartEncoding::new(RollupFormat::Current, family, step);
-        put_parts(&mut out, cells.iter().copied(), |series| positions[&series], encoding);
+        put_parts(&mut out, cells.into_iter(), |series| positions[series as usize], encoding);
         out
     }
 

@@ -27,9 +27,10 @@ impl<T: Eq + Hash> Interner<T> {
 
     /// Makes room in the index for this many values in all, because growing it hashes them again.
     pub(crate) fn reserve_total(&mut self, total: usize) {
-        let Interner { values, index, hasher } = self;
-        let hash = |number: &u32| hasher.hash_one(&values[*number as usize]);
-        index.reserve(total.saturating_sub(index.len()), hash);
+        if total > self.index.capacity() {
+            // A new index is filled in the order of the values. Growing would read them at random.
+            self.index = HashTable::with_capacity(total);
+        }
     }
 
     /// Adds a value that is known to be new.
@@ -52,9 +53,9 @@ impl<T: Eq + Hash> Interner<T> {
     }
 
     fn index_remaining(&mut self) {
+        self.reserve_total(self.values.len());
         let Interner { values, index, hasher } = self;
         let hash = |number: &u32| hasher.hash_one(&values[*number as usize]);
-        index.reserve(values.len() - index.len(), hash);
         for number in (0..).take(values.len()).skip(index.len()) {
             index.insert_unique(hash(&number), number, hash);
         }
@@ -75,6 +76,10 @@ impl<T: Eq + Hash> Interner<T> {
     #[inline(never)]
     fn insert(&mut self, hash: u64, value: T) -> u32 {
         let number = self.add(value);
+        if self.index.len() == self.index.capacity() {
+            self.index_remaining();
+            return number;
+        }
         let Interner { values, index, hasher } = self;
         index.insert_unique(hash, number, |number| hasher.hash_one(&values[*number as usize]));
         number

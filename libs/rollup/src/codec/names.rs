@@ -6,7 +6,6 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use clew_model::wire::put_varint;
-use hashbrown::HashMap;
 
 use super::input::{RollupDecodeError, RollupInput, put_text, read_texts};
 use super::layout::{FIELDS_MAX, SeriesFieldReader, SeriesLayout};
@@ -43,22 +42,31 @@ pub(super) fn put_series(
     format: RollupFormat,
     layout: SeriesLayout,
 ) -> Vec<u64> {
-    let used = keys.iter().flat_map(|key| stored_names(key, format));
-    let mut numbers: HashMap<u32, u64> = used.map(|name| (*name, 0)).collect();
-    let mut used: Vec<u32> = numbers.keys().copied().collect();
+    let (mut numbers, mut used) = (vec![0u32; names.len()], Vec::new());
+    for name in keys.iter().flat_map(|key| stored_names(key, format)) {
+        if std::mem::replace(&mut numbers[*name as usize], 1) == 0 {
+            used.push(*name);
+        }
+    }
     used.sort_unstable_by_key(|name| &names[*name as usize]);
     put_varint(out, used.len() as u64);
     for (name, position) in used.into_iter().zip(0..) {
         put_text(out, &names[name as usize]);
-        numbers.insert(name, position);
+        numbers[name as usize] = position;
     }
     let fields = Vec::from_iter(keys.iter().map(|key| encode_key(key, &numbers, format)));
-    let mut sorted = Vec::from_iter(0..fields.len());
-    sorted.sort_unstable_by_key(|at| (&fields[*at].0, *at));
+    // Sorting by a number with the first fields is much quicker than comparing arrays.
+    let prefix =
+        |fields: &[u64]| fields[..4].iter().fold(0, |all, one| all << 32 | u128::from(*one));
+    let mut sorted = Vec::from_iter(fields.iter().map(|(fields, _)| prefix(fields)).zip(0usize..));
+    sorted.sort_unstable_by_key(|(prefix, _)| *prefix);
+    for tied in sorted.chunk_by_mut(|a, b| a.0 == b.0) {
+        tied.sort_unstable_by_key(|(_, at)| (&fields[*at].0[4..], *at));
+    }
     put_varint(out, sorted.len() as u64);
-    layout.put(out, sorted.iter().map(|at| &fields[*at].0[..fields[*at].1]));
+    layout.put(out, sorted.iter().map(|(_, at)| &fields[*at].0[..fields[*at].1]));
     let mut positions = vec![0; sorted.len()];
-    for (at, position) in sorted.into_iter().zip(0..) {
+    for ((_, at), position) in sorted.into_iter().zip(0..) {
         positions[at] = position;
     }
     positions
@@ -79,11 +87,7 @@ fn first_omitted_name(shape: SeriesShape, format: RollupFormat) -> Option<usize>
 }
 
 /// The fields of a series, and how many they are.
-fn encode_key(
-    key: &SeriesKey,
-    numbers: &HashMap<u32, u64>,
-    format: RollupFormat,
-) -> (EncodedSeriesKey, usize) {
+fn encode_key(key: &SeriesKey, numbers: &[u32], format: RollupFormat) -> (EncodedSeriesKey, usize) {
     let family = u64::from(key.shape.family().number());
     let (first, details): (u64, &[u64]) = match key.shape {
         SeriesShape::Operation { kind, status, precision, timing } => {
@@ -104,8 +108,11 @@ fn encode_key(
     let details =
         if format == RollupFormat::Legacy { &details[..details.len().min(2)] } else { details };
     let (names, mut fields) = (stored_names(key, format), EncodedSeriesKey::default());
-    let all = names.iter().map(|name| numbers[name]).chain(details.iter().copied());
-    fields.iter_mut().zip([first].into_iter().chain(all)).for_each(|(field, value)| *field = value);
+    fields[0] = first;
+    for (field, name) in fields[1..].iter_mut().zip(names) {
+        *field = numbers[*name as usize].into();
+    }
+    fields[1 + names.len()..][..details.len()].copy_from_slice(details);
     (fields, 1 + names.len() + details.len())
 }
 

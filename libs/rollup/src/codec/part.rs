@@ -2,7 +2,6 @@
 //! kind are adjacent, which compresses well. The [histograms](super::histogram) come last, because
 //! they do not compress any further.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use clew_model::wire::put_varint;
@@ -67,7 +66,7 @@ pub(super) fn put_parts<'a>(
 ) {
     let mut cells =
         Vec::from_iter(cells.map(|(minute, series, stats)| (minute, position(series), stats)));
-    cells.sort_unstable_by_key(|(minute, position, _)| (*minute, *position));
+    cells.sort_unstable_by_key(|(minute, position, _)| u64::from(*minute) << 32 | position);
     let mut columns = StatsColumns::default();
     for of_minute in cells.chunk_by(|a, b| a.0 == b.0) {
         columns.put_minute(of_minute, encoding);
@@ -80,7 +79,7 @@ pub(super) fn put_parts<'a>(
 
 /// The stats of a part, by column.
 #[derive(Default)]
-struct StatsColumns<'a> {
+struct StatsColumns {
     cells: usize,
     /// The last minute.
     minute: Minute,
@@ -99,17 +98,23 @@ struct StatsColumns<'a> {
     /// The distance between the first and the last bucket.
     widths: Vec<u8>,
     histograms: BitWriter,
-    /// The histogram that may be repeated.
-    before: Option<Cow<'a, [PackedBucket]>>,
+    /// The current histogram and the previous one.
+    bins: [Vec<PackedBucket>; 2],
+    may_repeat: bool,
 }
 
-impl<'a> StatsColumns<'a> {
+impl StatsColumns {
     /// Adds the cells of a minute, in the order of their series.
-    fn put_minute(&mut self, cells: &[(Minute, u64, &'a SeriesStats)], encoding: PartEncoding) {
+    fn put_minute(&mut self, cells: &[(Minute, u64, &SeriesStats)], encoding: PartEncoding) {
         let minute = cells[0].0;
         let distance = minute - std::mem::replace(&mut self.minute, minute);
         put_varint(&mut self.minutes, u64::from(distance));
         put_varint(&mut self.minutes, cells.len() as u64);
+        // In a loop of their own, the cache misses of several cells overlap.
+        for (.., stats) in cells {
+            put_varint(&mut self.counts, stats.durations.total());
+            put_varint(&mut self.errors, stats.errors);
+        }
         let mut before = 0;
         for (_, number, stats) in cells {
             put_varint(&mut self.series, number - std::mem::replace(&mut before, *number));
@@ -136,11 +141,11 @@ impl<'a> StatsColumns<'a> {
         columns.iter().for_each(|column| out.extend_from_slice(column));
     }
 
-    fn put(&mut self, stats: &'a SeriesStats, encoding: PartEncoding) {
-        let durations = &stats.durations;
-        let (buckets, total) = (durations.bins(), durations.total());
-        put_varint(&mut self.counts, total);
-        put_varint(&mut self.errors, stats.errors);
+    fn put(&mut self, stats: &SeriesStats, encoding: PartEncoding) {
+        let [buckets, before] = &mut self.bins;
+        std::mem::swap(buckets, before);
+        stats.durations.copy_bins(buckets);
+        let total = stats.durations.total();
         match encoding.family {
             family if family.has_bytes() => put_varint(&mut self.more, stats.bytes),
             SeriesFamily::OwnTimes | SeriesFamily::Gaps => {
@@ -151,11 +156,12 @@ impl<'a> StatsColumns<'a> {
         }
         let estimate = match encoding.format {
             _ if encoding.has_plain_sums => 0,
-            RollupFormat::Legacy => approximate_sum(&buckets, legacy_midpoint),
-            RollupFormat::Current => approximate_sum(&buckets, bucket_midpoint),
+            RollupFormat::Legacy => approximate_sum(buckets, legacy_midpoint),
+            RollupFormat::Current => approximate_sum(buckets, bucket_midpoint),
         };
         put_varint(&mut self.nanos, zigzag(stats.nanos.wrapping_sub(estimate)));
-        let is_known = self.before.take().is_some_and(|before| before == buckets);
+        let is_known = self.may_repeat && before == buckets;
+        self.may_repeat = !is_known;
         let (lowest, width) = match (buckets.first(), buckets.last()) {
             _ if is_known => (0, 0),
             (Some(first), Some(last)) => (first.bucket() + 1, last.bucket() - first.bucket()),
@@ -164,8 +170,7 @@ impl<'a> StatsColumns<'a> {
         put_varint(&mut self.lowest, u64::from(lowest));
         put_varint(&mut self.widths, u64::from(width));
         if !is_known {
-            self.histograms.put_histogram(&buckets, total);
-            self.before = Some(buckets);
+            self.histograms.put_histogram(buckets, total);
         }
     }
 

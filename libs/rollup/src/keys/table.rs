@@ -140,11 +140,12 @@ impl SeriesKeys {
         &mut self,
         mut replace: impl FnMut(SeriesKey, &mut SeriesNames) -> Option<SeriesKey>,
     ) -> Option<Vec<Option<u32>>> {
+        let mut each =
+            self.keys.all().iter().map(|key| (key, replace(*key, &mut self.names))).enumerate();
+        let (unchanged, (_, first)) = each.find(|(_, (old, new))| new.as_ref() != Some(old))?;
+        let unchanged = self.keys.all()[..unchanged].iter().copied().map(Some);
         let replaced =
-            Vec::from_iter(self.keys.all().iter().map(|key| replace(*key, &mut self.names)));
-        if replaced.iter().zip(self.all()).all(|(new, old)| new.as_ref() == Some(old)) {
-            return None;
-        }
+            Vec::from_iter(unchanged.chain([first]).chain(each.map(|(_, (_, new))| new)));
         self.clear_caches();
         self.keys = Interner::default();
         self.keys.reserve_total(replaced.iter().flatten().count());

@@ -270,7 +270,7 @@ impl RollupWriter {
             .family_cells(table.family)
             .map(|cell| (cell.0 - cell.0 % table.period(), hash(cell.1), cell))
             .collect();
-        cells.sort_unstable_by_key(|(start, hash, _)| (*start, *hash));
+        cells.sort_unstable_by_key(|(start, hash, _)| u64::from(*start) << 32 | u64::from(*hash));
         let layout = self.chunk_writer.layout;
         let mut chunks = Vec::new();
         for of_period in cells.chunk_by_mut(|a, b| a.0 == b.0) {
