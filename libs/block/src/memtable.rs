@@ -33,7 +33,7 @@ use self::usage::ReceivedRowSizes;
 use crate::columns::quantized_duration::QuantizedDuration;
 use crate::columns::start_seconds::to_second;
 use crate::encoding::codec::to_u32;
-use crate::encoding::hash::hash64;
+use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
 use crate::format::records::RecordInterner;
 use crate::page::{ColumnarFields, SpanInterner, SpanScratch, StoredSpan};
@@ -252,7 +252,6 @@ impl SpanTable {
             let TimeInterval { start, end } = period;
             let (first, last) = self.bounds.unwrap_or((start, end));
             self.bounds = Some((first.min(start), last.max(end)));
-            self.mark_if_duplicate(trace, row, id.0, view.kind, scope);
             self.received.add(row, span, logs.is_some());
             self.row_traces.push(trace);
             self.next_rows.push(NO_ROW);
@@ -269,6 +268,14 @@ impl SpanTable {
                 offset,
                 length: to_u32(raw.len()),
             });
+            if logs.is_some() {
+                // The next record is only admitted if it is not a copy of this one.
+                self.mark_if_duplicate(row);
+            }
+        }
+        if logs.is_none() {
+            // In a loop of their own, the cache misses of several lookups overlap.
+            (first_row..self.row_count()).for_each(|row| self.mark_if_duplicate(row));
         }
         if !batch.has_received_sizes {
             self.received.restart_at(self.row_count());
@@ -316,8 +323,8 @@ impl SpanTable {
         let (rows, split, repeated) = (1, false, false);
         self.traces.push(SpanTableTrace { id, first, last, period, rows, split, repeated });
         let (seed, traces) = (self.seed, &self.traces);
-        self.trace_index.insert_unique(hash64(seed, &id.0), ordinal, |other| {
-            hash64(seed, &traces[*other as usize].id.0)
+        self.trace_index.insert_unique(table_hash(seed, &id.0), ordinal, |other| {
+            table_hash(seed, &traces[*other as usize].id.0)
         });
         ordinal
     }
@@ -331,11 +338,13 @@ impl SpanTable {
     }
 
     fn identity_hash(&self, trace: u32, id: [u8; 8]) -> u32 {
-        shorten_hash(hash64(self.seed ^ u64::from(trace), &id))
+        shorten_hash(table_hash(self.seed ^ u64::from(trace), &id))
     }
 
     /// Marks the trace if it already has another version or another part of this span.
-    fn mark_if_duplicate(&mut self, trace: u32, row: u32, id: [u8; 8], kind: i32, scope: u32) {
+    fn mark_if_duplicate(&mut self, row: u32) {
+        let SpanTableRow { span_id: id, kind, scope, .. } = self.rows[row as usize];
+        let trace = self.row_traces[row as usize];
         let hash = self.identity_hash(trace, id);
         let is_zipkin = || self.scopes.entries()[scope as usize].record.is_zipkin();
         let (mut is_version, mut is_part) = (false, false);
@@ -396,7 +405,7 @@ impl SpanTable {
     /// The ordinal of a trace, if the table has a span of it.
     pub fn find(&self, id: &TraceId) -> Option<u32> {
         self.trace_index
-            .find(hash64(self.seed, &id.0), |trace| self.traces[*trace as usize].id == *id)
+            .find(table_hash(self.seed, &id.0), |trace| self.traces[*trace as usize].id == *id)
             .copied()
     }
 

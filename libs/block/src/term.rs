@@ -7,6 +7,7 @@
 
 pub(crate) mod extract;
 mod peer_texts;
+mod postings;
 pub(crate) mod store;
 
 use clew_model::otlp::AnyValueView;

@@ -1,7 +1,7 @@
-//! The one hash function of this crate: with any seed for tables in memory, and with a fixed one
-//! for bytes that are stored.
+//! The hash functions of this crate: [`table_hash`] for tables in memory, and [`hash64`] wherever
+//! the result must be the same in every release and on every machine.
 //!
-//! With the seeds 0 and 1, it is part of the block format (trace ID filters, long values) and must
+//! With the seeds 0 and 1, `hash64` is part of the block format (trace ID filters, long values) and must
 //! never change. `fold(a, b)` is the exclusive or of the two halves of the 128-bit product.
 //!
 //! ```text
@@ -10,6 +10,11 @@
 //!     state = fold(state ^ word, A)
 //! hash = fold(state ^ B, C)
 //! ```
+
+use std::hash::Hasher;
+
+use foldhash::SharedSeed;
+use foldhash::quality::FoldHasher;
 
 const A: u64 = 0x9e37_79b9_7f4a_7c15;
 const B: u64 = 0xc2b2_ae3d_27d4_eb4f;
@@ -38,6 +43,16 @@ pub(crate) fn hash64(seed: u64, bytes: &[u8]) -> u64 {
         state = fold(state ^ word, A);
     }
     fold(state ^ B, C)
+}
+
+/// Several times as fast as [`hash64`] on long values, and without a loop for short ones. Like
+/// the hashes of `hashbrown`, its results differ between processes.
+#[inline]
+pub(crate) fn table_hash(seed: u64, bytes: &[u8]) -> u64 {
+    let mut hasher = FoldHasher::with_seed(seed, SharedSeed::global_random());
+    hasher.write(bytes);
+    hasher.write_usize(bytes.len());
+    hasher.finish()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use hashbrown::HashTable;
 
 use crate::encoding::codec::to_u32;
 use crate::encoding::compare::bytes_equal;
-use crate::encoding::hash::hash64;
+use crate::encoding::hash::table_hash;
 
 /// A message with a schema URL: what resources and scopes have in common.
 pub(crate) trait SchemaRecord {
@@ -83,7 +83,7 @@ impl<R: SchemaRecord> RecordInterner<R> {
         if self.is_record(self.last, message, schema_url) {
             return self.last;
         }
-        let hash = hash64(hash64(self.seed, schema_url.as_bytes()), message);
+        let hash = table_hash(table_hash(self.seed, schema_url.as_bytes()), message);
         let existing = self.index.find(hash, |(stored_hash, record)| {
             *stored_hash == hash && self.is_record(*record, message, schema_url)
         });

@@ -230,7 +230,7 @@ impl IndexWriter {
             rows.clear();
             for term in same {
                 let store = &stores[term.store];
-                let store_rows = store.terms.term(term.term).rows(store.rows_max);
+                let store_rows = store.terms.term(term.term).postings.rows(store.rows_max);
                 rows.extend(store_rows.iter().filter_map(|row| store.block_row(*row)));
             }
             if unite {
@@ -300,15 +300,15 @@ impl IndexWriter {
         for term in terms.iter().filter(|term| term.code == type_code) {
             let Ok(value) = term.value.try_into() else { continue };
             let (value, store) = (u64::from_be_bytes(value), &stores[term.store]);
-            let rows = store.terms.term(term.term).rows(store.rows_max).iter();
-            let rows = rows.filter_map(|row| store.block_row(*row));
+            let rows = store.terms.term(term.term).postings.rows(store.rows_max);
+            let rows = rows.iter().filter_map(|row| store.block_row(*row));
             numbers.extend(rows.map(|row| (row, value)));
         }
         terms.retain(|term| term.code != type_code);
         if numbers.is_empty() {
             return None;
         }
-        numbers.sort_unstable();
+        numbers.sort_unstable_by_key(|(row, value)| u128::from(*row) << 64 | u128::from(*value));
         // A row lists each distinct value only once.
         numbers.dedup();
         self.key_rows.extend(numbers.iter().map(|(row, _)| *row));
@@ -402,6 +402,7 @@ impl IndexWriter {
             }
         }
         let (postings, frames) = self.postings.finish(self.key_postings)?;
+        drop((self.rows, self.key_rows, self.row_pages));
         let locator = put_locator(self.locator_entries, self.pages);
         let mut directory = Vec::new();
         put_bytes(&mut directory, &frames);

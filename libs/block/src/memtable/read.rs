@@ -27,7 +27,7 @@ use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup};
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::KeyScope;
 use crate::term::extract::visit_texts;
-use crate::term::store::{KeyEntry, TermEntry};
+use crate::term::store::KeyEntry;
 use crate::text::TextPattern;
 
 impl SpanTable {
@@ -286,10 +286,6 @@ impl TableView<'_> {
         self.table
     }
 
-    fn extend(&self, term: &TermEntry, rows: &mut RowSet) {
-        rows.extend_sorted(term.rows(self.rows_max));
-    }
-
     /// In ascending order.
     fn rows_of_rare_texts(&self, key: u32) -> Vec<u32> {
         let Some(key) = self.table.terms.keys().get(key as usize) else { return Vec::new() };
@@ -406,7 +402,7 @@ impl IndexSource for TableView<'_> {
 
     fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError> {
         if let PostingsAddress::Term(term) = address {
-            self.extend(self.table.terms.term(*term), rows);
+            self.table.terms.term(*term).postings.add_to(rows, self.rows_max);
         }
         Ok(())
     }
@@ -417,14 +413,14 @@ impl IndexSource for TableView<'_> {
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError> {
         if let PostingsAddress::Term(term) = address {
-            visit(ValueRows::List(self.table.terms.term(*term).rows(self.rows_max)));
+            self.table.terms.term(*term).postings.visit(self.rows_max, visit);
         }
         Ok(())
     }
 
     fn count_rows(&self, address: &PostingsAddress) -> u64 {
         let PostingsAddress::Term(term) = address else { return 0 };
-        self.table.terms.term(*term).rows(self.rows_max).len() as u64
+        self.table.terms.term(*term).postings.count(self.rows_max) as u64
     }
 
     fn count_record_rows(&self, kind: RecordKind) -> Result<Vec<u64>, BlockError> {
@@ -497,7 +493,7 @@ impl IndexSource for TableView<'_> {
         }
         let mut rows: Vec<u32> = Vec::with_capacity(key.rows as usize);
         for &ordinal in &key.terms {
-            rows.extend_from_slice(terms.term(ordinal).rows(self.rows_max));
+            rows.extend_from_slice(&terms.term(ordinal).postings.rows(self.rows_max));
         }
         for rare in [&key.rare_texts, &key.rare_ints, &key.rare_floats] {
             rows.extend(rare.below(self.rows_max).map(|(row, _)| row));

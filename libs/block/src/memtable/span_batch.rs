@@ -7,7 +7,7 @@ use clew_model::otlp::view::last_field;
 
 use super::batch_layout::{BatchLayout, BatchedSpan, ResourceScopeRef, read_batch_layout};
 use super::usage::FilteredLogUsage;
-use crate::encoding::hash::hash64;
+use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
 
 /// Field number of the trace ID in a span.
@@ -81,20 +81,22 @@ impl<'a> SpanBatch<'a> {
         &mut self,
         seed: u64,
         tenant: &str,
-        mut is_removed: impl FnMut(u128) -> bool,
+        is_removed: impl FnMut(u128) -> bool,
     ) -> usize {
-        let (body, seed) = (self.body, hash64(seed, tenant.as_bytes()));
+        let (body, seed) = (self.body, table_hash(seed, tenant.as_bytes()));
         let frames = Vec::from_iter(self.frames.iter().map(|frame| {
             let urls = [frame.resource_schema_url, frame.scope_schema_url].map(str::as_bytes);
-            [&*frame.resource, &*frame.scope].into_iter().chain(urls).fold(seed, hash64)
+            [&*frame.resource, &*frame.scope].into_iter().chain(urls).fold(seed, table_hash)
         }));
-        let removed = self.extract(|span| {
+        let fingerprints = Vec::from_iter(self.spans.iter().map(|span| {
             let bytes = &body[span.bytes.clone()];
             // With 64 bits, a large cluster would have a collision about once a year.
-            let ids = hash64(seed, bytes.get(..IDS_BYTES).unwrap_or(bytes));
-            is_removed(u128::from(ids) << 64 | u128::from(hash64(frames[span.frame], bytes)))
-        });
-        removed.spans.len()
+            let ids = table_hash(seed, bytes.get(..IDS_BYTES).unwrap_or(bytes));
+            u128::from(ids) << 64 | u128::from(table_hash(frames[span.frame], bytes))
+        }));
+        // In a loop of their own, the cache misses of several lookups overlap.
+        let mut verdicts = Vec::from_iter(fingerprints.into_iter().map(is_removed)).into_iter();
+        self.extract(|_| verdicts.next() == Some(true)).spans.len()
     }
 
     fn extract(&mut self, is_moved: impl FnMut(&mut BatchedSpan) -> bool) -> SpanBatch<'a> {

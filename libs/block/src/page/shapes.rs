@@ -11,7 +11,7 @@ use hashbrown::HashTable;
 
 use crate::encoding::codec::{SectionReader, put_bytes, to_u32};
 use crate::encoding::compare::bytes_equal;
-use crate::encoding::hash::hash64;
+use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
 use crate::term::extract::weight_key;
 use crate::term::store::{KeyOrdinal, TermStore};
@@ -195,7 +195,7 @@ impl ShapeField {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn matches_definition(&self, encoding: FieldEncoding, in_event: bool, name: &[u8]) -> bool {
         self.encoding == encoding && self.in_event == in_event && bytes_equal(&self.name, name)
     }
@@ -392,7 +392,7 @@ impl SpanShapesBuilder {
 
     fn find_field(&mut self, encoding: FieldEncoding, in_event: bool, name: &[u8]) -> Option<u32> {
         let salt = (encoding as u64) << 1 | u64::from(in_event);
-        let hash = hash64(self.seed ^ salt.rotate_right(8), name);
+        let hash = table_hash(self.seed ^ salt.rotate_right(8), name);
         let fields = &self.shapes.fields;
         let existing = self.field_index.find(hash, |(stored_hash, field)| {
             *stored_hash == hash

@@ -297,7 +297,7 @@ fn recognise_status<'a>(
 }
 
 /// Recognises an attribute, with a fast path for short scalars.
-#[inline]
+#[inline(always)]
 fn recognise_attribute(pair: &[u8]) -> Option<RecognisedField<'_>> {
     if let Some((key, value)) = parse_short_key_value(pair)
         && let Some(value) = parse_short_scalar(value)

@@ -22,6 +22,8 @@
 //!
 //! Numbers of values are one byte each up to 256 distinct ones, else two or four planes.
 
+use std::hint::select_unpredictable;
+
 use clew_model::wire::put_varint;
 
 use crate::encoding::codec::to_u32;
@@ -165,23 +167,19 @@ impl StringColumnWriter {
     /// case hexadecimal digits only, of which some are letters.
     fn hex_pattern(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         let mut pattern = self.value(bytes, 0).to_vec();
-        let mut letters = false;
-        let mut merge_byte = |kept: &mut u8, byte: u8| {
-            letters |= byte.is_ascii_lowercase();
-            if *kept == byte {
-                return true;
-            }
-            let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-            let differs = is_digit(byte) && (*kept == 0 || is_digit(*kept));
-            *kept = 0;
-            differs
-        };
+        let (mut letters, mut fits) = (false, true);
+        let is_digit = |byte: u8| byte.is_ascii_digit() | (b'a'..=b'f').contains(&byte);
         for number in 1..to_u32(self.distinct.len()) {
             let value = self.value(bytes, number);
-            if value.len() != pattern.len() || value.contains(&0) {
-                return None;
+            // Random digits would make every branch unpredictable.
+            for (kept, &byte) in pattern.iter_mut().zip(value) {
+                let is_same = *kept == byte;
+                letters |= byte.is_ascii_lowercase();
+                fits &=
+                    (byte != 0) & (is_same | (is_digit(byte) & ((*kept == 0) | is_digit(*kept))));
+                *kept = select_unpredictable(is_same, byte, 0);
             }
-            if !pattern.iter_mut().zip(value).all(|(kept, byte)| merge_byte(kept, *byte)) {
+            if !fits || value.len() != pattern.len() {
                 return None;
             }
         }
@@ -193,21 +191,14 @@ impl StringColumnWriter {
         out.codes.push(FORM_HEX);
         put_varint(&mut out.codes, pattern.len() as u64);
         out.text.extend_from_slice(pattern);
+        let positions = Vec::from_iter((0..pattern.len()).filter(|at| pattern[*at] == 0));
+        let (pairs, odd) = positions.as_chunks();
         for number in &self.numbers {
-            let mut half = None;
-            for (byte, kept) in self.value(bytes, *number).iter().zip(pattern) {
-                if *kept != 0 {
-                    continue;
-                }
-                let digit = if byte.is_ascii_digit() { byte - b'0' } else { byte - b'a' + 10 };
-                match half.take() {
-                    None => half = Some(digit),
-                    Some(high) => out.plain.push(high << 4 | digit),
-                }
-            }
-            if let Some(high) = half {
-                out.plain.push(high << 4);
-            }
+            let value = self.value(bytes, *number);
+            // Only letters have bit 6, and the low bits of `a` are 1.
+            let digit = |at: &usize| (value[*at] & 0xf) + 9 * (value[*at] >> 6);
+            out.plain.extend(pairs.iter().map(|[high, low]| digit(high) << 4 | digit(low)));
+            out.plain.extend(odd.iter().map(|high| digit(high) << 4));
         }
     }
 }

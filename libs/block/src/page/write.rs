@@ -16,7 +16,7 @@ use super::{PageEntry, PageSections};
 use crate::columns::{ColumnRow, ColumnsWriter, ParentLocation};
 use crate::encoding::codec::{DECOMPRESSED_BYTES_MAX, to_u32};
 use crate::encoding::compare::bytes_equal;
-use crate::encoding::hash::hash64;
+use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
 use crate::term::store::TermOrdinal;
@@ -463,7 +463,7 @@ fn intern_value(
             return last;
         }
     }
-    let hash = hash64(seed ^ u64::from(field), value);
+    let hash = table_hash(seed ^ u64::from(field), value);
     let existing = index.find(hash, |(stored_hash, stored_field, number)| {
         *stored_hash == hash && *stored_field == field && {
             let (start, length) = distinct[*number as usize];

@@ -1,6 +1,8 @@
 //! Rows as plain bits. Testing and visiting them is several times quicker than in a [`RowSet`], but
 //! they take a bit for every row of the source.
 
+use std::borrow::Cow;
+
 use crate::encoding::codec::SectionReader;
 use crate::encoding::simd::with_simd_dispatch;
 use crate::error::BlockError;
@@ -61,6 +63,33 @@ impl RowBitmap {
     #[inline]
     pub fn contains(&self, row: u32) -> bool {
         self.words.get(row as usize / 64).is_some_and(|word| word >> (row % 64) & 1 == 1)
+    }
+
+    /// Adds a row above all others.
+    #[inline]
+    pub(crate) fn push(&mut self, row: u32) {
+        let word = row as usize / 64;
+        while self.words.len() <= word {
+            self.words.push(0);
+        }
+        self.words[word] |= 1 << (row % 64);
+        self.len += 1;
+    }
+
+    /// The rows below `rows_max`.
+    pub(crate) fn below(&self, rows_max: u32) -> Cow<'_, RowBitmap> {
+        let last = rows_max as usize / 64;
+        let Some(words) = self.words.get(..=last) else { return Cow::Borrowed(self) };
+        let mut words = words.to_vec();
+        words[last] &= (1 << (rows_max % 64)) - 1;
+        words.truncate((rows_max as usize).div_ceil(64));
+        Cow::Owned(RowBitmap::new(words))
+    }
+
+    pub(crate) fn to_vec(&self) -> Vec<u32> {
+        let mut all = Vec::with_capacity(self.len);
+        self.for_each_batch(&mut |rows| all.extend_from_slice(rows));
+        all
     }
 
     /// Each word has 64 rows, the lowest first.

@@ -110,6 +110,11 @@ impl RowSet {
         firsts.any(|first| self.0.contains_range(first..=first | 0xffff))
     }
 
+    pub(crate) fn extend_bits(&mut self, rows: &RowBitmap) {
+        let bytes = Vec::from_iter(rows.words.iter().map(|word| word.to_le_bytes()));
+        self.0 |= RoaringBitmap::from_lsb0_bytes(0, bytes.as_flattened());
+    }
+
     /// Adds ascending rows, which may interleave with the existing ones.
     pub(crate) fn extend_sorted(&mut self, rows: &[u32]) {
         match from_long_list(rows) {

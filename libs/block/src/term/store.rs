@@ -1,9 +1,8 @@
 //! The terms of a set of rows in memory: interned keys, interned values, and for each term the rows
 //! that have it.
 //!
-//! Many terms occur once, so a term's row is stored inline and a list is only allocated for the
-//! second. Keys are kept apart from values: a term costs its value's bytes once, and a key's bytes
-//! are never repeated. Hashes are seeded, because keys and values come from untrusted senders.
+//! Keys are kept apart from values: a term costs its value's bytes once, and a key's bytes are never
+//! repeated. Hashes are seeded, because keys and values come from untrusted senders.
 //!
 //! A key whose values hardly ever repeat (request IDs, sizes in bytes) stops interning new ones:
 //! they are *rare* values, of which only row and hash are kept, or row and number. That is a tenth
@@ -15,9 +14,10 @@ use clew_model::otlp::AnyValueView;
 use clew_model::semconv::{PEER_ATTRIBUTES, peer_attribute_position};
 
 use super::peer_texts::RarePeerTexts;
+use super::postings::TermPostings;
 use crate::encoding::codec::to_u32;
 use crate::encoding::compare::bytes_equal;
-use crate::encoding::hash::hash64;
+use crate::encoding::hash::{hash64, table_hash};
 use crate::error::BlockError;
 use crate::index::link_hash;
 use crate::term::{
@@ -62,8 +62,9 @@ pub(crate) struct KeyEntry {
     /// The first row that had it.
     pub(crate) first_row: u32,
     last_row: u32,
-    /// The term that was added to last.
-    last_term: TermOrdinal,
+    /// Finds its terms by their hashes. In a table for all keys, the few terms that most rows have
+    /// would be scattered among the many that occur once.
+    term_index: HashTable<(u32, TermOrdinal)>,
     /// Its terms in order of appearance.
     pub(crate) terms: Vec<TermOrdinal>,
     /// Its rare texts: row and hash ([`hash64`] with seed 0), rows ascending.
@@ -108,6 +109,26 @@ impl KeyEntry {
         }
     }
 
+    /// `terms` and `values` are those of the store.
+    #[inline(always)]
+    fn find_term(
+        &self,
+        hash: u32,
+        terms: &[TermEntry],
+        values: &[u8],
+        code: u8,
+        value: &[u8],
+    ) -> Option<TermOrdinal> {
+        let is_term = |term: &TermEntry| {
+            term.code == code
+                && bytes_equal(&values[term.offset as usize..][..usize::from(term.length)], value)
+        };
+        let found = self.term_index.find(widen_hash(hash), |(stored_hash, term)| {
+            *stored_hash == hash && is_term(&terms[*term as usize])
+        });
+        found.map(|(_, term)| *term)
+    }
+
     /// Whether new values of this key are stored as rare values, not as terms.
     fn is_rare(&self) -> bool {
         if self.interns_all_values || self.terms.len() < RARE_TERMS_MIN {
@@ -135,41 +156,11 @@ impl KeyEntry {
 /// A term and its rows.
 #[derive(Debug)]
 pub(crate) struct TermEntry {
-    pub(crate) key: KeyOrdinal,
     offset: u32,
     length: u16,
     /// The type code.
     pub(crate) code: u8,
-    /// Its last row. This is stored inline, because the end of the list is rarely in the CPU cache
-    /// when the next row arrives.
-    last: u32,
-    /// All of its rows, once there are two.
-    list: Vec<u32>,
-}
-
-impl TermEntry {
-    /// The term's rows below `rows_max`, ascending.
-    pub(crate) fn rows(&self, rows_max: u32) -> &[u32] {
-        let rows = if self.list.is_empty() { std::slice::from_ref(&self.last) } else { &self.list };
-        if self.last < rows_max {
-            return rows;
-        }
-        &rows[..rows.partition_point(|row| *row < rows_max)]
-    }
-
-    /// Adds a row unless it is already the last one. Returns by how much the list grew.
-    fn add(&mut self, row: u32) -> usize {
-        if self.last == row {
-            return 0;
-        }
-        let listed = self.list.len();
-        if listed == 0 {
-            self.list.push(self.last);
-        }
-        self.list.push(row);
-        self.last = row;
-        self.list.len() - listed
-    }
+    pub(crate) postings: TermPostings,
 }
 
 /// Interned terms with their rows.
@@ -181,7 +172,6 @@ pub(crate) struct TermStore {
     key_index: HashTable<(u32, KeyOrdinal)>,
     terms: Vec<TermEntry>,
     values: Vec<u8>,
-    term_index: HashTable<(u32, TermOrdinal)>,
     listed_rows: usize,
     rare_values: usize,
     peer_text_bytes: usize,
@@ -212,7 +202,6 @@ impl TermStore {
             key_index: HashTable::new(),
             terms: Vec::new(),
             values: Vec::new(),
-            term_index: HashTable::new(),
             listed_rows: 0,
             rare_values: 0,
             peer_text_bytes: 0,
@@ -268,7 +257,7 @@ impl TermStore {
             rows: 0,
             first_row: u32::MAX,
             last_row: u32::MAX,
-            last_term: TermOrdinal::MAX,
+            term_index: HashTable::new(),
             terms: Vec::new(),
             rare_texts: RareValues::default(),
             rare_ints: RareValues::default(),
@@ -282,7 +271,7 @@ impl TermStore {
     }
 
     fn key_hash(&self, scope: KeyScope, name: &[u8]) -> u32 {
-        shorten_hash(hash64(self.seed ^ ((scope as u64) << 56), name))
+        shorten_hash(table_hash(self.seed ^ ((scope as u64) << 56), name))
     }
 
     /// Whether `key` is the key `name`: cheaper than [`TermStore::intern_key`] for a good guess.
@@ -401,7 +390,7 @@ impl TermStore {
     /// Adds `row` to a term that [`TermStore::add`] returned.
     #[inline]
     pub(crate) fn add_term_row(&mut self, term: TermOrdinal, row: u32) {
-        self.listed_rows += self.terms[term as usize].add(row);
+        self.listed_rows += usize::from(self.terms[term as usize].postings.add(row));
     }
 
     fn add_bytes(
@@ -411,26 +400,12 @@ impl TermStore {
         value: &[u8],
         row: u32,
     ) -> Option<TermOrdinal> {
-        // Consecutive values are often equal.
-        let last = self.keys[key as usize].last_term;
-        if let Some(term) = self.terms.get_mut(last as usize)
-            && is_term(term, &self.values, key, code, value)
-        {
-            self.listed_rows += term.add(row);
-            return Some(last);
-        }
-        let hash = self.term_hash(key, code, value);
-        let (terms, values) = (&self.terms, &self.values);
-        let existing = self.term_index.find(widen_hash(hash), |(stored_hash, term)| {
-            *stored_hash == hash && is_term(&terms[*term as usize], values, key, code, value)
-        });
-        if let Some((_, term)) = existing {
-            let term = *term;
-            self.keys[key as usize].last_term = term;
+        let hash = self.term_hash(code, value);
+        let entry = &mut self.keys[key as usize];
+        if let Some(term) = entry.find_term(hash, &self.terms, &self.values, code, value) {
             self.add_term_row(term, row);
             return Some(term);
         }
-        let entry = &mut self.keys[key as usize];
         if entry.is_rare() && entry.add_rare(code, value, row) {
             self.rare_values += 1;
             if code == code::STRING {
@@ -445,23 +420,22 @@ impl TermStore {
         let ordinal = to_u32(self.terms.len());
         #[allow(clippy::cast_possible_truncation, reason = "term bytes are at most 264")]
         self.terms.push(TermEntry {
-            key,
             offset: to_u32(self.values.len()),
             length: value.len() as u16,
             code,
-            last: row,
-            list: Vec::new(),
+            postings: TermPostings::new(row),
         });
         self.values.extend_from_slice(value);
-        self.keys[key as usize].terms.push(ordinal);
-        self.term_index
+        entry.terms.push(ordinal);
+        entry
+            .term_index
             .insert_unique(widen_hash(hash), (hash, ordinal), |(hash, _)| widen_hash(*hash));
         Some(ordinal)
     }
 
     #[inline]
-    fn term_hash(&self, key: KeyOrdinal, code: u8, value: &[u8]) -> u32 {
-        shorten_hash(hash64(self.seed ^ (u64::from(key) << 8 | u64::from(code)), value))
+    fn term_hash(&self, code: u8, value: &[u8]) -> u32 {
+        shorten_hash(table_hash(self.seed ^ u64::from(code), value))
     }
 
     /// The term of that key and value, if there is one.
@@ -471,13 +445,10 @@ impl TermStore {
         code: u8,
         value: &[u8],
     ) -> Option<(TermOrdinal, &TermEntry)> {
-        let hash = self.term_hash(key, code, value);
-        self.term_index
-            .find(widen_hash(hash), |(stored_hash, term)| {
-                *stored_hash == hash
-                    && is_term(&self.terms[*term as usize], &self.values, key, code, value)
-            })
-            .map(|(_, term)| (*term, &self.terms[*term as usize]))
+        let hash = self.term_hash(code, value);
+        let term =
+            self.keys.get(key as usize)?.find_term(hash, &self.terms, &self.values, code, value)?;
+        Some((term, self.term(term)))
     }
 
     /// All keys in order of appearance, the intrinsic ones first.
@@ -510,10 +481,10 @@ impl TermStore {
             + self.key_bytes.capacity()
             + self.terms.capacity() * size_of::<TermEntry>()
             + self.keys.capacity() * size_of::<KeyEntry>()
-            + (self.term_index.capacity() + self.key_index.capacity()) * 10
-            // Lists double as they grow; each term is also in its key's list.
+            + self.key_index.capacity() * 10
+            // Lists double as they grow; each term is also in its key's list and index.
             + self.listed_rows * 6
-            + self.terms.len() * 6 + self.peer_text_bytes
+            + self.terms.len() * 22 + self.peer_text_bytes
             + self.rare_values * 24 + self.links.rows.len() * 18 + self.template_budget.used_bytes()
     }
 }
@@ -521,13 +492,6 @@ impl TermStore {
 #[inline]
 fn is_key(key: &KeyEntry, bytes: &[u8], scope: KeyScope, name: &[u8]) -> bool {
     key.scope == scope && bytes_equal(&bytes[key.offset as usize..][..key.length as usize], name)
-}
-
-#[inline(always)]
-fn is_term(term: &TermEntry, values: &[u8], key: KeyOrdinal, code: u8, value: &[u8]) -> bool {
-    term.key == key
-        && term.code == code
-        && bytes_equal(&values[term.offset as usize..][..usize::from(term.length)], value)
 }
 
 #[cfg(test)]
@@ -539,7 +503,7 @@ mod tests {
         let Some((_, term)) = store.find_term(key, code::STRING, value) else {
             return Vec::new();
         };
-        term.rows(rows_max).to_vec()
+        term.postings.rows(rows_max).to_vec()
     }
 
     #[test]

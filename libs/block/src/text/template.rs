@@ -10,7 +10,7 @@ use super::query::TextQuery;
 use super::tokenizer::{HEX_PLACEHOLDER, OPAQUE_PLACEHOLDER, TokenIter, is_word_char, word_length};
 use super::{MatchCertainty, TextPattern};
 use crate::encoding::codec::to_u32;
-use crate::encoding::hash::hash64;
+use crate::encoding::hash::table_hash;
 use crate::rowset::row_set::{LookupResult, RowSet};
 use crate::term::store::{KeyEntry, TermOrdinal, TermStore};
 
@@ -76,9 +76,13 @@ fn unchanged_len(text: &[u8]) -> usize {
 
 fn push_word(word: &str, is_between_dashes: bool, template: &mut String) {
     let bytes = word.as_bytes();
-    let has_digit = bytes.iter().any(u8::is_ascii_digit);
+    // Without branches, because the characters of IDs are unpredictable.
+    let (has_digit, is_hex) = bytes.iter().fold((false, true), |(has_digit, is_hex), byte| {
+        let is_digit = byte.is_ascii_digit();
+        (has_digit | is_digit, is_hex & (is_digit | (b'a'..=b'f').contains(&(byte | 0x20))))
+    });
     let is_uuid_group = is_between_dashes && bytes.len() == UUID_GROUP_CHARS;
-    if (has_digit || is_uuid_group) && bytes.iter().all(u8::is_ascii_hexdigit) {
+    if (has_digit || is_uuid_group) && is_hex {
         return template.push(HEX_PLACEHOLDER);
     }
     let runs = || word.split(|c: char| !c.is_ascii_digit()).filter(|run| !run.is_empty());
@@ -151,7 +155,7 @@ impl KeyTemplates {
         let Ok(text) = std::str::from_utf8(text) else { return UNINDEXED };
         write_template(text, &mut budget.buffer);
         let template = budget.buffer.as_str();
-        let hash = hash64(seed, template.as_bytes());
+        let hash = table_hash(seed, template.as_bytes());
         let is_same = |(_, known): &(u64, u32)| *self.templates[*known as usize] == *template;
         if let Some((_, known)) = self.index.find(hash, is_same) {
             return *known;
@@ -185,7 +189,7 @@ impl KeyTemplates {
             visit(position(template), row);
         }
         for (term, template) in &self.long {
-            for row in store.term(*term).rows(rows_max) {
+            for row in store.term(*term).postings.rows(rows_max).iter() {
                 visit(position(template), *row);
             }
         }

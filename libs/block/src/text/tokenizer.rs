@@ -32,10 +32,20 @@ pub(super) const fn is_word_char(character: char) -> bool {
         )
 }
 
+/// Unlike comparisons with three ranges, a table needs no branches, which IDs make unpredictable.
+static IS_ALPHANUMERIC: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0u8);
+    while byte.is_ascii() {
+        table[byte as usize] = byte.is_ascii_alphanumeric();
+        byte += 1;
+    }
+    table
+};
+
 /// The length in bytes of the word that `text` starts with, or 0.
 #[inline]
 pub(super) fn word_length(text: &str) -> usize {
-    let ascii = text.bytes().take_while(u8::is_ascii_alphanumeric).count();
+    let ascii = text.bytes().take_while(|byte| IS_ALPHANUMERIC[usize::from(*byte)]).count();
     let rest = &text[ascii..];
     ascii + rest.find(|character| !is_word_char(character)).unwrap_or(rest.len())
 }

@@ -377,6 +377,9 @@ impl BlockAssembler {
         };
         let mut out = SectionBuffer::default();
         out.put_parts(SectionKind::Pages, pages);
+        // Growing in steps would copy the block, and need its memory twice.
+        let rollup_bytes = rollup.as_ref().map_or(0, |rollup| rollup.bytes.len());
+        out.bytes.reserve(2 * (postings.len() + columns.len()) + rollup_bytes);
         if let Some(text) = &index.text {
             // The terms are next to the dictionary, because a lookup reads both.
             out.append_section(SectionKind::TextLists, SectionCodec::Raw, &text.lists)?;

@@ -190,6 +190,7 @@ impl BlockRollupInput<'_> {
                 }
             }
         }
+        drop(rows);
         sum.merge(builder.take());
         sum.add_usage(usage);
         sum.limit_cardinality();
@@ -329,8 +330,8 @@ fn read_field(
 
 /// The rows of the block that have a term.
 fn term_rows<'a>(store: &'a MappedTermStore<'_>, term: u32) -> impl Iterator<Item = usize> + 'a {
-    let rows = store.terms.term(term).rows(store.rows_max).iter();
-    rows.filter_map(|row| store.block_row(*row)).map(|row| row as usize)
+    let rows = store.terms.term(term).postings.rows(store.rows_max);
+    (0..rows.len()).filter_map(move |at| store.block_row(rows[at])).map(|row| row as usize)
 }
 
 /// The value of a term, unless it is an element of an array.

@@ -10,13 +10,12 @@ const ATTEMPTS: u64 = 64;
 
 /// Writes the section. Page numbers are below `pages`, and a value may occur on several pages.
 pub(crate) fn put_locator(mut values: Vec<LocatorEntry>, pages: u32) -> Vec<u8> {
-    values.sort_unstable();
+    values.sort_unstable_by_key(|(hash, page)| u128::from(*hash) << 32 | u128::from(*page));
     values.dedup();
-    let mut listed: Vec<LocatorEntry> = Vec::new();
-    let mut single: Vec<LocatorEntry> = Vec::new();
-    for same in values.chunk_by(|a, b| a.0 == b.0) {
-        if same.len() == 1 { &mut single } else { &mut listed }.extend_from_slice(same);
-    }
+    let shared = values.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1);
+    let mut listed = Vec::from_iter(shared.flatten().copied());
+    let (mut single, mut to_skip) = (values, listed.iter().peekable());
+    single.retain(|entry| to_skip.next_if_eq(&entry).is_none());
     let function = LocatorFunctionBuilder::build(&single);
     if function.is_none() {
         listed.append(&mut single);
@@ -102,6 +101,7 @@ impl LocatorFunctionBuilder {
         if order.len() < values.len() {
             return None;
         }
+        drop((counts, entry_indexes, singleton_slots));
         let mut slots = vec![0u64; slot_count];
         for (entry_index, slot) in order.into_iter().rev() {
             let (hash, page) = values[entry_index as usize];
