@@ -60,10 +60,10 @@ pub struct FlushConfig {
     /// `ingester.head_bytes_max`.
     pub bytes_max: ByteSize,
     /// Flush a shard when its oldest span has been in memory for this long, if there are at least
-    /// `spans_min` spans.
+    /// `spans_min` spans per tenant.
     pub age_target: HumanDuration,
     /// Shards with fewer spans, and less than both 16 MiB and a fifth of `bytes_max`, are not flushed
-    /// before `age_max`.
+    /// before `age_max`. With several tenants, these sizes apply to their average.
     pub spans_min: u32,
     /// Flush a shard when its oldest span has been in memory for this long, however few spans there
     /// are.

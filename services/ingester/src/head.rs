@@ -208,7 +208,7 @@ impl Head {
             .apply(data);
             let rows = active.rows();
             for segment in &sealed {
-                segment.close_later_entry(log_id.index, rows - rows_before, intake.now);
+                segment.close_later_entry(log_id.index, rows - rows_before);
             }
             if rows > 0 {
                 active.close_entry(log_id, intake.now);

@@ -87,22 +87,24 @@ impl EntryDestination<'_> {
         }
         self.intake.replay_filter.remove_flushed(&batch.tenant, self.log_id.index, &mut spans);
         self.remove_retries(batch, &mut spans);
-        let push = |table: &TenantTable, rows: &SpanBatch<'_>, older: &[Arc<HeadSegment>]| {
-            match batch.logs {
+        let push = |segment: &HeadSegment, table: &TenantTable, rows: &SpanBatch<'_>, older| {
+            let pushed = match batch.logs {
                 true => self.push_logs(table, rows),
                 false => self.push(&tenant, table, rows, older, batch.fallback),
-            }
+            };
+            segment.record_batch(table, self.log_id.index, self.intake.now);
+            pushed
         };
         for (at, segment) in self.sealed.iter().enumerate().filter(|(_, it)| it.is_draining()) {
             let Some(table) = segment.tenant(&tenant) else { continue };
             let own = table.extract_own(&mut spans);
             if !own.is_empty() {
-                push(&table, &own, &self.sealed[..at])?;
+                push(segment, &table, &own, &self.sealed[..at])?;
             }
         }
         if !spans.is_empty() {
             let table = self.active.tenant_or_new(&tenant, self.hash_seed);
-            push(&table, &spans, self.sealed)?;
+            push(self.active, &table, &spans, self.sealed)?;
         }
         Ok(())
     }

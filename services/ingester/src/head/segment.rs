@@ -1,6 +1,7 @@
 //! A log range in memory: one indexed table per tenant, and what its flush needs to know.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use clew_model::{TenantId, TraceId};
 use clew_query::{SettledRollup, TableRows, TableSource};
 use clew_raft::LogId;
 use clew_runtime::TaskSpawner;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use super::drain::{DrainLimits, SegmentDrain};
 use crate::moved::MovedTraces;
@@ -24,6 +25,29 @@ pub(crate) struct HeadSegment {
     pub(crate) from: u64,
     tenants: RwLock<BTreeMap<TenantId, Arc<TenantTable>>>,
     progress: RwLock<SegmentProgress>,
+    /// The sum over all tenants. It is needed after every entry, most of which concern only one.
+    totals: Mutex<TableSizes>,
+    /// The memory of the settled rollups of all tenants.
+    rollup_bytes: Arc<AtomicUsize>,
+}
+
+/// The rows and the memory of the tables of one or more tenants.
+#[derive(Debug, Default, Clone, Copy)]
+struct TableSizes {
+    spans: u64,
+    span_bytes: usize,
+    logs: u64,
+    log_bytes: usize,
+}
+
+impl TableSizes {
+    /// Updates a sum, one of whose parts has changed.
+    fn replace_part(&mut self, before: TableSizes, after: TableSizes) {
+        self.spans = self.spans - before.spans + after.spans;
+        self.span_bytes = self.span_bytes - before.span_bytes + after.span_bytes;
+        self.logs = self.logs - before.logs + after.logs;
+        self.log_bytes = self.log_bytes - before.log_bytes + after.log_bytes;
+    }
 }
 
 #[derive(Debug, Default, Clone, Copy)]
@@ -44,6 +68,8 @@ pub(crate) struct TenantTable {
     pub(crate) logs: OnceLock<Arc<RwLock<SpanTable>>>,
     /// The ends of the entries that added rows, in order.
     boundaries: RwLock<Vec<EntryBoundary>>,
+    /// Its part of the segment's totals.
+    recorded: Mutex<TableSizes>,
     rollup: Arc<SettledRollup>,
     /// Its [late traces](crate::late). Never locked before `table`.
     late: RwLock<BTreeSet<TraceId>>,
@@ -62,7 +88,13 @@ struct EntryBoundary {
 
 impl HeadSegment {
     pub(crate) fn new(from: u64) -> HeadSegment {
-        HeadSegment { from, tenants: RwLock::default(), progress: RwLock::default() }
+        HeadSegment {
+            from,
+            tenants: RwLock::default(),
+            progress: RwLock::default(),
+            totals: Mutex::default(),
+            rollup_bytes: Arc::default(),
+        }
     }
 
     pub(crate) fn tenant(&self, tenant: &TenantId) -> Option<Arc<TenantTable>> {
@@ -85,7 +117,8 @@ impl HeadSegment {
                 table: Arc::new(RwLock::new(SpanTable::new(hash_seed))),
                 logs: OnceLock::new(),
                 boundaries: RwLock::default(),
-                rollup: Arc::default(),
+                recorded: Mutex::default(),
+                rollup: Arc::new(SettledRollup::new(Arc::clone(&self.rollup_bytes))),
                 late: RwLock::default(),
                 moved: RwLock::default(),
             })
@@ -93,11 +126,16 @@ impl HeadSegment {
         table.clone()
     }
 
-    /// Marks the end of an entry: rows pushed so far belong to the log up to it.
+    /// Records that the entry at `index` has pushed a batch to one of this segment's tables.
+    pub(super) fn record_batch(&self, table: &TenantTable, index: u64, now: Duration) {
+        table.extend_entry(index, now);
+        let sizes = table.sizes();
+        let before = std::mem::replace(&mut *table.recorded.lock(), sizes);
+        self.totals.lock().replace_part(before, sizes);
+    }
+
+    /// Makes an entry the last one of this segment.
     pub(super) fn close_entry(&self, log_id: LogId, now: Duration) {
-        for table in self.tenants.read().values() {
-            table.close_entry(log_id.index, now);
-        }
         let mut progress = self.progress.write();
         progress.last_entry = Some(log_id);
         progress.first_at.get_or_insert(now);
@@ -122,11 +160,7 @@ impl HeadSegment {
     }
 
     /// Marks the end of an entry of the active segment, which got `rows_elsewhere` from it.
-    pub(super) fn close_later_entry(&self, index: u64, rows_elsewhere: u64, now: Duration) {
-        if !self.is_draining() {
-            return;
-        }
-        self.tenants.read().values().for_each(|table| table.close_entry(index, now));
+    pub(super) fn close_later_entry(&self, index: u64, rows_elsewhere: u64) {
         let rows = self.rows();
         let mut progress = self.progress.write();
         if progress.drain.as_mut().is_some_and(|drain| drain.record_entry(rows, rows_elsewhere)) {
@@ -174,25 +208,27 @@ impl HeadSegment {
 
     /// The number of its spans and log records.
     pub(crate) fn rows(&self) -> u64 {
-        self.tenants.read().values().map(|table| table.rows().total()).sum()
+        let totals = self.totals.lock();
+        totals.spans + totals.logs
     }
 
     /// The rows and bytes of its spans or of its log records, whichever are more. If their sum
     /// counted for the size of a flush, logs would make blocks of spans smaller, and queries
     /// slower.
     pub(crate) fn size(&self) -> (u64, usize) {
-        let (mut spans, mut logs) = ((0, 0), (0, 0));
-        for table in self.tenants.read().values() {
-            let rows = table.rows();
-            spans = (spans.0 + u64::from(rows.spans), spans.1 + table.span_bytes());
-            logs = (logs.0 + u64::from(rows.logs), logs.1 + table.log_bytes());
-        }
-        (spans.0.max(logs.0), spans.1.max(logs.1))
+        let totals = self.totals.lock();
+        (totals.spans.max(totals.logs), totals.span_bytes.max(totals.log_bytes))
+    }
+
+    /// Its [size](HeadSegment::size) for each tenant, and so for each block of its flush.
+    pub(crate) fn mean_tenant_size(&self) -> (u64, usize) {
+        let ((rows, bytes), tenants) = (self.size(), self.tenant_count().max(1));
+        (rows / tenants as u64, bytes / tenants)
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        let tenants = self.tenants.read();
-        tenants.values().map(|of| of.span_bytes() + of.log_bytes() + of.rollup.bytes()).sum()
+        let totals = self.totals.lock();
+        totals.span_bytes + totals.log_bytes + self.rollup_bytes.load(Ordering::Relaxed)
     }
 }
 
@@ -227,15 +263,14 @@ impl TenantTable {
         batch.extract_traces(|id| spans.find(&id).or_else(|| logs.as_ref()?.find(&id)).is_some())
     }
 
-    fn log_bytes(&self) -> usize {
-        self.logs.get().map_or(0, |logs| logs.read().memory_bytes())
-    }
-
-    fn span_bytes(&self) -> usize {
+    fn sizes(&self) -> TableSizes {
+        let rows = self.rows();
         // The nodes of a B-tree are at least half full.
         let late = self.late.read().len() * 2 * size_of::<TraceId>();
         let moved = self.moved.read().memory_bytes();
-        self.table.read().memory_bytes() + late + moved
+        let span_bytes = self.table.read().memory_bytes() + late + moved;
+        let log_bytes = self.logs.get().map_or(0, |logs| logs.read().memory_bytes());
+        TableSizes { spans: rows.spans.into(), span_bytes, logs: rows.logs.into(), log_bytes }
     }
 
     /// Returns whether the trace was not late before.
@@ -258,11 +293,13 @@ impl TenantTable {
         ids
     }
 
-    fn close_entry(&self, index: u64, applied_at: Duration) {
+    /// Assigns all new rows to the entry at `index`. Queries only read it once it is complete.
+    fn extend_entry(&self, index: u64, applied_at: Duration) {
         let rows = self.rows();
         let mut boundaries = self.boundaries.write();
-        if boundaries.last().is_none_or(|before| before.rows != rows) {
-            boundaries.push(EntryBoundary { index, applied_at, rows });
+        match boundaries.last_mut() {
+            Some(last) if last.index == index || last.rows == rows => last.rows = rows,
+            _ => boundaries.push(EntryBoundary { index, applied_at, rows }),
         }
     }
 

@@ -104,6 +104,23 @@ fn a_read_is_cut_at_any_index() {
 }
 
 #[test]
+fn the_totals_of_a_segment_follow_the_tables_of_its_tenants() {
+    let fixture = Fixture::new();
+    // Concatenated entries are one entry with all their batches.
+    let parts = [entry(2, "a", &[(1, 2)]), entry(2, "b", &[(2, 1)]), entry(2, "a", &[(1, 3)])];
+    let data = Some(parts.into_iter().flat_map(|part| part.data.unwrap()).collect());
+    let combined = CommittedEntry { log_id: log_id(2), data };
+    fixture.consume(vec![entry(1, "a", &[(1, 1)]), combined, batch_entry(3, "b", &[(2, 7)], true)]);
+    assert_eq!([1, 2, 3].map(|upto| fixture.rows("a", 0, upto).unwrap()), [1, 3, 3]);
+    assert_eq!([1, 2, 3].map(|upto| fixture.rows("b", 0, upto).unwrap()), [0, 1, 2]);
+    let segment = fixture.head.active();
+    assert_eq!((segment.rows(), segment.size().0, segment.mean_tenant_size().0), (5, 4, 2));
+    let tenants = segment.tables();
+    let tables = tenants.iter().flat_map(|(_, of)| of.logs.get().into_iter().chain([&of.table]));
+    assert_eq!(segment.memory_bytes(), tables.map(|of| of.read().memory_bytes()).sum::<usize>());
+}
+
+#[test]
 fn a_retry_is_dropped_while_its_original_is_known_to_be_stored() {
     let mut fixture = Fixture::new();
     fixture.intake.retry_window = Duration::from_secs(60);

@@ -50,8 +50,7 @@ impl Shard {
         let age = self.deps.clock.monotonic().saturating_sub(first_at);
         let flush = &self.segment_size.limits(&self.config.flush_limits());
         let sealed = self.head.sealed_count();
-        let size = || active.size();
-        let aged = is_due_by_age(age, size, flush) && sealed < SEALED_MAX;
+        let aged = is_due_by_age(age, active.mean_tenant_size(), flush) && sealed < SEALED_MAX;
         // Other shards may use most of the memory, so each frees what it can.
         let is_memory_full =
             sealed == 0 && (self.budget.exceeded().is_some() || self.head.should_make_room());
@@ -83,14 +82,13 @@ pub(super) fn is_full(segment: &HeadSegment, flush: &FlushConfig) -> bool {
         || segment.tenant_count() >= TENANTS_MAX
 }
 
-/// Whether a segment of this age should be flushed; `size` gives its spans and bytes. A small one
-/// waits for more spans, because a small flush would be merged twice, and until then be one more
-/// block for every search.
-fn is_due_by_age(age: Duration, size: impl FnOnce() -> (u64, usize), flush: &FlushConfig) -> bool {
+/// Whether a segment of this age should be flushed, given the spans and bytes that its blocks would
+/// have on average. Small blocks wait for more spans: they take several times the CPU time and bytes
+/// per span, are merged twice, and until then add to the work of every search.
+fn is_due_by_age(age: Duration, (spans, bytes): (u64, usize), flush: &FlushConfig) -> bool {
     let small_bytes = SMALL_FLUSH_BYTES.as_usize().min(flush.bytes_max.as_usize() / SMALL_PART);
-    let is_large =
-        |(spans, bytes): (u64, usize)| spans >= u64::from(flush.spans_min) || bytes >= small_bytes;
-    age >= flush.age_max.0 || (age >= flush.age_target.0 && is_large(size()))
+    let is_large = spans >= u64::from(flush.spans_min) || bytes >= small_bytes;
+    age >= flush.age_max.0 || (age >= flush.age_target.0 && is_large)
 }
 
 /// Since when the oldest spans have waited for a flush. It survives rebuilds of the head, such as
@@ -118,13 +116,13 @@ mod tests {
         let (target, max) = (flush.age_target.0, flush.age_max.0);
         let (spans, bytes) = (u64::from(flush.spans_min), SMALL_FLUSH_BYTES.as_usize());
         let second = Duration::from_secs(1);
-        assert!(!is_due_by_age(target - second, || (spans, bytes), &flush), "large and young");
-        assert!(is_due_by_age(target, || (spans, 0), &flush), "many spans");
-        assert!(is_due_by_age(target, || (1, bytes), &flush), "large spans");
-        assert!(!is_due_by_age(max - second, || (spans - 1, bytes - 1), &flush), "small");
-        assert!(is_due_by_age(max, || (1, 1), &flush), "small and old");
+        assert!(!is_due_by_age(target - second, (spans, bytes), &flush), "large and young");
+        assert!(is_due_by_age(target, (spans, 0), &flush), "many spans");
+        assert!(is_due_by_age(target, (1, bytes), &flush), "large spans");
+        assert!(!is_due_by_age(max - second, (spans - 1, bytes - 1), &flush), "small");
+        assert!(is_due_by_age(max, (1, 1), &flush), "small and old");
         flush.age_max = flush.age_target;
-        assert!(is_due_by_age(target, || (1, 1), &flush), "the limit holds for all");
+        assert!(is_due_by_age(target, (1, 1), &flush), "the limit holds for all");
     }
 
     #[test]

@@ -44,6 +44,7 @@ impl TableRows {
 pub struct SettledRollup {
     counted: Arc<Mutex<CountedTraces>>,
     bytes: AtomicUsize,
+    total_bytes: Arc<AtomicUsize>,
 }
 
 #[derive(Debug, Default)]
@@ -58,6 +59,16 @@ struct CountedTraces {
 }
 
 impl SettledRollup {
+    /// Its size in memory is included in `total_bytes`, which several rollups may share.
+    pub fn new(total_bytes: Arc<AtomicUsize>) -> SettledRollup {
+        SettledRollup { total_bytes, ..SettledRollup::default() }
+    }
+
+    fn set_bytes(&self, bytes: usize) {
+        self.total_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.total_bytes.fetch_sub(self.bytes.swap(bytes, Ordering::Relaxed), Ordering::Relaxed);
+    }
+
     /// Approximate size in memory.
     pub fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
@@ -81,7 +92,7 @@ impl TableSource {
     ) -> Result<Option<Rollup>, QueryError> {
         let Some((sums, _)) = &self.settled else { return Ok(None) };
         let mut counted = std::mem::take(&mut *sums.counted.lock().await);
-        sums.bytes.store(0, Ordering::Relaxed);
+        sums.set_bytes(0);
         if counted.traces.is_empty() || counted.options != *options {
             return Ok(None);
         }
@@ -110,7 +121,7 @@ impl TableSource {
                         return roll_up(&source, &plan);
                     }
                     if counted.settle(&source, settled)? {
-                        sums.bytes.store(counted.rollup.bytes(), Ordering::Relaxed);
+                        sums.set_bytes(counted.rollup.bytes());
                     }
                     let (rollup, rest) = counted.select(&source, &plan)?;
                     drop(counted);
