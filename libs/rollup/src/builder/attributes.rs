@@ -165,7 +165,7 @@ impl RollupBuilder {
             let read = PEER_ATTRIBUTES.iter().enumerate().filter(|(_, of)| of.since <= rules);
             fields.extend(read.map(|(at, attribute)| field(at, attribute.name)));
         }
-        if self.selection.weights && !self.options.is_legacy() {
+        if self.reads_weights() {
             fields.push(RollupField { column: TRACE_STATE_WEIGHT, attribute: None });
             fields.extend(
                 self.options.weight_attribute.iter().map(|name| field(ATTRIBUTE_WEIGHT, name)),
@@ -179,6 +179,14 @@ impl RollupBuilder {
     /// [scopes](AttributeColumns::set_scope) are needed.
     pub fn reads_traits(&self) -> bool {
         self.options.rules >= CountingRules::V2 && !self.selection.is_span_local()
+    }
+
+    /// Stored rollups count [repeats](crate::SeriesStats::repeated) for each weight by itself. To
+    /// agree with them, visits and gaps need weights even if the result is to have none.
+    fn reads_weights(&self) -> bool {
+        let has_repeats = self.options.rules >= CountingRules::V2
+            && (self.is_selected(SeriesFamily::OwnTimes) || self.is_selected(SeriesFamily::Gaps));
+        has_repeats || (self.selection.weights && !self.options.is_legacy())
     }
 
     fn is_selected_dimension(&self, name: &str) -> bool {
