@@ -9,8 +9,8 @@ use crate::encoding::codec::to_u32;
 const ATTEMPTS: u64 = 64;
 
 /// Writes the section. Page numbers are below `pages`, and a value may occur on several pages.
-pub(crate) fn put_locator(mut values: Vec<LocatorEntry>, pages: u32) -> Vec<u8> {
-    values.sort_unstable_by_key(|(hash, page)| u128::from(*hash) << 32 | u128::from(*page));
+pub(crate) fn put_locator(values: Vec<LocatorEntry>, pages: u32) -> Vec<u8> {
+    let mut values = sort_by_first_slots(values);
     values.dedup();
     let shared = values.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1);
     let mut listed = Vec::from_iter(shared.flatten().copied());
@@ -19,8 +19,8 @@ pub(crate) fn put_locator(mut values: Vec<LocatorEntry>, pages: u32) -> Vec<u8> 
     let function = LocatorFunctionBuilder::build(&single);
     if function.is_none() {
         listed.append(&mut single);
-        listed.sort_unstable();
     }
+    listed.sort_unstable();
     let mut out = Vec::new();
     put_varint(&mut out, listed.len() as u64);
     for (hash, page) in &listed {
@@ -68,15 +68,13 @@ impl LocatorFunctionBuilder {
 
     /// Repeatedly removes a value that is alone in a slot, then fills the slots in reverse order.
     fn peel(values: &[LocatorEntry], layout: LocatorLayout) -> Option<LocatorFunctionBuilder> {
-        // In the order of their first slots, so that each step below touches memory near the last.
-        let with_seed = |(hash, page): &LocatorEntry| (mix(hash.wrapping_add(layout.seed)), *page);
-        let values = group_by_top_bits(values.iter().map(with_seed));
+        let with_seed = |(hash, page): LocatorEntry| (mix(hash.wrapping_add(layout.seed)), page);
         let slot_count = layout.slot_count();
         // For each slot, the number of remaining values and the XOR of their indexes.
         let mut counts = vec![0u32; slot_count];
         let mut entry_indexes = vec![0u32; slot_count];
-        for (entry_index, (hash, _)) in (0u32..).zip(&values) {
-            for slot in layout.slots(*hash) {
+        for (entry_index, (hash, _)) in (0u32..).zip(values.iter().copied().map(with_seed)) {
+            for slot in layout.slots(hash) {
                 counts[slot] += 1;
                 entry_indexes[slot] ^= entry_index;
             }
@@ -90,7 +88,7 @@ impl LocatorFunctionBuilder {
             }
             let entry_index = entry_indexes[slot];
             order.push((entry_index, to_u32(slot)));
-            for other in layout.slots(values[entry_index as usize].0) {
+            for other in layout.slots(with_seed(values[entry_index as usize]).0) {
                 counts[other] -= 1;
                 entry_indexes[other] ^= entry_index;
                 if counts[other] == 1 {
@@ -104,7 +102,7 @@ impl LocatorFunctionBuilder {
         drop((counts, entry_indexes, singleton_slots));
         let mut slots = vec![0u64; slot_count];
         for (entry_index, slot) in order.into_iter().rev() {
-            let (hash, page) = values[entry_index as usize];
+            let (hash, page) = with_seed(values[entry_index as usize]);
             // The slot itself is still zero.
             let others = layout.slots(hash).into_iter().fold(0, |sum, slot| sum ^ slots[slot]);
             slots[slot as usize] = others ^ slot_target(hash, page);
@@ -113,11 +111,12 @@ impl LocatorFunctionBuilder {
     }
 }
 
-/// Sorts entries by the highest byte of their hashes.
-fn group_by_top_bits(entries: impl Iterator<Item = LocatorEntry> + Clone) -> Vec<LocatorEntry> {
-    let group = |(hash, _): LocatorEntry| usize::from(hash.to_be_bytes()[0]);
+/// Sorts entries roughly by their first slots under the first seed, so that each step of peeling touches
+/// memory near the last. Entries with the same hash become adjacent, in the order of their pages.
+fn sort_by_first_slots(entries: Vec<LocatorEntry>) -> Vec<LocatorEntry> {
+    let group = |(hash, _): LocatorEntry| usize::from(mix(hash).to_be_bytes()[0]);
     let mut starts = [0; 256];
-    entries.clone().for_each(|entry| starts[group(entry)] += 1);
+    entries.iter().for_each(|entry| starts[group(*entry)] += 1);
     let mut total = 0;
     for start in &mut starts {
         total += std::mem::replace(start, total);
@@ -127,6 +126,9 @@ fn group_by_top_bits(entries: impl Iterator<Item = LocatorEntry> + Clone) -> Vec
         let next = &mut starts[group(entry)];
         grouped[*next] = entry;
         *next += 1;
+    }
+    for same in grouped.chunk_by_mut(|a, b| group(*a) == group(*b)) {
+        same.sort_unstable_by_key(|(hash, page)| u128::from(*hash) << 32 | u128::from(*page));
     }
     grouped
 }
