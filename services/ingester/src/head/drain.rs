@@ -9,6 +9,9 @@ pub(super) const SEGMENTS_MAX: usize = 2;
 /// one. Counting spans rather than seconds also works for replays and backlogs.
 const IDLE_DIVISOR: u64 = 4;
 
+/// So many spans are enough for a segment of any size. They are four of a collector's default batches.
+const IDLE_ROWS_MAX: u64 = 4 * 8_192;
+
 /// A drain ends at the first of these.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct DrainLimits {
@@ -43,6 +46,26 @@ impl SegmentDrain {
         now >= self.limits.deadline
             || size >= self.limits.spans_max
             || bytes >= self.limits.bytes_max
-            || self.idle_rows > self.rows / IDLE_DIVISOR
+            || self.idle_rows > IDLE_ROWS_MAX.min(self.rows / IDLE_DIVISOR)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drain_ends_after_enough_consecutive_spans_of_other_traces() {
+        let limits =
+            DrainLimits { deadline: Duration::MAX, spans_max: u64::MAX, bytes_max: usize::MAX };
+        for (rows, idle_rows) in [(40_000, 10_000), (400_000, 32_768)] {
+            let mut drain = SegmentDrain::new(limits, rows - 1);
+            let entries = [(rows - 1, idle_rows - 1), (rows, 1), (rows, idle_rows), (rows, 1)];
+            let due = entries.map(|(rows, elsewhere)| {
+                drain.record_entry(rows, elsewhere);
+                drain.is_due(Duration::ZERO, (rows, 0))
+            });
+            assert_eq!(due, [false, false, false, true], "{rows}");
+        }
     }
 }
