@@ -266,6 +266,7 @@ fn build_object(
             );
         }
     );
+    let minor_options = BlockOptions { text_index: false, ..options.clone() };
     let mut blocks = Vec::new();
     let mut filters = BTreeMap::new();
     let (mut sections, mut overflow) = (SectionBytes::default(), Vec::new());
@@ -275,12 +276,15 @@ fn build_object(
         let (lineage, compaction_meta) = (Vec::new(), compaction_meta.clone());
         let meta = BlockMeta { tenant: tenant.clone(), origin, lineage, compaction_meta };
         let (logs, counted) = (tables.logs.get().map(|logs| logs.read()), counted.remove(&tenant));
+        let options = if tables.is_minor() { &minor_options } else { options };
         let block = write_block_with_logs(&[rows], logs.as_deref(), counted, options, meta)?;
         let block = Bytes::from(block);
         let opened = Block::open(&block)?;
         filters.insert(tenant.clone(), TraceFilter::clone(opened.filter()));
         sections.add(opened.footer());
         overflow.push(TenantOverflow::read(&opened, &block)?);
+        // The bytes would be copied if they were still shared.
+        drop(opened);
         blocks.push((tenant, Vec::from(block)));
     }
     let (bytes, blocks) = clew_block::pack(blocks)?;

@@ -1,7 +1,7 @@
 //! A log range in memory: one indexed table per tenant, and what its flush needs to know.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -17,6 +17,10 @@ use crate::moved::MovedTraces;
 
 /// A trace has probably ended after this time without a span, because SDKs export every five seconds.
 const SETTLING_TIME: Duration = Duration::from_secs(6);
+
+/// The bounds of [`TenantTable::is_minor`]: the memory of about 2,000 spans, and the tenants of the segment.
+const MINOR_BYTES_MAX: usize = 2 << 20;
+const MINOR_TENANTS_MIN: usize = 16;
 
 /// The log entries after `from`, up to the last one applied.
 #[derive(Debug)]
@@ -70,6 +74,7 @@ pub(crate) struct TenantTable {
     boundaries: RwLock<Vec<EntryBoundary>>,
     /// Its part of the segment's totals.
     recorded: Mutex<TableSizes>,
+    is_minor: AtomicBool,
     rollup: Arc<SettledRollup>,
     /// Its [late traces](crate::late). Never locked before `table`.
     late: RwLock<BTreeSet<TraceId>>,
@@ -118,6 +123,7 @@ impl HeadSegment {
                 logs: OnceLock::new(),
                 boundaries: RwLock::default(),
                 recorded: Mutex::default(),
+                is_minor: AtomicBool::new(false),
                 rollup: Arc::new(SettledRollup::new(Arc::clone(&self.rollup_bytes))),
                 late: RwLock::default(),
                 moved: RwLock::default(),
@@ -132,6 +138,9 @@ impl HeadSegment {
         let sizes = table.sizes();
         let before = std::mem::replace(&mut *table.recorded.lock(), sizes);
         self.totals.lock().replace_part(before, sizes);
+        let is_minor = sizes.span_bytes + sizes.log_bytes < MINOR_BYTES_MAX
+            && self.tenant_count() >= MINOR_TENANTS_MIN;
+        table.is_minor.store(is_minor, Ordering::Relaxed);
     }
 
     /// Makes an entry the last one of this segment.
@@ -247,8 +256,17 @@ impl TenantTable {
         if let Some(logs) = self.logs.get() {
             source = source.with_logs(prefix(logs, rows.logs));
         }
+        if self.is_minor() {
+            return source;
+        }
         let settled = self.rows_while(|entry| entry.applied_at + SETTLING_TIME <= now);
         source.with_settled_rollup(Arc::clone(&self.rollup), settled)
+    }
+
+    /// Whether it was a small table among many after its latest batch. Reading all its spans is quick,
+    /// so a settled rollup or a text index saves little, and hundreds of them are expensive.
+    pub(crate) fn is_minor(&self) -> bool {
+        self.is_minor.load(Ordering::Relaxed)
     }
 
     pub(crate) fn rows(&self) -> TableRows {

@@ -121,6 +121,20 @@ fn the_totals_of_a_segment_follow_the_tables_of_its_tenants() {
 }
 
 #[test]
+fn a_table_is_minor_while_it_is_small_and_among_many() {
+    let fixture = Fixture::new();
+    let is_minor_after = |index, spans: &[(u8, u8)]| {
+        fixture.consume(vec![entry(index, "a", spans)]);
+        fixture.head.active().tenant(&TenantId::parse("a").unwrap()).unwrap().is_minor()
+    };
+    assert!(!is_minor_after(1, &[(1, 1)]));
+    fixture.consume((2..20).map(|index| entry(index, &format!("t{index}"), &[(1, 1)])).collect());
+    assert!(is_minor_after(20, &[(1, 2)]));
+    let many = Vec::from_iter((2..100).flat_map(|trace| (1..200).map(move |span| (trace, span))));
+    assert!(!is_minor_after(21, &many));
+}
+
+#[test]
 fn a_retry_is_dropped_while_its_original_is_known_to_be_stored() {
     let mut fixture = Fixture::new();
     fixture.intake.retry_window = Duration::from_secs(60);
