@@ -23,6 +23,7 @@ mod columns;
 mod encoding;
 mod error;
 mod format;
+mod growth;
 mod index;
 mod lookup;
 mod memtable;

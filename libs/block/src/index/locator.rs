@@ -22,7 +22,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
-pub(crate) use self::write::put_locator;
+pub(crate) use self::write::LocatorWriter;
 use crate::encoding::codec::{SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
 
@@ -353,7 +353,9 @@ mod tests {
     }
 
     fn assert_all_located(values: &[LocatorEntry], pages: u32) -> RareValueLocator {
-        let section = Bytes::from(put_locator(values.to_vec(), pages));
+        let mut writer = LocatorWriter::new();
+        values.iter().for_each(|entry| writer.add(*entry));
+        let section = Bytes::from(writer.finish(pages));
         let locator = RareValueLocator::parse(&section).unwrap();
         for (hash, _) in values.iter().step_by(values.len() / 50 + 1) {
             let (found, read) = lookup_lazily(&section, *hash);

@@ -8,7 +8,7 @@ use super::PREFIX_BYTES;
 use super::dictionary::{DictionaryWriter, PostingsRange};
 use super::keys::{BlockKey, RareValueSummary};
 use super::links::put_links;
-use super::locator::{LocatorChunks, LocatorEntry, locator_hash, put_locator};
+use super::locator::{LocatorChunks, LocatorWriter, locator_hash};
 use super::postings::PostingsWriter;
 use crate::encoding::bitpacking::put_column;
 use crate::encoding::codec::{put_bytes, to_u32};
@@ -150,7 +150,7 @@ struct IndexWriter {
     /// The page of each row.
     row_pages: Vec<u32>,
     pages: u32,
-    locator_entries: Vec<LocatorEntry>,
+    locator: LocatorWriter,
     numbers: Vec<u8>,
     text: Option<TextIndexWriter>,
 }
@@ -167,7 +167,7 @@ impl IndexWriter {
             key_hash: 0,
             row_pages,
             pages: to_u32(pages.len()),
-            locator_entries: Vec::new(),
+            locator: LocatorWriter::new(),
             numbers: Vec::new(),
             dictionary: DictionaryWriter::new(),
             postings: PostingsWriter::new(rows),
@@ -358,7 +358,7 @@ impl IndexWriter {
     }
 
     fn add_to_locator(&mut self, value: u64, page: u32) {
-        self.locator_entries.push((locator_hash(self.key_hash, value), page));
+        self.locator.add((locator_hash(self.key_hash, value), page));
     }
 
     fn put_key_rows(&mut self) -> Result<(), BlockError> {
@@ -403,7 +403,7 @@ impl IndexWriter {
         }
         let (postings, frames) = self.postings.finish(self.key_postings)?;
         drop((self.rows, self.key_rows, self.row_pages));
-        let locator = put_locator(self.locator_entries, self.pages);
+        let locator = self.locator.finish(self.pages);
         let mut directory = Vec::new();
         put_bytes(&mut directory, &frames);
         LocatorChunks::encode_directory(&mut directory, &locator)?;

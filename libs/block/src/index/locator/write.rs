@@ -8,17 +8,63 @@ use crate::encoding::codec::to_u32;
 /// The number of seeds to try before falling back to a list. A seed fails once in thousands.
 const ATTEMPTS: u64 = 64;
 
-/// Writes the section. Page numbers are below `pages`, and a value may occur on several pages.
-pub(crate) fn put_locator(values: Vec<LocatorEntry>, pages: u32) -> Vec<u8> {
-    let mut values = sort_by_first_slots(values);
-    values.dedup();
-    let shared = values.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1);
-    let mut listed = Vec::from_iter(shared.flatten().copied());
-    let (mut single, mut to_skip) = (values, listed.iter().peekable());
-    single.retain(|entry| to_skip.next_if_eq(&entry).is_none());
+/// Collects the entries of a locator, roughly in the order of their first slots under the first seed.
+/// Each step of peeling then touches memory near the last.
+pub(crate) struct LocatorWriter {
+    /// By the highest byte of the mixed hash. Unlike one list, they grow without a large copy.
+    groups: Vec<Vec<PackedEntry>>,
+}
+
+/// A [`LocatorEntry`] without padding. A flush has a million of them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct PackedEntry {
+    hash: [u8; 8],
+    page: u32,
+}
+
+impl PackedEntry {
+    const fn unpack(&self) -> LocatorEntry {
+        (u64::from_ne_bytes(self.hash), self.page)
+    }
+}
+
+impl LocatorWriter {
+    pub(crate) fn new() -> LocatorWriter {
+        LocatorWriter { groups: vec![Vec::new(); 256] }
+    }
+
+    /// A value may occur on several pages.
+    pub(crate) fn add(&mut self, (hash, page): LocatorEntry) {
+        let group = usize::from(mix(hash).to_be_bytes()[0]);
+        self.groups[group].push(PackedEntry { hash: hash.to_ne_bytes(), page });
+    }
+
+    /// The section. All page numbers are below `pages`.
+    pub(crate) fn finish(self, pages: u32) -> Vec<u8> {
+        let mut single = Vec::with_capacity(self.groups.iter().map(Vec::len).sum());
+        let mut listed = Vec::new();
+        for mut group in self.groups {
+            group.sort_unstable_by_key(|entry| {
+                let (hash, page) = entry.unpack();
+                u128::from(hash) << 32 | u128::from(page)
+            });
+            group.dedup();
+            for same in group.chunk_by(|a, b| a.hash == b.hash) {
+                match same {
+                    [only] => single.push(*only),
+                    _ => listed.extend(same.iter().map(PackedEntry::unpack)),
+                }
+            }
+        }
+        put_locator(single, listed, pages)
+    }
+}
+
+/// `single` has the values that occur on one page, and `listed` the others.
+fn put_locator(mut single: Vec<PackedEntry>, mut listed: Vec<LocatorEntry>, pages: u32) -> Vec<u8> {
     let function = LocatorFunctionBuilder::build(&single);
     if function.is_none() {
-        listed.append(&mut single);
+        listed.extend(single.drain(..).map(|entry| entry.unpack()));
     }
     listed.sort_unstable();
     let mut out = Vec::new();
@@ -60,15 +106,18 @@ struct LocatorFunctionBuilder {
 
 impl LocatorFunctionBuilder {
     /// Returns `None` if no seed works, which is always the case with duplicate hashes.
-    fn build(values: &[LocatorEntry]) -> Option<LocatorFunctionBuilder> {
+    fn build(values: &[PackedEntry]) -> Option<LocatorFunctionBuilder> {
         let layout = LocatorLayout::for_values(values.len());
         (0..ATTEMPTS)
             .find_map(|seed| LocatorFunctionBuilder::peel(values, LocatorLayout { seed, ..layout }))
     }
 
     /// Repeatedly removes a value that is alone in a slot, then fills the slots in reverse order.
-    fn peel(values: &[LocatorEntry], layout: LocatorLayout) -> Option<LocatorFunctionBuilder> {
-        let with_seed = |(hash, page): LocatorEntry| (mix(hash.wrapping_add(layout.seed)), page);
+    fn peel(values: &[PackedEntry], layout: LocatorLayout) -> Option<LocatorFunctionBuilder> {
+        let with_seed = |entry: PackedEntry| {
+            let (hash, page) = entry.unpack();
+            (mix(hash.wrapping_add(layout.seed)), page)
+        };
         let slot_count = layout.slot_count();
         // For each slot, the number of remaining values and the XOR of their indexes.
         let mut counts = vec![0u32; slot_count];
@@ -109,26 +158,4 @@ impl LocatorFunctionBuilder {
         }
         Some(LocatorFunctionBuilder { layout, slots })
     }
-}
-
-/// Sorts entries roughly by their first slots under the first seed, so that each step of peeling touches
-/// memory near the last. Entries with the same hash become adjacent, in the order of their pages.
-fn sort_by_first_slots(entries: Vec<LocatorEntry>) -> Vec<LocatorEntry> {
-    let group = |(hash, _): LocatorEntry| usize::from(mix(hash).to_be_bytes()[0]);
-    let mut starts = [0; 256];
-    entries.iter().for_each(|entry| starts[group(*entry)] += 1);
-    let mut total = 0;
-    for start in &mut starts {
-        total += std::mem::replace(start, total);
-    }
-    let mut grouped = vec![(0, 0); total];
-    for entry in entries {
-        let next = &mut starts[group(entry)];
-        grouped[*next] = entry;
-        *next += 1;
-    }
-    for same in grouped.chunk_by_mut(|a, b| group(*a) == group(*b)) {
-        same.sort_unstable_by_key(|(hash, page)| u128::from(*hash) << 32 | u128::from(*page));
-    }
-    grouped
 }
