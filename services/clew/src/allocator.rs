@@ -9,9 +9,9 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 const DEFAULT_DECAY: isize = 10_000;
 
 /// Short enough that the memory of a flushed head is free before the next one needs it.
-const DECAY: isize = 2_000;
+const DECAY: isize = 1_000;
 
-/// Applies what `.cargo/config.toml` builds into the allocator, because `cargo install` does not
+/// Applies the decay that `.cargo/config.toml` builds into the allocator, because `cargo install` does not
 /// read that file. A value that comes from there or from the environment stays.
 pub(crate) fn set_up() {
     let of_new_arenas = b"arenas.dirty_decay_ms\0".name();
