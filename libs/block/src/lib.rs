@@ -23,7 +23,6 @@ mod columns;
 mod encoding;
 mod error;
 mod format;
-mod growth;
 mod index;
 mod lookup;
 mod memtable;

@@ -36,7 +36,6 @@ use crate::encoding::codec::to_u32;
 use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
 use crate::format::records::RecordInterner;
-use crate::growth::push_to_column;
 use crate::page::{ColumnarFields, SpanInterner, SpanScratch, StoredSpan};
 use crate::term::store::{TermStore, shorten_hash, widen_hash};
 use crate::term::{kind_byte, status_byte};
@@ -102,18 +101,15 @@ impl MetricsColumns {
     const ROW_BYTES: usize = 8 + 4 + 8 + 2 + 4 + 1 + 1;
 
     fn push(&mut self, period: TimeInterval, resource: u32, kind: i32, status: i32) {
-        push_to_column(&mut self.starts, period.start);
+        self.starts.push(period.start);
         let second = u32::try_from(to_second(period.start)).unwrap_or(0);
-        push_to_column(&mut self.seconds, second);
+        self.seconds.push(second);
         self.lacks_seconds |= second == 0;
-        push_to_column(&mut self.durations, period.nanos());
-        push_to_column(
-            &mut self.quantized_durations,
-            QuantizedDuration::from_nanos(period.nanos()).0,
-        );
-        push_to_column(&mut self.resources, resource);
-        push_to_column(&mut self.kinds, kind_byte(kind));
-        push_to_column(&mut self.statuses, status_byte(status));
+        self.durations.push(period.nanos());
+        self.quantized_durations.push(QuantizedDuration::from_nanos(period.nanos()).0);
+        self.resources.push(resource);
+        self.kinds.push(kind_byte(kind));
+        self.statuses.push(status_byte(status));
     }
 }
 
@@ -257,10 +253,10 @@ impl SpanTable {
             let (first, last) = self.bounds.unwrap_or((start, end));
             self.bounds = Some((first.min(start), last.max(end)));
             self.received.add(row, span, logs.is_some());
-            push_to_column(&mut self.row_traces, trace);
-            push_to_column(&mut self.next_rows, NO_ROW);
+            self.row_traces.push(trace);
+            self.next_rows.push(NO_ROW);
             self.metrics_columns.push(period, resource, view.kind, view.status_code);
-            let fields = SpanTableRow {
+            self.rows.push(SpanTableRow {
                 period,
                 span_id: id.0,
                 parent_id: view.parent().map_or([0; 8], |parent| parent.0),
@@ -271,8 +267,7 @@ impl SpanTable {
                 chunk: to_u32(self.chunks.len()),
                 offset,
                 length: to_u32(raw.len()),
-            };
-            push_to_column(&mut self.rows, fields);
+            });
             if logs.is_some() {
                 // The next record is only admitted if it is not a copy of this one.
                 self.mark_if_duplicate(row);
@@ -467,10 +462,8 @@ impl SpanTable {
     /// An upper estimate of the table's memory. Spans count with their size as OTLP, so that a limit
     /// on this also bounds the block that is written from them.
     pub fn memory_bytes(&self) -> usize {
-        // Long columns reserve more, but do not touch it.
-        let rows = self.rows.capacity().min(self.rows.len().next_power_of_two());
         self.batch_bytes
-            + rows * (size_of::<SpanTableRow>() + MetricsColumns::ROW_BYTES + 4 + 4)
+            + self.rows.capacity() * (size_of::<SpanTableRow>() + MetricsColumns::ROW_BYTES + 4 + 4)
             + self.traces.capacity() * size_of::<SpanTableTrace>()
             + self.trace_index.capacity() * 5
             + self.identities.capacity() * 9

@@ -19,7 +19,6 @@ use crate::encoding::codec::to_u32;
 use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::{hash64, table_hash};
 use crate::error::BlockError;
-use crate::growth::push_to_column;
 use crate::index::link_hash;
 use crate::term::{
     KeyScope, NESTED_TEXT, SEVERAL_EVENTS, TermBytes, code, intrinsic, long_string, text_term,
@@ -89,8 +88,8 @@ pub(crate) struct RareValues {
 
 impl RareValues {
     fn push(&mut self, row: u32, value: u64) {
-        push_to_column(&mut self.rows, row);
-        push_to_column(&mut self.values, value);
+        self.rows.push(row);
+        self.values.push(value);
     }
 
     /// The rows below `rows_max` with their values.
