@@ -84,8 +84,6 @@ pub(crate) struct SpanTableRow {
 /// column reads an eighth of the memory, while reading a whole row still takes one cache miss.
 #[derive(Debug, Default)]
 pub(crate) struct MetricsColumns {
-    /// Zero if the span has no times.
-    starts: Vec<u64>,
     /// The starts in seconds, rounded up. Zero if the span has no times, or this overflows.
     pub(crate) seconds: Vec<u32>,
     /// Whether any of them is zero.
@@ -98,10 +96,9 @@ pub(crate) struct MetricsColumns {
 }
 
 impl MetricsColumns {
-    const ROW_BYTES: usize = 8 + 4 + 8 + 2 + 4 + 1 + 1;
+    const ROW_BYTES: usize = 4 + 8 + 2 + 4 + 1 + 1;
 
     fn push(&mut self, period: TimeInterval, resource: u32, kind: i32, status: i32) {
-        self.starts.push(period.start);
         let second = u32::try_from(to_second(period.start)).unwrap_or(0);
         self.seconds.push(second);
         self.lacks_seconds |= second == 0;

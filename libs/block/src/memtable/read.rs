@@ -120,8 +120,8 @@ impl SpanTable {
     /// The start that [`SpanTable::row_start_end`] returns, or zero if the row does not exist.
     #[inline]
     pub(crate) fn row_start(&self, row: u32) -> u64 {
-        match self.metrics_columns.starts.get(row as usize) {
-            Some(start @ 1..) => *start,
+        match self.rows.get(row as usize).map(|row| row.period.start) {
+            Some(start @ 1..) => start,
             _ => self.row_period(row).map_or(0, |period| period.start),
         }
     }
