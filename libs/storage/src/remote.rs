@@ -15,7 +15,8 @@ use futures::TryStreamExt;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{
-    GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload,
+    GetOptions, GetRange, GetResult, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutOptions,
+    PutPayload,
 };
 
 use crate::backend::{
@@ -23,6 +24,9 @@ use crate::backend::{
 };
 use crate::error::{BucketError, BucketOperation};
 use crate::error_response::{ErrorResponse, MissingResource};
+
+/// The length that a response states is only trusted up to this size.
+const RESERVED_BYTES_MAX: usize = 256 << 20;
 
 /// A provider, and the prefix of the bucket in it.
 pub(crate) struct RemoteBackend {
@@ -127,8 +131,7 @@ impl RemoteBackend {
                           object: Clew needs one that reads ranges";
             return Err(BucketError::Refused { reason: reason.to_owned() });
         }
-        let whole = result
-            .bytes()
+        let whole = read_body(result)
             .await
             .map_err(|error| to_bucket_error(BucketOperation::Get, key, error))?;
         let at = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX).min(whole.len());
@@ -143,6 +146,18 @@ impl RemoteBackend {
         }
         self.read(key, ReadRange::Range(size.saturating_sub(length)..size)).await
     }
+}
+
+/// Reads a response into a buffer of its own size. [`GetResult::bytes`] would return a short one as a
+/// slice of the connection's buffer. A cache would then keep up to 400 KB, and count only the slice.
+async fn read_body(result: GetResult) -> object_store::Result<Bytes> {
+    let length = usize::try_from(result.range.end.saturating_sub(result.range.start));
+    let mut body = Vec::with_capacity(length.unwrap_or(usize::MAX).min(RESERVED_BYTES_MAX));
+    let mut chunks = result.into_stream();
+    while let Some(chunk) = chunks.try_next().await? {
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body.into())
 }
 
 #[async_trait]
@@ -206,8 +221,7 @@ impl StorageBackend for RemoteBackend {
             (Err(error), _) => return Err(to_bucket_error(BucketOperation::Get, key, error)),
         };
         let size = result.meta.size;
-        let bytes = result
-            .bytes()
+        let bytes = read_body(result)
             .await
             .map_err(|error| to_bucket_error(BucketOperation::Get, key, error))?;
         Ok(ObjectBytes { bytes, size })

@@ -241,6 +241,16 @@ async fn a_conflicting_write_is_retried() {
 }
 
 #[tokio::test]
+async fn a_short_read_does_not_keep_the_buffer_of_its_connection() {
+    let (_store, bucket) = store_with(StoreQuirks::default()).await;
+    bucket.put_new(KEY, "some spans".into()).await.unwrap();
+    let bytes = bucket.get_range(KEY, 5..10).await.unwrap();
+    assert_eq!(bytes, "spans");
+    assert!(bytes.is_unique());
+    assert_eq!(Vec::from(bytes).capacity(), 5);
+}
+
+#[tokio::test]
 async fn objects_are_deleted_one_by_one() {
     let (store, bucket) = store_with(StoreQuirks::default()).await;
     bucket.put_new(KEY, "spans".into()).await.unwrap();

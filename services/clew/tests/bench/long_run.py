@@ -103,7 +103,7 @@ def observe(nodes: list[Clew], options: argparse.Namespace, problems: list[str])
         samples[minute] = costs_between(nodes, before, counters) | {"Seconds of a query": times}
         print(f"minute {minute}")
         for title, values in samples[minute].items():
-            print(f"  {title}: " + ", ".join(f"{name} {value:.3g}" for name, value in values.items()), flush=True)
+            print(f"  {title}: " + ", ".join(f"{name} {value:.4g}" for name, value in values.items()), flush=True)
         options.chart.write_text(draw_timelines(samples))
 
 
