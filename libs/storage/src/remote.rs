@@ -149,7 +149,7 @@ impl RemoteBackend {
 }
 
 /// Reads a response into a buffer of its own size. [`GetResult::bytes`] would return a short one as a
-/// slice of the connection's buffer. A cache would then keep up to 400 KB, and count only the slice.
+/// slice of the connection's buffer. Caching that slice would keep the whole buffer in memory.
 async fn read_body(result: GetResult) -> object_store::Result<Bytes> {
     let length = usize::try_from(result.range.end.saturating_sub(result.range.start));
     let mut body = Vec::with_capacity(length.unwrap_or(usize::MAX).min(RESERVED_BYTES_MAX));

@@ -8,14 +8,14 @@ use crate::encoding::codec::to_u32;
 /// The number of seeds to try before falling back to a list. A seed fails once in thousands.
 const ATTEMPTS: u64 = 64;
 
-/// Collects the entries of a locator, roughly in the order of their first slots under the first seed.
-/// Each step of peeling then touches memory near the last.
+/// Collects the entries of a locator. They are grouped by hash, so that entries with nearby slots are
+/// close in memory, and building the function has fewer cache misses.
 pub(crate) struct LocatorWriter {
-    /// By the highest byte of the mixed hash. Unlike one list, they grow without a large copy.
+    /// Indexed by the highest byte of the mixed hash. Growing a single list would need a large copy.
     groups: Vec<Vec<PackedEntry>>,
 }
 
-/// A [`LocatorEntry`] without padding. A flush has a million of them.
+/// A [`LocatorEntry`] in 12 bytes instead of 16.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct PackedEntry {
     hash: [u8; 8],
