@@ -60,8 +60,8 @@ impl QueryCoordinator {
         let (context, reporter) =
             QueryContext::new(config, deps, &catalog, router, bucket.clone(), disk);
         let coordinator = QueryCoordinator {
+            rollup_store: RollupStore::new(cache_bucket, deps, &context.metrics),
             context,
-            rollup_store: RollupStore::new(cache_bucket, deps),
             trace_indexes: TraceIndexReader::new(bucket.clone(), deps),
             bucket,
             catalog,

@@ -27,6 +27,7 @@ mod coordinator;
 mod cost;
 mod error;
 mod evidence;
+mod expiring_cache;
 mod fanout;
 mod freshness;
 mod leaf_service;

@@ -1,7 +1,7 @@
 //! The coordinator's own Prometheus metrics.
 
 use clew_runtime::MetricsRegistry;
-use prometheus::{IntCounter, IntCounterVec, IntGauge};
+use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
 pub(crate) struct CoordinatorMetrics {
     pub(crate) restarts: IntCounter,
@@ -11,6 +11,7 @@ pub(crate) struct CoordinatorMetrics {
     pub(crate) block_calls: IntCounterVec,
     pub(crate) damaged_blocks: IntCounter,
     pub(crate) cache_bytes: IntGauge,
+    pub(crate) rollup_cache_bytes: IntGaugeVec,
     pub(crate) merged_rollup_reads: IntCounter,
     pub(crate) merge_rounds: IntCounter,
     pub(crate) unmerged_periods: IntGauge,
@@ -98,6 +99,11 @@ impl CoordinatorMetrics {
                 .counter("clew_querier_damaged_blocks_total", "Blocks that failed verification."),
             cache_bytes: metrics
                 .gauge("clew_querier_cache_bytes", "Size of the block cache in memory, in bytes."),
+            rollup_cache_bytes: metrics.gauges(
+                "clew_querier_rollup_cache_bytes",
+                "Size of the caches of summed rollups in memory, in bytes.",
+                &["cache"],
+            ),
         }
     }
 }

@@ -86,6 +86,8 @@ impl SeriesCells {
         let counted = self.iter().filter(|(_, stats)| stats.count > 0);
         self.series = Interner::from_distinct(counted.map(|(series, _)| series).collect());
         self.stats.retain(|stats| stats.count > 0);
+        // Often few are left, and caches only account for those.
+        self.stats.shrink_to_fit();
     }
 
     /// Gives the series other numbers, which must differ from each other.

@@ -66,7 +66,7 @@ impl QueryContext {
             shards,
             blocks: BlockExecutor::new(bucket, disk, deps, &config),
             placer: BlockPlacer::new(clock.clone(), config.hedge_after.0),
-            joins: JoinCache::new(deps.memory),
+            joins: JoinCache::new(deps, &metrics),
             reports,
             clock: clock.clone(),
             reads: deps.reads.clone(),

@@ -1,21 +1,26 @@
 //! Caches what the split traces of a shard change in the sums of a checkpoint. Every query for recent
 //! rollups needs that, and few of these traces get new spans between two queries.
 
-use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
+use std::time::Duration;
 
 use clew_catalog::ObjectKey;
 use clew_model::{TenantId, TraceId};
 use clew_proto::query::v1::Cut;
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{FamilySet, RollupOptions};
+use clew_runtime::Deps;
 use moka::policy::EvictionPolicy;
-use moka::sync::Cache;
 
+use crate::expiring_cache::ExpiringCache;
+use crate::metrics::CoordinatorMetrics;
 use crate::snapshot::block_ref::BlockRef;
 
 /// The cache gets the process's memory divided by this.
 const MEMORY_SHARE: u64 = 64;
+
+/// Busy shards flush more often than this, and each flush makes their entries obsolete.
+const TIME_TO_IDLE: Duration = Duration::from_secs(180);
 
 /// All that a join depends on, apart from the traces and the end of the cut.
 #[derive(PartialEq, Eq, Hash)]
@@ -59,21 +64,14 @@ pub(crate) struct JoinedTraces {
     pub(crate) change: PartialRollup,
 }
 
-/// The fixed hasher makes eviction deterministic for the simulation.
-pub(crate) struct JoinCache(Cache<JoinKey, Arc<JoinedTraces>, BuildHasherDefault<DefaultHasher>>);
+pub(crate) struct JoinCache(ExpiringCache<JoinKey, Arc<JoinedTraces>>);
 
 impl JoinCache {
-    pub(crate) fn new(memory: u64) -> JoinCache {
-        let weigh = |key: &JoinKey, joined: &Arc<JoinedTraces>| {
-            let lists = size_of_val(&*key.blocks) + size_of_val(&*joined.versions);
-            u32::try_from(joined.change.bytes() + lists as u64).unwrap_or(u32::MAX)
-        };
+    pub(crate) fn new(deps: &Deps, metrics: &CoordinatorMetrics) -> JoinCache {
+        let size = metrics.rollup_cache_bytes.with_label_values(&["joins"]);
         // A flush or a merge leaves entries behind that were used often, and never will be again.
-        let builder = Cache::builder()
-            .max_capacity(memory / MEMORY_SHARE)
-            .weigher(weigh)
-            .eviction_policy(EvictionPolicy::lru());
-        JoinCache(builder.build_with_hasher(BuildHasherDefault::default()))
+        let policy = EvictionPolicy::lru();
+        JoinCache(ExpiringCache::new(deps.memory / MEMORY_SHARE, policy, deps.clock.clone(), size))
     }
 
     pub(crate) fn get(&self, key: &JoinKey) -> Option<Arc<JoinedTraces>> {
@@ -81,8 +79,8 @@ impl JoinCache {
     }
 
     pub(crate) fn insert(&self, key: JoinKey, joined: Arc<JoinedTraces>) {
-        self.0.insert(key, joined);
-        // Otherwise, the system clock would decide when entries are evicted.
-        self.0.run_pending_tasks();
+        let lists = size_of_val(&*key.blocks) + size_of_val(&*joined.versions);
+        let bytes = joined.change.bytes() + lists as u64;
+        self.0.insert(key, joined, bytes, TIME_TO_IDLE);
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_catalog::ObjectKey;
 use clew_model::{ErrorKind, TenantId};
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_ring::hash::hash;
@@ -14,15 +15,19 @@ use clew_runtime::{Clock, Deps, ServiceError};
 use clew_storage::{Bucket, BucketError};
 use futures::TryStreamExt;
 use moka::policy::EvictionPolicy;
-use moka::sync::Cache;
 use parking_lot::Mutex;
 use prost::Message;
 
 use super::checkpoints::head_sums::HeadSumsDirectory;
 use super::merged::fingerprint::FingerprintCache;
+use crate::expiring_cache::ExpiringCache;
+use crate::metrics::CoordinatorMetrics;
 
 /// The caches of stored rollups get the process's memory divided by this, and that of manifests half as much.
 const CACHE_SHARE: u64 = 64;
+
+/// How long the unused parts of checkpoints are cached. Most are replaced within minutes.
+const CHECKPOINT_TIME_TO_IDLE: Duration = Duration::from_secs(600);
 
 /// How long a listing is kept for an outage of the bucket, in which the caches may still have its objects.
 const STALE_LISTING_AGE_MAX: Duration = Duration::from_secs(3_600);
@@ -42,6 +47,16 @@ pub(crate) struct StoredRollup {
     pub(crate) bytes: Range<u64>,
 }
 
+impl StoredRollup {
+    fn time_to_idle(&self) -> Duration {
+        if self.object.starts_with(ObjectKey::ROLLUP_CHECKPOINTS_PREFIX) {
+            CHECKPOINT_TIME_TO_IDLE
+        } else {
+            Duration::MAX
+        }
+    }
+}
+
 /// The keys of some objects, with their sizes.
 pub(super) type ObjectListing = BTreeMap<String, u64>;
 
@@ -52,10 +67,9 @@ pub(crate) struct RollupStore {
     clock: Clock,
     /// By prefix, with the time at which they were listed. An old one makes queries slower, but never wrong.
     listings: Mutex<BTreeMap<String, (Duration, Arc<ObjectListing>)>>,
-    /// By key, with their sizes.
-    manifests: Cache<String, (u64, Arc<RollupCheckpoint>)>,
-    directories: Cache<StoredRollup, Arc<RollupDirectory>>,
-    chunks: Cache<(StoredRollup, Range<u64>), Bytes>,
+    manifests: ExpiringCache<String, Arc<RollupCheckpoint>>,
+    directories: ExpiringCache<StoredRollup, Arc<RollupDirectory>>,
+    chunks: ExpiringCache<(StoredRollup, Range<u64>), Bytes>,
 }
 
 pub(crate) fn bucket_error(error: BucketError) -> ServiceError {
@@ -66,17 +80,14 @@ pub(crate) fn damaged(error: RollupDecodeError) -> ServiceError {
     ServiceError::new(ErrorKind::Internal, DAMAGED, error.to_string())
 }
 
-fn weight(bytes: usize) -> u32 {
-    u32::try_from(bytes).unwrap_or(u32::MAX)
-}
-
 pub(super) fn merge_error(cause: impl std::fmt::Display) -> ServiceError {
     ServiceError::new(ErrorKind::Unavailable, "merged_rollup", cause.to_string())
 }
 
 impl RollupStore {
-    pub(crate) fn new(bucket: Bucket, deps: &Deps) -> RollupStore {
+    pub(crate) fn new(bucket: Bucket, deps: &Deps, metrics: &CoordinatorMetrics) -> RollupStore {
         let cache_bytes = deps.memory / CACHE_SHARE;
+        let size = |cache: &str| metrics.rollup_cache_bytes.with_label_values(&[cache]);
         RollupStore {
             head_sums: HeadSumsDirectory::default(),
             fingerprints: FingerprintCache::default(),
@@ -84,19 +95,24 @@ impl RollupStore {
             clock: deps.clock.clone(),
             listings: Mutex::default(),
             // The latest manifest is the one to keep, however often its predecessors were used.
-            manifests: Cache::builder()
-                .max_capacity(cache_bytes / 2)
-                .weigher(|_, (size, _): &(u64, _)| u32::try_from(2 * size).unwrap_or(u32::MAX))
-                .eviction_policy(EvictionPolicy::lru())
-                .build(),
-            directories: Cache::builder()
-                .max_capacity(cache_bytes / 4)
-                .weigher(|_, directory: &Arc<RollupDirectory>| weight(directory.bytes()))
-                .build(),
-            chunks: Cache::builder()
-                .max_capacity(cache_bytes - cache_bytes / 4)
-                .weigher(|_, chunks: &Bytes| weight(chunks.len()))
-                .build(),
+            manifests: ExpiringCache::new(
+                cache_bytes / 2,
+                EvictionPolicy::lru(),
+                deps.clock.clone(),
+                size("manifests"),
+            ),
+            directories: ExpiringCache::new(
+                cache_bytes / 4,
+                EvictionPolicy::tiny_lfu(),
+                deps.clock.clone(),
+                size("directories"),
+            ),
+            chunks: ExpiringCache::new(
+                cache_bytes - cache_bytes / 4,
+                EvictionPolicy::tiny_lfu(),
+                deps.clock.clone(),
+                size("chunks"),
+            ),
         }
     }
 
@@ -154,7 +170,7 @@ impl RollupStore {
         size: u64,
         checksum: u64,
     ) -> Result<Arc<RollupCheckpoint>, ServiceError> {
-        if let Some((_, manifest)) = self.manifests.get(&key) {
+        if let Some(manifest) = self.manifests.get(&key) {
             return Ok(manifest);
         }
         let bytes = self.bucket.get_range(&key, 0..size).await.map_err(bucket_error)?;
@@ -163,7 +179,7 @@ impl RollupStore {
             return Err(merge_error("the checksum of a manifest is wrong"));
         }
         let manifest = Arc::new(RollupCheckpoint::decode(bytes).map_err(merge_error)?);
-        self.manifests.insert(key, (size, Arc::clone(&manifest)));
+        self.manifests.insert(key, Arc::clone(&manifest), 2 * size, CHECKPOINT_TIME_TO_IDLE);
         Ok(manifest)
     }
 
@@ -181,7 +197,8 @@ impl RollupStore {
             start = self.read(stored, 0..length).await?;
         }
         let directory = Arc::new(RollupDirectory::parse(&start).map_err(damaged)?);
-        self.directories.insert(cache_key, Arc::clone(&directory));
+        let bytes = directory.bytes() as u64;
+        self.directories.insert(cache_key, Arc::clone(&directory), bytes, stored.time_to_idle());
         Ok(directory)
     }
 
@@ -200,7 +217,7 @@ impl RollupStore {
             return Err(ServiceError::new(ErrorKind::Internal, DAMAGED, "it ends too early"));
         }
         verify_chunks(&chunks).map_err(damaged)?;
-        self.chunks.insert(cache_key, chunks.clone());
+        self.chunks.insert(cache_key, chunks.clone(), chunks.len() as u64, stored.time_to_idle());
         Ok(chunks)
     }
 
