@@ -186,10 +186,13 @@ def count_retries(collector: Collector) -> int:
 def test_the_collector_accepts_the_configuration(name: str, tmp_path: pathlib.Path) -> None:
     """A binary in OTELCOL is expected to have all components."""
     assert any(name in tiers for tiers in TOPOLOGIES)
-    config = default_config(name) if os.environ.get("OTELCOL") else without_missing_components(default_config(name))
+    config, samplers = default_config(name), "localhost"
+    if not os.environ.get("OTELCOL"):
+        # The exporter that stands in for the load balancer has no resolver to add the port.
+        config, samplers = without_missing_components(config), "localhost:4317"
     path = tmp_path / "config.json"
     path.write_text(json.dumps(config).replace("/var/lib/otelcol/queue", str(tmp_path)))
-    env = {"CLEW_OTLP_ENDPOINT": "127.0.0.1:4317", "CLEW_TENANT": TENANT, "SAMPLERS": "localhost", "NODE_NAME": "node"}
+    env = {"CLEW_OTLP_ENDPOINT": "127.0.0.1:4317", "CLEW_TENANT": TENANT, "SAMPLERS": samplers, "NODE_NAME": "node"}
     subprocess.run([OTELCOL, "validate", f"--config={path}"], env=clean_env(env), check=True)
 
 
