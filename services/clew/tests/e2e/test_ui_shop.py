@@ -62,8 +62,8 @@ def test_the_map_tells_a_cause_from_its_victims(clew: Start, use: Use) -> None:
     server = clew()
     window = send_scenario(server, end=minute(6), healthy=15, failing_payments=8)
     shown = use("cause", server, window=window)
-    assert shown["causes"] == ["billing/payments"]
-    assert shown["victims"] == ["shop/frontend", "shop/orders", "traefik"]
+    assert shown["causes"] == [["payments", "billing"]]
+    assert shown["victims"] == [["frontend", "shop"], ["orders", "shop"], ["traefik"]]
 
 
 def spans_of(server: Clew, query: str) -> tuple[str, list[Any]]:

@@ -145,7 +145,10 @@ await run({
     const colours = await page.locator('.chart-legend i').evaluateAll(keys => keys.map(key => key.style.background));
     assert.equal(new Set(colours).size, 7);
     await open(page, `#/map?${data.window}`);
-    const names = async nodes => (await page.locator(`${nodes} .map-name`).allTextContents()).sort();
+    const names = async nodes => {
+      const labels = (await page.locator(nodes).all()).map(node => node.locator('.map-name, .map-scope').allTextContents());
+      return (await Promise.all(labels)).sort();
+    };
     return { causes: await names('.map-node.cause'), victims: await names('.map-node.failing:not(.cause)') };
   },
 
