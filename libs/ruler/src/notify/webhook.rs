@@ -99,7 +99,8 @@ impl<'a> WebhookClient<'a> {
         receiver: &'a ReceiverConfig,
     ) -> Self {
         for result in ["sent", "failed"] {
-            ruler.metrics.webhook_requests.with_label_values(&[&receiver.name, result]).inc_by(0);
+            let labels = [receiver.name.as_str(), result];
+            ruler.metrics.webhook_requests.with_label_values(&labels).inc_by(0);
         }
         let [backoff, retry_at, round_end] = [Duration::ZERO; 3];
         WebhookClient { ruler, http_client, receiver, backoff, retry_at, round_end, failure: None }
@@ -122,7 +123,8 @@ impl<'a> WebhookClient<'a> {
     pub(crate) async fn post(&mut self, message: WebhookMessage) -> bool {
         let failure = self.try_post(message).await.err();
         let result = if failure.is_none() { "sent" } else { "failed" };
-        self.ruler.metrics.webhook_requests.with_label_values(&[&self.receiver.name, result]).inc();
+        let labels = [self.receiver.name.as_str(), result];
+        self.ruler.metrics.webhook_requests.with_label_values(&labels).inc();
         failure.map(|failure| self.failure = Some(failure)).is_none()
     }
 
