@@ -24,7 +24,8 @@ struct CacheEntry<V> {
 /// Limited by size, and by how long an entry may go unused. Entries only expire while others are
 /// inserted, so a cache of data that does not change stays warm.
 ///
-/// The expiry and the default hasher of `moka` would make the simulation nondeterministic.
+/// The simulation must be deterministic, so this uses the injected clock and a fixed hasher instead
+/// of `moka`'s own expiry and random hasher.
 pub(crate) struct ExpiringCache<K, V> {
     entries: Cache<K, Arc<CacheEntry<V>>, BuildHasherDefault<DefaultHasher>>,
     clock: Clock,

@@ -26,7 +26,7 @@ use crate::metrics::CoordinatorMetrics;
 /// The caches of stored rollups get the process's memory divided by this, and that of manifests half as much.
 const CACHE_SHARE: u64 = 64;
 
-/// How long the unused parts of checkpoints are cached. Most are replaced within minutes.
+/// How long checkpoint data stays cached after its last use. Most of it is replaced within minutes.
 const CHECKPOINT_TIME_TO_IDLE: Duration = Duration::from_secs(600);
 
 /// How long a listing is kept for an outage of the bucket, in which the caches may still have its objects.
