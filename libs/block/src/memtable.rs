@@ -63,7 +63,8 @@ pub struct TablePushStats {
     pub rejected: u32,
 }
 
-/// The fixed fields of a span, and where its remaining fields are stored.
+/// The fixed fields of a span, and where its remaining fields are stored. The status is only in
+/// [`MetricsColumns`], because it would take eight bytes here with its padding.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SpanTableRow {
     pub(crate) period: TimeInterval,
@@ -71,7 +72,6 @@ pub(crate) struct SpanTableRow {
     /// All zero for a root span.
     pub(crate) parent_id: [u8; 8],
     pub(crate) kind: i32,
-    pub(crate) status: i32,
     pub(crate) resource: u32,
     pub(crate) scope: u32,
     chunk: u32,
@@ -80,8 +80,8 @@ pub(crate) struct SpanTableRow {
     pub(crate) length: u32,
 }
 
-/// Columnar copies of the fields of [`SpanTableRow`] that metrics queries scan. A scan of one
-/// column reads an eighth of the memory, while reading a whole row still takes one cache miss.
+/// The fields that metrics queries scan, since a column takes far less memory to read than all rows.
+/// Most are also in [`SpanTableRow`], where reading all of them takes one cache miss.
 #[derive(Debug, Default)]
 pub(crate) struct MetricsColumns {
     /// The starts in seconds, rounded up. Zero if the span has no times, or this overflows.
@@ -258,7 +258,6 @@ impl SpanTable {
                 span_id: id.0,
                 parent_id: view.parent().map_or([0; 8], |parent| parent.0),
                 kind: view.kind,
-                status: view.status_code,
                 resource,
                 scope,
                 chunk: to_u32(self.chunks.len()),
@@ -479,6 +478,12 @@ impl SpanTable {
         &self.rows
     }
 
+    /// The [`status_byte`] of a row that exists.
+    #[inline]
+    pub(crate) fn status(&self, row: u32) -> u8 {
+        self.metrics_columns.statuses[row as usize]
+    }
+
     pub(crate) fn metrics_columns(&self) -> &MetricsColumns {
         &self.metrics_columns
     }
@@ -519,7 +524,7 @@ impl SpanTable {
             start: row.period.start,
             end: row.period.end,
             kind: kind_byte(row.kind),
-            status: status_byte(row.status),
+            status: self.status(at),
         };
         interned.encode(&columnar).ok().map(Cow::Owned)
     }

@@ -187,16 +187,16 @@ impl SpanTable {
     }
 
     /// The fixed fields of a row, without decoding its span.
-    pub fn row_summary(&self, row: u32) -> Option<RowSummary> {
-        let TimeInterval { start, end } = self.row_period(row)?;
-        self.rows.get(row as usize).map(|row| RowSummary {
+    pub fn row_summary(&self, at: u32) -> Option<RowSummary> {
+        let TimeInterval { start, end } = self.row_period(at)?;
+        self.rows.get(at as usize).map(|row| RowSummary {
             start,
             end,
             span_id: row.span_id,
             is_root: row.parent_id == [0; 8],
             parent_id: row.parent_id,
             kind: row.kind,
-            status: row.status,
+            status: self.status(at).into(),
             resource: row.resource,
         })
     }
@@ -261,7 +261,7 @@ pub struct RowSummary {
     pub parent_id: [u8; 8],
     /// The kind as it was sent.
     pub kind: i32,
-    /// The status code as it was sent.
+    /// The status code. An unknown one counts as unset.
     pub status: i32,
     /// The ordinal of its resource in the table.
     pub resource: u32,

@@ -207,7 +207,7 @@ impl<'a> TableRowMapping<'a> {
             span_id: row.span_id,
             parent_id: row.parent_id,
             kind: row.kind,
-            status: row.status,
+            status: table.status(source.at).into(),
             resource: *resource,
             scope: *scope,
         }

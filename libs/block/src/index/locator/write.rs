@@ -120,38 +120,40 @@ impl LocatorFunctionBuilder {
         };
         let slot_count = layout.slot_count();
         // For each slot, the number of remaining values and the XOR of their indexes.
-        let mut counts = vec![0u32; slot_count];
+        let mut counts = vec![0u8; slot_count];
         let mut entry_indexes = vec![0u32; slot_count];
         for (entry_index, (hash, _)) in (0u32..).zip(values.iter().copied().map(with_seed)) {
             for slot in layout.slots(hash) {
-                counts[slot] += 1;
+                counts[slot] = counts[slot].checked_add(1)?;
                 entry_indexes[slot] ^= entry_index;
             }
         }
-        let mut singleton_slots: Vec<usize> =
-            (0..slot_count).filter(|slot| counts[*slot] == 1).collect();
-        let mut order: Vec<(u32, u32)> = Vec::with_capacity(values.len());
+        let mut singleton_slots: Vec<u32> =
+            (0..slot_count).filter(|slot| counts[*slot] == 1).map(to_u32).collect();
+        let mut order: Vec<u32> = Vec::with_capacity(values.len());
         while let Some(slot) = singleton_slots.pop() {
-            if counts[slot] != 1 {
+            if counts[slot as usize] != 1 {
                 continue;
             }
-            let entry_index = entry_indexes[slot];
-            order.push((entry_index, to_u32(slot)));
+            let entry_index = entry_indexes[slot as usize];
+            order.push(slot);
             for other in layout.slots(with_seed(values[entry_index as usize]).0) {
                 counts[other] -= 1;
                 entry_indexes[other] ^= entry_index;
                 if counts[other] == 1 {
-                    singleton_slots.push(other);
+                    singleton_slots.push(to_u32(other));
                 }
             }
+            // No remaining value has this slot, so it can remember the removed one.
+            entry_indexes[slot as usize] = entry_index;
         }
         if order.len() < values.len() {
             return None;
         }
-        drop((counts, entry_indexes, singleton_slots));
+        drop((counts, singleton_slots));
         let mut slots = vec![0u64; slot_count];
-        for (entry_index, slot) in order.into_iter().rev() {
-            let (hash, page) = with_seed(values[entry_index as usize]);
+        for slot in order.into_iter().rev() {
+            let (hash, page) = with_seed(values[entry_indexes[slot as usize] as usize]);
             // The slot itself is still zero.
             let others = layout.slots(hash).into_iter().fold(0, |sum, slot| sum ^ slots[slot]);
             slots[slot as usize] = others ^ slot_target(hash, page);
