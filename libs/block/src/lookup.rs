@@ -24,6 +24,7 @@ use clew_traceql::plan::{
 };
 use clew_traceql::value::Static;
 
+use self::probe::negation::other_values;
 use self::probe::{ProbePlan, ProbeValues, TermProbe};
 use self::records::{RecordMatch, attribute_match, lookup_resources, lookup_scopes, text_match};
 use self::source::{IndexSource, IndexedTraceInfo};
@@ -211,6 +212,14 @@ fn lookup_intrinsic(
         (Intrinsic::Kind, ValuePredicate::Equals(Static::Kind(kind))) => {
             let probe = probe::scalar_probe(code::KIND, &[kind_code(*kind)]);
             probe_terms(source, intrinsic::KIND, &[probe])
+        }
+        (Intrinsic::Status, ValuePredicate::NotEquals(Static::Status(status))) => probe_terms(
+            source,
+            intrinsic::STATUS,
+            &other_values(code::STATUS, &[status_code(*status)]),
+        ),
+        (Intrinsic::Kind, ValuePredicate::NotEquals(Static::Kind(kind))) => {
+            probe_terms(source, intrinsic::KIND, &other_values(code::KIND, &[kind_code(*kind)]))
         }
         (Intrinsic::Duration, _) => Ok(lookup_duration(source, test)),
         (Intrinsic::InstrumentationName, _) => lookup_scopes(source, test, |message, plan| {

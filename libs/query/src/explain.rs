@@ -168,12 +168,14 @@ fn explain_test(field: &str, test: &ValuePredicate) -> String {
     match test {
         ValuePredicate::Exists => format!("{field} exists"),
         ValuePredicate::Equals(value) => format!("{field} = {value}"),
+        ValuePredicate::NotEquals(value) => format!("{field} != {value}"),
         ValuePredicate::NumberRange(low, high) => format!("{field} in {}", format_range(low, high)),
         ValuePredicate::StringRange(low, high) => format!("{field} in {}", format_range(low, high)),
         ValuePredicate::Contains(phrase) => {
             format!("{field} contains {}", Static::string(phrase.text()))
         }
         ValuePredicate::Matches(regex) => format!("{field} matches {regex}"),
+        ValuePredicate::NotMatches(regex) => format!("{field} does not match {regex}"),
     }
 }
 

@@ -1,10 +1,13 @@
 //! Translates a value predicate into the ranges of terms that can match it.
 
+pub(super) mod negation;
+
 use std::ops::Bound;
 use std::sync::Arc;
 
 use clew_traceql::plan::ValuePredicate;
 use clew_traceql::value::Static;
+use regex::Regex;
 
 use crate::term::{
     LONG_STRING_BYTES, STRING_BYTES_MAX, code, encode_float, encode_int, long_string,
@@ -36,6 +39,8 @@ pub(crate) struct TermProbe {
     pub(crate) values: ProbeValues,
     /// A pattern that the term must also match.
     pub(crate) pattern: Option<TextPattern>,
+    /// An expression that the term must not match. Unlike a pattern, it cannot use the text index.
+    pub(crate) excluded: Option<Arc<Regex>>,
     /// Whether every admitted value passes the test.
     pub(crate) exact: bool,
 }
@@ -48,20 +53,29 @@ pub(crate) enum ProbeValues {
 }
 
 impl TermProbe {
+    pub(crate) const fn new(code: u8, values: ProbeValues, exact: bool) -> TermProbe {
+        TermProbe { code, values, pattern: None, excluded: None, exact }
+    }
+
     /// Whether a term of the probe's key is admitted.
     pub(crate) fn admits(&self, code: u8, value: &[u8]) -> bool {
         code == self.code && self.values.contains_value(value) && self.matches(value)
     }
 
-    /// Whether a value within the range also matches the pattern.
+    /// Whether a value within the range also matches the pattern, and is not excluded.
     pub(crate) fn matches(&self, value: &[u8]) -> bool {
-        self.pattern.as_ref().is_none_or(|pattern| {
-            std::str::from_utf8(value).is_ok_and(|text| pattern.is_match(text))
-        })
+        let text = || std::str::from_utf8(value);
+        self.pattern.as_ref().is_none_or(|pattern| text().is_ok_and(|text| pattern.is_match(text)))
+            && self
+                .excluded
+                .as_ref()
+                .is_none_or(|regex| text().is_ok_and(|text| !regex.is_match(text)))
     }
 }
 
 impl ProbeValues {
+    pub(crate) const ALL: ProbeValues = ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);
+
     pub(crate) fn contains_value(&self, value: &[u8]) -> bool {
         match self {
             ProbeValues::One(one) => one == value,
@@ -88,7 +102,7 @@ struct ProbeCollector(Vec<TermProbe>);
 
 impl ProbeCollector {
     fn add(&mut self, code: u8, values: ProbeValues, exact: bool) {
-        self.push(TermProbe { code, values, pattern: None, exact });
+        self.push(TermProbe::new(code, values, exact));
     }
 
     fn push(&mut self, probe: TermProbe) {
@@ -127,22 +141,22 @@ pub(crate) fn plan_probes(test: &ValuePredicate) -> ProbePlan {
             probe_text_range(&mut probes, &text_bound(low), &text_bound(high));
         }
         ValuePredicate::Matches(_) | ValuePredicate::Contains(_) => {
-            let all = || ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);
+            let pattern = TextPattern::from_predicate(test);
             probes.push(TermProbe {
-                code: code::STRING,
-                values: all(),
-                pattern: TextPattern::from_predicate(test),
-                exact: true,
+                pattern,
+                ..TermProbe::new(code::STRING, ProbeValues::ALL, true)
             });
-            probes.add(code::LONG_STRING, all(), false);
+            probes.add(code::LONG_STRING, ProbeValues::ALL, false);
         }
+        ValuePredicate::NotEquals(literal) => return negation::plan_not_equals(literal),
+        ValuePredicate::NotMatches(regex) => return negation::plan_not_matches(regex),
     }
     ProbePlan::Probes(probes.0)
 }
 
 /// A probe for one value of one type, not for arrays.
 pub(crate) fn scalar_probe(code: u8, value: &[u8]) -> TermProbe {
-    TermProbe { code, values: ProbeValues::One(value.to_vec()), pattern: None, exact: true }
+    TermProbe::new(code, ProbeValues::One(value.to_vec()), true)
 }
 
 fn probe_equal_text(probes: &mut ProbeCollector, text: &[u8]) {
@@ -394,9 +408,7 @@ mod tests {
 
         #[test]
         fn exact_matches_pass_the_comparison(
-            op in prop::sample::select(
-                CompareOp::ALL.into_iter().filter(|op| *op != CompareOp::Ne).collect::<Vec<_>>(),
-            ),
+            op in prop::sample::select(CompareOp::ALL.to_vec()),
             literal in number(),
             value in number(),
         ) {
@@ -444,6 +456,27 @@ mod tests {
             check_probes(&test, &AnyValueView::String(&value), passes)?;
             let equals = ValuePredicate::Equals(Static::String(low.as_str().into()));
             check_probes(&equals, &AnyValueView::String(&value), low == value)?;
+            let differs = ValuePredicate::NotEquals(Static::string(&low));
+            check_probes(&differs, &AnyValueView::String(&value), low != value)?;
+        }
+    }
+
+    #[test]
+    fn negations_admit_other_values_of_the_same_type() {
+        let not_a = ValuePredicate::NotMatches(Arc::new(Regex::new("^(?s:a.*)$").unwrap()));
+        let not_zero = ValuePredicate::NotEquals(Static::Int(0));
+        for (test, value, expected) in [
+            (&not_a, AnyValueView::String("abc"), None),
+            (&not_a, AnyValueView::String(""), Some(true)),
+            (&not_a, AnyValueView::String(&"a".repeat(300)), Some(false)),
+            (&not_a, AnyValueView::Int(1), None),
+            (&not_zero, AnyValueView::Int(i64::MIN), Some(true)),
+            (&not_zero, AnyValueView::Double(-0.0), None),
+            (&not_zero, AnyValueView::Double(f64::INFINITY), Some(true)),
+            (&not_zero, AnyValueView::Double(f64::NAN), Some(false)),
+            (&not_zero, AnyValueView::String("1"), None),
+        ] {
+            assert_eq!(probe_result(test, &value), expected, "{test:?} {value:?}");
         }
     }
 

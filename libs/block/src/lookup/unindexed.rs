@@ -1,10 +1,10 @@
 //! Finds out whether a condition depends on texts that only the pages contain in full.
 
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 
 use clew_traceql::plan::{FieldCondition, Intrinsic, ScopedField};
 
-use super::probe::{ProbeValues, TermProbe, scalar_probe};
+use super::probe::{ProbeValues, TermProbe};
 use super::source::IndexSource;
 use crate::error::BlockError;
 use crate::index::BlockSearcher;
@@ -29,8 +29,7 @@ impl BlockSearcher {
         let Some(key) = key else { return Ok(false) };
         let mut any = self.has_rare_texts(key);
         for code in [code::LONG_STRING, code::LONG_STRING | code::ARRAY] {
-            let values = ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);
-            let probe = TermProbe { values, ..scalar_probe(code, &[]) };
+            let probe = TermProbe::new(code, ProbeValues::ALL, true);
             self.visit_terms(key, Some(&probe), &mut |_| {
                 any = true;
                 Ok(ControlFlow::Break(()))

@@ -83,5 +83,12 @@ fn predicate() -> impl Strategy<Value = ValuePredicate> {
 }
 
 pub(crate) fn condition() -> impl Strategy<Value = FieldCondition> {
-    (field(), predicate()).prop_map(|(field, test)| FieldCondition { field, test })
+    (field(), predicate(), prop::bool::weighted(0.3)).prop_map(|(field, test, negated)| {
+        let test = match test {
+            ValuePredicate::Equals(value) if negated => ValuePredicate::NotEquals(value),
+            ValuePredicate::Matches(regex) if negated => ValuePredicate::NotMatches(regex),
+            test => test,
+        };
+        FieldCondition { field, test }
+    })
 }

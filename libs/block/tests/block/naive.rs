@@ -230,6 +230,13 @@ fn passes_predicate(value: &FieldValue, test: &ValuePredicate) -> bool {
             Static::String(text) => within(low, high, |bound| Some((**text).cmp(&**bound))),
             _ => false,
         },
+        ValuePredicate::NotEquals(other) => match (number(value), number(other)) {
+            (Some(a), Some(b)) => compare(a, b) != Some(Ordering::Equal),
+            _ => value.type_name() == other.type_name() && value != other,
+        },
+        ValuePredicate::NotMatches(regex) => {
+            matches!(value, Static::String(text) if !regex.is_match(text))
+        }
         ValuePredicate::Contains(phrase) => {
             matches!(value, Static::String(text) if phrase.find(text).is_some())
         }

@@ -104,6 +104,16 @@ fn cases() -> Vec<LookupCase> {
             ValuePredicate::Equals(Static::Int(77)),
             Box::new(|n| int_value(n) == 77),
         ),
+        case(
+            attribute("size"),
+            ValuePredicate::NotEquals(Static::Int(int_value(8_999))),
+            Box::new(|n| int_value(n) != int_value(8_999)),
+        ),
+        case(
+            attribute("request.id"),
+            ValuePredicate::NotEquals(Static::string(&text_value(5_555))),
+            Box::new(|n| n != 5_555),
+        ),
         case(attribute("size"), ValuePredicate::Equals(Static::Float(77.5)), Box::new(|_| false)),
         case(
             attribute("size"),

@@ -2,7 +2,7 @@
 //! not decode spans.
 
 use clew_traceql::plan::{AttributeScope, Intrinsic, Prefilter};
-use clew_traceql::value::{CompareOp, Static};
+use clew_traceql::value::CompareOp;
 use clew_traceql::{FieldExpr, FieldRef};
 
 /// Whether a row passes `condition` if and only if its span matches `filter`, provided that every
@@ -28,19 +28,15 @@ fn count_tests(filter: &FieldExpr) -> Option<usize> {
             }
             (FieldExpr::Field(field), FieldExpr::Literal(literal))
             | (FieldExpr::Literal(literal), FieldExpr::Field(field)) => {
-                // An index can look up that an attribute exists, but neither that it is absent nor
-                // that it differs from a value.
-                let looked_up = match literal {
-                    Static::Nil => *op == CompareOp::Ne,
-                    _ => *op != CompareOp::Ne,
-                };
+                // An index can look up that an attribute exists, but not that it is absent.
+                let looked_up = !literal.is_nil() || *op == CompareOp::Ne;
                 if looked_up { count_field_lookups(field) } else { None }
             }
             _ => None,
         },
-        FieldExpr::Match { negated: false, value, .. } => match value.as_ref() {
+        FieldExpr::Match { negated, value, .. } => match value.as_ref() {
             FieldExpr::Field(field) => count_field_lookups(field),
-            FieldExpr::Wildcard(scope) => count_wildcard_lookups(*scope),
+            FieldExpr::Wildcard(scope) if !negated => count_wildcard_lookups(*scope),
             _ => None,
         },
         _ => None,

@@ -91,11 +91,13 @@ fn test_on_slot(slot: &FieldSlot, test: &ValuePredicate) -> Prefilter {
         FieldSlot::Nowhere => Prefilter::None,
         // Indexes know the attributes of a span, not those of others.
         FieldSlot::OfParent(..) | FieldSlot::Nearest(_) => Prefilter::All,
-        // Nearly every span has some attribute.
-        FieldSlot::Wildcard(_) if matches!(test, ValuePredicate::Exists) => Prefilter::All,
-        FieldSlot::Wildcard(scope) => {
-            Prefilter::AnyField(AnyFieldCondition::Wildcard(*scope, test.clone()))
-        }
+        FieldSlot::Wildcard(scope) => match test {
+            // Nearly every span has some attribute that passes.
+            ValuePredicate::Exists
+            | ValuePredicate::NotEquals(_)
+            | ValuePredicate::NotMatches(_) => Prefilter::All,
+            _ => Prefilter::AnyField(AnyFieldCondition::Wildcard(*scope, test.clone())),
+        },
         FieldSlot::At(field) => Prefilter::condition(field.clone(), test.clone()),
         FieldSlot::Unscoped(name) => {
             Prefilter::or([AttributeScope::Span, AttributeScope::Resource].map(|scope| {
@@ -111,8 +113,9 @@ fn test_holds(slot: &FieldSlot, test: &ValueTest) -> Prefilter {
         ValueTest::Absent => return Prefilter::All,
         ValueTest::Is(value) => ValuePredicate::Equals(Static::Bool(*value)),
         ValueTest::Match { negated: false, regex } => ValuePredicate::Matches(Arc::clone(regex)),
-        ValueTest::Present | ValueTest::Match { negated: true, .. } => ValuePredicate::Exists,
-        ValueTest::Compare(CompareOp::Ne, _) => ValuePredicate::Exists,
+        ValueTest::Match { negated: true, regex } => ValuePredicate::NotMatches(Arc::clone(regex)),
+        ValueTest::Present => ValuePredicate::Exists,
+        ValueTest::Compare(CompareOp::Ne, literal) => ValuePredicate::NotEquals(literal.clone()),
         ValueTest::Compare(CompareOp::Eq, literal) => ValuePredicate::Equals(literal.clone()),
         ValueTest::Compare(op, literal) => range_predicate(*op, literal),
     };

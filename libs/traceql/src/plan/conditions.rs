@@ -18,6 +18,9 @@ pub enum ValuePredicate {
     /// Some value (array element, event) equals this scalar; numbers compare by value across
     /// int, float and duration. Identifiers are lower-case hex digits at full width.
     Equals(Static),
+    /// Some value of a comparable type differs from this scalar. An index cannot decide this for an
+    /// array, in which the filter requires all such values to differ.
+    NotEquals(Static),
     /// Some numeric value (int, float, duration) lies within the bounds. A bound of a magnitude of
     /// 2^53 or more is inclusive and may be rounded, so that an index may convert its values to
     /// doubles: what such a bound admits need not pass the filter.
@@ -26,6 +29,8 @@ pub enum ValuePredicate {
     StringRange(Bound<Arc<str>>, Bound<Arc<str>>),
     /// Some string value matches the (already anchored) expression.
     Matches(Arc<regex::Regex>),
+    /// Some string value does not match the expression. An index cannot decide this for an array either.
+    NotMatches(Arc<regex::Regex>),
     /// Some string value contains the phrase. It is the [test](AnyFieldCondition::predicate) of a
     /// phrase on one of its fields.
     Contains(Phrase),
@@ -33,13 +38,15 @@ pub enum ValuePredicate {
 
 impl PartialEq for ValuePredicate {
     fn eq(&self, other: &ValuePredicate) -> bool {
-        use ValuePredicate::{Contains, Equals, Exists, Matches, NumberRange, StringRange};
+        use ValuePredicate::{
+            Contains, Equals, Exists, Matches, NotEquals, NotMatches, NumberRange, StringRange,
+        };
         match (self, other) {
             (Exists, Exists) => true,
-            (Equals(a), Equals(b)) => a == b,
+            (Equals(a), Equals(b)) | (NotEquals(a), NotEquals(b)) => a == b,
             (NumberRange(a, b), NumberRange(c, d)) => (a, b) == (c, d),
             (StringRange(a, b), StringRange(c, d)) => (a, b) == (c, d),
-            (Matches(a), Matches(b)) => a.as_str() == b.as_str(),
+            (Matches(a), Matches(b)) | (NotMatches(a), NotMatches(b)) => a.as_str() == b.as_str(),
             (Contains(a), Contains(b)) => a == b,
             _ => false,
         }

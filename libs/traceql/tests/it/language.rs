@@ -348,8 +348,8 @@ fn prefilters_use_what_an_index_knows() {
         ("{ 1 < span.a }", "span.a in (1, inf)"),
         ("{ span.a <= 1.5 }", "span.a in (-inf, 1.5]"),
         ("{ .a = 1 }", "(span.a = 1 or resource.a = 1)"),
-        ("{ span.a != 1 }", "span.a exists"),
-        ("{ span.a !~ `x` }", "span.a exists"),
+        ("{ span.a != 1 }", "span.a != 1"),
+        ("{ span.a !~ `x` }", "span.a !~ ^(?s:x)$"),
         ("{ span.a = nil }", "all"),
         ("{ span.a != nil }", "span.a exists"),
         ("{ !(span.a = nil) }", "span.a exists"),
@@ -407,6 +407,8 @@ fn format_condition(condition: &clew_traceql::FieldCondition) -> String {
         ValuePredicate::Equals(value) => format!("{field} = {value}"),
         ValuePredicate::Contains(phrase) => format!("{field} contains {}", phrase.text()),
         ValuePredicate::Matches(regex) => format!("{field} =~ {regex}"),
+        ValuePredicate::NotEquals(value) => format!("{field} != {value}"),
+        ValuePredicate::NotMatches(regex) => format!("{field} !~ {regex}"),
         ValuePredicate::NumberRange(low, high) => {
             format!("{field} in {}", format_range(*low, *high))
         }

@@ -131,7 +131,12 @@ fn estimate_breadth(prefilter: &Prefilter) -> u8 {
     match prefilter {
         Prefilter::None => 0,
         Prefilter::Condition(FieldCondition { field, test }) => match (field, test) {
-            (_, ValuePredicate::Exists) => 5,
+            (
+                _,
+                ValuePredicate::Exists
+                | ValuePredicate::NotEquals(_)
+                | ValuePredicate::NotMatches(_),
+            ) => 5,
             (_, ValuePredicate::Equals(Static::Status(_) | Static::Kind(_) | Static::Bool(_))) => 3,
             (ScopedField::Attribute(..) | ScopedField::Intrinsic(_), ValuePredicate::Equals(_)) => {
                 1

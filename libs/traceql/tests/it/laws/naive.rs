@@ -370,6 +370,10 @@ fn any_passes(test: &ValuePredicate, values: &[Static]) -> bool {
     values.iter().any(|value| match test {
         ValuePredicate::Exists => true,
         ValuePredicate::Equals(expected) => compare(CompareOp::Eq, value, expected) == Some(true),
+        ValuePredicate::NotEquals(other) => compare(CompareOp::Ne, value, other) == Some(true),
+        ValuePredicate::NotMatches(regex) => {
+            matches!(value, Static::String(text) if !regex.is_match(text))
+        }
         ValuePredicate::Contains(phrase) => {
             matches!(value, Static::String(text) if phrase.find(text).is_some())
         }
