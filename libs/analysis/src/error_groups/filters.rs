@@ -64,8 +64,8 @@ pub(super) fn stratum_filter(stratum: &SamplingStratum, scope: &ServiceScope) ->
             return format!("{{ {failed} }}");
         }
         SamplingStratum::AllBut(services) => {
-            // Indexes look up ranges but not negations, and it is their candidates that are
-            // sampled.
+            // It is the candidates of indexes that are sampled, and during a rolling upgrade, nodes
+            // of 0.3.0 look up ranges but not `!=`.
             let compare =
                 |op, name: &String| format!("{SERVICE_FIELD} {op} {}", Static::string(name));
             let gaps = services

@@ -270,6 +270,21 @@ fn common_matches_are_found_without_a_scan() {
 }
 
 #[test]
+fn inequalities_are_decided_without_decoding_spans() {
+    simulate(&LARGE, |mut bucket| async move {
+        let seldom = [30_000, 20_000, 10_000, 0];
+        for (filter, found) in [
+            ("name != `often`", &seldom[..]),
+            ("name !~ `of.*` && status != error && kind != server", &seldom),
+            ("status != unset || kind != unspecified || span.request.id != 1", &[]),
+        ] {
+            let cost = bucket.search_cold(&format!("{{ {filter} }}")).await;
+            assert_eq!((&*cost.found, cost.inspected.spans), (found, 0), "{filter}");
+        }
+    });
+}
+
+#[test]
 fn a_search_that_decodes_everything_reads_each_page_about_once() {
     simulate(&LARGE, |mut bucket| async move {
         // The cache holds the index, but only a few pages.

@@ -61,7 +61,7 @@ impl DiskFixture {
     async fn run_queries(&self) -> QueryResults {
         let engine = QueryEngine::new(self.deps.tasks.clone(), QueryLimits::default());
         let sources = [self.start()];
-        let found = engine.search(&sources, &plan("{ name != `` }", 5)).await.unwrap();
+        let found = engine.search(&sources, &plan("{ !(name = ``) }", 5)).await.unwrap();
         assert!(found.failed.is_empty(), "{:?}", found.failed);
         let wanted = FetchRequest {
             trace_ids: encode_ids(&[TraceId([7; 16])]).into(),
@@ -125,7 +125,7 @@ async fn corrupt_reads_are_not_cached() {
         fixture.faults.inject(BucketOperation::Get, StorageFault::Garble);
         let engine = QueryEngine::new(fixture.deps.tasks.clone(), QueryLimits::default());
         let sources = [fixture.start()];
-        let found = engine.search(&sources, &plan("{ name != `` }", 5)).await.unwrap();
+        let found = engine.search(&sources, &plan("{ !(name = ``) }", 5)).await.unwrap();
         // It is read again immediately.
         assert!(found.failed.is_empty(), "{sound}: {:?}", found.failed);
         assert_eq!(found.response.traces.len(), 5);

@@ -110,6 +110,7 @@ fn partial_matches_agree_with_decoded_spans() {
             ("{ duration > 4ns } | select(span.a, name)", true),
             ("{ } | count() = 7", true),
             ("{ } >> { }", true),
+            ("{ status != error } >> { resource.service.name !~ `shop|cart` }", true),
         ] {
             let plan = plan(query, 20);
             assert!(plan.supports_partial_matches(), "{query}");
@@ -174,7 +175,7 @@ fn ambiguous_partial_matches_fall_back_to_decoding() {
 #[test]
 fn inexact_searches_do_not_use_partial_matches() {
     for query in
-        ["{ } | by(name)", "{ span.a != 3 }", "{ trace:rootName = `x` }", "{ link.a = `x` }"]
+        ["{ } | by(name)", "{ !(span.a = 3) }", "{ trace:rootName = `x` }", "{ link.a = `x` }"]
     {
         assert!(!plan(query, 20).supports_partial_matches(), "{query}");
     }

@@ -349,7 +349,7 @@ fn prefilters_use_what_an_index_knows() {
         ("{ span.a <= 1.5 }", "span.a in (-inf, 1.5]"),
         ("{ .a = 1 }", "(span.a = 1 or resource.a = 1)"),
         ("{ span.a != 1 }", "span.a != 1"),
-        ("{ span.a !~ `x` }", "span.a !~ ^(?s:x)$"),
+        ("{ span.a !~ `x` }", r"span.a !~ \A(?s:x)\z"),
         ("{ span.a = nil }", "all"),
         ("{ span.a != nil }", "span.a exists"),
         ("{ !(span.a = nil) }", "span.a exists"),
