@@ -64,7 +64,7 @@ pub struct TablePushStats {
 }
 
 /// The fixed fields of a span, and where its remaining fields are stored. The status is only in
-/// [`MetricsColumns`], because it would take eight bytes here with its padding.
+/// [`MetricsColumns`], because adding it here would grow the struct from 56 to 64 bytes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SpanTableRow {
     pub(crate) period: TimeInterval,
@@ -81,7 +81,7 @@ pub(crate) struct SpanTableRow {
 }
 
 /// The fields that metrics queries scan, since a column takes far less memory to read than all rows.
-/// Most are also in [`SpanTableRow`], where reading all of them takes one cache miss.
+/// [`SpanTableRow`] duplicates most of them, so that reading a single span touches few cache lines.
 #[derive(Debug, Default)]
 pub(crate) struct MetricsColumns {
     /// The starts in seconds, rounded up. Zero if the span has no times, or this overflows.

@@ -64,8 +64,8 @@ pub(super) fn stratum_filter(stratum: &SamplingStratum, scope: &ServiceScope) ->
             return format!("{{ {failed} }}");
         }
         SamplingStratum::AllBut(services) => {
-            // It is the candidates of indexes that are sampled, and during a rolling upgrade, nodes
-            // of 0.3.0 look up ranges but not `!=`.
+            // The sample is drawn from index candidates. Ranges narrow these on every node, but `!=`
+            // does not on nodes that still run 0.3.0 during an upgrade.
             let compare =
                 |op, name: &String| format!("{SERVICE_FIELD} {op} {}", Static::string(name));
             let gaps = services

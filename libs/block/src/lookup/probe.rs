@@ -62,7 +62,7 @@ impl TermProbe {
         code == self.code && self.values.contains_value(value) && self.matches(value)
     }
 
-    /// Whether a value within the range also matches the pattern, and is not excluded.
+    /// Whether a value within the range matches `pattern` and does not match `excluded`.
     pub(crate) fn matches(&self, value: &[u8]) -> bool {
         let text = || std::str::from_utf8(value);
         self.pattern.as_ref().is_none_or(|pattern| text().is_ok_and(|text| pattern.is_match(text)))

@@ -18,8 +18,8 @@ pub enum ValuePredicate {
     /// Some value (array element, event) equals this scalar; numbers compare by value across
     /// int, float and duration. Identifiers are lower-case hex digits at full width.
     Equals(Static),
-    /// Some value of a comparable type differs from this scalar. An index cannot decide this for an
-    /// array, in which the filter requires all such values to differ.
+    /// Some value of a comparable type differs from this scalar. Arrays are only candidates,
+    /// because `!=` also requires that no element is equal.
     NotEquals(Static),
     /// Some numeric value (int, float, duration) lies within the bounds. A bound of a magnitude of
     /// 2^53 or more is inclusive and may be rounded, so that an index may convert its values to
@@ -29,7 +29,8 @@ pub enum ValuePredicate {
     StringRange(Bound<Arc<str>>, Bound<Arc<str>>),
     /// Some string value matches the (already anchored) expression.
     Matches(Arc<regex::Regex>),
-    /// Some string value does not match the expression. An index cannot decide this for an array either.
+    /// Some string value does not match the expression. Arrays are only candidates, because `!~`
+    /// also requires that no element matches.
     NotMatches(Arc<regex::Regex>),
     /// Some string value contains the phrase. It is the [test](AnyFieldCondition::predicate) of a
     /// phrase on one of its fields.

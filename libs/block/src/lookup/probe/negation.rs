@@ -64,7 +64,8 @@ fn probe_other_numbers(probes: &mut ProbeCollector, number: f64) {
     }
 }
 
-/// An array with an admitted element may also have the excluded one, and then does not pass.
+/// Marks the probes for array elements as inexact: `!= "a"` finds `["a", "b"]` through the term `b`,
+/// although that array does not match.
 fn with_inexact_arrays(ProbeCollector(mut probes): ProbeCollector) -> ProbePlan {
     probes.iter_mut().for_each(|probe| probe.exact &= probe.code & code::ARRAY == 0);
     ProbePlan::Probes(probes)
