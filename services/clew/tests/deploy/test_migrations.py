@@ -120,6 +120,7 @@ def test_disks_grow_around_the_running_pods(new_release):
     pytest.param("a03f1ba", "helm4", marks=pytest.mark.long),
     ("d964a46", "helm4"),
     ("06a1f13", "helm4"),
+    ("dd8f832", "helm4"),
 ])
 def test_a_released_chart_is_upgraded_and_rolled_back(commit, helm, new_release):
     release = new_release(helm, all_objects=True).install(CLUSTER, chart=released_chart(commit))

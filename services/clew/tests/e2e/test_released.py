@@ -24,7 +24,7 @@ RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
 NAMES = sorted(path.name for path in RELEASES.iterdir() if path.is_dir())
 
 # Answers that were wrong and are corrected, by release: a pattern of the difference, and why.
-CORRECTED = {"017750c": {}, "a03f1ba": {}, "d964a46": {}, "06a1f13": {}}
+CORRECTED = {"017750c": {}, "a03f1ba": {}, "d964a46": {}, "06a1f13": {}, "dd8f832": {}}
 
 
 def having(*folders):
