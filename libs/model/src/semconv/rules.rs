@@ -3,7 +3,7 @@
 /// A version of the rules that turn spans into the series of rollups.
 ///
 /// Traces are subtracted from stored rollups by counting them again, so a released version never
-/// changes. V0 to V2 are released: a new rule belongs to V3, unless it can be applied
+/// changes. V0 to V3 are released: a new rule needs a V4, unless it can be applied
 /// when sums are read. The feature level of a cluster decides which version it writes. The numbers
 /// are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
