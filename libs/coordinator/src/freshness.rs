@@ -68,6 +68,13 @@ impl ReadFreshness {
         self.0.state.lock().max_age = Some(max_age);
     }
 
+    /// Makes the remaining reads see all acknowledged spans, whatever age the request accepts.
+    pub fn require_current(&self) {
+        if let Some(max_age) = &mut self.0.state.lock().max_age {
+            *max_age = Duration::ZERO;
+        }
+    }
+
     /// The reads so far have all spans that were acknowledged before this time on the monotonic clock.
     pub fn complete_at(&self) -> Duration {
         self.0.state.lock().complete_at

@@ -44,9 +44,11 @@ impl CountQuery {
             CountQuery::Dashboard => {
                 let (hour, max_age) = (now_nanos / HOUR_NANOS * 3_600, DASHBOARD_MAX_AGE.as_secs());
                 let range = format!("start={}&end={}&step=1h", hour - 24 * 3_600, hour + 2 * 3_600);
+                // Only an estimate takes a step that has not ended from head sums. With so few spans,
+                // nothing else is estimated.
                 (
                     "{} | count_over_time() by (name)".to_owned(),
-                    format!("/api/metrics/query_range?{range}&max_age={max_age}s&q="),
+                    format!("/api/metrics/query_range?{range}&max_age={max_age}s&estimate=true&q="),
                 )
             }
             CountQuery::Promql => (

@@ -4,6 +4,7 @@
 mod estimate;
 mod from_rollups;
 mod passes;
+mod recent_steps;
 mod sampling;
 pub(crate) mod scan;
 

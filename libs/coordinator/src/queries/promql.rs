@@ -70,7 +70,7 @@ impl QueryCoordinator {
         // A query for the current time has to count all of the current minute, although some time
         // has passed since it was sent.
         let now = self.now_millis();
-        let (now, grid) = match Box::pin(self.head_sums_age(tenants)).await {
+        let (now, grid) = match Box::pin(self.choose_head_sums(tenants)).await {
             // Rates would seem to fall after the end of the sums.
             Some(age) => (now - age, grid.until(now - age)),
             None if (now - PRESENT_MILLIS..now).contains(&grid.last()) => (grid.last(), grid),
@@ -113,13 +113,21 @@ impl QueryCoordinator {
         Ok(PromqlResult { value, missing, warnings, reservation })
     }
 
-    /// The age in milliseconds of the head sums that the reads of this request will use, if any.
-    async fn head_sums_age(&self, tenants: &[TenantId]) -> Option<i64> {
-        let [tenant] = tenants else { return None };
+    /// Decides whether the reads of this request use head sums, and returns their age in milliseconds.
+    async fn choose_head_sums(&self, tenants: &[TenantId]) -> Option<i64> {
+        let freshness = ReadFreshness::current()?;
         let families = FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]);
-        let (_, complete_at) =
-            self.rollup_store.head_sums.snapshot(&self.context, tenant, families).await?;
-        ReadFreshness::current()?.record(complete_at);
+        let sums = match tenants {
+            [tenant] => self.rollup_store.head_sums.snapshot(&self.context, tenant, families).await,
+            // The sums of several tenants end at different times, but a query has only one.
+            _ => None,
+        };
+        let Some((_, complete_at)) = sums else {
+            // If a later read found sums, they would end before the query does.
+            freshness.require_current();
+            return None;
+        };
+        freshness.record(complete_at);
         i64::try_from(self.clock().monotonic().saturating_sub(complete_at).as_millis()).ok()
     }
 

@@ -1,11 +1,14 @@
 """Requests with `max_age` read head sums, which all queriers add up, and say up to when they are complete."""
 
+import functools
 import time
+import uuid
 
 import pytest
 
 from cluster import Cluster, wait_until
 from harness import http
+from ledger import Ledger, request, span
 from queued_orders import QueuedOrders
 
 QUERY = "{} | count_over_time() by (name)"
@@ -58,6 +61,52 @@ def test_head_sums_stand_in_for_heads_and_outlive_their_querier(clew, server):
     first.kill9()
     wait_until(lambda: root.get("/api/search", q="{}").headers.get("X-Clew-Partial") is None, "new leaders")
     wait_until(lambda: count_from_sums(orders, root) == expected, "head sums from another querier")
+
+
+def test_no_value_is_too_low_because_of_its_age(clew):
+    server = clew("multitenancy_enabled=true", "querier.merge_rollups_above=1", "querier.incidents.enabled=false")
+    tenants, orders = [server.as_tenant(name) for name in "ab"], QueuedOrders(90, 4)
+    orders.place(range(90), *tenants)
+    server.flush()
+    shop, both, aged = tenants[0], server.as_tenant("a|b"), {"X-Clew-Max-Age": "1m"}
+    # The range includes the present for as long as the test may take.
+    start, end, sent = orders.start, orders.end + 3_600, 0
+
+    def get(tenant, path, headers, **parameters):
+        """The response right after a new span, and whether it came from head sums."""
+        nonlocal sent
+        assert Ledger(shop).send(request([span(uuid.uuid4().bytes, b"\1" * 8, name="new")]))
+        sent += 1
+        reads = server.metric("clew_querier_head_sum_reads_total")
+        response = tenant.get(path, headers=headers, **parameters)
+        assert response.status == 200 and "X-Clew-Partial" not in response.headers, response
+        return response, server.metric("clew_querier_head_sum_reads_total") > reads
+
+    def new_spans(tenant, headers, step):
+        """The values of the new spans by the end of their step, and the other results of `get`."""
+        query = '{ name = "new" } | count_over_time()'
+        response, is_summed = get(tenant, "/api/metrics/query_range", headers, q=query, start=start, end=end, step=step)
+        (series,) = response.json()["series"]
+        values = {int(each["timestampMs"]) / 1_000: each.get("value", 0) for each in series["samples"]}
+        return values, response, is_summed
+
+    def from_sums(tenant):
+        values, response, is_summed = new_spans(tenant, aged, "1m")
+        return is_summed and (values, response)
+
+    for tenant in shop, both:
+        values, response = wait_until(functools.partial(from_sums, tenant), "steps from head sums")
+        complete_until = float(response.headers["X-Clew-Complete-Until"])
+        assert complete_until - 120 < max(values) <= complete_until
+
+    for headers, step in [(aged, "10m"), ({**aged, "FromAlert": "true"}, "1m")]:
+        values, _, _ = new_spans(shop, headers, step)
+        assert sum(values.values()) == sent, headers
+
+    calls = 'sum(increase(traces_spanmetrics_calls_total{span_name="new"}[2h]))'
+    for tenant, headers in [(both, aged), (shop, {**aged, "FromAlert": "true"})]:
+        response, _ = get(tenant, "/prometheus/api/v1/query", headers, query=calls, time=end)
+        assert float(response.json()["data"]["result"][0]["value"][1]) == pytest.approx(sent), headers
 
 
 @pytest.mark.parametrize("path", ["/api/errors?", "/api/metrics/query_range?q=%7B%7D|rate()&",

@@ -12,6 +12,7 @@ use clew_model::UnixNanos;
 use http::HeaderMap;
 
 use super::error::ApiError;
+use super::partial::is_from_alert_rule;
 use super::query_string::QueryParams;
 use crate::state::QuerierState;
 
@@ -25,9 +26,16 @@ fn parse_max_age(name: &str, text: &str) -> Result<Duration, ParamError> {
     age.ok_or_else(|| ParamError::invalid(name, text, &advice()))
 }
 
-pub(crate) fn max_age_header(headers: &HeaderMap) -> Result<Option<Duration>, ApiError> {
+/// The age that a request accepts: its `parameter`, or else its header. Alert rules accept none,
+/// although they send the settings of a data source that is meant for dashboards.
+pub(crate) fn accepted_age(
+    parameter: Option<Duration>,
+    headers: &HeaderMap,
+) -> Result<Option<Duration>, ApiError> {
     let text = headers.get(MAX_AGE_HEADER).map(|value| String::from_utf8_lossy(value.as_bytes()));
-    Ok(text.map(|text| parse_max_age(MAX_AGE_HEADER, &text)).transpose()?)
+    let header = text.map(|text| parse_max_age(MAX_AGE_HEADER, &text)).transpose()?;
+    let is_alert_rule = is_from_alert_rule(headers);
+    Ok(parameter.or(header).map(|age| if is_alert_rule { Duration::ZERO } else { age }))
 }
 
 /// Lets the reads of the running request use older data, if its parameters or else its headers allow
@@ -38,7 +46,7 @@ pub(crate) fn accept_max_age(
 ) -> Result<(), ApiError> {
     let max_age = parameters.parse_with(MAX_AGE_PARAMETER, parse_max_age)?;
     if let Some((max_age, freshness)) =
-        max_age.or(max_age_header(headers)?).zip(ReadFreshness::current())
+        accepted_age(max_age, headers)?.zip(ReadFreshness::current())
     {
         freshness.set_max_age(max_age);
     }
@@ -62,4 +70,28 @@ pub(crate) async fn report_freshness(
         }
     }
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use http::{HeaderName, HeaderValue};
+
+    use super::*;
+
+    #[test]
+    fn alert_rules_accept_no_age() {
+        let seconds = |parameter: Option<u64>, headers: &[(&'static str, &'static str)]| {
+            let headers = HeaderMap::from_iter(headers.iter().map(|(name, value)| {
+                (HeaderName::from_static(name), HeaderValue::from_static(value))
+            }));
+            let age = accepted_age(parameter.map(Duration::from_secs), &headers).unwrap();
+            age.map(|age| age.as_secs())
+        };
+        let (age, alert) = (("x-clew-max-age", "30s"), ("fromalert", "true"));
+        assert_eq!(seconds(None, &[age]), Some(30));
+        assert_eq!(seconds(Some(20), &[age, ("fromalert", "false")]), Some(20));
+        assert_eq!(seconds(None, &[age, alert]), Some(0));
+        assert_eq!(seconds(Some(20), &[("x-rule-uid", "abc")]), Some(0));
+        assert_eq!(seconds(None, &[alert]), None);
+    }
 }

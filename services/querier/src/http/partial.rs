@@ -62,7 +62,7 @@ impl PartialResponsePolicy {
 }
 
 /// Whether Grafana evaluates an alert rule.
-fn is_from_alert_rule(headers: &HeaderMap) -> bool {
+pub(crate) fn is_from_alert_rule(headers: &HeaderMap) -> bool {
     match headers.get("fromalert") {
         Some(value) => !value.as_bytes().eq_ignore_ascii_case(b"false"),
         None => headers.contains_key("x-rule-uid"),

@@ -30,13 +30,13 @@ use tonic::codec::CompressionEncoding;
 use tonic::{Code, Request, Response, Status};
 
 use super::client_options::ResponseFields;
-use super::metrics_params::{parse_grpc_instant, parse_grpc_range};
+use super::metrics_params::{for_client, parse_grpc_instant, parse_grpc_range};
 use super::params::{parse_grpc_search, parse_grpc_tag_names, parse_grpc_tag_values};
 use super::responses::{self, MetricsResult};
 use crate::config::QuerierConfig;
 use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
-use crate::http::freshness::max_age_header;
+use crate::http::freshness::accepted_age;
 use crate::http::partial::PartialResponsePolicy;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
@@ -75,7 +75,7 @@ impl StreamCaller {
             tenants: request_tenants(headers, config)?,
             partial: PartialResponsePolicy::from_headers(headers, config)?,
             fields: ResponseFields::from_headers(headers)?,
-            max_age: max_age_header(headers)?,
+            max_age: accepted_age(None, headers)?,
         })
     }
 }
@@ -303,12 +303,10 @@ impl StreamingQuerier for StreamingService {
     ) -> Result<Response<Self::MetricsQueryRangeStream>, Status> {
         let caller = self.caller(&request)?;
         let now = self.0.deps.clock.now_unix();
-        let request = parse_grpc_range(
-            request.into_inner(),
-            &self.0.limits.for_tenants(&caller.tenants),
-            now,
-        );
+        let (metadata, _, request) = request.into_parts();
+        let request = parse_grpc_range(request, &self.0.limits.for_tenants(&caller.tenants), now);
         let request = request.map_err(|error| self.refuse(&caller.tenants, error))?;
+        let request = for_client(request, metadata.as_ref());
         let (api, tenants, progress) =
             (Arc::clone(&self.0), caller.tenants.clone(), SeriesProgress::with_listener());
         let fields = caller.fields;
@@ -342,12 +340,10 @@ impl StreamingQuerier for StreamingService {
     ) -> Result<Response<Self::MetricsQueryInstantStream>, Status> {
         let caller = self.caller(&request)?;
         let now = self.0.deps.clock.now_unix();
-        let request = parse_grpc_instant(
-            request.into_inner(),
-            &self.0.limits.for_tenants(&caller.tenants),
-            now,
-        );
+        let (metadata, _, request) = request.into_parts();
+        let request = parse_grpc_instant(request, &self.0.limits.for_tenants(&caller.tenants), now);
         let request = request.map_err(|error| self.refuse(&caller.tenants, error))?;
+        let request = for_client(request, metadata.as_ref());
         let (api, tenants, progress) =
             (Arc::clone(&self.0), caller.tenants.clone(), SeriesProgress::with_listener());
         let fields = caller.fields;

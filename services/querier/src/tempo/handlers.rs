@@ -255,6 +255,7 @@ macro_rules! metrics_routes {
                 let now = api.deps.clock.now_unix();
                 let limits = api.limits.for_tenants(&context.tenants);
                 let request = metrics_params::parse_metrics(&context.parameters, &limits, now, $instant)?;
+                let request = metrics_params::for_client(request, &headers);
                 let explain = params::parse_explain(&context.parameters)?;
                 accept_max_age(&context.parameters, &headers)?;
                 let no_progress = SeriesProgress::default();

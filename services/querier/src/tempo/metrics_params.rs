@@ -5,9 +5,11 @@ use clew_coordinator::QueryConfig;
 use clew_coordinator::request::metrics::{MetricsParams, MetricsRequest, MetricsSampling};
 use clew_model::{TimeRange, UnixNanos};
 use clew_proto::tempopb;
+use http::HeaderMap;
 
 use super::params::parse_scoped_query;
 use crate::http::error::ApiError;
+use crate::http::partial::is_from_alert_rule;
 use crate::http::query_string::QueryParams;
 use crate::trace_reader::saturating_nanos;
 
@@ -33,6 +35,15 @@ pub(crate) fn parse_metrics(
         request.sampling = MetricsSampling::Estimate;
     }
     Ok(request)
+}
+
+/// The request as it is run for this client. An alert rule never gets an estimate, although its query
+/// may have been copied from a panel that allows one.
+pub(crate) fn for_client(request: MetricsRequest, headers: &HeaderMap) -> MetricsRequest {
+    match is_from_alert_rule(headers) {
+        true => MetricsRequest { sampling: MetricsSampling::Never, ..request },
+        false => request,
+    }
 }
 
 /// Converts a request for series from gRPC.

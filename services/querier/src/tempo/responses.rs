@@ -135,7 +135,7 @@ pub(crate) async fn query_metrics(
     fields: ResponseFields,
     progress: &SeriesProgress,
 ) -> Result<PartialResult<MetricsOutput>, ApiError> {
-    let counted = api.coordinator.metrics(tenants, request, progress).await;
+    let counted = api.coordinator.metrics_in_complete_steps(tenants, request, progress).await;
     let PartialResult { mut value, mut missing } =
         counted.map_err(|error| api.limits.to_api_error(tenants, error))?;
     api.limits.check_series(tenants, value.series.len())?;
