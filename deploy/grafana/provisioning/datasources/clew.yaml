@@ -41,8 +41,13 @@ datasources:
     type: prometheus
     access: proxy
     url: http://clew:3200/prometheus
+    secureJsonData:
+      httpHeaderValue1: tempo
+      httpHeaderValue2: 30s
     jsonData:
+      # As above, so that a further header has the same number in both. Grafana stops at a missing one.
+      httpHeaderName1: X-Clew-Fields
+      httpHeaderName2: X-Clew-Max-Age
       httpMethod: POST
-      customQueryParameters: max_age=30s
       timeInterval: 1m
       exemplarTraceIdDestinations: [{name: trace_id, datasourceUid: clew}]
