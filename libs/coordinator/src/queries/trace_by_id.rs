@@ -101,6 +101,15 @@ fn extend_to_spans(range: TimeRange, fragments: &[Trace]) -> Option<TimeRange> {
     (extended != range).then_some(extended)
 }
 
+/// Whether a trace can only have spans outside of `range`. Heads return their fragments for any range,
+/// so a fragment alone does not show that the range was right.
+fn is_elsewhere(fragments: &FetchedFragments, range: TimeRange) -> bool {
+    let mut summaries = fragments.traces.iter().map(Trace::summary);
+    range != TimeRange::ALL
+        && !fragments.too_large
+        && !summaries.any(|summary| range.overlaps(summary.start, summary.end))
+}
+
 impl TraceLookup {
     async fn fetch(
         &self,
@@ -153,8 +162,8 @@ impl QueryCoordinator {
         Ok(PartialResult { value: (fragments, logs), missing })
     }
 
-    /// Looks up a trace of `tenants`. If `prune` is set, only some of its spans are kept. `range`
-    /// limits the blocks to search.
+    /// Looks up a trace of `tenants`. If `prune` is set, only some of its spans are kept. Blocks outside of
+    /// `range` are only searched if it has no span of the trace.
     ///
     /// # Errors
     /// [`ServiceError`] if nothing can be read.
@@ -167,8 +176,12 @@ impl QueryCoordinator {
     ) -> BoxFuture<'a, Result<PartialResult<TraceLookupResult>, ServiceError>> {
         Box::pin(async move {
             let range = range.unwrap_or(TimeRange::ALL);
-            let PartialResult { value: (fragments, logs), missing } =
-                self.trace_fragments(tenants, id, range).await?;
+            let mut found = self.trace_fragments(tenants, id, range).await?;
+            if is_elsewhere(&found.value.0, range) {
+                drop(found);
+                found = self.trace_fragments(tenants, id, TimeRange::ALL).await?;
+            }
+            let PartialResult { value: (fragments, logs), missing } = found;
             let (cap, horizon) = (self.context.config.log_cap, self.context.config.trace_horizon.0);
             let limit = self.context.config.query.trace_bytes_max.0;
             let weight_source =

@@ -619,7 +619,7 @@ def test_data_sources_ask_for_the_labels_that_are_there():
 
 
 def test_grafana_looks_a_trace_up_by_its_id_alone():
-    """With a shift Grafana sends a range, and finds nothing outside of it; a negative shift moves it ahead."""
+    """With a shift Grafana sends a range, and may get only the part of a trace that lies in it."""
     chart = datasource(render(cases.CASES["monitoring"]))
     compose = (ROOT / "deploy/grafana/provisioning/datasources/clew.yaml").read_text()
     for text in (chart, compose):

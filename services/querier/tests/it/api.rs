@@ -74,6 +74,30 @@ async fn a_trace_in_all_its_forms() {
 }
 
 #[tokio::test]
+async fn a_trace_is_found_outside_of_the_requested_range() {
+    let cluster = TestCluster::new(1);
+    let parent = root(1, 60);
+    let late = child(&parent, 2);
+    let check = async |spans: usize| {
+        let range = "start=90000&end=90060";
+        for path in ["/api/traces/1", "/api/v2/traces/1"] {
+            let found = cluster.get(&format!("{path}?{range}")).await;
+            assert_eq!(found.text().matches("\"spanId\"").count(), spans, "{path}");
+        }
+        let outline = cluster.get(&format!("/api/v2/traces/1/outline?{range}")).await;
+        assert_eq!(outline.json(), cluster.get("/api/v2/traces/1/outline").await.json());
+        assert_eq!(cluster.get(&format!("/api/traces/2?{range}")).await.status, 404);
+    };
+    cluster.append(0, &[parent]);
+    check(1).await;
+    cluster.shards[0].flush().await.unwrap();
+    check(1).await;
+    // The span in the head must not hide the one in the block.
+    cluster.append(0, &[late]);
+    check(2).await;
+}
+
+#[tokio::test]
 async fn a_missing_trace_is_404_in_v1_and_empty_in_v2() {
     let cluster = shop_cluster(true).await;
     let v1 = cluster.get("/api/traces/abc").await;
