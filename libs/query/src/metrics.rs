@@ -151,12 +151,15 @@ impl PartialMetrics {
         })
     }
 
-    /// Lets every span count `factor` times, because they are a sample.
+    /// Turns the counts of a sample into an [estimate](PartialMetrics::is_estimate). `factors` has, for
+    /// each step, the number of spans that a counted one stands for.
     ///
     /// # Errors
     /// As [`PartialMetrics::merge`].
-    pub fn scale(&mut self, factor: u32) -> Result<(), QueryError> {
-        self.counts.scale(&self.plan, factor)
+    pub fn scale(&mut self, factors: &[f64]) -> Result<(), QueryError> {
+        self.counts.add_pending(&self.plan)?;
+        self.counts.accumulator.scale(|step| factors.get(step as usize).copied().unwrap_or(1.0));
+        Ok(())
     }
 
     /// Merges another partial result into this one.

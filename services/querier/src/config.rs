@@ -87,7 +87,8 @@ pub struct QuerierConfig {
     /// cached in the bucket. 0: never.
     pub merge_rollups_above: ByteSize,
     /// If the blocks of a time range have more spans than this, the first view of a page comes from span
-    /// metrics or from a sample, and a diagnosis may compare steps of several minutes.
+    /// metrics or from a sample, and a diagnosis may compare steps of several minutes. It also
+    /// sizes the sample of `with(sample)`.
     pub estimate_above_spans: u64,
     /// A query that meets more split traces than this is evaluated shard by shard, by all queriers.
     /// With eight times as many in one shard, it also reads a few hours at a time.

@@ -1,6 +1,7 @@
 //! Runs TraceQL metrics queries: from rollups as far as these give the same answer, and otherwise from
 //! spans. The merged counts become series.
 
+mod block_sample;
 mod estimate;
 mod from_rollups;
 mod passes;
@@ -135,15 +136,19 @@ impl MetricsRead<'_> {
         coverage: &mut SpanCoverage,
         missing: &mut MissingSources,
     ) -> ReadResult<PartialMetrics> {
-        let one_in = match self.sampling {
-            MetricsSampling::Never => None,
-            MetricsSampling::IfNeeded(one_in) => Some(one_in),
-            MetricsSampling::Estimate => return scan.estimate(store, scope, missing).await,
+        match self.sampling {
+            MetricsSampling::Never | MetricsSampling::IfNeeded(_) => {}
+            MetricsSampling::Estimate => {
+                return match Box::pin(scan.estimate_from_rollups(store, scope, missing)).await? {
+                    Some(partial) => Ok(partial),
+                    None => count_stored(scope, scan, self.sampling, coverage, missing).await,
+                };
+            }
             MetricsSampling::Exemplars => return scan.count_exemplars(scope).await,
-        };
+        }
         let Some((counted, partial)) = Box::pin(scan.count_rollups(store, scope, missing)).await?
         else {
-            return count_stored(scope, scan, one_in, coverage, missing).await;
+            return count_stored(scope, scan, self.sampling, coverage, missing).await;
         };
         let mut sum = MetricsSum::new(&scan.plan);
         sum.add(scope, vec![partial]).await?;
@@ -153,8 +158,8 @@ impl MetricsRead<'_> {
         let scan = MetricsScan { plan: scan.plan.without_rollups(), ..scan.clone() };
         for rest in [before, after] {
             if rest.start <= rest.end {
-                let part =
-                    count_stored(scope.with_range(rest), &scan, None, coverage, missing).await?;
+                let (scope, sampling) = (scope.with_range(rest), MetricsSampling::Never);
+                let part = count_stored(scope, &scan, sampling, coverage, missing).await?;
                 sum.add(scope, vec![part]).await?;
             }
         }
@@ -166,7 +171,7 @@ impl MetricsRead<'_> {
 async fn count_stored(
     scope: QueryScope<'_>,
     scan: &MetricsScan<'_>,
-    one_in: Option<u32>,
+    sampling: MetricsSampling,
     coverage: &mut SpanCoverage,
     missing: &mut MissingSources,
 ) -> ReadResult<PartialMetrics> {
@@ -175,7 +180,7 @@ async fn count_stored(
     }
     let mut scan = scan.clone();
     loop {
-        let partial = Box::pin(scan.count_or_sample(scope, one_in, missing)).await?;
+        let partial = Box::pin(scan.count_or_sample(scope, sampling, missing)).await?;
         if !scan.plan.uses_rollups() {
             coverage.add_thinned(
                 partial.thinned.covering(scope.snapshot.coverage(scope.range).thinned),

@@ -41,7 +41,7 @@ const SHORT_STEP_UNIT: u64 = 50 * MILLI;
 /// Maximum and default number of exemplars in a response.
 const EXEMPLARS_MAX: u32 = 100;
 
-/// The sample of `with(sample=true)` is one in this many.
+/// Beyond the limits of a query, `with(sample=true)` first decodes one in this many traces.
 const DEFAULT_SAMPLE_ONE_IN: u32 = 10;
 
 /// Which spans a metrics query counts.
@@ -49,7 +49,8 @@ const DEFAULT_SAMPLE_ONE_IN: u32 = 10;
 pub enum MetricsSampling {
     /// All, or the query fails.
     Never,
-    /// All if that is within its limits, and otherwise about one in this many.
+    /// All, unless the range has very many. If decoding them exceeds the limits of a query, one in this
+    /// many traces is decoded.
     IfNeeded(u32),
     /// All if they are few. Otherwise, the result is estimated from rollups or from some of the blocks.
     Estimate,

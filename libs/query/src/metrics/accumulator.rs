@@ -8,6 +8,7 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 use hashbrown::{DefaultHashBuilder, HashTable};
 
+use super::estimate::CountScaler;
 use super::partition::GroupPartition;
 use super::sketch::{Distribution, QuantileSketch, SketchBucket};
 use crate::QueryError;
@@ -146,6 +147,20 @@ impl GroupSeries {
         }
     }
 
+    #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
+    fn scale(&mut self, factor: impl Fn(u32) -> f64, fold: FoldOp) {
+        let mut scaler = CountScaler::default();
+        for (step, (at, count)) in (self.first..).zip(self.counts.iter_mut().enumerate()) {
+            let scaled = scaler.scale(*count, factor(step));
+            if fold == FoldOp::Sum && *count > 0 {
+                // By the rounded count, so that the mean stays the same.
+                self.values[at] *= scaled as f64 / *count as f64;
+            }
+            *count = scaled;
+        }
+        self.sketch.scale(factor);
+    }
+
     fn cells(&self) -> usize {
         self.counts.len() + self.values.len() + self.sketch.cells()
     }
@@ -171,6 +186,8 @@ pub(crate) struct SeriesAccumulator {
     cells: usize,
     /// Size of the groups' values in memory.
     names: usize,
+    /// Whether some counts stand for spans that were not read.
+    is_estimate: bool,
 }
 
 /// Maximum size of a cell in memory.
@@ -199,6 +216,7 @@ impl SeriesAccumulator {
             positions: HashTable::new(),
             cells: 0,
             names: 0,
+            is_estimate: false,
         }
     }
 
@@ -252,9 +270,18 @@ impl SeriesAccumulator {
         self.bounds.cells.min(fitting.unwrap_or(usize::MAX))
     }
 
-    /// An empty accumulator with the same function and limits.
+    /// The same without any groups.
     pub(super) fn empty_clone(&self) -> SeriesAccumulator {
-        SeriesAccumulator::new(self.fold, self.bounds).with_partition(self.partition)
+        let empty = SeriesAccumulator::new(self.fold, self.bounds);
+        SeriesAccumulator { partition: self.partition, is_estimate: self.is_estimate, ..empty }
+    }
+
+    pub(super) const fn is_estimate(&self) -> bool {
+        self.is_estimate
+    }
+
+    pub(super) const fn mark_as_estimate(&mut self) {
+        self.is_estimate = true;
     }
 
     pub(super) const fn fold(&self) -> FoldOp {
@@ -405,8 +432,10 @@ impl SeriesAccumulator {
             self.truncate(theirs.end());
             other.truncate(own.end());
         }
+        self.is_estimate |= other.is_estimate;
         if self.groups.is_empty() {
-            *self = SeriesAccumulator { bounds: self.bounds, partition: self.partition, ..other };
+            let SeriesAccumulator { bounds, partition, is_estimate, .. } = *self;
+            *self = SeriesAccumulator { bounds, partition, is_estimate, ..other };
             return self.narrow_to_fit();
         }
         let fold = self.fold;
@@ -431,12 +460,11 @@ impl SeriesAccumulator {
         }
     }
 
-    /// Lets every span count `factor` times.
-    pub(super) fn scale(&mut self, factor: u64) {
+    /// Lets every span count as often as the `factor` of its step says, which makes this an estimate.
+    pub(super) fn scale(&mut self, factor: impl Fn(u32) -> f64) {
+        self.is_estimate = true;
         for (.., series) in &mut self.groups {
-            series.counts.iter_mut().for_each(|count| *count = count.saturating_mul(factor));
-            series.values.iter_mut().for_each(|value| *value = self.fold.repeat(*value, factor));
-            series.sketch.scale(factor);
+            series.scale(&factor, self.fold);
         }
         self.cells = self.groups.iter().map(|(.., series)| series.cells()).sum();
     }
@@ -482,4 +510,38 @@ impl SeriesAccumulator {
 fn hash_group(group: &[LabelValue]) -> u64 {
     static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
     HASHER.hash_one(group)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn accumulator(fold: FoldOp) -> SeriesAccumulator {
+        SeriesAccumulator::new(fold, SeriesLimits { series: 10, cells: 1_000 })
+    }
+
+    #[test]
+    fn each_step_is_scaled_by_its_own_factor() {
+        for (fold, values) in [(FoldOp::Sum, [30.0, 0.0, 80.0]), (FoldOp::Max, [20.0, 0.0, 32.0])] {
+            let mut sample = accumulator(fold);
+            sample.add_steps(&[], 1, &[2, 0, 4], &[20.0, 0.0, 32.0]).unwrap();
+            sample.scale(|step| [9.0, 1.5, 9.0, 2.5][step as usize]);
+            let (_, series) = sample.groups().next().unwrap();
+            assert_eq!(series.counts, [3, 0, 10]);
+            assert_eq!(series.values, values);
+        }
+    }
+
+    #[test]
+    fn a_sum_with_an_estimate_is_an_estimate() {
+        let (mut exact, mut estimate) = (accumulator(FoldOp::Count), accumulator(FoldOp::Count));
+        exact.add(&[], 0, 0.0, 1).unwrap();
+        // A sample may well have no matching span.
+        estimate.scale(|_| 2.0);
+        assert!(!exact.is_estimate() && estimate.empty_clone().is_estimate());
+        for (mut sum, part) in [(exact.clone(), estimate.clone()), (estimate, exact)] {
+            sum.merge(part).unwrap();
+            assert!(sum.is_estimate());
+        }
+    }
 }

@@ -61,11 +61,11 @@ impl SpanAggregates {
         }
     }
 
-    /// Lets every span count `factor` times.
+    /// Lets every span count `factor` times. Above 1, this makes the result an estimate.
     pub(super) fn scale(&mut self, plan: &MetricsPlan, factor: u32) -> Result<(), QueryError> {
         if factor > 1 {
             self.add_pending(plan)?;
-            self.accumulator.scale(factor.into());
+            self.accumulator.scale(|_| factor.into());
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
-//! Estimates a metrics query from rollups, where these are close to the spans but not the same.
+//! Estimates of a metrics query: from a sample, or from rollups where these are close to the spans but
+//! not the same.
 //!
-//! Their buckets of durations stand in for those of a histogram, and their requests for root spans.
+//! The rollups' buckets of durations stand in for those of a histogram, and their requests for root spans.
 //! They also count the spans that sampling has removed, whatever the query asks for.
 
 use clew_model::semconv::ENVIRONMENT_ATTRIBUTES;
@@ -17,6 +18,32 @@ use crate::error::QueryError;
 use crate::plan::as_single_filter;
 
 const ROOT_SPANS: &str = "nestedSetParent < 0";
+
+impl PartialMetrics {
+    /// Whether it comes from a sample that has left something out, or from a [`RollupEstimator`].
+    pub const fn is_estimate(&self) -> bool {
+        self.counts.accumulator.is_estimate()
+    }
+}
+
+/// Multiplies a sequence of counts. It carries what rounding takes from one over to the next, because
+/// many counts of 1 would otherwise all be rounded the same way.
+#[derive(Debug, Default)]
+pub(super) struct CountScaler {
+    remainder: f64,
+}
+
+impl CountScaler {
+    #[allow(clippy::cast_possible_truncation, reason = "it saturates")]
+    pub(super) fn scale(&mut self, count: u64, factor: f64) -> u64 {
+        if count == 0 {
+            return 0;
+        }
+        let exact = count as f64 * factor + self.remainder;
+        self.remainder = exact - exact.round();
+        exact.round() as u64
+    }
+}
 
 /// What to read for an estimate, and how to count it.
 pub struct RollupEstimator {
@@ -74,6 +101,7 @@ impl RollupEstimator {
         };
         let mut partial = PartialMetrics::empty(&self.plan);
         (partial.counts, _) = aggregate_cells(rollup, &groups, &self.plan)?;
+        partial.counts.accumulator.mark_as_estimate();
         Ok(Some(partial))
     }
 }
@@ -99,5 +127,17 @@ fn as_operation(series: &RollupSeries) -> RollupSeries {
             precision: NamePrecision::Overflow,
             ..Default::default()
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_counts_keep_their_scaled_sum() {
+        let mut scaler = CountScaler::default();
+        let scaled = [1, 1, 0, 1, 1].map(|count| scaler.scale(count, 1.25));
+        assert_eq!(scaled, [1, 2, 0, 1, 1]);
     }
 }

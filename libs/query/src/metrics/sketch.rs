@@ -13,6 +13,7 @@ use clew_block::QuantizedDuration;
 use clew_model::log_buckets::{FLOAT_DROPPED_BITS, float_bounds, float_bucket};
 use clew_rollup::DurationHistogram;
 
+use super::estimate::CountScaler;
 use super::sample_buffer::{CompactBucket, SampleBuffer};
 
 /// Buffered samples are compacted into bucket counts once there are this many. Durations fall into
@@ -251,14 +252,14 @@ impl QuantileSketch {
         self.steps = steps.map(|(step, values)| (step.wrapping_add(offset), values)).collect();
     }
 
-    /// Lets every value count `factor` times.
-    pub(super) fn scale(&mut self, factor: u64) {
-        for distribution in self.steps.values_mut() {
+    /// Lets every value count as often as the `factor` of its step says.
+    pub(super) fn scale(&mut self, factor: impl Fn(u32) -> f64) {
+        for (step, distribution) in &mut self.steps {
             distribution.compact();
-            distribution
-                .counts
-                .iter_mut()
-                .for_each(|(_, count)| *count = count.saturating_mul(factor));
+            let (mut scaler, factor) = (CountScaler::default(), factor(*step));
+            for (_, count) in &mut distribution.counts {
+                *count = scaler.scale(*count, factor);
+            }
         }
         self.cells = self.steps.values().map(Distribution::cells).sum();
     }

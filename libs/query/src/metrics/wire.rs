@@ -39,6 +39,7 @@ impl PartialMetrics {
             ..
         } = self;
         let partition_end = accumulator.partition().map_or(0, GroupPartition::end);
+        let is_exact = !accumulator.is_estimate();
         let series = accumulator.into_groups().map(|(group, line)| {
             let GroupSeries { first, counts, values, sketch } = line;
             MetricsSeries {
@@ -57,6 +58,7 @@ impl PartialMetrics {
             partition_end,
             thinned_start_unix_nanos: thinned.start,
             thinned_end_unix_nanos: thinned.end,
+            is_exact,
             exemplars: exemplars.into_exemplars().map(encode_exemplar).collect(),
         })
     }
@@ -78,8 +80,12 @@ impl PartialMetrics {
             partition_end,
             thinned_start_unix_nanos,
             thinned_end_unix_nanos,
+            is_exact,
         } = response;
         let mut measured = PartialMetrics::empty(plan);
+        if plan.decoded_one_in() > 1 && !is_exact {
+            measured.counts.accumulator.mark_as_estimate();
+        }
         measured.counts.accumulator.truncate(partition_end);
         if measured.counts.accumulator.partition().map_or(0, GroupPartition::end) != partition_end {
             return Err(malformed_error());

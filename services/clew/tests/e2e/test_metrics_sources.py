@@ -1,5 +1,8 @@
 """TraceQL metrics are the same from spans, from rollups and from cached results. Samples say that they are."""
 
+import itertools
+import time
+
 import pytest
 
 from ledger import Ledger, request, span
@@ -61,3 +64,26 @@ def test_sample_is_exact_unless_the_scan_exceeds_its_limits(clew):
         sampled = count("span.a + span.b > 0", f"with(sample={hint})")
         assert sampled.json()["series"][0]["value"] == 3200
         assert f"estimated from a sample of one in {one_in}" in sampled.headers["X-Clew-Partial"]
+
+
+def test_unequal_blocks_are_scaled_by_their_spans(clew):
+    server = clew("querier.estimate_above_spans=10", "metastore.shards=1", "compactor.poll_interval=1h")
+    start, sizes, ids = int(time.time()) - 600, [5, 20] * 15, itertools.count(1)
+    for second, size in enumerate(sizes, 1):
+        spans = [span(next(ids).to_bytes(16, "big"), b"\1" * 8, start=(start + second) * 10**9 - 10**8, a=1)
+                 for _ in range(size)]
+        assert Ledger(server).send(request(spans))
+        server.flush()
+
+    def count(seconds, hint="", **parameters):
+        response = server.get("/api/metrics/query", q="{ span.a = 1 } | count_over_time() " + hint, start=start,
+                              end=start + seconds, **parameters)
+        body = response.json()
+        return body["series"][0]["value"], "X-Clew-Partial" in response.headers, body.get("estimated", False)
+
+    assert count(30, "with(sample=true)") == (sum(sizes), True, False)
+    assert count(30, estimate="true") == (sum(sizes), False, True)
+    assert count(30, "with(sample=true)", headers={"FromAlert": "true"}) == (sum(sizes), False, False)
+    # These are more spans than may be decoded, but the index decides them all.
+    assert count(10, "with(sample=true)") == (sum(sizes[:10]), False, False)
+    assert count(4, estimate="true") == (sum(sizes[:4]), False, False)

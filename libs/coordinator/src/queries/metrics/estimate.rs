@@ -1,4 +1,5 @@
-//! Estimates a metrics query at a cost that does not grow with the spans of its range.
+//! The parameter `estimate`: a range with many spans is estimated from rollups if these know enough,
+//! and otherwise from a [sample](super::sampling).
 
 use clew_block::StepGrid;
 use clew_model::TenantId;
@@ -18,9 +19,6 @@ use crate::rollup_cache::{RollupReader, RollupStore};
 
 /// The range of an instant query is widened to whole minutes, which rollups need, if it has this many.
 const WIDENED_MINUTES_MIN: u64 = 10;
-
-/// A sample has at least this many blocks, and this many for each step.
-const SAMPLED_BLOCKS_MIN: (usize, usize) = (8, 2);
 
 impl QueryCoordinator {
     /// The request as it is run: exact if its range has few spans, and otherwise as an estimate.
@@ -46,26 +44,8 @@ impl QueryCoordinator {
 }
 
 impl MetricsScan<'_> {
-    pub(super) async fn estimate(
-        &self,
-        store: &RollupStore,
-        scope: QueryScope<'_>,
-        missing: &mut MissingSources,
-    ) -> ReadResult<PartialMetrics> {
-        if let Some(partial) = Box::pin(self.estimate_from_rollups(store, scope, missing)).await? {
-            return Ok(partial);
-        }
-        if scope.snapshot.head_sums.is_some() {
-            return Err(ReadError::Restart);
-        }
-        let steps = self.plan.grid().count() as usize;
-        let wanted = SAMPLED_BLOCKS_MIN.0.max(SAMPLED_BLOCKS_MIN.1 * steps);
-        let blocks = scope.blocks(false, missing);
-        let one_in = u32::try_from(blocks.len() / wanted).unwrap_or(u32::MAX).max(1);
-        Box::pin(self.count_sample(scope, blocks, (one_in, one_in), missing)).await
-    }
-
-    async fn estimate_from_rollups(
+    /// `None` if rollups know too little.
+    pub(super) async fn estimate_from_rollups(
         &self,
         store: &RollupStore,
         scope: QueryScope<'_>,

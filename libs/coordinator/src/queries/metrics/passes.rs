@@ -88,6 +88,7 @@ impl QueryCoordinator {
         metrics: &MetricsRequest,
         progress: &SeriesProgress,
     ) -> Result<PartialResult<MetricsOutput>, ServiceError> {
+        let requested_grid = metrics.grid;
         let planned;
         let metrics = match metrics.sampling {
             MetricsSampling::Estimate => {
@@ -96,7 +97,7 @@ impl QueryCoordinator {
             }
             _ => metrics,
         };
-        let is_estimate = metrics.sampling == MetricsSampling::Estimate;
+        let mut is_estimate = metrics.grid != requested_grid;
         let streamed = (tenants.len() == 1 && metrics.is_monotonic()).then_some(metrics);
         let mut parts = Vec::new();
         for query in metrics.expr.queries() {
@@ -140,6 +141,8 @@ impl QueryCoordinator {
             };
             totals.missing.merge(missing);
             let (sums, sum_reservations) = totals.add_pass(&parts, partials)?;
+            is_estimate |= metrics.sampling == MetricsSampling::Estimate
+                && sums.iter().any(PartialMetrics::is_estimate);
             reservation.set(evaluator.bytes_to_add(&sums).map_err(to_service_error)?).await?;
             let add = move || evaluator.add(sums).map(|covered| (evaluator, covered));
             let covered;

@@ -1,97 +1,120 @@
-//! `with(sample=…)`: if counting all spans exceeds the limits of a query, it counts a sample instead,
-//! and says so.
+//! Bounds the work of a metrics query that allows an estimate, by `with(sample=…)` or `estimate`.
+//!
+//! The spans that the catalog lists for the range decide in advance what is left out: whole blocks, and
+//! traces that a leaf would have to decode. If that turns out to be nothing, the result is exact.
 
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{PartialMetrics, SCAN_LIMIT};
 
+use super::block_sample::{BlockExtent, BlockSample, thinning};
 use super::scan::{MetricsScan, MetricsSum};
 use crate::error::{ReadError, ReadResult, to_service_error};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{ESTIMATED, MissingSources};
+use crate::request::metrics::MetricsSampling;
 use crate::snapshot::block_ref::BlockRef;
 
-/// Each further attempt reads this many times less.
+/// `with(sample)` counts this many times `estimate_above_spans` from indexes and columns. That takes
+/// less time than decoding `estimate_above_spans`.
+const COUNTED_SPANS_FACTOR: u64 = 20;
+
+/// If a sample exceeds the limits of a query, the next one decodes this many times less.
 const THINNING_FACTOR: u32 = 10;
 
-/// The smallest sample is one in this many.
+/// No further attempt follows one that decodes one in this many traces.
 const ONE_IN_MAX: u32 = 10_000;
 
-/// Whole blocks are only left out as long as this many remain for each step.
-const BLOCKS_PER_STEP_MIN: usize = 16;
-
 impl MetricsScan<'_> {
-    /// Counts all spans if that is possible, and otherwise about one in `one_in` or fewer.
+    /// Counts all spans, or as few as `sampling` allows.
     pub(super) async fn count_or_sample(
         &self,
         scope: QueryScope<'_>,
-        one_in: Option<u32>,
+        sampling: MetricsSampling,
         missing: &mut MissingSources,
     ) -> ReadResult<PartialMetrics> {
-        let context = scope.context;
-        let Some(mut one_in) = one_in else {
-            return self.count_spans(scope, missing).await;
-        };
-        // Each attempt gets half of the time that is left.
-        let mut time = context.config.query_timeout.0 / 2;
-        let is_final = |result: &ReadResult<_>| !matches!(result, Err(ReadError::Failed(error)) if error.reason == SCAN_LIMIT);
-        let exact = context.clock.timeout(time, self.count_spans(scope, missing)).await;
-        if let Some(result) = exact.filter(is_final) {
-            return result;
-        }
-        while one_in < ONE_IN_MAX {
-            time /= 2;
-            let sampled =
-                context.clock.timeout(time, self.count_marked_sample(scope, one_in, missing)).await;
-            if let Some(result) = sampled.filter(is_final) {
-                return result;
+        let decoded_max = scope.context.config.estimate_above_spans;
+        let (counted_max, retry_one_in) = match sampling {
+            MetricsSampling::IfNeeded(one_in) => {
+                (decoded_max.saturating_mul(COUNTED_SPANS_FACTOR), one_in)
             }
-            one_in *= THINNING_FACTOR;
-        }
-        self.count_marked_sample(scope, ONE_IN_MAX, missing).await
-    }
-
-    /// Leaves out blocks if there are many, and then traces that would have to be decoded.
-    async fn count_marked_sample(
-        &self,
-        scope: QueryScope<'_>,
-        one_in: u32,
-        missing: &mut MissingSources,
-    ) -> ReadResult<PartialMetrics> {
+            MetricsSampling::Estimate => (decoded_max, THINNING_FACTOR),
+            MetricsSampling::Never | MetricsSampling::Exemplars => {
+                return self.count_spans(scope, missing).await;
+            }
+        };
         let blocks = scope.blocks(false, missing);
-        let spare = blocks.len() / (BLOCKS_PER_STEP_MIN * self.plan.grid().count() as usize);
-        let block_one_in = u32::try_from(spare).unwrap_or(u32::MAX).clamp(1, one_in);
-        let partial = self.count_sample(scope, blocks, (block_one_in, one_in), missing).await?;
-        let why = format!(
-            "counting all spans exceeds the limits of a query, so values are estimated from a sample of one in {one_in}"
-        );
-        missing.add(ESTIMATED, "with(sample)".to_owned(), why);
+        let extents = Vec::from_iter(blocks.iter().map(BlockExtent::new));
+        let sample = BlockSample::choose(&extents, *self.plan.grid(), counted_max);
+        let mut one_in = thinning(sample.sampled_spans, decoded_max);
+        let mut result = match sample.is_whole() {
+            true => Box::pin(self.decoding(scope, one_in)?.count_spans(scope, missing)).await,
+            false => Box::pin(self.count_sample(scope, &blocks, &sample, one_in, missing)).await,
+        };
+        // The catalog knows neither the spans of heads nor the size of spans.
+        while one_in < ONE_IN_MAX && exceeds_scan_limit(&result) {
+            one_in = if one_in == 1 { retry_one_in } else { one_in * THINNING_FACTOR };
+            result = Box::pin(self.count_sample(scope, &blocks, &sample, one_in, missing)).await;
+        }
+        let partial = result?;
+        // A response to `estimate` has a field for this.
+        if partial.is_estimate() && sampling != MetricsSampling::Estimate {
+            missing.add(ESTIMATED, "with(sample)".to_owned(), describe(&sample, one_in));
+        }
         Ok(partial)
     }
 
-    /// Reads one in `block_one_in` of the blocks, and decodes one in `one_in` of all traces that need it.
-    /// Each fragment of a split trace counts on its own.
-    pub(super) async fn count_sample(
+    /// The same query, for which leaves decode one in `decoded_one_in` of the traces that need it.
+    fn decoding(&self, scope: QueryScope<'_>, decoded_one_in: u32) -> ReadResult<Self> {
+        if decoded_one_in == 1 {
+            return Ok(self.clone());
+        }
+        let scan =
+            self.with_request(scope, |request| MetricsRequest { decoded_one_in, ..request })?;
+        Ok(MetricsScan { streamed: self.streamed, ..scan })
+    }
+
+    /// Reads the chosen blocks and all heads. Each fragment of a split trace counts on its own.
+    async fn count_sample(
         &self,
         scope: QueryScope<'_>,
-        blocks: Vec<BlockRef>,
-        (block_one_in, one_in): (u32, u32),
+        blocks: &[BlockRef],
+        sample: &BlockSample,
+        decoded_one_in: u32,
         missing: &mut MissingSources,
     ) -> ReadResult<PartialMetrics> {
-        let blocks = Vec::from_iter(blocks.into_iter().step_by(block_one_in as usize));
+        let chosen = blocks.iter().zip(&sample.is_chosen).filter(|(_, is_chosen)| **is_chosen);
+        let chosen = Vec::from_iter(chosen.map(|(block, _)| block.clone()));
+        let scan = self.with_request(scope, |request| MetricsRequest {
+            decoded_one_in,
+            without_rollups: true,
+            ..request
+        })?;
         let mut sum = MetricsSum::new(&self.plan);
-        for (blocks, has_heads, factor) in [(&blocks[..], false, block_one_in), (&[], true, 1)] {
-            let decoded_one_in = one_in / factor;
-            let scan = self.with_request(scope, |request| MetricsRequest {
-                decoded_one_in,
-                without_rollups: true,
-                ..request
-            })?;
+        for (blocks, has_heads) in [(&chosen[..], false), (&[], true)] {
             let heads = scope.snapshot.with_sources(Vec::new(), |_| has_heads);
             let mut part =
                 scan.query_leaves(scope.with_snapshot(&heads), &scan.plan, blocks, missing).await?;
-            part.scale(factor).map_err(to_service_error)?;
+            if !has_heads {
+                part.scale(&sample.factors).map_err(to_service_error)?;
+            }
             sum.add(scope, vec![part]).await?;
         }
         Ok(sum.partial)
     }
+}
+
+fn exceeds_scan_limit(result: &ReadResult<PartialMetrics>) -> bool {
+    matches!(result, Err(ReadError::Failed(error)) if error.reason == SCAN_LIMIT)
+}
+
+/// What an estimate is based on.
+fn describe(sample: &BlockSample, decoded_one_in: u32) -> String {
+    let traces = format!("one in {decoded_one_in} of the traces that have to be decoded");
+    let percent = (100.0 * sample.sampled_spans / sample.all_spans).ceil();
+    let basis = match (sample.is_whole(), decoded_one_in) {
+        (true, _) => traces,
+        (false, 1) => format!("blocks with {percent} % of the spans"),
+        (false, _) => format!("blocks with {percent} % of the spans, and at least {traces}"),
+    };
+    format!("the range has too many spans, so values are estimated from a sample of {basis}")
 }
