@@ -40,7 +40,7 @@ use crate::error::LoadtestError;
 use crate::ledger::Ledger;
 use crate::local_server::{LocalServer, ServerSetup};
 use crate::measure::{ReadKind, ResourceUsage, RunStats};
-use crate::queries::{QueryClassCost, QueryTimer, RepeatCounts, measure};
+use crate::queries::{QueryClassCost, QueryTimer, RepeatCounts, measure, measure_drilldown};
 use crate::send::{RunContext, SendLimit, SendOutcome, SendPlan, SendRate};
 use crate::target::{RequestOptions, TempoClient};
 use crate::verify::{GroundTruth, VerifyOptions};
@@ -285,7 +285,13 @@ impl BenchRun<'_> {
         let timer = QueryTimer { process, repeats, clock: &self.deps.clock };
         let on_progress = |class: &str| progress(&format!("querying {source}: {class}"));
         let series = truth.series(&self.deps.tasks).await?;
-        measure(truth, &tempo, timer, verify_options, &series, on_progress).await
+        let (mut costs, mut findings) =
+            measure(truth, &tempo, timer, verify_options, &series, on_progress).await?;
+        progress(&format!("querying {source}: Traces Drilldown"));
+        let (screen_costs, screen_findings) = measure_drilldown(truth, &tempo, timer).await?;
+        costs.extend(screen_costs);
+        findings.append(screen_findings);
+        Ok((costs, findings))
     }
 
     fn tempo(&self, server: &LocalServer) -> Result<TempoClient, LoadtestError> {

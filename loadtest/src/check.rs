@@ -17,7 +17,7 @@ pub use self::by_id::{ExpectedTrace, compare_trace, contains_span, is_absent};
 pub use self::order::SearchOrder;
 pub use self::search::{ExpectedSummaryIndex, compare_search, contains_trace};
 pub use self::series::compare_series;
-pub(crate) use self::series::sum_samples;
+pub(crate) use self::series::{sum_all_samples, sum_samples};
 pub use self::tags::{compare_names, compare_values};
 
 /// How many mismatches per subject are kept in full. All are counted.

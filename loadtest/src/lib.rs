@@ -15,6 +15,7 @@
 
 pub mod bench;
 pub mod check;
+mod drilldown;
 pub mod error;
 pub mod expect;
 pub mod fleet;

@@ -8,13 +8,14 @@ use clew_workload::TraceWave;
 use serde::Serialize;
 
 use crate::check::{
-    ExpectedSummaryIndex, Mismatches, compare_names, compare_search, compare_series, compare_trace,
-    compare_values, is_absent,
+    ExpectedSummaryIndex, Mismatches, SearchOrder, compare_names, compare_search, compare_series,
+    compare_trace, compare_values, is_absent,
 };
+use crate::drilldown::{DrilldownScreen, ExpectedScreen, screen_name};
 use crate::error::LoadtestError;
 use crate::expect::{ExpectedDurations, SeriesClass, VALUE_TAGS};
 use crate::measure::{LatencyHistogram, LatencySummary, ProcessMonitor};
-use crate::target::{TempoClient, TempoResponse};
+use crate::target::{QueryTransport, TempoClient, TempoResponse};
 use crate::verify::{GroundTruth, VerifyOptions};
 
 /// Steps per metrics query, about as many as Grafana requests.
@@ -125,6 +126,27 @@ pub async fn measure(
     }
     progress("attribute names and values");
     measure_tags(&mut bench, truth, tempo).await?;
+    Ok((bench.costs, bench.findings))
+}
+
+/// Measures the first screen of Traces Drilldown as one query, over each transport. Not every server
+/// streams on the port of its API, so this is apart from [`measure`].
+pub(crate) async fn measure_drilldown(
+    truth: &GroundTruth,
+    tempo: &TempoClient,
+    timer: QueryTimer<'_>,
+) -> Result<(Vec<QueryClassCost>, Mismatches), LoadtestError> {
+    let mut bench = QueryBench { timer, costs: Vec::new(), findings: Mismatches::default() };
+    let expected = &ExpectedScreen::new(truth);
+    for transport in QueryTransport::ALL {
+        let open = |_| async move {
+            let screen = DrilldownScreen::open(tempo, transport, truth.range).await?;
+            let wrong = expected.compare(&screen, SearchOrder::Newest);
+            Ok((screen.slowest().clone(), "the six requests of the first screen".to_owned(), wrong))
+        };
+        let services = expected.exact_counts() as u64;
+        bench.measure_class(screen_name(transport), services, 1, open).await?;
+    }
     Ok((bench.costs, bench.findings))
 }
 

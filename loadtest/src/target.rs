@@ -6,6 +6,7 @@ mod grpc;
 mod http;
 mod otlp;
 mod outcome;
+mod streaming;
 mod tempo;
 
 use std::time::Duration;
@@ -14,7 +15,7 @@ pub use self::compression::Compression;
 pub(crate) use self::delivery::RetryingExporter;
 pub use self::otlp::{OtlpExporter, Protocol};
 pub use self::outcome::ExportOutcome;
-pub(crate) use self::tempo::SPANS_PER_SET;
+pub(crate) use self::tempo::{GrafanaQuery, QueryTransport, SPANS_PER_SET};
 pub use self::tempo::{SecondsRange, TempoClient, TempoResponse};
 
 /// What every request to the server has in common.

@@ -14,6 +14,7 @@ use crate::check::{
     ExpectedSummaryIndex, ExpectedTrace, Mismatches, SearchOrder, compare_names, compare_search,
     compare_trace, compare_values, is_absent,
 };
+use crate::drilldown::{DrilldownScreen, ExpectedScreen, screen_name};
 use crate::error::LoadtestError;
 use crate::expect::{
     ExpectedDurations, ExpectedResults, ExpectedSummary, QueryClass, SeriesClass, VALUE_TAGS,
@@ -21,7 +22,7 @@ use crate::expect::{
 };
 use crate::ledger::Ledger;
 use crate::production::verify_counts;
-use crate::target::{SecondsRange, TempoClient};
+use crate::target::{QueryTransport, SecondsRange, TempoClient};
 
 /// The number of concurrent requests.
 const IN_FLIGHT: usize = 8;
@@ -224,8 +225,26 @@ pub async fn verify(
     if truth.ledger.data_set.production.is_some() {
         progress("metrics and SLOs");
         verify_counts(truth, tempo, &mut verified).await?;
+        progress("Traces Drilldown");
+        verify_drilldown(truth, tempo, verify_options.order, &mut verified).await?;
     }
     Ok(verified)
+}
+
+async fn verify_drilldown(
+    truth: &GroundTruth,
+    tempo: &TempoClient,
+    order: SearchOrder,
+    verified: &mut VerifyReport,
+) -> Result<(), LoadtestError> {
+    let expected = ExpectedScreen::new(truth);
+    for transport in QueryTransport::ALL {
+        let screen = DrilldownScreen::open(tempo, transport, truth.range).await?;
+        let name = screen_name(transport);
+        verified.findings.record(name, "its first screen", expected.compare(&screen, order));
+        verified.exact_counts.insert(name, expected.exact_counts());
+    }
+    Ok(())
 }
 
 /// Compares the numbers of spans and errors in the rollups of the first tenant with the ledger. The

@@ -49,6 +49,7 @@ pub(super) fn query_goal(class: &str) -> Option<Goal> {
         "comparison of failed spans" => goal(250.0, 100.0),
         "attribute names" => goal(5.0, 1.0),
         "attribute values" => goal(1.0, 0.5),
+        "Drilldown over HTTP" | "Drilldown over gRPC" => goal(400.0, 120.0),
         _ => None,
     }
 }

@@ -254,6 +254,7 @@ mod tests {
             root_name: Arc::from("GET /"),
             spans: 3,
             errors: 1,
+            is_root_failed: false,
             is_acked,
         }
     }

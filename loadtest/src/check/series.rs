@@ -75,6 +75,26 @@ pub(crate) fn sum_samples(
     Ok(sums)
 }
 
+/// The sums of all steps by the value of `label`, and whether they are an estimate for
+/// `with(sample)`. Fails if the response is incomplete for another reason.
+pub(crate) fn sum_all_samples(
+    label: &str,
+    status: StatusCode,
+    body: &[u8],
+) -> Result<(BTreeMap<String, f64>, bool), String> {
+    let response: QueryRangeBody = parse_json(status, body)?;
+    let (is_partial, message) = (response.status.is_some(), response.message.unwrap_or_default());
+    if is_partial && !message.split("; ").all(|reason| reason.starts_with("with(sample)")) {
+        return Err(format!("partial: {message}"));
+    }
+    let mut sums = BTreeMap::<String, f64>::new();
+    for series in &response.series {
+        let sum: f64 = series.samples.iter().map(|sample| sample.value).sum();
+        *sums.entry(series.label(label).unwrap_or_default()).or_default() += sum;
+    }
+    Ok((sums, is_partial))
+}
+
 /// The differences between a metrics response and the expected series. `step` is in seconds.
 pub fn compare_series(
     class: &SeriesClass,

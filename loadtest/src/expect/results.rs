@@ -31,6 +31,7 @@ pub struct ExpectedSummary {
     pub spans: u32,
     /// Failed spans.
     pub errors: u32,
+    pub is_root_failed: bool,
     /// False if some of its spans were exported with an unknown result. Such traces are not
     /// checked.
     pub is_acked: bool,
@@ -229,6 +230,7 @@ impl<'a> ExpectationCollector<'a> {
             root_name: self.intern(&root.name),
             spans: u32::try_from(trace.spans.len()).unwrap_or(u32::MAX),
             errors: u32::try_from(errors).unwrap_or(u32::MAX),
+            is_root_failed: root.status == 2,
             is_acked,
         };
         self.results.traces.push(facts);

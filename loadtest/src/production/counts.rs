@@ -19,6 +19,8 @@ pub(super) fn minute_of(unix_nanos: u64) -> u64 {
 pub(super) enum CountedMetric {
     Spans,
     FailedSpans,
+    RootSpans,
+    FailedRootSpans,
     Calls,
     FailedCalls,
     Requests(RequestClass),
@@ -136,6 +138,8 @@ fn service_metrics(
     let metrics = [
         (CountedMetric::Spans, true),
         (CountedMetric::FailedSpans, failed),
+        (CountedMetric::RootSpans, span.parent.is_none()),
+        (CountedMetric::FailedRootSpans, span.parent.is_none() && failed),
         (CountedMetric::Requests(RequestClass::All), is_request),
         (CountedMetric::Requests(RequestClass::Successful), is_request && !failed),
         (CountedMetric::Requests(RequestClass::Fast), is_request && !failed && is_fast),
@@ -288,7 +292,10 @@ impl LiveCounts {
             }
             for increment in request.increments {
                 let must_count = match increment.metric {
-                    CountedMetric::Spans | CountedMetric::FailedSpans => true,
+                    CountedMetric::Spans
+                    | CountedMetric::FailedSpans
+                    | CountedMetric::RootSpans
+                    | CountedMetric::FailedRootSpans => true,
                     CountedMetric::Calls | CountedMetric::FailedCalls => !self.has_failed,
                     CountedMetric::Requests(_) => {
                         increment.minutes.0 + LATE_MINUTES_MAX > minute_of(now_unix_nanos) + 1

@@ -9,18 +9,25 @@ use clew_workload::ServiceTopology;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use super::counts::LiveCounts;
+use super::counts::{CountedMetric, LiveCounts};
 use super::panels::{DashboardPanel, PanelQuery, compare_counts, to_seconds};
 use super::slos::SloSet;
 use crate::check::{Mismatches, parse_json};
+use crate::drilldown::{DrilldownScreen, RootCounts, screen_name};
 use crate::error::LoadtestError;
+use crate::fleet::promql::TotalsByLabels;
 use crate::measure::{LatencyHistogram, LatencySummary};
-use crate::target::{TempoClient, TempoResponse};
+use crate::target::{QueryTransport, TempoClient, TempoResponse};
 use crate::verify::{GroundTruth, VerifyReport};
 
 /// The pause between two refreshes.
 const REFRESH_PAUSE: Duration = Duration::from_secs(10);
 const RANGE_MINUTES: u64 = 15;
+
+/// The default range of Traces Drilldown.
+const DRILLDOWN_MINUTES: u64 = 30;
+/// Its steps are aligned to multiples of their length, so they reach up to this far beyond the range.
+const DRILLDOWN_MARGIN_MINUTES: u64 = 3;
 
 /// What the dashboard saw during ingest.
 #[derive(Debug, Clone, Default, Serialize)]
@@ -93,6 +100,28 @@ impl<'a> Dashboard<'a> {
             });
         }
         self.refresh_uncounted(&minutes).await;
+        for transport in QueryTransport::ALL {
+            self.refresh_drilldown(transport, last).await;
+        }
+    }
+
+    /// Head sums cannot answer these queries, so their counts are current despite `max_age`.
+    async fn refresh_drilldown(&mut self, transport: QueryTransport, last: u64) {
+        let (topology, counts) = (self.topology, self.counts);
+        let first = last.saturating_sub(DRILLDOWN_MINUTES - 1);
+        let covered =
+            first.saturating_sub(DRILLDOWN_MARGIN_MINUTES)..=last + DRILLDOWN_MARGIN_MINUTES;
+        let minutes = first..=last;
+        let lower = root_counts(|metric| counts.lock().bounds.lower(topology, metric, &minutes));
+        let screen = DrilldownScreen::open(self.client, transport, to_seconds(&minutes)).await;
+        let upper = root_counts(|metric| counts.lock().bounds.upper(topology, metric, &covered));
+        let name = screen_name(transport);
+        match screen {
+            Ok(screen) => self.record(name, Ok(screen.slowest().clone()), |_| {
+                screen.compare_counts(&lower, &upper)
+            }),
+            Err(error) => self.record_incomplete(name, error.to_string()),
+        }
     }
 
     /// Runs the queries whose results have no bounds while traces are still arriving.
@@ -123,11 +152,20 @@ impl<'a> Dashboard<'a> {
                 self.latencies.entry(name).or_default().record(response.latency);
                 self.report.findings.record(name, &response.uri, differences);
             }
-            Err(reason) => {
-                let time = format!("at Unix time {}", self.client.clock().now_unix().as_seconds());
-                self.report.incomplete.record(name, &time, vec![reason]);
-            }
+            Err(reason) => self.record_incomplete(name, reason),
         }
+    }
+
+    fn record_incomplete(&mut self, name: &str, reason: String) {
+        let time = format!("at Unix time {}", self.client.clock().now_unix().as_seconds());
+        self.report.incomplete.record(name, &time, vec![reason]);
+    }
+}
+
+fn root_counts(totals: impl Fn(CountedMetric) -> TotalsByLabels) -> RootCounts {
+    RootCounts {
+        all: totals(CountedMetric::RootSpans),
+        failed: totals(CountedMetric::FailedRootSpans),
     }
 }
 

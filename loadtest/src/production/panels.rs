@@ -171,7 +171,7 @@ impl PanelQuery<'_> {
 }
 
 /// The counts that are out of bounds. A missing series has the count 0.
-pub(super) fn compare_counts(
+pub(crate) fn compare_counts(
     found: &TotalsByLabels,
     lower: &TotalsByLabels,
     upper: &TotalsByLabels,

@@ -1,4 +1,4 @@
-//! The Tempo HTTP API of the server under test.
+//! The Tempo API of the server under test.
 
 use std::time::Duration;
 
@@ -14,15 +14,63 @@ use serde_json::{Value, json};
 
 use super::RequestOptions;
 use super::http::TargetHttpClient;
+use super::streaming::StreamingClient;
 use crate::error::LoadtestError;
 
 /// The number of spans per span set that searches request.
 pub(crate) const SPANS_PER_SET: usize = 3;
 
+/// The header of the provisioned data source that lets results be older.
+const MAX_AGE_HEADER: (&str, &str) = ("X-Clew-Max-Age", "30s");
+
+/// How Grafana sends its queries, depending on `streamingEnabled`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum QueryTransport {
+    Http,
+    Grpc,
+}
+
+impl QueryTransport {
+    pub(crate) const ALL: [QueryTransport; 2] = [Self::Http, Self::Grpc];
+}
+
+/// A query that Grafana can send over either transport.
+#[derive(Debug, Clone)]
+pub(crate) enum GrafanaQuery {
+    /// `step` is in seconds.
+    Metrics {
+        query: String,
+        step: u64,
+    },
+    Search {
+        query: String,
+        limit: u32,
+        spans_per_span_set: u32,
+    },
+    TagNames,
+}
+
+impl GrafanaQuery {
+    fn path(&self, SecondsRange { start, end }: SecondsRange) -> String {
+        let encode = |query: &str| utf8_percent_encode(query, NON_ALPHANUMERIC).to_string();
+        let route = match self {
+            Self::Metrics { query, step } => {
+                format!("/api/metrics/query_range?q={}&step={step}s&", encode(query))
+            }
+            Self::Search { query, limit, spans_per_span_set } => {
+                format!("/api/search?q={}&limit={limit}&spss={spans_per_span_set}&", encode(query))
+            }
+            Self::TagNames => "/api/v2/search/tags?".to_owned(),
+        };
+        format!("{route}start={start}&end={end}")
+    }
+}
+
 /// A client for the query API.
 #[derive(Clone)]
 pub struct TempoClient {
     client: TargetHttpClient,
+    streams: StreamingClient,
     request_options: RequestOptions,
     clock: Clock,
 }
@@ -68,7 +116,8 @@ impl TempoClient {
         request_options: RequestOptions,
         clock: Clock,
     ) -> Result<TempoClient, LoadtestError> {
-        Ok(TempoClient { client: TargetHttpClient::new(address)?, request_options, clock })
+        let (client, streams) = (TargetHttpClient::new(address)?, StreamingClient::new(address)?);
+        Ok(TempoClient { client, streams, request_options, clock })
     }
 
     pub(crate) fn clock(&self) -> &Clock {
@@ -118,6 +167,31 @@ impl TempoClient {
         let path =
             format!("/api/metrics/query_range?q={query}&start={start}&end={end}&step={step}");
         self.get(tenant, &path, "application/json").await
+    }
+
+    /// A query of the first tenant, as Grafana's provisioned data source sends it. A stream that fails
+    /// gets the status 500.
+    pub(crate) async fn query_as_grafana(
+        &self,
+        transport: QueryTransport,
+        query: &GrafanaQuery,
+        range: SecondsRange,
+    ) -> Result<TempoResponse, LoadtestError> {
+        let mut grafana = self.clone();
+        let (name, value) = MAX_AGE_HEADER;
+        grafana.request_options.headers.push((name.to_owned(), value.to_owned()));
+        let path = query.path(range);
+        if transport == QueryTransport::Http {
+            return grafana.get(0, &path, "application/json").await;
+        }
+        let response = async {
+            let stream = self.streams.send(query, range, grafana.request_options.headers(0));
+            Ok(match Box::pin(stream).await {
+                Ok(body) => (StatusCode::OK, body.to_string().into()),
+                Err(status) => (StatusCode::INTERNAL_SERVER_ERROR, status.to_string().into()),
+            })
+        };
+        self.timed(format!("the stream for {}", self.client.uri(&path)), response).await
     }
 
     /// A PromQL query at a time in seconds since the epoch.
@@ -221,16 +295,27 @@ impl TempoClient {
             document.map(|_| ("content-type".to_owned(), "application/json".to_owned()));
         let headers = self.request_options.headers(tenant).chain([accept]).chain(content_type);
         let body = document.map_or_else(Bytes::new, |document| document.to_string().into());
+        let response = async {
+            let response = self.client.send(method, path, headers, body).await?;
+            Ok((response.status, response.body))
+        };
+        self.timed(uri, response).await
+    }
+
+    async fn timed(
+        &self,
+        uri: String,
+        response: impl Future<Output = Result<(StatusCode, Bytes), String>>,
+    ) -> Result<TempoResponse, LoadtestError> {
         let sent = self.clock.monotonic();
-        let response = self.client.send(method, path, headers, body);
         let timeout = self.request_options.timeout;
         let response = match self.clock.timeout(timeout, response).await {
             None => Err(format!("no response within {timeout:?}")),
             Some(response) => response,
         };
-        let response =
+        let (status, body) =
             response.map_err(|reason| LoadtestError::NoResponse { uri: uri.clone(), reason })?;
         let latency = self.clock.monotonic().saturating_sub(sent);
-        Ok(TempoResponse { status: response.status, body: response.body, latency, uri })
+        Ok(TempoResponse { status, body, latency, uri })
     }
 }

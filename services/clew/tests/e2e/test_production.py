@@ -28,7 +28,8 @@ def assert_exact(report, slos):
     assert verified["closed"] and verified["spans"] == sent["spans_acked"] > 0
     assert sent["attempts_retried"] > 0
     counts = verified["exact_counts"]
-    assert len(counts) == 8 and all(counts.values()), counts
+    assert len(counts) == 10 and all(counts.values()), counts
+    assert {"Drilldown over HTTP", "Drilldown over gRPC"} < set(counts)
     assert counts["round of SLOs"] == 2 * slos
     assert set(counts) < set(report["dashboard"]["latencies"])
 
