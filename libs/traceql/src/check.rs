@@ -140,7 +140,7 @@ fn check_nil_comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> T
     Ok(())
 }
 
-fn always_present(field: &FieldRef) -> bool {
+pub(crate) fn always_present(field: &FieldRef) -> bool {
     match field {
         FieldRef::Intrinsic { .. } => true,
         FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {

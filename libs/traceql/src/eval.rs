@@ -28,6 +28,7 @@ pub use self::choice::EVENT_LINK_PAIRS_MAX;
 use self::choice::{
     EventLinkSearch, check_pair_limit, event_positions, link_positions, plan_event_link_search,
 };
+pub(crate) use self::compile::{compile_predicate, compile_value};
 pub use self::highlight::{HIGHLIGHTS_MAX, Highlighter};
 use self::predicate::all_hold;
 pub use self::predicate::{EventLinkCursor, SpanValues};

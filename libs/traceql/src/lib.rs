@@ -23,6 +23,7 @@ mod error;
 pub mod eval;
 mod field;
 mod lexer;
+mod normalize;
 mod parser;
 mod pattern;
 mod phrase;

@@ -13,6 +13,11 @@ pub fn referenced_fields(query: &Query) -> Vec<FieldRef> {
 }
 
 impl Query {
+    /// The fields that it reads or shows, as [`FieldExpr::fields`] lists them.
+    pub fn fields(&self) -> Vec<FieldRef> {
+        ReferencedFields::from_query(self).with_phrase_fields()
+    }
+
     /// Whether its result can depend on events, and so on log records.
     pub fn reads_events(&self) -> bool {
         let found = ReferencedFields::from_query(self);
@@ -38,15 +43,7 @@ impl FieldExpr {
     pub fn fields(&self) -> Vec<FieldRef> {
         let mut found = ReferencedFields::default();
         found.visit_expr(self);
-        if found.has_phrase {
-            for intrinsic in [Intrinsic::Name, Intrinsic::StatusMessage, Intrinsic::EventName] {
-                found.visit_field(&FieldRef::intrinsic(intrinsic));
-            }
-            for scope in AttributeScope::ALL {
-                found.visit_field(&FieldRef::attribute(Some(scope), WILDCARD));
-            }
-        }
-        found.fields
+        found.with_phrase_fields()
     }
 }
 
@@ -65,6 +62,18 @@ impl ReferencedFields {
             QueryBody::Metrics(metrics) => found.visit_metrics(metrics),
         }
         found
+    }
+
+    fn with_phrase_fields(mut self) -> Vec<FieldRef> {
+        if self.has_phrase {
+            for intrinsic in [Intrinsic::Name, Intrinsic::StatusMessage, Intrinsic::EventName] {
+                self.visit_field(&FieldRef::intrinsic(intrinsic));
+            }
+            for scope in AttributeScope::ALL {
+                self.visit_field(&FieldRef::attribute(Some(scope), WILDCARD));
+            }
+        }
+        self.fields
     }
 
     fn visit_field(&mut self, field: &FieldRef) {

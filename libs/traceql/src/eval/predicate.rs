@@ -199,7 +199,7 @@ impl Predicate {
     }
 
     /// Whether evaluation can end in an error.
-    pub(super) fn can_fail(&self) -> bool {
+    pub(crate) fn can_fail(&self) -> bool {
         match self {
             Predicate::Const(_) | Predicate::Phrase(_) | Predicate::Tests { .. } => false,
             Predicate::All(terms) | Predicate::Any(terms) => terms.iter().any(Predicate::can_fail),

@@ -136,6 +136,24 @@ proptest! {
     }
 
     #[test]
+    fn the_normal_form_of_a_filter_matches_the_same_spans(
+        expr in tree::filter(&tree::small_leaves()),
+        spans in prop::collection::vec(span::stored_span(), 1..4),
+    ) {
+        if parse(&format!("{{ {expr} }}")).is_ok() {
+            let normal = expr.normalized();
+            prop_assert_eq!(&normal.normalized(), &normal, "{}", expr);
+            prop_assert!(parse(&format!("{{ {normal} }}")).is_ok(), "{} -> {}", expr, normal);
+            for span in &spans {
+                if let Ok(expected) = naive::matches(&expr, span) {
+                    let matches = SpanFilter::new(&normal).matches(span);
+                    prop_assert_eq!(matches, Ok(expected), "{} -> {}", expr, normal);
+                }
+            }
+        }
+    }
+
+    #[test]
     fn a_tag_filter_keeps_what_the_query_matches(
         expr in tree::filter(&tree::small_leaves()),
         span in span::any_span(),

@@ -197,3 +197,16 @@ pub(crate) fn any_span() -> impl Strategy<Value = Span> {
             Span { span, resource, instrumentation, intrinsics, events, links, parent }
         })
 }
+
+/// A span with the intrinsics that every stored span has. OTLP cannot leave these out.
+pub(crate) fn stored_span() -> impl Strategy<Value = Span> {
+    any_span().prop_map(|mut span| {
+        for intrinsic in SPAN_INTRINSICS.iter().copied().filter(|of| *of != Intrinsic::RootName) {
+            if span.intrinsics.iter().all(|(known, _)| *known != intrinsic) {
+                span.intrinsics
+                    .extend(intrinsic_value(intrinsic, 0).map(|value| (intrinsic, value)));
+            }
+        }
+        span
+    })
+}
