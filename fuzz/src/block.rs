@@ -52,6 +52,7 @@ fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
         text_index: true,
         span_sizes: true,
         nesting: true,
+        verified_roots: true,
     };
     let meta = BlockMeta {
         tenant: TenantId::parse("a").unwrap(),

@@ -186,12 +186,7 @@ pub(crate) struct ColumnChunk {
 impl ColumnChunk {
     /// Verifies and reads the chunk of the page that `entry` describes.
     pub(crate) fn parse(bytes: &Bytes, entry: &PageEntry) -> Result<ColumnChunk, BlockError> {
-        verify_checksum(SECTION, bytes, entry.columns_crc32c)?;
-        let rows = entry.rows;
-        let ids_length = (rows as usize).saturating_mul(ID_BYTES);
-        if ids_length > bytes.len() {
-            return Err(BlockError::corrupt(SECTION, "it ends too early"));
-        }
+        let (rows, ids_length) = (entry.rows, size_of_val(read_span_ids(bytes, entry)?));
         let (ids, rest) = (bytes.slice(..ids_length), bytes.slice(ids_length..));
         let [times, numbers]: [fn(&Bytes, u32) -> _; 2] = match entry.version {
             FormatVersion::V2 => [PackedColumn::parse, PackedColumn::parse],
@@ -321,6 +316,16 @@ impl ColumnChunk {
         let at = rows.binary_search_by_key(&row, |row| u32::from_le_bytes(*row)).ok()?;
         self.external_parent_ids.as_chunks::<ID_BYTES>().0.get(at).copied()
     }
+}
+
+/// Verifies the chunk of a page, and returns the IDs of its spans. This decodes nothing.
+///
+/// # Errors
+/// [`BlockError::Corrupt`].
+pub fn read_span_ids<'a>(chunk: &'a [u8], entry: &PageEntry) -> Result<&'a [[u8; 8]], BlockError> {
+    verify_checksum(SECTION, chunk, entry.columns_crc32c)?;
+    let ids = chunk.as_chunks().0.get(..entry.rows as usize);
+    ids.ok_or_else(|| BlockError::corrupt(SECTION, "it ends too early"))
 }
 
 /// Parses the rows and IDs of external parents, and returns the bytes after them.

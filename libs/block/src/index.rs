@@ -11,6 +11,7 @@ mod locator;
 mod parts;
 pub(crate) mod postings;
 mod searcher;
+pub(crate) mod span_columns;
 mod write;
 
 use std::ops::{Bound, ControlFlow, Range};

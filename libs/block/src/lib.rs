@@ -38,7 +38,7 @@ mod writer;
 
 pub use columns::quantized_duration::QuantizedDuration;
 pub use columns::step_grid::{NO_STEP, StepGrid};
-pub use columns::{BlockColumns, ParentLocation};
+pub use columns::{BlockColumns, ParentLocation, read_span_ids};
 pub use encoding::simd::with_simd_dispatch;
 pub use error::BlockError;
 pub use format::compaction_meta::{CompactionMeta, ShardLogRange};
@@ -54,6 +54,7 @@ pub use format::trace_index::{
     TRACE_INDEX_BLOCKS_MAX, TraceIndexEntry, TraceIndexLayout, TraceIndexPage, TraceIndexWriter,
 };
 pub use format::trace_table::{TraceEntry, TraceExtent, TraceTable};
+pub use index::span_columns::SpanColumns;
 pub use index::{BlockSearcher, IndexPart, OpenIndexPart, PartCache};
 pub use lookup::any_field::AnyFieldLookup;
 pub use lookup::row_values::{BorrowedValue, ValueRowsVisitor, ValueVisitor};
@@ -64,8 +65,8 @@ pub use memtable::{
 };
 pub use merge::{BlockMerger, MergeInputError, MergeStep, MergedTrace, PageRequest};
 pub use page::{
-    BlockRecords, PageAttributeReader, PageDirectory, PageEntry, PageScanner, SpanPage,
-    ValueDictionary,
+    AttributeSelection, BlockRecords, PageAttributeReader, PageDirectory, PageEntry, PageScanner,
+    SpanPage, ValueDictionary,
 };
 pub use reader::{Block, KeyCost, SearchSections, SplitIds};
 pub use row_columns::{RowColumns, TraceVisitor};

@@ -153,7 +153,7 @@ fn probe_rare(
         }
         (code::STRING, ProbeValues::Between(..)) => {
             let rows = source.rare_text_rows(key)?;
-            found.exact &= rows.is_empty();
+            found.exact &= rows.is_empty() || admits_all_rare_texts(source, key, probe)?;
             found.rows.union_with(&rows);
         }
         (code::INT | code::FLOAT, values) => {
@@ -170,6 +170,25 @@ fn probe_rare(
         _ => {}
     }
     Ok(())
+}
+
+/// Whether a probe admits every rare text of a key, whatever these are.
+fn admits_all_rare_texts(
+    source: &impl IndexSource,
+    key: u32,
+    probe: &TermProbe,
+) -> Result<bool, BlockError> {
+    if probe.pattern.is_some()
+        || probe.excluded.is_some()
+        || !probe.values.has_every_nonempty_text()
+    {
+        return Ok(false);
+    }
+    let mut empty = RowSet::new();
+    if !probe.values.contains_value(&[]) {
+        source.add_rare_text(key, &[], &mut empty)?;
+    }
+    Ok(empty.is_empty())
 }
 
 /// The smallest and the largest number of a range of terms; `None` if there is none.

@@ -36,7 +36,7 @@ use crate::encoding::codec::to_u32;
 use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
 use crate::format::records::RecordInterner;
-use crate::page::{ColumnarFields, SpanInterner, SpanScratch, StoredSpan};
+use crate::page::{AttributeSelection, ColumnarFields, SpanInterner, SpanScratch, StoredSpan};
 use crate::term::store::{TermStore, shorten_hash, widen_hash};
 use crate::term::{kind_byte, status_byte};
 
@@ -512,6 +512,14 @@ impl SpanTable {
 
     /// The span of a row, exactly as it was sent.
     pub(crate) fn span_bytes(&self, at: u32) -> Option<Cow<'_, [u8]>> {
+        self.projected_bytes(at, AttributeSelection::All)
+    }
+
+    fn projected_bytes(
+        &self,
+        at: u32,
+        attributes: AttributeSelection<'_>,
+    ) -> Option<Cow<'_, [u8]>> {
         let row = self.rows.get(at as usize)?;
         let interned = match self.stored_span(row) {
             StoredSpan::Encoded(bytes) => return Some(Cow::Borrowed(bytes)),
@@ -526,7 +534,7 @@ impl SpanTable {
             kind: kind_byte(row.kind),
             status: self.status(at),
         };
-        interned.encode(&columnar).ok().map(Cow::Owned)
+        interned.project(&columnar, attributes).ok().map(Cow::Owned)
     }
 
     /// The rows of a trace below `rows_max`, ascending.

@@ -36,6 +36,7 @@ use clew_model::TraceId;
 use clew_model::trace::{ResourceRecord, ScopeRecord};
 use clew_model::wire::put_varint;
 
+pub use self::assemble::AttributeSelection;
 pub use self::attribute::PageAttributeReader;
 pub(crate) use self::copy::{CopiedRow, RowCopier};
 pub(crate) use self::decode::PageCursor;

@@ -31,7 +31,7 @@ use crate::index::{
     BlockSearcher, IndexPart, IndexPartContent, IndexPartCounts, LoadedIndexParts, OpenIndexPart,
     RareValueLocator, SearcherInputs,
 };
-use crate::page::{BlockRecords, PageDirectory, SpanPage, SpanShapes};
+use crate::page::{AttributeSelection, BlockRecords, PageDirectory, SpanPage, SpanShapes};
 use crate::term::{KeyScope, SENDER_WEIGHT};
 use crate::text::TextDirectory;
 
@@ -347,9 +347,22 @@ impl Block {
         id: &TraceId,
         pages: impl IntoIterator<Item = &'a SpanPage>,
     ) -> Result<Option<Trace>, BlockError> {
+        self.project_trace(id, pages, AttributeSelection::All)
+    }
+
+    /// Like [`Block::trace`], with only some attributes.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn project_trace<'a>(
+        &self,
+        id: &TraceId,
+        pages: impl IntoIterator<Item = &'a SpanPage>,
+        attributes: AttributeSelection<'_>,
+    ) -> Result<Option<Trace>, BlockError> {
         let mut trace = Trace { id: *id, spans: Vec::new() };
         for page in pages {
-            trace.spans.extend(page.trace(id, &self.records)?.spans);
+            trace.spans.extend(page.project_trace(id, &self.records, attributes)?.spans);
         }
         Ok((!trace.spans.is_empty()).then_some(trace))
     }

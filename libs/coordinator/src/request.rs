@@ -138,7 +138,7 @@ pub(crate) fn to_leaf_request(
     config: &QueryConfig,
 ) -> query::SearchRequest {
     let (start_unix_nanos, end_unix_nanos) = leaf_bounds(search.range);
-    let mut request = query::SearchRequest {
+    query::SearchRequest {
         tenant: String::new(),
         query: search.query.clone(),
         tags: search.tags.clone(),
@@ -152,7 +152,5 @@ pub(crate) fn to_leaf_request(
         spans_per_spanset: search.spans_per_spanset,
         split_ids: bytes::Bytes::new(),
         weight_attribute: config.weight_attribute.clone(),
-    };
-    clew_query::push_down_trace_duration(&mut request);
-    request
+    }
 }

@@ -23,24 +23,8 @@ impl SearchPlan {
         if self.is_empty() {
             return vec!["nothing can match, so nothing is read".to_owned()];
         }
-        let decides = |exact: &str, decisive: bool| {
-            if decisive {
-                format!("if {exact} can be looked up exactly, no span is decoded to find matches")
-            } else {
-                "traces are decoded to find matches".to_owned()
-            }
-        };
         match self.matcher() {
-            TraceMatcher::Filter(_) => {
-                for condition in &selection.conditions {
-                    lines.push(format!("look up spans: {}", explain_prefilter(condition)));
-                }
-                lines.push(decides("this", selection.decisive));
-            }
-            TraceMatcher::Pipeline(pipeline) => {
-                lines.extend(explain_filters(pipeline));
-                lines.push(decides("every filter", selection.decisive));
-            }
+            TraceMatcher::Pipeline(pipeline) => lines.extend(explain_pipeline(pipeline)),
             TraceMatcher::Tags(rules) if rules.is_empty() => {
                 lines.push("all traces match".to_owned());
             }
@@ -48,24 +32,19 @@ impl SearchPlan {
                 for condition in &selection.conditions {
                     lines.push(format!("some span: {}", explain_prefilter(condition)));
                 }
-                lines.push(decides("", false));
+                lines.push("traces are decoded to find matches".to_owned());
             }
         }
         if selection.min_duration > 0 {
             let duration = Static::Duration(selection.min_duration.try_into().unwrap_or(i64::MAX));
             lines.push(format!("of these, the traces that last at least {duration}"));
         }
-        let which = match &selection.fragment {
+        let which = match &selection.fragment.spans {
             Prefilter::All => "all".to_owned(),
             fragment => format!("those with {}", explain_prefilter(fragment)),
         };
-        let how = if self.supports_partial_matches() {
-            "evaluated as a whole, from the indexes if possible"
-        } else {
-            "gathered, and evaluated as a whole"
-        };
         lines.push(format!(
-            "of the {} traces that may have spans in several sources, {which} are {how}",
+            "of the {} traces that may have spans in several sources, {which} are gathered, and evaluated as a whole",
             selection.split.ids().len(),
         ));
         let (order, limit) = (self.page().order, self.limit());
@@ -85,15 +64,7 @@ impl MetricsPlan {
         if self.is_empty() {
             return vec!["nothing can match, so nothing is read".to_owned()];
         }
-        let mut lines = explain_filters(self.pipeline());
-        if self.pipeline().is_indexed() {
-            lines.push(
-                "if every filter can be looked up exactly and the index has the values, no span is decoded"
-                    .to_owned(),
-            );
-        } else {
-            lines.push("traces are decoded to find matches".to_owned());
-        }
+        let mut lines = explain_pipeline(self.pipeline());
         lines.push(if self.is_local() {
             "every span is counted where it is stored".to_owned()
         } else {
@@ -103,13 +74,25 @@ impl MetricsPlan {
     }
 }
 
-/// The lookups for the filters of a pipeline, and the traces that are left.
-fn explain_filters(pipeline: &CompiledPipeline) -> Vec<String> {
-    let look_up = |(at, leaf): (usize, &PipelineFilter)| {
-        format!("filter {}: look up spans: {}", at + 1, explain_prefilter(&leaf.prefilter))
+/// The lookups for the filters of a pipeline, the traces that are left, and what decides these.
+fn explain_pipeline(pipeline: &CompiledPipeline) -> Vec<String> {
+    let look_up = |leaf: &PipelineFilter| {
+        format!("look up spans: {}", explain_prefilter(leaf.rows.prefilter()))
     };
-    let mut lines: Vec<String> = pipeline.filters().iter().enumerate().map(look_up).collect();
-    lines.push(format!("candidates: {}", explain_trace_condition(pipeline.condition())));
+    let mut lines = Vec::from_iter(pipeline.filters().iter().map(look_up));
+    if !pipeline.is_single_filter() {
+        (1..)
+            .zip(&mut lines)
+            .for_each(|(at, line): (usize, _)| *line = format!("filter {at}: {line}"));
+        lines.push(format!("candidates: {}", explain_trace_condition(pipeline.condition())));
+    }
+    if pipeline.filters().iter().any(|leaf| !leaf.rows.root.is_indexed) {
+        lines.push("the other conditions are evaluated on posting lists and columns".to_owned());
+    }
+    lines.push(
+        "no span is decoded to find matches, unless they depend on values that only pages have"
+            .to_owned(),
+    );
     lines
 }
 
@@ -205,6 +188,9 @@ mod tests {
         SearchPlan::from_request(&request).unwrap().explain()
     }
 
+    const NOT_DECODED: &str =
+        "no span is decoded to find matches, unless they depend on values that only pages have";
+
     #[test]
     fn a_metrics_plan_explains_where_spans_are_counted() {
         let explain = |query: &str| {
@@ -219,14 +205,16 @@ mod tests {
         assert_eq!(
             explain("{ status = error } | rate() by (name)"),
             [
-                "filter 1: look up spans: span:status = error",
-                "candidates: traces with filter 1",
-                "if every filter can be looked up exactly and the index has the values, no span is decoded",
+                "look up spans: span:status = error",
+                NOT_DECODED,
                 "every span is counted where it is stored",
             ]
         );
         let lines = explain("{ link.a = `x` } | compare({ rootName = `y` })");
-        assert_eq!(lines[2], "traces are decoded to find matches");
+        assert_eq!(
+            lines[1..3],
+            ["the other conditions are evaluated on posting lists and columns", NOT_DECODED]
+        );
         assert!(lines[3].ends_with("gathered, and counted as a whole"), "{}", lines[3]);
         assert_eq!(explain("{ false } | rate()"), ["nothing can match, so nothing is read"]);
     }
@@ -240,7 +228,7 @@ mod tests {
                 "filter 1: look up spans: resource.service.name = \"a\"",
                 "filter 2: look up spans: span:status = error",
                 "candidates: (traces with filter 1 and traces with filter 2)",
-                "if every filter can be looked up exactly, no span is decoded to find matches",
+                NOT_DECODED,
             ]
         );
         assert!(
@@ -250,7 +238,7 @@ mod tests {
         );
         let lines = explain("{ duration > 5ms && .a =~ `x.*` } | by(name)");
         assert!(lines[0].contains("span:duration in (5000000.0, )"), "{}", lines[0]);
-        assert!(lines.contains(&"traces are decoded to find matches".to_owned()));
+        assert_eq!(lines[1..3], ["candidates: traces with filter 1", NOT_DECODED]);
         assert_eq!(explain("{ false }"), ["nothing can match, so nothing is read"]);
     }
 }

@@ -155,11 +155,6 @@ impl ExportPlan {
             return Ok(matches);
         }
         match self.search.matcher() {
-            TraceMatcher::Filter(filter) => {
-                for (matched, span) in matches.iter_mut().zip(span_refs(view)) {
-                    *matched = filter.matches(&span)?;
-                }
-            }
             TraceMatcher::Pipeline(pipeline) => {
                 let spansets = pipeline.run(&DecodedTraceSpans::new(pipeline, view))?;
                 for at in spansets.iter().flat_map(|spanset| &spanset.spans) {

@@ -11,14 +11,14 @@
 //!
 //! A trace that is stored in one source is evaluated there, as a whole. For traces that may have
 //! spans in several sources, the [split set](SplitSet), leaves return only the IDs. The root then
-//! collects [partial matches](QueryEngine::partial_matches) from the indexes of all sources, and
-//! [evaluates](evaluate_split_traces) them. If that is not sufficient, it fetches the fragments
-//! from all sources, [merges](merge_traces) them and [evaluates](QueryEngine::search_traces) the
+//! fetches the fields that the query [names](Projection) from all sources,
+//! [merges](merge_projections) the fragments and [evaluates](QueryEngine::search_traces) the
 //! result. So no response depends on where spans happen to be stored, and every span counts once.
 //!
 //! If a source cannot be read, the query does not fail. The [`LeafOutcome`] names the source, and
 //! the root tells the user that the response is partial.
 
+mod columns;
 mod engine;
 mod error;
 mod eval;
@@ -29,6 +29,7 @@ mod logs;
 mod memory_size;
 mod metrics;
 mod plan;
+mod projection;
 mod rollup;
 mod search;
 mod select;
@@ -48,7 +49,8 @@ pub use metrics::{
     GroupPartition, MetricsEvaluator, MetricsPlan, PartialMetrics, RollupEstimator, SeriesOptions,
     SourceMetrics,
 };
-pub use plan::{SearchPlan, push_down_trace_duration};
+pub use plan::SearchPlan;
+pub use projection::{Projection, merge_projections};
 pub use rollup::{
     DELETED_NAME, DeletedNames, IndexRollup, LocatedFailure, PartialRollup, RecountedCalls,
     RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_trace, count_trace_with_logs,
@@ -65,9 +67,9 @@ pub use source::block::{
 };
 pub use source::head::TableSource;
 pub use source::head::rollup::{SettledRollup, TableRows};
-pub use source::{CandidateSpans, PartialMatches, SourceInfo, SourceKind, SpanSource};
+pub use source::{CandidateSpans, SourceInfo, SourceKind, SpanSource};
 pub use split::fetch::{FetchedTraces, add_weights, fetched_bytes};
-pub use split::partial_match::evaluate_split_traces;
+
 pub use split::ranking::SplitCandidateQueue;
 pub use split::split_set::{SplitSet, decode_ids, encode_ids};
 pub use tags::{

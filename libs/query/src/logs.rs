@@ -31,7 +31,10 @@ impl QueryEngine {
         ordinals: &[u32],
         selection: &TraceSelection,
     ) -> Result<Vec<Trace>, QueryError> {
-        let traces = source.fetch(ordinals).await?;
+        let traces = match &selection.projection {
+            Some(projection) => source.project(ordinals, projection).await?,
+            None => source.fetch(ordinals).await?,
+        };
         match selection.logs.as_ref().and_then(|_| source.logs()) {
             Some(logs) => Box::pin(self.append_logs(traces, logs)).await,
             None => Ok(traces),

@@ -8,7 +8,7 @@ use clew_model::Trace;
 use clew_model::trace::SpanRecord;
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::common::v1::{AnyValue, KeyValue};
-use clew_proto::query::v1::{FoundTrace, Piece, SearchResponse};
+use clew_proto::query::v1::{FoundTrace, SearchResponse};
 use clew_proto::tempopb::{ServiceStatsEntry, Span, SpanSet, TraceSearchMetadata};
 use prost::Message;
 
@@ -66,12 +66,6 @@ pub fn envelope_bytes(traces: &[Trace]) -> u64 {
         }
     }
     bytes as u64
-}
-
-/// A partial match consists mostly of lists of numbers, which take up more space in memory than in
-/// a message.
-pub(crate) fn partial_match_bytes(piece: &Piece) -> u64 {
-    2 * piece.encoded_len() as u64 + size_of::<Piece>() as u64
 }
 
 /// Size of an entry in a search response.

@@ -8,10 +8,10 @@
 //! end.
 
 mod accumulator;
-mod any_span;
+
 mod bucket;
 mod cells;
-mod columns;
+
 mod compare;
 mod counted_spans;
 mod counts;
@@ -74,6 +74,9 @@ const LOG_LEAD_NANOS: u64 = 60_000_000_000;
 
 /// A sample takes this many adjacent traces at a time, because they share a page.
 const SAMPLED_RUN_TRACES: usize = 16;
+
+/// A sample decodes at least about this many traces of a source, or all that it has.
+const SAMPLED_TRACES_MIN: usize = 2 * SAMPLED_RUN_TRACES;
 
 /// A partial result of a metrics query.
 #[derive(Debug, Clone)]
@@ -194,7 +197,7 @@ impl QueryEngine {
         let is_needed = |at: &usize| {
             let info = sources[*at].info();
             !plan.is_empty()
-                && (!plan.is_single_filter()
+                && (plan.reads_outside_steps()
                     || range.overlaps(info.min_time, info.max_time)
                     || has_later_logs(sources[*at].as_ref(), plan))
         };
@@ -268,7 +271,9 @@ impl QueryEngine {
     ) -> Result<SourceMetrics, QueryError> {
         let mut partial = source.aggregate_metrics(plan).await?;
         meter.lock().record_counted(partial.rows);
-        let decoded = traces_to_decode(&partial.undecided, plan, &source.info().name);
+        let samples = u32::try_from(partial.undecided.len() / SAMPLED_TRACES_MIN);
+        let one_in = plan.decoded_one_in().min(samples.unwrap_or(u32::MAX)).max(1);
+        let decoded = traces_to_decode(&partial.undecided, one_in, plan, &source.info().name);
         for ordinals in decoded.chunks(self.limits.batch_traces_max.max(1)) {
             // Decoded traces are large, so fewer sources decode than read their indexes.
             let _permit = decoding.acquire().await;
@@ -282,7 +287,7 @@ impl QueryEngine {
             };
             let mut part =
                 self.aggregate_traces(traces, weights, plan, &source.info().name).await?;
-            part.scale(plan, plan.decoded_one_in())?;
+            part.scale(plan, one_in)?;
             partial.counts.merge(plan, part)?;
         }
         Ok(partial)
@@ -349,9 +354,9 @@ fn has_later_logs(source: &dyn SpanSource, plan: &MetricsPlan) -> bool {
         && source.logs().is_some_and(|logs| logs.info().max_time.0 >= earliest)
 }
 
-/// All of the `undecided` traces of a source, or the sample that the plan asks for.
-fn traces_to_decode(undecided: &[u32], plan: &MetricsPlan, source: &str) -> Vec<u32> {
-    let one_in = plan.decoded_one_in() as usize;
+/// About one in `one_in` of the `undecided` traces of a source.
+fn traces_to_decode(undecided: &[u32], one_in: u32, plan: &MetricsPlan, source: &str) -> Vec<u32> {
+    let one_in = one_in as usize;
     // Starting with the first run in every source would overrate those with few traces.
     let first = crc32c::crc32c(source.as_bytes()) as usize % one_in;
     let runs = undecided.chunks(SAMPLED_RUN_TRACES).skip(first).step_by(one_in);

@@ -2,34 +2,30 @@
 //! and what to show.
 
 mod legacy;
-mod trace_duration;
 
 use std::sync::Arc;
 
 use clew_model::{TimeRange, TraceId};
 use clew_proto::query::v1::SearchRequest;
 use clew_traceql::ast::{self, PipelineStage, Query, QueryBody, SpansetExpr};
-use clew_traceql::eval::{EventLinkCursor, Highlighter, SpanFilter, SpanValues};
-use clew_traceql::plan::{Intrinsic, Prefilter, ScopedField, ValuePredicate, prefilter};
+use clew_traceql::eval::{EventLinkCursor, Highlighter, SpanValues};
+use clew_traceql::plan::{Intrinsic, Prefilter, ScopedField, ValuePredicate};
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static, referenced_fields};
 
 pub(crate) use self::legacy::TagMatcher;
-pub use self::trace_duration::push_down_trace_duration;
-use crate::eval::index_filter::is_exact_prefilter;
-use crate::eval::pipeline::{CompiledPipeline, fragment_prefilter};
+
+use crate::eval::pipeline::{CompiledPipeline, PipelineFilter, fragment_prefilter};
 use crate::eval::sample_weights::SampleWeightSource;
+use crate::projection::Projection;
 use crate::search::order::SearchPage;
 use crate::search::value_budget::ValueBudget;
 use crate::select::candidates::TraceSelection;
-use crate::select::is_unscoped;
 use crate::split::split_set::{SplitSet, decode_ids};
 use crate::{LogPlan, QueryError};
 
 /// Decides whether a whole, merged trace matches.
 pub(crate) enum TraceMatcher {
-    /// A single `{ }` filter, which must match at least one span.
-    Filter(SpanFilter),
-    /// Any other TraceQL query.
+    /// A TraceQL query.
     Pipeline(Arc<CompiledPipeline>),
     /// Legacy tags: each rule must match some span. Without rules, every trace matches.
     Tags(Vec<TagMatcher>),
@@ -105,27 +101,21 @@ impl SearchPlan {
                 "span_duration needs a query in q that shows spans",
             ));
         }
-        let matches_all =
-            matches!(&compiled.matcher, TraceMatcher::Filter(filter) if filter.is_always());
-        // The newest traces are cheaper to decode than to describe from an index, but long ones are
-        // often large or split.
-        let describes_all =
-            matches_all && min > 0 && compiled.shown.iter().all(|of| is_span_level(&of.field));
+        let weight_source = SampleWeightSource::with_attribute(&request.weight_attribute);
+        let projection =
+            compiled.fields.and_then(|fields| Projection::new(&fields, &weight_source));
         let selection = TraceSelection {
-            conditions: compiled.conditions,
-            fragment: compiled.fragment,
             range,
             min_duration: min,
             split,
             // Results from an index show the earliest spans.
-            decisive: (compiled.decisive || describes_all) && !sorts_spans,
-            matches_all,
+            builds_results: compiled.selection.builds_results && !sorts_spans,
+            projection,
             // Only the whole trace shows whether it exceeds the maximum duration, so candidates
             // must not be limited.
             limit: if max == 0 && !sorts_spans { limit } else { usize::MAX },
             page: page.unwrap_or_default(),
-            pipeline: compiled.pipeline,
-            logs: compiled.logs,
+            ..compiled.selection
         };
         Ok(SearchPlan(Arc::new(SearchPlanInner {
             empty: selection.conditions.iter().any(|c| matches!(c, Prefilter::None))
@@ -137,7 +127,7 @@ impl SearchPlan {
             max_duration: if max == 0 { u64::MAX } else { max },
             limit,
             spans_per_spanset: usize::try_from(request.spans_per_spanset).unwrap_or(usize::MAX),
-            weight_source: SampleWeightSource::with_attribute(&request.weight_attribute),
+            weight_source,
             value_budget: Arc::new(ValueBudget::new(u64::MAX)),
         })))
     }
@@ -218,15 +208,20 @@ impl SearchPlan {
                     Some(&condition.test)
                 }
                 Prefilter::And(parts) => parts.iter().find_map(|part| find_test(part, field)),
-                // An index only decides an unscoped attribute if no resource matches.
-                Prefilter::Or(parts) => match &**parts {
-                    [span, resource] if is_unscoped(span, resource) => find_test(span, field),
-                    _ => None,
-                },
                 _ => None,
             }
         }
-        self.0.selection.conditions.iter().find_map(|condition| find_test(condition, field))
+        find_test(self.single_filter()?.rows.prefilter(), field)
+    }
+
+    fn single_filter(&self) -> Option<&PipelineFilter> {
+        let pipeline = self.0.selection.pipeline.as_ref()?;
+        pipeline.filters().first().filter(|_| pipeline.is_single_filter())
+    }
+
+    /// The fields that a trace needs in order to be evaluated. `None` for all.
+    pub fn projection(&self) -> Option<&Arc<Projection>> {
+        self.0.selection.projection.as_ref()
     }
 
     pub(crate) fn weight_source(&self) -> &SampleWeightSource {
@@ -240,53 +235,15 @@ impl SearchPlan {
     /// The event and the link that made a filter match a span, if it refers to any.
     pub(crate) fn matched_cursor(&self, span: &dyn SpanValues) -> EventLinkCursor {
         match self.matcher() {
-            // Errors were already reported when the span was evaluated.
-            TraceMatcher::Filter(filter) if filter.uses_events_or_links() => {
-                filter.matching_cursor(span).ok().flatten().unwrap_or_default()
-            }
             TraceMatcher::Pipeline(pipeline) => pipeline.matched_cursor(span),
-            TraceMatcher::Filter(_) | TraceMatcher::Tags(_) => EventLinkCursor::default(),
+            TraceMatcher::Tags(_) => EventLinkCursor::default(),
         }
     }
 
     /// Whether the query is a single filter that looks at no relation between spans.
     pub(crate) fn tests_spans_alone(&self) -> bool {
-        matches!(self.matcher(), TraceMatcher::Filter(_))
+        self.single_filter().is_some()
             && self.shown().iter().all(|shown| is_span_level(&shown.field))
-    }
-
-    /// Whether split traces can be evaluated from partial matches, without fetching their spans.
-    pub fn supports_partial_matches(&self) -> bool {
-        let selection = self.selection();
-        let looked_up = match self.matcher() {
-            TraceMatcher::Filter(_) => selection.conditions.len() == 1,
-            TraceMatcher::Pipeline(_) => true,
-            TraceMatcher::Tags(_) => false,
-        };
-        selection.decisive && looked_up
-    }
-
-    /// Number of filters whose matches a partial match lists.
-    pub(crate) fn filter_count(&self) -> usize {
-        match self.matcher() {
-            TraceMatcher::Filter(_) => 1,
-            TraceMatcher::Pipeline(pipeline) => pipeline.filters().len(),
-            TraceMatcher::Tags(_) => 0,
-        }
-    }
-
-    /// Whether the result depends on relations between spans.
-    pub(crate) fn is_structural(&self) -> bool {
-        matches!(self.matcher(), TraceMatcher::Pipeline(pipeline) if pipeline.is_structural())
-    }
-
-    /// The filters that shown spans pass, and whether the first spans that pass are the ones shown.
-    pub(crate) fn shown_filters(&self) -> (&[usize], bool) {
-        match self.matcher() {
-            TraceMatcher::Filter(_) => (&[0], true),
-            TraceMatcher::Pipeline(pipeline) => pipeline.result_filters(),
-            TraceMatcher::Tags(_) => (&[], true),
-        }
     }
 
     pub(crate) fn shown(&self) -> &[ProjectedField] {
@@ -318,13 +275,12 @@ impl std::fmt::Debug for SearchPlan {
 
 struct CompiledSearch {
     matcher: TraceMatcher,
-    conditions: Vec<Prefilter>,
-    fragment: Prefilter,
+    /// Selects all matches, at any time.
+    selection: TraceSelection,
+    /// The fields that are evaluated or shown. `None` for all.
+    fields: Option<Vec<FieldRef>>,
     shown: Vec<ProjectedField>,
     highlighter: Highlighter,
-    decisive: bool,
-    pipeline: Option<Arc<CompiledPipeline>>,
-    logs: Option<Arc<LogPlan>>,
 }
 
 impl CompiledSearch {
@@ -340,15 +296,14 @@ impl CompiledSearch {
             // all leaves must use the same one, and it must not depend on the whole trace.
             let fragment =
                 conditions.iter().map(fragment_prefilter).find(|c| !matches!(c, Prefilter::All));
+            let fragments =
+                TraceSelection::fragments(SplitSet::default(), fragment.unwrap_or(Prefilter::All));
             return Ok(CompiledSearch {
                 matcher: TraceMatcher::Tags(rules),
-                fragment: fragment.unwrap_or(Prefilter::All),
-                conditions,
+                selection: TraceSelection { conditions, ..fragments },
+                fields: None,
                 shown: Vec::new(),
                 highlighter: Highlighter::default(),
-                decisive: false,
-                logs: None,
-                pipeline: None,
             });
         }
         let query = clew_traceql::parse(&request.query)?;
@@ -359,31 +314,15 @@ impl CompiledSearch {
         };
         let shown = shown_fields(&query, pipeline);
         let highlighter = Highlighter::new(collect_filters(pipeline));
-        let describable = shown.iter().all(|shown| is_span_level(&shown.field));
-        if let Some(filter) = as_single_filter(pipeline) {
-            let condition = prefilter(filter);
-            return Ok(CompiledSearch {
-                matcher: TraceMatcher::Filter(SpanFilter::new(filter)),
-                fragment: fragment_prefilter(&condition),
-                decisive: describable && is_exact_prefilter(&condition, filter),
-                conditions: vec![condition],
-                logs: LogPlan::new(&query),
-                shown,
-                highlighter,
-                pipeline: None,
-            });
-        }
         let pipeline = Arc::new(CompiledPipeline::new(pipeline));
-        Ok(CompiledSearch {
-            fragment: pipeline.condition().fragment_condition(pipeline.filters()),
-            conditions: Vec::new(),
-            shown,
-            highlighter,
-            decisive: describable && pipeline.is_indexed(),
-            matcher: TraceMatcher::Pipeline(Arc::clone(&pipeline)),
-            pipeline: Some(pipeline),
+        let selection = TraceSelection {
+            builds_results: !pipeline.has_groups()
+                && shown.iter().all(|shown| is_span_level(&shown.field)),
             logs: LogPlan::new(&query),
-        })
+            ..TraceSelection::for_pipeline(Arc::clone(&pipeline), TimeRange::ALL)
+        };
+        let (matcher, fields) = (TraceMatcher::Pipeline(pipeline), Some(query.fields()));
+        Ok(CompiledSearch { matcher, selection, fields, shown, highlighter })
     }
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use clew_block::RowSet;
 use clew_model::{TimeInterval, Trace, TraceId, TraceSummary, UnixNanos};
-use clew_proto::query::v1::{FoundTrace, Piece};
+use clew_proto::query::v1::FoundTrace;
 use clew_rollup::RollupOptions;
 use clew_traceql::plan::AttributeScope;
 use clew_traceql::value::Static;
@@ -20,6 +20,7 @@ use clew_traceql::value::Static;
 use self::block::MetricsCacheSlot;
 use crate::metrics::{MetricsPlan, SourceMetrics};
 use crate::plan::SearchPlan;
+use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees};
 use crate::select::candidates::{SelectedTraces, TraceSelection};
 use crate::tags::TagField;
@@ -47,15 +48,6 @@ pub struct SourceInfo {
     pub min_time: UnixNanos,
     /// No span starts or ends after this.
     pub max_time: UnixNanos,
-}
-
-/// The partial matches of one source.
-#[derive(Debug, Clone, Default)]
-pub struct PartialMatches {
-    /// One for each trace.
-    pub pieces: Vec<Piece>,
-    /// Traces that the source has, but for which its index is not sufficient.
-    pub unjudged: Vec<TraceId>,
 }
 
 /// The spans of a trace that may match a filter.
@@ -110,14 +102,6 @@ pub trait SpanSource: Send + Sync {
         ordinals: &[u32],
     ) -> Result<Vec<FoundTrace>, QueryError>;
 
-    /// The partial matches of the traces with these IDs. The plan must [support
-    /// them](SearchPlan::supports_partial_matches).
-    async fn partial_matches(
-        &self,
-        plan: &SearchPlan,
-        ids: &[TraceId],
-    ) -> Result<PartialMatches, QueryError>;
-
     /// Runs a metrics query, except for traces that have to be decoded.
     async fn aggregate_metrics(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError>;
 
@@ -135,6 +119,25 @@ pub trait SpanSource: Send + Sync {
 
     /// The traces with these ordinals in no particular order, each merged from all its spans here.
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError>;
+
+    /// Like [`fetch`](SpanSource::fetch), but spans may lack the fields that are not in the projection.
+    async fn project(
+        &self,
+        ordinals: &[u32],
+        _projection: &Arc<Projection>,
+    ) -> Result<Vec<Trace>, QueryError> {
+        self.fetch(ordinals).await
+    }
+
+    /// The same for the fragments of split traces, by their IDs in ascending order.
+    async fn project_fragments(
+        &self,
+        ids: &SplitSet,
+        projection: &Arc<Projection>,
+    ) -> Result<Vec<Trace>, QueryError> {
+        let ordinals = Vec::from_iter(self.find(ids.ids()).await?.into_iter().flatten());
+        self.project(&ordinals, projection).await
+    }
 
     /// Like [`fetch`](SpanSource::fetch), but only the spans in `rows`. `None` if the source cannot
     /// describe a trace without all its spans.
@@ -188,7 +191,7 @@ pub trait SpanSource: Send + Sync {
     ) -> Result<Vec<(AttributeScope, Arc<str>)>, QueryError>;
 
     /// All values of the field. Arrays count as their elements, and other compound values are left
-    /// out. If there is a selection, its conditions must be equivalent to the filter, and only
+    /// out. If there is a selection, it must have a single filter, and only
     /// values on matching spans are returned. `None` if spans would have to be decoded.
     async fn tag_values(
         &self,

@@ -83,6 +83,15 @@ impl<'a> BlockColumns<'a> {
         self.chunk(row)?.parent(row)
     }
 
+    /// Like [`BlockColumns::parent`], for adjacent rows.
+    pub fn parents(
+        &self,
+        rows: Range<u32>,
+    ) -> impl Iterator<Item = Option<ParentLocation>> + use<'a> {
+        let mut chunk = self.chunks();
+        rows.map(move |row| chunk(row)?.parent(row))
+    }
+
     /// The ID of the row's parent if it is outside the block. `None` otherwise, or if an earlier
     /// release wrote the block.
     pub fn absent_parent(&self, row: u32) -> Option<[u8; 8]> {

@@ -25,6 +25,7 @@ const FLAG_RARE_TEXTS: u8 = 2;
 const FLAG_RARE_INTS: u8 = 4;
 const FLAG_RARE_FLOATS: u8 = 8;
 const FLAG_NESTING: u8 = 16;
+const FLAG_ONLY_ROOTS: u8 = 32;
 
 /// The count and location of a key's rare values, which are not in the dictionary.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -45,6 +46,8 @@ pub(crate) struct BlockKey {
     pub(crate) repeated: bool,
     /// See [`BlockOptions::nesting`](crate::BlockOptions::nesting).
     pub(crate) has_nesting: bool,
+    /// For the key of spans without a parent ID: whether all of them are known to be roots.
+    pub(crate) has_only_roots: bool,
     /// The number of rows with this key. May include rows that were dropped as duplicates.
     pub(crate) rows: u32,
     /// How many terms it has.
@@ -66,6 +69,7 @@ impl BlockKey {
             name: name.into(),
             repeated: false,
             has_nesting: false,
+            has_only_roots: false,
             rows: 0,
             terms: 0,
             postings: 0..0,
@@ -93,6 +97,7 @@ impl BlockKey {
         let flag = |flag, set| if set { flag } else { 0 };
         flag(FLAG_REPEATED, self.repeated)
             | flag(FLAG_NESTING, self.has_nesting)
+            | flag(FLAG_ONLY_ROOTS, self.has_only_roots)
             | flag(FLAG_RARE_TEXTS, self.rare_texts.is_some())
             | flag(FLAG_RARE_INTS, self.rare_ints.is_some())
             | flag(FLAG_RARE_FLOATS, self.rare_floats.is_some())
@@ -156,6 +161,7 @@ impl BlockKeys {
                 name,
                 repeated: flags & FLAG_REPEATED != 0,
                 has_nesting: flags & FLAG_NESTING != 0,
+                has_only_roots: flags & FLAG_ONLY_ROOTS != 0,
                 rows,
                 terms,
                 postings,

@@ -455,6 +455,9 @@ impl IndexSource for BlockSearcher {
     }
 
     fn retain_roots(&self, rows: &mut RowSet) {
+        if self.index.keys().get(intrinsic::ROOT).is_some_and(|key| key.has_only_roots) {
+            return;
+        }
         let columns = self.columns();
         let is_root = |row: &u32| columns.parent(*row) == Some(ParentLocation::Root);
         *rows = rows.iter().filter(is_root).collect();

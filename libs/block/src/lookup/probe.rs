@@ -76,6 +76,16 @@ impl TermProbe {
 impl ProbeValues {
     pub(crate) const ALL: ProbeValues = ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);
 
+    /// Whether it is `> ""` or wider, the normal form of patterns such as `.+`.
+    pub(crate) fn has_every_nonempty_text(&self) -> bool {
+        match self {
+            ProbeValues::Between(Bound::Included(low) | Bound::Excluded(low), Bound::Unbounded) => {
+                low.is_empty()
+            }
+            _ => *self == ProbeValues::ALL,
+        }
+    }
+
     pub(crate) fn contains_value(&self, value: &[u8]) -> bool {
         match self {
             ProbeValues::One(one) => one == value,
@@ -263,7 +273,9 @@ fn text_bound(bound: &Bound<Arc<str>>) -> Bound<Vec<u8>> {
 }
 
 fn probe_text_range(probes: &mut ProbeCollector, low: &Bound<Vec<u8>>, high: &Bound<Vec<u8>>) {
-    probes.add(code::STRING, ProbeValues::Between(low.clone(), high.clone()), true);
+    let range = ProbeValues::Between(low.clone(), high.clone());
+    let has_long_texts = range.has_every_nonempty_text();
+    probes.add(code::STRING, range, true);
     // Long strings are compared by prefix, so a bound is truncated and becomes inclusive.
     let cut = |text: &Vec<u8>| text[..text.len().min(STRING_BYTES_MAX)].to_vec();
     let low = match low {
@@ -280,7 +292,7 @@ fn probe_text_range(probes: &mut ProbeCollector, low: &Bound<Vec<u8>>, high: &Bo
             Bound::Included(text)
         }
     };
-    probes.add(code::LONG_STRING, ProbeValues::Between(low, high), false);
+    probes.add(code::LONG_STRING, ProbeValues::Between(low, high), has_long_texts);
 }
 
 #[cfg(test)]

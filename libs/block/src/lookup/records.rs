@@ -60,7 +60,7 @@ fn all_records(source: &impl IndexSource, kind: RecordKind) -> RecordCandidates 
 
 fn retain(
     candidates: &mut RecordCandidates,
-    passes: impl Fn(u32) -> Result<RecordMatch, WireError>,
+    mut passes: impl FnMut(u32) -> Result<RecordMatch, WireError>,
 ) {
     candidates.retain_mut(|(ordinal, passed)| {
         // An unreadable record is a candidate. Reading its spans will report the error.
@@ -107,14 +107,17 @@ fn retain_by_attribute(
     if matches!(plan, ProbePlan::Unknown) {
         return retain(candidates, |_| Ok(RecordMatch::Maybe));
     }
-    let text = if let ValuePredicate::Equals(Static::String(text)) = test { &**text } else { "" };
     if name == SERVICE_NAME
-        && !text.is_empty()
         && let Some(services) = source.service_dictionary()
     {
-        let wanted = services.names.iter().position(|service| **service == *text);
-        candidates.retain(|(at, _)| Some(services.per_resource[*at as usize] as usize) == wanted);
+        // A service has many resources, and is tested once.
+        let mut matches = vec![None; services.names.len()];
+        return retain(candidates, |ordinal| {
+            let at = services.per_resource[ordinal as usize] as usize;
+            Ok(*matches[at].get_or_insert_with(|| text_match(&plan, &services.names[at])))
+        });
     }
+    let text = if let ValuePredicate::Equals(Static::String(text)) = test { &**text } else { "" };
     // Searching the bytes of a resource is much cheaper than parsing them.
     let required = [text, name].map(Finder::new);
     retain(candidates, |ordinal| {

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use clew_model::otlp::KeyValueView;
 use clew_model::otlp::view::{ScopeView, resource_attributes};
+use clew_model::otlp::{AnyValueView, KeyValueView};
+use clew_model::semconv::SERVICE_NAME;
 use clew_model::wire::WireError;
 use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::value::Static;
+use hashbrown::HashSet;
 
 use super::source::{IndexSource, RecordKind};
 use crate::error::BlockError;
@@ -69,14 +71,17 @@ pub(crate) fn tag_names(
         if scope.is_none_or(|requested| requested == found) {
             let counts = source.count_record_rows(kind)?;
             let records = (0..source.record_count(kind)).zip(counts);
+            let mut keys = HashSet::new();
             for (ordinal, _) in records.filter(|(_, rows)| *rows > 0) {
                 // A damaged record is skipped. Reading its spans reports the damage.
                 let _ =
                     record_attributes(kind, source.record_message(kind, ordinal), &mut |pair| {
-                        names.push(TagName { scope: found, name: Arc::from(pair.key) });
+                        keys.insert(pair.key);
                         Ok(())
                     });
             }
+            names
+                .extend(keys.into_iter().map(|key| TagName { scope: found, name: Arc::from(key) }));
         }
     }
     names.sort_unstable();
@@ -84,10 +89,10 @@ pub(crate) fn tag_names(
     Ok(names)
 }
 
-fn record_attributes(
+fn record_attributes<'a>(
     kind: RecordKind,
-    message: &[u8],
-    visit: &mut dyn FnMut(KeyValueView<'_>) -> Result<(), WireError>,
+    message: &'a [u8],
+    visit: &mut dyn FnMut(KeyValueView<'a>) -> Result<(), WireError>,
 ) -> Result<(), WireError> {
     match kind {
         RecordKind::Resource => resource_attributes(message).try_for_each(|pair| visit(pair?)),
@@ -105,18 +110,22 @@ pub(crate) fn visit_tag_values(
     within: Option<&RowSet>,
     sink: &mut TagValueSink<'_>,
 ) -> Result<TagValuesEnd, BlockError> {
+    let scope_at = |ordinal| ScopeView::parse(source.record_message(RecordKind::Scope, ordinal));
     let key = match field {
-        ScopedField::Attribute(AttributeScope::Resource, name) => {
-            return record_values(source, RecordKind::Resource, within, sink, &|message, put| {
-                record_attributes(RecordKind::Resource, message, &mut |pair| {
-                    if pair.key == &**name { put_value(&pair, put) } else { Ok(()) }
-                })
-            });
-        }
-        ScopedField::Attribute(AttributeScope::Instrumentation, name) => {
-            return record_values(source, RecordKind::Scope, within, sink, &|message, put| {
-                record_attributes(RecordKind::Scope, message, &mut |pair| {
-                    if pair.key == &**name { put_value(&pair, put) } else { Ok(()) }
+        ScopedField::Attribute(
+            scope @ (AttributeScope::Resource | AttributeScope::Instrumentation),
+            name,
+        ) => {
+            let is_resource = *scope == AttributeScope::Resource;
+            let kind = if is_resource { RecordKind::Resource } else { RecordKind::Scope };
+            let is_service = is_resource && **name == *SERVICE_NAME;
+            let services = is_service.then(|| source.service_dictionary()).flatten();
+            return record_values(source, kind, within, sink, &|ordinal, put| {
+                if let Some(service) = services.and_then(|all| all.service_name(ordinal)) {
+                    return put_value(&AnyValueView::String(service), put);
+                }
+                record_attributes(kind, source.record_message(kind, ordinal), &mut |pair| {
+                    if pair.key == &**name { put_value(&pair.value, put) } else { Ok(()) }
                 })
             });
         }
@@ -129,14 +138,14 @@ pub(crate) fn visit_tag_values(
         ScopedField::Intrinsic(Intrinsic::StatusMessage) => Some(intrinsic::STATUS_MESSAGE),
         ScopedField::Intrinsic(Intrinsic::EventName) => Some(intrinsic::EVENT_NAME),
         ScopedField::Intrinsic(Intrinsic::InstrumentationName) => {
-            return record_values(source, RecordKind::Scope, within, sink, &|message, put| {
-                put(code::STRING, ScopeView::parse(message)?.name.as_bytes());
+            return record_values(source, RecordKind::Scope, within, sink, &|ordinal, put| {
+                put(code::STRING, scope_at(ordinal)?.name.as_bytes());
                 Ok(())
             });
         }
         ScopedField::Intrinsic(Intrinsic::InstrumentationVersion) => {
-            return record_values(source, RecordKind::Scope, within, sink, &|message, put| {
-                put(code::STRING, ScopeView::parse(message)?.version.as_bytes());
+            return record_values(source, RecordKind::Scope, within, sink, &|ordinal, put| {
+                put(code::STRING, scope_at(ordinal)?.version.as_bytes());
                 Ok(())
             });
         }
@@ -154,8 +163,8 @@ pub(crate) fn visit_tag_values(
     }
 }
 
-fn put_value(pair: &KeyValueView<'_>, put: &mut dyn FnMut(u8, &[u8])) -> Result<(), WireError> {
-    value_terms(&pair.value, &mut |code, value| with_bytes(&value, |bytes| put(code, bytes)))
+fn put_value(value: &AnyValueView<'_>, put: &mut dyn FnMut(u8, &[u8])) -> Result<(), WireError> {
+    value_terms(value, &mut |code, value| with_bytes(&value, |bytes| put(code, bytes)))
 }
 
 fn visit_term_values(
@@ -233,8 +242,8 @@ fn visit_rare_numbers(
     Ok(())
 }
 
-/// Reads the values of one record.
-type RecordValuesReader<'a> = &'a dyn Fn(&[u8], &mut dyn FnMut(u8, &[u8])) -> Result<(), WireError>;
+/// Reads the values of the record with an ordinal.
+type RecordValuesReader<'a> = &'a dyn Fn(u32, &mut dyn FnMut(u8, &[u8])) -> Result<(), WireError>;
 
 fn record_values(
     source: &impl IndexSource,
@@ -263,7 +272,7 @@ fn record_values(
         }
         let mut long = false;
         // A damaged record has no values; reading its spans reports the damage.
-        let _ = read(source.record_message(kind, ordinal), &mut |term_code, value| {
+        let _ = read(ordinal, &mut |term_code, value| {
             long |= term_code & !code::ARRAY == code::LONG_STRING;
             *found.entry((term_code, value.to_vec())).or_default() += count;
         });

@@ -24,6 +24,7 @@ use crate::lookup::source::{
 };
 use crate::lookup::tags::{self, TagName, TagValueSink, TagValuesEnd};
 use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup};
+use crate::page::AttributeSelection;
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::KeyScope;
 use crate::term::extract::visit_texts;
@@ -164,15 +165,28 @@ impl SpanTable {
     /// A trace's spans below `rows_max` in the order of arrival, not merged: a span sent twice
     /// appears twice. `None` if there are none.
     pub fn fetch(&self, trace: u32, rows_max: u32) -> Option<Trace> {
-        let id = self.trace_id(trace)?;
-        let spans: Vec<SpanRecord> =
-            self.trace_rows(trace, rows_max).filter_map(|row| self.span(row)).collect();
+        self.project(trace, rows_max, AttributeSelection::All)
+    }
+
+    /// Like [`SpanTable::fetch`], with only some attributes.
+    pub fn project(
+        &self,
+        trace: u32,
+        rows_max: u32,
+        attributes: AttributeSelection<'_>,
+    ) -> Option<Trace> {
+        let (id, rows) = (self.trace_id(trace)?, self.trace_rows(trace, rows_max));
+        let spans = Vec::from_iter(rows.filter_map(|row| self.projected_span(row, attributes)));
         (!spans.is_empty()).then_some(Trace { id, spans })
     }
 
     /// The span of a row, with its resource and scope.
     pub fn span(&self, row: u32) -> Option<SpanRecord> {
-        let bytes = self.span_bytes(row)?.into_owned().into();
+        self.projected_span(row, AttributeSelection::All)
+    }
+
+    fn projected_span(&self, row: u32, attributes: AttributeSelection<'_>) -> Option<SpanRecord> {
+        let bytes = self.projected_bytes(row, attributes)?.into_owned().into();
         let row = self.rows.get(row as usize)?;
         Some(SpanRecord {
             resource: self.resources.entries()[row.resource as usize].record.clone(),

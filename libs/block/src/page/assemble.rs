@@ -1,6 +1,7 @@
 //! Reassembles a span from its shape and values: the inverse of [`super::shred`].
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use clew_model::TraceId;
 use clew_model::wire::{
@@ -10,13 +11,28 @@ use clew_model::wire::{
 
 use super::PAGE;
 use super::read_values::{FieldValues, StringColumnReader, put_length_delimited};
-use super::shapes::{FieldEncoding, ShapeField};
+use super::shapes::{ColumnType, FieldEncoding, ShapeField};
 use super::shred::ColumnarFields;
 use crate::columns::{ColumnChunk, ParentLocation};
 use crate::error::BlockError;
 
 /// Room for an event is reserved at once, so that its buffer rarely grows.
 const EVENT_BYTES_TYPICAL: usize = 256;
+
+/// Which attributes of spans and of their events are read. Spans with an unusual encoding keep all.
+#[derive(Debug, Clone, Copy)]
+pub enum AttributeSelection<'a> {
+    All,
+    Named(&'a [Arc<str>]),
+}
+
+impl AttributeSelection<'_> {
+    #[inline]
+    fn includes(self, field: &ShapeField) -> bool {
+        let AttributeSelection::Named(names) = self else { return true };
+        !field.encoding.is_attribute() || names.iter().any(|name| *name.as_bytes() == *field.name)
+    }
+}
 
 /// A trace, or the part of it that is in one page.
 #[derive(Debug, Clone)]
@@ -113,9 +129,10 @@ impl<'a> SpanAssembler<'a> {
         row: u32,
         steps: &[u32],
         fields: &[ShapeField],
+        attributes: AttributeSelection<'_>,
     ) -> Result<(), BlockError> {
         let columnar = self.columnar_fields(row).ok_or_else(missing_value_error)?;
-        assemble_span(&mut self.out, steps, fields, &columnar, &mut self.values)
+        assemble_span(&mut self.out, steps, fields, attributes, &columnar, &mut self.values)
     }
 
     fn columnar_fields(&self, row: u32) -> Option<ColumnarFields> {
@@ -175,6 +192,7 @@ pub(super) fn assemble_span(
     out: &mut Vec<u8>,
     steps: &[u32],
     fields: &[ShapeField],
+    attributes: AttributeSelection<'_>,
     columnar: &ColumnarFields,
     values: &mut impl FieldValueSource,
 ) -> Result<(), BlockError> {
@@ -192,6 +210,11 @@ pub(super) fn assemble_span(
                 put_length_delimited(out, 11 << 3 | 2, &event);
                 in_event = false;
             }
+            encoding if !attributes.includes(field) => match encoding.column_type() {
+                ColumnType::Empty => {}
+                ColumnType::Bytes => drop(values.next_string(*step)?),
+                ColumnType::Ints => drop(values.next_int(*step)?),
+            },
             _ => {
                 let into = if in_event { &mut event } else { &mut *out };
                 append_field(into, *step, field, columnar, in_event, values)?;

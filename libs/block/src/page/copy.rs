@@ -17,7 +17,7 @@ use clew_model::wire::{WireError, bytes_field_len};
 
 use self::plan::{NONE, RowCopyPlan};
 use self::source::{CopiedValue, DictionaryValueInfo, resolve_bytes};
-use super::assemble::{PageTraceRows, SpanAssembler, missing_value_error};
+use super::assemble::{AttributeSelection, PageTraceRows, SpanAssembler, missing_value_error};
 use super::decode::PageCursor;
 use super::read_values::FieldValues;
 use super::shapes::{ColumnType, FieldEncoding, SpanShapes};
@@ -264,7 +264,7 @@ impl RowCopier {
         }
         let cursors = std::mem::take(&mut self.cursor.next);
         let mut assembler = SpanAssembler::new(&page.columns, cursors, &page.chunk, part);
-        assembler.append_span(row, steps, shapes.fields())?;
+        assembler.append_span(row, steps, shapes.fields(), AttributeSelection::All)?;
         let (bytes, cursors) = assembler.into_parts();
         self.cursor.next = cursors;
         // Advance the cursors of fields without values, which the assembler does not count.

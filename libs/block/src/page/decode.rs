@@ -9,7 +9,7 @@ use clew_model::otlp::view::messages;
 use clew_model::otlp::{AnyValueView, KeyValueView};
 use clew_model::trace::{SpanRecord, Trace};
 
-use super::assemble::{PageTraceRows, SpanAssembler};
+use super::assemble::{AttributeSelection, PageTraceRows, SpanAssembler};
 use super::fields::PageFields;
 use super::read_values::{FieldValues, IntColumnReader, StringColumnReader};
 use super::row_shapes::RowShapes;
@@ -139,8 +139,12 @@ impl SpanPage {
         let rows = self.part_rows(part);
         self.seek(cursor, rows.start, &records.shapes);
         let spans;
-        (spans, cursor.next) =
-            self.assemble_spans(part, std::mem::take(&mut cursor.next), records)?;
+        (spans, cursor.next) = self.assemble_spans(
+            part,
+            std::mem::take(&mut cursor.next),
+            records,
+            AttributeSelection::All,
+        )?;
         cursor.row_offset = rows.end;
         Ok(spans)
     }
@@ -271,7 +275,7 @@ impl SpanPage {
         let Some(trace) = trace else { return Ok(None) };
         let part = PageTraceRows { rows: row..row + 1, ..trace.clone() };
         let cursors = self.values_before(row - self.first_row, &records.shapes);
-        Ok(self.assemble_spans(&part, cursors, records)?.0.pop())
+        Ok(self.assemble_spans(&part, cursors, records, AttributeSelection::All)?.0.pop())
     }
 
     /// The spans of a trace in this page, in the order of their rows; none if it is not here. They
@@ -280,11 +284,24 @@ impl SpanPage {
     /// # Errors
     /// As [`SpanPage::span`].
     pub fn trace(&self, id: &TraceId, records: &BlockRecords) -> Result<Trace, BlockError> {
+        self.project_trace(id, records, AttributeSelection::All)
+    }
+
+    /// Like [`SpanPage::trace`], with only some attributes.
+    ///
+    /// # Errors
+    /// As [`SpanPage::span`].
+    pub fn project_trace(
+        &self,
+        id: &TraceId,
+        records: &BlockRecords,
+        attributes: AttributeSelection<'_>,
+    ) -> Result<Trace, BlockError> {
         let mut spans = Vec::new();
         let from = self.traces.partition_point(|trace| trace.id < *id);
         for part in self.traces[from..].iter().take_while(|trace| trace.id == *id) {
             let cursors = self.values_before(part.rows.start - self.first_row, &records.shapes);
-            spans.append(&mut self.assemble_spans(part, cursors, records)?.0);
+            spans.append(&mut self.assemble_spans(part, cursors, records, attributes)?.0);
         }
         Ok(Trace { id: *id, spans })
     }
@@ -299,7 +316,8 @@ impl SpanPage {
         let mut traces: Vec<Trace> = Vec::with_capacity(self.traces.len());
         for part in &self.traces {
             let spans;
-            (spans, cursors) = self.assemble_spans(part, cursors, records)?;
+            (spans, cursors) =
+                self.assemble_spans(part, cursors, records, AttributeSelection::All)?;
             traces.push(Trace { id: part.id, spans });
         }
         Ok(traces)
@@ -312,6 +330,7 @@ impl SpanPage {
         part: &PageTraceRows,
         cursors: Vec<usize>,
         records: &BlockRecords,
+        attributes: AttributeSelection<'_>,
     ) -> Result<(Vec<SpanRecord>, Vec<usize>), BlockError> {
         records.require_resources()?;
         let shapes = &records.shapes;
@@ -321,7 +340,7 @@ impl SpanPage {
             let at = (row - self.first_row) as usize;
             let shape = self.shapes.get(at);
             let steps = shape.and_then(|shape| shapes.shape(shape)).unwrap_or_default();
-            assembler.append_span(row, steps, shapes.fields())?;
+            assembler.append_span(row, steps, shapes.fields(), attributes)?;
             ends.push(assembler.len());
         }
         let (bytes, cursors) = assembler.into_parts();

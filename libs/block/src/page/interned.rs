@@ -11,7 +11,9 @@ use clew_model::otlp::SpanView;
 use clew_model::wire::{ProtobufReader, bytes_field_len, put_varint, varint_len};
 use clew_rollup::AttributeOwner;
 
-use super::assemble::{ByteString, FieldValueSource, assemble_span, missing_value_error};
+use super::assemble::{
+    AttributeSelection, ByteString, FieldValueSource, assemble_span, missing_value_error,
+};
 use super::shapes::{ColumnType, FieldEncoding, ShapeField, SpanShapes};
 use super::shred::ColumnarFields;
 use crate::error::BlockError;
@@ -200,8 +202,24 @@ impl<'a> InternedSpan<'a> {
     /// # Errors
     /// [`BlockError::Corrupt`] if the span has a parent and `columnar` does not.
     pub(crate) fn encode(&self, columnar: &ColumnarFields) -> Result<Vec<u8>, BlockError> {
+        self.project(columnar, AttributeSelection::All)
+    }
+
+    /// Like [`InternedSpan::encode`], with only some attributes.
+    pub(crate) fn project(
+        &self,
+        columnar: &ColumnarFields,
+        attributes: AttributeSelection<'_>,
+    ) -> Result<Vec<u8>, BlockError> {
         let mut out = Vec::with_capacity(self.length as usize);
-        assemble_span(&mut out, self.steps(), self.shapes.fields(), columnar, &mut self.values())?;
+        assemble_span(
+            &mut out,
+            self.steps(),
+            self.shapes.fields(),
+            attributes,
+            columnar,
+            &mut self.values(),
+        )?;
         Ok(out)
     }
 }

@@ -30,7 +30,7 @@ use crate::memtable::ROWS_MAX;
 use crate::page::{CopiedRow, PageSections, PageSpan, PageTrace, PagesWriter, RowCopier};
 use crate::term::extract::KeyPredictor;
 use crate::term::store::TermStore;
-use crate::term::{kind_byte, status_byte};
+use crate::term::{intrinsic, kind_byte, status_byte};
 use crate::text::TextIndexWriter;
 
 /// Builds the sections of a block, trace by trace.
@@ -40,6 +40,8 @@ pub(super) struct BlockAssembler {
     rollup_options: Option<RollupOptions>,
     has_text_index: bool,
     has_nesting: bool,
+    /// Whether all spans so far without a parent ID are roots, if the block is to say so.
+    has_only_roots: bool,
     /// A rollup that also has spans that are not in the block.
     kept_rollup: Option<EncodedRollup>,
     /// The rollup of the traces, if the caller has counted them.
@@ -78,6 +80,7 @@ impl BlockAssembler {
             rollup_options: options.rollup.clone(),
             has_text_index: options.text_index,
             has_nesting: options.nesting,
+            has_only_roots: options.verified_roots,
             errors: BlockErrors::new(options.rollup.as_ref()),
             kept_rollup: None,
             counted: None,
@@ -181,6 +184,7 @@ impl BlockAssembler {
             let columns = &copied.columns;
             self.resources.add_row(columns.resource, row);
             self.scopes.add_row(copied.scope, row);
+            self.has_only_roots &= !copied.is_root || columns.parent == ParentLocation::Root;
             let span_start = start.saturating_add(columns.start_in_trace);
             end = end.max(span_start.saturating_add(columns.duration));
         }
@@ -271,6 +275,7 @@ impl BlockAssembler {
             self.resources.add_row(span.resource, row);
             self.scopes.add_row(span.scope, row);
             let parent = locate_parent(&self.parents, spans, at, page_trace.first_row);
+            self.has_only_roots &= span.parent_id != [0; 8] || parent == ParentLocation::Root;
             let period = span.period.within(whole);
             let columns = ColumnRow {
                 span_id: span.span_id,
@@ -369,7 +374,8 @@ impl BlockAssembler {
             (kept, ..) => kept,
         };
         let text = self.has_text_index.then(TextIndexWriter::default);
-        let index = write_index(stores, resources, scopes, &entries, text, self.has_nesting)?;
+        let mut index = write_index(stores, resources, scopes, &entries, text, self.has_nesting)?;
+        index.keys[intrinsic::ROOT as usize].has_only_roots = self.has_only_roots;
         let IndexSections { dictionary, postings, locator, numbers, links, .. } = index;
         let index_codec = match self.version {
             FormatVersion::V2 => SectionCodec::Raw,

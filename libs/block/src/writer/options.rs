@@ -23,6 +23,9 @@ pub struct BlockOptions {
     /// Whether the index has the texts in maps, and knows which spans have several events and which
     /// keys an event has twice. If not, only the pages can tell.
     pub nesting: bool,
+    /// Whether the index says so if all spans without a parent ID are roots. If not, a search for
+    /// roots has to read the columns of all of them.
+    pub verified_roots: bool,
 }
 
 impl Default for BlockOptions {
@@ -35,6 +38,7 @@ impl Default for BlockOptions {
             text_index: true,
             span_sizes: true,
             nesting: true,
+            verified_roots: true,
         }
     }
 }
@@ -47,6 +51,7 @@ impl BlockOptions {
             text_index: level >= 5,
             span_sizes: level >= 6,
             nesting: level >= 6,
+            verified_roots: level >= 8,
             ..BlockOptions::default()
         }
     }

@@ -103,6 +103,7 @@ fn write_golden_block(rollup: RollupOptions, span_sizes: bool) -> Vec<u8> {
         text_index: false,
         span_sizes,
         nesting: false,
+        verified_roots: false,
         ..OPTIONS
     })
 }
@@ -208,7 +209,12 @@ fn assert_same_bytes(written: &[u8], golden: &[u8]) {
 fn version_3_has_a_value_dictionary() {
     let rollup = Some(RollupOptions::DEFAULT.with_rules(CountingRules::V2));
     assert_same_bytes(
-        &write_small_batches(&BlockOptions { text_index: false, rollup, ..OPTIONS }),
+        &write_small_batches(&BlockOptions {
+            text_index: false,
+            rollup,
+            verified_roots: false,
+            ..OPTIONS
+        }),
         VERSION_3,
     );
     let (block, stored) = Block::open_without_resources(&Bytes::from_static(VERSION_3)).unwrap();

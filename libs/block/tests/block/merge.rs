@@ -25,6 +25,7 @@ const WIDE: BlockOptions = BlockOptions {
     text_index: true,
     span_sizes: true,
     nesting: true,
+    verified_roots: true,
 };
 
 fn build_block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {

@@ -30,6 +30,7 @@ pub(crate) const OPTIONS: BlockOptions = BlockOptions {
     text_index: true,
     span_sizes: true,
     nesting: true,
+    verified_roots: true,
 };
 
 pub(crate) fn meta() -> BlockMeta {

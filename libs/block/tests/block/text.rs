@@ -47,7 +47,14 @@ const WORDS: [&str; 16] = [
 ];
 
 fn options(text_index: bool) -> BlockOptions {
-    BlockOptions { page_bytes: 32 << 10, text_index, span_sizes: false, nesting: false, ..OPTIONS }
+    BlockOptions {
+        page_bytes: 32 << 10,
+        text_index,
+        span_sizes: false,
+        nesting: false,
+        verified_roots: false,
+        ..OPTIONS
+    }
 }
 
 fn random(n: u64) -> u64 {

@@ -10,8 +10,8 @@ use clew_proto::query::v1 as query;
 use clew_proto::query::v1::leaf_request::Question as Message;
 use clew_proto::query::v1::leaf_response::Answer;
 use clew_query::{
-    FetchedTraces, LeafOutcome, MetricsPlan, PartialMetrics, PartialRollup, QueryEngine,
-    QueryError, RollupPlan, SearchPlan, SpanSource, decode_ids, encode_ids,
+    FetchedTraces, LeafOutcome, MetricsPlan, PartialMetrics, PartialRollup, Projection,
+    QueryEngine, QueryError, RollupPlan, SearchPlan, SpanSource, decode_ids, encode_ids,
 };
 use clew_rollup::RollupOptions;
 use clew_runtime::ServiceError;
@@ -64,8 +64,8 @@ pub(crate) struct FetchLeafQuery<'a> {
 #[derive(Clone, Copy)]
 pub(crate) enum FetchDetail<'a> {
     Spans,
-    /// The partial matches of a search.
-    PartialMatches(SearchLeafQuery<'a>),
+    /// Spans with the fields that a query names.
+    Projection(&'a Arc<Projection>),
     /// Span trees, from which rollups are computed.
     SpanTrees(&'a RollupOptions),
 }
@@ -128,8 +128,9 @@ impl LeafQuery for FetchLeafQuery<'_> {
         Message::Fetch(query::FetchRequest {
             tenant: String::new(),
             trace_ids: encode_ids(self.ids).into(),
-            judge: match self.detail {
-                FetchDetail::PartialMatches(search) => Some(search.request.clone()),
+            judge: None,
+            projection: match self.detail {
+                FetchDetail::Projection(projection) => Some(projection.encode()),
                 _ => None,
             },
             skeletons: matches!(self.detail, FetchDetail::SpanTrees(_)),
@@ -151,8 +152,8 @@ impl LeafQuery for FetchLeafQuery<'_> {
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         match self.detail {
-            FetchDetail::PartialMatches(search) => {
-                engine.partial_matches(sources, search.plan, self.ids).await
+            FetchDetail::Projection(projection) => {
+                engine.project_traces(sources, self.ids, Some(projection)).await
             }
             FetchDetail::SpanTrees(options) => engine.span_trees(sources, self.ids, options).await,
             FetchDetail::Spans => engine.fetch_traces(sources, self.ids).await,

@@ -273,9 +273,11 @@ impl QueryCoordinator {
         grid: StepGrid,
     ) -> Result<MetricsScan<'static>, ServiceError> {
         let weight_attribute = self.context.config.query.weight_attribute.clone();
+        let split_by_result =
+            self.context.router.feature_level() >= FeatureLevel::SPLIT_TRACES_BY_RESULT;
         MetricsScan::new(
             &self.context,
-            query::MetricsRequest { weight_attribute, ..with_grid(request, grid) },
+            query::MetricsRequest { weight_attribute, split_by_result, ..with_grid(request, grid) },
         )
     }
 }

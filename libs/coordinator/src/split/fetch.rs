@@ -1,13 +1,16 @@
-//! Fetches fragments of traces, or their partial matches or span trees, from every source that may
+//! Fetches fragments of traces, or their span trees, from every source that may
 //! have any.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_catalog::ObjectKey;
+use clew_model::otlp::view::SpanView;
 use clew_model::{ErrorKind, TimeInterval, TimeRange, Trace, TraceId, UnixNanos};
-use clew_proto::query::v1::{Inspected, Piece};
-use clew_query::{FetchedTraces, QueryError, add_weights, fetched_bytes};
+use clew_proto::query::v1::Inspected;
+use clew_query::{
+    FetchedTraces, QueryError, add_weights, fetched_bytes, merge_projections, merge_traces,
+};
 use clew_rollup::SpanTrees;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -47,15 +50,13 @@ impl QueryScope<'_> {
     /// Extends `extent` to cover the horizon of all fragments.
     fn extend_range(self, extent: TimeRange, fragments: &FetchedFragments) -> TimeRange {
         let trace_interval = |trace: &Trace| {
-            let summary = trace.summary();
-            TimeInterval { start: summary.start.0, end: summary.end.0 }
+            let spans = trace.spans.iter().filter_map(|span| SpanView::parse(&span.bytes).ok());
+            spans.map(|span| span.period()).fold(TimeInterval::default(), TimeInterval::covering)
         };
         let traces = fragments.traces.iter().map(trace_interval);
         let span_trees = fragments.span_trees.iter().filter_map(|trees| trees.extent());
         let span_trees = span_trees.map(|(start, end)| TimeInterval { start, end });
-        let periods = traces
-            .chain(fragments.partial_matches.iter().map(partial_match_interval))
-            .chain(span_trees);
+        let periods = traces.chain(span_trees);
         periods.filter(|period| period.is_known()).fold(
             extent,
             |extent, TimeInterval { start, end }| {
@@ -78,7 +79,7 @@ impl QueryScope<'_> {
             fragments.take(fetched).await?;
         }
         let limit = self.context.config.query.fetched_bytes_max.0;
-        if fragments.inspected.bytes.saturating_add(fragments.partial_match_bytes) > limit {
+        if fragments.inspected.bytes > limit {
             return Err(to_service_error(QueryError::LimitExceeded {
                 what: "bytes of traces",
                 limit,
@@ -109,26 +110,15 @@ pub(crate) fn exceeds_fetch_limit(error: &ServiceError) -> bool {
     error.kind == ErrorKind::Invalid
 }
 
-/// The time interval that the spans of a partial match cover.
-fn partial_match_interval(piece: &Piece) -> TimeInterval {
-    let spans = piece.starts.iter().zip(&piece.durations);
-    let periods = spans.map(|(start, duration)| TimeInterval {
-        start: *start,
-        end: start.saturating_add(*duration),
-    });
-    periods.fold(TimeInterval::default(), TimeInterval::covering)
-}
-
 /// Fragments from several sources, and the cost of finding them.
 #[derive(Debug, Default)]
 pub(crate) struct FetchedFragments {
     pub(crate) traces: Vec<Trace>,
     /// The merged log records of the traces, if they were asked for apart from them.
     pub(crate) carriers: Vec<Trace>,
-    pub(crate) partial_matches: Vec<Piece>,
-    pub(crate) partial_match_bytes: u64,
+
     pub(crate) span_trees: Vec<Arc<SpanTrees>>,
-    /// Traces for which a source could not create a partial match or a span tree.
+    /// Traces whose projections or span trees are not sufficient.
     pub(crate) unevaluated: Vec<TraceId>,
     /// The sampling weights of the traces that stand for others, which were dropped with age.
     pub(crate) weights: BTreeMap<TraceId, u64>,
@@ -143,10 +133,9 @@ impl FetchedFragments {
     /// Merges fragments from other sources.
     pub(crate) fn add(&mut self, other: FetchedFragments) {
         self.traces.extend(other.traces);
-        self.partial_matches.extend(other.partial_matches);
+
         self.span_trees.extend(other.span_trees);
-        self.partial_match_bytes =
-            self.partial_match_bytes.saturating_add(other.partial_match_bytes);
+
         self.unevaluated.extend(other.unevaluated);
         add_weights(&mut self.weights, other.weights);
         self.too_large |= other.too_large;
@@ -154,14 +143,20 @@ impl FetchedFragments {
         self.count(other.inspected);
     }
 
+    /// Merges the fragments of each trace.
+    pub(super) fn merge_traces(&mut self, are_projections: bool) {
+        let fragments = std::mem::take(&mut self.traces);
+        match are_projections {
+            true => (self.traces, self.unevaluated) = merge_projections(fragments),
+            false => self.traces = merge_traces(fragments),
+        }
+    }
+
     async fn take(&mut self, fetched: FetchedTraces) -> Result<(), ServiceError> {
         let mut reservation = memory_budget::new_reservation();
         reservation.grow(fetched_bytes(&fetched)).await?;
         self.reservations.push(reservation);
         self.traces.extend(fetched.traces);
-        let bytes = fetched.pieces.iter().map(prost::Message::encoded_len).sum::<usize>() as u64;
-        self.partial_match_bytes = self.partial_match_bytes.saturating_add(bytes);
-        self.partial_matches.extend(fetched.pieces);
         self.span_trees.extend(fetched.skeletons);
         self.unevaluated.extend(fetched.unjudged);
         add_weights(&mut self.weights, fetched.weights);

@@ -1,9 +1,11 @@
 //! Fetches the log records of traces, wherever they are.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use clew_model::{Trace, TraceId};
-use clew_query::merge_traces;
+use clew_query::{Projection, merge_traces};
+use futures::future::OptionFuture;
 
 use super::fetch::FetchedFragments;
 use crate::error::ReadResult;
@@ -41,32 +43,36 @@ impl QueryScope<'_> {
         Box::pin(self.with_snapshot(&logs).gather_fragments(fetch, missing)).await
     }
 
-    /// The fragments of traces. If they are to have their log records, they are merged.
+    /// Whole, merged traces. Those whose projections conflict are left out, and listed as unevaluated.
     pub(super) async fn gather_traces(
         self,
         ids: &[TraceId],
+        projection: Option<&Arc<Projection>>,
         attachment: Option<LogAttachment>,
         missing: &mut MissingSources,
     ) -> ReadResult<FetchedFragments> {
-        let fetch = FetchLeafQuery { ids, detail: FetchDetail::Spans };
-        let spans = Box::pin(self.gather_fragments(fetch, missing));
-        let Some(attachment) = attachment.filter(|_| self.has_logs()) else { return spans.await };
+        let detail = projection.map_or(FetchDetail::Spans, FetchDetail::Projection);
+        let attachment = attachment.filter(|_| self.has_logs());
         let mut logs_missing = MissingSources::default();
-        let (spans, logs) = futures::join!(spans, self.gather_logs(ids, &mut logs_missing));
+        let (spans, logs) = futures::join!(
+            Box::pin(self.gather_fragments(FetchLeafQuery { ids, detail }, missing)),
+            OptionFuture::from(attachment.map(|_| self.gather_logs(ids, &mut logs_missing))),
+        );
         missing.merge(logs_missing);
-        let (mut spans, logs) = (spans?, logs?);
-        let records_max = self.context.config.log_cap.0 as usize;
+        let (mut spans, logs) = (spans?, logs.transpose()?.unwrap_or_default());
+        let (is_projected, records_max) =
+            (projection.is_some(), self.context.config.log_cap.0 as usize);
         let attach = move || {
+            spans.merge_traces(is_projected);
             let carriers = carriers_by_trace(logs.traces);
-            spans.traces = merge_traces(spans.traces);
             for trace in &mut spans.traces {
-                match (carriers.get(&trace.id), attachment) {
-                    (Some(carriers), LogAttachment::ForFilters) => trace.append_logs(carriers),
-                    (Some(carriers), LogAttachment::ForReaders) => {
+                match carriers.get(&trace.id).zip(attachment) {
+                    Some((carriers, LogAttachment::ForFilters)) => trace.append_logs(carriers),
+                    Some((carriers, LogAttachment::ForReaders)) => {
                         _ = trace.attach_logs(carriers, records_max)
                     }
-                    (Some(carriers), LogAttachment::Apart) => spans.carriers.push(carriers.clone()),
-                    (None, _) => {}
+                    Some((carriers, LogAttachment::Apart)) => spans.carriers.push(carriers.clone()),
+                    None => {}
                 }
             }
             let (inspected, reservations) = (logs.inspected, logs.reservations);

@@ -27,6 +27,20 @@ pub fn weight_from_trace_state(state: &str) -> Option<f64> {
     sender_weight(weight)
 }
 
+/// A trace state from which [`weight_from_trace_state`] reads exactly `weight`. `None` if no
+/// threshold has that weight.
+pub fn trace_state_for_weight(weight: f64) -> Option<String> {
+    #[allow(
+        clippy::cast_precision_loss,
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the result is checked"
+    )]
+    let kept = (THRESHOLDS as f64 / weight).round() as u64;
+    let state = format!("ot=th:{:0DIGITS$x}", THRESHOLDS.checked_sub(kept)?);
+    (weight_from_trace_state(&state) == Some(weight)).then_some(state)
+}
+
 /// Caps a weight from a sender. `None` unless it is above 1.
 pub fn sender_weight(weight: f64) -> Option<f64> {
     (weight > 1.0).then(|| weight.min(SENDER_WEIGHT_MAX))
@@ -87,6 +101,18 @@ mod tests {
             assert_eq!(sender_weight(weight), None);
         }
         assert_eq!(sender_weight(f64::INFINITY), Some(SENDER_WEIGHT_MAX));
+    }
+
+    #[test]
+    fn a_weight_has_a_trace_state_unless_no_threshold_gives_it() {
+        for state in ["ot=th:8", "ot=th:c", "ot=th:e6666666666666", "ot=th:fd70a3d70a3d71"] {
+            let weight = weight_from_trace_state(state).unwrap();
+            let written = trace_state_for_weight(weight).unwrap();
+            assert_eq!(weight_from_trace_state(&written), Some(weight), "{state}");
+        }
+        for weight in [f64::NAN, -2.0, 0.0, 0.5, 1.0, 2.0 * SENDER_WEIGHT_MAX] {
+            assert_eq!(trace_state_for_weight(weight), None, "{weight}");
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Searches that are more than one filter: pipelines of spanset expressions, groups and aggregates.
+//! Pipelines of filters, spanset expressions, groups and aggregates.
 //! A pipeline is compiled once, and then runs on one whole trace at a time.
 //!
 //! The trait [`TraceSpans`] presents a trace as a list of spans in canonical order (start, span ID,
@@ -15,18 +15,19 @@ mod structural;
 
 use std::sync::Arc;
 
-use clew_traceql::EvalError;
 use clew_traceql::ast::{ArithmeticOp, Relation};
 use clew_traceql::eval::{EventLinkCursor, SpanExpression, SpanFilter, SpanValues};
 use clew_traceql::plan::Prefilter;
 use clew_traceql::value::{CompareOp, Static};
+use clew_traceql::{EvalError, FieldRef};
 
 pub(crate) use self::condition::{
-    TraceCondition, fragment_prefilter, needs_whole_span, span_part_prefilter,
+    FragmentCondition, TraceCondition, fragment_prefilter, needs_whole_span,
 };
 pub(crate) use self::decoded::DecodedTraceSpans;
 pub(crate) use self::run::union_spans;
 use super::structure::{SpanParent, TraceStructure};
+use crate::eval::row_filter::RowFilter;
 
 /// Maximum number of spansets per trace.
 pub(crate) const SPANSETS_MAX: usize = 10_000;
@@ -40,25 +41,24 @@ pub(crate) struct CompiledPipeline {
     values: Vec<SpanExpression>,
     /// What a trace must have to match, as far as an index can check it.
     condition: TraceCondition,
-    /// Whether an index that looks up every filter exactly can run the pipeline.
-    indexed: bool,
+    fragment: FragmentCondition,
+    /// The fields of `values`, unless each of them is just the duration.
+    value_fields: Vec<FieldRef>,
     /// Whether the result depends on relations between spans.
     is_structural: bool,
-    result: ResultFilters,
-}
-
-/// The filters that the resulting spans have passed.
-#[derive(Debug, Default)]
-struct ResultFilters {
-    filters: Vec<usize>,
-    all: bool,
+    /// Whether a trace may have several spansets.
+    has_groups: bool,
+    /// Every resulting span passes one of these filters. `None` if that is unknown.
+    result_filters: Option<Vec<usize>>,
 }
 
 #[derive(Debug)]
 pub(crate) struct PipelineFilter {
     pub(crate) filter: SpanFilter,
-    /// True for every span that the filter matches.
-    pub(crate) prefilter: Prefilter,
+    /// The same filter, for an index.
+    pub(crate) rows: RowFilter,
+    /// What an index can look up of its negations.
+    pub(crate) negated_lookups: Vec<Prefilter>,
     /// If the filter matches a span, each of these is true for some span of the trace.
     other_span_conditions: Vec<Prefilter>,
 }
@@ -181,20 +181,42 @@ impl CompiledPipeline {
         &self.condition
     }
 
-    /// Whether an index can run the pipeline, if it looks up every filter exactly.
-    pub(crate) fn is_indexed(&self) -> bool {
-        self.indexed
+    /// What some fragment of a split trace must have.
+    pub(crate) const fn fragment_condition(&self) -> &FragmentCondition {
+        &self.fragment
     }
 
-    /// Whether the result depends on relations between spans.
-    pub(crate) fn is_structural(&self) -> bool {
-        self.is_structural
+    /// Whether it returns the spans that pass its only filter.
+    pub(crate) fn is_single_filter(&self) -> bool {
+        matches!(*self.stages, [CompiledStage::Spansets(SpansetPlan::Filter(_))])
     }
 
-    /// The filters of which every resulting span matches at least one (empty if unknown), and
-    /// whether the result contains all spans that do.
-    pub(crate) fn result_filters(&self) -> (&[usize], bool) {
-        (&self.result.filters, self.result.all)
+    /// Whether a trace may have several spansets.
+    pub(crate) const fn has_groups(&self) -> bool {
+        self.has_groups
+    }
+
+    /// The fields of groups and aggregates. Empty if they are all just the duration.
+    pub(crate) fn value_fields(&self) -> &[FieldRef] {
+        &self.value_fields
+    }
+
+    /// Whether it needs the parents or the durations of spans.
+    pub(crate) fn reads_span_columns(&self) -> bool {
+        self.is_structural || !self.values.is_empty() && self.value_fields.is_empty()
+    }
+
+    /// A prefilter that every resulting span passes, even in a fragment.
+    pub(crate) fn result_prefilter(&self) -> Prefilter {
+        let of_filter = |at: &usize| fragment_prefilter(self.filters[*at].rows.prefilter());
+        self.result_filters
+            .as_ref()
+            .map_or(Prefilter::All, |filters| Prefilter::or(filters.iter().map(of_filter)))
+    }
+
+    /// Evaluates the expression with this index on a span.
+    pub(crate) fn value(&self, value: usize, span: &dyn SpanValues) -> Result<Static, EvalError> {
+        self.values.get(value).map_or(Ok(Static::Nil), |expression| self.evaluate(expression, span))
     }
 
     /// The event and the link that made the filters match a span, if they refer to any.
@@ -208,7 +230,7 @@ impl CompiledPipeline {
         })
     }
 
-    /// The value of an expression for a decoded span that the pipeline selected.
+    /// The value of an expression for a span that the pipeline selected.
     pub(crate) fn evaluate(
         &self,
         expression: &SpanExpression,

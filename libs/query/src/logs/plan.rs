@@ -26,9 +26,10 @@ pub struct LogPlan {
 
 impl LogPlan {
     /// `None` if the query depends on no record.
-    pub(crate) fn new(query: &Query) -> Option<Arc<LogPlan>> {
+    pub(crate) fn new(written: &Query) -> Option<Arc<LogPlan>> {
+        let query = written.normalized();
         let mut plan = query.reads_events().then(|| LogPlan {
-            query: query.to_string(),
+            query: written.to_string(),
             relevant: Prefilter::None,
             lookups: Vec::new(),
             value_fields: Vec::new(),

@@ -451,8 +451,8 @@ impl SeriesAccumulator {
     }
 
     /// Moves all values by `offset` steps, which wraps around.
-    pub(super) fn shift(&mut self, offset: u32) {
-        for (.., series) in &mut self.groups {
+    pub(super) fn shift(&mut self, offset: u32, has_steps: impl Fn(&[LabelValue]) -> bool) {
+        for (.., series) in self.groups.iter_mut().filter(|(_, group, _)| has_steps(group)) {
             if !series.counts.is_empty() {
                 series.first = series.first.wrapping_add(offset);
             }

@@ -30,7 +30,7 @@ pub(super) use self::pending::PendingComparisons;
 pub(super) use self::rows::compare_rows;
 use super::accumulator::SeriesAccumulator;
 use super::error::MetricsEvalError;
-use crate::eval::index_filter::is_exact_prefilter;
+use crate::eval::row_filter::RowFilter;
 use crate::eval::trace_view::{SpanRef, to_static};
 
 /// Number of values that a response shows per attribute, unless the query sets it.
@@ -55,14 +55,18 @@ const INTRINSICS: [(Intrinsic, &str); 4] = [
 #[derive(Debug)]
 pub(crate) struct CompareSelection {
     filter: SpanFilter,
-    /// Whether an index with exact lookups can decide the filter.
-    indexed: bool,
+    /// The same filter, for an index.
+    rows: RowFilter,
     /// If set, only spans that start in this range, including both ends, are selected.
     window: Option<(u64, u64)>,
     top: usize,
 }
 
 impl CompareSelection {
+    pub(super) const fn rows(&self) -> &RowFilter {
+        &self.rows
+    }
+
     /// `None` if the function is not `compare()`.
     pub(super) fn from_function(function: &MetricsFunction) -> Option<CompareSelection> {
         let MetricsFunction::Compare { selection, top, window } = function else { return None };
@@ -71,9 +75,7 @@ impl CompareSelection {
         // Both are zero if the query has no time range.
         let window = window.filter(|window| *window != (0, 0));
         Some(CompareSelection {
-            indexed: filter.is_always()
-                || filter.is_never()
-                || is_exact_prefilter(&filter.prefilter(), selection),
+            rows: RowFilter::new(selection),
             filter,
             window: window.map(|(start, end)| (nanos(start), nanos(end).saturating_sub(1))),
             top: top.and_then(|top| usize::try_from(top).ok()).unwrap_or(TOP),
@@ -92,6 +94,11 @@ fn value_group(attribute: &Static, value: Static, selected: bool) -> [LabelValue
 /// The group that marks an attribute as having more values than were kept.
 fn overflow_group(attribute: &Static) -> [LabelValue; 3] {
     [LabelValue(attribute.clone()), LabelValue(Static::Nil), LabelValue(Static::Nil)]
+}
+
+/// Such a group only marks an attribute. Its count belongs to no step.
+pub(super) fn is_overflow_group(group: &[LabelValue]) -> bool {
+    matches!(group, [_, _, LabelValue(Static::Nil)])
 }
 
 fn attribute_label(scope: AttributeScope, name: &str) -> Static {

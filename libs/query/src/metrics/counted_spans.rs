@@ -36,14 +36,22 @@ struct CountedFragments {
 impl CountedSpanIds {
     /// The spans that a source has of these traces.
     pub(crate) fn from_source(index: &impl RowIndex, ids: &[TraceId]) -> CountedSpanIds {
-        let mut found = CountedFragments::default();
-        for (id, ordinal) in ids.iter().filter_map(|id| Some((id, index.find(id)?))) {
+        CountedSpanIds::from_fragments(ids.iter().filter_map(|id| {
             let mut rows = RowSet::new();
-            index.add_rows(ordinal, &mut rows);
-            let short = |row: u32| index.span_id(row)?.last_chunk::<4>().copied();
+            index.add_rows(index.find(id)?, &mut rows);
+            Some((*id, rows.to_vec().into_iter().filter_map(|row| index.span_id(row))))
+        }))
+    }
+
+    /// Takes the ID of each trace, and those of its spans.
+    pub(crate) fn from_fragments(
+        fragments: impl Iterator<Item = (TraceId, impl Iterator<Item = [u8; 8]>)>,
+    ) -> CountedSpanIds {
+        let mut found = CountedFragments::default();
+        for (id, spans) in fragments {
             let before = found.spans.len();
-            found.spans.extend(rows.iter().filter_map(short));
-            found.ids.push(*id);
+            found.spans.extend(spans.map(|[.., a, b, c, d]| [a, b, c, d]));
+            found.ids.push(id);
             found.counts.push(u32::try_from(found.spans.len() - before).unwrap_or(u32::MAX));
         }
         CountedSpanIds(vec![Arc::new(found)])

@@ -1,7 +1,7 @@
 //! The partial result of a metrics query for some spans.
 
 use super::accumulator::SeriesAccumulator;
-use super::compare::{PendingComparisons, prune};
+use super::compare::{PendingComparisons, is_overflow_group, prune};
 use super::exemplars::ExemplarSampler;
 use super::plan::MetricsPlan;
 use crate::QueryError;
@@ -51,9 +51,11 @@ impl SpanAggregates {
         Ok(())
     }
 
-    /// Moves the counts by `offset` steps, to those of `plan`. None may be pending.
+    /// Moves the counts by `offset` steps, to those of `plan`.
     pub(super) fn shift(&mut self, plan: &MetricsPlan, offset: u32) {
-        self.accumulator.shift(offset);
+        let is_comparison = plan.compare_selection().is_some();
+        self.accumulator.shift(offset, |group| !(is_comparison && is_overflow_group(group)));
+        self.pending.shift(offset);
         for exemplar in
             std::mem::replace(&mut self.exemplars, ExemplarSampler::empty()).into_exemplars()
         {

@@ -14,8 +14,8 @@ use clew_traceql::series::{Exemplar, LabelValue};
 use clew_traceql::value::{SpanStatus, Static};
 
 use super::accumulator::GroupKey;
-use super::columns::SelectedRows;
 use super::plan::MetricsPlan;
+use crate::columns::SelectedRows;
 use crate::eval::trace_view::status_from_code;
 use crate::select::RowIndex;
 

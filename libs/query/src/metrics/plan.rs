@@ -10,16 +10,17 @@ use clew_rollup::{RollupFilter, RollupSelection};
 use clew_traceql::ast::{MetricsExpr, MetricsFunction, MetricsQuery, QueryBody};
 use clew_traceql::eval::SpanExpression;
 use clew_traceql::plan::{AttributeScope, Intrinsic};
-use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static};
+use clew_traceql::{FieldExpr, FieldRef, Prefilter};
 
 use super::accumulator::{FoldOp, SeriesAccumulator, SeriesLimits};
 use super::compare::CompareSelection;
 use super::from_rollup::select_block_rollup;
 use super::partition::GroupPartition;
-use crate::eval::pipeline::CompiledPipeline;
+use crate::eval::pipeline::{CompiledPipeline, FragmentCondition};
 use crate::eval::sample_weights::{SampleWeightSource, SampleWeights};
 use crate::eval::trace_view::SpanRef;
 use crate::plan::as_single_filter;
+use crate::projection::Projection;
 use crate::select::candidates::TraceSelection;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 use crate::{LogPlan, QueryError};
@@ -66,8 +67,8 @@ pub struct MetricsPlan {
 #[derive(Debug)]
 struct CompiledMetricsQuery {
     pipeline: Arc<CompiledPipeline>,
-    /// Whether the pipeline is a single filter, which evaluates every span on its own.
-    single_filter: bool,
+    projection: Option<Arc<Projection>>,
+    reads_outside_steps: bool,
     /// Whether a span's contribution is independent of the rest of its trace.
     local: bool,
     query: MetricsQuery,
@@ -102,9 +103,14 @@ impl MetricsPlan {
         request: &MetricsRequest,
         samples_max: usize,
     ) -> Result<MetricsPlan, QueryError> {
-        let query = clew_traceql::parse(&request.query)?;
-        let logs = LogPlan::new(&query);
-        let QueryBody::Metrics(MetricsExpr::Query(query)) = query.body else {
+        let written = clew_traceql::parse(&request.query)?;
+        let (logs, normal) = (LogPlan::new(&written), written.normalized());
+        let (named_fields, normal_text) = (normal.fields(), normal.to_string());
+        let (
+            QueryBody::Metrics(MetricsExpr::Query(written)),
+            QueryBody::Metrics(MetricsExpr::Query(query)),
+        ) = (written.body, normal.body)
+        else {
             return Err(QueryError::bad_request("query", "expected one metrics function"));
         };
         let MetricsRequest { after_unix_nanos, step_nanos, steps, .. } = *request;
@@ -114,9 +120,17 @@ impl MetricsPlan {
                 "it is zero, or the steps exceed the range of timestamps",
             )
         })?;
-        let pipeline = Arc::new(CompiledPipeline::new(&query.pipeline));
-        let selection = Arc::new(selection(&pipeline, grid, logs));
+        let pipeline = Arc::new(CompiledPipeline::new(&written.pipeline));
         let selected = CompareSelection::from_function(&query.function);
+        let weight_source = SampleWeightSource::with_attribute(&request.weight_attribute);
+        // A comparison counts all attributes.
+        let projection =
+            Projection::new(&named_fields, &weight_source).filter(|_| selected.is_none());
+        let selection = Arc::new(TraceSelection {
+            logs,
+            projection: projection.as_deref().map(Projection::with_pages),
+            ..selection(&pipeline, grid, request.split_by_result)
+        });
         let single_filter = as_single_filter(&query.pipeline);
         let mut fields = query.by.iter().chain(query.function.field());
         let filtered_alone =
@@ -124,6 +138,8 @@ impl MetricsPlan {
         let rollup_filter =
             single_filter.filter(|_| !request.as_stored && !request.by_end).map(RollupFilter::new);
         let timeless = MetricsRequest {
+            // Otherwise, the spelling decides which split traces a source reports.
+            query: if request.split_by_result { normal_text } else { request.query.clone() },
             after_unix_nanos: 0,
             step_nanos: 0,
             steps: 0,
@@ -133,7 +149,8 @@ impl MetricsPlan {
             ..request.clone()
         };
         let compiled = Arc::new(CompiledMetricsQuery {
-            single_filter: single_filter.is_some(),
+            projection,
+            reads_outside_steps: single_filter.is_none() && !request.split_by_result,
             local: filtered_alone && fields.all(is_span_level),
             by: query.by.iter().map(MetricsField::new).collect(),
             measured: query.function.field().map(MetricsField::new),
@@ -158,7 +175,7 @@ impl MetricsPlan {
                 .is_some_and(|filter| filter.to_string() == "status = error"),
             as_stored: request.as_stored,
             by_end: request.by_end,
-            weight_source: SampleWeightSource::with_attribute(&request.weight_attribute),
+            weight_source,
             exemplars: usize::try_from(request.exemplars).unwrap_or(usize::MAX),
             query: *query,
             pipeline,
@@ -285,14 +302,10 @@ impl MetricsPlan {
         MetricsPlan { without_rollups: true, ..self.clone() }
     }
 
-    /// What the result of a source depends on, apart from the steps and the split set. `None` for a
-    /// comparison, whose counts cannot be moved to other steps.
-    pub(crate) fn cache_key(&self) -> Option<String> {
+    /// What the result of a source depends on, apart from the steps and the split set.
+    pub(crate) fn cache_key(&self) -> String {
         let MetricsPlan { compiled, partition, without_rollups, .. } = self;
-        compiled
-            .selected
-            .is_none()
-            .then(|| format!("{} {partition:?} {without_rollups}", compiled.cache_key))
+        format!("{} {partition:?} {without_rollups}", compiled.cache_key)
     }
 
     pub(super) fn is_exemplars_only(&self) -> bool {
@@ -356,9 +369,14 @@ impl MetricsPlan {
         self.compiled.pipeline.is_never()
     }
 
-    /// Whether every span is evaluated on its own, so that only spans in the time range matter.
-    pub fn is_single_filter(&self) -> bool {
-        self.compiled.single_filter
+    /// Whether a source outside of the steps may be the one to report a split trace.
+    pub fn reads_outside_steps(&self) -> bool {
+        self.compiled.reads_outside_steps
+    }
+
+    /// The fields that a trace needs in order to be counted. `None` for all.
+    pub fn projection(&self) -> Option<&Arc<Projection>> {
+        self.compiled.projection.as_ref()
     }
 
     pub(crate) fn pipeline(&self) -> &CompiledPipeline {
@@ -512,41 +530,28 @@ fn is_span_level(field: &FieldRef) -> bool {
 /// root test, because a root has no parent ID.
 fn is_local(filter: &FieldExpr) -> bool {
     match filter {
-        FieldExpr::Compare { op: CompareOp::Lt, left, right } if is_root_test(left, right) => true,
+        _ if filter.is_root_test() => true,
+        FieldExpr::Not(inner) => is_local(inner),
         FieldExpr::And(terms) | FieldExpr::Or(terms) => terms.iter().all(is_local),
         other => other.fields().iter().all(is_span_level),
     }
-}
-
-/// `nestedSetParent < 0`
-fn is_root_test(left: &FieldExpr, right: &FieldExpr) -> bool {
-    let is_parent = matches!(
-        left,
-        FieldExpr::Field(FieldRef::Intrinsic { intrinsic: Intrinsic::NestedSetParent, .. })
-    );
-    is_parent && *right == FieldExpr::Literal(Static::Int(0))
 }
 
 /// The traces to look at in a source: those that overlap the steps.
 fn selection(
     pipeline: &Arc<CompiledPipeline>,
     grid: StepGrid,
-    logs: Option<Arc<LogPlan>>,
+    split_by_result: bool,
 ) -> TraceSelection {
-    TraceSelection {
-        conditions: Vec::new(),
-        fragment: pipeline.condition().fragment_condition(pipeline.filters()),
-        range: TimeRange {
-            start: UnixNanos(grid.after().saturating_add(1)),
-            end: UnixNanos(grid.until()),
-        },
-        min_duration: 0,
-        matches_all: false,
-        split: SplitSet::default(),
-        logs,
-        decisive: false,
-        limit: usize::MAX,
-        page: crate::SearchPage::default(),
-        pipeline: Some(Arc::clone(pipeline)),
+    let range = TimeRange {
+        start: UnixNanos(grid.after().saturating_add(1)),
+        end: UnixNanos(grid.until()),
+    };
+    let mut selection = TraceSelection::for_pipeline(Arc::clone(pipeline), range);
+    if split_by_result {
+        // The part of a span that has its time may not be the one that passes a filter.
+        selection.fragment =
+            FragmentCondition { spans: pipeline.result_prefilter(), span_parts: Prefilter::All };
     }
+    selection
 }

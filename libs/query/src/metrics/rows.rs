@@ -9,10 +9,8 @@ use clew_traceql::value::Static;
 use rustc_hash::FxHashMap;
 
 use super::accumulator::{FoldOp, SeriesAccumulator};
-use super::any_span::any_span_column;
 use super::bucket::{EXPONENTS, bucket_exponent, histogram_bucket};
 use super::cells::{GroupStepCells, step_extent};
-use super::columns::{DictionaryColumn, SelectedRows, ValueInterner};
 use super::compare::compare_rows;
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
@@ -23,6 +21,7 @@ use super::scan::NarrowColumnScan;
 use super::sketch::Distribution;
 use super::stored_values::{MissingValues, StoredColumn, StoredValues};
 use crate::QueryError;
+use crate::columns::{DictionaryColumn, SelectedRows, ValueInterner};
 use crate::select::{MatchingRows, RowIndex, matching_rows};
 
 /// Vectors for this many rows stay in the CPU cache.
@@ -83,14 +82,18 @@ pub(crate) fn aggregate_source(
     counted_spans: CountedSpanIds,
     stored: Option<&[StoredColumn]>,
 ) -> Result<Result<SourceMetrics, QueryError>, BlockError> {
-    let found = matching_rows(index, plan.selection(), plan.pipeline(), plan.is_single_filter())?;
+    let mut found = matching_rows(index, plan.selection(), plan.pipeline())?;
+    let compared = plan
+        .compare_selection()
+        .map(|selected| found.select(index, selected.rows()))
+        .transpose()?;
     let MatchingRows { rows, set, all, mut undecided, split } = found;
     let range = plan.selection().range;
     let has_span_parts = index.has_zipkin_spans();
     let inside = |split: &&crate::select::candidates::CandidateTrace| {
         // A trace that is evaluated as a whole may need spans outside of the steps, and a part of a
         // span may lack its time.
-        !plan.is_single_filter()
+        plan.reads_outside_steps()
             || has_span_parts
             || range.overlaps(split.start, split.end)
             || index.logs().is_some_and(|logs| logs.traces.contains(split.ordinal))
@@ -117,13 +120,20 @@ pub(crate) fn aggregate_source(
         let needs_set = !all && !plan.needs_only_columns();
         let within = needs_set.then(|| set.unwrap_or_else(|| RowSet::from_ascending(&rows)));
         let rows = SelectedRows {
+            index,
             columns: columns.as_ref(),
             rows: &rows,
             within: within.as_ref(),
-            stored: &stored,
+            stored: Some(&stored),
             logs: index.logs(),
         };
-        match count_rows(index, plan, rows, &mut undecided, &mut counts)? {
+        let counted = match plan.compare_selection().zip(compared) {
+            Some((selected, passing)) => compare_rows(index, selected, passing, rows, plan.grid())?
+                .map(|found| counts.pending.merge(found))
+                .map(Ok),
+            None => count_rows(index, plan, rows, &stored, &mut undecided, &mut counts)?,
+        };
+        match counted {
             Some(Ok(())) => {}
             Some(Err(error)) => return Ok(Err(error)),
             // The index does not have a field that the query groups by or measures.
@@ -177,27 +187,23 @@ fn count_rows(
     index: &impl RowIndex,
     plan: &MetricsPlan,
     rows: SelectedRows<'_>,
+    stored: &StoredValues<'_>,
     undecided: &mut Vec<u32>,
     counts: &mut SpanAggregates,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
-    if let Some(selected) = plan.compare_selection() {
-        let Some(found) = compare_rows(index, selected, rows, plan.grid())? else {
-            return Ok(None);
-        };
-        counts.pending.merge(found);
-        return Ok(Some(Ok(())));
-    }
     let first = rows.rows.get(..1).unwrap_or_default();
     if plan.needs_only_columns() && !plan.is_weighted(rows.columns, first) {
-        return count_in_batches(index, plan, rows, counts);
+        return count_in_batches(index, plan, rows, stored, counts);
     }
     let positions = sample_rows(index, plan, rows);
     index.require(&Vec::from_iter(positions.iter().map(|at| rows.rows[*at])));
     if index.is_missing_index_parts() {
         return Ok(Some(Ok(())));
     }
-    let Some(metrics_batch) = MetricsBatch::new(index, plan, rows)? else { return Ok(None) };
-    if rows.stored.is_missing_values() {
+    let Some(metrics_batch) = MetricsBatch::new(index, plan, rows, stored)? else {
+        return Ok(None);
+    };
+    if stored.is_missing_values() || index.is_missing_index_parts() {
         return Ok(Some(Ok(())));
     }
     undecided.extend_from_slice(&metrics_batch.undecided);
@@ -219,6 +225,7 @@ fn count_in_batches(
     index: &impl RowIndex,
     plan: &MetricsPlan,
     rows: SelectedRows<'_>,
+    stored: &StoredValues<'_>,
     counts: &mut SpanAggregates,
 ) -> Result<Option<Result<(), QueryError>>, BlockError> {
     let sample: Vec<u32> =
@@ -228,7 +235,7 @@ fn count_in_batches(
         return Ok(Some(Ok(())));
     }
     let sample = SelectedRows { rows: &sample, ..rows };
-    let Some(of_sample) = MetricsBatch::new(index, plan, sample)? else { return Ok(None) };
+    let Some(of_sample) = MetricsBatch::new(index, plan, sample, stored)? else { return Ok(None) };
     counts.exemplars =
         choose_exemplars(index, plan, sample, &of_sample.steps, |at| of_sample.value_and_group(at));
     if plan.is_exemplars_only() {
@@ -240,7 +247,8 @@ fn count_in_batches(
         return Ok(Some(scan.count(&mut counts.accumulator)));
     }
     for batch in rows.rows.chunks(BATCH_ROWS) {
-        let metrics_batch = MetricsBatch::new(index, plan, SelectedRows { rows: batch, ..rows })?;
+        let metrics_batch =
+            MetricsBatch::new(index, plan, SelectedRows { rows: batch, ..rows }, stored)?;
         match metrics_batch.map(|metrics_batch| metrics_batch.count(&mut counts.accumulator)) {
             Some(Ok(())) => {}
             failed => return Ok(failed),
@@ -267,6 +275,7 @@ impl MetricsBatch {
         index: &impl RowIndex,
         plan: &MetricsPlan,
         rows: SelectedRows<'_>,
+        stored: &StoredValues<'_>,
     ) -> Result<Option<MetricsBatch>, BlockError> {
         let mut steps = plan.steps(rows.columns, rows.rows);
         let mut unknown =
@@ -285,11 +294,7 @@ impl MetricsBatch {
         }
         let mut groups = RowGroups::default();
         for by in plan.by() {
-            let column = match &by.field {
-                FieldRef::AnySpan(name) => any_span_column(index, rows, name)?,
-                field => rows.dictionary_column(field)?,
-            };
-            let Some(mut column) = column else { return Ok(None) };
+            let Some(mut column) = rows.dictionary_column(&by.field)? else { return Ok(None) };
             unknown.union_with(&std::mem::take(&mut column.unknown));
             groups.split_by(column);
         }
@@ -298,9 +303,9 @@ impl MetricsBatch {
         }
         let (weights, unknown_weights) = plan.weights(rows.columns, rows.rows)?;
         unknown.union_with(&unknown_weights);
-        rows.stored.retain_missing(|row| is_counted(*row, rows.rows, &steps));
-        skip_rows(rows.stored.excluded_rows(), rows.rows, &mut steps);
-        let undecided = match rows.stored.is_missing_values() {
+        stored.retain_missing(|row| is_counted(*row, rows.rows, &steps));
+        skip_rows(stored.excluded_rows(), rows.rows, &mut steps);
+        let undecided = match stored.is_missing_values() {
             true => Vec::new(),
             false => exclude_undecided(index, rows.rows, &unknown, &mut steps),
         };

@@ -12,12 +12,12 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
 use super::accumulator::{FoldOp, SeriesAccumulator};
-use super::columns::SelectedRows;
 use super::lanes::{LANES, LaneCounts, add_each, pad_to_lanes};
 use super::plan::MetricsPlan;
 use super::sample_buffer::{CompactBucket, EncodedSample, SampleBuffer};
 use super::sketch::{Distribution, compact_from_duration};
 use crate::QueryError;
+use crate::columns::SelectedRows;
 
 const BATCH_ROWS: usize = 4096;
 

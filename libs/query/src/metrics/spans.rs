@@ -7,12 +7,12 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
 use super::bucket::histogram_bucket;
-use super::columns::as_f64;
 use super::compare::compare_span;
 use super::counts::SpanAggregates;
 use super::error::MetricsEvalError;
 use super::exemplars::ExemplarCandidate;
 use super::plan::MetricsPlan;
+use crate::columns::as_f64;
 use crate::eval::pipeline::{DecodedTraceSpans, union_spans};
 use crate::eval::trace_view::{TraceView, span_values};
 

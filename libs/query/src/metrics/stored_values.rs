@@ -14,9 +14,9 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
 use super::accumulator::group_bytes;
-use super::columns::ValueInterner;
 use super::partition::GroupPartition;
 use super::plan::MetricsPlan;
+use crate::columns::{StoredValueSource, ValueInterner};
 
 /// Maximum size of the distinct values of one attribute in one source.
 const COLUMN_BYTES_MAX: usize = 64 << 20;
@@ -146,37 +146,8 @@ impl<'a> StoredValues<'a> {
         StoredValues { columns, uses_first_event, missing: RefCell::default() }
     }
 
-    /// Has no values and asks for none, so that unknown values stay unknown.
-    pub(super) fn none() -> Self {
-        StoredValues { columns: Some(&[]), uses_first_event: false, missing: RefCell::default() }
-    }
-
     fn columns(&self) -> &'a [StoredColumn] {
         self.columns.unwrap_or_default()
-    }
-
-    /// Visits the values of `unknown` rows and removes these rows, or notes that they are missing.
-    pub(super) fn resolve(
-        &self,
-        field: &ScopedField,
-        unknown: &mut RowSet,
-        visit: &mut ValueVisitor<'_>,
-    ) {
-        let (name, in_event) = match field {
-            _ if unknown.is_empty() => return,
-            ScopedField::Attribute(AttributeScope::Span, name) => (name, false),
-            ScopedField::Attribute(AttributeScope::Event, name) if self.uses_first_event => {
-                (name, true)
-            }
-            _ => return,
-        };
-        let attribute = StoredAttribute { name: name.clone(), in_event };
-        let mut missing = self.missing.borrow_mut();
-        if let Some(column) = self.columns().iter().find(|column| column.attribute == attribute) {
-            unknown.subtract(&column.visit(visit));
-        } else if self.columns.is_none() && missing.iter().all(|of| of.attribute != attribute) {
-            missing.push(MissingValues { attribute, rows: unknown.clone() });
-        }
     }
 
     /// The rows whose groups are outside of the partition.
@@ -203,5 +174,25 @@ impl<'a> StoredValues<'a> {
 
     pub(super) fn into_missing(self) -> Vec<MissingValues> {
         self.missing.into_inner()
+    }
+}
+
+impl StoredValueSource for StoredValues<'_> {
+    fn resolve(&self, field: &ScopedField, unknown: &mut RowSet, visit: &mut ValueVisitor<'_>) {
+        let (name, in_event) = match field {
+            _ if unknown.is_empty() => return,
+            ScopedField::Attribute(AttributeScope::Span, name) => (name, false),
+            ScopedField::Attribute(AttributeScope::Event, name) if self.uses_first_event => {
+                (name, true)
+            }
+            _ => return,
+        };
+        let attribute = StoredAttribute { name: name.clone(), in_event };
+        let mut missing = self.missing.borrow_mut();
+        if let Some(column) = self.columns().iter().find(|column| column.attribute == attribute) {
+            unknown.subtract(&column.visit(visit));
+        } else if self.columns.is_none() && missing.iter().all(|of| of.attribute != attribute) {
+            missing.push(MissingValues { attribute, rows: unknown.clone() });
+        }
     }
 }

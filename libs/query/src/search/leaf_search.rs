@@ -16,6 +16,7 @@ use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 use hashbrown::HashMap;
 
+use super::RankedTraces;
 use super::order::{SortField, SortOrder, TraceRank};
 use super::waves::SourceWaves;
 use crate::QueryError;
@@ -26,8 +27,6 @@ use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
 use crate::source::SpanSource;
 use crate::split::ranking::SplitExtents;
 use crate::split::split_set::{SplitSet, encode_ids};
-
-use super::RankedTraces;
 
 /// Minimum number of traces that are evaluated in the first step.
 const FIRST_BATCH: usize = 16;
@@ -48,6 +47,8 @@ struct PendingCandidate {
     /// The sort key of the best rank that it can have.
     key: u64,
     source: usize,
+    /// Whether its result can be built from the matching rows, without decoding it.
+    is_decided: bool,
 }
 
 impl PendingCandidate {
@@ -92,9 +93,9 @@ pub(super) struct LeafSearch<'a> {
     /// Selects the fragments for `split_extents`, if the root needs them.
     all_fragments: Option<Arc<TraceSelection>>,
     split_extents: SplitExtents,
-    /// The matching rows of each source whose index could decide.
+    /// The matching rows of the decided candidates of each source.
     matches: BTreeMap<usize, Arc<RowSet>>,
-    /// The rows that may match in other sources, if their traces' other spans need not be decoded.
+    /// The rows that may match, if their traces' other spans need not be decoded.
     candidate_rows: BTreeMap<usize, Arc<RowSet>>,
     /// The aggregates that indexes computed for each trace's spanset.
     attributes: BTreeMap<TraceId, Vec<KeyValue>>,
@@ -196,7 +197,7 @@ impl<'a> LeafSearch<'a> {
     /// Memory needed to evaluate a candidate.
     fn candidate_bytes(&self, waiting: &PendingCandidate) -> u64 {
         let spans = waiting.candidate.spans;
-        if self.matches.contains_key(&waiting.source) {
+        if waiting.is_decided {
             estimate_result_bytes(self.plan, spans)
         } else {
             decoded_bytes(u64::from(spans))
@@ -243,7 +244,7 @@ impl<'a> LeafSearch<'a> {
             }
             if let Some(next) = self.waiting.pop() {
                 bytes = bytes.saturating_add(self.candidate_bytes(&next));
-                if !self.matches.contains_key(&next.source) {
+                if !next.is_decided {
                     decoded += 1;
                     spans += u64::from(next.candidate.spans);
                 }
@@ -296,7 +297,14 @@ impl<'a> LeafSearch<'a> {
         let order = self.plan.page().order;
         let waiting = selected.whole.iter().map(|&candidate| {
             let (key, _) = order.candidate_bounds(&candidate).best;
-            PendingCandidate { candidate, key: key.max(selected.span_key_min(&candidate)), source }
+            let is_decided =
+                selected.matches.is_some() && !selected.undecided.contains(candidate.ordinal);
+            PendingCandidate {
+                candidate,
+                key: key.max(selected.span_key_min(&candidate)),
+                source,
+                is_decided,
+            }
         });
         self.waiting.extend(waiting);
         if let Some(matches) = selected.matches {

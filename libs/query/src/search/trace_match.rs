@@ -71,19 +71,6 @@ fn evaluate_view(
         return Ok(None);
     }
     let span_sets = match plan.matcher() {
-        TraceMatcher::Filter(filter) => {
-            let mut spans = Vec::new();
-            for (at, span) in (0..).zip(span_refs(view)) {
-                if filter.matches(&span)? {
-                    spans.push(at);
-                }
-            }
-            if spans.is_empty() {
-                view.check()?;
-                return Ok(None);
-            }
-            vec![shown_spanset(Spanset { spans, attributes: Vec::new() }, view, plan)]
-        }
         TraceMatcher::Pipeline(pipeline) => {
             let found = pipeline.run(&DecodedTraceSpans::new(pipeline, view))?;
             if found.is_empty() {

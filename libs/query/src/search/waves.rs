@@ -89,7 +89,8 @@ pub(super) async fn open_ahead(
 ) {
     let newest = sources.iter().max_by_key(|source| source.info().max_time);
     let selection = plan.selection();
-    let is_selective = selection.conditions.iter().chain([&selection.fragment]).any(may_be_rare);
+    let is_selective =
+        selection.conditions.iter().chain([&selection.fragment.spans]).any(may_be_rare);
     if !is_selective || newest.is_none_or(|source| source.is_open()) {
         return;
     }

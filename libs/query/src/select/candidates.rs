@@ -9,8 +9,9 @@ use clew_proto::common::v1::KeyValue;
 use clew_traceql::plan::Prefilter;
 
 use super::index::RowIndex;
-use crate::eval::pipeline::{CompiledPipeline, span_part_prefilter};
+use crate::eval::pipeline::{CompiledPipeline, FragmentCondition};
 use crate::logs::LogPlan;
+use crate::projection::Projection;
 use crate::search::order::SearchPage;
 use crate::split::split_set::SplitSet;
 
@@ -41,36 +42,49 @@ impl CandidateTrace {
 /// Which traces to find in a source.
 #[derive(Debug, Clone)]
 pub struct TraceSelection {
-    /// For traces that are not split, each of these must match some span.
+    /// Without a pipeline, each of these must match some span of a trace that is not split.
     pub conditions: Vec<Prefilter>,
     /// For split traces, this must match some span in at least one of the sources.
-    pub fragment: Prefilter,
+    pub(crate) fragment: FragmentCondition,
     /// Traces that are not split must overlap this range.
     pub range: TimeRange,
     /// Minimum duration of traces that are not split, in nanoseconds.
     pub min_duration: u64,
     /// Traces that may have spans elsewhere.
     pub split: SplitSet,
-    /// Whether a span matches if and only if it meets the conditions. Then exact lookups avoid
-    /// decoding spans.
-    pub decisive: bool,
-    /// Whether every span matches, as with `{}`.
-    pub matches_all: bool,
+    /// Whether the caller can [build results](crate::SpanSource::build_results) from matching rows.
+    pub builds_results: bool,
     /// Maximum number of traces to return, if they definitely match.
     pub limit: usize,
     /// Which traces come first, and which ones earlier pages had.
     pub page: SearchPage,
-    /// The pipeline, if the search is more than the conditions.
+    /// The query, if it is in TraceQL.
     pub(crate) pipeline: Option<Arc<CompiledPipeline>>,
     /// Set if log records count as events.
     pub(crate) logs: Option<Arc<LogPlan>>,
+    /// The fields that a trace needs in order to be evaluated. `None` for all.
+    pub(crate) projection: Option<Arc<Projection>>,
 }
 
 impl TraceSelection {
-    /// What replaces [`TraceSelection::fragment`] in a source that may have only parts of spans.
-    pub(crate) fn span_part_condition(&self, index: &impl RowIndex) -> Option<Prefilter> {
-        (!self.split.is_empty() && index.has_zipkin_spans())
-            .then(|| span_part_prefilter(&self.fragment))
+    /// Selects all traces that a pipeline matches.
+    pub(crate) fn for_pipeline(
+        pipeline: Arc<CompiledPipeline>,
+        range: TimeRange,
+    ) -> TraceSelection {
+        TraceSelection {
+            conditions: Vec::new(),
+            fragment: pipeline.fragment_condition().clone(),
+            range,
+            pipeline: Some(pipeline),
+            ..TraceSelection::fragments(SplitSet::default(), Prefilter::None)
+        }
+    }
+
+    /// What some row of a split trace has to pass in this source. `None` if no trace is split.
+    pub(crate) fn split_condition(&self, index: &impl RowIndex) -> Option<&Prefilter> {
+        let FragmentCondition { spans, span_parts } = &self.fragment;
+        (!self.split.is_empty()).then(|| if index.has_zipkin_spans() { span_parts } else { spans })
     }
 
     /// Selects the fragments of all split traces, whether they match or not, and nothing else.
@@ -82,16 +96,16 @@ impl TraceSelection {
     pub(crate) fn fragments(split: SplitSet, fragment: Prefilter) -> TraceSelection {
         TraceSelection {
             conditions: vec![Prefilter::None],
-            fragment,
+            fragment: FragmentCondition::new(fragment),
             range: TimeRange::ALL,
             min_duration: 0,
             split,
-            decisive: false,
-            matches_all: false,
+            builds_results: false,
             limit: usize::MAX,
             page: SearchPage::default(),
             pipeline: None,
             logs: None,
+            projection: None,
         }
     }
 }
@@ -103,13 +117,16 @@ pub struct SelectedTraces {
     pub whole: Vec<CandidateTrace>,
     /// Fragments of split traces.
     pub split: Vec<CandidateTrace>,
-    /// The matching rows, if the index could decide.
+    /// The matching rows, if results can be built from them.
     pub matches: Option<Arc<RowSet>>,
-    /// Otherwise the rows that may match, if there is a single condition.
+    /// The ordinals of the traces in `whole` that have to be decoded all the same.
+    pub undecided: RowSet,
+    /// The rows that may match, if the query is a single filter that one lookup does not decide.
     pub candidate_rows: Option<Arc<RowSet>>,
     /// The results of groups and aggregates for the spansets of these traces.
     pub attributes: BTreeMap<TraceId, Vec<KeyValue>>,
-    /// Whether traces were left out because of [`TraceSelection::limit`].
+    /// Whether traces were left out because of [`TraceSelection::limit`], in favour of some that may
+    /// turn out not to match.
     pub cut: bool,
     /// If the search sorts by spans: for each ordinal, the smallest sort key that a matching span of
     /// the trace can have here.

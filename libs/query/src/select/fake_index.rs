@@ -116,7 +116,7 @@ pub(super) fn selection(limit: usize) -> TraceSelection {
     });
     let plan = plan.unwrap();
     let mut selection = TraceSelection::clone(plan.selection());
-    selection.conditions = vec![Prefilter::All];
+
     selection.range = TimeRange::ALL;
     selection
 }

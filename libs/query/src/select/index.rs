@@ -4,7 +4,7 @@ use clew_block::{BlockError, LookupResult, RowBitmap, RowColumns, RowSet};
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
 use super::candidates::CandidateTrace;
-use crate::eval::structure::SpanParent;
+use crate::eval::structure::{SpanParent, TraceStructure};
 use crate::logs::JoinedLogs;
 
 /// The index of a source, as searches and metrics queries use it.
@@ -41,6 +41,13 @@ pub(crate) trait RowIndex {
 
     fn add_rows(&self, ordinal: u32, rows: &mut RowSet);
 
+    /// All rows of the traces with these ordinals.
+    fn rows_of_traces(&self, ordinals: &RowSet) -> RowSet {
+        let mut rows = RowSet::new();
+        ordinals.iter().for_each(|ordinal| self.add_rows(ordinal, &mut rows));
+        rows
+    }
+
     fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool;
 
     /// For each group of [`clew_block::TRACES_PER_START_BOUND`] traces, in ordinal order, the
@@ -70,6 +77,9 @@ pub(crate) trait RowIndex {
     /// Declares that the columns of these rows, in ascending order, will be needed.
     fn require(&self, _rows: &[u32]) {}
 
+    /// The same for all rows of these traces.
+    fn require_traces(&self, _ordinals: &RowSet) {}
+
     /// Whether a part of the index has to be loaded first. The current result will be discarded, so
     /// the only useful work is to [declare](RowIndex::require) what else is needed.
     fn is_missing_index_parts(&self) -> bool {
@@ -93,6 +103,11 @@ pub(crate) trait RowIndex {
 
     /// The spans of a trace, or `None` if they have to be decoded.
     fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>>;
+
+    /// The same in canonical order: by start, span ID and kind.
+    fn ordered_trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
+        self.trace_rows(ordinal)
+    }
 
     /// In nanoseconds.
     fn duration(&self, row: u32) -> Option<u64>;
@@ -124,6 +139,15 @@ pub(crate) trait TraceRows {
 
     /// The ID of a missing parent, if the index has it.
     fn absent_parent(&self, position: u32) -> Option<[u8; 8]>;
+
+    /// The parent of each span.
+    fn parents(&self) -> Vec<SpanParent> {
+        (0..self.count()).map(|at| self.parent(at)).collect()
+    }
+
+    fn structure(&self) -> TraceStructure {
+        TraceStructure::from_parents(&self.parents())
+    }
 }
 
 /// The rows that match a filter, for many small lookups. If the rows of a trace are scattered,

@@ -1,15 +1,18 @@
 //! Runs a pipeline on the index of one source. Metrics count the resulting spans without decoding
 //! them.
 
+use std::ops::ControlFlow;
+
 use clew_block::{BlockError, RowSet};
-use clew_traceql::EvalError;
 
 use super::candidates::{CandidateTrace, TraceSelection};
 use super::index::RowIndex;
-use super::pipeline::{FilterLookups, result_rows};
+use super::pipeline_matcher::PipelineMatcher;
 use super::row_list::RowList;
-use super::rows::{OrdinalSet, split_traces};
+use super::row_matcher::RowMatcher;
+use super::rows::whole_traces;
 use crate::eval::pipeline::CompiledPipeline;
+use crate::eval::row_filter::RowFilter;
 
 /// The spans of a source that a pipeline returns. Traces that may have spans elsewhere are only in
 /// `split`.
@@ -32,74 +35,92 @@ pub(crate) fn matching_rows(
     index: &impl RowIndex,
     selection: &TraceSelection,
     pipeline: &CompiledPipeline,
-    is_single_filter: bool,
 ) -> Result<MatchingRows, BlockError> {
-    let split = split_traces(index, selection)?;
-    let mut lookups = FilterLookups::new(index, pipeline);
-    if is_single_filter && pipeline.is_indexed() && lookups.rows(0)?.exact {
-        let set = lookups.take(0)?;
-        return Ok(MatchingRows { split, ..filter_rows(index, selection, set) });
+    let matcher = PipelineMatcher::new(index, pipeline);
+    let split = matcher.split_traces(selection)?;
+    if pipeline.is_single_filter() {
+        return Ok(MatchingRows { split, ..filter_rows(index, selection, matcher.filter(0))? });
     }
-    let traces = lookups.traces(pipeline.condition())?;
+    let traces = whole_traces(index, selection, &matcher.traces(pipeline.condition())?);
     let (mut rows, mut undecided) = (Vec::new(), Vec::new());
-    let filters = if pipeline.is_indexed() { lookups.all()? } else { None };
-    let ordinals: Box<dyn Iterator<Item = u32>> = match &traces {
-        OrdinalSet::All => Box::new(0..index.trace_count()),
-        OrdinalSet::Some(traces) => Box::new(traces.iter()),
-    };
-    for candidate in ordinals.filter_map(|ordinal| index.candidate(ordinal)) {
-        let wanted = selection.range.overlaps(candidate.start, candidate.end)
-            && !selection.split.contains(&candidate.id);
-        if !wanted {
-            continue;
+    matcher.run(&traces, |trace, spansets| {
+        match spansets {
+            Some(spansets) => rows.extend(spansets.iter().flat_map(|spanset| &spanset.spans)),
+            None => undecided.push(trace.ordinal),
         }
-        let left: Result<_, EvalError> = match &filters {
-            Some(filters) => result_rows(index, candidate.ordinal, pipeline, filters),
-            None => Ok(None),
-        };
-        match left {
-            Ok(Some(mut left)) => rows.append(&mut left),
-            // An error occurs again when the trace is decoded, and is reported then.
-            Ok(None) | Err(_) => undecided.push(candidate.ordinal),
-        }
-    }
+        ControlFlow::Continue(())
+    })?;
     rows.sort_unstable();
+    rows.dedup();
     Ok(MatchingRows { rows: RowList::Own(rows), undecided, split, ..MatchingRows::default() })
 }
 
 /// The rows that match a single filter, except those of traces that have to be evaluated elsewhere.
-fn filter_rows(index: &impl RowIndex, selection: &TraceSelection, set: OrdinalSet) -> MatchingRows {
-    let (mut elsewhere, mut undecided) = (index.hidden(), Vec::new());
-    elsewhere.extend(selection.split.ids().iter().filter_map(|id| index.find(id)));
-    elsewhere.sort_unstable();
+fn filter_rows(
+    index: &impl RowIndex,
+    selection: &TraceSelection,
+    filter: &RowMatcher<'_, impl RowIndex>,
+) -> Result<MatchingRows, BlockError> {
+    let (candidates, count) = (filter.candidates()?, index.row_count());
+    let split = selection.split.ids().iter().filter_map(|id| index.find(id));
+    let elsewhere = RowSet::from_iter(index.hidden().into_iter().chain(split));
     // A span that was stored several times counts once, in the version that merging would keep.
-    for trace in index.repeated() {
-        let has_row = match &set {
-            OrdinalSet::All => true,
-            OrdinalSet::Some(rows) => index.has_row(*trace, rows),
-        };
-        if elsewhere.binary_search(trace).is_err() && has_row && index.candidate(*trace).is_some() {
-            undecided.push(*trace);
-        }
+    let repeated = RowSet::from_iter(index.repeated().iter().copied());
+    let may_match =
+        |trace: &u32| candidates.set.as_some().is_none_or(|rows| index.has_row(*trace, rows));
+    let mut undecided = RowSet::from_iter(repeated.iter().filter(may_match));
+    undecided.subtract(&elsewhere);
+    let mut excluded = index.rows_of_traces(&elsewhere);
+    excluded.union_with(&index.rows_of_traces(&repeated));
+    if candidates.exact && candidates.set.as_some().is_none() && excluded.is_empty() {
+        return Ok(MatchingRows {
+            rows: RowList::all(count),
+            all: true,
+            ..MatchingRows::default()
+        });
     }
-    undecided.sort_unstable();
-    let mut excluded = RowSet::new();
-    for trace in elsewhere.iter().chain(index.repeated()) {
-        index.add_rows(*trace, &mut excluded);
-    }
-    let count = index.row_count();
-    let (rows, set, all) = match set {
-        OrdinalSet::All if excluded.is_empty() => (RowList::all(count), None, true),
-        OrdinalSet::All => {
-            let mut rows = RowSet::from_range(0..count);
-            rows.subtract(&excluded);
-            (RowList::Own(rows.to_vec()), Some(rows), true)
-        }
-        OrdinalSet::Some(mut rows) => {
-            rows.subtract(&excluded);
-            let all = rows.len() * 2 > u64::from(count);
-            (RowList::Own(rows.to_vec()), Some(rows), all)
-        }
+    let mut within = RowSet::from_range(0..count);
+    within.subtract(&excluded);
+    let mut found = filter.matches(within)?;
+    let open = index.traces_with_rows(&found.undecided);
+    found.matching.subtract(&index.rows_of_traces(&open));
+    undecided.union_with(&open);
+    let overlaps = |trace: &u32| {
+        let is_inside = |trace: CandidateTrace| selection.range.overlaps(trace.start, trace.end);
+        index.candidate(*trace).is_some_and(|trace| trace.has_duplicates || is_inside(trace))
     };
-    MatchingRows { rows, set, all, undecided, split: Vec::new() }
+    let undecided = undecided.iter().filter(overlaps).collect();
+    Ok(MatchingRows::from_set(found.matching, count, undecided))
+}
+
+impl MatchingRows {
+    /// `row_count` is that of the source.
+    fn from_set(set: RowSet, row_count: u32, undecided: Vec<u32>) -> MatchingRows {
+        let (rows, all) = (RowList::Own(set.to_vec()), set.len() * 2 > u64::from(row_count));
+        MatchingRows { rows, set: Some(set), all, undecided, split: Vec::new() }
+    }
+
+    /// The rows that also match `filter`. Traces for which that is unknown become undecided.
+    pub(crate) fn select(
+        &mut self,
+        index: &impl RowIndex,
+        filter: &RowFilter,
+    ) -> Result<RowSet, BlockError> {
+        let mut rows = self.set.clone().unwrap_or_else(|| RowSet::from_ascending(&self.rows));
+        let mut found = RowMatcher::new(index, filter).matches(rows.clone())?;
+        if !found.undecided.is_empty() {
+            let open = index.traces_with_rows(&found.undecided);
+            rows.subtract(&index.rows_of_traces(&open));
+            found.matching.intersect(&rows);
+            let (mut undecided, split) =
+                (std::mem::take(&mut self.undecided), std::mem::take(&mut self.split));
+            undecided.extend(open.iter());
+            undecided.sort_unstable();
+            *self = MatchingRows {
+                split,
+                ..MatchingRows::from_set(rows, index.row_count(), undecided)
+            };
+        }
+        Ok(found.matching)
+    }
 }

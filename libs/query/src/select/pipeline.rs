@@ -1,277 +1,144 @@
-//! Finds the traces of one source that may match a pipeline. If the index can look up every filter
-//! exactly, this finds the traces that do match and their resulting spans, without decoding any.
+//! Finds the first traces of one source that match a pipeline, and their resulting spans.
 
-use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use clew_block::{BlockError, RowSet};
-use clew_proto::common::v1::KeyValue;
-use clew_traceql::EvalError;
-use clew_traceql::value::Static;
 
 use super::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
-use super::index::{FilterRows, RowIndex, TraceRows};
+use super::index::RowIndex;
+use super::newest::newest_traces;
+use super::pipeline_matcher::PipelineMatcher;
 use super::ranked::CandidateSet;
-use super::rows::{CandidateRows, OrdinalSet, condition_rows, split_traces};
-use crate::eval::pipeline::{CompiledPipeline, TraceCondition, TraceSpans, union_spans};
-use crate::eval::structure::{SpanParent, TraceStructure};
+use super::rows::OrdinalSet;
+use super::top_traces::{scan_top_traces, top_traces_with_rows};
+use crate::eval::pipeline::{CompiledPipeline, Spanset, TraceCondition};
 use crate::search::trace_match::spanset_attributes;
 
-/// The traces of the source that may match.
+/// Each batch of candidates may cost round trips to the bucket, so batches grow quickly.
+const BATCH_GROWTH: usize = 4;
+
+/// The traces of the source that match, and those that have to be decoded to find out.
 pub(super) fn select(
     index: &impl RowIndex,
     selection: &TraceSelection,
     pipeline: &CompiledPipeline,
 ) -> Result<SelectedTraces, BlockError> {
-    let mut lookups = FilterLookups::new(index, pipeline);
-    let set = lookups.candidates()?;
-    let split = split_traces(index, selection)?;
-    let undecided =
-        |split| SelectedTraces { whole: set.all(index, selection), split, ..Default::default() };
-    if !selection.decisive {
-        return Ok(undecided(split));
-    }
-    let mut candidates = set.ranked(index, selection).peekable();
-    if candidates.peek().is_none() {
-        return Ok(SelectedTraces { split, ..SelectedTraces::default() });
-    }
-    let Some(filters) = lookups.all()?.filter(|_| !index.is_missing_index_parts()) else {
-        return Ok(undecided(split));
+    let matcher = PipelineMatcher::new(index, pipeline);
+    let only_filter =
+        pipeline.is_single_filter().then(|| matcher.filter(0).candidates()).transpose()?;
+    let selected = match only_filter {
+        Some(rows) if rows.exact => select_by_rows(index, selection, &rows.set),
+        _ => SelectedTraces {
+            candidate_rows: only_filter.and_then(|rows| rows.set.as_some()).cloned().map(Arc::new),
+            ..select_by_evaluation(index, selection, pipeline, &matcher)?
+        },
     };
-    let (mut decided, mut evaluated) = (CandidateVerdicts::default(), 0usize);
-    while decided.ranked < selection.limit
-        && let Some(candidate) = candidates.next()
+    Ok(SelectedTraces { split: matcher.split_traces(selection)?, ..selected })
+}
+
+/// The whole traces that the prefilters do not rule out.
+pub(super) fn candidates(
+    index: &impl RowIndex,
+    selection: &TraceSelection,
+    pipeline: &CompiledPipeline,
+) -> Result<Vec<CandidateTrace>, BlockError> {
+    Ok(candidate_set(&PipelineMatcher::new(index, pipeline), pipeline)?.all(index, selection))
+}
+
+fn candidate_set(
+    matcher: &PipelineMatcher<'_, impl RowIndex>,
+    pipeline: &CompiledPipeline,
+) -> Result<CandidateSet, BlockError> {
+    // Rows only have to be mapped to traces in order to combine them with those of other spans.
+    if let TraceCondition::Has(filter) = *pipeline.condition()
+        && pipeline.filters()[filter].other_span_conditions().is_empty()
+        && let OrdinalSet::Some(rows) = &matcher.filter(filter).candidates()?.set
     {
-        evaluated += 1;
-        if decided.take(candidate, index, pipeline, &filters).is_err() {
-            // The error occurs again when the traces are decoded, and is reported then.
-            return Ok(undecided(split));
-        }
-        if index.is_missing_index_parts() {
-            // Each pass gets at least four times as far as the one before.
-            let ahead = evaluated.max(selection.limit).saturating_mul(3);
-            let traces = candidates.take(ahead).filter_map(|next| index.trace_rows(next.ordinal));
-            for trace in traces {
-                index.require(&[trace.row(0), trace.row(trace.count().saturating_sub(1))]);
-            }
-            return Ok(SelectedTraces::default());
-        }
+        return Ok(CandidateSet::Rows(rows.clone()));
     }
-    decided.rows.sort_unstable();
-    Ok(SelectedTraces {
-        whole: decided.kept,
-        split,
-        matches: Some(Arc::new(RowSet::from_ascending(&decided.rows))),
-        candidate_rows: None,
-        attributes: decided.attributes,
-        cut: candidates.next().is_some(),
-        span_keys: Vec::new(),
-    })
+    matcher.traces(pipeline.condition()).map(CandidateSet::Traces)
 }
 
-/// The rows of each filter (`None` for all), if the index can look up all of them exactly.
-pub(super) fn exact_filters(
+/// The first traces with any of the rows, all of which match.
+fn select_by_rows(
     index: &impl RowIndex,
-    pipeline: &CompiledPipeline,
-) -> Result<Option<Vec<Option<FilterRows>>>, BlockError> {
-    FilterLookups::new(index, pipeline).all()
+    selection: &TraceSelection,
+    rows: &OrdinalSet,
+) -> SelectedTraces {
+    let ((whole, cut), rows) = match rows {
+        OrdinalSet::All => (
+            scan_top_traces(index, selection, selection.limit, |_| true),
+            RowSet::from_range(0..index.row_count()),
+        ),
+        OrdinalSet::Some(rows) => (
+            newest_traces(index, selection, rows)
+                .unwrap_or_else(|| top_traces_with_rows(index, selection, selection.limit, rows)),
+            rows.clone(),
+        ),
+    };
+    SelectedTraces { whole, matches: Some(Arc::new(rows)), cut, ..SelectedTraces::default() }
 }
 
-/// The rows of the spans that a pipeline returns for a trace, or `None` if the trace has to be
-/// decoded.
-pub(super) fn result_rows(
+/// Evaluates the candidates best first, until enough of them match.
+fn select_by_evaluation(
     index: &impl RowIndex,
-    ordinal: u32,
+    selection: &TraceSelection,
     pipeline: &CompiledPipeline,
-    filters: &[Option<FilterRows>],
-) -> Result<Option<Vec<u32>>, EvalError> {
-    let Some(rows) = index.trace_rows(ordinal) else { return Ok(None) };
-    let trace = IndexedTraceSpans { index, rows, filters, structure: OnceCell::new() };
-    let spans = union_spans(&pipeline.run(&trace)?);
-    Ok(Some(spans.into_iter().map(|span| trace.rows.row(span)).collect()))
-}
-
-/// The rows of each filter, looked up when first needed.
-pub(super) struct FilterLookups<'a, I> {
-    index: &'a I,
-    pipeline: &'a CompiledPipeline,
-    by_filter: BTreeMap<usize, CandidateRows>,
-}
-
-impl<'a, I: RowIndex> FilterLookups<'a, I> {
-    pub(super) fn new(index: &'a I, pipeline: &'a CompiledPipeline) -> FilterLookups<'a, I> {
-        FilterLookups { index, pipeline, by_filter: BTreeMap::new() }
-    }
-
-    /// The rows that may match a filter.
-    pub(super) fn take(mut self, filter: usize) -> Result<OrdinalSet, BlockError> {
-        self.rows(filter)?;
-        Ok(self.by_filter.remove(&filter).map_or(OrdinalSet::All, |found| found.set))
-    }
-
-    pub(super) fn rows(&mut self, filter: usize) -> Result<&CandidateRows, BlockError> {
-        if !self.by_filter.contains_key(&filter) {
-            let leaf = &self.pipeline.filters()[filter];
-            let found = if leaf.filter.is_always() {
-                CandidateRows { set: OrdinalSet::All, exact: true }
-            } else {
-                condition_rows(self.index, &leaf.prefilter)?
-            };
-            self.by_filter.insert(filter, found);
-        }
-        Ok(&self.by_filter[&filter])
-    }
-
-    fn candidates(&mut self) -> Result<CandidateSet, BlockError> {
-        let pipeline = self.pipeline;
-        // Rows only have to be mapped to traces in order to combine them with those of other spans.
-        if let TraceCondition::Has(filter) = *pipeline.condition()
-            && pipeline.filters()[filter].other_span_conditions().is_empty()
-            && let OrdinalSet::Some(rows) = &self.rows(filter)?.set
-        {
-            return Ok(CandidateSet::Rows(rows.clone()));
-        }
-        self.traces(pipeline.condition()).map(CandidateSet::Traces)
-    }
-
-    pub(super) fn traces(&mut self, condition: &TraceCondition) -> Result<OrdinalSet, BlockError> {
-        match condition {
-            TraceCondition::All => Ok(OrdinalSet::All),
-            TraceCondition::None => Ok(OrdinalSet::Some(RowSet::new())),
-            TraceCondition::Has(filter) => {
-                let (index, pipeline) = (self.index, self.pipeline);
-                let mut traces = rows_to_traces(index, &self.rows(*filter)?.set);
-                for elsewhere in pipeline.filters()[*filter].other_span_conditions() {
-                    let found = condition_rows(index, elsewhere)?;
-                    traces = traces.intersect(rows_to_traces(index, &found.set));
+    matcher: &PipelineMatcher<'_, impl RowIndex>,
+) -> Result<SelectedTraces, BlockError> {
+    let set = candidate_set(matcher, pipeline)?;
+    let mut candidates = set.ranked(index, selection);
+    let (mut verdicts, mut batch_len) = (CandidateVerdicts::default(), selection.limit);
+    while verdicts.ranked < selection.limit {
+        let batch = Vec::from_iter(candidates.by_ref().take(batch_len));
+        // Even without candidates, the other filters request the parts that they lack.
+        if !batch.is_empty() || index.is_missing_index_parts() {
+            matcher.run(&batch, |candidate, spansets| {
+                verdicts.add(candidate, spansets);
+                match verdicts.ranked < selection.limit {
+                    true => ControlFlow::Continue(()),
+                    false => ControlFlow::Break(()),
                 }
-                Ok(traces)
-            }
-            TraceCondition::And(parts) => {
-                let mut traces = OrdinalSet::All;
-                for part in parts {
-                    traces = traces.intersect(self.traces(part)?);
-                    if traces.is_empty() {
-                        break;
-                    }
-                }
-                Ok(traces)
-            }
-            TraceCondition::Or(parts) => {
-                let mut traces = RowSet::new();
-                for part in parts {
-                    match self.traces(part)? {
-                        OrdinalSet::All => return Ok(OrdinalSet::All),
-                        OrdinalSet::Some(more) => traces.union_with(&more),
-                    }
-                }
-                Ok(OrdinalSet::Some(traces))
-            }
+            })?;
         }
-    }
-
-    /// The rows of every filter (`None` for all), if all of them are exact.
-    pub(super) fn all(mut self) -> Result<Option<Vec<Option<FilterRows>>>, BlockError> {
-        for filter in 0..self.pipeline.filters().len() {
-            if !self.rows(filter)?.exact {
-                return Ok(None);
-            }
+        if batch.len() < batch_len || index.is_missing_index_parts() {
+            break;
         }
-        let index = self.index;
-        let rows = |found: CandidateRows| found.set.into_filter(index);
-        Ok(Some(self.by_filter.into_values().map(rows).collect()))
+        batch_len = batch_len.saturating_mul(BATCH_GROWTH);
     }
-}
-
-fn rows_to_traces(index: &impl RowIndex, rows: &OrdinalSet) -> OrdinalSet {
-    match rows {
-        OrdinalSet::All => OrdinalSet::All,
-        OrdinalSet::Some(rows) => OrdinalSet::Some(index.traces_with_rows(rows)),
-    }
+    let CandidateVerdicts { selected, mut rows, .. } = verdicts;
+    rows.sort_unstable();
+    rows.dedup();
+    Ok(SelectedTraces { matches: Some(Arc::new(RowSet::from_ascending(&rows))), ..selected })
 }
 
 /// The results for the candidates evaluated so far.
 #[derive(Default)]
 struct CandidateVerdicts {
-    /// Candidates that match, and those that have to be decoded.
-    kept: Vec<CandidateTrace>,
-    /// Number of these whose rank is certain. Only they displace later candidates.
+    selected: SelectedTraces,
+    /// The number of matches whose rank is certain. Only they displace later candidates.
     ranked: usize,
     rows: Vec<u32>,
-    attributes: BTreeMap<clew_model::TraceId, Vec<KeyValue>>,
 }
 
 impl CandidateVerdicts {
-    fn keep(&mut self, candidate: CandidateTrace) {
-        self.ranked += usize::from(!candidate.has_duplicates);
-        self.kept.push(candidate);
-    }
-
-    fn take(
-        &mut self,
-        candidate: CandidateTrace,
-        index: &impl RowIndex,
-        pipeline: &CompiledPipeline,
-        filters: &[Option<FilterRows>],
-    ) -> Result<(), EvalError> {
-        let Some(rows) = index.trace_rows(candidate.ordinal) else {
-            self.keep(candidate);
-            return Ok(());
-        };
-        let trace = IndexedTraceSpans { index, rows, filters, structure: OnceCell::new() };
-        // Without groups, there is at most one spanset.
-        let Some(found) = pipeline.run(&trace)?.pop() else { return Ok(()) };
-        self.keep(candidate);
-        self.rows.extend(found.spans.iter().map(|span| trace.rows.row(*span)));
-        if !found.attributes.is_empty() {
-            self.attributes.insert(candidate.id, spanset_attributes(&found.attributes));
-        }
-        Ok(())
-    }
-}
-
-/// Runs a pipeline on the rows of one trace.
-struct IndexedTraceSpans<'a, I> {
-    index: &'a I,
-    rows: Box<dyn TraceRows + 'a>,
-    filters: &'a [Option<FilterRows>],
-    structure: OnceCell<TraceStructure>,
-}
-
-impl<I: RowIndex> TraceSpans for IndexedTraceSpans<'_, I> {
-    fn count(&self) -> u32 {
-        self.rows.count()
-    }
-
-    fn matching_spans(&self, filter: usize, spans: Option<&[u32]>) -> Result<Vec<u32>, EvalError> {
-        Ok(match (self.filters.get(filter), spans) {
-            (None, _) => Vec::new(),
-            (Some(None), Some(spans)) => spans.to_vec(),
-            (Some(None), None) => (0..self.count()).collect(),
-            (Some(Some(rows)), None) => self.rows.matching_positions(rows),
-            (Some(Some(rows)), Some(spans)) => {
-                let passes = |span: &u32| rows.contains(self.rows.row(*span));
-                spans.iter().copied().filter(passes).collect()
+    fn add(&mut self, candidate: CandidateTrace, spansets: Option<Vec<Spanset>>) {
+        match spansets {
+            Some(spansets) if spansets.is_empty() => return,
+            Some(spansets) => {
+                self.ranked += usize::from(!candidate.has_duplicates);
+                self.rows.extend(spansets.iter().flat_map(|spanset| &spanset.spans));
+                if let [only] = &*spansets
+                    && !only.attributes.is_empty()
+                {
+                    self.selected
+                        .attributes
+                        .insert(candidate.id, spanset_attributes(&only.attributes));
+                }
             }
-        })
-    }
-
-    /// An indexed pipeline only asks for durations.
-    fn value(&self, _: usize, span: u32) -> Result<Static, EvalError> {
-        let nanos = self.index.duration(self.rows.row(span)).unwrap_or(0);
-        Ok(Static::Duration(i64::try_from(nanos).unwrap_or(i64::MAX)))
-    }
-
-    fn structure(&self) -> &TraceStructure {
-        self.structure.get_or_init(|| {
-            let parents: Vec<SpanParent> =
-                (0..self.count()).map(|position| self.rows.parent(position)).collect();
-            TraceStructure::from_parents(&parents)
-        })
-    }
-
-    fn parent(&self, span: u32) -> Option<SpanParent> {
-        Some(self.rows.parent(span))
+            None => self.selected.undecided.insert(candidate.ordinal),
+        }
+        self.selected.whole.push(candidate);
     }
 }

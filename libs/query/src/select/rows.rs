@@ -1,11 +1,13 @@
 //! Looks up the rows and traces that may match a condition.
 
 use clew_block::{BlockError, LookupResult, RowSet};
+use clew_traceql::ValuePredicate;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, Prefilter, ScopedField};
 
 use super::candidates::{CandidateTrace, TraceSelection};
 use super::events::{is_on_events, look_up, mentions_events, same_event_rows, with_logged};
-use super::index::{FilterRows, RowIndex};
+use super::index::RowIndex;
+use crate::split::split_set::SplitSet;
 
 /// A set of rows or traces. "All" is a separate case, because it is common and cheap to intersect.
 pub(super) enum OrdinalSet {
@@ -24,15 +26,19 @@ impl OrdinalSet {
         }
     }
 
+    /// Removes the rows that are not in this set.
+    pub(super) fn restrict(&self, rows: &mut RowSet) {
+        self.as_some().inspect(|set| rows.intersect(set));
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         matches!(self, OrdinalSet::Some(rows) if rows.is_empty())
     }
 
-    /// `None` stands for all rows.
-    pub(super) fn into_filter(self, index: &impl RowIndex) -> Option<FilterRows> {
+    pub(super) const fn as_some(&self) -> Option<&RowSet> {
         match self {
             OrdinalSet::All => None,
-            OrdinalSet::Some(rows) => Some(FilterRows::new(rows, index)),
+            OrdinalSet::Some(rows) => Some(rows),
         }
     }
 }
@@ -64,33 +70,39 @@ pub(super) fn split_traces(
     index: &impl RowIndex,
     selection: &TraceSelection,
 ) -> Result<Vec<CandidateTrace>, BlockError> {
-    let split = &selection.split;
-    if split.is_empty() {
-        return Ok(Vec::new());
-    }
-    let of_parts = selection.span_part_condition(index);
-    let traces = match condition_rows(index, of_parts.as_ref().unwrap_or(&selection.fragment))?.set
-    {
-        OrdinalSet::All => None,
-        OrdinalSet::Some(rows) => {
-            let mut traces = index.traces_with_rows(&rows);
-            // The rest of the condition may hold for a span or a record in another source.
-            index.logs().inspect(|logs| traces.union_with(&logs.traces));
-            Some(traces)
+    match selection.split_condition(index) {
+        Some(condition) => {
+            Ok(split_traces_with(index, &selection.split, &condition_rows(index, condition)?.set))
         }
-    };
-    let count = traces.as_ref().map_or_else(|| u64::from(index.trace_count()), RowSet::len);
-    // Look up the shorter list in the longer one.
-    if count <= split.ids().len() as u64 {
-        let candidate = |ordinal| index.candidate(ordinal).filter(|c| split.contains(&c.id));
-        return Ok(match traces {
-            None => (0..index.trace_count()).filter_map(candidate).collect(),
-            Some(traces) => traces.iter().filter_map(candidate).collect(),
-        });
+        None => Ok(Vec::new()),
     }
-    let wanted = |ordinal: &u32| traces.as_ref().is_none_or(|traces| traces.contains(*ordinal));
-    let found = split.ids().iter().filter_map(|id| index.find(id)).filter(wanted);
-    Ok(found.filter_map(|ordinal| index.candidate(ordinal)).collect())
+}
+
+/// The fragments of split traces that have any of the rows.
+pub(super) fn split_traces_with(
+    index: &impl RowIndex,
+    split: &SplitSet,
+    rows: &OrdinalSet,
+) -> Vec<CandidateTrace> {
+    // The rest of the condition may hold for a span or a record in another source.
+    let logged = index.logs().map(|logs| &logs.traces);
+    // Look up the shorter list in the longer one.
+    let count = rows.as_some().map_or(u64::MAX, RowSet::len).min(index.trace_count().into());
+    if count <= split.ids().len() as u64 {
+        let mut traces = match rows {
+            OrdinalSet::All => RowSet::from_range(0..index.trace_count()),
+            OrdinalSet::Some(rows) => index.traces_with_rows(rows),
+        };
+        logged.inspect(|logged| traces.union_with(logged));
+        let candidates = traces.iter().filter_map(|ordinal| index.candidate(ordinal));
+        return candidates.filter(|candidate| split.contains(&candidate.id)).collect();
+    }
+    let is_wanted = |ordinal: &u32| {
+        rows.as_some().is_none_or(|rows| index.has_row(*ordinal, rows))
+            || logged.is_some_and(|logged| logged.contains(*ordinal))
+    };
+    let found = split.ids().iter().filter_map(|id| index.find(id)).filter(is_wanted);
+    found.filter_map(|ordinal| index.candidate(ordinal)).collect()
 }
 
 /// The rows that may match a condition.
@@ -113,7 +125,7 @@ pub(super) fn condition_rows(
                 with_logged(index, prefilter, look_up(index, prefilter)?)?;
             Ok(CandidateRows { set: OrdinalSet::Some(rows), exact })
         }
-        Prefilter::And(parts) => rows_for_all_conditions(index, parts, OrdinalSet::All),
+        Prefilter::And(parts) => rows_for_all_conditions(index, parts),
         Prefilter::Or(parts) => {
             let mut rows = RowSet::new();
             let mut exact = true;
@@ -129,7 +141,7 @@ pub(super) fn condition_rows(
                         // If a span has the attribute, whatever its value, the one of its resource
                         // does not count.
                         exact &=
-                            !before.is_some_and(|span| is_unscoped(span, part)) || more.is_empty();
+                            !before.is_some_and(|span| may_shadow(span, part)) || more.is_empty();
                         rows.union_with(&more);
                     }
                 }
@@ -140,11 +152,10 @@ pub(super) fn condition_rows(
     }
 }
 
-/// The rows among `within` that may match all conditions.
-pub(super) fn rows_for_all_conditions(
+/// The rows that may match all conditions.
+fn rows_for_all_conditions(
     index: &impl RowIndex,
     parts: &[Prefilter],
-    within: OrdinalSet,
 ) -> Result<CandidateRows, BlockError> {
     let on_events = parts.iter().filter(|part| is_on_events(part));
     let same_event = on_events.clone().nth(1).map(|_| Prefilter::And(on_events.cloned().collect()));
@@ -152,7 +163,8 @@ pub(super) fn rows_for_all_conditions(
     // Separate lookups may find different events.
     let event_lookups =
         others.clone().chain(&same_event).filter(|part| mentions_events(part)).count();
-    let mut all = CandidateRows { set: within, exact: !parts.is_empty() && event_lookups <= 1 };
+    let mut all =
+        CandidateRows { set: OrdinalSet::All, exact: !parts.is_empty() && event_lookups <= 1 };
     // Conditions that need a pass over all rows or keys come last, when there may be few rows left.
     let (last, mut first): (Vec<_>, Vec<_>) = others.partition(|part| is_scan(part));
     // An environment has thousands of resources, but together with a service only a few.
@@ -212,16 +224,15 @@ fn is_scan(part: &Prefilter) -> bool {
     )
 }
 
-/// Whether these are the span and resource lookups of one unscoped attribute. They are always
-/// adjacent, even within a longer list of alternatives.
-pub(crate) fn is_unscoped(span: &Prefilter, resource: &Prefilter) -> bool {
-    match (span, resource) {
-        (Prefilter::Condition(a), Prefilter::Condition(b)) => match (&a.field, &b.field) {
-            (ScopedField::Attribute(a, name), ScopedField::Attribute(b, other)) => {
-                (*a, *b) == (AttributeScope::Span, AttributeScope::Resource) && name == other
-            }
-            _ => false,
-        },
+/// Whether these are the span and resource lookups of one unscoped attribute, whose result depends on
+/// the value. They are always adjacent, even within a longer list of alternatives.
+fn may_shadow(span: &Prefilter, resource: &Prefilter) -> bool {
+    let (Prefilter::Condition(a), Prefilter::Condition(b)) = (span, resource) else { return false };
+    match (&a.field, &b.field) {
+        _ if a.test == ValuePredicate::Exists => false,
+        (ScopedField::Attribute(a, name), ScopedField::Attribute(b, other)) => {
+            (*a, *b) == (AttributeScope::Span, AttributeScope::Resource) && name == other
+        }
         _ => false,
     }
 }

@@ -2,12 +2,10 @@
 //! decodes little more than the traces that it returns.
 
 use clew_block::{BlockError, RowSet};
-use clew_traceql::plan::Prefilter;
 
 use super::candidates::{CandidateTrace, TraceSelection};
 use super::index::RowIndex;
-use super::rows::{OrdinalSet, condition_rows};
-use crate::eval::pipeline::fragment_prefilter;
+use super::rows::condition_rows;
 
 /// The [span keys](super::candidates::SelectedTraces::span_keys) of `whole`, and of split traces.
 pub(super) fn best_span_keys(
@@ -29,8 +27,8 @@ pub(super) fn best_span_keys(
     if rows.is_empty() {
         return Ok(Vec::new());
     }
-    if let OrdinalSet::Some(passing) = condition_rows(index, &result_prefilter(selection))?.set {
-        rows.intersect(&passing);
+    if let Some(pipeline) = &selection.pipeline {
+        condition_rows(index, &pipeline.result_prefilter())?.set.restrict(&mut rows);
     }
     let rows = rows.to_vec();
     index.require(&rows);
@@ -44,15 +42,4 @@ pub(super) fn best_span_keys(
         }
     }
     Ok(keys)
-}
-
-/// A prefilter that every resulting span passes, even in a fragment.
-fn result_prefilter(selection: &TraceSelection) -> Prefilter {
-    let Some(pipeline) = &selection.pipeline else { return selection.fragment.clone() };
-    match pipeline.result_filters().0 {
-        [] => Prefilter::All,
-        filters => Prefilter::or(
-            filters.iter().map(|at| fragment_prefilter(&pipeline.filters()[*at].prefilter)),
-        ),
-    }
 }

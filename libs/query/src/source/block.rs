@@ -6,12 +6,15 @@ mod candidate_spans;
 mod counted_spans;
 mod disk_cache;
 mod fetch;
+mod fragment_cache;
+mod fragment_columns;
 mod index;
 mod logs;
 mod metrics_cache;
 mod open;
 mod page_budget;
 mod pages;
+mod projection;
 mod read_ahead;
 mod reader;
 mod reads;
@@ -42,16 +45,18 @@ use clew_traceql::plan::{AttributeScope, ScopedField};
 use clew_traceql::value::Static;
 
 pub use self::cache::BlockCache;
+use self::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
 pub use self::disk_cache::{DiskCache, DiskCacheOptions};
 pub use self::metrics_cache::MetricsCacheSlot;
 pub use self::reader::{BlockLocation, BlockReader, BlockSource};
 use self::verified::{VerifiedIndex, VerifiedRowsCache};
 use crate::metrics::{MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
+use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, roll_up};
 use crate::select::candidates::{SelectedTraces, TraceSelection};
 use crate::select::{exact_rows, select};
-use crate::source::{CandidateSpans, PartialMatches, SourceInfo, SpanSource};
+use crate::source::{CandidateSpans, SourceInfo, SpanSource};
 use crate::tags::{TagField, collect_long_values};
 use crate::{QueryError, SplitSet};
 
@@ -123,14 +128,6 @@ impl SpanSource for BlockSource {
         ordinals: &[u32],
     ) -> Result<Vec<FoundTrace>, QueryError> {
         self.read_search_results(plan, matches, ordinals).await
-    }
-
-    async fn partial_matches(
-        &self,
-        plan: &SearchPlan,
-        ids: &[TraceId],
-    ) -> Result<PartialMatches, QueryError> {
-        self.read_partial_matches(plan, ids).await
     }
 
     async fn aggregate_metrics(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
@@ -219,7 +216,23 @@ impl SpanSource for BlockSource {
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
-        self.fetch_traces(ordinals).await
+        self.fetch_traces(ordinals, None).await
+    }
+
+    async fn project(
+        &self,
+        ordinals: &[u32],
+        projection: &Arc<Projection>,
+    ) -> Result<Vec<Trace>, QueryError> {
+        self.project_traces(ordinals, projection).await
+    }
+
+    async fn project_fragments(
+        &self,
+        ids: &SplitSet,
+        projection: &Arc<Projection>,
+    ) -> Result<Vec<Trace>, QueryError> {
+        self.project_split_traces(ids, projection).await
     }
 
     async fn fetch_candidate_spans(
@@ -269,12 +282,19 @@ impl SpanSource for BlockSource {
         &self,
         scope: Option<AttributeScope>,
     ) -> Result<Vec<(AttributeScope, Arc<str>)>, QueryError> {
-        let index = self.borrow_index().await?;
-        let names = move |index: &BlockSearcher| {
-            let names = index.tag_names(scope)?.into_iter();
-            Ok(names.map(|name| (name.scope, name.name)).collect())
+        let read = async {
+            let names =
+                self.look_up(&self.borrow_index().await?, |index| index.tag_names(None)).await?;
+            let bytes = names.iter().map(|name| size_of_val(name) + name.name.len()).sum();
+            Ok(BlockCacheEntry { cached: CachedPart::TagNames(names.into()), bytes })
         };
-        self.look_up(&index, names).await
+        let CachedPart::TagNames(names) =
+            Box::pin(self.get_or_load_part(CachedPartKind::TagNames, read)).await?
+        else {
+            return Err(self.wrong_part_error());
+        };
+        let of_scope = names.iter().filter(|name| scope.is_none_or(|scope| name.scope == scope));
+        Ok(of_scope.map(|name| (name.scope, Arc::clone(&name.name))).collect())
     }
 
     async fn tag_values(

@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use clew_block::{BlockError, RowSet, SpanTable};
+use clew_block::{AttributeSelection, BlockError, RowSet, SpanTable};
 use clew_model::{Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::FoundTrace;
 use clew_rollup::RollupOptions;
@@ -22,11 +22,12 @@ use self::rollup::{SettledRollup, TableRows};
 use self::snapshot::TableSnapshot;
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
+use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_span_trees};
 use crate::search::evaluate_traces;
 use crate::select::candidates::{SelectedTraces, TraceSelection};
-use crate::select::{IndexReader, RowIndex, build_drafts, exact_rows, select};
-use crate::source::{PartialMatches, SourceInfo, SourceKind, SpanSource};
+use crate::select::{IndexReader, RowIndex, exact_rows, select};
+use crate::source::{SourceInfo, SourceKind, SpanSource};
 use crate::tags::{TagField, collect_long_values};
 use crate::{QueryError, SplitSet};
 
@@ -106,6 +107,27 @@ impl TableSource {
         TableSource { info, table, rows_max, tasks, logs: None, spans: None, settled: None }
     }
 
+    async fn read_traces(
+        &self,
+        ordinals: &[u32],
+        projection: Option<Arc<Projection>>,
+    ) -> Result<Vec<Trace>, QueryError> {
+        let ordinals = ordinals.to_vec();
+        self.compute(move |table, rows_max| {
+            let has_span_parts = table.has_zipkin_spans();
+            let read = |ordinal: &u32| {
+                // Merging the versions or the parts of a span takes all its fields.
+                let projection =
+                    projection.as_ref().filter(|_| !has_span_parts && !table.is_repeated(*ordinal));
+                let attributes =
+                    projection.map_or(AttributeSelection::All, |of| of.attribute_selection());
+                Trace::merge([table.project(*ordinal, rows_max, attributes)?])
+            };
+            Ok(ordinals.iter().filter_map(read).collect())
+        })
+        .await
+    }
+
     async fn compute<R: Send + 'static>(
         &self,
         work: impl FnOnce(&SpanTable, u32) -> Result<R, BlockError> + Send + 'static,
@@ -137,12 +159,15 @@ impl SpanSource for TableSource {
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
-        let ordinals = ordinals.to_vec();
-        self.compute(move |table, rows_max| {
-            let fetched = ordinals.iter().filter_map(|ordinal| table.fetch(*ordinal, rows_max));
-            Ok(fetched.filter_map(|trace| Trace::merge([trace])).collect())
-        })
-        .await
+        self.read_traces(ordinals, None).await
+    }
+
+    async fn project(
+        &self,
+        ordinals: &[u32],
+        projection: &Arc<Projection>,
+    ) -> Result<Vec<Trace>, QueryError> {
+        self.read_traces(ordinals, Some(Arc::clone(projection))).await
     }
 
     async fn build_results(
@@ -165,21 +190,6 @@ impl SpanSource for TableSource {
         let (mut entries, evaluated) = done;
         entries.append(&mut evaluated?);
         Ok(entries)
-    }
-
-    async fn partial_matches(
-        &self,
-        plan: &SearchPlan,
-        ids: &[TraceId],
-    ) -> Result<PartialMatches, QueryError> {
-        let (plan, ids) = (plan.clone(), ids.to_vec());
-        self.compute(move |table, rows_max| {
-            let snapshot = build_drafts(&TableSnapshot::new(table, rows_max), &plan, &ids)?;
-            let pieces =
-                search_results::build_partial_matches(table, rows_max, &plan, snapshot.pieces)?;
-            Ok(PartialMatches { pieces, unjudged: snapshot.unjudged })
-        })
-        .await
     }
 
     async fn aggregate_metrics(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {

@@ -5,28 +5,27 @@ use std::error::Error;
 use std::sync::Arc;
 
 use clew_model::{Trace, TraceId};
-use clew_proto::query::v1::{FetchRequest, FetchResponse, Inspected, Piece, TraceWeight};
+use clew_proto::query::v1::{FetchRequest, FetchResponse, Inspected, TraceWeight};
 use clew_rollup::SpanTrees;
 use futures::stream::{self, StreamExt};
 
 use super::split_set::{SplitSet, decode_ids, encode_ids, trace_ids};
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures, trace_bytes};
-use crate::memory_size::{envelope_bytes, partial_match_bytes, traces_bytes};
-use crate::plan::SearchPlan;
+use crate::memory_size::{envelope_bytes, traces_bytes};
+use crate::projection::Projection;
 use crate::search::merge::merge_traces;
 use crate::source::SpanSource;
 
 /// The result of a fetch by ID, and its read statistics.
 #[derive(Debug, Clone, Default)]
 pub struct FetchedTraces {
-    /// The traces, merged from all sources, in ascending order of their IDs.
+    /// The traces, merged from all sources, in ascending order of their IDs. Projections are not merged.
     pub traces: Vec<Trace>,
-    /// Partial matches of traces, if the request asked for them.
-    pub pieces: Vec<Piece>,
+
     /// Span trees, if the request asked for them.
     pub skeletons: Vec<Arc<SpanTrees>>,
-    /// Traces of which a source has spans, but could not create a partial match or span tree.
+    /// Traces whose span trees are not sufficient.
     pub unjudged: Vec<TraceId>,
     /// The weights of traces that were kept by downsampling.
     pub weights: BTreeMap<TraceId, u64>,
@@ -40,7 +39,7 @@ impl FetchedTraces {
         FetchResponse {
             traces: traces.into(),
             inspected: Some(self.inspected),
-            pieces: self.pieces,
+
             skeletons: self.skeletons.iter().map(|of_source| of_source.encode().into()).collect(),
             unjudged: encode_ids(&self.unjudged).into(),
             weights: self.weights.iter().map(weight_message).collect(),
@@ -60,7 +59,7 @@ impl FetchedTraces {
         Ok(FetchedTraces {
             traces: Trace::decode(&response.traces).map_err(|error| unreadable(&error))?,
             skeletons: skeletons.collect::<Result<_, _>>().map_err(|error| unreadable(&error))?,
-            pieces: response.pieces,
+
             unjudged: decode_ids(&response.unjudged)?,
             weights: response.weights.iter().filter_map(parse_weight).collect(),
             inspected: response.inspected.unwrap_or_default(),
@@ -90,10 +89,9 @@ pub fn add_weights(
 
 /// Approximate size in memory.
 pub fn fetched_bytes(fetched: &FetchedTraces) -> u64 {
-    let pieces = fetched.pieces.iter().map(partial_match_bytes).sum::<u64>();
     let skeletons = fetched.skeletons.iter().map(|of_source| of_source.bytes() as u64).sum();
     let traces = traces_bytes(&fetched.traces) + envelope_bytes(&fetched.traces);
-    traces.saturating_add(pieces).saturating_add(skeletons)
+    traces.saturating_add(skeletons)
 }
 
 impl QueryEngine {
@@ -107,6 +105,20 @@ impl QueryEngine {
         sources: &[Arc<dyn SpanSource>],
         ids: &[TraceId],
     ) -> Result<LeafOutcome<FetchedTraces>, QueryError> {
+        self.project_traces(sources, ids, None).await
+    }
+
+    /// Like [`QueryEngine::fetch_traces`], but spans may lack the fields that are not in the projection.
+    /// Such fragments are left for the root to [merge](crate::merge_projections).
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn project_traces(
+        &self,
+        sources: &[Arc<dyn SpanSource>],
+        ids: &[TraceId],
+        projection: Option<&Arc<Projection>>,
+    ) -> Result<LeafOutcome<FetchedTraces>, QueryError> {
         let ids: SplitSet = ids.iter().copied().collect();
         let meter = QueryMeter::new(&self.limits, sources);
         let mut failed = BTreeMap::new();
@@ -115,11 +127,11 @@ impl QueryEngine {
         let mut reservation = clew_runtime::memory_budget::new_reservation();
         self.open_sources(sources).await;
         {
-            let wanted = ids.ids();
+            let ids = &ids;
             let mut fetched = stream::iter(0..sources.len())
-                .map(
-                    |at| async move { (at, fetch_from_source(sources[at].as_ref(), wanted).await) },
-                )
+                .map(|at| async move {
+                    (at, fetch_from_source(sources[at].as_ref(), ids, projection).await)
+                })
                 .buffer_unordered(self.limits.sources_at_once.max(1));
             while let Some((at, traces)) = fetched.next().await {
                 match traces {
@@ -141,7 +153,10 @@ impl QueryEngine {
         }
         let mut meter = meter;
         meter.record_decoded(&fragments)?;
-        let traces = self.tasks.compute(move || merge_traces(fragments)).await?;
+        let traces = match projection {
+            Some(_) => fragments,
+            None => self.tasks.compute(move || merge_traces(fragments)).await?,
+        };
         Ok(LeafOutcome {
             response: FetchedTraces {
                 traces,
@@ -171,9 +186,13 @@ impl QueryEngine {
         request: &FetchRequest,
     ) -> Result<LeafOutcome<FetchResponse>, QueryError> {
         let ids = decode_ids(&request.trace_ids)?;
+        let projection =
+            request.projection.as_ref().map(|fields| Arc::new(Projection::decode(fields)));
         let LeafOutcome { response, failed } = match &request.judge {
-            Some(search) => {
-                self.partial_matches(sources, &SearchPlan::from_request(search)?, &ids).await?
+            // Release 0.4.0 asks for partial matches, and fetches the traces for which it gets none.
+            Some(_) => {
+                let response = FetchedTraces { unjudged: ids, ..FetchedTraces::default() };
+                LeafOutcome { response, failed: Vec::new() }
             }
             None if request.skeletons => {
                 self.span_trees(
@@ -183,7 +202,7 @@ impl QueryEngine {
                 )
                 .await?
             }
-            None => self.fetch_traces(sources, &ids).await?,
+            None => self.project_traces(sources, &ids, projection.as_ref()).await?,
         };
         let mut reservation = clew_runtime::memory_budget::new_reservation();
         reservation.grow(envelope_bytes(&response.traces)).await?;
@@ -195,13 +214,16 @@ impl QueryEngine {
 /// The fragments in a source, and those of their downsampling weights that are above 1.
 async fn fetch_from_source(
     source: &dyn SpanSource,
-    ids: &[TraceId],
+    ids: &SplitSet,
+    projection: Option<&Arc<Projection>>,
 ) -> Result<(Vec<Trace>, Vec<(TraceId, u64)>), QueryError> {
-    let ordinals: Vec<u32> = source.find(ids).await?.into_iter().flatten().collect();
-    if ordinals.is_empty() {
-        return Ok((Vec::new(), Vec::new()));
-    }
-    let traces = source.fetch(&ordinals).await?;
+    let traces = match projection {
+        Some(projection) => source.project_fragments(ids, projection).await?,
+        None => match Vec::from_iter(source.find(ids.ids()).await?.into_iter().flatten()) {
+            ordinals if ordinals.is_empty() => Vec::new(),
+            ordinals => source.fetch(&ordinals).await?,
+        },
+    };
     let ids = trace_ids(&traces);
     let weights = source.weights(&ids).await?;
     let weighted = ids.into_iter().zip(weights).filter(|(_, weight)| *weight > 1);

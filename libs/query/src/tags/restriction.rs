@@ -14,10 +14,9 @@ use std::sync::Arc;
 use clew_model::{TimeInterval, TimeRange, UnixNanos};
 use clew_traceql::ast::{self, MetricsExpr, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::eval::SpanFilter;
-use clew_traceql::plan::{AttributeScope, Intrinsic, prefilter};
+use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::{EvalError, FieldExpr, FieldRef, parse, parse_unfinished, tag_filter};
 
-use crate::eval::index_filter::is_exact_prefilter;
 use crate::eval::pipeline::{CompiledPipeline, DecodedTraceSpans};
 use crate::eval::trace_view::{TraceView, span_values};
 use crate::logs::LogPlan;
@@ -36,7 +35,7 @@ pub(super) struct TagRestriction {
 pub(super) struct TagFilter {
     pub(super) selector: TagSpanSelector,
     pub(super) selection: Arc<TraceSelection>,
-    /// Whether an index can decide it, if all its lookups are exact.
+    /// Whether each source can list its matching spans on its own.
     pub(super) indexed: bool,
 }
 
@@ -72,7 +71,7 @@ impl TagQuery {
             Ok(QueryBody::Metrics(MetricsExpr::Query(query))) => query.pipeline,
             Ok(QueryBody::Metrics(_)) | Err(_) => return TagQuery::Everything,
         };
-        if pipeline.stages.iter().all(matches_all_spans) {
+        if pipeline.normalized().stages.iter().all(matches_all_spans) {
             return TagQuery::Everything;
         }
         match as_single_filter(&pipeline) {
@@ -165,40 +164,30 @@ impl TagRestriction {
         let range = TimeRange::from_request(start, end);
         let query = TagQuery::parse(query, is_trace_level(field));
         let logs = query.log_plan(field, scope);
-        let selection = |conditions, fragment, split, pipeline| {
-            Arc::new(TraceSelection {
-                conditions,
-                fragment,
-                range,
-                min_duration: 0,
-                matches_all: false,
-                split,
-                decisive: false,
-                limit: usize::MAX,
-                page: crate::SearchPage::default(),
-                pipeline,
-                logs: logs.clone(),
-            })
+        let selection = |pipeline: &Arc<CompiledPipeline>, split| {
+            let of_pipeline = TraceSelection::for_pipeline(Arc::clone(pipeline), range);
+            Arc::new(TraceSelection { split, logs: logs.clone(), ..of_pipeline })
         };
         let filter = match query {
             TagQuery::Everything => None,
             TagQuery::Spans(filter) => {
-                let condition = prefilter(&filter);
+                let pipeline =
+                    Arc::new(CompiledPipeline::new(&ast::Pipeline::filter(filter.clone())));
                 // A single filter only needs the rest of a trace for its log records.
                 let split = if logs.is_some() { split } else { SplitSet::default() };
                 Some(TagFilter {
-                    indexed: split.is_empty() && is_exact_prefilter(&condition, &filter),
+                    indexed: split.is_empty(),
                     selector: TagSpanSelector::Filter(Arc::new(SpanFilter::new(&filter)), range),
-                    selection: selection(vec![condition.clone()], condition, split, None),
+                    selection: selection(&pipeline, split),
                 })
             }
             TagQuery::Traces(pipeline) => {
                 let pipeline = Arc::new(CompiledPipeline::new(&pipeline));
-                let fragment = pipeline.condition().fragment_condition(pipeline.filters());
+
                 Some(TagFilter {
                     indexed: false,
                     selector: TagSpanSelector::Pipeline(Arc::clone(&pipeline)),
-                    selection: selection(Vec::new(), fragment, split, Some(pipeline)),
+                    selection: selection(&pipeline, split),
                 })
             }
         };

@@ -284,12 +284,17 @@ fn inequalities_are_decided_without_decoding_spans() {
     });
 }
 
+/// Rare texts are not sorted, so only decoding decides a range of them.
+fn range_of_id(n: u64) -> String {
+    format!("span.request.id >= `{0}` && span.request.id <= `{0}`", request_id(n))
+}
+
 #[test]
 fn a_search_that_decodes_everything_reads_each_page_about_once() {
     simulate(&LARGE, |mut bucket| async move {
         // The cache holds the index, but only a few pages.
         bucket.cache = BlockCache::new(4 << 20);
-        let query = format!("{{ !(span.request.id != `{}`) }}", request_id(4_000));
+        let query = format!("{{ {} }}", range_of_id(4_000));
         let cost = bucket.search(&plan(&query, 20)).await;
         assert_eq!((&*cost.found, cost.inspected.spans), (&[4_000][..], LARGE_SPANS));
         assert!(cost.inspected.read_bytes < 5 * bucket.blocks[0].place.length, "{cost:?}");
@@ -299,8 +304,9 @@ fn a_search_that_decodes_everything_reads_each_page_about_once() {
 #[test]
 fn metrics_read_ahead_if_they_decode_spans_and_scan_if_they_can() {
     simulate(&LARGE, |mut bucket| async move {
-        let negated = format!("!(span.request.id != `{}`)", request_id(4_000));
-        for (filter, decoded) in [(negated, LARGE_SPANS / TRACE_SPANS), (part_of_id(4_000), 0)] {
+        for (filter, decoded) in
+            [(range_of_id(4_000), LARGE_SPANS / TRACE_SPANS), (part_of_id(4_000), 0)]
+        {
             bucket.cache = BlockCache::new(1 << 30);
             let request = MetricsRequest {
                 query: format!("{{ {filter} }} | count_over_time()"),

@@ -1,113 +1,23 @@
 //! Which reads a query makes, and what happens if they fail.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
-use async_trait::async_trait;
-use clew_block::{BlockFooter, RowSet, SectionKind, SpanTable};
+use clew_block::{BlockFooter, SectionKind, SpanTable};
 use clew_model::{ErrorKind, TenantBlock, Trace, TraceId};
-use clew_proto::query::v1::{FetchRequest, FoundTrace, SearchRequest, TagNamesRequest};
+use clew_proto::query::v1::{FetchRequest, SearchRequest, TagNamesRequest};
 use clew_query::{
-    BlockCache, BlockLocation, BlockReader, IndexRollup, MetricsPlan, PartialMatches, QueryEngine,
-    QueryError, QueryLimits, RollupPlan, RollupSum, SearchPlan, SelectedTraces, SourceInfo,
-    SourceMetrics, SourceSpanTrees, SpanSource, SplitSet, TagField, TraceSelection, decode_ids,
-    encode_ids,
+    BlockCache, BlockLocation, BlockReader, QueryEngine, QueryError, QueryLimits, SearchPlan,
+    SpanSource, decode_ids, encode_ids,
 };
-use clew_rollup::RollupOptions;
 use clew_runtime::Deps;
 use clew_storage::faults::{FaultPlan, StorageFault};
 use clew_storage::{Bucket, BucketOperation};
-use clew_traceql::plan::AttributeScope;
-use clew_traceql::value::Static;
 
+use super::counting_source::CountingSource;
 use super::run;
 use super::spans::{AttributeValue, Resource, SpanModel, TraceModel, encode, later_span};
 use super::world::put_block;
-
-/// Wraps a source and counts the calls to it.
-struct CountingSource {
-    inner: Arc<dyn SpanSource>,
-    selects: AtomicUsize,
-    fetched: AtomicUsize,
-}
-
-#[async_trait]
-impl SpanSource for CountingSource {
-    fn info(&self) -> &SourceInfo {
-        self.inner.info()
-    }
-
-    fn reads(&self) -> u64 {
-        self.inner.reads()
-    }
-
-    async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError> {
-        self.selects.fetch_add(1, Ordering::Relaxed);
-        self.inner.select(selection).await
-    }
-
-    async fn build_results(
-        &self,
-        plan: &SearchPlan,
-        matches: &Arc<RowSet>,
-        ordinals: &[u32],
-    ) -> Result<Vec<FoundTrace>, QueryError> {
-        self.fetched.fetch_add(ordinals.len(), Ordering::Relaxed);
-        self.inner.build_results(plan, matches, ordinals).await
-    }
-
-    async fn partial_matches(
-        &self,
-        plan: &SearchPlan,
-        ids: &[TraceId],
-    ) -> Result<PartialMatches, QueryError> {
-        self.inner.partial_matches(plan, ids).await
-    }
-
-    async fn aggregate_metrics(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
-        self.inner.aggregate_metrics(plan).await
-    }
-
-    async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError> {
-        self.inner.roll_up(plan, sum).await
-    }
-
-    async fn span_trees(
-        &self,
-        ids: &SplitSet,
-        options: &RollupOptions,
-    ) -> Result<SourceSpanTrees, QueryError> {
-        self.inner.span_trees(ids, options).await
-    }
-
-    async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
-        self.fetched.fetch_add(ordinals.len(), Ordering::Relaxed);
-        self.inner.fetch(ordinals).await
-    }
-
-    async fn find(&self, ids: &[TraceId]) -> Result<Vec<Option<u32>>, QueryError> {
-        self.inner.find(ids).await
-    }
-
-    async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError> {
-        self.inner.split_ids().await
-    }
-
-    async fn tag_names(
-        &self,
-        scope: Option<AttributeScope>,
-    ) -> Result<Vec<(AttributeScope, Arc<str>)>, QueryError> {
-        self.inner.tag_names(scope).await
-    }
-
-    async fn tag_values(
-        &self,
-        field: &TagField,
-        within: Option<&Arc<TraceSelection>>,
-    ) -> Result<Option<Vec<Static>>, QueryError> {
-        self.inner.tag_values(field, within).await
-    }
-}
 
 /// A table of traces with one span each. The number is used as ID and start.
 pub fn table(ids: impl IntoIterator<Item = u8>, mark: bool) -> SpanTable {
@@ -142,11 +52,7 @@ fn setup_with(cache: BlockCache) -> EngineFixture {
 }
 
 fn counting_source(source: impl SpanSource + 'static) -> Arc<CountingSource> {
-    Arc::new(CountingSource {
-        inner: Arc::new(source),
-        selects: AtomicUsize::new(0),
-        fetched: AtomicUsize::new(0),
-    })
+    CountingSource::new(Arc::new(source))
 }
 
 pub fn plan(query: &str, limit: u32) -> SearchPlan {
@@ -176,8 +82,8 @@ fn old_blocks_are_not_opened_when_new_ones_have_enough() {
         };
         assert_eq!((counts(&sources[0]), sources[0].reads()), ((0, 0), 0));
         assert_eq!(counts(&sources[1]), (1, 3));
-        // The tail, the trace table, all parts of the index together, and pages with their columns.
-        assert_eq!(outcome.response.inspected.unwrap().reads, 4);
+        // The tail, the trace table, and all parts of the index together.
+        assert_eq!(outcome.response.inspected.unwrap().reads, 3);
 
         // If the new source does not have enough matches, the old one is searched as well.
         let outcome =
@@ -363,7 +269,11 @@ fn a_corrupt_block_is_reported_and_the_others_are_searched() {
                 counting_source(reader.source(good.clone())),
                 counting_source(reader.source(damaged.clone())),
             ];
-            let outcome = engine.search(&as_sources(&sources), &plan("{}", 100)).await.unwrap();
+            // Only pages have links.
+            let outcome = engine
+                .search(&as_sources(&sources), &plan("{ !(link.a = 1) }", 100))
+                .await
+                .unwrap();
             let [failure] = &outcome.failed[..] else { panic!("byte {at}: {:?}", outcome.failed) };
             assert_eq!(failure.error.kind(), ErrorKind::Corrupt, "byte {at}: {}", failure.error);
             assert_eq!(&*failure.source, format!("{key}@{}", block.place.offset));

@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 
 use super::spans::{AttributeValue, Event, SpanModel, TraceModel};
+use super::spellings::respelled;
 
 #[derive(Debug, Clone)]
 pub enum FilterModel {
@@ -18,12 +19,14 @@ pub enum FilterModel {
     And(Vec<FilterModel>),
     Or(Vec<FilterModel>),
     Constant(bool),
+    /// A filter, and other text with the same meaning.
+    Respelled(Box<FilterModel>, String),
 }
 
-const STATUS: [&str; 3] = ["unset", "ok", "error"];
-const KIND: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
+pub const STATUS: [&str; 3] = ["unset", "ok", "error"];
+pub const KIND: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
 
-fn quoted(value: &AttributeValue) -> String {
+pub fn quoted(value: &AttributeValue) -> String {
     match value {
         AttributeValue::Text(text) => format!("\"{text}\""),
         AttributeValue::Int(number) => number.to_string(),
@@ -54,6 +57,7 @@ impl FilterModel {
             FilterModel::And(parts) => joined(parts, " && "),
             FilterModel::Or(parts) => joined(parts, " || "),
             FilterModel::Constant(truth) => truth.to_string(),
+            FilterModel::Respelled(_, text) => text.clone(),
         }
     }
 
@@ -93,6 +97,7 @@ impl FilterModel {
             FilterModel::And(parts) => parts.iter().all(|part| part.holds(trace, span, event)),
             FilterModel::Or(parts) => parts.iter().any(|part| part.holds(trace, span, event)),
             FilterModel::Constant(truth) => *truth,
+            FilterModel::Respelled(inner, _) => inner.holds(trace, span, event),
         }
     }
 }
@@ -223,7 +228,8 @@ fn trace_level_filters() -> impl Strategy<Value = FilterModel> {
 }
 
 pub fn filters() -> impl Strategy<Value = FilterModel> {
-    prop_oneof![5 => span_filters().boxed(), 1 => any_span_filters().boxed()]
+    let filters = || prop_oneof![5 => span_filters().boxed(), 1 => any_span_filters().boxed()];
+    prop_oneof![3 => filters(), 1 => respelled(filters())]
 }
 
 fn any_span_filters() -> impl Strategy<Value = FilterModel> {
@@ -254,15 +260,20 @@ fn span_filters() -> impl Strategy<Value = FilterModel> {
     // Conditions on the whole trace and on a span, which a fragment alone cannot decide.
     let across =
         (trace_level_filters(), leaf()).prop_map(|(root, leaf)| FilterModel::And(vec![root, leaf]));
-    let negated = leaf().prop_recursive(2, 6, 3, |inner| {
+
+    prop_oneof![6 => column_filters(), 1 => event, 3 => across].prop_recursive(2, 8, 3, |inner| {
         prop_oneof![
-            inner.clone().prop_map(|inner| FilterModel::Not(Box::new(inner))),
             prop::collection::vec(inner.clone(), 2..4).prop_map(FilterModel::And),
             prop::collection::vec(inner, 2..4).prop_map(FilterModel::Or),
         ]
-    });
-    prop_oneof![6 => negated, 1 => event, 3 => across].prop_recursive(2, 8, 3, |inner| {
+    })
+}
+
+/// Filters on the fields that have columns or posting lists.
+pub fn column_filters() -> impl Strategy<Value = FilterModel> {
+    leaf().prop_recursive(2, 6, 3, |inner| {
         prop_oneof![
+            inner.clone().prop_map(|inner| FilterModel::Not(Box::new(inner))),
             prop::collection::vec(inner.clone(), 2..4).prop_map(FilterModel::And),
             prop::collection::vec(inner, 2..4).prop_map(FilterModel::Or),
         ]

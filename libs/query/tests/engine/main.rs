@@ -4,14 +4,16 @@
 #![allow(clippy::unwrap_used, unreachable_pub, reason = "tests fail by panicking")]
 
 mod cold_reads;
+mod counting_source;
 mod disk;
 mod failures;
 mod filters;
 mod high_cardinality;
 mod large;
 mod metrics;
-mod partial_matches;
+
 mod pipelines;
+mod projections;
 mod resources;
 mod responses;
 mod rollups;
@@ -20,6 +22,7 @@ mod search;
 mod settled_rollups;
 mod sorting;
 mod spans;
+mod spellings;
 mod tags;
 mod world;
 

@@ -292,6 +292,7 @@ proptest! {
         query in queries(),
         exemplars in 0u32..9,
         small_steps: bool,
+        split_by_result: bool,
     ) {
         let request = MetricsRequest {
             query: query.text(),
@@ -301,6 +302,7 @@ proptest! {
             series_max: 1000,
             exemplars,
             as_stored: query.as_stored,
+            split_by_result,
             weight_attribute: query.attribute.to_owned(),
             ..MetricsRequest::default()
         };
@@ -369,6 +371,7 @@ proptest! {
         window in prop::option::of((1u64..50, 50u64..120)),
         top in 1usize..4,
         (after, step) in (0u64..60, 1u64..50),
+        split_by_result: bool,
     ) {
         let bounds = window.map_or(String::new(), |(from, to)| format!(", {from}, {to}"));
         let request = MetricsRequest {
@@ -376,6 +379,7 @@ proptest! {
             after_unix_nanos: after,
             step_nanos: step,
             steps: 3,
+            split_by_result,
             ..MetricsRequest::default()
         };
         let mut expected: ExpectedSeries = BTreeMap::new();
@@ -398,6 +402,9 @@ proptest! {
         let query = request.query.replace(", 1000", &format!(", {top}"));
         let (series, few) = run(async {
             let world = World::build(&layout, QueryLimits::default()).await;
+            // Blocks cache their counts, which the later queries have to move to other steps.
+            let earlier = MetricsRequest { after_unix_nanos: after % step, steps: 200, ..request.clone() };
+            world.metrics(&earlier).await.unwrap();
             let few = world.metrics(&MetricsRequest { query, ..request.clone() }).await.unwrap();
             (world.metrics(&request).await.unwrap(), few)
         });

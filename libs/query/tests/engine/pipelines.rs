@@ -479,6 +479,15 @@ pub fn stages() -> impl Strategy<Value = PipelineModel> {
     prop_oneof![one, pipelines()].prop_map(PipelineModel)
 }
 
+/// One of these filters, or two that are joined by a spanset operator.
+pub fn joined_filters(filters: BoxedStrategy<FilterModel>) -> impl Strategy<Value = PipelineModel> {
+    let filter = filters.prop_map(SpansetModel::Filter);
+    let op = prop::sample::select([&STRUCTURAL[..], &["&&", "||"]].concat());
+    let joined = (op, filter.clone(), filter.clone())
+        .prop_map(|(op, left, right)| SpansetModel::Binary(op, Box::new(left), Box::new(right)));
+    prop_oneof![filter, joined].prop_map(|sets| PipelineModel(vec![StageModel::Spansets(sets)]))
+}
+
 fn pipelines() -> impl Strategy<Value = Vec<StageModel>> {
     (spansets(2), prop::collection::vec(step(1, true), 0..4))
         .prop_map(|(first, rest)| [StageModel::Spansets(first)].into_iter().chain(rest).collect())

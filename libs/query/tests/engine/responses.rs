@@ -223,7 +223,7 @@ fn a_query_that_does_not_fit_the_data_fails() {
 #[test]
 fn work_is_bounded() {
     let traces: Vec<_> = (1..40).map(|id| TraceModel { id, spans: vec![span(2)] }).collect();
-    let plan = SearchPlan::from_request(&request("{ !(name = `op3`) }")).unwrap();
+    let plan = SearchPlan::from_request(&request("{ !(link.a = 1) }")).unwrap();
     let of = |limits| run(engine(limits).search(&source(&traces), &plan)).unwrap_err();
     let error = of(QueryLimits { inspected_spans_max: 5, ..QueryLimits::default() });
     assert!(error.to_string().contains("more than 5 spans"), "{error}");

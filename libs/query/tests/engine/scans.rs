@@ -120,7 +120,7 @@ fn an_undecided_filter_decodes_only_the_spans_that_may_match() {
         let reader = BlockReader::new(bucket, BlockCache::new(1 << 20), deps.tasks.clone());
         let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(reader.source(block))];
         let request = SearchRequest {
-            query: "{ event.stack =~ `.*add.*` && !(name = `x`) }".to_owned(),
+            query: "{ event.stack =~ `.*add.*` && !(link.a = 1) }".to_owned(),
             limit: 20,
             ..SearchRequest::default()
         };

@@ -11,14 +11,12 @@ use clew_block::{
     CompactionMeta, MergeStep, SpanTable, TablePrefix, TraceFlags, write_block,
 };
 use clew_model::{TenantId, Trace, TraceId};
-use clew_proto::query::v1::{
-    FetchRequest, FoundTrace, MetricsRequest, SearchRequest, SearchResponse,
-};
+use clew_proto::query::v1::{FetchRequest, MetricsRequest, SearchRequest, SearchResponse};
 use clew_query::{
     BlockCache, BlockLocation, BlockReader, FetchedTraces, MetricsPlan, PartialMetrics,
-    PartialRollup, QueryEngine, QueryError, QueryLimits, RollupPlan, SearchPlan, SpanSource,
-    SplitCandidateQueue, TableSource, count_span_trees, decode_ids, encode_ids,
-    encode_rollup_options, evaluate_split_traces, merge_search,
+    PartialRollup, Projection, QueryEngine, QueryError, QueryLimits, RollupPlan, SearchPlan,
+    SpanSource, SplitCandidateQueue, TableSource, count_span_trees, decode_ids, encode_ids,
+    encode_rollup_options, merge_projections, merge_search,
 };
 use clew_rollup::{Rollup, RollupFormat, RollupOptions, RollupSelection};
 use clew_runtime::Deps;
@@ -103,6 +101,13 @@ impl Layout {
     fn is_split(&self, trace: &TraceModel, source: usize) -> bool {
         let at = self.traces.iter().position(|other| other.id == trace.id).unwrap();
         self.copies[at].iter().any(|copies| copies[..source].iter().any(|copies| *copies > 0))
+    }
+
+    /// The traces of which a source has a span twice.
+    pub fn traces_with_duplicates(&self) -> BTreeSet<u8> {
+        let has_duplicate = |copies: &[Vec<u8>]| copies.iter().flatten().any(|copies| *copies > 1);
+        let traces = self.traces.iter().zip(&self.copies);
+        traces.filter(|(_, copies)| has_duplicate(copies)).map(|(trace, _)| trace.id).collect()
     }
 
     /// The fragments of all traces in a source.
@@ -222,6 +227,28 @@ impl World {
         gathered.response.traces
     }
 
+    /// Gathers the projections of traces like a root, and whole traces where fragments conflict.
+    async fn gather_projections(
+        &self,
+        ids: &[TraceId],
+        projection: Option<&Arc<Projection>>,
+    ) -> Vec<Trace> {
+        let request = FetchRequest {
+            trace_ids: encode_ids(ids).into(),
+            projection: projection.map(|projection| projection.encode()),
+            ..FetchRequest::default()
+        };
+        let mut fragments = Vec::new();
+        for sources in &self.leaves {
+            let outcome = self.engine.fetch(sources, &request).await.unwrap();
+            assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
+            fragments.extend(FetchedTraces::decode(outcome.response).unwrap().traces);
+        }
+        let (mut traces, conflicting) = merge_projections(fragments);
+        traces.extend(self.gather(&encode_ids(&conflicting)).await);
+        traces
+    }
+
     /// Searches like the root of a query.
     pub async fn search(&self, request: &SearchRequest) -> Result<SearchResponse, QueryError> {
         let plan = SearchPlan::from_request(request)?.with_split(self.split().await);
@@ -242,10 +269,9 @@ impl World {
             }
             let traces = self.gather(&encode_ids(&candidates)).await;
             let whole = self.engine.search_traces(traces, &plan).await?;
-            if plan.supports_partial_matches() {
-                let evaluated = self.evaluate_partial_matches(request, &plan, &candidates).await?;
-                assert_eq!(evaluated, whole.traces, "judged by pieces and by spans");
-            }
+            let projected = self.gather_projections(&candidates, plan.projection()).await;
+            let projected = self.engine.search_traces(projected, &plan).await?;
+            assert_eq!(projected.traces, whole.traces, "from projections and from whole spans");
             merged = merge_search([merged, whole], &plan);
         }
     }
@@ -263,7 +289,7 @@ impl World {
             self.leaf_metrics(&plan.with_split(split)).await?
         };
         let split: BTreeSet<TraceId> = std::mem::take(&mut measured.split).into_iter().collect();
-        let traces = self.gather(&encode_ids(&split)).await;
+        let traces = self.gather_projections(&Vec::from_iter(split), plan.projection()).await;
         measured.merge(self.engine.metrics_from_traces(traces, &BTreeMap::new(), &plan).await?)?;
         measured.finish(request.step_nanos)
     }
@@ -308,34 +334,6 @@ impl World {
         let traces = self.gather(&encode_ids(unjudged.iter().chain(&unjoined))).await;
         sum.merge(self.engine.rollup_from_traces(traces, &plan).await.unwrap());
         sum.rollup
-    }
-
-    /// Evaluates partial matches, and gathers the traces for which these are not sufficient.
-    async fn evaluate_partial_matches(
-        &self,
-        request: &SearchRequest,
-        plan: &SearchPlan,
-        candidates: &[TraceId],
-    ) -> Result<Vec<FoundTrace>, QueryError> {
-        let wanted = FetchRequest {
-            trace_ids: encode_ids(candidates).into(),
-            judge: Some(request.clone()),
-            ..FetchRequest::default()
-        };
-        let partial = self.engine.fetch(&self.all, &wanted).await?;
-        assert!(partial.failed.is_empty(), "{:?}", partial.failed);
-        let FetchedTraces { mut pieces, unjudged, traces, .. } =
-            FetchedTraces::decode(partial.response)?;
-        assert!(traces.is_empty());
-        let mut rest: BTreeSet<TraceId> = unjudged.into_iter().collect();
-        pieces.retain(|piece| {
-            TraceId::from_wire(&piece.trace_id).is_some_and(|id| !rest.contains(&id))
-        });
-        let (evaluated, undecided) = evaluate_split_traces(pieces, plan);
-        rest.extend(undecided);
-        let traces = self.gather(&encode_ids(&rest)).await;
-        let whole = self.engine.search_traces(traces, plan).await?;
-        Ok(merge_search([evaluated, whole], plan).traces)
     }
 }
 

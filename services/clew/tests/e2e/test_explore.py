@@ -121,7 +121,7 @@ def test_indexes_decide(server: Clew, is_flushed: bool) -> None:
     def decoded_bytes(path: str, query: str, **parameters: Any) -> int:
         return int(server.get(path, q=query, **parameters).json()["metrics"].get("inspectedBytes", 0))
 
-    everything = decoded_bytes("/api/search", "{ duration + 1 > 0 }", limit=1_000)
+    everything = decoded_bytes("/api/search", "{ !(link.a = 1) }", limit=1_000)
     assert decoded_bytes("/api/search", '{ any.customer.id = "c-1" && name = "pay" }', limit=1_000) == 0
     assert decoded_bytes("/api/metrics/query", '{ name = "pay" } | rate() by (any.customer.id)') == 0
     assert decoded_bytes("/api/search", translate(server, "customer.id=c-1 operation=pay"), limit=1_000) == 0

@@ -66,7 +66,7 @@ def test_a_search_that_reads_too_much_says_so(clew):
     for number in range(5):
         assert ledger.send(ledger.batch(traces=10, spans=10, number=number))
         server.flush()
-    answer = server.get("/api/search", q='{ !(span.unique.id = "none of them") }', limit=1_000)
+    answer = server.get("/api/search", q='{ !(link.unique.id = "none of them") }', limit=1_000)
     assert answer.status == 400 and "more than 50 spans" in answer.text, answer
     # What needs no look at many spans is answered.
     trace_id, spans = next(iter(ledger.acked.items()))

@@ -156,8 +156,8 @@ def test_a_growing_cluster_matches_the_same(clew: Callable[..., Clew], server: C
 
 
 def assert_same_matches(logged: Clew, inline: Clew, condition: str) -> None:
-    # A negation keeps the index from deciding.
-    query, decoded = f"{{ {condition} }}", f'{{ !(name = "") && {condition} }}'
+    # Only pages have links, which keeps the index from deciding.
+    query, decoded = f"{{ {condition} }}", f'{{ !(link.a = 1) && {condition} }}'
     assert matches(inline, decoded)
     for page in ({}, {"limit": 3}, {"limit": 3, "start": START + 20, "end": START + 90}):
         assert matches(logged, query, **page) == matches(inline, query, **page) == matches(inline, decoded, **page)
@@ -202,7 +202,7 @@ def test_counts_over_events_decode_no_span(server: Clew) -> None:
             assert sum(each.get("value", 0) for each in found["series"]) == expected, condition
             assert int(found["metrics"].get("inspectedBytes", 0)) == 0, condition
         server.flush()
-    assert int(get(server, "/api/metrics/query", q='{ !"timeout" } | rate()')["metrics"]["inspectedBytes"]) > 0
+    assert int(get(server, "/api/metrics/query", q='{ "timeout" && !(link.a = 1) } | rate()')["metrics"]["inspectedBytes"]) > 0
 
 
 @pytest.mark.parametrize("is_old_format", [False, True])

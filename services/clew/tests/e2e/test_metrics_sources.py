@@ -57,11 +57,11 @@ def test_sample_is_exact_unless_the_scan_exceeds_its_limits(clew):
     def count(condition, hint):
         return server.get("/api/metrics/query", q=f"{{ {condition} }} | count_over_time() {hint}")
 
-    exact = count("span.a <= 77 && span.a + span.b > 0", "with(sample=true)")
+    exact = count("span.a <= 77 && !(link.a = 1)", "with(sample=true)")
     assert exact.json()["series"][0]["value"] == 77 and "X-Clew-Partial" not in exact.headers
-    assert count("span.a + span.b > 0", "").status == 400
+    assert count("!(link.a = 1)", "").status == 400
     for hint, one_in in [("true", 10), ("0.25", 4), ("0.5", 20)]:
-        sampled = count("span.a + span.b > 0", f"with(sample={hint})")
+        sampled = count("!(link.a = 1)", f"with(sample={hint})")
         assert sampled.json()["series"][0]["value"] == 3200
         assert f"estimated from a sample of one in {one_in}" in sampled.headers["X-Clew-Partial"]
 

@@ -304,7 +304,8 @@ def test_the_index_decides_a_phrase_in_short_texts(clew):
         assert len(answer["traces"]) == 20
         assert 'any text contains \\"refused\\"' in json.dumps(answer["explain"])
         assert not int(answer["metrics"].get("inspectedSpans", 0))
-        assert int(server.search('{ !"refused" }')["metrics"]["inspectedSpans"]) == 30
+        negated = server.search('{ !"refused" }', limit=100)
+        assert len(negated["traces"]) == 10 and not int(negated["metrics"].get("inspectedSpans", 0))
         server.flush()
 
 

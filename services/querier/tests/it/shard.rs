@@ -54,7 +54,7 @@ pub(crate) struct FakeShard {
     pub(crate) damages: Arc<AtomicBool>,
     /// How many flushed objects the leader remembers.
     pub(crate) recent_max: Arc<AtomicUsize>,
-    /// Number of requests for spans or partial matches, by trace.
+    /// Number of requests for spans or projections, by trace.
     pub(crate) fetches: Arc<Mutex<BTreeMap<TraceId, usize>>>,
 }
 

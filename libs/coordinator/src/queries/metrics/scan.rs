@@ -101,7 +101,7 @@ impl<'a> MetricsScan<'a> {
         plan: &MetricsPlan,
         missing: &mut MissingSources,
     ) -> ReadResult<PartialMetrics> {
-        let is_wide = !plan.split().is_empty() && !plan.is_single_filter()
+        let is_wide = !plan.split().is_empty() && plan.reads_outside_steps()
             || plan.needs_logs_of_split_traces() && scope.has_logs();
         let mut blocks = scope.blocks(is_wide, missing);
         if plan.uses_rollups() {
@@ -284,7 +284,7 @@ impl TraceQuery for MetricsScan<'_> {
         let ids = take_undeferred(&mut partial.split, deferred);
         let mut cost = StepCost::new("gather split traces", ids.ids().len());
         let (mut pending, mut reservation) = (
-            PendingSplitTraces::for_query(ids.ids(), plan.log_plan()),
+            PendingSplitTraces::for_query(ids.ids(), plan.log_plan(), plan.projection()),
             memory_budget::new_reservation(),
         );
         self.progress.add_steps(pending.steps());

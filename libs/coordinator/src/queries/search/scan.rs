@@ -212,8 +212,7 @@ impl TraceQuery for SearchScan {
         }
         let mut ids = candidates.next_batch(&split.merged, plan);
         loop {
-            let rest = split.evaluate_partial_matches(ids, missing).await?;
-            split.evaluate_gathered(&rest, missing).await?;
+            split.evaluate_gathered(&ids, missing).await?;
             ids = candidates.next_batch(&split.merged, plan);
             if ids.is_empty() {
                 return Ok(PartialSearch { response: split.merged, large: split.large });

@@ -166,7 +166,7 @@ impl<R: TagRequest> TraceQuery for TagScan<R> {
         let QueryScope { context, range, .. } = scope;
         let mut candidates = decode_ids(R::candidates(&mut partial)).map_err(to_service_error)?;
         let ids = take_undeferred(&mut candidates, deferred);
-        let mut pending = PendingSplitTraces::for_query(ids.ids(), self.logs.as_deref());
+        let mut pending = PendingSplitTraces::for_query(ids.ids(), self.logs.as_deref(), None);
         *R::candidates(&mut partial) = encode_ids(&candidates).into();
         let (request, mut responses) =
             (self.request.with_scope(range, &SplitSet::default()), vec![partial]);

@@ -7,25 +7,49 @@ use std::sync::Arc;
 
 use clew_traceql::ast::{self, SpansetExpr, SpansetOp};
 use clew_traceql::eval::{SpanExpression, SpanFilter};
-use clew_traceql::plan::Intrinsic;
+use clew_traceql::plan::{Intrinsic, Prefilter};
 use clew_traceql::{FieldExpr, FieldRef};
 
 use super::{
     AggregateFunction, CompiledAggregate, CompiledPipeline, CompiledScalarFilter, CompiledStage,
-    PipelineFilter, ResultFilters, ScalarPlan, SpansetPlan, StructuralOp, TraceCondition,
-    condition,
+    FragmentCondition, PipelineFilter, ScalarPlan, SpansetPlan, StructuralOp, TraceCondition,
+    condition, result,
 };
-use crate::eval::index_filter::is_exact_prefilter;
+use crate::eval::row_filter::RowFilter;
 
 impl CompiledPipeline {
-    /// Compiles a checked pipeline.
-    pub(crate) fn new(pipeline: &ast::Pipeline) -> CompiledPipeline {
-        let mut compiler = PipelineCompiler { indexed: true, ..PipelineCompiler::default() };
+    /// Compiles a checked pipeline, with its filters in normal form.
+    pub(crate) fn new(written: &ast::Pipeline) -> CompiledPipeline {
+        let mut pipeline = CompiledPipeline::compile(&written.normalized());
+        pipeline.fragment =
+            FragmentCondition::for_pipeline(&pipeline, &CompiledPipeline::compile(written));
+        pipeline
+    }
+
+    fn compile(pipeline: &ast::Pipeline) -> CompiledPipeline {
+        let mut compiler = PipelineCompiler::default();
         let stages = compiler.stages(pipeline);
-        let PipelineCompiler { filters, values, indexed, is_structural } = compiler;
-        let condition = condition::stages_condition(&stages, &filters);
-        let result = ResultFilters::from_stages(&stages);
-        CompiledPipeline { stages, filters, values, condition, indexed, is_structural, result }
+        let PipelineCompiler { filters, values, is_structural, has_groups } = compiler;
+        let is_duration = |value: &FieldExpr| {
+            matches!(
+                value,
+                FieldExpr::Field(FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
+            )
+        };
+        CompiledPipeline {
+            condition: condition::stages_condition(&stages, &filters),
+            fragment: FragmentCondition::new(Prefilter::All),
+            result_filters: result::stages_filters(&stages),
+            value_fields: match values.iter().all(is_duration) {
+                true => Vec::new(),
+                false => values.iter().flat_map(FieldExpr::fields).collect(),
+            },
+            values: values.iter().map(SpanExpression::new).collect(),
+            stages,
+            filters,
+            is_structural,
+            has_groups,
+        }
     }
 
     /// Whether it can never match.
@@ -37,9 +61,9 @@ impl CompiledPipeline {
 #[derive(Default)]
 struct PipelineCompiler {
     filters: Vec<PipelineFilter>,
-    values: Vec<SpanExpression>,
-    indexed: bool,
+    values: Vec<FieldExpr>,
     is_structural: bool,
+    has_groups: bool,
 }
 
 impl PipelineCompiler {
@@ -56,8 +80,7 @@ impl PipelineCompiler {
                     right: self.scalar(&filter.right),
                 }),
                 ast::PipelineStage::By(expr) => {
-                    // An index can only describe traces with one spanset.
-                    self.indexed = false;
+                    self.has_groups = true;
                     CompiledStage::By {
                         label: Arc::from(format!("by({expr})")),
                         value: self.value(expr),
@@ -92,17 +115,18 @@ impl PipelineCompiler {
     }
 
     fn filter(&mut self, expr: &FieldExpr) -> usize {
-        let filter = SpanFilter::new(expr);
-        let prefilter = filter.prefilter();
-        self.indexed &=
-            filter.is_always() || filter.is_never() || is_exact_prefilter(&prefilter, expr);
-        let other_span_conditions = condition::parent_conditions(expr);
-        self.filters.push(PipelineFilter { filter, prefilter, other_span_conditions });
+        let rows = RowFilter::new(expr);
+        self.filters.push(PipelineFilter {
+            filter: SpanFilter::new(expr),
+            negated_lookups: rows.negated_lookups(),
+            rows,
+            other_span_conditions: condition::parent_conditions(expr),
+        });
         self.filters.len() - 1
     }
 
     fn value(&mut self, expr: &FieldExpr) -> usize {
-        self.values.push(SpanExpression::new(expr));
+        self.values.push(expr.clone());
         self.values.len() - 1
     }
 
@@ -136,11 +160,6 @@ impl PipelineCompiler {
             ast::Aggregate::Max(expr) => (AggregateFunction::Max, expr),
             ast::Aggregate::Sum(expr) => (AggregateFunction::Sum, expr),
         };
-        let duration = matches!(
-            expr,
-            FieldExpr::Field(FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
-        );
-        self.indexed &= duration;
         CompiledAggregate { label: Arc::from(label), function: wrap(self.value(expr)) }
     }
 }

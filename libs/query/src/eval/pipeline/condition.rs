@@ -8,6 +8,7 @@ use clew_traceql::plan::{
 use clew_traceql::value::Static;
 use clew_traceql::{FieldExpr, FieldRef};
 
+use super::CompiledPipeline;
 use super::{CompiledScalarFilter, CompiledStage, PipelineFilter, ScalarPlan, SpansetPlan};
 
 #[derive(Debug, Clone)]
@@ -57,23 +58,60 @@ impl TraceCondition {
         }
     }
 
-    /// A prefilter that some span of every matching trace passes, in whichever fragment. Of
-    /// several, this picks the most selective. The choice is deterministic, because all sources
-    /// must use the same one.
-    pub(crate) fn fragment_condition(&self, filters: &[PipelineFilter]) -> Prefilter {
+    /// Keeps only the most selective part of each conjunction, so that one span can meet the rest.
+    fn for_one_span(&self, filters: &[PipelineFilter]) -> TraceCondition {
         match self {
-            TraceCondition::All => Prefilter::All,
+            TraceCondition::And(parts) => {
+                let parts = parts.iter().map(|part| part.for_one_span(filters));
+                let breadth = |part: &TraceCondition| estimate_breadth(&part.prefilter(filters));
+                parts.min_by_key(breadth).unwrap_or(TraceCondition::All)
+            }
+            TraceCondition::Or(parts) => {
+                TraceCondition::Or(parts.iter().map(|part| part.for_one_span(filters)).collect())
+            }
+            other => other.clone(),
+        }
+    }
+
+    /// What a span of a fragment can show of a condition [for one span](Self::for_one_span).
+    fn prefilter(&self, filters: &[PipelineFilter]) -> Prefilter {
+        match self {
+            TraceCondition::All | TraceCondition::And(_) => Prefilter::All,
             TraceCondition::None => Prefilter::None,
             TraceCondition::Has(filter) => filters
                 .get(*filter)
-                .map_or(Prefilter::All, |leaf| fragment_prefilter(&leaf.prefilter)),
-            TraceCondition::And(parts) => {
-                let parts = parts.iter().map(|part| part.fragment_condition(filters));
-                parts.min_by_key(estimate_breadth).unwrap_or(Prefilter::All)
-            }
+                .map_or(Prefilter::All, |leaf| fragment_prefilter(leaf.rows.prefilter())),
             TraceCondition::Or(parts) => {
-                Prefilter::or(parts.iter().map(|part| part.fragment_condition(filters)))
+                Prefilter::or(parts.iter().map(|part| part.prefilter(filters)))
             }
+        }
+    }
+}
+
+/// What some span of every matching split trace passes, in whichever fragment.
+#[derive(Debug, Clone)]
+pub(crate) struct FragmentCondition {
+    pub(crate) spans: Prefilter,
+    /// The same in a source that may have only parts of spans.
+    pub(crate) span_parts: Prefilter,
+}
+
+impl FragmentCondition {
+    pub(crate) fn new(spans: Prefilter) -> FragmentCondition {
+        FragmentCondition { span_parts: span_part_prefilter(&spans), spans }
+    }
+
+    /// Where there is a choice, all sources must make the same one, whichever release they run. So
+    /// it depends on the pipeline as it was `written`, which has the same filters as the `normal` one.
+    pub(super) fn for_pipeline(
+        normal: &CompiledPipeline,
+        written: &CompiledPipeline,
+    ) -> FragmentCondition {
+        let chosen = written.condition.for_one_span(&written.filters);
+        let of_spans = if normal.is_single_filter() { &normal.condition } else { &chosen };
+        FragmentCondition {
+            spans: of_spans.prefilter(&normal.filters),
+            span_parts: span_part_prefilter(&chosen.prefilter(&written.filters)),
         }
     }
 }
@@ -107,7 +145,7 @@ pub(crate) fn fragment_prefilter(condition: &Prefilter) -> Prefilter {
 
 /// A prefilter that some part of a Zipkin span passes if the whole span passes `condition`. Each
 /// side of `&&` may hold for another part, so only one is kept: the same one in all sources.
-pub(crate) fn span_part_prefilter(condition: &Prefilter) -> Prefilter {
+fn span_part_prefilter(condition: &Prefilter) -> Prefilter {
     match condition {
         Prefilter::Condition(condition) if needs_whole_span(condition) => Prefilter::All,
         Prefilter::And(all) => all
@@ -166,8 +204,10 @@ fn spansets_condition(spansets: &SpansetPlan, filters: &[PipelineFilter]) -> Tra
     match spansets {
         SpansetPlan::Except(_) => TraceCondition::All,
         SpansetPlan::Filter(filter) | SpansetPlan::AnySpan(filter) => match filters.get(*filter) {
-            Some(leaf) if leaf.prefilter.is_none() => TraceCondition::None,
-            Some(leaf) if leaf.prefilter.is_all() && leaf.other_span_conditions.is_empty() => {
+            Some(leaf) if leaf.rows.prefilter().is_none() => TraceCondition::None,
+            Some(leaf)
+                if leaf.rows.prefilter().is_all() && leaf.other_span_conditions.is_empty() =>
+            {
                 TraceCondition::All
             }
             _ => TraceCondition::Has(*filter),

@@ -61,10 +61,8 @@ impl TraceSpans for DecodedTraceSpans<'_, '_, '_> {
     }
 
     fn value(&self, value: usize, span: u32) -> Result<Static, EvalError> {
-        match (self.pipeline.values.get(value), span_values(self.view, span as usize)) {
-            (Some(expression), Some(values)) => self.pipeline.evaluate(expression, &values),
-            _ => Ok(Static::Nil),
-        }
+        let span = span_values(self.view, span as usize);
+        span.map_or(Ok(Static::Nil), |span| self.pipeline.value(value, &span))
     }
 
     fn structure(&self) -> &TraceStructure {

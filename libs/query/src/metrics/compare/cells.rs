@@ -5,8 +5,8 @@ use clew_block::{BorrowedValue, NO_STEP, ValueRows};
 
 use super::attribute::AttributeCounts;
 use super::counter::{CellCounter, CellCounts, CompareCellId, NO_CELL, used_cells};
+use crate::columns::SelectedRows;
 use crate::metrics::cells::step_extent;
-use crate::metrics::columns::SelectedRows;
 
 /// The steps that the cells of a source stand for.
 #[derive(Debug, Clone, Copy)]

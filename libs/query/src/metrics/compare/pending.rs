@@ -23,15 +23,15 @@ const SOURCES_RESERVED: usize = 16;
 /// Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PendingComparisons {
-    sources: Vec<Arc<SourceComparison>>,
+    sources: Vec<SourceComparison>,
     bytes: usize,
 }
 
 /// The attributes of one source, by name.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct SourceComparison {
     layout: CompareCellLayout,
-    attributes: Vec<(LabelValue, AttributeCounts)>,
+    attributes: Arc<[(LabelValue, AttributeCounts)]>,
 }
 
 /// The values of an attribute on one side.
@@ -66,12 +66,9 @@ impl PendingComparisons {
         attributes: Vec<(Static, AttributeCounts)>,
     ) -> PendingComparisons {
         let attributes =
-            Vec::from_iter(attributes.into_iter().map(|(name, of)| (LabelValue(name), of)));
+            Arc::<[_]>::from_iter(attributes.into_iter().map(|(name, of)| (LabelValue(name), of)));
         let bytes = attributes.iter().map(|(_, attribute)| attribute.bytes()).sum();
-        PendingComparisons {
-            sources: vec![Arc::new(SourceComparison { layout, attributes })],
-            bytes,
-        }
+        PendingComparisons { sources: vec![SourceComparison { layout, attributes }], bytes }
     }
 
     pub(crate) fn merge(&mut self, other: PendingComparisons) {
@@ -84,7 +81,14 @@ impl PendingComparisons {
         self.bytes
     }
 
-    pub(crate) fn into_sources(self) -> Vec<Arc<SourceComparison>> {
+    /// Moves the counts by `offset` steps, which wraps around for earlier ones.
+    pub(crate) fn shift(&mut self, offset: u32) {
+        for SourceComparison { layout, .. } in &mut self.sources {
+            layout.first = layout.first.wrapping_add(offset);
+        }
+    }
+
+    pub(crate) fn into_sources(self) -> Vec<SourceComparison> {
         self.sources
     }
 
@@ -138,8 +142,8 @@ impl PendingComparisons {
                     *spans;
             }
         }
-        for SourceComparison { layout, attributes } in self.sources.iter().map(Arc::as_ref) {
-            for (name, attribute) in attributes {
+        for SourceComparison { layout, attributes } in &self.sources {
+            for (name, attribute) in attributes.iter() {
                 for side in 0..SIDES {
                     let candidates = all.entry((name, side)).or_default();
                     candidates.reserve(attribute.values(side).len(), self.sources.len());
@@ -159,7 +163,7 @@ impl PendingComparisons {
 impl SourceComparison {
     /// Adds everything to the accumulator.
     pub(crate) fn add_to(&self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
-        for (name, attribute) in &self.attributes {
+        for (name, attribute) in self.attributes.iter() {
             for side in 0..SIDES {
                 for (value, _, counts) in attribute.values(side) {
                     let group = value_group(&name.0, value.to_static(), side == 1);
@@ -173,7 +177,7 @@ impl SourceComparison {
 
     /// Adds the number of spans with each attribute, and marks those with too many values.
     fn add_totals(&self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
-        for (LabelValue(name), attribute) in &self.attributes {
+        for (LabelValue(name), attribute) in self.attributes.iter() {
             if attribute.has_too_many {
                 accumulator.add_counts(&overflow_group(name), &[(0, 1)])?;
             }

@@ -12,8 +12,8 @@ use super::attribute::AttributeCounts;
 use super::attribute_label;
 use super::cells::CompareCells;
 use super::counter::{CellCounts, CompareCellId, used_cells};
+use crate::columns::SelectedRows;
 use crate::eval::trace_view::to_static;
-use crate::metrics::columns::SelectedRows;
 
 /// Maximum size of the table of counts by resource and cell. Beyond it, rows are sorted instead.
 const TABLE_MAX: usize = 8 << 20;

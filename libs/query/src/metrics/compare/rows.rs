@@ -10,16 +10,18 @@ use super::cells::CompareCells;
 use super::pending::PendingComparisons;
 use super::resources::count_resource_attributes;
 use super::{CompareSelection, INTRINSICS, attribute_label, is_intrinsic_set};
-use crate::metrics::columns::SelectedRows;
-use crate::select::{RowIndex, exact_filter_rows};
+use crate::columns::SelectedRows;
+use crate::select::RowIndex;
 
 /// If fewer than one in this many rows count, it pays to skip the others.
 const FEW: usize = 8;
 
-/// Counts the attributes of a source's rows, or returns `None` if its index is not sufficient.
+/// Counts the attributes of a source's rows, of which those in `passing` match the selection's
+/// filter. Returns `None` if the index is not sufficient.
 pub(crate) fn compare_rows(
     index: &impl RowIndex,
     selected: &CompareSelection,
+    passing: RowSet,
     rows: SelectedRows<'_>,
     grid: &StepGrid,
 ) -> Result<Option<PendingComparisons>, BlockError> {
@@ -33,7 +35,7 @@ pub(crate) fn compare_rows(
         (count < rows.columns.row_count() as usize / FEW).then(|| rows_in_range(rows.rows, steps));
     let few = few.as_deref().map(RowSet::from_ascending);
     let rows = SelectedRows { within: few.as_ref(), ..rows };
-    let Some(chosen) = selected_rows(index, selected, rows)? else { return Ok(None) };
+    let chosen = selected_rows(selected, passing, rows);
     rows.columns.require_values();
     rows.columns.require_narrow(grid, true, false);
     if index.is_missing_index_parts() {
@@ -61,22 +63,20 @@ fn rows_in_range(rows: &[u32], steps: &[u32]) -> Vec<u32> {
     rows.iter().zip(steps).filter(|(_, step)| **step != NO_STEP).map(|(row, _)| *row).collect()
 }
 
-/// The rows of the selected spans, or `None` if the index cannot decide.
+/// The rows in `passing` that start in the window of the selection.
 fn selected_rows(
-    index: &impl RowIndex,
     selected: &CompareSelection,
+    mut passing: RowSet,
     rows: SelectedRows<'_>,
-) -> Result<Option<Vec<u32>>, BlockError> {
-    let passing = if selected.indexed { exact_filter_rows(index, &selected.filter)? } else { None };
-    let Some(passing) = passing else { return Ok(None) };
-    let passing = rows.within.map(|within| passing.intersection(within)).unwrap_or(passing);
+) -> Vec<u32> {
+    rows.within.inspect(|within| passing.intersect(within));
     let passing = passing.to_vec();
-    let Some((from, to)) = selected.window else { return Ok(Some(passing)) };
+    let Some((from, to)) = selected.window else { return passing };
     let after = from.saturating_sub(1);
     // Nothing can start in an empty window.
     let window = StepGrid::new(after, to.saturating_sub(after), 1);
     let steps = window.map(|window| rows.columns.steps(&passing, &window)).unwrap_or_default();
-    Ok(Some(rows_in_range(&passing, &steps)))
+    rows_in_range(&passing, &steps)
 }
 
 /// Counts the values of a span attribute or an intrinsic. `found` is scratch space.

@@ -37,12 +37,17 @@ impl LeafSearch<'_> {
     ) -> Result<(), QueryError> {
         let more = batch.iter().map(|waiting| self.candidate_bytes(waiting)).sum();
         self.reserve_memory(more).await?;
-        let mut by_source: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
+        let mut by_source: BTreeMap<(usize, bool), Vec<u32>> = BTreeMap::new();
         for waiting in batch {
-            by_source.entry(waiting.source).or_default().push(waiting.candidate.ordinal);
+            by_source
+                .entry((waiting.source, waiting.is_decided))
+                .or_default()
+                .push(waiting.candidate.ordinal);
         }
         let search = &*self;
-        let read = |(at, ordinals)| search.read_batch(at, ordinals).map(move |read| (at, read));
+        let read = |((at, are_decided), ordinals)| {
+            search.read_batch(at, are_decided, ordinals).map(move |read| (at, read))
+        };
         let taken: Vec<(usize, Result<CandidateBatchResult, QueryError>)> = stream::iter(by_source)
             .map(read)
             .buffer_unordered(self.engine.limits.sources_at_once.max(1))
@@ -70,10 +75,11 @@ impl LeafSearch<'_> {
     async fn read_batch(
         &self,
         at: usize,
+        are_decided: bool,
         ordinals: Vec<u32>,
     ) -> Result<CandidateBatchResult, QueryError> {
         let source = &self.sources[at];
-        if let Some(matches) = self.matches.get(&at) {
+        if let Some(matches) = self.matches.get(&at).filter(|_| are_decided) {
             let found = source.build_results(self.plan, matches, &ordinals).await?;
             return Ok(CandidateBatchResult::Indexed { found, requested: ordinals.len() });
         }

@@ -19,7 +19,7 @@ impl LeafSearch<'_> {
         let expected = decoded.saturating_mul(limit.saturating_sub(found)) / found.max(1);
         decoded >= DECODED_TRACES_MIN
             && expected.saturating_mul(RANDOM_ACCESS_COST) > self.waiting.len() as u64
-            && self.waiting.peek().is_some_and(|next| !self.matches.contains_key(&next.source))
+            && self.waiting.peek().is_some_and(|next| !next.is_decided)
     }
 
     /// Evaluates all waiting candidates that can still get into the response.

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockRecords, BlockSearcher, IndexPart, OpenIndexPart, SpanPage, TraceTable,
+    Block, BlockRecords, BlockSearcher, IndexPart, OpenIndexPart, SpanPage, TagName, TraceTable,
 };
 use clew_model::TraceId;
 use clew_model::trace::ResourceRecord;
@@ -22,10 +22,13 @@ use parking_lot::{Mutex, RwLock};
 use self::resource_pool::ResourcePool;
 pub(super) use self::resource_pool::resource_bytes;
 use self::store::{CachePriority, CacheStore};
+use super::counted_spans::TraceSpanIds;
+use super::fragment_cache::FragmentCache;
+use super::fragment_columns::TraceColumns;
 use super::metrics_cache::CachedMetrics;
 use super::verified_rows::VerifiedRows;
 use crate::QueryError;
-use crate::metrics::CountedSpanIds;
+
 use crate::rollup::SourceSpanTrees;
 
 /// Approximate overhead of an entry.
@@ -56,8 +59,11 @@ pub(super) enum CachedPartKind {
     RollupDirectory,
     /// Chunks of a rollup, by their byte range in it.
     RollupChunks(u64, u64),
-    /// The span IDs of some traces, by a hash of their IDs.
-    CountedSpans(u64),
+    /// The span IDs of the split traces that queries have asked for.
+    FragmentSpanIds,
+    /// The same for all their columns.
+    FragmentColumns,
+    TagNames,
     /// The span trees of some traces, by a hash of their IDs.
     SpanTrees(u64),
     /// The result of a metrics query, by a hash of what it depends on.
@@ -89,7 +95,9 @@ impl CachedPartKind {
             | CachedPartKind::Resources
             | CachedPartKind::Traces
             | CachedPartKind::RollupDirectory
-            | CachedPartKind::CountedSpans(_)
+            | CachedPartKind::FragmentSpanIds
+            | CachedPartKind::FragmentColumns
+            | CachedPartKind::TagNames
             | CachedPartKind::Text(_)
             | CachedPartKind::Index(_) => 64,
             CachedPartKind::Block => 256,
@@ -131,7 +139,9 @@ pub(super) enum CachedPart {
     Section(Bytes),
     /// The directory, and the bytes that were read with it.
     RollupDirectory(Arc<RollupDirectory>, Bytes),
-    CountedSpans(Arc<[TraceId]>, CountedSpanIds),
+    FragmentSpanIds(Arc<FragmentCache<TraceSpanIds>>),
+    FragmentColumns(Arc<FragmentCache<TraceColumns>>),
+    TagNames(Arc<[TagName]>),
     Text(VerifiedRows),
     Metrics(Arc<CachedMetrics>),
     SpanTrees(Arc<[TraceId]>, SourceSpanTrees),
@@ -236,6 +246,26 @@ impl BlockCache {
         let evicted = self.store.write().reserve(pool.bytes() as u64);
         drop((pool, evicted));
         unshared
+    }
+
+    /// Lets `update` replace an entry, or return `None` to keep it. Concurrent callers take turns, so
+    /// each sees what the one before has loaded.
+    pub(super) async fn update<T, F>(
+        &self,
+        key: BlockCacheKey,
+        update: impl FnOnce(Option<CachedPart>) -> F,
+    ) -> Result<T, QueryError>
+    where
+        F: Future<Output = Result<(T, Option<BlockCacheEntry>), QueryError>>,
+    {
+        let guard = SingleFlightGuard::begin(self, &key);
+        let _turn = guard.shared_result.lock().await;
+        let (value, entry) = update(self.get(&key)).await?;
+        if let Some(entry) = entry {
+            self.remove(&key);
+            self.insert(key.clone(), entry);
+        }
+        Ok(value)
     }
 
     /// Returns the entry, or loads it with `load`. Concurrent callers wait and share the result,

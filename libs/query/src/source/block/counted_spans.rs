@@ -1,19 +1,47 @@
-//! The span IDs of split traces in a block. They are spread over all of its columns, and are the
-//! same for all metrics queries, so they are cached separately.
+//! The span IDs of split traces in a block, by which the root finds spans that were counted twice.
 
-use std::hash::BuildHasher;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
+use clew_block::{Block, BlockError, BlockSearcher, read_span_ids};
 use clew_model::TraceId;
-use rustc_hash::FxBuildHasher;
 
-use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::cache::{CachedPart, CachedPartKind};
+use super::fragment_cache::{CachedFragment, FragmentCache};
 use super::reader::BlockSource;
+use super::reads::ReadPath;
 use crate::metrics::{CountedSpanIds, MetricsPlan};
 use crate::{QueryError, SplitSet};
 
 /// Up to this many IDs are tested against the filter directly on the async thread.
 const FILTERED_MAX: usize = 10_000;
+
+#[derive(Debug)]
+pub(super) struct TraceSpanIds {
+    id: TraceId,
+    spans: Box<[[u8; 8]]>,
+}
+
+impl CachedFragment for TraceSpanIds {
+    const PART: CachedPartKind = CachedPartKind::FragmentSpanIds;
+
+    fn id(&self) -> TraceId {
+        self.id
+    }
+
+    fn span_bytes(&self) -> usize {
+        size_of_val(&*self.spans)
+    }
+
+    fn to_part(cache: Arc<FragmentCache<Self>>) -> CachedPart {
+        CachedPart::FragmentSpanIds(cache)
+    }
+
+    fn from_part(part: CachedPart) -> Option<Arc<FragmentCache<Self>>> {
+        if let CachedPart::FragmentSpanIds(cache) = part { Some(cache) } else { None }
+    }
+}
 
 impl BlockSource {
     pub(super) async fn counted_span_ids(
@@ -26,25 +54,69 @@ impl BlockSource {
         if ids.is_empty() {
             return Ok(CountedSpanIds::default());
         }
-        let (part, ids) =
-            (CachedPartKind::CountedSpans(FxBuildHasher.hash_one(&ids)), Arc::<[_]>::from(ids));
-        if let Some(CachedPart::CountedSpans(of, counted_spans)) = self.cached(part)
-            && of == ids
-        {
-            return Ok(counted_spans);
+        let index = self.borrow_index().await?;
+        if index.is_whole {
+            return self
+                .look_up(&index, move |index| Ok(CountedSpanIds::from_source(index, &ids)))
+                .await;
         }
-        let wanted = Arc::clone(&ids);
-        let counted_spans = self
-            .look_up(&self.borrow_index().await?, move |index| {
-                Ok(CountedSpanIds::from_source(index, &wanted))
-            })
-            .await?;
-        let bytes = counted_spans.bytes() + size_of_val(&*ids);
-        self.cache_part(
-            part,
-            BlockCacheEntry { cached: CachedPart::CountedSpans(ids, counted_spans.clone()), bytes },
-        );
-        Ok(counted_spans)
+        let index = &index;
+        let read = |missing: Vec<TraceId>| async move {
+            let find_rows = move |index: &BlockSearcher| {
+                let table = index.traces();
+                let rows = |id: &TraceId| Some((*id, table.get(table.find(id)?)?.rows()));
+                Ok(Arc::<[_]>::from_iter(missing.iter().filter_map(rows)))
+            };
+            let traces = self.look_up(index, find_rows).await?;
+            self.retry_if_corrupt(|via| self.read_span_ids(&index.block, &traces, via)).await
+        };
+        let traces = self.cached_fragments(&ids, read).await?;
+        let fragments = traces.iter().map(|trace| (trace.id, trace.spans.iter().copied()));
+        Ok(CountedSpanIds::from_fragments(fragments))
+    }
+
+    /// Reads the IDs in the rows of some traces. Opening their chunks would decode all other columns.
+    async fn read_span_ids(
+        &self,
+        block: &Arc<Block>,
+        traces: &Arc<[(TraceId, Range<u32>)]>,
+        via: ReadPath,
+    ) -> Result<Vec<Arc<TraceSpanIds>>, QueryError> {
+        let directory = block.pages();
+        let pages_of = |rows: &Range<u32>| {
+            Some(
+                directory.page_of_row(rows.start)?
+                    ..=directory.page_of_row(rows.end.checked_sub(1)?)?,
+            )
+        };
+        let pages =
+            BTreeSet::from_iter(traces.iter().filter_map(|(_, rows)| pages_of(rows)).flatten());
+        let ranges =
+            Vec::from_iter(pages.iter().map(|page| directory.entries()[*page].columns.clone()));
+        let sections = self.read_all(&ranges, via).await?;
+        let chunks =
+            Vec::from_iter(pages.into_iter().zip(sections.iter().map(|read| read.bytes.clone())));
+        let (block, traces) = (Arc::clone(block), Arc::clone(traces));
+        let copy_ids = move || {
+            let mut by_first_row = BTreeMap::new();
+            for (page, chunk) in &chunks {
+                let entry = &block.pages().entries()[*page];
+                by_first_row.insert(entry.first_row, read_span_ids(chunk, entry)?);
+            }
+            let span_id = |row: u32| {
+                let (first, ids) = by_first_row.range(..=row).next_back()?;
+                ids.get((row - first) as usize).copied()
+            };
+            let copy = |(id, rows): &(TraceId, Range<u32>)| {
+                let spans = rows.clone().map(span_id).collect::<Option<_>>()?;
+                Some(Arc::new(TraceSpanIds { id: *id, spans }))
+            };
+            let copied = traces.iter().map(copy).collect::<Option<Vec<_>>>();
+            copied.ok_or(BlockError::Corrupt { section: "columns", reason: "a span is missing" })
+        };
+        let copied = self.compute(copy_ids).await?;
+        self.write_disk_cache(sections);
+        Ok(copied)
     }
 
     /// Those of the traces that pass the block's filter, or all if they are many.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use clew_block::Block;
+use clew_block::{AttributeSelection, Block};
 use clew_model::{Trace, TraceId};
 
 use super::pages::{
@@ -12,17 +12,26 @@ use super::pages::{
 };
 use super::reader::BlockSource;
 use crate::QueryError;
+use crate::projection::Projection;
 
 impl BlockSource {
-    /// The traces with these ordinals.
-    pub(super) async fn fetch_traces(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
+    /// The traces with these ordinals, and with all attributes unless there is a projection.
+    pub(super) async fn fetch_traces(
+        &self,
+        ordinals: &[u32],
+        projection: Option<&Arc<Projection>>,
+    ) -> Result<Vec<Trace>, QueryError> {
         let block = self.open_with_resources().await?.block;
         let first = |ordinal: &u32| Some((*ordinal, first_trace_page(block.pages(), *ordinal)?));
         let firsts: Vec<(u32, usize)> = ordinals.iter().filter_map(first).collect();
         let mut traces = Vec::with_capacity(ordinals.len());
         for group in group_for_decoding(&firsts.iter().map(|(_, page)| *page).collect()) {
             let of_group = firsts.iter().filter(|(_, page)| group.contains(page)).copied();
-            traces.append(&mut self.fetch_group(&block, of_group.collect(), group).await?);
+            traces.append(
+                &mut self
+                    .fetch_group(&block, of_group.collect(), group, projection.cloned())
+                    .await?,
+            );
         }
         Ok(traces)
     }
@@ -59,6 +68,7 @@ impl BlockSource {
         block: &Arc<Block>,
         firsts: Vec<(u32, usize)>,
         group: BTreeSet<usize>,
+        projection: Option<Arc<Projection>>,
     ) -> Result<Vec<Trace>, QueryError> {
         let _room = self.reserve_for_pages(block, &group).await?;
         let mut pages = self.pages(block, group).await?;
@@ -77,10 +87,12 @@ impl BlockSource {
         }
         let block = Arc::clone(block);
         self.compute(move || {
+            let attributes =
+                projection.as_ref().map_or(AttributeSelection::All, |of| of.attribute_selection());
             let mut traces = Vec::with_capacity(ids.len());
             for id in ids {
                 let pages = trace_pages(block.pages(), &id).filter_map(|number| pages.get(&number));
-                let trace = block.trace(&id, pages.map(Arc::as_ref))?;
+                let trace = block.project_trace(&id, pages.map(Arc::as_ref), attributes)?;
                 traces.extend(trace);
             }
             Ok(traces)

@@ -22,6 +22,8 @@ use crate::QueryError;
 pub(super) struct BorrowedIndex {
     pub(super) search: Arc<BlockSearcher>,
     pub(super) block: Arc<Block>,
+    /// Whether all parts are in memory.
+    pub(super) is_whole: bool,
 }
 
 /// The cached parts of a block's index.
@@ -54,11 +56,13 @@ impl BlockSource {
             offset: self.block.place.offset,
         };
         let is_large = index_length(&block) > self.reader.whole_max;
-        let search = match is_large.then(|| block.search_lazily(Arc::new(part_cache()))).flatten() {
+        let lazy = is_large.then(|| block.search_lazily(Arc::new(part_cache()))).flatten();
+        let is_whole = lazy.is_none();
+        let search = match lazy {
             Some(search) => Arc::new(search),
             None => self.whole_index(&block, resource_bytes).await?,
         };
-        Ok(BorrowedIndex { search, block })
+        Ok(BorrowedIndex { search, block, is_whole })
     }
 
     /// Runs `work` on the index. If parts were missing, they are read, and `work` runs again.

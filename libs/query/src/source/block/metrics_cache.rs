@@ -55,10 +55,12 @@ impl<'a> MetricsCacheSlot<'a> {
         let grid = plan.grid();
         let first = block.info.min_time.0.max(grid.after() + 1);
         let last = block.info.max_time.0.min(grid.until());
-        let Some(query) = plan.cache_key().filter(|_| first <= last) else { return Ok(None) };
+        if first > last {
+            return Ok(None);
+        }
         let first_step = grid.step_at(first);
         let key = MetricsCacheKey {
-            query,
+            query: plan.cache_key(),
             period: (first, last),
             steps: (grid.step_at(last) > first_step)
                 .then(|| (grid.step_end(first_step), grid.step())),

@@ -202,7 +202,7 @@ impl BlockSource {
             Ok(Vec::from_iter(ids.iter().filter_map(|id| index.find(id))))
         };
         let ordinals = self.look_up(&self.borrow_index().await?, find).await?;
-        Box::pin(self.fetch_traces(&ordinals)).await
+        Box::pin(self.fetch_traces(&ordinals, None)).await
     }
 
     /// The directory of the rollup in `section`, and the first bytes of that section.

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use clew_block::{BlockError, BlockSearcher, LookupResult, RowColumns, RowSet};
+use clew_block::{BlockError, BlockSearcher, LookupResult, ParentLocation, RowColumns, RowSet};
 use clew_model::TraceId;
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
@@ -57,6 +57,14 @@ impl RowIndex for BlockSearcher {
         }
     }
 
+    fn rows_of_traces(&self, ordinals: &RowSet) -> RowSet {
+        if ordinals.is_empty() {
+            return RowSet::new();
+        }
+        let traces = ordinals.iter().filter_map(|ordinal| self.traces().get(ordinal));
+        RowSet::from_ascending(&Vec::from_iter(traces.flat_map(|trace| trace.rows())))
+    }
+
     fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
         let trace = self.traces().get(ordinal);
         trace.is_some_and(|trace| rows.range(trace.rows()).next().is_some())
@@ -84,6 +92,10 @@ impl RowIndex for BlockSearcher {
         BlockSearcher::columns(self).require(rows);
     }
 
+    fn require_traces(&self, ordinals: &RowSet) {
+        RowIndex::require(self, &self.rows_of_traces(ordinals).to_vec());
+    }
+
     fn is_missing_index_parts(&self) -> bool {
         BlockSearcher::is_missing_parts(self)
     }
@@ -107,6 +119,19 @@ struct BlockTrace<'a> {
     rows: Range<u32>,
 }
 
+impl BlockTrace<'_> {
+    fn locate(&self, parent: Option<ParentLocation>) -> SpanParent {
+        match parent {
+            Some(ParentLocation::Root) => SpanParent::Root,
+            // A damaged column must not lead to rows of another trace.
+            Some(ParentLocation::Row(row)) if self.rows.contains(&row) => {
+                SpanParent::Span(row - self.rows.start)
+            }
+            _ => SpanParent::Missing,
+        }
+    }
+}
+
 impl TraceRows for BlockTrace<'_> {
     fn count(&self) -> u32 {
         self.rows.end.saturating_sub(self.rows.start)
@@ -121,14 +146,12 @@ impl TraceRows for BlockTrace<'_> {
     }
 
     fn parent(&self, position: u32) -> SpanParent {
-        match BlockSearcher::columns(self.index).parent(self.row(position)) {
-            Some(clew_block::ParentLocation::Root) => SpanParent::Root,
-            // A damaged column must not lead to rows of another trace.
-            Some(clew_block::ParentLocation::Row(row)) if self.rows.contains(&row) => {
-                SpanParent::Span(row - self.rows.start)
-            }
-            _ => SpanParent::Missing,
-        }
+        self.locate(BlockSearcher::columns(self.index).parent(self.row(position)))
+    }
+
+    fn parents(&self) -> Vec<SpanParent> {
+        let parents = BlockSearcher::columns(self.index).parents(self.rows.clone());
+        parents.map(|parent| self.locate(parent)).collect()
     }
 
     fn span_id(&self, position: u32) -> Option<[u8; 8]> {

@@ -12,7 +12,7 @@ use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter, ValuePred
 
 use super::verified::{VerifiedIndex, VerifiedRowsCache, visit_conditions};
 use crate::select::candidates::TraceSelection;
-use crate::select::{RowIndex, select_with_rows};
+use crate::select::{RowIndex, candidates};
 
 /// A condition, and the rows that may match both it and the rest of the query.
 #[derive(Debug, Clone)]
@@ -80,9 +80,13 @@ enum CandidateTree {
 /// All prefilters that a source looks up for a selection.
 pub(super) fn prefilters(selection: &TraceSelection) -> impl Iterator<Item = &Prefilter> {
     let filters = selection.pipeline.iter().flat_map(|pipeline| pipeline.filters());
-    let of_filters =
-        filters.flat_map(|leaf| leaf.other_span_conditions().iter().chain([&leaf.prefilter]));
-    selection.conditions.iter().chain([&selection.fragment]).chain(of_filters)
+    // Most spans pass a negation, so a search with a limit is quicker to decode the newest ones.
+    let is_unlimited = selection.limit == usize::MAX;
+    let of_filters = filters.flat_map(move |leaf| {
+        let negated = leaf.negated_lookups.iter().filter(move |_| is_unlimited);
+        leaf.other_span_conditions().iter().chain([leaf.rows.prefilter()]).chain(negated)
+    });
+    selection.conditions.iter().chain([&selection.fragment.spans]).chain(of_filters)
 }
 
 /// Whether a scan could verify a condition of the selection.
@@ -120,23 +124,19 @@ fn restricts_traces(selection: &TraceSelection, period: TimeRange) -> bool {
         || selection.range.end < period.end
 }
 
-/// The rows of all traces that may match. `None` if the index has decided, because it then returns
-/// only some of the traces.
+/// The rows of all traces that may match.
 fn candidate_trace_rows(
     index: &impl RowIndex,
     selection: &TraceSelection,
-) -> Result<Option<RowSet>, BlockError> {
-    let selected = select_with_rows(index, selection)?;
-    let mut rows = RowSet::new();
-    for trace in selected.whole.iter().chain(&selected.split) {
-        index.add_rows(trace.ordinal, &mut rows);
-    }
+) -> Result<RowSet, BlockError> {
+    let mut traces =
+        RowSet::from_iter(candidates(index, selection)?.iter().map(|trace| trace.ordinal));
     if selection.page.order.sorts_spans() {
         // Every fragment is ranked, since another source may make its trace a candidate.
         let fragments = selection.split.ids().iter().filter_map(|id| index.find(id));
-        fragments.for_each(|ordinal| index.add_rows(ordinal, &mut rows));
+        fragments.for_each(|ordinal| traces.insert(ordinal));
     }
-    Ok(selected.matches.is_none().then_some(rows))
+    Ok(index.rows_of_traces(&traces))
 }
 
 impl ScanPlan {
@@ -148,8 +148,8 @@ impl ScanPlan {
         period: TimeRange,
     ) -> Result<ScanPlan, BlockError> {
         let mut plan = ScanPlan::default();
-        let of_parts = selection.span_part_condition(index);
-        for prefilter in prefilters(selection).chain(&of_parts) {
+        let of_parts = selection.split_condition(index).filter(|_| index.has_zipkin_spans());
+        for prefilter in prefilters(selection).chain(of_parts) {
             if plan.add_conditions(index, prefilter)? {
                 let tree = plan.look_up(&VerifiedIndex::new(index, &known, &[]), prefilter)?;
                 plan.filters.push(tree);
@@ -160,7 +160,8 @@ impl ScanPlan {
         if plan.conditions.iter().any(is_undecided) && restricts_traces(selection, period) {
             known.scanned.clone_from(&plan.conditions);
             known.any_fields.clone_from(&plan.any_fields);
-            within = candidate_trace_rows(&VerifiedIndex::new(index, &known, &[]), selection)?;
+            within =
+                Some(candidate_trace_rows(&VerifiedIndex::new(index, &known, &[]), selection)?);
         }
         let mut needed = vec![RowSet::new(); plan.conditions.len()];
         for filter in &plan.filters {

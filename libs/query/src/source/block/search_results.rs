@@ -1,7 +1,6 @@
 //! Creates the entries of a search response from the index of a block. The trace table describes
 //! the trace, and the columns and the dictionary describe its spans. Pages are read only for values
-//! of shown spans that the index does not have. Partial matches of split traces are created the
-//! same way, but never read pages.
+//! of shown spans that the index does not have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,20 +9,15 @@ use std::sync::Arc;
 use clew_block::{Block, BlockError, BlockSearcher, RowSet};
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::FoundTrace;
-use clew_proto::query::v1::piece::Shown as ShownSpan;
 use clew_proto::tempopb::{Span, SpanSet};
 
 use super::pages::{DecodedPages, group_for_decoding};
 use super::reader::BlockSource;
 use super::shown_rows::{ShownRows, ShownValueSource};
-use super::verified::VerifiedIndex;
 use crate::QueryError;
 use crate::eval::trace_view::{TraceView, span_values};
 use crate::plan::SearchPlan;
 use crate::search::trace_match::{found_trace, multiply_weight, shown_span};
-use crate::select::{PartialMatchDraft, PartialMatchDrafts, build_drafts};
-use crate::source::PartialMatches;
-use crate::split::partial_match::attach_summary;
 
 /// A trace that matched, and how many of its rows did.
 struct MatchedTraceRows {
@@ -92,31 +86,6 @@ impl BlockSource {
         let plan = plan.clone();
         self.compute(move || Ok(results.into_entries(&index.search, &plan))).await
     }
-
-    pub(super) async fn read_partial_matches(
-        &self,
-        plan: &SearchPlan,
-        ids: &[TraceId],
-    ) -> Result<PartialMatches, QueryError> {
-        let filter = Arc::clone(self.open_block().await?.filter());
-        let ids: Vec<TraceId> = ids.iter().filter(|id| filter.contains(id)).copied().collect();
-        if ids.is_empty() {
-            return Ok(PartialMatches::default());
-        }
-        let index = self.borrow_index().await?;
-        let block = Arc::clone(&index.block);
-        let verified = self.verify_texts(&index, plan.selection()).await?;
-        let (deleted, plan) = (Arc::clone(&self.block.deleted), plan.clone());
-        let work = move |index: &BlockSearcher| {
-            let drafts =
-                build_drafts(&VerifiedIndex::new(index, &verified, &deleted), &plan, &ids)?;
-            build_partial_matches(
-                ShownValueSource { block: &block, index, plan: &plan, texts: &verified.texts },
-                drafts,
-            )
-        };
-        self.look_up(&index, work).await
-    }
 }
 
 fn build_results(
@@ -166,43 +135,6 @@ pub(super) fn sender_weights(
     let rows = |ordinal| index.traces().get(ordinal).map(|trace| trace.rows().collect());
     plan.weight_source()
         .trace_weights(&index, ordinals.map(|ordinal| rows(ordinal).unwrap_or_default()))
-}
-
-/// Creates partial matches of split traces, with the block's summary of each trace and the spans
-/// that may be shown.
-fn build_partial_matches(
-    source @ ShownValueSource { index, plan, .. }: ShownValueSource<'_>,
-    mut drafts: PartialMatchDrafts,
-) -> Result<PartialMatches, BlockError> {
-    // Rows are in the order of their traces' ordinals.
-    drafts.pieces.sort_unstable_by_key(|piece| piece.ordinal);
-    let rows: Vec<u32> =
-        drafts.pieces.iter().flat_map(|piece| piece.shown.iter().map(|(_, row)| *row)).collect();
-    let rows = ShownRows::look_up(source, rows)?;
-    let mut spans = (0..rows.rows().len()).map(|at| rows.span(at, plan));
-    let sampling_weights =
-        sender_weights(index, plan, drafts.pieces.iter().map(|piece| piece.ordinal))?;
-    let mut sampling_weights = sampling_weights.into_iter().chain(std::iter::repeat(1));
-    let mut matches = PartialMatches {
-        pieces: Vec::with_capacity(drafts.pieces.len()),
-        unjudged: drafts.unjudged,
-    };
-    for PartialMatchDraft { ordinal, mut piece, shown } in drafts.pieces {
-        let of_piece = spans.by_ref().take(shown.len());
-        // Spans that would need a page read are left out. If one has to be shown, the trace is
-        // fetched instead.
-        let shown = shown
-            .iter()
-            .zip(of_piece)
-            .filter_map(|((place, _), span)| Some(ShownSpan { place: *place, span: Some(span?) }));
-        piece.shown = shown.collect();
-        let sampling_weights = sampling_weights.next().unwrap_or(1);
-        let Some(trace) = index.traces().get(ordinal) else { continue };
-        attach_summary(&mut piece, &trace.summary());
-        (piece.weight, piece.sender_weight) = (index.traces().weight(ordinal), sampling_weights);
-        matches.pieces.push(piece);
-    }
-    Ok(matches)
 }
 
 impl IndexedResults {

@@ -10,9 +10,9 @@ use clew_model::{TimeInterval, id};
 use clew_proto::common::v1::AnyValue;
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::tempopb::Span;
-use clew_traceql::FieldRef;
 use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::value::Static;
+use clew_traceql::{FieldCondition, FieldRef, ValuePredicate};
 
 use super::verified_rows::VerifiedRows;
 use crate::eval::trace_view::{any_value_message, kind_from_code, status_from_code};
@@ -177,6 +177,17 @@ impl ShownFieldValues {
             }
             FieldRef::Attribute { scope: Some(AttributeScope::Resource), name, .. } => {
                 (name, false, true)
+            }
+            FieldRef::Attribute {
+                scope: Some(scope @ (AttributeScope::Event | AttributeScope::Link)),
+                name,
+                ..
+            } => {
+                let field = ScopedField::Attribute(*scope, Arc::clone(name));
+                let with_key =
+                    index.lookup(&FieldCondition { field, test: ValuePredicate::Exists })?;
+                unknown.union_with(&set.intersection(&with_key.rows));
+                return Ok(ShownFieldValues::Attributes(ValueColumn::new(rows.len())));
             }
             FieldRef::Attribute { .. } => {
                 unknown.union_with(set);

@@ -92,7 +92,7 @@ impl BlockSource {
             }
         }
         for ordinals in ordinals.chunks(DECODED_TRACES_MAX) {
-            let (fragments, counting) = (self.fetch_traces(ordinals).await?, options.clone());
+            let (fragments, counting) = (self.fetch_traces(ordinals, None).await?, options.clone());
             let decode = move || {
                 let tree = |fragment: &Trace| (fragment.id, decoded_span_tree(fragment, &counting));
                 Ok(Vec::from_iter(fragments.iter().map(tree)))

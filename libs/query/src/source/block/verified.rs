@@ -284,6 +284,10 @@ impl RowIndex for VerifiedIndex<'_> {
         RowIndex::add_rows(self.index, ordinal, rows);
     }
 
+    fn rows_of_traces(&self, ordinals: &RowSet) -> RowSet {
+        self.index.rows_of_traces(ordinals)
+    }
+
     fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
         RowIndex::has_row(self.index, ordinal, rows)
     }
@@ -311,6 +315,10 @@ impl RowIndex for VerifiedIndex<'_> {
 
     fn require(&self, rows: &[u32]) {
         BlockSearcher::columns(self.index).require(rows);
+    }
+
+    fn require_traces(&self, ordinals: &RowSet) {
+        self.index.require_traces(ordinals);
     }
 
     fn is_missing_index_parts(&self) -> bool {

@@ -9,15 +9,12 @@ use clew_model::otlp::SpanView;
 use clew_model::otlp::view::status;
 use clew_model::trace::{RootRank, ServiceStats, SpanRecord, Trace, TraceSummary};
 use clew_model::{TimeInterval, TraceId, UnixNanos};
-use clew_proto::query::v1::piece::Shown;
-use clew_proto::query::v1::{FoundTrace, Piece};
+use clew_proto::query::v1::FoundTrace;
 use clew_proto::tempopb::{Span, SpanSet};
 
 use crate::eval::trace_view::{TraceView, span_values};
 use crate::plan::SearchPlan;
 use crate::search::trace_match::{found_trace, multiply_weight, shown_span};
-use crate::select::PartialMatchDraft;
-use crate::split::partial_match::attach_summary;
 
 /// The entries of traces, and the ordinals of those that have to be evaluated as a whole because
 /// the head has several versions of a span.
@@ -75,33 +72,6 @@ fn sender_weights(
 ) -> Result<Vec<u64>, BlockError> {
     let rows = |ordinal: &u32| table.rows_of_trace(*ordinal, rows_max).collect();
     plan.weight_source().trace_weights(&table.columns(rows_max), ordinals.iter().map(rows))
-}
-
-/// Creates partial matches of split traces, with the table's summary of each trace and the spans
-/// that may be shown.
-pub(super) fn build_partial_matches(
-    table: &SpanTable,
-    rows_max: u32,
-    plan: &SearchPlan,
-    drafts: Vec<PartialMatchDraft>,
-) -> Result<Vec<Piece>, BlockError> {
-    let mut builder = TraceSummaryBuilder::new(table);
-    let mut pieces = Vec::with_capacity(drafts.len());
-    let ordinals: Vec<u32> = drafts.iter().map(|piece| piece.ordinal).collect();
-    let weights = sender_weights(table, rows_max, plan, &ordinals)?;
-    let mut weights = weights.into_iter().chain(std::iter::repeat(1));
-    for PartialMatchDraft { ordinal, mut piece, shown: shown_rows } in drafts {
-        let weight = weights.next().unwrap_or(1);
-        let Some(id) = table.trace_id(ordinal) else { continue };
-        builder.count(ordinal, rows_max, &RowSet::new());
-        attach_summary(&mut piece, &builder.summary(id));
-        piece.sender_weight = weight;
-        for (place, row) in shown_rows {
-            piece.shown.push(Shown { place, span: shown_row(table, row, plan)? });
-        }
-        pieces.push(piece);
-    }
-    Ok(pieces)
 }
 
 /// The canonical order of a trace's spans: start, span ID, kind.

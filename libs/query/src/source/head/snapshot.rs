@@ -26,6 +26,43 @@ impl<'a> TableSnapshot<'a> {
         TableSnapshot { logs: matches.map(|matches| matches.join(&self)), ..self }
     }
 
+    fn read_trace_rows(&self, ordinal: u32, is_ordered: bool) -> Option<Box<dyn TraceRows + '_>> {
+        let table = self.table;
+        if table.traces_with_span_parts().contains(&ordinal) {
+            return None;
+        }
+        let entry = |row| {
+            let RowSummary { span_id, kind, .. } = table.row_summary(row)?;
+            Some(RowSortKey { id: u64::from_be_bytes(span_id), kind, row })
+        };
+        let count = table.trace_extent(ordinal, u32::MAX).map_or(0, |trace| trace.spans);
+        let mut rows = Vec::with_capacity(count as usize);
+        rows.extend(table.rows_of_trace(ordinal, self.rows_max).filter_map(entry));
+        rows.sort_unstable_by_key(|row| (row.id, row.kind));
+        let same_id = |pair: &[RowSortKey]| pair[0].id == pair[1].id;
+        if !is_ordered && !rows.windows(2).any(same_id) {
+            return Some(Box::new(TableTrace { table, rows, parents: None }));
+        }
+        if rows.windows(2).any(|pair| same_id(pair) && pair[0].kind == pair[1].kind) {
+            return None;
+        }
+        // If both sides of a call have the same ID, the canonical span order decides which one is
+        // the parent.
+        let summary = |row: &RowSortKey| table.row_summary(row.row);
+        rows.sort_by_cached_key(|row| {
+            (summary(row).map(|summary| summary.start), row.id, row.kind)
+        });
+        let summaries: Vec<RowSummary> = rows.iter().map(summary).collect::<Option<_>>()?;
+        let link = |summary: &RowSummary| ParentLink {
+            id: summary.span_id,
+            parent: summary.parent_id,
+            kind: summary.kind,
+        };
+        let links: Vec<ParentLink> = summaries.iter().map(link).collect();
+        let parents = Some(parents(&links, |a, b| summaries[a].resource == summaries[b].resource));
+        Some(Box::new(TableTrace { table, rows, parents }))
+    }
+
     /// A Zipkin span can arrive in parts, and each part may match a different condition. So if one row
     /// of such a trace matches, all its rows are added. The trace is then decoded and checked exactly.
     fn add_span_parts(&self, mut found: LookupResult, always: bool) -> LookupResult {
@@ -91,6 +128,14 @@ impl RowIndex for TableSnapshot<'_> {
         self.table.rows_of_trace(ordinal, self.rows_max).for_each(|row| rows.insert(row));
     }
 
+    fn rows_of_traces(&self, ordinals: &RowSet) -> RowSet {
+        let rows =
+            ordinals.iter().flat_map(|ordinal| self.table.rows_of_trace(ordinal, self.rows_max));
+        let mut rows = Vec::from_iter(rows);
+        rows.sort_unstable();
+        RowSet::from_ascending(&rows)
+    }
+
     fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
         self.table.rows_of_trace(ordinal, self.rows_max).any(|row| rows.contains(row))
     }
@@ -118,40 +163,11 @@ impl RowIndex for TableSnapshot<'_> {
     }
 
     fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
-        let table = self.table;
-        if table.traces_with_span_parts().contains(&ordinal) {
-            return None;
-        }
-        let entry = |row| {
-            let RowSummary { span_id, kind, .. } = table.row_summary(row)?;
-            Some(RowSortKey { id: u64::from_be_bytes(span_id), kind, row })
-        };
-        let count = table.trace_extent(ordinal, u32::MAX).map_or(0, |trace| trace.spans);
-        let mut rows = Vec::with_capacity(count as usize);
-        rows.extend(table.rows_of_trace(ordinal, self.rows_max).filter_map(entry));
-        rows.sort_unstable_by_key(|row| (row.id, row.kind));
-        let same_id = |pair: &[RowSortKey]| pair[0].id == pair[1].id;
-        if !rows.windows(2).any(same_id) {
-            return Some(Box::new(TableTrace { table, rows, parents: None }));
-        }
-        if rows.windows(2).any(|pair| same_id(pair) && pair[0].kind == pair[1].kind) {
-            return None;
-        }
-        // If both sides of a call have the same ID, the canonical span order decides which one is
-        // the parent.
-        let summary = |row: &RowSortKey| table.row_summary(row.row);
-        rows.sort_by_cached_key(|row| {
-            (summary(row).map(|summary| summary.start), row.id, row.kind)
-        });
-        let summaries: Vec<RowSummary> = rows.iter().map(summary).collect::<Option<_>>()?;
-        let link = |summary: &RowSummary| ParentLink {
-            id: summary.span_id,
-            parent: summary.parent_id,
-            kind: summary.kind,
-        };
-        let links: Vec<ParentLink> = summaries.iter().map(link).collect();
-        let parents = Some(parents(&links, |a, b| summaries[a].resource == summaries[b].resource));
-        Some(Box::new(TableTrace { table, rows, parents }))
+        self.read_trace_rows(ordinal, false)
+    }
+
+    fn ordered_trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
+        self.read_trace_rows(ordinal, true)
     }
 
     fn duration(&self, row: u32) -> Option<u64> {

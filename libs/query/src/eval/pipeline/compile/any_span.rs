@@ -1,5 +1,5 @@
 //! Compiles a filter with conditions such as `any.customer.id = 7` to several plain filters. So
-//! indexes and partial matches decide it, like any other combination of spansets.
+//! indexes decide it, like any other combination of spansets.
 
 use std::collections::BTreeMap;
 

@@ -1,21 +1,30 @@
-//! Reads the values that rows are grouped and measured by from an index, column by column.
+//! Reads the values of a field from an index, for many rows at once. Filters are evaluated on these
+//! columns, and metrics are grouped and measured by them.
 //!
 //! Every list has one entry for each selected row.
 
+mod any_span;
+mod batch;
+mod structure;
+
 use std::sync::Arc;
 
-use clew_block::{BlockError, RowColumns, RowSet, ServiceDictionary, ValueRows};
-use clew_model::otlp::view::resource_attributes;
+use clew_block::{BlockError, RowColumns, RowSet, ServiceDictionary, ValueRows, ValueVisitor};
+use clew_model::otlp::KeyValueView;
+use clew_model::otlp::view::{ScopeView, resource_attributes};
 use clew_model::semconv::SERVICE_NAME;
+use clew_model::wire::WireError;
 use clew_traceql::FieldRef;
 use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 use hashbrown::HashMap;
 
-use super::stored_values::StoredValues;
 use crate::eval::trace_view::{kind_from_code, status_from_code, to_static};
 use crate::logs::JoinedLogs;
+use crate::select::RowIndex;
+
+pub(crate) use self::batch::ColumnBatch;
 
 /// If fewer than one in this many rows are selected, binary search is cheaper than a vector with an
 /// entry for every row of the source.
@@ -24,23 +33,30 @@ const SEARCHED_SHARE: usize = 64;
 /// The selected rows, in ascending order.
 #[derive(Clone, Copy)]
 pub(crate) struct SelectedRows<'a> {
-    pub(super) columns: &'a dyn RowColumns,
-    pub(super) rows: &'a [u32],
+    pub(crate) index: &'a dyn RowIndex,
+    pub(crate) columns: &'a dyn RowColumns,
+    pub(crate) rows: &'a [u32],
     /// The same rows as a set, or `None` if looking at all rows is no more work.
-    pub(super) within: Option<&'a RowSet>,
-    pub(super) stored: &'a StoredValues<'a>,
-    pub(super) logs: Option<&'a JoinedLogs>,
+    pub(crate) within: Option<&'a RowSet>,
+    pub(crate) stored: Option<&'a dyn StoredValueSource>,
+    pub(crate) logs: Option<&'a JoinedLogs>,
+}
+
+/// Has values from pages, which the index lacks.
+pub(crate) trait StoredValueSource {
+    /// Visits the values of `unknown` rows and removes these rows, or notes that they are missing.
+    fn resolve(&self, field: &ScopedField, unknown: &mut RowSet, visit: &mut ValueVisitor<'_>);
 }
 
 /// Assigns ordinals to distinct values, in the order in which they are first seen.
 #[derive(Debug, Default)]
-pub(super) struct ValueInterner {
-    pub(super) values: Vec<LabelValue>,
+pub(crate) struct ValueInterner {
+    pub(crate) values: Vec<LabelValue>,
     existing: HashMap<LabelValue, u32>,
 }
 
 impl ValueInterner {
-    pub(super) fn intern(&mut self, value: &Static) -> u32 {
+    pub(crate) fn intern(&mut self, value: &Static) -> u32 {
         let value = LabelValue(value.clone());
         if let Some(existing) = self.existing.get(&value) {
             return *existing;
@@ -50,20 +66,26 @@ impl ValueInterner {
         self.existing.insert(value, number);
         number
     }
+
+    /// Adds a value that rarely repeats, without looking for an equal one.
+    fn push(&mut self, value: Static) -> u32 {
+        self.values.push(LabelValue(value));
+        u32::try_from(self.values.len() - 1).unwrap_or(u32::MAX)
+    }
 }
 
 /// A dictionary-encoded column: each row has the number of its value.
 #[derive(Debug, Default)]
-pub(super) struct DictionaryColumn {
-    pub(super) codes: Vec<u32>,
-    pub(super) names: ValueInterner,
+pub(crate) struct DictionaryColumn {
+    pub(crate) codes: Vec<u32>,
+    pub(crate) names: ValueInterner,
     /// Rows whose value is known only from their decoded spans.
-    pub(super) unknown: RowSet,
+    pub(crate) unknown: RowSet,
 }
 
 impl SelectedRows<'_> {
     /// The values of a field, or `None` if they are known only from decoded spans.
-    pub(super) fn dictionary_column(
+    pub(crate) fn dictionary_column(
         &self,
         field: &FieldRef,
     ) -> Result<Option<DictionaryColumn>, BlockError> {
@@ -112,20 +134,44 @@ impl SelectedRows<'_> {
                 let none = names.intern(&Static::string(""));
                 self.span_codes(&ScopedField::Intrinsic(*intrinsic), none, &mut names)?
             }
-            FieldRef::Intrinsic { intrinsic: Intrinsic::RootName, .. } => {
-                (self.root_codes(&mut names, |name, _| name)?, RowSet::new())
+            FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. } => {
+                let durations = self.columns.durations(self.rows).into_iter();
+                (durations.map(|nanos| names.push(duration(nanos))).collect(), RowSet::new())
             }
-            FieldRef::Intrinsic { intrinsic: Intrinsic::RootService, .. } => {
-                (self.root_codes(&mut names, |_, service| service)?, RowSet::new())
+            FieldRef::Intrinsic {
+                intrinsic:
+                    intrinsic @ (Intrinsic::RootName
+                    | Intrinsic::RootService
+                    | Intrinsic::TraceDuration
+                    | Intrinsic::TraceId),
+                ..
+            } => (self.trace_codes(*intrinsic, &mut names)?, RowSet::new()),
+            FieldRef::Intrinsic { intrinsic: Intrinsic::InstrumentationName, .. } => {
+                self.scope_codes(&mut names, |scope| Static::string(scope.name))?
             }
-            _ => return Ok(None),
+            FieldRef::Intrinsic { intrinsic: Intrinsic::InstrumentationVersion, .. } => {
+                self.scope_codes(&mut names, |scope| Static::string(scope.version))?
+            }
+            FieldRef::Attribute {
+                parent: false,
+                scope: Some(AttributeScope::Instrumentation),
+                name,
+            } => self.scope_codes(&mut names, |scope| attribute_value(scope.attributes(), name))?,
+            FieldRef::Intrinsic { intrinsic, .. } => return Ok(self.structure_column(*intrinsic)),
+            FieldRef::Attribute { parent: true, scope, name } => {
+                return self.parent_column(&FieldRef::attribute(*scope, name));
+            }
+            FieldRef::AnySpan(name) => return self.any_span_column(name),
+            FieldRef::Attribute { scope: Some(AttributeScope::Link), .. } | FieldRef::Parent => {
+                return Ok(None);
+            }
         };
         Ok(Some(DictionaryColumn { codes, names, unknown }))
     }
 
     /// The numeric values of a field, with NaN for values that are not numbers, and the rows whose
     /// value is known only from their decoded spans. `None` if that applies to all rows.
-    pub(super) fn numbers(
+    pub(crate) fn numbers(
         &self,
         field: &FieldRef,
     ) -> Result<Option<(Vec<f64>, RowSet)>, BlockError> {
@@ -133,16 +179,6 @@ impl SelectedRows<'_> {
             FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. } => {
                 let durations = self.columns.durations(self.rows);
                 Ok(Some((durations.into_iter().map(duration_as_f64).collect(), RowSet::new())))
-            }
-            #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-            FieldRef::Intrinsic { intrinsic: Intrinsic::TraceDuration, .. } => {
-                let mut durations = Vec::new();
-                self.columns.visit_traces(&mut |trace, nanos, _| {
-                    set_or_grow(&mut durations, trace, nanos as f64, f64::NAN);
-                })?;
-                let of = |trace: u32| durations.get(trace as usize).copied().unwrap_or(f64::NAN);
-                let traces = self.columns.traces(self.rows);
-                Ok(Some((traces.into_iter().map(of).collect(), RowSet::new())))
             }
             FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Span), name } => {
                 let field = ScopedField::Attribute(AttributeScope::Span, name.clone());
@@ -161,7 +197,7 @@ impl SelectedRows<'_> {
     }
 
     /// The distinct values of a resource attribute, and the position of each resource's value.
-    pub(super) fn resource_values(&self, name: &str) -> (Vec<LabelValue>, Vec<u32>) {
+    pub(crate) fn resource_values(&self, name: &str) -> (Vec<LabelValue>, Vec<u32>) {
         if let Some(ServiceDictionary { names, per_resource }) = self.services(name) {
             let values = names.iter().map(|name| LabelValue(Static::String(Arc::clone(name))));
             return (values.collect(), per_resource.clone());
@@ -175,16 +211,11 @@ impl SelectedRows<'_> {
         (attribute == SERVICE_NAME).then(|| self.columns.services()).flatten()
     }
 
-    pub(super) fn resource_value(&self, ordinal: u32, name: &str) -> Static {
+    pub(crate) fn resource_value(&self, ordinal: u32, name: &str) -> Static {
         if let Some(service) = self.services(name).and_then(|all| all.service_name(ordinal)) {
             return Static::String(Arc::clone(service));
         }
-        let message = self.columns.resource_message(ordinal);
-        // If a key is repeated, the first value counts. A damaged record has no values; the damage
-        // is reported when its spans are decoded.
-        let pair = resource_attributes(message).filter_map(Result::ok).find(|p| p.key == name);
-        let value = pair.and_then(|pair| to_static(&pair.value).ok().flatten());
-        value.filter(|value| !is_empty(value)).unwrap_or(Static::Nil)
+        attribute_value(resource_attributes(self.columns.resource_message(ordinal)), name)
     }
 
     fn resource_codes(&self, name: &str, names: &mut ValueInterner) -> Vec<u32> {
@@ -198,21 +229,53 @@ impl SelectedRows<'_> {
         self.columns.resources(self.rows).into_iter().map(code).collect()
     }
 
-    /// The name or service of the root span of each row's trace, as chosen by `pick`.
-    fn root_codes(
+    /// The value of a field of each row's trace.
+    fn trace_codes(
         &self,
+        field: Intrinsic,
         names: &mut ValueInterner,
-        pick: impl for<'a> Fn(&'a str, &'a str) -> &'a str,
     ) -> Result<Vec<u32>, BlockError> {
-        let none = names.intern(&Static::Nil);
-        let mut codes = Vec::new();
-        self.columns.visit_traces(&mut |trace, _, root| {
-            let root = root.map(|(name, service)| Static::string(pick(name, service)));
-            let code = root.map_or(none, |root| names.intern(&root));
-            set_or_grow(&mut codes, trace, code, none);
+        let traces = self.columns.traces(self.rows);
+        let mut is_wanted = Vec::new();
+        traces.iter().for_each(|trace| set_or_grow(&mut is_wanted, *trace, true, false));
+        let (none, mut codes) = (names.intern(&Static::Nil), Vec::new());
+        self.columns.visit_traces(&mut |trace, nanos, root| {
+            if is_wanted.get(trace as usize) != Some(&true) {
+                return;
+            }
+            let code = match field {
+                Intrinsic::RootName => root.map(|(name, _)| names.intern(&Static::string(name))),
+                Intrinsic::RootService => {
+                    root.map(|(_, service)| names.intern(&Static::string(service)))
+                }
+                Intrinsic::TraceDuration => Some(names.push(duration(nanos))),
+                _ => self
+                    .index
+                    .candidate(trace)
+                    .map(|trace| names.push(Static::string(&trace.id.to_string()))),
+            };
+            set_or_grow(&mut codes, trace, code.unwrap_or(none), none);
         })?;
         let of = |trace: u32| codes.get(trace as usize).copied().unwrap_or(none);
-        Ok(self.columns.traces(self.rows).into_iter().map(of).collect())
+        Ok(traces.into_iter().map(of).collect())
+    }
+
+    /// The value that `read` finds in the instrumentation scope of each row.
+    fn scope_codes(
+        &self,
+        names: &mut ValueInterner,
+        read: impl Fn(ScopeView<'_>) -> Static,
+    ) -> Result<(Vec<u32>, RowSet), BlockError> {
+        let mut codes = vec![names.intern(&Static::Nil); self.columns.row_count() as usize];
+        let mut damaged = RowSet::new();
+        self.columns.visit_scopes(&mut |message, rows| match ScopeView::parse(message) {
+            Ok(scope) => {
+                let code = names.intern(&read(scope));
+                ValueRows::Set(&rows).for_each(|row| set_or_grow(&mut codes, row, code, code));
+            }
+            Err(_) => damaged.union_with(&rows),
+        })?;
+        Ok((self.gather_selected(codes), damaged))
     }
 
     /// Rows without a value get the number `none`.
@@ -258,12 +321,12 @@ impl SelectedRows<'_> {
             }
         };
         let mut unknown = self.columns.values(field, self.within, &mut visit)?;
-        self.stored.resolve(field, &mut unknown, &mut visit);
+        self.stored.inspect(|stored| stored.resolve(field, &mut unknown, &mut visit));
         Ok((self.gather_selected(values), unknown))
     }
 
     /// Spreads a list with an entry for each selected row over all rows of the source.
-    pub(super) fn scatter_to_rows<T: Copy>(&self, selected: Vec<T>, none: T) -> Vec<T> {
+    pub(crate) fn scatter_to_rows<T: Copy>(&self, selected: Vec<T>, none: T) -> Vec<T> {
         let count = self.columns.row_count() as usize;
         if selected.len() == count {
             return selected;
@@ -284,7 +347,7 @@ impl SelectedRows<'_> {
 
 /// The numeric value, with durations in nanoseconds.
 #[allow(clippy::cast_precision_loss, reason = "series are doubles")]
-pub(super) fn as_f64(value: &Static) -> Option<f64> {
+pub(crate) fn as_f64(value: &Static) -> Option<f64> {
     match value {
         Static::Int(value) | Static::Duration(value) => Some(*value as f64),
         Static::Float(value) => value.is_finite().then_some(*value),
@@ -306,8 +369,21 @@ fn set_or_grow<T: Copy>(list: &mut Vec<T>, position: u32, value: T, none: T) {
     list[position] = value;
 }
 
-fn is_empty(value: &Static) -> bool {
-    matches!(value, Static::Array(elements) if elements.is_empty())
+fn duration(nanos: u64) -> Static {
+    Static::Duration(i64::try_from(nanos).unwrap_or(i64::MAX))
+}
+
+/// If a key is repeated, the first value counts. A damaged record has no values; the damage is
+/// reported when its spans are decoded.
+fn attribute_value<'a>(
+    attributes: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>,
+    name: &str,
+) -> Static {
+    let pair = attributes.filter_map(Result::ok).find(|pair| pair.key == name);
+    match pair.and_then(|pair| to_static(&pair.value).ok().flatten()) {
+        Some(Static::Array(elements)) if elements.is_empty() => Static::Nil,
+        value => value.unwrap_or(Static::Nil),
+    }
 }
 
 /// Encodes a column of an OTLP enum with `count` variants.

@@ -1,18 +1,16 @@
-//! Split traces that are evaluated from the indexes.
+//! Split traces are evaluated on projections, which blocks build without reading pages.
 
 use std::sync::Arc;
 
 use clew_block::SpanTable;
 use clew_model::TraceId;
-use clew_proto::query::v1::Piece;
-use clew_proto::query::v1::piece::{Passing, Shown};
+use clew_proto::query::v1::{FetchRequest, SearchRequest};
 use clew_query::{
-    BlockCache, BlockReader, QueryEngine, QueryLimits, SearchPlan, SpanSource, TableSource,
-    evaluate_split_traces,
+    BlockCache, BlockReader, FetchedTraces, QueryEngine, QueryLimits, SearchPlan, SpanSource,
+    TableSource, encode_ids, merge_projections,
 };
 use clew_runtime::Deps;
 use clew_storage::Bucket;
-use proptest::prelude::*;
 
 use super::failures::plan;
 use super::run;
@@ -69,10 +67,17 @@ impl SplitTraceFixture {
         SplitTraceFixture { engine: QueryEngine::new(tasks, QueryLimits::default()), sources }
     }
 
-    async fn partial_matches(&self, plan: &SearchPlan) -> (Vec<Piece>, Vec<TraceId>) {
-        let partial = self.engine.partial_matches(&self.sources, plan, &[id()]).await.unwrap();
-        assert!(partial.failed.is_empty(), "{:?}", partial.failed);
-        (partial.response.pieces, partial.response.unjudged)
+    async fn project(&self, plan: &SearchPlan) -> FetchedTraces {
+        let ids = [id()];
+        let projected = self.engine.project_traces(&self.sources, &ids, plan.projection()).await;
+        let projected = projected.unwrap();
+        assert!(projected.failed.is_empty(), "{:?}", projected.failed);
+        let (traces, unjudged) = merge_projections(projected.response.traces);
+        FetchedTraces { traces, unjudged, ..projected.response }
+    }
+
+    fn reads(&self) -> u64 {
+        self.sources.iter().map(|source| source.reads()).sum()
     }
 }
 
@@ -91,7 +96,7 @@ fn shop() -> SplitTraceFixture {
 }
 
 #[test]
-fn partial_matches_agree_with_decoded_spans() {
+fn projections_give_the_same_results_as_whole_spans() {
     let shop = shop();
     run(async {
         for (query, found) in [
@@ -110,41 +115,52 @@ fn partial_matches_agree_with_decoded_spans() {
             ("{ duration > 4ns } | select(span.a, name)", true),
             ("{ } | count() = 7", true),
             ("{ } >> { }", true),
+            ("{ } | by(name)", true),
+            ("{ !(span.a = 3) }", true),
+            ("{ trace:rootName = `span 1` }", true),
+            ("{ link.a = `x` }", false),
             ("{ status != error } >> { resource.service.name !~ `shop|cart` }", true),
         ] {
             let plan = plan(query, 20);
-            assert!(plan.supports_partial_matches(), "{query}");
-            let (pieces, unjudged) = shop.partial_matches(&plan).await;
-            assert_eq!((pieces.len(), unjudged.len()), (3, 0), "{query}");
-            let (partial, undecided) = evaluate_split_traces(pieces, &plan);
-            assert_eq!(undecided, [], "{query}");
+            let projected = shop.project(&plan).await;
+            assert_eq!(projected.unjudged, [], "{query}");
+            let projected = shop.engine.search_traces(projected.traces, &plan).await.unwrap();
             let whole = shop.engine.fetch_traces(&shop.sources, &[id()]).await.unwrap();
             let traces = whole.response.traces;
             let whole = shop.engine.search_traces(traces, &plan).await.unwrap();
-            assert_eq!(partial.traces, whole.traces, "{query}");
-            assert_eq!(partial.traces.len(), usize::from(found), "{query}");
+            assert_eq!(projected.traces, whole.traces, "{query}");
+            assert_eq!(projected.traces.len(), usize::from(found), "{query}");
         }
     });
 }
 
 #[test]
-fn partial_matches_read_no_pages() {
+fn projections_have_only_the_named_attributes() {
     let shop = shop();
     run(async {
-        let plan = plan("{ resource.service.name = `shop` } >> { status = error }", 20);
-        let before: u64 = shop.sources.iter().map(|source| source.reads()).sum();
-        shop.partial_matches(&plan).await;
-        let read: u64 = shop.sources.iter().map(|source| source.reads()).sum();
-        // Of each block, only its tail, its trace table and its index are read.
-        assert!(read - before <= 6, "{} reads", read - before);
-        let (pieces, _) = shop.partial_matches(&plan).await;
-        assert_eq!(shop.sources.iter().map(|source| source.reads()).sum::<u64>(), read);
-        assert_eq!(pieces.len(), 3);
+        let bytes = async |query| shop.project(&plan(query, 20)).await.inspected.bytes;
+        assert!(bytes("{ } >> { status = error }").await < bytes("{ } >> { span.a = 3 }").await);
     });
 }
 
 #[test]
-fn ambiguous_partial_matches_fall_back_to_decoding() {
+fn projections_read_no_pages() {
+    let shop = shop();
+    run(async {
+        let plan = plan("{ resource.service.name = `shop` } >> { status = error }", 20);
+        let before = shop.reads();
+        shop.project(&plan).await;
+        let read = shop.reads();
+        // Of each block, only its tail, its trace table and its index are read.
+        assert!(read - before <= 6, "{} reads", read - before);
+        let projected = shop.project(&plan).await;
+        assert_eq!(shop.reads(), read);
+        assert_eq!(projected.traces[0].spans.len(), 7);
+    });
+}
+
+#[test]
+fn conflicting_fragments_need_whole_spans() {
     let query = "{ resource.service.name = `shop` } >> { status = error }";
     let two_versions = SplitTraceFixture::build(
         [vec![span(1, 0, "shop", 0)], vec![span(2, 1, "db", 2)]],
@@ -164,78 +180,21 @@ fn ambiguous_partial_matches_fall_back_to_decoding() {
     run(async {
         let plan = plan(query, 20);
         for scattered in [two_versions.await, two_roots.await, shared.await] {
-            let (pieces, unjudged) = scattered.partial_matches(&plan).await;
-            assert_eq!((pieces.len(), unjudged.len()), (3, 0));
-            let (partial, undecided) = evaluate_split_traces(pieces, &plan);
-            assert_eq!((partial.traces.len(), undecided), (0, vec![id()]));
+            let projected = scattered.project(&plan).await;
+            assert_eq!((projected.traces.len(), projected.unjudged), (0, vec![id()]));
         }
     });
 }
 
 #[test]
-fn inexact_searches_do_not_use_partial_matches() {
-    for query in
-        ["{ } | by(name)", "{ !(span.a = 3) }", "{ trace:rootName = `x` }", "{ link.a = `x` }"]
-    {
-        assert!(!plan(query, 20).supports_partial_matches(), "{query}");
-    }
-}
-
-/// A change that makes a partial match malformed.
-#[derive(Debug, Clone)]
-enum Corruption {
-    Parents(Vec<u32>),
-    Absent(Vec<u8>),
-    Ids(Vec<u8>),
-    Starts(Vec<u64>),
-    Durations(Vec<u64>),
-    Passing(Vec<(bool, Vec<u32>)>),
-    Shown(Vec<u32>),
-}
-
-fn corruptions() -> impl Strategy<Value = (usize, Corruption)> {
-    let place = || prop_oneof![0u32..6, any::<u32>()];
-    let places = move || prop::collection::vec(place(), 0..5);
-    let corruption = prop_oneof![
-        places().prop_map(Corruption::Parents),
-        prop::collection::vec(any::<u8>(), 0..20).prop_map(Corruption::Absent),
-        prop::collection::vec(0u8..4, 0..40).prop_map(Corruption::Ids),
-        prop::collection::vec(any::<u64>(), 0..4).prop_map(Corruption::Starts),
-        prop::collection::vec(any::<u64>(), 0..4).prop_map(Corruption::Durations),
-        prop::collection::vec((any::<bool>(), places()), 0..4).prop_map(Corruption::Passing),
-        places().prop_map(Corruption::Shown),
-    ];
-    (0usize..3, corruption)
-}
-
-proptest! {
-    /// Partial matches from another release, or corrupted in transit, must never crash the root.
-    #[test]
-    fn corrupt_partial_matches_do_not_panic(
-        corruptions in prop::collection::vec(corruptions(), 1..4),
-    ) {
-        let shop = shop();
-        let plan = plan("{ resource.service.name = `shop` } >> { status = error }", 20);
-        let (mut pieces, _) = run(shop.partial_matches(&plan));
-        for (at, corruption) in corruptions {
-            let piece = &mut pieces[at];
-            match corruption {
-                Corruption::Parents(parents) => piece.parents = parents,
-                Corruption::Absent(ids) => piece.absent_parents = ids.into(),
-                Corruption::Ids(ids) => piece.span_ids = ids.into(),
-                Corruption::Starts(starts) => piece.starts = starts,
-                Corruption::Durations(durations) => piece.durations = durations,
-                Corruption::Passing(passing) => {
-                    let passing = passing.into_iter();
-                    piece.passing = passing.map(|(all, spans)| Passing { all, spans }).collect();
-                }
-                Corruption::Shown(places) => {
-                    let places = places.into_iter();
-                    piece.shown = places.map(|place| Shown { place, span: None }).collect();
-                }
-            }
-        }
-        let (partial, undecided) = evaluate_split_traces(pieces, &plan);
-        prop_assert!(partial.traces.len() + undecided.len() <= 1);
-    }
+fn a_root_of_the_previous_release_is_told_to_fetch_whole_traces() {
+    let shop = shop();
+    let request = FetchRequest {
+        trace_ids: encode_ids(&[id()]).into(),
+        judge: Some(SearchRequest { query: "{ } >> { }".to_owned(), ..Default::default() }),
+        ..FetchRequest::default()
+    };
+    let response = run(shop.engine.fetch(&shop.sources, &request)).unwrap().response;
+    let fetched = FetchedTraces::decode(response).unwrap();
+    assert_eq!((fetched.traces.len(), fetched.unjudged), (0, vec![id()]));
 }
