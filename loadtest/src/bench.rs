@@ -288,7 +288,8 @@ impl BenchRun<'_> {
         let (mut costs, mut findings) =
             measure(truth, &tempo, timer, verify_options, &series, on_progress).await?;
         progress(&format!("querying {source}: Traces Drilldown"));
-        let (screen_costs, screen_findings) = measure_drilldown(truth, &tempo, timer).await?;
+        let (screen_costs, screen_findings) =
+            Box::pin(measure_drilldown(truth, &tempo, timer)).await?;
         costs.extend(screen_costs);
         findings.append(screen_findings);
         Ok((costs, findings))

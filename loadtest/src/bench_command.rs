@@ -93,7 +93,7 @@ pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Loadtes
         let report = bench::run_cache(&options, share, deps, on_progress).await?;
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else if let Some(baseline) = &args.baseline {
-        let report = bench::run_baseline(&options, baseline, deps, on_progress).await?;
+        let report = Box::pin(bench::run_baseline(&options, baseline, deps, on_progress)).await?;
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else if args.sampling {
         let report = bench::run_sampling(&options, deps, on_progress).await?;

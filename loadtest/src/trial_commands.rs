@@ -106,7 +106,8 @@ pub(crate) async fn soak(args: &SoakArgs, deps: &Deps) -> Result<bool, LoadtestE
         verify_options: args.check.verify_options(),
     };
     let mut progress = ProgressLine::new(args.report.quiet);
-    let report = soak::run(&options, deps, |update| show_progress(&mut progress, update)).await?;
+    let report =
+        Box::pin(soak::run(&options, deps, |update| show_progress(&mut progress, update))).await?;
     progress.end();
     emit_report(&report, &args.report)
 }

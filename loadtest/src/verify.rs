@@ -226,7 +226,7 @@ pub async fn verify(
         progress("metrics and SLOs");
         verify_counts(truth, tempo, &mut verified).await?;
         progress("Traces Drilldown");
-        verify_drilldown(truth, tempo, verify_options.order, &mut verified).await?;
+        Box::pin(verify_drilldown(truth, tempo, verify_options.order, &mut verified)).await?;
     }
     Ok(verified)
 }
