@@ -202,7 +202,8 @@ def test_counts_over_events_decode_no_span(server: Clew) -> None:
             assert sum(each.get("value", 0) for each in found["series"]) == expected, condition
             assert int(found["metrics"].get("inspectedBytes", 0)) == 0, condition
         server.flush()
-    assert int(get(server, "/api/metrics/query", q='{ "timeout" && !(link.a = 1) } | rate()')["metrics"]["inspectedBytes"]) > 0
+    decoded = get(server, "/api/metrics/query", q='{ "timeout" && !(link.a = 1) } | rate()')
+    assert int(decoded["metrics"]["inspectedBytes"]) > 0
 
 
 @pytest.mark.parametrize("is_old_format", [False, True])
