@@ -11,6 +11,7 @@
 //! From feature level 6 on, one more column follows: the size of each span as OTLP.
 //! In version 3, the first two columns are [`times`], and the others are compressed.
 
+pub(crate) mod lazy;
 pub(crate) mod narrow;
 pub(crate) mod quantized_duration;
 pub(crate) mod start_seconds;
@@ -20,8 +21,9 @@ mod times;
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
-use self::times::{parse_times, put_times};
-use crate::encoding::bitpacking::{PackedColumn, put_column, put_compressed_column};
+use self::lazy::{ColumnEncoding, LazyColumn};
+use self::times::put_times;
+use crate::encoding::bitpacking::{put_column, put_compressed_column};
 use crate::encoding::codec::{Compressor, SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
@@ -168,42 +170,41 @@ impl ColumnsWriter {
 #[derive(Debug, Clone)]
 pub(crate) struct ColumnChunk {
     pub(crate) first_row: u32,
-    bytes: usize,
+    /// The size of the stored bytes that it keeps.
+    stored_bytes: usize,
     ids: Bytes,
-    pub(crate) starts: PackedColumn,
-    pub(crate) durations: PackedColumn,
-    pub(crate) resources: PackedColumn,
-    pub(crate) kinds: PackedColumn,
-    pub(crate) statuses: PackedColumn,
-    parents: PackedColumn,
+    pub(crate) starts: LazyColumn,
+    pub(crate) durations: LazyColumn,
+    pub(crate) resources: LazyColumn,
+    pub(crate) kinds: LazyColumn,
+    pub(crate) statuses: LazyColumn,
+    parents: LazyColumn,
     /// Rows and IDs of [`ExternalParentIds`].
     external_parent_rows: Bytes,
     external_parent_ids: Bytes,
-    sizes: Option<PackedColumn>,
+    sizes: Option<LazyColumn>,
     mean_size: u64,
 }
 
 impl ColumnChunk {
-    /// Verifies and reads the chunk of the page that `entry` describes.
-    pub(crate) fn parse(bytes: &Bytes, entry: &PageEntry) -> Result<ColumnChunk, BlockError> {
-        let (rows, ids_length) = (entry.rows, size_of_val(read_span_ids(bytes, entry)?));
-        let (ids, rest) = (bytes.slice(..ids_length), bytes.slice(ids_length..));
-        let [times, numbers]: [fn(&Bytes, u32) -> _; 2] = match entry.version {
-            FormatVersion::V2 => [PackedColumn::parse, PackedColumn::parse],
-            FormatVersion::V3 => [parse_times, PackedColumn::parse_compressed],
+    /// Verifies the chunk of the page that `entry` describes. Its columns are decoded as they are
+    /// used, so [`ColumnChunk::check`] has to follow.
+    pub(crate) fn open(bytes: &Bytes, entry: &PageEntry) -> Result<ColumnChunk, BlockError> {
+        let (rows, mut rest) = (entry.rows, bytes.clone());
+        let ids = rest.split_to(size_of_val(read_span_ids(bytes, entry)?));
+        let (times, numbers) = match entry.version {
+            FormatVersion::V2 => (ColumnEncoding::Packed, ColumnEncoding::Packed),
+            FormatVersion::V3 => (ColumnEncoding::Times, ColumnEncoding::Compressed),
         };
-        let (starts, rest) = times(&rest, rows)?;
-        let (durations, rest) = times(&rest, rows)?;
-        let (resources, rest) = numbers(&rest, rows)?;
-        let (kinds, rest) = numbers(&rest, rows)?;
-        let (statuses, rest) = numbers(&rest, rows)?;
-        let (parents, rest) = numbers(&rest, rows)?;
-        let (external_parent_rows, external_parent_ids, rest) = parse_external_parents(&rest)?;
+        let mut next = |encoding| LazyColumn::take(&mut rest, rows, encoding);
+        let (starts, durations, resources) = (next(times)?, next(times)?, next(numbers)?);
+        let (kinds, statuses, parents) = (next(numbers)?, next(numbers)?, next(numbers)?);
+        let (external_parent_rows, external_parent_ids, mut rest) = parse_external_parents(&rest)?;
         // Bytes after this column are ignored, for forward compatibility.
-        let sizes = if rest.is_empty() { None } else { Some(numbers(&rest, rows)?.0) };
-        let chunk = ColumnChunk {
+        let sizes = (!rest.is_empty()).then(|| LazyColumn::take(&mut rest, rows, numbers));
+        Ok(ColumnChunk {
             first_row: entry.first_row,
-            bytes: bytes.len(),
+            stored_bytes: bytes.len(),
             ids,
             starts,
             durations,
@@ -213,28 +214,40 @@ impl ColumnChunk {
             parents,
             external_parent_rows,
             external_parent_ids,
-            sizes,
+            sizes: sizes.transpose()?,
             mean_size: u64::from(entry.raw_length / rows.max(1)),
-        };
-        Ok(if entry.version == FormatVersion::V2 { chunk } else { chunk.without_stored_bytes() })
+        })
     }
 
-    /// Copies the IDs, so that a cache does not keep the columns both compressed and decoded.
-    fn without_stored_bytes(mut self) -> ColumnChunk {
-        let columns = [
-            &self.starts,
-            &self.durations,
-            &self.resources,
-            &self.kinds,
-            &self.statuses,
-            &self.parents,
-        ];
-        self.bytes = columns.into_iter().chain(&self.sizes).map(PackedColumn::memory_bytes).sum();
-        for part in [&mut self.ids, &mut self.external_parent_rows, &mut self.external_parent_ids] {
-            *part = Bytes::copy_from_slice(part);
-            self.bytes += part.len();
+    /// Like [`ColumnChunk::open`], but decodes all columns at once.
+    pub(crate) fn parse(bytes: &Bytes, entry: &PageEntry) -> Result<ColumnChunk, BlockError> {
+        let mut chunk = ColumnChunk::open(bytes, entry)?;
+        let ColumnChunk { starts, durations, resources, kinds, statuses, parents, sizes, .. } =
+            &mut chunk;
+        let columns = [starts, durations, resources, kinds, statuses, parents];
+        columns.into_iter().chain(sizes).try_for_each(LazyColumn::decode_eagerly)?;
+        if entry.version != FormatVersion::V2 {
+            // Without these copies, a cache would keep the columns both compressed and decoded.
+            chunk.stored_bytes = 0;
+            for part in
+                [&mut chunk.ids, &mut chunk.external_parent_rows, &mut chunk.external_parent_ids]
+            {
+                *part = Bytes::copy_from_slice(part);
+                chunk.stored_bytes += part.len();
+            }
         }
-        self
+        Ok(chunk)
+    }
+
+    /// Fails if one of the columns that were used is malformed.
+    pub(crate) fn check(&self) -> Result<(), BlockError> {
+        self.columns().try_for_each(LazyColumn::check)
+    }
+
+    fn columns(&self) -> impl Iterator<Item = &LazyColumn> {
+        let ColumnChunk { starts, durations, resources, kinds, statuses, parents, sizes, .. } =
+            self;
+        [starts, durations, resources, kinds, statuses, parents].into_iter().chain(sizes)
     }
 
     /// Unpacks the chunk into `rows`, for callers that need every row.
@@ -253,11 +266,11 @@ impl ColumnChunk {
         ];
         for (column, values) in columns {
             values.clear();
-            column.unpack(values);
+            column.values().unpack(values);
         }
         rows.sizes.clear();
         match &self.sizes {
-            Some(sizes) => sizes.unpack(&mut rows.sizes),
+            Some(sizes) => sizes.values().unpack(&mut rows.sizes),
             None => rows.sizes.resize(rows.ids.len(), self.mean_size),
         }
         rows.external_parents.clear();
@@ -269,7 +282,9 @@ impl ColumnChunk {
 
     /// The approximate memory use in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
-        size_of::<ColumnChunk>() + self.bytes
+        size_of::<ColumnChunk>()
+            + self.stored_bytes
+            + self.columns().map(LazyColumn::decoded_bytes).sum::<usize>()
     }
 
     fn row_offset(&self, row: u32) -> Option<u32> {
@@ -282,32 +297,34 @@ impl ColumnChunk {
     }
 
     pub(crate) fn start_in_trace(&self, row: u32) -> Option<u64> {
-        self.starts.get(self.row_offset(row)?)
+        self.starts.values().get(self.row_offset(row)?)
     }
 
     pub(crate) fn duration(&self, row: u32) -> Option<u64> {
-        self.durations.get(self.row_offset(row)?)
+        self.durations.values().get(self.row_offset(row)?)
     }
 
     /// See [`ColumnRow::size`].
     pub(crate) fn size(&self, row: u32) -> Option<u64> {
-        self.sizes.as_ref().map_or(Some(self.mean_size), |sizes| sizes.get(self.row_offset(row)?))
+        self.sizes
+            .as_ref()
+            .map_or(Some(self.mean_size), |sizes| sizes.values().get(self.row_offset(row)?))
     }
 
     pub(crate) fn resource(&self, row: u32) -> Option<u32> {
-        u32::try_from(self.resources.get(self.row_offset(row)?)?).ok()
+        u32::try_from(self.resources.values().get(self.row_offset(row)?)?).ok()
     }
 
     pub(crate) fn kind(&self, row: u32) -> Option<u8> {
-        u8::try_from(self.kinds.get(self.row_offset(row)?)?).ok()
+        u8::try_from(self.kinds.values().get(self.row_offset(row)?)?).ok()
     }
 
     pub(crate) fn status(&self, row: u32) -> Option<u8> {
-        u8::try_from(self.statuses.get(self.row_offset(row)?)?).ok()
+        u8::try_from(self.statuses.values().get(self.row_offset(row)?)?).ok()
     }
 
     pub(crate) fn parent(&self, row: u32) -> Option<ParentLocation> {
-        ParentLocation::decode(row, self.parents.get(self.row_offset(row)?)?)
+        ParentLocation::decode(row, self.parents.values().get(self.row_offset(row)?)?)
     }
 
     pub(crate) fn absent_parent(&self, row: u32) -> Option<[u8; 8]> {
@@ -398,7 +415,7 @@ pub(crate) fn open_chunks(
         let outside =
             || BlockError::corrupt(SECTION, "the columns of a page are outside the section");
         let (from, to) = range.ok_or_else(outside)?;
-        ColumnChunk::parse(&bytes.slice(from..to), page)
+        ColumnChunk::open(&bytes.slice(from..to), page)
     };
     pages.iter().map(chunk).collect()
 }

@@ -55,23 +55,22 @@ fn check_round_trip(version: FormatVersion) {
     assert_eq!([columns.parent(8), columns.parent(2)], [None, None]);
 }
 
+const ORPHAN: ColumnRow = ColumnRow {
+    span_id: [1; 8],
+    start_in_trace: 0,
+    duration: 1,
+    resource: 0,
+    kind: 0,
+    status: 0,
+    parent: ParentLocation::Elsewhere,
+    absent_parent: None,
+    size: 0,
+};
+
 #[test]
 fn columns_without_ids_of_absent_parents_are_read() {
     let mut writer = ColumnsWriter::default();
-    writer.push(
-        3,
-        &ColumnRow {
-            span_id: [1; 8],
-            start_in_trace: 0,
-            duration: 1,
-            resource: 0,
-            kind: 0,
-            status: 0,
-            parent: ParentLocation::Elsewhere,
-            absent_parent: None,
-            size: 0,
-        },
-    );
+    writer.push(3, &ORPHAN);
     let mut bytes = Vec::new();
     writer.finish(FormatVersion::V2, &mut bytes).unwrap();
     // Earlier writers ended here.
@@ -84,6 +83,20 @@ fn columns_without_ids_of_absent_parents_are_read() {
     // A count without its rows and IDs.
     bytes.push(1);
     assert!(ColumnChunk::parse(&Bytes::from(bytes.clone()), &entry(1, &bytes)).is_err());
+}
+
+#[test]
+fn a_malformed_column_is_reported_once_it_is_used() {
+    let (mut writer, mut bytes) = (ColumnsWriter::default(), Vec::new());
+    writer.push(3, &ORPHAN);
+    writer.finish(FormatVersion::V3, &mut bytes).unwrap();
+    // The ID is followed by the raw length of the starts.
+    bytes[ID_BYTES] += 1;
+    let entry = PageEntry { version: FormatVersion::V3, ..entry(1, &bytes) };
+    assert!(ColumnChunk::parse(&bytes.clone().into(), &entry).is_err());
+    let chunk = ColumnChunk::open(&bytes.into(), &entry).unwrap();
+    assert_eq!((chunk.duration(3), chunk.check().is_ok()), (Some(1), true));
+    assert_eq!((chunk.start_in_trace(3), chunk.check().is_ok()), (None, false));
 }
 
 fn entry(rows: u32, bytes: &[u8]) -> PageEntry {

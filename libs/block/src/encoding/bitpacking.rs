@@ -115,6 +115,10 @@ pub(crate) struct PackedColumn {
 }
 
 impl PackedColumn {
+    pub(crate) const fn empty() -> PackedColumn {
+        PackedColumn { length: 0, bytes: Bytes::new() }
+    }
+
     /// Reads a column from the front of `bytes`, and returns it with the bytes after it.
     pub(crate) fn parse(bytes: &Bytes, length: u32) -> Result<(PackedColumn, Bytes), BlockError> {
         let mut reader = SectionReader::new(SECTION, bytes);

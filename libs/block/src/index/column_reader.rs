@@ -3,12 +3,12 @@
 
 use std::ops::{Range, RangeInclusive};
 
+use crate::columns::lazy::LazyColumn;
 use crate::columns::narrow::{NarrowColumn, entry_or_max};
 use crate::columns::quantized_duration::QuantizedDuration;
 use crate::columns::start_seconds::StartSecondsColumn;
 use crate::columns::step_grid::{NO_STEP, StepGrid};
 use crate::columns::{ColumnChunk, ParentLocation};
-use crate::encoding::bitpacking::PackedColumn;
 use crate::index::LoadedIndexParts;
 use crate::page::PageDirectory;
 use crate::rowset::row_set::count_below;
@@ -122,7 +122,7 @@ impl<'a> BlockColumns<'a> {
     fn read_values<T>(
         &self,
         rows: &[u32],
-        column: fn(&ColumnChunk) -> &PackedColumn,
+        column: fn(&ColumnChunk) -> &LazyColumn,
         value: impl Fn(u64) -> T,
     ) -> Vec<T> {
         let (mut rows, mut values) = (rows, Vec::with_capacity(rows.len()));
@@ -138,7 +138,7 @@ impl<'a> BlockColumns<'a> {
                 values.extend(page_rows.iter().map(|_| value(0)));
                 continue;
             };
-            let column = column(chunk);
+            let column = column(chunk).values();
             if page_rows.len() == column.len() {
                 column.for_each_block(|block| values.extend(block.iter().map(|each| value(*each))));
             } else if page_rows.len() * UNPACKED_SHARE >= column.len() {

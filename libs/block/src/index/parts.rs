@@ -18,6 +18,7 @@ use super::locator::{LocatorChunkSource, RareValueLocator};
 use crate::columns::ColumnChunk;
 use crate::columns::narrow::NarrowColumn;
 use crate::columns::start_seconds::StartSecondsColumn;
+use crate::error::BlockError;
 use crate::format::trace_table::TraceTable;
 use crate::text::TextTerms;
 
@@ -286,6 +287,10 @@ impl LoadedIndexParts {
             }
             _ => {}
         }
+    }
+
+    pub(crate) fn check_columns(&self) -> Result<(), BlockError> {
+        self.columns.iter().filter_map(OnceLock::get).try_for_each(|chunk| chunk.check())
     }
 
     pub(crate) fn has_missing(&self) -> bool {

@@ -91,6 +91,15 @@ impl BlockSearcher {
         self.parts.has_missing()
     }
 
+    /// Columns are decoded on first use, and a malformed one reads as empty. So the result of an
+    /// operation is only valid if this succeeds after it.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn check_columns(&self) -> Result<(), BlockError> {
+        self.parts.check_columns()
+    }
+
     /// Stores a part that the caller has loaded.
     pub fn supply(&self, part: IndexPart, opened: OpenIndexPart) {
         self.parts.supply(part, opened);

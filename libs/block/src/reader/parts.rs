@@ -137,7 +137,7 @@ impl Block {
             }
             IndexPart::Columns(page) => {
                 let page = self.pages.entries().get(page as usize).ok_or_else(missing)?;
-                IndexPartContent::Columns(Arc::new(ColumnChunk::parse(bytes, page)?))
+                IndexPartContent::Columns(Arc::new(ColumnChunk::open(bytes, page)?))
             }
         }))
     }

@@ -29,15 +29,18 @@ impl NarrowColumns {
         let (mut seconds, mut resources, mut durations) =
             (StartSecondsWriter::default(), Vec::new(), Vec::new());
         for chunk in open_chunks(columns, pages)? {
-            chunk.starts.for_each(|_, offset| {
+            chunk.starts.values().for_each(|_, offset| {
                 seconds.push(trace_starts.next().unwrap_or(0).saturating_add(offset));
             });
             chunk
                 .resources
+                .values()
                 .for_each(|_, number| resources.push(u32::try_from(number).unwrap_or(0)));
             chunk
                 .durations
+                .values()
                 .for_each(|_, nanos| durations.push(QuantizedDuration::from_nanos(nanos).0.into()));
+            chunk.check()?;
         }
         let (resources, durations) =
             (NarrowColumn::write(&resources), NarrowColumn::write(&durations));

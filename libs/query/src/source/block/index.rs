@@ -76,7 +76,7 @@ impl BlockSource {
             let (search, job) = (Arc::clone(&index.search), Arc::clone(&work));
             let done = move || {
                 let output = job(&search);
-                (output, search.take_missing_parts())
+                (search.check_columns().and(output), search.take_missing_parts())
             };
             let (output, absent) = self.reader.tasks.compute(done).await?;
             if absent.is_empty() {
