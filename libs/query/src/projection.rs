@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_block::AttributeSelection;
-use clew_model::otlp::view::SpanView;
 use clew_model::trace::SpanRecord;
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1 as message;
@@ -94,29 +93,16 @@ const fn is_page_field(intrinsic: Intrinsic) -> bool {
 /// traces that need all their fields instead: they have different spans with the same ID, or
 /// several roots.
 pub fn merge_projections(fragments: Vec<Trace>) -> (Vec<Trace>, Vec<TraceId>) {
-    let mut by_id: BTreeMap<TraceId, Vec<Trace>> = BTreeMap::new();
-    for fragment in fragments {
-        by_id.entry(fragment.id).or_default().push(fragment);
+    let mut by_id: BTreeMap<TraceId, Vec<SpanRecord>> = BTreeMap::new();
+    for Trace { id, mut spans } in fragments {
+        by_id.entry(id).and_modify(|known| known.append(&mut spans)).or_insert(spans);
     }
     let (mut traces, mut conflicting) = (Vec::with_capacity(by_id.len()), Vec::new());
-    for (id, fragments) in by_id {
-        match has_conflict(&fragments) {
-            true => conflicting.push(id),
-            false => traces.extend(Trace::merge(fragments)),
+    for (id, spans) in by_id {
+        match Trace::merge_projected(id, spans) {
+            Some(trace) => traces.push(trace),
+            None => conflicting.push(id),
         }
     }
     (traces, conflicting)
-}
-
-fn has_conflict(fragments: &[Trace]) -> bool {
-    let mut spans: Vec<([u8; 8], bool, &SpanRecord)> = Vec::new();
-    for span in fragments.iter().flat_map(|fragment| &fragment.spans) {
-        let Ok(view) = SpanView::parse(&span.bytes) else { return true };
-        spans.push((view.span().map_or([0; 8], |id| id.0), view.parent().is_none(), span));
-    }
-    spans.sort_unstable_by_key(|(id, ..)| u64::from_ne_bytes(*id));
-    // Of two copies that look the same to the query, it does not matter which one counts.
-    spans.dedup();
-    spans.windows(2).any(|pair| pair[0].0 == pair[1].0)
-        || spans.iter().filter(|(_, is_root, _)| *is_root).count() > 1
 }

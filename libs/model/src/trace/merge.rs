@@ -2,6 +2,7 @@
 
 use super::span_parts::join_span_parts;
 use super::{ResourceRecord, ScopeRecord, SpanRecord, Trace};
+use crate::TraceId;
 use crate::otlp::view::SpanView;
 use crate::time::TimeInterval;
 
@@ -37,13 +38,37 @@ impl Trace {
             };
             later.identity == kept.identity && (is_version() || x == y)
         });
-        let periods = keyed.iter().map(|(key, _)| key.period);
-        let whole = periods.fold(TimeInterval::default(), TimeInterval::covering);
-        // The sort is stable, for the spans that still have the same identity.
-        keyed.sort_by_key(|(key, _)| (key.period.within(whole).start, key.identity));
-        merged.spans = keyed.into_iter().map(|(_, span)| span).collect();
+        merged.spans = sort_by_start(keyed);
         Some(merged)
     }
+
+    /// Like [`Trace::merge`], for spans that lack some of their fields. `None` if these fields could
+    /// change the result or its root: different spans have the same ID, or several have no parent.
+    pub fn merge_projected(id: TraceId, spans: Vec<SpanRecord>) -> Option<Trace> {
+        let mut keyed: Vec<KeyedSpan> = spans.into_iter().map(with_sort_key).collect();
+        let has_distinct_ids = |keyed: &[KeyedSpan]| {
+            let mut ids = Vec::from_iter(keyed.iter().filter_map(|(key, _)| key.span_id()));
+            ids.sort_unstable();
+            ids.dedup();
+            ids.len() == keyed.len()
+        };
+        if !has_distinct_ids(&keyed) {
+            // Of two copies that look the same, it does not matter which one counts.
+            keyed.sort_unstable_by_key(|(key, _)| key.span_id());
+            keyed.dedup_by(|(_, one), (_, other)| one == other);
+            has_distinct_ids(&keyed).then_some(())?;
+        }
+        let roots = keyed.iter().filter(|(key, _)| key.is_root).count();
+        (roots <= 1).then(|| Trace { id, spans: sort_by_start(keyed) })
+    }
+}
+
+fn sort_by_start(mut keyed: Vec<KeyedSpan>) -> Vec<SpanRecord> {
+    let periods = keyed.iter().map(|(key, _)| key.period);
+    let whole = periods.fold(TimeInterval::default(), TimeInterval::covering);
+    // The sort is stable, for spans with the same identity.
+    keyed.sort_by_key(|(key, _)| (key.period.within(whole).start, key.identity));
+    keyed.into_iter().map(|(_, span)| span).collect()
 }
 
 type KeyedSpan = (SpanSortKey, SpanRecord);
@@ -75,6 +100,7 @@ struct SpanSortKey {
     /// The end as it was sent: zero while a span is not finished.
     end: u64,
     identity: SpanIdentity,
+    is_root: bool,
 }
 
 /// The key by which spans are deduplicated.
@@ -85,6 +111,13 @@ enum SpanIdentity {
 }
 
 impl SpanSortKey {
+    const fn span_id(&self) -> Option<u64> {
+        match self.identity {
+            SpanIdentity::Span { id, .. } => Some(u64::from_ne_bytes(id)),
+            SpanIdentity::Damaged => None,
+        }
+    }
+
     fn from_span(span: &SpanRecord) -> SpanSortKey {
         let parsed = SpanView::parse(&span.bytes).ok();
         match parsed.and_then(|view| Some((view.span()?, view))) {
@@ -92,11 +125,13 @@ impl SpanSortKey {
                 period: view.period(),
                 end: view.end_unix_nanos,
                 identity: SpanIdentity::Span { id: id.0, kind: view.kind },
+                is_root: view.parent().is_none(),
             },
             None => SpanSortKey {
                 period: TimeInterval::default(),
                 end: 0,
                 identity: SpanIdentity::Damaged,
+                is_root: false,
             },
         }
     }
@@ -143,7 +178,6 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::TraceId;
     use crate::trace::{ResourceRecord, ScopeRecord};
     use crate::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 

@@ -72,6 +72,14 @@ impl RootRank {
         let start = if period.is_known() { period.start } else { u64::MAX };
         RootRank { is_linked_child, start, id, kind }
     }
+
+    /// `None` if the span has a parent.
+    pub fn from_span(span: &SpanView<'_>) -> Option<RootRank> {
+        span.parent().is_none().then(|| {
+            let id = span.span().map_or([0; 8], |id| id.0);
+            RootRank::new(span.is_linked_child(), span.period(), id, span.kind)
+        })
+    }
 }
 
 /// The best root so far.
@@ -98,12 +106,10 @@ impl Trace {
             counts.1 = counts.1.saturating_add(failed);
             errors = errors.saturating_add(failed);
             period = period.covering(span.period());
-            if span.parent().is_none() {
-                let id = span.span().map_or([0; 8], |id| id.0);
-                let rank = RootRank::new(span.is_linked_child(), span.period(), id, span.kind);
-                if root.as_ref().is_none_or(|best| rank < best.rank) {
-                    root = Some(RootCandidate { rank, name: span.name, service });
-                }
+            if let Some(rank) = RootRank::from_span(&span)
+                && root.as_ref().is_none_or(|best| rank < best.rank)
+            {
+                root = Some(RootCandidate { rank, name: span.name, service });
             }
         }
         let (root_name, root_service) = match root {

@@ -2,6 +2,7 @@
 //! and properties of the whole trace are computed when first needed.
 
 mod nearest;
+mod trace_fields;
 mod value;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -16,6 +17,7 @@ use clew_traceql::eval::{EventLinkCursor, SpanValues};
 use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::value::Static;
 
+use self::trace_fields::TraceFields;
 pub(crate) use self::value::{any_value_message, kind_from_code, status_from_code, to_static};
 use super::structure::{ParentLink, TraceStructure, parents};
 
@@ -24,6 +26,7 @@ pub struct TraceView<'a> {
     trace: &'a Trace,
     spans: Vec<SpanView<'a>>,
     summary: OnceCell<TraceSummary>,
+    fields: OnceCell<TraceFields>,
     structure: OnceCell<TraceStructure>,
     /// For an attribute, the position of the nearest span with it, for each span. Empty if none has it.
     nearest: RefCell<BTreeMap<String, Vec<usize>>>,
@@ -41,6 +44,7 @@ impl<'a> TraceView<'a> {
             trace,
             spans: spans.collect::<Result<_, _>>()?,
             summary: OnceCell::new(),
+            fields: OnceCell::new(),
             structure: OnceCell::new(),
             nearest: RefCell::default(),
             damage: Cell::new(None),
@@ -74,6 +78,13 @@ impl<'a> TraceView<'a> {
 
     pub fn summary(&self) -> &TraceSummary {
         self.summary.get_or_init(|| self.trace.summary())
+    }
+
+    fn fields(&self) -> &TraceFields {
+        self.fields.get_or_init(|| match self.summary.get() {
+            Some(summary) => TraceFields::from_summary(summary),
+            None => TraceFields::from_spans(self.trace, &self.spans),
+        })
     }
 
     /// The position of the parent of the span at a position, if it is in the trace.
@@ -150,8 +161,7 @@ impl<'a> SpanRef<'_, 'a> {
         if period.is_known() {
             return period;
         }
-        let TraceSummary { start, end, .. } = self.view.summary();
-        period.within(TimeInterval { start: start.0, end: end.0 })
+        period.within(self.view.fields().period)
     }
 
     /// The attribute as it was sent. For events and links, it comes from the one at `cursor`, or
@@ -287,10 +297,10 @@ impl SpanValues for SpanRef<'_, '_> {
             Intrinsic::NestedSetRight => self.nested_set_value(TraceStructure::right),
             Intrinsic::NestedSetParent => self.nested_set_value(TraceStructure::parent_left),
             Intrinsic::TraceDuration => {
-                Some(Static::Duration(clamp(self.view.summary().duration_nanos())))
+                Some(Static::Duration(clamp(self.view.fields().period.nanos())))
             }
-            Intrinsic::RootName => self.view.summary().root_name.clone().map(Static::String),
-            Intrinsic::RootService => self.view.summary().root_service.clone().map(Static::String),
+            Intrinsic::RootName => self.view.fields().root_name.clone().map(Static::String),
+            Intrinsic::RootService => self.view.fields().root_service.clone().map(Static::String),
             Intrinsic::TraceId => Some(Static::string(&self.view.trace.id.to_string())),
             Intrinsic::InstrumentationName => self.scope().map(|scope| Static::string(scope.name)),
             Intrinsic::InstrumentationVersion => {

@@ -19,6 +19,9 @@ use crate::projection::Projection;
 use crate::select::RowIndex;
 use crate::split::split_set::SplitSet;
 
+/// The usual size of a span without its name and attributes.
+const PROJECTED_SPAN_BYTES: usize = 64;
+
 impl BlockSource {
     /// The traces with these ordinals.
     pub(super) async fn project_traces(
@@ -154,7 +157,10 @@ impl<'a> ProjectedColumns<'a> {
         spans: &[SpanColumns],
         first: usize,
     ) -> Option<Trace> {
-        let (mut buffer, mut ends) = (Vec::new(), Vec::with_capacity(spans.len()));
+        let (mut buffer, mut ends) = (
+            Vec::with_capacity(spans.len() * PROJECTED_SPAN_BYTES),
+            Vec::with_capacity(spans.len()),
+        );
         for ((at, row), span) in (first..).zip(trace.rows()).zip(spans) {
             let mut writer = SpanWriter::after(buffer, trace.id().0, span.span_id);
             if let Some(weight) = self.weights.get(at).filter(|weight| **weight > 1.0) {
