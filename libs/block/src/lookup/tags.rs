@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use clew_model::otlp::view::{ScopeView, resource_attributes};
+use clew_model::otlp::view::{ScopeView, messages, parse_short_key_value, resource_attributes};
 use clew_model::otlp::{AnyValueView, KeyValueView};
 use clew_model::semconv::SERVICE_NAME;
 use clew_model::wire::WireError;
@@ -71,15 +71,10 @@ pub(crate) fn tag_names(
         if scope.is_none_or(|requested| requested == found) {
             let counts = source.count_record_rows(kind)?;
             let records = (0..source.record_count(kind)).zip(counts);
-            let mut keys = HashSet::new();
-            for (ordinal, _) in records.filter(|(_, rows)| *rows > 0) {
-                // A damaged record is skipped. Reading its spans reports the damage.
-                let _ =
-                    record_attributes(kind, source.record_message(kind, ordinal), &mut |pair| {
-                        keys.insert(pair.key);
-                        Ok(())
-                    });
-            }
+            let messages = records
+                .filter(|(_, rows)| *rows > 0)
+                .map(|(ordinal, _)| source.record_message(kind, ordinal));
+            let keys = record_keys(kind, messages);
             names
                 .extend(keys.into_iter().map(|key| TagName { scope: found, name: Arc::from(key) }));
         }
@@ -87,6 +82,31 @@ pub(crate) fn tag_names(
     names.sort_unstable();
     names.dedup();
     Ok(names)
+}
+
+/// The names of the attributes of resources or scopes. Damage is skipped here, and reported when the
+/// spans are read.
+fn record_keys<'a>(kind: RecordKind, records: impl Iterator<Item = &'a [u8]>) -> HashSet<&'a str> {
+    let attributes_field = match kind {
+        RecordKind::Resource => 1,
+        RecordKind::Scope => 3,
+    };
+    let (mut keys, mut previous) = (HashSet::new(), Vec::<&[u8]>::new());
+    for record in records {
+        for (at, pair) in messages(record, attributes_field).map_while(Result::ok).enumerate() {
+            // Thousands of pods have the same keys in the same order, so most need no parsing.
+            if parse_short_key_value(pair).is_some_and(|(key, _)| previous.get(at) == Some(&key)) {
+                continue;
+            }
+            let Ok(KeyValueView { key, .. }) = KeyValueView::parse(pair) else { break };
+            keys.insert(key);
+            match previous.get_mut(at) {
+                Some(slot) => *slot = key.as_bytes(),
+                None => previous.push(key.as_bytes()),
+            }
+        }
+    }
+    keys
 }
 
 fn record_attributes<'a>(
