@@ -68,7 +68,7 @@ pub use page::{
     AttributeSelection, BlockRecords, PageAttributeReader, PageDirectory, PageEntry, PageScanner,
     SpanPage, ValueDictionary,
 };
-pub use reader::{Block, KeyCost, SearchSections, SplitIds};
+pub use reader::{Block, BlockTraceIds, KeyCost, SearchSections, SplitIds};
 pub use row_columns::{RowColumns, TraceVisitor};
 pub use rowset::bitmap::RowBitmap;
 pub use rowset::row_set::{LookupResult, RowSet, ValueRows};

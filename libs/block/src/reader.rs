@@ -8,6 +8,7 @@ mod parts;
 mod resources;
 mod rollup;
 mod text;
+mod trace_ids;
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -17,6 +18,7 @@ use clew_model::TraceId;
 use clew_model::trace::{ScopeRecord, Trace};
 
 use self::index_directory::IndexDirectory;
+pub use self::trace_ids::{BlockTraceIds, SplitIds};
 use crate::columns::open_chunks;
 use crate::encoding::codec::{Decompressor, SectionReader, verify_checksum};
 use crate::error::BlockError;
@@ -35,41 +37,13 @@ use crate::page::{AttributeSelection, BlockRecords, PageDirectory, SpanPage, Spa
 use crate::term::{KeyScope, SENDER_WEIGHT};
 use crate::text::TextDirectory;
 
-/// The ascending IDs of split traces, which may have spans in other sources.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SplitIds(Vec<TraceId>);
-
-impl SplitIds {
-    fn parse(raw: &[u8]) -> Result<SplitIds, BlockError> {
-        let corrupt = |reason| BlockError::corrupt(SectionKind::SplitIds.as_str(), reason);
-        let (ids, rest) = raw.as_chunks::<16>();
-        if !rest.is_empty() {
-            return Err(corrupt("it ends in the middle of an ID"));
-        }
-        let ids: Vec<TraceId> = ids.iter().copied().map(TraceId).collect();
-        if !ids.is_sorted_by(|a, b| a < b) {
-            return Err(corrupt("its IDs are not sorted"));
-        }
-        Ok(SplitIds(ids))
-    }
-
-    pub fn ids(&self) -> &[TraceId] {
-        &self.0
-    }
-
-    pub fn contains(&self, id: &TraceId) -> bool {
-        self.0.binary_search(id).is_ok()
-    }
-}
-
 /// An opened block. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Block {
     footer: Arc<BlockFooter>,
     pages: Arc<PageDirectory>,
     records: Arc<BlockRecords>,
-    filter: Arc<TraceFilter>,
-    split: Arc<SplitIds>,
+    trace_ids: BlockTraceIds,
     keys: Arc<BlockKeys>,
     /// The offsets of the index parts. Blocks of earlier releases have none.
     directory: Option<IndexDirectory>,
@@ -102,12 +76,7 @@ impl Block {
             return Err(BlockError::TailTooShort { needed: u64::from(footer.tail_length) });
         }
         let mut zstd = Decompressor::default();
-        let stored = |kind| -> Result<Bytes, BlockError> {
-            let range = range_in_tail(&footer, footer.section(kind)?, tail.len())
-                .ok_or(BlockError::NotLoaded { section: kind.as_str() })?;
-            // A slice would keep the whole tail in memory.
-            Ok(Bytes::copy_from_slice(&tail[range]))
-        };
+        let stored = |kind| copy_from_tail(&footer, kind, tail);
         let mut read = |kind| unpack_section(kind, footer.section(kind)?, stored(kind)?, &mut zstd);
         let resources = stored(SectionKind::Resources)?;
         let checksum = footer.section(SectionKind::Resources)?.crc32c;
@@ -127,9 +96,6 @@ impl Block {
         } else {
             None
         };
-        let second = SectionKind::SecondFilter;
-        let second = footer.has_section(second).then(|| read(second)).transpose()?;
-        let filter = TraceFilter::from_bytes(&read(SectionKind::Filter)?, second.as_deref())?;
         let scopes = read(SectionKind::Scopes)?;
         let (scopes, rest) = read_records::<ScopeRecord>(SectionKind::Scopes, &scopes)?;
         rest.finish()?;
@@ -145,8 +111,7 @@ impl Block {
                 shapes: Arc::new(SpanShapes::parse(&read(SectionKind::Shapes)?)?),
                 services: OnceLock::new(),
             }),
-            filter: Arc::new(filter),
-            split: Arc::new(SplitIds::parse(&read(SectionKind::SplitIds)?)?),
+            trace_ids: BlockTraceIds::parse(&footer, tail)?,
             keys: Arc::new(BlockKeys::parse(&read(SectionKind::Keys)?)?),
             footer: Arc::new(footer),
         };
@@ -166,12 +131,16 @@ impl Block {
         &self.records
     }
 
+    pub fn trace_ids(&self) -> &BlockTraceIds {
+        &self.trace_ids
+    }
+
     pub fn filter(&self) -> &Arc<TraceFilter> {
-        &self.filter
+        &self.trace_ids.filter
     }
 
     pub fn split_ids(&self) -> &Arc<SplitIds> {
-        &self.split
+        &self.trace_ids.split
     }
 
     /// The byte range of the list of traces that sampling removed, if there is one.
@@ -424,6 +393,18 @@ pub struct SearchSections<T> {
     pub links: T,
 }
 
+/// The stored bytes of a section. A slice would keep the whole tail in memory.
+fn copy_from_tail(
+    footer: &BlockFooter,
+    kind: SectionKind,
+    tail: &[u8],
+) -> Result<Bytes, BlockError> {
+    let range = range_in_tail(footer, footer.section(kind)?, tail.len());
+    Ok(Bytes::copy_from_slice(
+        &tail[range.ok_or(BlockError::NotLoaded { section: kind.as_str() })?],
+    ))
+}
+
 fn range_in_tail(
     footer: &BlockFooter,
     section: &SectionEntry,
@@ -467,11 +448,17 @@ fn read_records<R: SchemaRecord>(
     let mut reader = SectionReader::new(kind.as_str(), raw);
     let count = reader.count(2)?;
     let mut records = Vec::with_capacity(count);
+    let mut schema_url = Arc::<str>::from("");
     for _ in 0..count {
         let message = reader.bytes()?;
         let end = raw.len() - reader.remaining();
         let message = raw.slice(end - message.len()..end);
-        records.push(Arc::new(R::new(message, Arc::from(reader.text()?))));
+        // Mostly, all records have the same one.
+        let url = reader.text()?;
+        if url != &*schema_url {
+            schema_url = Arc::from(url);
+        }
+        records.push(Arc::new(R::new(message, Arc::clone(&schema_url))));
     }
     Ok((records, reader))
 }

@@ -103,7 +103,7 @@ impl SpanSource for BlockSource {
     }
 
     fn is_open(&self) -> bool {
-        self.cached_filter().is_some()
+        self.cached(CachedPartKind::Block).is_some()
     }
 
     async fn open(&self) {
@@ -273,8 +273,8 @@ impl SpanSource for BlockSource {
         if self.block.place.splits == 0 {
             return Ok(Vec::new());
         }
-        let opened = self.open_block().await?;
-        let marked = opened.split_ids().ids().iter().copied();
+        let split = self.trace_ids().await?.split;
+        let marked = split.ids().iter().copied();
         Ok(marked.filter(|id| !self.is_deleted(id)).collect())
     }
 

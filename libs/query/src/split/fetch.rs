@@ -125,7 +125,7 @@ impl QueryEngine {
         let (mut fragments, mut weights) = (Vec::new(), BTreeMap::new());
         let mut bytes = 0u64;
         let mut reservation = clew_runtime::memory_budget::new_reservation();
-        self.open_sources(sources).await;
+        self.prefetch_filters(sources, &ids).await;
         {
             let ids = &ids;
             let mut fetched = stream::iter(0..sources.len())
@@ -168,11 +168,12 @@ impl QueryEngine {
         })
     }
 
-    /// Opens more sources at once than may be read at once. Their filters rule out most of them.
-    pub(crate) async fn open_sources(&self, sources: &[Arc<dyn SpanSource>]) {
+    /// Reads the filters of more sources at once than may be decoded at once. They rule out most
+    /// sources. If one fails, the fetch tries again and reports the error.
+    async fn prefetch_filters(&self, sources: &[Arc<dyn SpanSource>], ids: &SplitSet) {
         if sources.len() > self.limits.sources_at_once {
             let sources = sources.iter().take(self.limits.probes_at_once(sources));
-            futures::future::join_all(sources.map(|source| source.open())).await;
+            futures::future::join_all(sources.map(|source| source.possible_traces(ids))).await;
         }
     }
 

@@ -181,9 +181,11 @@ impl SplitCandidateQueue {
         (!plan.page().needs_split_extents() && ids.ids().len() > FIRST_BATCH).then_some(ids)
     }
 
-    /// Moves back the traces that began long before their matching fragments.
-    pub fn rerank(&mut self, extents: Vec<SplitTraceExtent>, plan: &SearchPlan) {
+    /// Moves back the traces that began long before their matching fragments. `extents` has those of
+    /// `ids` that overlap the time range, so the others are dropped.
+    pub fn rerank(&mut self, ids: &SplitSet, extents: Vec<SplitTraceExtent>, plan: &SearchPlan) {
         let extents = SplitExtents::from_messages(extents);
+        self.waiting.retain(|(_, id)| !ids.contains(id) || extents.0.contains_key(id));
         for (key, id) in &mut self.waiting {
             let known =
                 extents.0.get(id).map(|extent| plan.page().order.key(extent.latest_start()));

@@ -208,7 +208,7 @@ impl TraceQuery for SearchScan {
                     break extents;
                 }
             };
-            candidates.rerank(extents.into_values().flatten().collect(), plan);
+            candidates.rerank(&ids, extents.into_values().flatten().collect(), plan);
         }
         let mut ids = candidates.next_batch(&split.merged, plan);
         loop {

@@ -11,7 +11,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockRecords, BlockSearcher, IndexPart, OpenIndexPart, SpanPage, TagName, TraceTable,
+    Block, BlockRecords, BlockSearcher, BlockTraceIds, IndexPart, OpenIndexPart, SpanPage, TagName,
+    TraceTable,
 };
 use clew_model::TraceId;
 use clew_model::trace::ResourceRecord;
@@ -44,6 +45,8 @@ const RESOURCE_SHARE: u64 = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CachedPartKind {
     Block,
+    /// The end of the tail, for a block that was not opened.
+    TraceIds,
     Resources,
     /// The stored resources, which were read with the tail, until they are decoded.
     PackedResources,
@@ -100,7 +103,7 @@ impl CachedPartKind {
             | CachedPartKind::TagNames
             | CachedPartKind::Text(_)
             | CachedPartKind::Index(_) => 64,
-            CachedPartKind::Block => 256,
+            CachedPartKind::Block | CachedPartKind::TraceIds => 256,
         };
         // A query that decodes many pages must not evict the indexes that all searches need.
         CachePriority {
@@ -129,6 +132,7 @@ pub(super) struct BlockCacheKey {
 #[derive(Debug, Clone)]
 pub(super) enum CachedPart {
     Block(Arc<Block>),
+    TraceIds(BlockTraceIds),
     /// With the size of the entry.
     Resources(Arc<BlockRecords>, usize),
     Traces(Arc<TraceTable>),

@@ -46,7 +46,6 @@ impl CachedFragment for TraceSpanIds {
 impl BlockSource {
     pub(super) async fn counted_span_ids(
         &self,
-
         plan: &MetricsPlan,
     ) -> Result<CountedSpanIds, QueryError> {
         let mut ids = self.present_traces(plan.reported_traces()).await?;
@@ -124,8 +123,8 @@ impl BlockSource {
         if !(1..=FILTERED_MAX).contains(&ids.ids().len()) {
             return Ok(ids.clone());
         }
-        let block = self.open_block().await?;
-        Ok(ids.ids().iter().filter(|id| block.filter().contains(id)).copied().collect())
+        let filter = self.trace_ids().await?.filter;
+        Ok(ids.ids().iter().filter(|id| filter.contains(id)).copied().collect())
     }
 
     /// Those of the traces that are in the block. The work depends on the shorter list. The result is

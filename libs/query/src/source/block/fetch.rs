@@ -41,6 +41,9 @@ impl BlockSource {
         &self,
         ids: &[TraceId],
     ) -> Result<Vec<Option<u32>>, QueryError> {
+        if self.cached_filter().is_some_and(|filter| !ids.iter().any(|id| filter.contains(id))) {
+            return Ok(vec![None; ids.len()]);
+        }
         let block = self.open_block().await?;
         let first_page = |id: &TraceId| {
             let possible = !self.is_deleted(id) && block.filter().contains(id);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockError, SectionKind, TraceFilter};
+use clew_block::{Block, BlockError, BlockFooter, BlockTraceIds, SectionKind, TraceFilter};
 
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind, resource_bytes};
 use super::reader::BlockSource;
@@ -12,6 +12,10 @@ use crate::QueryError;
 
 /// Resources of up to this size are decoded with the tail. An entry of their own would save little.
 const EAGER_RESOURCE_BYTES_MAX: u64 = 16 << 10;
+
+/// The trace IDs are only read on their own if that saves this many bytes, because opening the block
+/// later takes another round trip.
+const SKIPPED_TAIL_BYTES_MIN: u64 = 128 << 10;
 
 struct DecodedTail {
     block: Block,
@@ -48,50 +52,90 @@ impl BlockSource {
     }
 
     async fn read_tail(&self, via: ReadPath) -> Result<BlockCacheEntry, QueryError> {
-        let mut tail_length = u64::from(self.block.place.tail_length).min(self.block.place.length);
+        let length = self.block.place.tail_length.into();
+        let DecodedTail { block, bytes, packed_resources } =
+            self.read_end(length, via, DecodedTail::new, |tail| tail.block.footer()).await?;
+        if let Some(packed) = packed_resources {
+            let entry =
+                BlockCacheEntry { bytes: packed.len(), cached: CachedPart::Section(packed) };
+            self.cache_part(CachedPartKind::PackedResources, entry);
+        }
+        Ok(BlockCacheEntry { cached: CachedPart::Block(Arc::new(block)), bytes })
+    }
+
+    /// The filter and the split IDs, without the rest of a large tail.
+    pub(super) async fn trace_ids(&self) -> Result<BlockTraceIds, QueryError> {
+        if let Some(ids) = self.cached_trace_ids() {
+            return Ok(ids);
+        }
+        let place = &self.block.place;
+        let length = BlockTraceIds::estimate_length(place.traces, place.splits);
+        if u64::from(place.tail_length).saturating_sub(length) < SKIPPED_TAIL_BYTES_MIN {
+            return Ok(self.open_block().await?.trace_ids().clone());
+        }
+        let decode = |end: &Bytes| {
+            let footer = BlockFooter::parse(end)?;
+            Ok((BlockTraceIds::parse(&footer, end)?, footer))
+        };
+        let make = self.retry_if_corrupt(|via| async move {
+            let (ids, _) = self.read_end(length, via, decode, |(_, footer)| footer).await?;
+            Ok(BlockCacheEntry { bytes: ids.memory_bytes(), cached: CachedPart::TraceIds(ids) })
+        });
+        match Box::pin(self.get_or_load_part(CachedPartKind::TraceIds, make)).await? {
+            CachedPart::TraceIds(ids) => Ok(ids),
+            _ => Err(self.wrong_part_error()),
+        }
+    }
+
+    /// Decodes the last `length` bytes of the block, or more if `decode` asks for them.
+    async fn read_end<T: Send + 'static>(
+        &self,
+        length: u64,
+        via: ReadPath,
+        decode: fn(&Bytes) -> Result<T, BlockError>,
+        footer: fn(&T) -> &BlockFooter,
+    ) -> Result<T, QueryError> {
+        let block_length = self.block.place.length;
+        let mut length = length.min(block_length);
         loop {
-            let tail = self
-                .read(self.block.place.length - tail_length..self.block.place.length, via)
-                .await?;
-            let bytes = tail.bytes.clone();
-            let opened = self.compute(move || Ok(DecodedTail::new(&bytes))).await?;
-            let needed = match opened {
+            let end = self.read(block_length - length..block_length, via).await?;
+            let bytes = end.bytes.clone();
+            let needed = match self.compute(move || Ok(decode(&bytes))).await? {
                 Err(BlockError::TailTooShort { needed }) => needed,
-                opened => {
-                    let DecodedTail { block, bytes, packed_resources } =
-                        opened.map_err(QueryError::block(&self.info.name))?;
-                    let checked = self.block.identity().check(block.footer());
+                decoded => {
+                    let decoded = decoded.map_err(QueryError::block(&self.info.name))?;
+                    let checked = self.block.identity().check(footer(&decoded));
                     checked.map_err(QueryError::block(&self.info.name))?;
-                    self.write_disk_cache([tail]);
-                    if let Some(packed) = packed_resources {
-                        let entry = BlockCacheEntry {
-                            bytes: packed.len(),
-                            cached: CachedPart::Section(packed),
-                        };
-                        self.cache_part(CachedPartKind::PackedResources, entry);
-                    }
-                    let cached = CachedPart::Block(Arc::new(block));
-                    return Ok(BlockCacheEntry { cached, bytes });
+                    self.write_disk_cache([end]);
+                    return Ok(decoded);
                 }
             };
             // The catalog may list a shorter tail than the block has, but not a shorter block.
-            if needed <= tail_length || needed > self.block.place.length {
+            if needed <= length || needed > block_length {
                 return Err(self.corrupt("footer", "the block is longer than the catalog says"));
             }
-            tail_length = needed;
+            length = needed;
         }
     }
 
     /// # Errors
     /// [`QueryError`] if the block cannot be opened.
-    pub async fn footer(&self) -> Result<clew_block::BlockFooter, QueryError> {
+    pub async fn footer(&self) -> Result<BlockFooter, QueryError> {
         Ok(self.open_block().await?.footer().clone())
     }
 
-    /// The trace ID filter, if the block was opened and is still cached.
+    /// The trace ID filter, if it was read and is still cached.
     pub fn cached_filter(&self) -> Option<Arc<TraceFilter>> {
-        match self.cached(CachedPartKind::Block)? {
-            CachedPart::Block(block) => Some(Arc::clone(block.filter())),
+        Some(self.cached_trace_ids()?.filter)
+    }
+
+    fn cached_trace_ids(&self) -> Option<BlockTraceIds> {
+        match self
+            .cached(CachedPartKind::Block)
+            .or_else(|| self.cached(CachedPartKind::TraceIds))?
+        {
+            CachedPart::Block(block) => Some(block.trace_ids().clone()),
+            CachedPart::TraceIds(ids) => Some(ids),
             _ => None,
         }
     }
