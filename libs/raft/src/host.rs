@@ -141,6 +141,11 @@ impl RaftHost {
         &self.store
     }
 
+    /// The status of every open replica.
+    pub fn statuses(&self) -> Vec<crate::GroupStatus> {
+        self.registry.open_replicas().iter().map(|replica| replica.status()).collect()
+    }
+
     /// Opens a replica that replicates into `state`: loads its snapshot, replays its log, joins its
     /// group. A group with a single voter has a leader soon after.
     ///

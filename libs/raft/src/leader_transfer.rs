@@ -16,6 +16,33 @@ use crate::ids::{NodeAddr, ReplicaId};
 use crate::replica::Replica;
 use crate::wire::{RaftCall, RaftRequest, RaftResponse};
 
+/// So many failed transfers in one term are no accident.
+const PERSISTENT_FAILURES: u32 = 3;
+
+/// A leader that has not tried again for this long is no longer asked to hand over.
+const FAILURE_AGE_MAX: Duration = Duration::from_secs(60);
+
+/// The transfers of one term that have timed out. Each of them has stalled the writes of the group.
+#[derive(Debug, Default)]
+pub(crate) struct TransferFailures {
+    term: u64,
+    count: u32,
+    last_at: Duration,
+}
+
+impl TransferFailures {
+    fn record(&mut self, term: u64, now: Duration) {
+        let earlier = if term == self.term { self.count } else { 0 };
+        *self = TransferFailures { term, count: earlier.saturating_add(1), last_at: now };
+    }
+
+    pub(crate) fn are_persistent(&self, term: u64, now: Duration) -> bool {
+        term == self.term
+            && self.count >= PERSISTENT_FAILURES
+            && now < self.last_at + FAILURE_AGE_MAX
+    }
+}
+
 /// Enables heartbeats again when the transfer ends or is cancelled.
 struct HeartbeatPauseGuard<'a>(&'a Replica);
 
@@ -51,6 +78,8 @@ impl Replica {
         }
         let handed = self.clock.timeout(timeout, self.step_down_for(to, &addr)).await;
         handed.unwrap_or_else(|| {
+            let term = self.leadership().borrow().term;
+            self.transfer_failures.lock().record(term, self.clock.monotonic());
             Err(RaftGroupError::Members(format!("{to} did not take over in time")))
         })
     }
@@ -133,5 +162,22 @@ impl Replica {
             Err(RaftError::APIError(error)) => Err(RaftGroupError::Members(error.to_string())),
             Err(RaftError::Fatal(fatal)) => Err(self.fatal_error(&fatal)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_count_within_one_term_and_expire() {
+        let (mut failures, now) = (TransferFailures::default(), Duration::from_secs(100));
+        [1, 2, 2].into_iter().for_each(|term| failures.record(term, now));
+        assert!(!failures.are_persistent(2, now));
+        failures.record(2, now);
+        assert!(failures.are_persistent(2, now));
+        assert!(
+            !failures.are_persistent(3, now) && !failures.are_persistent(2, now + FAILURE_AGE_MAX)
+        );
     }
 }

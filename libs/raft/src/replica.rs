@@ -1,6 +1,8 @@
 //! The local replica of a group, independent of its state machine: proposals, read indexes, reads
 //! of the committed log, and membership changes.
 
+mod proposal;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -11,20 +13,20 @@ use clew_runtime::{Clock, Deps};
 use openraft::error::{
     ChangeMembershipError, CheckIsLeaderError, ClientWriteError, Fatal, ForwardToLeader, RaftError,
 };
-use openraft::raft::ClientWriteResult;
 use openraft::{ChangeMembers, EntryPayload};
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
+use tokio::sync::{Semaphore, watch};
 
+use self::proposal::ProposalTerm;
 use crate::error::RaftGroupError;
 use crate::exit::{ReplicaExit, log_exit};
 use crate::ids::{GroupId, LogId, NodeAddr, ReplicaId};
+use crate::leader_transfer::TransferFailures;
 use crate::leadership::{Leadership, follow_leadership};
 use crate::log::GroupLog;
-use crate::runtime;
 use crate::store::RemovedReplica;
 use crate::transport::Transport;
-use crate::types::{ApplyResponse, LogCommand, Raft, RaftEntry, RaftLogId, RaftTypeConfig};
+use crate::types::{LogCommand, Raft, RaftEntry, RaftLogId};
 use crate::wire::{RaftCall, RaftRequest, RaftResponse, snapshot_response};
 
 /// A leader that has not reached a majority for this long is reported as none. Three elections fit
@@ -69,6 +71,10 @@ pub struct GroupStatus {
     pub purged: Option<LogId>,
     /// On the leader: the last entry each replica is known to have.
     pub replicated: BTreeMap<ReplicaId, Option<u64>>,
+    /// The permits that proposals hold, or all of them during a leader transfer.
+    pub pending_proposals: usize,
+    /// Whether several leader transfers of this term have timed out, the last one recently.
+    pub has_failing_transfers: bool,
 }
 
 /// What is shared by all handles of a replica.
@@ -84,6 +90,7 @@ pub(crate) struct Replica {
     pub(crate) proposals_max: usize,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) transfer_timeouts: LeaderTransferTimeouts,
+    pub(crate) transfer_failures: Mutex<TransferFailures>,
     /// Whether this replica may start elections. Locked while openraft is reconfigured.
     elections: Mutex<bool>,
     /// Set if the replica was removed from this disk before, and has been added again.
@@ -145,6 +152,7 @@ impl Replica {
             admission: Arc::new(Semaphore::new(parts.proposals_max)),
             proposals_max: parts.proposals_max,
             transport: parts.transport,
+            transfer_failures: Mutex::default(),
             elections: Mutex::new(true),
             removed: parts.removed,
             transfer_timeouts: parts.transfer_timeouts,
@@ -187,37 +195,6 @@ impl Replica {
 
     pub(crate) fn applied(&self) -> watch::Receiver<u64> {
         self.applied.clone()
-    }
-
-    /// Proposes a command and waits until it is committed and applied here.
-    pub(crate) async fn propose(
-        &self,
-        command: LogCommand,
-        timeout: Duration,
-    ) -> Result<(LogId, ApplyResponse), RaftGroupError> {
-        if let LogCommand::Data(data) = &command
-            && data.len() > self.payload_bytes_max
-        {
-            let (bytes, bytes_max) = (data.len(), self.payload_bytes_max);
-            return Err(RaftGroupError::TooLarge { bytes, bytes_max });
-        }
-        let mut is_submitted = false;
-        let proposed = async {
-            let waiting = Arc::clone(&self.admission).acquire_owned().await;
-            let admission = waiting.map_err(|_| self.stopped_error("the replica was closed"))?;
-            is_submitted = true;
-            let outcome = self.raft.client_write_ff(command).await;
-            let outcome = outcome.map_err(|fatal| self.fatal_error(&fatal))?;
-            let pending = PendingProposal { outcome: Some(outcome), admission: Some(admission) };
-            pending.outcome().await.ok_or_else(|| self.stopped_error(self.stop_reason()))
-        };
-        match self.clock.timeout(timeout, proposed).await {
-            Some(Ok(Ok(response))) => Ok((response.log_id.into(), response.data)),
-            Some(Ok(Err(error))) => Err(self.write_error(error)),
-            Some(Err(error)) => Err(error),
-            None if is_submitted => Err(RaftGroupError::Unconfirmed { group: self.group }),
-            None => Err(RaftGroupError::Overloaded { group: self.group }),
-        }
     }
 
     /// Confirms that this replica leads and gives the index a read must wait for, which is applied
@@ -327,7 +304,7 @@ impl Replica {
         id: ReplicaId,
         addr: NodeAddr,
     ) -> Result<(), RaftGroupError> {
-        self.map_membership_result(self.raft.add_learner(id.0, addr, true).await)?;
+        self.change_members(self.raft.add_learner(id.0, addr, true)).await?;
         // openraft returns once the learner is close. A re-added replica votes only when it has its
         // old log again, which ends before the entry that adds it, so wait for that entry.
         let added = self.members().index;
@@ -345,7 +322,7 @@ impl Replica {
 
     pub(crate) async fn remove_learner(&self, id: ReplicaId) -> Result<(), RaftGroupError> {
         let change = ChangeMembers::RemoveNodes(BTreeSet::from([id.0]));
-        self.map_membership_result(self.raft.change_membership(change, false).await)
+        self.change_members(self.raft.change_membership(change, false)).await
     }
 
     pub(crate) async fn set_voters(
@@ -353,14 +330,15 @@ impl Replica {
         voters: &BTreeSet<ReplicaId>,
     ) -> Result<(), RaftGroupError> {
         let voters: BTreeSet<u64> = voters.iter().map(|voter| voter.0).collect();
-        self.map_membership_result(self.raft.change_membership(voters, false).await)
+        self.change_members(self.raft.change_membership(voters, false)).await
     }
 
-    fn map_membership_result<T>(
+    async fn change_members<T>(
         &self,
-        result: Result<T, RaftError<u64, ClientWriteError<u64, NodeAddr>>>,
+        change: impl Future<Output = Result<T, RaftError<u64, ClientWriteError<u64, NodeAddr>>>>,
     ) -> Result<(), RaftGroupError> {
-        match result {
+        let result = ProposalTerm::current(self).wait_for(Box::pin(change)).await;
+        match result.ok_or(RaftGroupError::Unconfirmed { group: self.group })? {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(error)) => Err(self.write_error(error)),
             Err(RaftError::Fatal(fatal)) => Err(self.fatal_error(&fatal)),
@@ -394,6 +372,11 @@ impl Replica {
             last_index: metrics.last_log_index,
             applied_index: *self.applied.borrow(),
             purged: self.log.purged().map(LogId::from),
+            pending_proposals: self.proposals_max - self.admission.available_permits(),
+            has_failing_transfers: self
+                .transfer_failures
+                .lock()
+                .are_persistent(metrics.current_term, self.clock.monotonic()),
             replicated: replicated
                 .map(|(replica, last)| (ReplicaId(*replica), last.map(|id| id.index)))
                 .collect(),
@@ -494,33 +477,6 @@ fn committed_entry(entry: RaftEntry) -> CommittedEntry {
         EntryPayload::Blank | EntryPayload::Membership(_) => None,
     };
     CommittedEntry { log_id: entry.log_id.into(), data }
-}
-
-/// A proposal that openraft has accepted. It keeps its permit until the outcome is known, even if
-/// the caller is cancelled, so that abandoned proposals cannot pile up.
-struct PendingProposal {
-    outcome: Option<oneshot::Receiver<ClientWriteResult<RaftTypeConfig>>>,
-    admission: Option<OwnedSemaphorePermit>,
-}
-
-impl PendingProposal {
-    /// `None` if the replica stops first.
-    async fn outcome(mut self) -> Option<ClientWriteResult<RaftTypeConfig>> {
-        let result = self.outcome.as_mut()?.await;
-        self.outcome = None;
-        result.ok()
-    }
-}
-
-impl Drop for PendingProposal {
-    fn drop(&mut self) {
-        if let (Some(outcome), Some(admission)) = (self.outcome.take(), self.admission.take()) {
-            runtime::detach(async move {
-                let _ = outcome.await;
-                drop(admission);
-            });
-        }
-    }
 }
 
 /// Enables elections on a re-added replica once it has caught up.

@@ -302,3 +302,38 @@ async fn a_replica_that_was_taken_back_votes_and_leads() {
     assert!(seen.is_leader, "after {}", lead.replica());
     assert_eq!(data(&committed_after(&back, 0).await), [payload(1), payload(2)]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_proposal_a_snapshot_has_covered_can_hand_over_again() {
+    let cluster = RaftTestCluster::new(3);
+    let shards = cluster.open_shards(&GroupOptions::default()).await;
+    append(&shards, 0).await;
+    let old = leader(&shards).await;
+    let addr = &cluster.nodes.iter().find(|node| node.replica == old.replica()).unwrap().addr;
+    cluster.network.set_cut(addr, true);
+    old.append(payload(1), Duration::from_millis(100)).await.unwrap_err();
+    assert_eq!(old.status().pending_proposals, 1);
+
+    let others =
+        Vec::from_iter(shards.iter().filter(|shard| shard.replica() != old.replica()).cloned());
+    append(&others, 2).await;
+    let watermark = append(&others, 3).await;
+    leader(&others).await.advance_watermark(watermark, TIMEOUT).await.unwrap();
+    for shard in &others {
+        eventually(async || shard.purged()).await;
+    }
+    cluster.network.set_cut(addr, false);
+    wait_until(&mut old.committed(), |index| *index >= watermark.index).await;
+
+    eventually(async || (old.status().pending_proposals == 0).then_some(())).await;
+    for next in [old.replica(), others[0].replica()] {
+        eventually(async || {
+            let current = leader(&shards).await;
+            if current.replica() != next {
+                current.transfer_leadership(next, TIMEOUT).await.ok()?;
+            }
+            (current.replica() == next).then_some(())
+        })
+        .await;
+    }
+}
