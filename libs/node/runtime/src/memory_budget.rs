@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 use tokio::sync::Notify;
 
-use self::ledger::{MemoryClass, MemoryLedger, QueryId, SMALL_MAX};
+use self::ledger::{LedgerEntry, MemoryLedger, QueryId, QueryLevel, SMALL_MAX};
 pub use self::refusal::{MemoryRefusal, OVER_SHARE, is_refusal, is_too_large};
 use crate::fair_semaphore::{FairPermit, FairSemaphore};
 use crate::units::ByteSize;
@@ -197,23 +197,12 @@ impl MemoryBudget {
     }
 }
 
-/// The place of a query between the root and the leaves.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum QueryLevel {
-    Root,
-    ShardGroup,
-    Leaf,
-}
-
 /// Lets other queries go on when one ends or is cancelled. Its response keeps only its reservation.
 struct RunningQuery(QueryMemoryAccount);
 
 impl Drop for RunningQuery {
     fn drop(&mut self) {
-        let QueryMemoryAccountInner { budget, id, permit, .. } = &*self.0.0;
-        permit.lock().take();
-        budget.0.ledger.lock().finish(*id);
-        budget.0.released.notify_waiters();
+        self.0.0.finish();
     }
 }
 
@@ -248,7 +237,20 @@ struct QueryMemoryAccountInner {
     permit: Mutex<Option<Arc<FairPermit>>>,
 }
 
+/// A streamed response may have grown after its query ended, and so counts as running again.
+impl Drop for QueryMemoryAccountInner {
+    fn drop(&mut self) {
+        self.finish();
+    }
+}
+
 impl QueryMemoryAccountInner {
+    fn finish(&self) {
+        self.permit.lock().take();
+        self.budget.0.ledger.lock().finish(self.id);
+        self.budget.0.released.notify_waiters();
+    }
+
     async fn take(&self, bytes: u64) -> Result<(), MemoryRefusal> {
         if self.try_take(bytes)? {
             return Ok(());
@@ -281,16 +283,16 @@ impl QueryMemoryAccountInner {
         if own > self.budget.query_limit() {
             return Err(MemoryRefusal::TooLarge { limit: ByteSize(self.budget.query_limit()) });
         }
-        let is_small = self.is_small_with(bytes);
-        let class = match self.level {
-            _ if bytes == 0 => return Ok(true),
-            _ if !is_small && !self.permit()?.is_granted() => return Ok(false),
-            QueryLevel::Root => MemoryClass::Root(self.id, own),
-            _ if is_small => MemoryClass::SmallPart,
-            QueryLevel::ShardGroup | QueryLevel::Leaf => MemoryClass::LargePart,
-        };
+        if bytes == 0 {
+            return Ok(true);
+        }
+        if !self.is_small_with(bytes) && !self.permit()?.is_granted() {
+            return Ok(false);
+        }
         self.check_share(bytes, own)?;
-        if !self.budget.0.ledger.lock().try_grant(class, bytes) {
+        let has_permit = self.permit.lock().as_ref().is_some_and(|permit| permit.is_granted());
+        let entry = LedgerEntry { level: self.level, has_permit, held: own - bytes };
+        if !self.budget.0.ledger.lock().try_grant(self.id, entry, bytes) {
             return Ok(false);
         }
         self.budget.0.gauge.add(to_i64(bytes));
@@ -424,5 +426,7 @@ impl std::fmt::Debug for MemoryReservation {
     }
 }
 
+#[cfg(test)]
+mod schedule_tests;
 #[cfg(test)]
 mod tests;

@@ -1,40 +1,53 @@
 //! Decides whether a query gets more memory now, or has to wait for it.
 //!
-//! A query does not know in advance how much it needs, so several large ones could each hold a part
-//! of the budget and wait for the rest. The banker's algorithm prevents that: memory is only granted
-//! if the largest root query can then still grow to the limit of one query. When that has finished,
-//! the same holds for the next.
+//! A query does not know in advance how much it needs, and keeps its memory while it waits for more,
+//! or for a call to another node. Two rules keep a cluster of such queries free of deadlocks:
 //!
-//! Every query starts small, and keeps that memory while it waits to become large. So the largest one
-//! does not count what small root queries hold, or it would wait for those that wait for it. If they
-//! hold more than their quarter, the budget is exceeded by the difference until it ends.
+//! 1. The large queries of a [level](QueryLevel) always leave room for the largest of them to grow to
+//!    the limit of one query. This is the banker's algorithm.
+//! 2. In each level, one query has *priority*: the largest with a permit or, if none has one, the
+//!    largest. It ignores the memory of queries that may be waiting for it, which are the small ones
+//!    of its level, and all of higher levels. The budget can be exceeded by what it ignores.
+//!
+//! So the query with priority waits only for lower levels, and for responses that are being sent.
+//! Calls only go to lower levels, and each level has its own permits. Hence on every node some leaf
+//! can always go on, and all leaves finish. Then the same holds for groups of shards, and then for
+//! roots.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// The identity of a query within one process.
+use clew_model::inject_bug;
+
+/// The identity of a query within one process. Later queries have higher ones.
 pub(super) type QueryId = u64;
 
 /// The most that a small query holds, in bytes.
 pub(super) const SMALL_MAX: u64 = 16 << 20;
 
-/// How a query takes part in the budget. Small ones may use all of it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum MemoryClass {
-    /// A small part of another node's query.
-    SmallPart,
-    /// A large part of another node's query. That node may hold memory while it waits for the part,
-    /// so the part only waits if the budget is used up.
-    LargePart,
-    /// A root query, with the bytes that it holds after the grant.
-    Root(QueryId, u64),
+/// The place of a query between the leaves and the root.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum QueryLevel {
+    Leaf,
+    ShardGroup,
+    Root,
+}
+
+/// A running query that has asked for memory.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LedgerEntry {
+    pub(super) level: QueryLevel,
+    /// Whether it may be large.
+    pub(super) has_permit: bool,
+    pub(super) held: u64,
 }
 
 #[derive(Debug)]
 pub(super) struct MemoryLedger {
     limit: u64,
+    /// By running queries, and by the responses of finished ones.
     reserved: u64,
-    /// What the root queries hold while they run.
-    roots: BTreeMap<QueryId, u64>,
+    running: BTreeMap<QueryId, LedgerEntry>,
 }
 
 /// The bytes that one query may hold.
@@ -49,30 +62,34 @@ pub(super) fn small_limit(limit: u64) -> u64 {
 
 impl MemoryLedger {
     pub(super) const fn new(limit: u64) -> MemoryLedger {
-        MemoryLedger { limit, reserved: 0, roots: BTreeMap::new() }
+        MemoryLedger { limit, reserved: 0, running: BTreeMap::new() }
     }
 
     pub(super) const fn reserved(&self) -> u64 {
         self.reserved
     }
 
-    /// Returns `false` if the query has to wait.
-    pub(super) fn try_grant(&mut self, class: MemoryClass, bytes: u64) -> bool {
+    /// Returns `false` if the query has to wait. `entry` is its state before the grant.
+    pub(super) fn try_grant(&mut self, query: QueryId, entry: LedgerEntry, bytes: u64) -> bool {
+        let known = self.running.entry(query).or_insert(entry);
+        known.has_permit |= entry.has_permit;
+        let grown = LedgerEntry { held: known.held.saturating_add(bytes), ..*known };
         let reserved = self.reserved.saturating_add(bytes);
-        let fits = match class {
-            MemoryClass::LargePart => reserved <= self.large_room(),
-            MemoryClass::Root(query, held) if held > small_limit(self.limit) => {
-                self.has_room_for_large_root(query, held, reserved)
-            }
-            MemoryClass::SmallPart | MemoryClass::Root(..) => reserved <= self.limit,
-        };
+        let is_large = self.is_large(grown);
+        let room = if is_large { self.large_room() } else { self.limit };
+        let fits = (!is_large || self.leaves_room_for_largest(query, grown))
+            && (reserved <= room
+                || reserved.saturating_sub(self.ignored_by(query, grown.level)) <= room);
+        inject_bug!("bug::leaves_take_all_memory", let fits = if grown.level == QueryLevel::Leaf { reserved <= room } else { fits });
         if fits {
             self.reserved = reserved;
-            if let MemoryClass::Root(query, held) = class {
-                self.roots.insert(query, held);
-            }
+            self.running.insert(query, grown);
         }
         fits
+    }
+
+    fn is_large(&self, entry: LedgerEntry) -> bool {
+        entry.held > small_limit(self.limit)
     }
 
     /// A quarter is for small queries alone.
@@ -80,26 +97,41 @@ impl MemoryLedger {
         self.limit - self.limit / 4
     }
 
-    /// `held` and `reserved` include the grant.
-    fn has_room_for_large_root(&self, query: QueryId, held: u64, reserved: u64) -> bool {
-        let others = self.roots.iter().filter(|(id, _)| **id != query).map(|(_, held)| *held);
-        let is_large = |held: &u64| *held > small_limit(self.limit);
-        let large = others.clone().filter(is_large).chain([held]);
-        let (total, largest) = (large.clone().sum::<u64>(), large.max().unwrap_or(0));
-        let ignored = if held == largest { others.filter(|of| !is_large(of)).sum() } else { 0 };
+    fn others(&self, query: QueryId) -> impl Iterator<Item = LedgerEntry> + Clone {
+        self.running.iter().filter(move |(id, _)| **id != query).map(|(_, entry)| *entry)
+    }
+
+    /// The first rule.
+    fn leaves_room_for_largest(&self, query: QueryId, grown: LedgerEntry) -> bool {
+        let peers =
+            self.others(query).filter(|other| other.level == grown.level && self.is_large(*other));
+        let sizes = peers.chain([grown]).map(|entry| entry.held);
+        let (total, largest) = (sizes.clone().sum::<u64>(), sizes.max().unwrap_or(0));
         total - largest + query_limit(self.limit) <= self.large_room()
-            && reserved.saturating_sub(ignored) <= self.large_room()
+    }
+
+    /// The second rule: the reserved bytes that a query does not wait for.
+    fn ignored_by(&self, query: QueryId, level: QueryLevel) -> u64 {
+        let peers = self.running.iter().filter(|(_, entry)| entry.level == level);
+        let first = peers.max_by_key(|(id, entry)| (entry.has_permit, entry.held, Reverse(**id)));
+        if first.is_none_or(|(id, _)| *id != query) {
+            return 0;
+        }
+        let may_wait_for_it = |other: &LedgerEntry| {
+            other.level > level || other.level == level && !self.is_large(*other)
+        };
+        self.others(query).filter(may_wait_for_it).map(|other| other.held).sum()
     }
 
     pub(super) fn release(&mut self, query: QueryId, bytes: u64) {
         self.reserved -= bytes;
-        if let Some(held) = self.roots.remove(&query).filter(|held| *held > bytes) {
-            self.roots.insert(query, held - bytes);
+        if let Some(entry) = self.running.get_mut(&query) {
+            entry.held = entry.held.saturating_sub(bytes);
         }
     }
 
-    /// Records that a query grows no further. Its response may still hold memory.
+    /// Records that a query has ended. Its response may still hold memory.
     pub(super) fn finish(&mut self, query: QueryId) {
-        self.roots.remove(&query);
+        self.running.remove(&query);
     }
 }

@@ -121,9 +121,9 @@ async fn pending_responses_leave_room_for_small_queries() {
 async fn queries_that_would_fit_alone_all_finish() {
     let clock = ManualTime::at(UnixNanos(0)).clock();
     let budget = MemoryBudget::new(256 * MIB, 4, &clock, &MetricsRegistry::new());
-    let query = |step: u64| {
+    let query = |level, step: u64| {
         let budget = &budget;
-        budget.run_root("a", async move {
+        budget.run_with_account("a", level, None, async move {
             let mut reservation = new_reservation();
             while reservation.bytes() + step * MIB <= budget.query_limit() {
                 reservation.grow(step * MIB).await?;
@@ -133,7 +133,10 @@ async fn queries_that_would_fit_alone_all_finish() {
             Ok::<_, MemoryRefusal>(())
         })
     };
-    assert_eq!(futures::future::join_all([8, 16, 8, 32].map(query)).await, [Ok(()); 4]);
+    for level in [QueryLevel::Root, QueryLevel::ShardGroup, QueryLevel::Leaf] {
+        let queries = [8, 16, 8, 32].map(|step| query(level, step));
+        assert_eq!(futures::future::join_all(queries).await, [Ok(()); 4]);
+    }
 }
 
 /// Those that wait for a permit keep what they took while they were small.
