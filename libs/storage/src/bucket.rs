@@ -1,12 +1,12 @@
 //! The bucket: what the rest of Clew stores objects in.
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use clew_model::{UnixNanos, inject_bug};
-use clew_runtime::Deps;
+use clew_runtime::{Deps, TaskSpawner};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 
@@ -24,6 +24,7 @@ use crate::outage::{self, OutageDetector};
 use crate::owner::OwnershipCheck;
 use crate::retry::{Retrier, RetryPolicy};
 use crate::server_time::ServerTime;
+use crate::write_failures::WriteFailure;
 use crate::{key, ranges};
 
 /// The largest object that can be put, and the longest range that can be read, in bytes.
@@ -69,6 +70,8 @@ pub struct Bucket {
     metrics: StorageMetrics,
     /// The clock of a remote store, from its responses.
     time: Option<ServerTime>,
+    tasks: TaskSpawner,
+    probe_id: Arc<OnceLock<u64>>,
 }
 
 impl std::fmt::Debug for Bucket {
@@ -120,11 +123,20 @@ impl Bucket {
         let metrics = StorageMetrics::new(&deps.metrics);
         let (clock, rng) = (deps.clock.clone(), deps.rng.clone());
         let retrier = Retrier::new(RetryPolicy::default(), clock, rng, metrics.clone());
-        Bucket { backend, retrier, hedger: None, owner: None, metrics, time: None }
+        Bucket {
+            backend,
+            retrier,
+            hedger: None,
+            owner: None,
+            metrics,
+            time: None,
+            tasks: deps.tasks.clone(),
+            probe_id: Arc::default(),
+        }
     }
 
-    /// Whether the bucket has a clock of its own, unlike a local directory.
-    pub fn has_clock(&self) -> bool {
+    /// Whether the store is reached over the network, and so has a clock of its own.
+    pub fn is_remote(&self) -> bool {
         self.time.is_some()
     }
 
@@ -163,7 +175,8 @@ impl Bucket {
         // A busy disk is slow for all requests, but not down.
         if !self.is_local() {
             let (backend, clock) = (Arc::clone(&self.backend), self.retrier.clock.clone());
-            let detector = OutageDetector::new(backend, clock, patience, key.to_owned());
+            let detector =
+                OutageDetector::new(backend, clock, self.tasks.clone(), patience, key.to_owned());
             self.retrier.outages = Some(Arc::new(detector));
         }
         self
@@ -193,8 +206,14 @@ impl Bucket {
         }
     }
 
-    pub(crate) fn random_u64(&self) -> u64 {
-        self.retrier.rng.next_u64()
+    /// Why the store has recently refused a put or a delete, unless one has succeeded since.
+    pub fn write_failure(&self) -> Option<WriteFailure> {
+        self.retrier.write_failures.current(self.retrier.clock.monotonic())
+    }
+
+    /// All probes of a process use one object, so that failed ones do not pile up.
+    pub(crate) fn probe_id(&self) -> u64 {
+        *self.probe_id.get_or_init(|| self.retrier.rng.next_u64())
     }
 
     pub(crate) async fn pause(&self, pause: Duration) {

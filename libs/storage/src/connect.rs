@@ -14,6 +14,7 @@ use object_store::{ClientConfigKey, RetryConfig, StaticCredentialProvider};
 use crate::backend::StorageBackend;
 use crate::config::{BucketConfig, BucketConfigError, BucketUrl, Encryption, is_loopback};
 use crate::disk::DiskBackend;
+use crate::http_client::StoreConnector;
 use crate::remote::RemoteBackend;
 use crate::server_time::ServerTime;
 
@@ -41,9 +42,11 @@ pub(crate) fn connect(
         BucketUrl::Disk(root) => return Ok(Arc::new(open_disk(&root, deps)?)),
         BucketUrl::Memory => RemoteBackend::new(Arc::new(InMemory::new())),
         BucketUrl::S3 { bucket, prefix } => {
-            let builder =
-                with_encryption(s3(config, &bucket).with_http_connector(time.clone()), config)
-                    .map_err(refused)?;
+            let builder = with_encryption(
+                s3(config, &bucket)?.with_http_connector(StoreConnector(time.clone())),
+                config,
+            )
+            .map_err(refused)?;
             let get = |key| builder.get_config_value(&key);
             let endpoint =
                 get(AmazonS3ConfigKey::S3Endpoint).or_else(|| get(AmazonS3ConfigKey::Endpoint));
@@ -54,14 +57,14 @@ pub(crate) fn connect(
                 .with_checksum_client(with_checksums.build().map_err(refused)?)
         }
         BucketUrl::Gs { bucket, prefix } => {
-            let builder = gs(config, &bucket).with_http_connector(time.clone());
+            let builder = gs(config, &bucket).with_http_connector(StoreConnector(time.clone()));
             let get = |key| builder.get_config_value(&key);
             let allow_http = get(GoogleConfigKey::Client(ClientConfigKey::AllowHttp));
             check_endpoint(config, get(GoogleConfigKey::BaseUrl), allow_http, "GOOGLE_ALLOW_HTTP")?;
             RemoteBackend::over_network(builder.build().map_err(refused)?, &prefix)
         }
         BucketUrl::Az { container, prefix } => {
-            let builder = az(config, &container).with_http_connector(time.clone());
+            let builder = az(config, &container)?.with_http_connector(StoreConnector(time.clone()));
             let get = |key| builder.get_config_value(&key);
             let allow_http = get(AzureConfigKey::Client(ClientConfigKey::AllowHttp));
             // The client has an address of its own for the emulator.
@@ -82,7 +85,8 @@ fn with_bucket_in_host(endpoint: &str, bucket: &str) -> String {
     format!("{scheme}://{bucket}.{host}")
 }
 
-fn s3(config: &BucketConfig, bucket: &str) -> AmazonS3Builder {
+fn s3(config: &BucketConfig, bucket: &str) -> Result<AmazonS3Builder, BucketConfigError> {
+    use AmazonS3ConfigKey::{AccessKeyId, Endpoint, Region, S3Endpoint, SecretAccessKey, Token};
     let mut builder = AmazonS3Builder::from_env()
         .with_bucket_name(bucket)
         .with_virtual_hosted_style_request(!config.path_style)
@@ -106,20 +110,24 @@ fn s3(config: &BucketConfig, bucket: &str) -> AmazonS3Builder {
     if !config.region.is_empty() {
         builder = builder.with_region(&config.region);
     }
+    let token = trimmed(config, "session_token", config.session_token.reveal())?;
     if !config.access_key_id.is_empty() {
         // Replace all credentials: a session token in the environment belongs to another key.
-        let token = config.session_token.reveal();
         let credential = AwsCredential {
-            key_id: config.access_key_id.clone(),
-            secret_key: config.secret_access_key.reveal().to_owned(),
-            token: (!token.is_empty()).then(|| token.to_owned()),
+            key_id: trimmed(config, "access_key_id", &config.access_key_id)?,
+            secret_key: trimmed(config, "secret_access_key", config.secret_access_key.reveal())?,
+            token: (!token.is_empty()).then_some(token),
         };
-        return builder.with_credentials(Arc::new(StaticCredentialProvider::new(credential)));
+        builder = builder.with_credentials(Arc::new(StaticCredentialProvider::new(credential)));
+    } else if !token.is_empty() {
+        builder = builder.with_token(token);
     }
-    if !config.session_token.reveal().is_empty() {
-        builder = builder.with_token(config.session_token.reveal());
+    for key in [AccessKeyId, SecretAccessKey, Token, Region, Endpoint, S3Endpoint] {
+        if let Some(value) = builder.get_config_value(&key) {
+            builder = builder.with_config(key, trimmed(config, key.as_ref(), &value)?);
+        }
     }
-    builder
+    Ok(builder)
 }
 
 /// Adds server-side encryption. KMS settings are sent with writes, a customer's key with every
@@ -165,7 +173,10 @@ fn gs(config: &BucketConfig, bucket: &str) -> GoogleCloudStorageBuilder {
     }
 }
 
-fn az(config: &BucketConfig, container: &str) -> MicrosoftAzureBuilder {
+fn az(config: &BucketConfig, container: &str) -> Result<MicrosoftAzureBuilder, BucketConfigError> {
+    use AzureConfigKey::{
+        AccessKey, AccountName, AuthorityId, ClientId, ClientSecret, Endpoint, SasKey, Token,
+    };
     let mut builder =
         MicrosoftAzureBuilder::from_env().with_container_name(container).with_retry(no_retries());
     let proxy = builder.get_config_value(&AzureConfigKey::Client(ClientConfigKey::ProxyUrl));
@@ -181,7 +192,25 @@ fn az(config: &BucketConfig, container: &str) -> MicrosoftAzureBuilder {
     if !config.account_key.reveal().is_empty() {
         builder = builder.with_access_key(config.account_key.reveal());
     }
-    builder
+    for key in
+        [AccountName, AccessKey, SasKey, Token, ClientId, ClientSecret, AuthorityId, Endpoint]
+    {
+        if let Some(value) = builder.get_config_value(&key) {
+            builder = builder.with_config(key, trimmed(config, key.as_ref(), &value)?);
+        }
+    }
+    Ok(builder)
+}
+
+/// A setting without the line break that a file or a Secret often ends with. The client panics if it
+/// cannot put a value into a header.
+fn trimmed(config: &BucketConfig, name: &str, value: &str) -> Result<String, BucketConfigError> {
+    let value = value.trim_start_matches('\u{feff}').trim();
+    if value.contains(char::is_control) {
+        let message = format!("{name} contains a line break or another control character");
+        return Err(BucketConfigError::Provider { url: config.url.clone(), message });
+    }
+    Ok(value.to_owned())
 }
 
 /// The options of the HTTP client that Clew decides. All others may come from the environment.

@@ -97,6 +97,14 @@ impl StorageBackend for DiskBackend {
         let created = self.tasks.compute(move || create(&root, &staged, &path, &body)).await;
         match created {
             Ok(Ok(creation)) => Ok(creation),
+            Ok(Err(error))
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+                ) =>
+            {
+                Err(BucketError::Full { key: key.to_owned(), message: error.to_string() })
+            }
             Ok(Err(error)) => Err(BucketError::unavailable(BucketOperation::Put, key, error)),
             Err(error) => Err(BucketError::Task { message: error.to_string() }),
         }

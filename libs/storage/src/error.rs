@@ -71,6 +71,13 @@ pub enum BucketError {
         /// The store's message.
         message: String,
     },
+    /// The bucket has reached its quota, or its disk is full. Reads and deletes still work.
+    #[error("the bucket is full: put {key}: {message}")]
+    Full {
+        key: String,
+        /// The store's message.
+        message: String,
+    },
     /// The store failed or did not answer in time, also after retries.
     #[error("the object store is unavailable: {operation} {key}: {message}")]
     Unavailable {
@@ -123,6 +130,7 @@ impl BucketError {
             // The store says that it has the whole object, so the transfer is damaged.
             BucketError::Truncated { .. }
             | BucketError::Denied { .. }
+            | BucketError::Full { .. }
             | BucketError::Unavailable { .. }
             | BucketError::Throttled { .. }
             | BucketError::Refused { .. }
@@ -137,8 +145,23 @@ impl BucketError {
     /// If access was denied, a description that anybody may see. The store's own message names
     /// addresses and keys.
     pub fn denial_summary(&self) -> Option<String> {
-        let BucketError::Denied { operation, message, .. } = self else { return None };
-        let code = ErrorResponse::parse(message)
+        let (BucketError::Denied { operation, message, .. }
+        | BucketError::Unavailable { operation, message, .. }) = self
+        else {
+            return None;
+        };
+        let response = ErrorResponse::parse(message);
+        // Requests with an expired token are retried, since a provider may renew it. Nobody renews a static one.
+        if self.is_transient() && !response.as_ref().is_some_and(ErrorResponse::has_expired_token) {
+            return None;
+        }
+        if response.as_ref().is_some_and(ErrorResponse::is_redirect) {
+            return Some(
+                "the object store redirects requests, so bucket.region or bucket.endpoint is wrong"
+                    .to_owned(),
+            );
+        }
+        let code = response
             .map(|response| response.code.unwrap_or_else(|| format!("status {}", response.status)));
         let code = code.map(|code| format!(" ({code:.80})")).unwrap_or_default();
         Some(format!("the object store denies {operation} requests{code}"))

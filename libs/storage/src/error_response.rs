@@ -4,6 +4,12 @@
 /// The text that precedes the status and body in such an error.
 const BEFORE_STATUS: &str = "Server returned non-2xx status code: ";
 
+/// The text of an error for a redirect that cannot be followed. S3 sends one for a wrong region.
+const BARE_REDIRECT: &str = "Received redirect without LOCATION";
+
+/// Parts of the codes by which MinIO and Ceph say that there is no room.
+const FULL_CODES: [&str; 2] = ["QuotaExceeded", "StorageFull"];
+
 /// Codes with status 400 that blame the transfer or the moment, not the settings.
 const PASSING_CODES: [&str; 7] =
     ["timeout", "incomplete", "digest", "mismatch", "expired", "refresh", "internal"];
@@ -38,12 +44,34 @@ impl ErrorResponse {
     }
 
     pub(crate) fn parse(text: &str) -> Option<ErrorResponse> {
+        if text.contains(BARE_REDIRECT) {
+            return Some(ErrorResponse { status: 301, code: None, has_body: false });
+        }
         let (_, response) = text.split_once(BEFORE_STATUS)?;
         let status = response.get(..3)?.parse().ok()?;
         let body = response.split_once(": ").map_or("", |(_, body)| body.trim());
-        let code = body.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>"));
-        let code = code.map(|(code, _)| code.trim().to_owned());
+        let code = xml_element(body, "Code").map(str::to_owned);
         Some(ErrorResponse { status, code, has_body: !body.is_empty() })
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        let code = self.code.as_deref().unwrap_or_default();
+        self.status == 507
+            || self.status != 429 && FULL_CODES.iter().any(|part| code.contains(part))
+    }
+
+    pub(crate) const fn is_redirect(&self) -> bool {
+        matches!(self.status, 301 | 302 | 307 | 308)
+    }
+
+    pub(crate) fn has_expired_token(&self) -> bool {
+        matches!(self.code.as_deref(), Some("ExpiredToken" | "TokenRefreshRequired"))
+    }
+
+    /// Whether the response to a delete says that the object has to stay, as under a retention policy.
+    pub(crate) fn forbids_delete(&self) -> bool {
+        // With this code, S3 reports a concurrent request for the same object.
+        matches!(self.status, 405 | 409) && self.code.as_deref() != Some("OperationAborted")
     }
 
     /// Whether the store does not know a feature that the request uses.
@@ -81,6 +109,12 @@ impl ErrorResponse {
             None => MissingResource::Object,
         }
     }
+}
+
+/// The text of the first element with this name.
+pub(crate) fn xml_element<'a>(document: &'a str, name: &str) -> Option<&'a str> {
+    let (_, rest) = document.split_once(&format!("<{name}>"))?;
+    Some(rest.split_once(&format!("</{name}>"))?.0.trim())
 }
 
 #[cfg(test)]

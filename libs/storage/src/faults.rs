@@ -24,6 +24,8 @@ pub enum StorageFault {
     Throttle,
     /// The store denies access.
     Deny,
+    /// The bucket has no room.
+    Full,
     /// A read returns only this many bytes. Other operations are unaffected.
     Truncate(usize),
     /// A read returns a wrong first byte. Other operations are unaffected.
@@ -109,6 +111,10 @@ impl FaultyBackend {
                 let (key, message) = (key.to_owned(), "an injected fault".to_owned());
                 Err(BucketError::Denied { operation, key, message })
             }
+            Some(StorageFault::Full) => Err(BucketError::Full {
+                key: key.to_owned(),
+                message: "an injected fault".to_owned(),
+            }),
             Some(StorageFault::Stall(duration)) => {
                 self.clock.sleep(duration).await;
                 action.await

@@ -21,6 +21,7 @@ mod disk;
 mod error;
 mod error_response;
 mod hedge;
+mod http_client;
 mod key;
 mod listing;
 mod metrics;
@@ -32,6 +33,7 @@ mod remote;
 mod retry;
 mod server_time;
 mod throttle;
+mod write_failures;
 
 #[cfg(any(test, feature = "test-support"))]
 pub mod conformance;
@@ -48,3 +50,4 @@ pub use error::{BucketError, BucketOperation};
 pub use key::{BucketKeyError, KEY_BYTES_MAX};
 pub use owner::OwnershipCheck;
 pub use retry::RetryPolicy;
+pub use write_failures::WriteFailure;

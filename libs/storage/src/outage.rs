@@ -10,8 +10,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_runtime::Clock;
+use clew_runtime::{Clock, TaskSpawner};
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use crate::backend::{ReadRange, StorageBackend};
 use crate::error::BucketError;
@@ -20,17 +21,21 @@ use crate::error::BucketError;
 const CHECK_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const CHECK_TIMEOUT_MAX: Duration = Duration::from_secs(3);
 
+/// Requests stop waiting for a health check long before this, but a late response still ends the outage.
+const LATE_RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
+
 /// The shortest time for which a failed health check holds.
 const RECHECK_DELAY_MIN: Duration = Duration::from_millis(50);
 
 pub(crate) struct OutageDetector {
     backend: Arc<dyn StorageBackend>,
     clock: Clock,
+    tasks: TaskSpawner,
     /// How long the store may be silent before its health is checked.
     patience: Duration,
     /// The object that health checks read. It need not exist.
     key: String,
-    state: Mutex<StoreHealth>,
+    state: Arc<Mutex<StoreHealth>>,
     /// Held during a health check, whose result all waiting requests use.
     check_lock: tokio::sync::Mutex<()>,
 }
@@ -56,11 +61,12 @@ impl OutageDetector {
     pub(crate) fn new(
         backend: Arc<dyn StorageBackend>,
         clock: Clock,
+        tasks: TaskSpawner,
         patience: Duration,
         key: String,
     ) -> OutageDetector {
         let (state, check_lock) = Default::default();
-        OutageDetector { backend, clock, patience, key, state, check_lock }
+        OutageDetector { backend, clock, tasks, patience, key, state, check_lock }
     }
 
     /// Records the result of an attempt. An error such as "not found" is a response, too.
@@ -89,6 +95,21 @@ impl OutageDetector {
         }
     }
 
+    async fn ping_in_background(&self, timeout: Duration) -> Result<(), String> {
+        let (backend, state) = (Arc::clone(&self.backend), Arc::clone(&self.state));
+        let (clock, key, (sender, receiver)) =
+            (self.clock.clone(), self.key.clone(), oneshot::channel());
+        self.tasks.spawn(async move {
+            let result = ping(&*backend, &clock, &key, LATE_RESPONSE_TIMEOUT).await;
+            if result.is_ok() {
+                *state.lock() = StoreHealth { responded_at: clock.monotonic(), outage: None };
+            }
+            drop(sender.send(result));
+        });
+        let result = self.clock.timeout(timeout, receiver).await.and_then(Result::ok);
+        result.unwrap_or_else(|| Err(format!("no response within {timeout:?}")))
+    }
+
     /// Why the store is down, unless it has responded after `since`.
     async fn check_health(&self, since: Duration) -> Option<String> {
         let _only_check = self.check_lock.lock().await;
@@ -103,7 +124,7 @@ impl OutageDetector {
             _ => {}
         }
         let timeout = (self.patience / 4).clamp(CHECK_TIMEOUT_MIN, CHECK_TIMEOUT_MAX);
-        let failure = ping(&*self.backend, &self.clock, &self.key, timeout).await.err();
+        let failure = self.ping_in_background(timeout).await.err();
         let (now, mut state) = (self.clock.monotonic(), self.state.lock());
         let Some(reason) = failure.filter(|_| state.responded_at <= began) else {
             *state = StoreHealth { responded_at: now, outage: None };

@@ -29,15 +29,15 @@ impl Bucket {
     /// Writes an object below `prefix`, reads a part of it, lists it and deletes it.
     ///
     /// # Errors
-    /// [`BucketError::Refused`] if the store responds, but misbehaves; [`BucketError::Denied`] if
-    /// it does not allow the write; any other error if it does not respond.
+    /// [`BucketError::Refused`] if the store responds, but misbehaves; [`BucketError::Denied`] or
+    /// [`BucketError::Full`] if it refuses the write; any other error if it does not respond.
     pub async fn probe(&self, prefix: &str) -> Result<(), BucketError> {
-        let key = format!("{prefix}/{:016x}", self.random_u64());
+        let key = format!("{prefix}/{:016x}", self.probe_id());
         let body: Bytes = (0..OBJECT_BYTES).map(|at| (at * 7 % 251).to_le_bytes()[0]).collect();
         let put = self.put_new(&key, body.clone()).await;
         put.map_err(|error| match error {
-            // That is a matter of credentials, not of the store's features.
-            BucketError::Denied { .. } => error,
+            // These say nothing about the store's features.
+            BucketError::Denied { .. } | BucketError::Full { .. } => error,
             error => unsupported_store_error("does not accept objects", error),
         })?;
         let range = PART.start as u64..PART.end as u64;

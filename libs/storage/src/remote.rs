@@ -324,11 +324,20 @@ pub(crate) fn to_bucket_error(
     };
     let response = ErrorResponse::from_error(&error);
     let (key, message) = (key.to_owned(), error.to_string());
+    let (is_put, is_delete) =
+        (operation == BucketOperation::Put, operation == BucketOperation::Delete);
+    if is_put && response.as_ref().is_some_and(ErrorResponse::is_full) {
+        return BucketError::Full { key, message };
+    }
     if response.as_ref().is_some_and(ErrorResponse::is_throttling) {
         return BucketError::Throttled { operation, key, message };
     }
-    let is_write = operation == BucketOperation::Put;
-    if response.as_ref().is_some_and(|response| response.rejects_settings(is_write)) {
+    let is_denial = |response: &ErrorResponse| {
+        response.rejects_settings(is_put || is_delete)
+            || response.is_redirect()
+            || is_delete && response.forbids_delete()
+    };
+    if response.as_ref().is_some_and(is_denial) {
         return BucketError::Denied { operation, key, message };
     }
     match (error, response.as_ref().map(|response| response.status)) {

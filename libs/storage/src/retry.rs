@@ -16,6 +16,7 @@ use crate::error::{BucketError, BucketOperation};
 use crate::metrics::StorageMetrics;
 use crate::outage::OutageDetector;
 use crate::throttle::{ReadLimiter, ReadPermit};
+use crate::write_failures::WriteFailures;
 
 /// The retry limits and timeouts of a bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +66,7 @@ pub(crate) struct Retrier {
     pub(crate) reads: Arc<ReadLimiter>,
     /// Without one, requests wait for as long as the policy allows.
     pub(crate) outages: Option<Arc<OutageDetector>>,
+    pub(crate) write_failures: WriteFailures,
     budget: RetryBudget,
     metrics: StorageMetrics,
 }
@@ -78,7 +80,16 @@ impl Retrier {
     ) -> Retrier {
         let reads = Arc::new(ReadLimiter::new(clock.clone()));
         let budget = RetryBudget::new(RETRIES_SAVED_MAX);
-        Retrier { policy, clock, rng, reads, outages: None, budget, metrics }
+        Retrier {
+            policy,
+            clock,
+            rng,
+            reads,
+            outages: None,
+            write_failures: WriteFailures::default(),
+            budget,
+            metrics,
+        }
     }
 
     /// Returns the first success of `attempt`, or the last failure. `bytes` is the expected
@@ -144,6 +155,7 @@ impl Retrier {
             let now = self.clock.monotonic();
             self.metrics.attempt(operation, now.saturating_sub(begun), &result, &measure);
             self.outages.iter().for_each(|outages| outages.record(&result));
+            self.write_failures.record(operation, bytes, result.as_ref().err(), now);
             let error = match result {
                 Ok(value) => {
                     self.budget.earn();

@@ -3,13 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use async_trait::async_trait;
 use clew_model::UnixNanos;
 use clew_runtime::Clock;
-use object_store::ClientOptions;
-use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
-};
+use object_store::client::HttpResponse;
 use parking_lot::Mutex;
 
 /// The time of the latest response, extrapolated with the monotonic clock. Clones share it.
@@ -33,7 +29,7 @@ impl ServerTime {
         Some(UnixNanos(reported.0.saturating_add(since)))
     }
 
-    fn observe(&self, response: &HttpResponse) {
+    pub(crate) fn observe(&self, response: &HttpResponse) {
         let header = |name| response.headers().get(name)?.to_str().ok();
         // A cached response may have any date.
         if header("age").is_some() {
@@ -46,29 +42,6 @@ impl ServerTime {
         let since_epoch = reported.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let reported = UnixNanos::from_seconds(since_epoch.as_secs());
         *self.last.lock() = Some((reported, self.clock.monotonic()));
-    }
-}
-
-impl HttpConnector for ServerTime {
-    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let client = ReqwestConnector::default().connect(options)?;
-        Ok(HttpClient::new(DateTrackingClient { client, time: self.clone() }))
-    }
-}
-
-/// A client whose responses are checked for the time.
-#[derive(Debug)]
-struct DateTrackingClient {
-    client: HttpClient,
-    time: ServerTime,
-}
-
-#[async_trait]
-impl HttpService for DateTrackingClient {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let response = self.client.execute(request).await?;
-        self.time.observe(&response);
-        Ok(response)
     }
 }
 

@@ -53,7 +53,7 @@ impl MetastoreInner {
         let mut all = vec![own];
         all.extend(nodes.iter().map(|(_, clock)| *clock).chain(bucket));
         let agreed = if is_leader { agreed_time(&all) } else { self.time.leader_time(now) };
-        let has_other = has_heard || self.bucket.has_clock() || self.may_hear_others(now);
+        let has_other = has_heard || self.bucket.is_remote() || self.may_hear_others(now);
         ClockReadings { own, nodes, bucket, agreed, alone: is_leader && !has_other }
     }
 

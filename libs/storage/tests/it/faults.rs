@@ -374,3 +374,35 @@ async fn requests_share_the_wait_for_a_store_that_hangs() {
     fixture.time.advance(Duration::from_secs(3));
     assert_eq!(fixture.run(bucket.get_range(KEY, 0..3)).await.unwrap(), "all");
 }
+
+#[tokio::test]
+async fn an_outage_ends_although_the_store_stays_slow() {
+    let fixture = fixture();
+    let bucket = fixture.bucket.clone().with_outage_detection(Duration::from_secs(12), "health");
+    fixture.run(bucket.put_new(KEY, body())).await.unwrap();
+    for millis in [600_000; 3].into_iter().chain([3_300; 10]) {
+        fixture
+            .plan
+            .inject(BucketOperation::Get, StorageFault::Stall(Duration::from_millis(millis)));
+    }
+    let mut successes = Vec::new();
+    for _ in 0..5 {
+        successes.push(fixture.run(bucket.get_range(KEY, 0..3)).await.is_ok());
+        fixture.run(fixture.deps.clock.sleep(Duration::from_secs(10))).await;
+    }
+    assert_eq!((successes[0], successes[4]), (false, true));
+}
+
+#[tokio::test]
+async fn failed_probes_leave_one_object() {
+    let fixture = fixture();
+    for _ in 0..3 {
+        fixture.plan.inject(BucketOperation::Delete, StorageFault::Deny);
+        let error = fixture.run(fixture.bucket.probe("trial")).await.unwrap_err();
+        assert!(error.to_string().contains("does not delete objects"), "{error}");
+    }
+    assert_eq!(futures::StreamExt::count(fixture.bucket.list("trial")).await, 1);
+    assert!(fixture.bucket.write_failure().is_some());
+    fixture.run(fixture.bucket.probe("trial")).await.unwrap();
+    assert_eq!(fixture.bucket.write_failure(), None);
+}

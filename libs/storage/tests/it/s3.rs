@@ -203,8 +203,10 @@ async fn store_with(quirks: StoreQuirks) -> (FakeS3, Bucket) {
     let config = BucketConfig {
         endpoint: format!("http://{}", listener.local_addr().unwrap()),
         region: "eu-central-1".to_owned(),
-        access_key_id: "id".to_owned(),
+        // As they come from files.
+        access_key_id: "id\n".to_owned(),
         secret_access_key: "secret".to_owned().into(),
+        session_token: "t0ken\r\n".to_owned().into(),
         hedge_after: HumanDuration::seconds(0),
         ..BucketConfig::from_url("s3://traces")
     };
@@ -340,4 +342,50 @@ fn settings_override_the_environment() {
         .unwrap();
     let text = String::from_utf8_lossy(&run.stdout);
     assert!(run.status.success() && text.contains("1 passed"), "{text}");
+}
+
+async fn store_that_answers(status: &'static str, body: &'static str) -> Bucket {
+    store_with(StoreQuirks { always: Some((status, body)), ..StoreQuirks::default() }).await.1
+}
+
+#[tokio::test]
+async fn a_full_bucket_is_not_a_matter_of_credentials() {
+    for (status, body) in [
+        ("400 Bad Request", "<Code>XMinioAdminBucketQuotaExceeded</Code>"),
+        ("507 Insufficient Storage", "<Code>XMinioStorageFull</Code>"),
+        ("403 Forbidden", "<Code>QuotaExceeded</Code>"),
+    ] {
+        let bucket = store_that_answers(status, body).await;
+        let error = bucket.probe("trial").await.unwrap_err();
+        assert!(matches!(error, BucketError::Full { .. }), "{error}");
+        assert!(bucket.write_failure().unwrap().is_full);
+    }
+}
+
+#[tokio::test]
+async fn refusals_that_need_an_operator_are_denials() {
+    let expired = "<Code>ExpiredToken</Code><Message>t0ken</Message><Token-0>t0ken</Token-0>";
+    for (status, body, summary) in [
+        ("400 Bad Request", expired, "(ExpiredToken)"),
+        ("301 Moved Permanently", "<Code>PermanentRedirect</Code>", "bucket.region"),
+        ("409 Conflict", "<Code>ObjectLocked</Code>", "denies delete requests"),
+    ] {
+        let error = store_that_answers(status, body).await.delete(KEY).await.unwrap_err();
+        assert!(error.denial_summary().is_some_and(|text| text.contains(summary)), "{error}");
+        assert!(!error.to_string().contains("t0ken"), "{error}");
+    }
+}
+
+#[test]
+fn a_credential_with_two_lines_is_refused_without_quoting_it() {
+    let config = BucketConfig {
+        access_key_id: "first\nsecond".to_owned(),
+        secret_access_key: "secret".to_owned().into(),
+        ..BucketConfig::from_url("s3://traces")
+    };
+    let error = Bucket::open(&config, &Deps::system(1)).unwrap_err().to_string();
+    assert!(
+        error.contains("access_key_id contains a line break") && !error.contains("second"),
+        "{error}"
+    );
 }
