@@ -181,6 +181,19 @@ impl IngesterHandle {
         self.hosted.condition()
     }
 
+    /// Flushes the shards that this node leads.
+    ///
+    /// # Errors
+    /// [`IngesterError`] of the first shard that fails. The others are flushed all the same.
+    pub fn flush(&self) -> BoxFuture<'_, Result<(), IngesterError>> {
+        Box::pin(async move {
+            let mut shards = self.hosted.all();
+            shards.retain(|(_, shard)| shard.is_leading());
+            let results = join_all(shards.iter().map(|(_, shard)| shard.flush_now())).await;
+            results.into_iter().try_for_each(|watermark| watermark.map(drop))
+        })
+    }
+
     /// Transfers the leadership of every local shard to another node, if one accepts it, and stops
     /// taking part in elections as a candidate.
     pub fn step_down(&self) -> BoxFuture<'_, ()> {

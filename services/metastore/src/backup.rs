@@ -70,6 +70,17 @@ impl Metastore {
         }
     }
 
+    /// Makes a backup now, unless backups are turned off.
+    ///
+    /// # Errors
+    /// [`MetastoreError`] if this member does not lead, or the bucket fails.
+    pub async fn back_up_if_enabled(&self) -> Result<(), MetastoreError> {
+        if !self.0.backups.interval.is_zero() {
+            Box::pin(self.back_up()).await?;
+        }
+        Ok(())
+    }
+
     async fn back_up_if_due(&self) -> Result<(), MetastoreError> {
         let inner = &self.0;
         let known = *inner.backups.last.lock();

@@ -28,7 +28,7 @@ use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::ViewRequest;
 use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
 use clew_runtime::{Clock, Deps, ServiceError, StopToken, TaskSpawner};
-use clew_storage::{Bucket, BucketError, OwnershipCheck, RetryPolicy};
+use clew_storage::{Bucket, BucketError, OwnershipCheck, RetryPolicy, WriteFailure};
 use futures::TryStreamExt;
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -105,6 +105,8 @@ struct OwnershipState {
     refusal_logged_at: Option<Duration>,
     /// The start time and the summary of the latest check that the store denied.
     denial: Option<(Duration, String)>,
+    /// Why the latest probe has failed. Nothing is written before one has passed.
+    probe_error: Option<String>,
 }
 
 impl OwnershipState {
@@ -239,14 +241,30 @@ impl BucketOwnership {
         }
     }
 
-    /// Checks until the bucket is known to be the right one, so that a wrong one is reported even
-    /// if nothing is written.
+    /// Why this process cannot change the bucket, although it may be able to read it.
+    pub(crate) fn write_failure(&self) -> Option<WriteFailure> {
+        let probe_error = self.0.state.lock().probe_error.clone();
+        let of_probe = probe_error.map(|message| WriteFailure { is_full: false, message });
+        // A querier may have read-only credentials.
+        self.0.bucket.write_failure().or(of_probe).filter(|_| self.0.usage.writes)
+    }
+
+    /// Keeps the report on the bucket true even if nothing is written: checks until the bucket is known
+    /// to be the right one, and probes it for as long as it refuses changes.
     pub(crate) async fn run(self, stop: StopToken) {
-        while stop.run_until_stopped(self.check()).await.is_some_and(|found| found.is_err()) {
-            if stop.run_until_stopped(self.0.clock.sleep(CHECK_DELAY)).await.is_none() {
-                return;
+        let watch = async {
+            while self.check().await.is_err() {
+                self.0.clock.sleep(CHECK_DELAY).await;
             }
-        }
+            loop {
+                self.0.clock.sleep(CHECK_DELAY).await;
+                if self.write_failure().is_some() && self.check().await.is_ok() {
+                    // The bucket records the result.
+                    drop(Box::pin(self.0.bucket.probe(BucketMarker::PROBE_PREFIX)).await);
+                }
+            }
+        };
+        stop.run_until_stopped(watch).await;
     }
 }
 
@@ -271,7 +289,7 @@ impl OwnershipCheck for BucketOwnership {
                 done.has_checked_freshness = true;
             }
             if inner.usage.writes && !done.has_probed_store {
-                Box::pin(inner.bucket.probe(BucketMarker::PROBE_PREFIX)).await?;
+                Box::pin(inner.probe_store()).await?;
                 done.has_probed_store = true;
             }
             Ok(())
@@ -283,6 +301,17 @@ impl OwnershipCheck for BucketOwnership {
 }
 
 impl BucketOwnershipInner {
+    async fn probe_store(&self) -> Result<(), BucketError> {
+        match self.bucket.probe(BucketMarker::PROBE_PREFIX).await {
+            // Deletes have to go on, because they are what makes room.
+            Ok(()) | Err(BucketError::Full { .. }) => Ok(()),
+            Err(error) => {
+                self.state.lock().probe_error = Some(error.to_string());
+                Err(error)
+            }
+        }
+    }
+
     /// The result of another caller's check, if that began at or after `requested_at`.
     fn cached_verdict(&self, requested_at: Duration) -> Option<Result<(), BucketError>> {
         let (began, found) = self.state.lock().found.clone()?;

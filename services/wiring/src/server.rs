@@ -1,5 +1,7 @@
 //! What the roles of a process share, and how the process becomes ready, fails and shuts down.
 
+mod final_flush;
+
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -265,6 +267,7 @@ impl Server {
     async fn drain(&self) {
         let ShutdownStages { otlp, logs, background, api } = &self.platform.stages;
         otlp.end().await;
+        Box::pin(self.flush_if_alone()).await;
         // The shards' leaders are transferred first, since that needs the metastore.
         if let Some(ingester) = self.ingester() {
             ingester.step_down().await;

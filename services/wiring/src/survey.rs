@@ -43,8 +43,8 @@ const STALE_STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 const ELECTION_PATIENCE: Duration = Duration::from_secs(3);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_millis(500));
 
-/// An object store may respond with a whole page.
-const ERROR_CHARS_MAX: usize = 300;
+/// Enough for the request, and for the code and the start of the message of its response.
+const ERROR_CHARS_MAX: usize = 500;
 
 /// What a surveyor needs from the start of the process.
 pub(crate) struct SurveyorDeps {
@@ -103,6 +103,10 @@ impl Surveyor {
         self.0.is_ready.store(true, Ordering::Release);
     }
 
+    pub(crate) fn is_ready(&self) -> bool {
+        self.0.is_ready.load(Ordering::Acquire)
+    }
+
     pub(crate) fn record_heartbeat(&self) {
         *self.0.heartbeat_at.lock() = Some(self.0.deps.clock.monotonic());
     }
@@ -130,6 +134,7 @@ impl SurveyorInner {
         };
         let ingester = self.ingester.get();
         let condition = ingester.map(IngesterHandle::condition).unwrap_or_default();
+        let write_failure = ownership.as_ref().and_then(BucketOwnership::write_failure);
         NodeReport {
             node: node.clone(),
             starting: !self.is_ready.load(Ordering::Acquire),
@@ -137,6 +142,11 @@ impl SurveyorInner {
             replicas: ingester.map(IngesterHandle::reports).unwrap_or_default(),
             disk: disk_space(disk.as_deref()),
             bucket_error,
+            bucket_full: write_failure.as_ref().is_some_and(|failure| failure.is_full),
+            bucket_write_error: write_failure
+                .map(|failure| failure.message.chars().take(ERROR_CHARS_MAX).collect())
+                .unwrap_or_default(),
+            failing_transfers: condition.has_failing_transfers,
             head_full: condition.is_head_full,
             late_flush_seconds: condition.late_flush.map_or(0, |waited| waited.as_secs()),
             stopped_shards: condition.stopped_shards,

@@ -33,7 +33,7 @@ impl Assessment<'_> {
             outage,
             self.missing_role(RoleSet::DISTRIBUTOR, "distributor"),
             self.missing_role(RoleSet::QUERIER, "querier"),
-            self.failing_bucket(),
+            self.failing_bucket().or_else(|| self.unwritable_bucket()),
             self.stopped(),
             self.full_heads(),
             other,
@@ -42,6 +42,8 @@ impl Assessment<'_> {
             self.unreported_nodes(),
             self.full_disks(),
             self.late_flushes(),
+            self.failing_transfers(),
+            self.missing_compactor(),
         ];
         problems.into_iter().flatten().chain(self.upkeep()).collect()
     }
@@ -128,6 +130,43 @@ impl Assessment<'_> {
         let advice = "Repair the bucket, or the access to it. Until then, new spans wait in the \
                       logs, and are refused once the memory for them is full.";
         Some(ClusterProblem { error, ..problem(summary, advice, "ClewBucketErrors") })
+    }
+
+    fn unwritable_bucket(&self) -> Option<ClusterProblem> {
+        let nodes = non_empty(self.names(|node| !node.report.bucket_write_error.is_empty()))?;
+        let reports = self.survey.nodes.iter().map(|node| &node.report);
+        let report = reports
+            .max_by_key(|report| (report.bucket_full, !report.bucket_write_error.is_empty()))?;
+        let (summary, advice) = match report.bucket_full {
+            true => (
+                "the bucket is full".to_owned(),
+                "Raise its quota, or enlarge its volume. Do not delete objects by hand. Until there is \
+                 room, new spans wait in the logs, and are refused once the memory for them is full.",
+            ),
+            false => (
+                format!("the bucket refuses puts or deletes from {}", list(&nodes, "and")),
+                "Check the permissions, and the policies of the bucket.",
+            ),
+        };
+        let error = Some(report.bucket_write_error.clone());
+        Some(ClusterProblem { error, ..problem(summary, advice, "ClewBucketErrors") })
+    }
+
+    /// Only the leader of the metastore hears from a compactor without other roles.
+    fn missing_compactor(&self) -> Option<ClusterProblem> {
+        let running = self.names(|node| node.is_alive && node.roles.contains(RoleSet::COMPACTOR));
+        let advice = "Start a process with the role compactor. Until then, no block is merged, \
+                      expired or deleted.";
+        (self.survey.has_leader() && running.is_empty())
+            .then(|| problem("no compactor is running", advice, "ClewCompactionStuck"))
+    }
+
+    fn failing_transfers(&self) -> Option<ClusterProblem> {
+        let nodes = non_empty(self.names(|node| node.report.failing_transfers))?;
+        let summary = format!("hand-overs of shards keep failing on {}", list(&nodes, "and"));
+        let advice = "Each attempt delays writes. The log of the node names the replica that does \
+                      not take over: check its disk and its network.";
+        Some(problem(summary, advice, "ClewIngestSlowBurnFast"))
     }
 
     fn stopped(&self) -> Option<ClusterProblem> {

@@ -297,3 +297,42 @@ fn the_error_of_a_bucket_cannot_control_a_terminal() {
     let text = text(&cluster.verdict());
     assert!(text.contains("gone") && !text.contains('\u{1b}'), "{text}");
 }
+
+#[test]
+fn faults_that_only_hurt_later_degrade_the_cluster() {
+    type Fault = fn(&mut TestCluster);
+    let faults: [(Fault, &str); 4] = [
+        (
+            |cluster| cluster.report(1).bucket_write_error = "409".to_owned(),
+            "the bucket refuses puts or deletes from node-2",
+        ),
+        (
+            |cluster| {
+                cluster.report(0).bucket_write_error = "quota".to_owned();
+                cluster.report(0).bucket_full = true;
+            },
+            "the bucket is full",
+        ),
+        (
+            |cluster| cluster.report(2).failing_transfers = true,
+            "hand-overs of shards keep failing on node-3",
+        ),
+        (
+            |cluster| {
+                let roles = RoleSet::DISTRIBUTOR
+                    .with(RoleSet::INGESTER)
+                    .with(RoleSet::METASTORE)
+                    .with(RoleSet::QUERIER);
+                cluster.topology.nodes.iter_mut().for_each(|node| node.roles = roles);
+            },
+            "no compactor is running",
+        ),
+    ];
+    for (inject, summary) in faults {
+        let mut cluster = TestCluster::new(3);
+        inject(&mut cluster);
+        let verdict = cluster.verdict();
+        assert_eq!(verdict.headline, format!("Clew is degraded: {summary}."));
+        assert_eq!((verdict.writes, verdict.queries), (Availability::Full, Availability::Full));
+    }
+}

@@ -16,6 +16,8 @@ pub struct IngesterCondition {
     pub late_flush: Option<Duration>,
     /// The shards that have stopped because the catalog is older than their log.
     pub stopped_shards: u32,
+    /// Whether the leader transfers of a shard keep failing.
+    pub has_failing_transfers: bool,
 }
 
 impl HostedShards {
@@ -29,6 +31,9 @@ impl HostedShards {
         IngesterCondition {
             is_head_full: any.budget.exceeded().is_some(),
             late_flush: (waited > limit).then_some(waited),
+            has_failing_transfers: shards
+                .iter()
+                .any(|(_, shard)| shard.group.status().has_failing_transfers),
             stopped_shards: u32::try_from(any.metrics.shard.registering_stopped.get()).unwrap_or(0),
         }
     }

@@ -8,6 +8,7 @@ use clew_catalog::{
 use clew_model::{TenantId, UnixNanos};
 use clew_proto::metastore::v1 as proto;
 use clew_runtime::Deps;
+use clew_storage::{BucketOperation, FaultPlan, StorageFault};
 use proto::metastore_service_server::{MetastoreService, MetastoreServiceServer};
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
@@ -287,4 +288,28 @@ async fn a_node_without_a_disk_needs_the_newest_object_or_a_later_backup() {
     assert!(reason(fixture.check(OTHER, &copy).await).contains(&keys[1]));
     put(&copy, &BackupKey { revision, random: 1 }.to_string()).await;
     fixture.check(OTHER, &copy).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_node_starts_on_a_full_bucket_and_deletes() {
+    let (mut fixture, faults) = (Fixture::new(), FaultPlan::new());
+    let keys = [fixture.flush().await];
+    let bucket = copy_of(&fixture, &keys).await.with_faults(&faults, &fixture.deps.clock);
+    (0..100).for_each(|_| faults.inject(BucketOperation::Put, StorageFault::Full));
+    let owner = fixture.owner(FIRST, &bucket);
+    owner.check().await.unwrap();
+    assert!(owner.denial().is_none() && owner.write_failure().unwrap().is_full);
+    bucket.owned_by(Arc::new(owner)).delete(&keys[0]).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_probe_that_fails_for_any_reason_is_reported_until_one_passes() {
+    let (fixture, faults) = (Fixture::new(), FaultPlan::new());
+    let bucket = copy_of(&fixture, &[]).await.with_faults(&faults, &fixture.deps.clock);
+    (0..2).for_each(|_| faults.inject(BucketOperation::Delete, StorageFault::FailBefore));
+    let owner = fixture.owner(FIRST, &bucket);
+    owner.check().await.unwrap_err();
+    assert!(owner.ping().await.is_ok() && owner.write_failure().is_some());
+    owner.check().await.unwrap();
+    assert_eq!(owner.write_failure(), None);
 }
