@@ -14,10 +14,12 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 54] = [
+pub const INJECTED_BUGS: [(&str, &str); 56] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
+    ("bug::proposal_outlives_term", "a former leader waits for ever for the outcome of a proposal"),
+    ("bug::leaves_take_all_memory", "leaves grow until none of them has the memory to finish"),
     ("bug::no_compare_and_set", "a flush is registered wherever it begins"),
     ("bug::seal_too_far", "a flush is registered for more than it holds"),
     ("bug::cut_without_flushed", "a query misses the segments that were flushed since its cut"),

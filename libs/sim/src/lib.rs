@@ -33,6 +33,7 @@ mod node;
 mod noisy_tenant;
 mod outage;
 mod pins;
+mod quiet_period;
 mod raft_link;
 mod restore;
 mod run;

@@ -117,6 +117,7 @@ impl SimNode {
 pub(crate) struct ProcessProbe {
     pub(crate) server: Option<Arc<Server>>,
     pub(crate) metrics: Option<MetricsRegistry>,
+    pub(crate) reads: Option<MemoryBudget>,
     pub(crate) ready: bool,
     /// Why it ended by itself.
     pub(crate) ended: Option<Result<(), String>>,
@@ -164,8 +165,8 @@ impl RunningProcess {
         (count("error"), count("superseded"))
     }
 
-    /// A counter's value, 0 if it has none.
-    fn count(&self, name: &str) -> u64 {
+    /// The value of a counter or a gauge, 0 if it has none.
+    pub(crate) fn count(&self, name: &str) -> u64 {
         let text = self.probe.lock().metrics.as_ref().and_then(|metrics| metrics.render().ok());
         let text = text.unwrap_or_default();
         let value = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok();
@@ -195,6 +196,7 @@ impl RunningProcess {
 async fn run(node: SimNode, env: NodeEnvironment, own: RunningProcess) -> Result<(), StartupError> {
     let (config, deps) = (node.config(&env), node.deps(&env, own.process.rng()));
     own.probe.lock().metrics = Some(deps.metrics.clone());
+    own.probe.lock().reads = Some(deps.reads.clone());
     let platform = node.platform(&env, &config, &deps);
     let server = Arc::new(clew_wiring::build(config.clone(), deps, platform).await?);
     own.probe.lock().server = Some(server.clone());

@@ -30,6 +30,7 @@ use crate::log_records::{self, LogLedger, has_logs};
 use crate::network::{HostName, SimNetwork};
 use crate::node::{NodeEnvironment, SimNode, client_clock};
 use crate::pins::{PinLedger, has_pins};
+use crate::quiet_period::QuietPeriod;
 use crate::restore::{RestoreScenario, has_restore};
 use crate::sampled_calls::has_sampled_calls;
 use crate::slo::has_slo;
@@ -320,7 +321,7 @@ impl Simulation {
             self.journal.violation("harness", format_args!("a client panicked: {panic}"));
         }
         if self.journal.is_clean() {
-            self.check_final_state(options).await;
+            self.check_final_state(options, &chaos).await;
         }
         if self.journal.is_clean() && has_restore(options.seed, options.layout) {
             let Simulation { cluster, actors, metastore, .. } = &*self;
@@ -355,7 +356,7 @@ impl Simulation {
     }
 
     /// The final checks, after the cluster has healed.
-    async fn check_final_state(&mut self, options: &SimOptions) {
+    async fn check_final_state(&mut self, options: &SimOptions, chaos: &FaultInjector) {
         let late: Vec<&str> = self.unhealthy_nodes().iter().map(|node| &*node.name).collect();
         if !late.is_empty() {
             self.journal.violation("heal", format_args!("not well: {}", late.join(",")));
@@ -380,6 +381,8 @@ impl Simulation {
                 self.actors.check_noisy_tenant(querier).await;
             }
         }
+        // Later scenarios restart the nodes, which would hide what they have leaked.
+        Box::pin(QuietPeriod { cluster: &self.cluster, actors: &self.actors, chaos }.check()).await;
         Box::pin(self.actors.check_span_parts(&self.cluster)).await;
         Box::pin(self.actors.check_long_outage(&self.cluster)).await;
         if has_sampled_calls(options.seed) {

@@ -17,7 +17,7 @@ use crate::chaos::FaultInjector;
 use crate::node::SimNode;
 
 /// The minimum number of ingesters, since a shard has three replicas.
-const INGESTERS_MIN: usize = 3;
+pub(crate) const INGESTERS_MIN: usize = 3;
 
 /// Shards that come with a new map.
 const MORE_SHARDS: u32 = 2;
@@ -107,7 +107,7 @@ impl FaultInjector {
     }
 
     /// Whether a node has no replicas, and none are assigned to it.
-    fn is_empty(&self, node: &SimNode) -> bool {
+    pub(crate) fn is_empty(&self, node: &SimNode) -> bool {
         let looked = self.cluster.with_newest_catalog(|state| {
             let own: BTreeSet<ReplicaId> = state
                 .replicas()
@@ -137,7 +137,7 @@ impl FaultInjector {
     }
 
     /// Applies a command to the catalog, with retries.
-    async fn apply_command<R: CatalogRequest>(
+    pub(crate) async fn apply_command<R: CatalogRequest>(
         &self,
         request: impl Fn() -> R,
     ) -> Option<R::Response> {

@@ -39,11 +39,13 @@ fn cheapest_options(name: &str) -> &'static str {
         | "rollup_of_deleted"
         | "skeletons_overlap" => "--layout single --seconds 20 --from 2",
         "detached_is_orphan" | "logs_outlive_deletion" => "--layout single",
-        "deletion_spares_evidence" => "--layout single --seconds 5",
+        "deletion_spares_evidence" | "leaves_take_all_memory" => "--layout single --seconds 5",
         "watcher_forgets" | "wait_for_bucket" => "--layout single --seconds 5 --from 3",
         "slo_forgets" => "--layout single --seconds 20 --from 5",
         "thinned_is_whole" | "sample_parts" | "parts_within_horizon" => "--layout single",
-        "restore_without_pause" | "turns_in_order" => "--layout separate --seconds 5",
+        "proposal_outlives_term" | "restore_without_pause" | "turns_in_order" => {
+            "--layout separate --seconds 5"
+        }
         _ => "--layout separate",
     }
 }
