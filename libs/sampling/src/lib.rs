@@ -7,6 +7,7 @@
 //!   smaller ratio keeps a subset of what a larger one has kept.
 //! - [`SamplingFloor`]: sees all traces first, and raises the ratio of rare requests, so that some
 //!   of them are kept.
+//! - [`TopSpan`]: names the request of a trace whose root is missing.
 //! - [`SamplingBudget`]: chooses a ratio so that the kept traces fit into a number of bytes.
 //! - [`WholeTraceFacts`]: the summary of a trace, which is often enough to evaluate the rules.
 //! - [`TraceSample`]: forecasts what rules would keep, and proposes rules for a target.
@@ -22,6 +23,7 @@ mod proposal;
 mod rule;
 mod rules;
 mod sample;
+mod top_span;
 
 pub use self::budget::{DailyUsage, SamplingBudget};
 pub use self::classes::TraceClass;
@@ -32,6 +34,7 @@ pub use self::order::RuleWarning;
 pub use self::rule::{SamplingRule, SamplingRuleError, format_age};
 pub use self::rules::{RULES_MAX, SamplingRuleSet, TenantSamplingRules};
 pub use self::sample::{SampledTrace, SpanMatcher, TraceSample};
+pub use self::top_span::TopSpan;
 pub use keep_ratio::{KeepRatio, TraceHash};
 
 #[cfg(test)]

@@ -21,6 +21,9 @@ use crate::sample::{Endpoint, EndpointTraces, TraceCategory, TraceSample};
 const THINNING_BYTES_MAX: usize = 8 << 10;
 const PROTECTING_BYTES_MAX: usize = 3 << 10;
 
+/// The condition for spans that no chain of parents connects to a root.
+const WITHOUT_ROOT: &str = "nestedSetParent = 0";
+
 /// The lowest share that is proposed. Weights would get too large to estimate anything.
 const PERCENT_MIN: u32 = 1;
 
@@ -156,14 +159,19 @@ impl TraceSample<'_> {
     /// `None` if a name has a secret, which the catalog must not store.
     fn condition(&self, endpoint: &Endpoint, own: &EndpointTraces) -> Option<String> {
         let Endpoint { root_service, service, operation, .. } = endpoint;
-        if [root_service, service, operation].iter().any(|name| find_secret("", name).is_some()) {
+        if root_service
+            .iter()
+            .chain([service, operation])
+            .any(|name| find_secret("", name).is_some())
+        {
             return None;
         }
         let has_its_name = |at: &usize| {
             let name = self.traces[*at].summary.root_name.as_deref();
             name.is_some_and(|name| without_ids(name) == **operation)
         };
-        let is_named_by_root = root_service == service && own.positions.iter().all(has_its_name);
+        let is_named_by_root =
+            root_service.as_ref() == Some(service) && own.positions.iter().all(has_its_name);
         let pattern = id_pattern(operation);
         // Compactors know the root of a trace without reading its spans.
         let mut name = match &pattern {
@@ -176,7 +184,10 @@ impl TraceSample<'_> {
             name = name.replace(".+", "[^/ ]+");
         }
         let service = (!is_named_by_root).then(|| service_equals(service));
-        let root = equals("trace:rootService", root_service);
+        let root = match root_service {
+            Some(root_service) => equals("trace:rootService", root_service),
+            None => WITHOUT_ROOT.to_owned(),
+        };
         Some(all_of([root].into_iter().chain(service).chain([name])))
     }
 }

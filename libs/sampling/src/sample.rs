@@ -24,7 +24,7 @@ pub struct SampledTrace {
     pub summary: TraceSummary,
     /// The size of its spans and log records, without resources, which blocks store only once.
     pub bytes: u64,
-    /// `None` if its root is missing.
+    /// `None` if its root is missing, and no entry span [stands in](crate::TopSpan) for it.
     pub class: Option<RequestClass>,
 }
 
@@ -35,7 +35,8 @@ pub type SpanMatcher<'a> = &'a dyn Fn(&Query, &[usize]) -> Vec<Option<bool>>;
 /// A request class in all environments and namespaces, with the service at which its traces begin.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Endpoint {
-    pub(crate) root_service: Arc<str>,
+    /// `None` if the roots are missing.
+    pub(crate) root_service: Option<Arc<str>>,
     pub(crate) service: Arc<str>,
     pub(crate) operation: Arc<str>,
     /// Whether its requests are health checks or polling.
@@ -82,7 +83,7 @@ impl SampledTrace {
     fn endpoint(&self) -> Option<Endpoint> {
         let class = self.class.as_ref()?;
         Some(Endpoint {
-            root_service: self.summary.root_service.clone()?,
+            root_service: self.summary.root_service.clone(),
             service: Arc::clone(&class.service.name),
             operation: Arc::clone(&class.operation),
             is_background: class.kind.is_background(),

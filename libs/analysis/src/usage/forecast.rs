@@ -15,7 +15,7 @@ use clew_rollup::{
 };
 use clew_runtime::{ServiceError, memory_budget};
 use clew_sampling::{
-    SampleForecast, SampledTrace, SamplingRuleError, SamplingRuleSet, TenantSamplingRules,
+    SampleForecast, SampledTrace, SamplingRuleError, SamplingRuleSet, TenantSamplingRules, TopSpan,
     TraceSample,
 };
 use clew_traceql::Query;
@@ -182,10 +182,16 @@ fn describe_traces(traces: &[Trace], options: RollupOptions) -> Vec<SampledTrace
             _ => None,
         })
     };
-    let describe = |trace: &Trace| SampledTrace {
-        summary: trace.summary(),
-        bytes: trace.spans.iter().map(|span| span.bytes.len() as u64).sum(),
-        class: request_class(trace),
+    let describe = |trace: &Trace| {
+        let summary = trace.summary();
+        let class = match summary.root_name {
+            Some(_) => request_class(trace),
+            None => TopSpan::find(trace)
+                .filter(|top| top.is_entry)
+                .and_then(|top| request_class(&top.rooted_trace())),
+        };
+        let bytes = trace.spans.iter().map(|span| span.bytes.len() as u64).sum();
+        SampledTrace { summary, bytes, class }
     };
     traces.iter().map(describe).collect()
 }

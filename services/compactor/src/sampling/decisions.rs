@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use clew_model::{Trace, TraceId};
 use clew_sampling::{
-    FloorCandidate, KeepRatio, SamplingBudget, SamplingFloor, TenantSamplingRules, TraceClass,
-    TraceHash,
+    FloorCandidate, KeepRatio, SamplingBudget, SamplingFloor, TenantSamplingRules, TraceHash,
 };
 
 use super::budget::allot_spans;
@@ -15,7 +14,7 @@ use super::neighbours::{Neighbours, search_neighbours};
 use super::rule_evaluator::{AgeRules, RuleVerdict};
 use super::split_traces::{SplitTraceCounts, count_split_traces};
 use super::tenant_job::TenantJob;
-use super::traces::{TraceRecord, TraceStatus};
+use super::traces::{RootNames, TraceRecord, TraceStatus};
 use crate::CompactorError;
 use crate::context::compute;
 
@@ -115,8 +114,18 @@ async fn find_rules(
     };
     let (mut traces, mut verdicts) = compute(job.context, by_records).await?;
     let log_blocks = open_log_blocks(job, &neighbours.blocks, &traces).await?;
-    let needs_spans =
-        |at: &usize| traces[*at].should_evaluate() && verdicts[*at] == RuleVerdict::Unknown;
+    let has_floor = sampling_floor(job).traces_per_class > 0;
+    let needs_spans = |at: &usize| match verdicts[*at] {
+        _ if !traces[*at].should_evaluate() => false,
+        RuleVerdict::Unknown => true,
+        // The floor needs a name for the request, and trace tables only have those of roots.
+        RuleVerdict::Rule(rule) => {
+            let rule = rule.and_then(|number| job.rules.get(number));
+            let keeps_a_share =
+                rule.is_some_and(|rule| rule.removes() && rule.keep_ratio != KeepRatio::NONE);
+            has_floor && keeps_a_share && !traces[*at].has_root()
+        }
+    };
     for batch in into_batches(&traces, (0..traces.len()).filter(needs_spans)) {
         let ids: Vec<TraceId> = batch.iter().map(|index| traces[*index].id).collect();
         let mut parts = Vec::new();
@@ -128,9 +137,11 @@ async fn find_rules(
         let by_spans = move || {
             parts.sort_by_key(|part| part.id);
             let mut parts = parts.into_iter().peekable();
+            let mut names = RootNames::default();
             for (index, id) in batch.into_iter().zip(ids) {
                 let fragments = std::iter::from_fn(|| parts.next_if(|part| part.id == id));
                 let Some(mut trace) = Trace::merge(fragments) else { continue };
+                traces[index].find_top_span(&trace, &mut names);
                 if let Some(carriers) = logs.get(&id) {
                     trace.append_logs(carriers);
                 }
@@ -197,8 +208,7 @@ fn select_traces(
         if !trace.should_evaluate() || *keep_ratio == KeepRatio::NONE {
             return None;
         }
-        let (class, hash) =
-            (TraceClass::from_trace(&trace.facts())?, TraceHash::from_trace_id(&trace.id));
+        let (class, hash) = (trace.class()?, TraceHash::from_trace_id(&trace.id));
         Some(FloorCandidate { index, class, hash, keep_ratio: *keep_ratio, weight: trace.weight })
     };
     let mut candidates: Vec<FloorCandidate> =

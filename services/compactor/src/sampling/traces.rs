@@ -7,8 +7,8 @@ use std::sync::Arc;
 use clew_block::TraceEntry;
 use clew_catalog::JobSpec;
 use clew_model::trace::TraceSummary;
-use clew_model::{TimeInterval, TraceId};
-use clew_sampling::WholeTraceFacts;
+use clew_model::{TimeInterval, Trace, TraceId};
+use clew_sampling::{TopSpan, TraceClass, WholeTraceFacts};
 
 use crate::CompactorError;
 use crate::context::{MergeContext, compute};
@@ -30,6 +30,9 @@ pub(super) struct TraceRecord {
     /// How many traces it stands for so far.
     pub(super) weight: f32,
     root: Option<Arc<RootName>>,
+    /// Stands in for a missing root in the class of the trace. Rules do not see it, because they
+    /// must match what a search finds.
+    top_span: Option<Arc<RootName>>,
     has_errors: bool,
     /// Its fragments have different roots, so the spans are needed to tell which one counts.
     pub(super) has_several_roots: bool,
@@ -77,6 +80,7 @@ impl TraceRecord {
             total_spans: entry.extent().spans,
             weight: entry.weight().max(1.0),
             root: root.map(|root| names.intern(root)),
+            top_span: None,
             has_errors: entry.errors() > 0,
             has_several_roots: false,
             status: TraceStatus::Undecided,
@@ -113,6 +117,21 @@ impl TraceRecord {
             errors: self.has_errors,
             root: self.root.as_deref().map(|(service, name)| (&**service, &**name)),
         }
+    }
+
+    /// Gives a trace without a root its class.
+    pub(super) fn find_top_span(&mut self, trace: &Trace, names: &mut RootNames) {
+        if !self.has_root() {
+            let top = TopSpan::find(trace);
+            self.top_span = top.map(|top| names.intern((top.service.into(), top.name.into())));
+        }
+    }
+
+    /// `None` if neither its root nor its top span is known.
+    pub(super) fn class(&self) -> Option<TraceClass> {
+        let (service, name) = self.root.as_deref().or(self.top_span.as_deref())?;
+        let root = Some((&**service, &**name));
+        TraceClass::from_trace(&WholeTraceFacts { root, ..self.facts() })
     }
 
     pub(super) fn has_root(&self) -> bool {

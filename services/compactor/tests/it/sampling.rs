@@ -338,3 +338,36 @@ async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
     assert_eq!((found.spans.len(), found.counted), (0, spans.count() as u64));
     assert_eq!(found.options, [RollupOptions::legacy(false)]);
 }
+
+#[tokio::test]
+async fn rare_requests_stay_with_and_without_roots() {
+    const RARE: [&str; 5] = ["refund", "export", "reset", "invite", "close"];
+    let mut kept = Vec::new();
+    for parent in [0, 9] {
+        let sampling = SamplingAges { common: vec![6 * HOUR], ..SamplingAges::default() };
+        let mut fixture = Fixture::with(CompactionOptions { sampling, ..options() });
+        fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::SAMPLING_ACROSS_BLOCKS });
+        let mut spans = Vec::new();
+        for (id, name) in (1..=100).zip(RARE.into_iter().chain(std::iter::repeat("browse"))) {
+            let top = TestSpan { id: 2, parent, name, fails: false, flush: 0 };
+            let child = TestSpan { id: 1, parent: 2, name: "middle", ..top };
+            spans.extend([top, child].map(|span| (TraceId([id; 16]), span)));
+        }
+        flush(&mut fixture, spans.iter().map(|pair| (&pair.0, &pair.1))).await;
+        let ahead = u64::try_from((7 * HOUR).as_nanos()).unwrap();
+        fixture.metastore.ahead.store(ahead, Ordering::Relaxed);
+        let rules = vec!["keep 5% after 6h".to_owned()];
+        let stop = fixture.start(CompactorConfig {
+            poll_interval: HumanDuration::millis(2),
+            sampling: SamplingConfig { rules, ..SamplingConfig::default() },
+            ..CompactorConfig::default()
+        });
+        fixture.settle().await;
+        stop.stop();
+        let weights = read_bucket(&fixture).await.weights;
+        assert!((1..=5).all(|id| weights.contains_key(&TraceId([id; 16]))), "parent {parent}");
+        assert!(weights.len() < 30, "{weights:?}");
+        kept.push(weights);
+    }
+    assert_eq!(kept[0], kept[1]);
+}

@@ -11,7 +11,7 @@ use clew_proto::metastore::v1::SamplingRequest;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_runtime::ServiceError;
 use clew_runtime::units::HumanDuration;
-use clew_sampling::{SamplingRuleSet, TenantSamplingRules};
+use clew_sampling::{SamplingRuleSet, TenantSamplingRules, TopSpan};
 use tonic::Code;
 
 use super::analyse::ratio;
@@ -205,8 +205,10 @@ impl SamplingPreview {
             }
         }
         let TraceSummary { root_service, root_name, error_count, .. } = trace.summary();
-        let name = |name: Option<std::sync::Arc<str>>| escape(name.as_deref().unwrap_or("-"));
-        let kind = (name(root_service), name(root_name), error_count > 0);
+        let root = root_service.as_deref().zip(root_name.as_deref());
+        let top = root.or_else(|| TopSpan::find(trace).map(|top| (top.service, top.name)));
+        let (service, name) = top.unwrap_or(("-", "-"));
+        let kind = (escape(service), escape(name), error_count > 0);
         let (all, kept) = self.kinds.entry(kind).or_default();
         all.add(trace);
         if stays {
