@@ -8,6 +8,11 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Identity, NoProxy, Proxy};
 use tokio::sync::OnceCell;
 
+use crate::credentials::SentCredentials;
+
+/// The rest of an error response is dropped, so that it need not be searched for credentials.
+const ERROR_BYTES_MAX: usize = 1 << 20;
+
 /// Addresses of this machine, which mean another machine to a proxy.
 const LOOPBACK: &str = "localhost,127.0.0.0/8,::1,0.0.0.0,::";
 
@@ -22,11 +27,12 @@ pub enum ProxyPolicy {
 }
 
 #[allow(clippy::disallowed_methods, reason = "these variables are a convention, not settings")]
+fn variable(name: &str) -> Option<String> {
+    let value = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    value(name).or_else(|| value(&name.to_ascii_lowercase()))
+}
+
 fn proxies_from_environment() -> Vec<Proxy> {
-    let variable = |name: &str| {
-        let value = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        value(name).or_else(|| value(&name.to_ascii_lowercase()))
-    };
     let excluded = variable("NO_PROXY").unwrap_or_default();
     if excluded.split(',').any(|host| host.trim() == "*") {
         return Vec::new();
@@ -98,7 +104,31 @@ impl BufferedResponse {
     }
 }
 
-/// Sends a request and reads the response.
+/// Sends a request, and adds its credentials and those of proxies to `credentials`. Whatever is
+/// quoted from the response must be redacted with them.
+///
+/// # Errors
+/// There is no response. The URL in the error lacks its query, which may hold a token.
+pub async fn execute(
+    request: reqwest::RequestBuilder,
+    credentials: &mut SentCredentials,
+) -> Result<reqwest::Response, reqwest::Error> {
+    let (client, request) = request.build_split();
+    let request = request.map_err(reqwest::Error::without_url)?;
+    // By now, a login in the URL has become a sensitive header.
+    credentials.add_headers(request.headers());
+    for proxy in ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"].into_iter().filter_map(variable) {
+        credentials.add_userinfo(&proxy);
+    }
+    client.execute(request).await.map_err(|mut error| {
+        if let Some(url) = error.url_mut() {
+            url.set_query(None);
+        }
+        error
+    })
+}
+
+/// Sends a request and reads the response. Credentials are removed from the body of an error.
 ///
 /// # Errors
 /// A message for users: there is no response, or it is larger than `bytes_max`.
@@ -106,7 +136,8 @@ pub async fn send(
     request: reqwest::RequestBuilder,
     bytes_max: usize,
 ) -> Result<BufferedResponse, String> {
-    let mut response = request.send().await.map_err(|error| causes(&error))?;
+    let mut credentials = SentCredentials::default();
+    let mut response = execute(request, &mut credentials).await.map_err(|error| causes(&error))?;
     let status = response.status().as_u16();
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(|error| causes(&error))? {
@@ -114,6 +145,11 @@ pub async fn send(
             return Err(format!("the response is larger than {bytes_max} bytes"));
         }
         body.extend_from_slice(&chunk);
+    }
+    if !response.status().is_success() {
+        body.truncate(ERROR_BYTES_MAX);
+        let redacted = credentials.redact(&String::from_utf8_lossy(&body));
+        body = redacted.into_bytes();
     }
     Ok(BufferedResponse { status, headers: std::mem::take(response.headers_mut()), body })
 }

@@ -31,7 +31,7 @@ const RESERVED_HEADERS: [&str; 8] = [
 #[async_trait]
 pub trait HttpClient: Send + Sync {
     /// Posts `body` to a URL and waits for the response. Neither the response nor the error
-    /// contains the values of headers that are marked as sensitive.
+    /// contains the values of headers that are marked as sensitive, or the credentials in the URL.
     ///
     /// # Errors
     /// Why the request did not reach the intended server: there was no response, or only one from a

@@ -6,7 +6,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clew_client::http::causes;
+use clew_client::credentials::SentCredentials;
+use clew_client::http::{causes, execute};
 use clew_client::port::RequiredPort;
 use clew_export::{ExportFormat, INCOMPLETE_MARKER};
 use clew_runtime::Clock;
@@ -127,11 +128,13 @@ async fn download(
     parameters
         .extend(range.iter().chain(&scope).map(|(name, text)| (name.as_str(), text.as_str())));
     let request = client.request(Method::GET, "/api/export", &parameters);
-    let mut response = request.send().await.map_err(|error| causes(&error))?;
+    let mut credentials = SentCredentials::default();
+    let mut response = execute(request, &mut credentials).await.map_err(|error| causes(&error))?;
     RequiredPort::API.check(response.headers()).map_err(|error| client.with_address(&error))?;
     let status = response.status().as_u16();
     if status != 200 {
-        return Err(describe_error(status, &read_error(response).await, &args.api.caller));
+        let text = credentials.redact(&read_error(response).await);
+        return Err(describe_error(status, &text, &args.api.caller));
     }
     // The login page of a proxy also has the status 200.
     let content_type = response.headers().get("content-type").and_then(|value| value.to_str().ok());

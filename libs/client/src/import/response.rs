@@ -10,7 +10,8 @@ use clew_model::wire::{ProtobufField, ProtobufReader};
 use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use reqwest::{RequestBuilder, StatusCode};
 
-use crate::http::causes;
+use crate::credentials::SentCredentials;
+use crate::http::{causes, execute};
 
 /// The longest message of a server that is passed on, in characters.
 const MESSAGE_CHARS_MAX: usize = 1_000;
@@ -62,12 +63,16 @@ impl PushResponse {
         const TIMEOUT: Duration = Duration::from_secs(120);
         let failed = |error: reqwest::Error| PushFailure::without_response(causes(&error));
         let request = request.header(CONTENT_TYPE, Self::PROTOBUF).timeout(TIMEOUT).body(body);
-        let mut response = request.send().await.map_err(failed)?;
+        let mut credentials = SentCredentials::default();
+        let mut response = execute(request, &mut credentials).await.map_err(failed)?;
         let mut body = Vec::new();
         while body.len() < Self::BODY_BYTES_MAX
             && let Some(chunk) = response.chunk().await.map_err(failed)?
         {
             body.extend_from_slice(&chunk);
+        }
+        if !response.status().is_success() {
+            credentials.mask(&mut body);
         }
         Ok(PushResponse { status: response.status(), headers: response.headers().clone(), body })
     }

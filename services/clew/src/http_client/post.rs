@@ -5,7 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clew_client::http::{LazyClient, causes};
+use clew_client::credentials::SentCredentials;
+use clew_client::http::{LazyClient, causes, execute};
 use clew_querier::{HttpClient, HttpResponse};
 use clew_runtime::Clock;
 use http::{HeaderMap, HeaderName, StatusCode, header};
@@ -14,10 +15,10 @@ use reqwest::{Response, Url};
 /// The longest text of a response that is kept.
 const TEXT_BYTES_MAX: usize = 1_024;
 
-const REDIRECTS_MAX: usize = 10;
+/// More is read than kept, because a secret that is cut short may not be recognised.
+const READ_BYTES_MAX: usize = 16 << 10;
 
-/// Shorter words of a header are no secrets, and hiding them would garble messages.
-const SECRET_BYTES_MIN: usize = 4;
+const REDIRECTS_MAX: usize = 10;
 
 const ADVICE: &str = "check the URL and the credentials";
 
@@ -36,12 +37,10 @@ impl HttpClient for ReqwestClient {
         body: Bytes,
     ) -> Result<HttpResponse, String> {
         let url = Url::parse(url).map_err(|error| format!("invalid URL: {error}"))?;
-        let secrets = secrets_in(&url, &headers);
-        let hide = |text: String| {
-            secrets.iter().fold(text, |text, secret| text.replace(secret, "<secret>"))
-        };
-        let posted = self.deliver(url, headers, body).await.map_err(hide)?;
-        Ok(HttpResponse { text: hide(posted.text), ..posted })
+        let mut credentials = SentCredentials::default();
+        credentials.add_url_tokens(&url);
+        let posted = self.deliver(url, headers, body, &mut credentials).await;
+        posted.map_err(|reason| credentials.redact(&reason))
     }
 }
 
@@ -55,11 +54,12 @@ impl ReqwestClient {
         mut url: Url,
         mut headers: HeaderMap,
         body: Bytes,
+        credentials: &mut SentCredentials,
     ) -> Result<HttpResponse, String> {
         let client = self.client.get().await?;
         for redirects in 0..=REDIRECTS_MAX {
             let request = client.post(url.clone()).headers(headers.clone()).body(body.clone());
-            let response = request.send().await.map_err(|error| {
+            let response = execute(request, credentials).await.map_err(|error| {
                 format!("{}: {}", without_secrets(&url), causes(&error.without_url()))
             })?;
             if response.status().is_redirection() {
@@ -72,10 +72,11 @@ impl ReqwestClient {
             }
             let (status, retry_after) = (response.status(), self.retry_after(response.headers()));
             let text = read_text(response).await;
-            if status.is_success() && is_web_page(&text, redirects > 0) {
+            if status.is_success() && is_web_page(truncate(&text), redirects > 0) {
                 let url = without_secrets(&url);
                 return Err(format!("{url} is a web page, such as a login page: {ADVICE}"));
             }
+            let text = truncate(&credentials.redact(&text)).to_owned();
             return Ok(HttpResponse { status, retry_after, text });
         }
         Err(format!("more than {REDIRECTS_MAX} redirects: {ADVICE}"))
@@ -135,10 +136,10 @@ fn is_web_page(text: &str, is_redirected: bool) -> bool {
 
 async fn read_text(mut response: Response) -> String {
     let mut text = Vec::new();
-    while text.len() < TEXT_BYTES_MAX
+    while text.len() < READ_BYTES_MAX
         && let Ok(Some(part)) = response.chunk().await
     {
-        text.extend_from_slice(&part[..part.len().min(TEXT_BYTES_MAX - text.len())]);
+        text.extend_from_slice(&part[..part.len().min(READ_BYTES_MAX - text.len())]);
     }
     String::from_utf8_lossy(&text).trim().to_owned()
 }
@@ -148,11 +149,6 @@ fn without_secrets(url: &Url) -> String {
     format!("{}{}", url.origin().ascii_serialization(), url.path())
 }
 
-/// What must not be logged if a server repeats it in its response: the last word of each sensitive
-/// header, which leaves out schemes such as `Bearer`, and the password in the URL.
-fn secrets_in(url: &Url, headers: &HeaderMap) -> Vec<String> {
-    let sensitive = headers.values().filter(|value| value.is_sensitive());
-    let tokens = sensitive.filter_map(|value| value.to_str().ok()?.split_whitespace().next_back());
-    let secrets = tokens.chain(url.password()).filter(|secret| secret.len() >= SECRET_BYTES_MIN);
-    secrets.map(str::to_owned).collect()
+fn truncate(text: &str) -> &str {
+    (0..=TEXT_BYTES_MAX).rev().find_map(|end| text.get(..end)).unwrap_or_default()
 }

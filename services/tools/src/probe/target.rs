@@ -88,6 +88,7 @@ pub(super) async fn get_ready(base: &Url, login: &LoginArgs, clock: &Clock) -> R
     let client =
         build_client(Policy::default(), ProxyPolicy::Direct, login.certificate.as_deref())?;
     let result = clock.timeout(READY_TIMEOUT, client.get(address.clone()).send()).await;
+    let address = api_client::without_credentials(&address);
     let response = result.ok_or_else(|| format!("no response from {address}"))?;
     let response = response.map_err(|error| causes(&error))?;
     RequiredPort::API.check(response.headers())?;
