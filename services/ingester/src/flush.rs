@@ -27,7 +27,7 @@ use crate::append::crash_point;
 use crate::head::HeadSegment;
 use crate::overflow::TenantOverflow;
 use crate::sections::SectionBytes;
-use crate::shard::{LeadershipEnd, Shard, log_position};
+use crate::shard::{FlushDependency, LeadershipEnd, Shard, log_position};
 use crate::split::RecentFlush;
 
 /// Delays before a failed step is repeated.
@@ -82,8 +82,11 @@ impl Shard {
     ) -> Result<Option<LeadershipEnd>, IngesterError> {
         let Some(mut through) = segment.last_entry() else { return Ok(None) };
         crash_point("flush::sealed");
+        self.set_flush_dependency(FlushDependency::Filters);
         self.mark_late_traces(segment).await;
+        self.set_flush_dependency(FlushDependency::Probes);
         self.mark_moved_traces(segment).await?;
+        self.set_flush_dependency(FlushDependency::Build);
         let built = match self.timed("build", self.build(segment.clone())).await {
             Ok(built) => built,
             Err(error) => return self.handle_build_failure(segment, error).await,
@@ -98,6 +101,7 @@ impl Shard {
         let key = ObjectKey::flush(self.shard, self.incarnation, through.index, random);
         let upload =
             self.deps.cpu.measure_future(CpuPhase::Upload, self.upload(&key, &built.bytes));
+        self.set_flush_dependency(FlushDependency::Bucket);
         self.timed("upload", upload).await;
         crash_point("flush::uploaded");
         let object = ObjectMeta {
@@ -111,6 +115,7 @@ impl Shard {
             revision: 0,
             tenants: built.blocks,
         };
+        self.set_flush_dependency(FlushDependency::Metastore);
         match self.timed("register", self.register(&object)).await {
             RegistrationOutcome::Registered => {}
             RegistrationOutcome::Superseded => return Ok(Some(LeadershipEnd::Restart)),
@@ -141,6 +146,7 @@ impl Shard {
         // them.
         let (object, seen) = (Arc::new(object), self.deps.clock.monotonic());
         self.recent.push(RecentFlush { object, filters: built.filters, seen });
+        self.set_flush_dependency(FlushDependency::Log);
         self.advance_log_watermark(through).await?;
         crash_point("flush::log_told");
         self.log_flushed_traces(segment).await?;
@@ -242,6 +248,7 @@ impl Shard {
     /// Returns whether the filters of earlier flushes could be loaded. Until they are, every trace
     /// is marked as split, which is correct but more expensive.
     async fn try_load_recent(&self, watermark: u64) -> bool {
+        self.set_flush_dependency(FlushDependency::Filters);
         let loaded = self.load_recent(watermark).await;
         if let Err(error) = &loaded {
             tracing::warn!(shard = self.shard.0, %error, "cannot load the filters of recent flushes");

@@ -2,6 +2,7 @@
 //! the committed log, and decides when to flush.
 
 pub(crate) mod condition;
+mod flush_request;
 mod sealing;
 
 use std::sync::Arc;
@@ -15,11 +16,12 @@ use clew_raft::{LogId, ReplicaId, ShardGroup};
 use clew_ring::ShardId;
 use clew_runtime::{CpuPhase, Deps, RateLimitedLog, StopToken, TaskSpawner};
 use clew_shard_client::ShardClient;
-use clew_storage::{Bucket, BucketError};
+use clew_storage::Bucket;
 use parking_lot::Mutex;
 use prometheus::IntGauge;
 use tokio::sync::{Notify, watch};
 
+pub(crate) use self::flush_request::FlushDependency;
 use self::sealing::{UnflushedSince, is_full};
 use crate::append::{AppendQueue, ApplyLag, crash_point};
 use crate::head::{Head, HeadEpoch, HeadMemory, HeadSegment, IntakeContext};
@@ -38,9 +40,6 @@ const AGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The pause before leading again, so that a failing step is not repeated in a tight loop.
 const LEAD_PAUSE: Duration = Duration::from_millis(100);
-
-/// How long a flush request waits. The flush continues anyway.
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a shard is built from.
 pub(crate) struct ShardParts {
@@ -85,6 +84,7 @@ pub(crate) struct Shard {
     /// A random ID that changes whenever the head is rebuilt; never 0 while the head is readable.
     epoch: AtomicU64,
     pub(crate) sealed: Notify,
+    flush_dependency: Mutex<FlushDependency>,
     rebuild: Notify,
     gauges: ShardGauges,
     waiting: Mutex<UnflushedSince>,
@@ -129,6 +129,7 @@ impl Shard {
             leading: watch::Sender::new(false),
             epoch: AtomicU64::new(0),
             sealed: Notify::new(),
+            flush_dependency: Mutex::new(FlushDependency::Log),
             rebuild: Notify::new(),
             shard,
             incarnation,
@@ -237,42 +238,6 @@ impl Shard {
             Some(Ok(_)) => Ok(()),
             Some(Err(_)) => Err(IngesterError::Stopping),
             None => Err(IngesterError::TimedOut("the head to catch up")),
-        }
-    }
-
-    /// Seals the head and waits until it is registered, for at most [`FLUSH_TIMEOUT`].
-    pub(crate) async fn flush_now(&self) -> Result<u64, IngesterError> {
-        let flushed = self.deps.clock.timeout(FLUSH_TIMEOUT, self.seal_and_wait()).await;
-        flushed.unwrap_or(Err(IngesterError::TimedOut("the bucket")))
-    }
-
-    async fn seal_and_wait(&self) -> Result<u64, IngesterError> {
-        // A flush to the wrong bucket can never succeed, so fail at once.
-        if let Err(error @ BucketError::Refused { .. }) = self.bucket.check_owner().await {
-            return Err(error.into());
-        }
-        loop {
-            self.ready().await?;
-            let epoch = self.epoch.load(Ordering::Acquire);
-            self.consumed(self.group.read_index().await?).await?;
-            let head = self.head.clone();
-            let through = match self.deps.tasks.compute(move || head.seal()).await? {
-                Some(through) => through.index,
-                // Nothing to seal: wait for the flushes in progress.
-                None => self.head.active().from,
-            };
-            self.sealed.notify_one();
-            let mut flushed = self.head.flushed();
-            loop {
-                if *flushed.borrow_and_update() >= through {
-                    return Ok(through);
-                }
-                // The head was rebuilt, so it has to be sealed again.
-                if self.epoch.load(Ordering::Acquire) != epoch {
-                    break;
-                }
-                flushed.changed().await.map_err(|_| IngesterError::Stopping)?;
-            }
         }
     }
 

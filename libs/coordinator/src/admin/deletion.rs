@@ -205,6 +205,11 @@ impl QueryCoordinator {
                 let request = request.clone();
                 async move { client.flush(request).await }
             };
+            match self.context.shards.call(*shard, call).await {
+                // A long flush may lose its leader after the wait for one is over.
+                Err(error) if error.reason == "shard_log" => {}
+                flushed => return flushed,
+            }
             self.context.shards.call(*shard, call).await
         });
         for flushed in join_all(flushes).await {
