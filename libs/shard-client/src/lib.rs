@@ -1,4 +1,6 @@
-//! A client of the leaders of shards, for ingesters and compactors.
+//! A client of the leaders of shards, for ingesters, compactors and `/flush`.
+
+mod flush;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
