@@ -93,7 +93,11 @@ impl Compactor {
             let worker = &self.worker;
             let jobs = (0..worker.config.jobs_max).map(|_| worker.work(stop.clone()));
             let indexes = Box::pin(worker.index_traces(&worker.node, stop.clone()));
-            futures::join!(join_all(jobs), worker.sweep(stop.clone()), indexes);
+            let deletions = async {
+                stop.run_until_stopped(worker.metrics.follow_deletions(worker.topology.clone()))
+                    .await;
+            };
+            futures::join!(join_all(jobs), worker.sweep(stop.clone()), indexes, deletions);
         })
     }
 }

@@ -1,7 +1,10 @@
 //! The compactor's metrics: jobs, merged data, deletions and backlog.
 
+use clew_catalog::SharedTopology;
 use clew_runtime::MetricsRegistry;
+use prometheus::core::Collector as _;
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge};
+use tokio::sync::watch;
 
 #[derive(Debug, Clone)]
 pub(crate) struct CompactorMetrics {
@@ -128,5 +131,66 @@ impl CompactorMetrics {
                  newer than the catalog, or a restored catalog is incomplete.",
             ),
         }
+    }
+
+    /// Removes the series of rules with a condition after each deletion. A condition may contain
+    /// the deleted value, and its series would otherwise outlive the rule.
+    pub(crate) async fn follow_deletions(&self, mut topology: watch::Receiver<SharedTopology>) {
+        let mut known = topology.borrow_and_update().clone();
+        while topology.changed().await.is_ok() {
+            let current = topology.borrow_and_update().clone();
+            if current.latest_deletions != known.latest_deletions {
+                remove_conditional_rules(&self.sampled_traces);
+                remove_conditional_rules(&self.sampled_bytes);
+            }
+            known = current;
+        }
+    }
+}
+
+fn remove_conditional_rules(counters: &IntCounterVec) {
+    for family in counters.collect() {
+        for series in family.get_metric() {
+            // Collected labels are sorted by name.
+            if let [outcome, rule] = series.get_label()
+                && rule.value().contains('{')
+            {
+                let _ = counters.remove_label_values(&[rule.value(), outcome.value()]);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use clew_model::TenantId;
+    use clew_runtime::Deps;
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_deletion_removes_the_series_of_rules_with_conditions() {
+        let metrics = CompactorMetrics::new(&Deps::system(1).metrics);
+        let counters = [&metrics.sampled_traces, &metrics.sampled_bytes];
+        for counter in counters {
+            counter.with_label_values(&[r#"keep all when { name = "jo" }"#, "kept"]).inc();
+            counter.with_label_values(&["keep 1% after 3d", "kept"]).inc();
+        }
+        let topology = watch::Sender::new(SharedTopology::default());
+        let mut follow = Box::pin(metrics.follow_deletions(topology.subscribe()));
+        let mut count_series = || {
+            assert!(follow.as_mut().now_or_never().is_none());
+            counters.map(|counter| counter.collect()[0].get_metric().len())
+        };
+        assert_eq!(count_series(), [2, 2]);
+        topology.send_modify(|known| Arc::make_mut(known).revision += 1);
+        assert_eq!(count_series(), [2, 2]);
+        topology.send_modify(|known| {
+            Arc::make_mut(known).latest_deletions.insert(TenantId::single(), 7);
+        });
+        assert_eq!(count_series(), [1, 1]);
     }
 }
