@@ -54,6 +54,7 @@ pub use config::{CoordinatorConfig, QueryConfig};
 pub use coordinator::QueryCoordinator;
 pub use cost::StepCost;
 pub use error::{TenantLimit, is_evaluation_error, promql_error};
+pub use evidence::quotes::DeletedValues;
 pub use freshness::{MAX_AGE_LIMIT, ReadFreshness};
 pub use leaf_service::LeafService;
 pub use lease::TaskLease;

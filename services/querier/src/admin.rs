@@ -1,5 +1,6 @@
 //! The API for deletions, pins, sampling rules and SLOs.
 
+mod deletion_warnings;
 mod deletions;
 mod pins;
 mod sampling;

@@ -99,10 +99,14 @@ fn describe_traces(response: &DeletionResponse, dry_run: bool) -> String {
 
 fn describe_deletions(response: &DeletionResponse) -> String {
     let ids: Vec<String> = response.deletions.iter().map(ToString::to_string).collect();
-    match ids.is_empty() {
+    let mut text = match ids.is_empty() {
         true => String::new(),
         false => format!("deletion {}: --list shows its progress\n", ids.join(", ")),
+    };
+    for warning in &response.warnings {
+        text.push_str(&format!("warning: {}\n", escape(warning)));
     }
+    text
 }
 
 fn format_deletions(list: &DeletionList) -> String {

@@ -1,12 +1,12 @@
-//! Whether the texts of an incident quote what a deletion names. If no stored trace matches, the
-//! traces may have expired, and only the values in the request tell what has to go.
+//! Whether a rule or the texts of an incident quote what a deletion names. If no stored trace
+//! matches, the traces may have expired, and only the values in the request tell what has to go.
 
 use clew_traceql::ast::{PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::{CompareOp, FieldExpr, Query, Static};
 use serde_json::Value;
 
 /// What a deletion names.
-pub(crate) enum DeletedValues {
+pub enum DeletedValues {
     Query(Query),
     /// The IDs of traces, or the names of series.
     Texts(Vec<String>),
@@ -20,6 +20,23 @@ impl DeletedValues {
         let Ok(document) = serde_json::from_slice::<Value>(json) else { return true };
         let mut texts = QuotedTexts(Vec::new());
         texts.collect(&document);
+        self.occur_in(&texts)
+    }
+
+    /// Whether the texts of a rule have the values, even if escaped in a string or a pattern.
+    pub fn occur_in_rule(&self, texts: &[&str]) -> bool {
+        let mut forms = Vec::new();
+        for text in texts {
+            forms.push((*text).to_owned());
+            forms.push(text.replace(r"\\", r"\"));
+            forms.push(text.replace('\\', ""));
+        }
+        // A pattern is matched against whole values, which may have spaces.
+        forms.extend(texts.iter().flat_map(|text| text.split(['"', '`'])).map(str::to_owned));
+        self.occur_in(&QuotedTexts(forms.iter().map(String::as_str).collect()))
+    }
+
+    fn occur_in(&self, texts: &QuotedTexts<'_>) -> bool {
         match self {
             DeletedValues::Texts(values) => values.iter().any(|value| texts.contains(value)),
             DeletedValues::Query(Query { body: QueryBody::Search(pipeline), .. }) => {

@@ -12,12 +12,13 @@ use clew_api::deletions::{
 use clew_api::params::TimeRangeParams;
 use clew_catalog::DELETION_NAMES_MAX;
 use clew_coordinator::request::{DeletionRequest, SearchRequest};
-use clew_coordinator::{DeletionResult, SeriesDeletionRequest};
+use clew_coordinator::{DeletedValues, DeletionResult, SeriesDeletionRequest};
 use clew_model::TenantId;
 use clew_proto::metastore::v1::DeletionRecord;
 use clew_query::DELETED_NAME;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 
+use super::deletion_warnings::find_warnings;
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
@@ -54,12 +55,14 @@ pub(crate) async fn handle_deletions(
                     .await
             }
             DeletionForm::Traces { trace_ids, q, scope, range, dry_run } => {
-                let q = q.map(|query| restrict_query(query, &scope)).transpose()?;
-                let request = resolve_traces(&api, &trace_ids, q, range, dry_run)?;
-                serialize_json(&describe(
-                    &api.coordinator.delete(&tenant, &request, &*api.ruler).await?,
-                    dry_run,
-                ))
+                let scoped = q.clone().map(|query| restrict_query(query, &scope)).transpose()?;
+                let request = resolve_traces(&api, &trace_ids, scoped, range, dry_run)?;
+                let warnings = match q.and_then(|query| clew_traceql::parse(&query).ok()) {
+                    Some(query) => find_warnings(&api, &tenant, &DeletedValues::Query(query)).await,
+                    None => Vec::new(),
+                };
+                let deleted = api.coordinator.delete(&tenant, &request, &*api.ruler).await?;
+                serialize_json(&describe(&deleted, dry_run, warnings))
             }
         }
     })
@@ -122,8 +125,9 @@ async fn delete_series(
             "invalid series: the name must not be empty or {DELETED_NAME}"
         )));
     }
-    let mut body =
-        describe(&api.coordinator.delete_series(tenant, request, &*api.ruler).await?, dry_run);
+    let warnings = find_warnings(api, tenant, &DeletedValues::Texts(names.clone())).await;
+    let deleted = api.coordinator.delete_series(tenant, request, &*api.ruler).await?;
+    let mut body = describe(&deleted, dry_run, warnings);
     if dry_run {
         let series = api.coordinator.count_series(tenant, names).await?;
         body.series = Some(series.count as u64);
@@ -132,7 +136,7 @@ async fn delete_series(
     serialize_json(&body)
 }
 
-fn describe(deleted: &DeletionResult, dry_run: bool) -> DeletionResponse {
+fn describe(deleted: &DeletionResult, dry_run: bool, warnings: Vec<String>) -> DeletionResponse {
     DeletionResponse {
         dry_run,
         traces: deleted.traces,
@@ -141,6 +145,7 @@ fn describe(deleted: &DeletionResult, dry_run: bool) -> DeletionResponse {
         deletions: deleted.deletions.clone(),
         series: None,
         more_series: None,
+        warnings,
     }
 }
 
