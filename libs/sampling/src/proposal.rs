@@ -2,17 +2,21 @@
 //!
 //! The rules name the endpoints that they thin out, and none applies to all traces. So an endpoint
 //! that is too rare to be in the sample, or that is deployed later, loses nothing.
+//!
+//! A proposal adds to the current rules, because these may remove data that must not be stored.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use clew_model::logs::{ERROR_SEVERITY, SEVERITY_NUMBER};
+use clew_model::semconv::ErrorRole;
 use clew_redaction::find_secret;
 use clew_rollup::{RequestClass, id_pattern, without_ids};
 use clew_traceql::Static;
 use clew_traceql::conditions::{all_of, equals, service_equals};
 
-use crate::rule::{FAILED_TRACES, SamplingRuleError, format_age};
+use crate::rule::{FAILED_TRACES, SamplingRule, SamplingRuleError, format_age};
 use crate::rules::{SamplingRuleSet, TenantSamplingRules};
 use crate::sample::{Endpoint, EndpointTraces, TraceCategory, TraceSample};
 
@@ -20,6 +24,13 @@ use crate::sample::{Endpoint, EndpointTraces, TraceCategory, TraceSample};
 /// With the words around them, they fit into the 16 KiB that a tenant's rules may have.
 const THINNING_BYTES_MAX: usize = 8 << 10;
 const PROTECTING_BYTES_MAX: usize = 3 << 10;
+
+/// The length of all rules, including the current ones. It leaves room for shares with two digits.
+const RULES_BYTES_MAX: usize = 15 << 10;
+
+/// What a `*` in an operation matches: itself, a number, or a word with at least four digits. It must
+/// match no word that [`without_ids`] leaves alone, because that names another endpoint.
+const ID_PATTERN: &str = "([*]|[0-9]+|([a-zA-Z-]*[0-9]){4,}[a-zA-Z-]*)";
 
 /// The condition for spans that no chain of parents connects to a root.
 const WITHOUT_ROOT: &str = "nestedSetParent = 0";
@@ -29,9 +40,10 @@ const PERCENT_MIN: u32 = 1;
 
 /// The rules of a proposal, apart from their shares.
 struct ProposalDraft {
-    age: String,
-    /// The queries of the rules that keep all.
-    exceptions: Vec<String>,
+    age: Duration,
+    current: Vec<SamplingRule>,
+    /// The rules that keep all.
+    exceptions: Vec<SamplingRule>,
     /// The conditions for health checks and polling, which go first.
     background: Vec<String>,
     /// The conditions for the traces of frequent endpoints that are not slow.
@@ -43,30 +55,81 @@ impl ProposalDraft {
     const STEPS: u32 = 2 * (100 - PERCENT_MIN);
 
     /// Each step keeps one percent less: first of the background, and then of the frequent endpoints.
-    fn rules(&self, step: u32) -> Vec<String> {
+    fn rules(&self, step: u32) -> Result<Vec<String>, SamplingRuleError> {
         let of_background = step.min(Self::STEPS / 2);
         let groups = [
             (&self.background, 100 - of_background),
             (&self.frequent, 100 - (step - of_background)),
         ];
-        let mut rules =
-            Vec::from_iter(self.exceptions.iter().map(|query| format!("keep all when {query}")));
+        let age = format_age(self.age);
+        let mut rules: Vec<SamplingRule> = Vec::new();
+        let (mut current, mut exceptions) = (&self.current[..], &self.exceptions[..]);
         for (conditions, percent) in groups.into_iter().filter(|(_, percent)| *percent < 100) {
-            let age = &self.age;
-            rules.extend(
-                conditions.iter().map(|it| format!("keep {percent}% after {age} when {{ {it} }}")),
-            );
+            for condition in conditions {
+                let text = format!("keep {percent}% after {age} when {{ {condition} }}");
+                let rule = SamplingRule::parse(&text)?;
+                // The first rule that applies decides, so a new one may only overtake larger shares.
+                let stays_ahead = |own: &SamplingRule| {
+                    !own.removes() || own.is_budgeted || own.keep_ratio <= rule.keep_ratio
+                };
+                let count = current.iter().rposition(stays_ahead).map_or(0, |at| at + 1);
+                self.append(&mut rules, &current[..count]);
+                current = &current[count..];
+                if !self.is_hidden(&rules, &rule) {
+                    // Without a rule below them, exceptions would be moved ahead of `keep none`.
+                    self.append(&mut rules, std::mem::take(&mut exceptions));
+                    self.append(&mut rules, &[rule]);
+                }
+            }
         }
-        rules
+        self.append(&mut rules, current);
+        Ok(rules.iter().map(ToString::to_string).collect())
+    }
+
+    /// Leaves out the rules that would never apply, because they are refused.
+    fn append(&self, rules: &mut Vec<SamplingRule>, more: &[SamplingRule]) {
+        for rule in more {
+            if !self.is_hidden(rules, rule) {
+                rules.push(rule.clone());
+            }
+        }
+    }
+
+    fn is_hidden(&self, earlier: &[SamplingRule], rule: &SamplingRule) -> bool {
+        earlier.iter().any(|it| it.after <= rule.after.max(self.age) && it.covers(rule))
+    }
+
+    /// Gives up the smallest endpoints until the rules can be set by API.
+    fn shorten(&mut self) -> Result<(), SamplingRuleError> {
+        while self.rules(Self::STEPS)?.concat().len() > RULES_BYTES_MAX {
+            let mut groups = [&mut self.frequent, &mut self.background].into_iter();
+            let Some(group) = groups.find(|group| !group.is_empty()) else { break };
+            let count = group.len() * 3 / 4;
+            group.truncate(count);
+        }
+        Ok(())
     }
 }
 
+/// The queries for failed traces. Many senders record a failure without setting the status, and some
+/// send status codes as text.
+fn failure_queries() -> Vec<String> {
+    let fields = ErrorRole::HttpCode.attributes().map(|name| format!("span.{name}"));
+    let codes = Vec::from_iter(fields.map(|it| format!(r#"{it} >= 500 || {it} =~ "5..""#)));
+    vec![
+        FAILED_TRACES.to_owned(),
+        format!("{{ {} }}", codes.join(" || ")),
+        format!("{{ event.{SEVERITY_NUMBER} >= {ERROR_SEVERITY} }}"),
+    ]
+}
+
 impl TraceSample<'_> {
-    /// Rules that keep at most `target` of the stored bytes from `age` on, or else as few as possible.
-    /// They keep failed, slow and rare traces, and what the `current` rules keep as exceptions.
+    /// The `current` rules, and more from `age` on, so that at most `target` of the stored bytes stay,
+    /// or else as few as possible. The new rules spare failed, slow and rare traces, and the current
+    /// exceptions.
     ///
     /// # Errors
-    /// [`SamplingRuleError`] if these exceptions leave no room for more rules.
+    /// [`SamplingRuleError`] if the current rules leave no room for more.
     pub fn propose(
         &mut self,
         target: f64,
@@ -75,25 +138,37 @@ impl TraceSample<'_> {
     ) -> Result<Vec<String>, SamplingRuleError> {
         let (background, frequent) = self.choose_endpoints();
         let kept = current.iter().filter(|rule| !rule.removes());
-        let mut exceptions = vec![FAILED_TRACES.to_owned()];
+        let mut exceptions = failure_queries();
         exceptions.extend(kept.filter_map(|rule| rule.when.as_ref()).map(ToString::to_string));
         exceptions.extend(self.protect_from(&[&background[..], &frequent[..]].concat()));
-        let mut seen = BTreeSet::new();
-        exceptions.retain(|text| {
-            clew_traceql::parse(text).is_ok_and(|query| seen.insert(query.to_string()))
-        });
-        let draft = ProposalDraft { age: format_age(age), exceptions, background, frequent };
+        let keep_all = |query: &String| SamplingRule::parse(&format!("keep all when {query}")).ok();
+        let exceptions = exceptions.iter().filter_map(keep_all).collect();
+        let mut current = Vec::from_iter(current.iter().map(|rule| rule.without_tenant()));
+        // A final `keep all` only states the default, and would hide every new rule.
+        if current.last().is_some_and(|rule| !rule.removes() && rule.when.is_none()) {
+            current.pop();
+        }
+        let mut draft = ProposalDraft { age, current, exceptions, background, frequent };
+        draft.shorten()?;
+        let mut stored_share = |step: u32| -> Result<f64, SamplingRuleError> {
+            let rules = SamplingRuleSet::parse(&draft.rules(step)?)?.declared_for(None);
+            Ok(self.forecast(&rules).stored_share())
+        };
+        // The new exceptions can cost more than the new shares save.
+        let before = stored_share(0)?;
+        if before <= target || before <= stored_share(ProposalDraft::STEPS)? {
+            return draft.rules(0);
+        }
         // A smaller share keeps a subset, so the first step that reaches the target can be bisected.
-        let (mut low, mut high) = (0, ProposalDraft::STEPS);
+        let (mut low, mut high) = (0u32, ProposalDraft::STEPS);
         while low < high {
             let step = low.midpoint(high);
-            let rules = SamplingRuleSet::parse(&draft.rules(step))?.declared_for(None);
-            match self.forecast(&rules).stored_share() <= target {
+            match stored_share(step)? <= target {
                 true => high = step,
                 false => low = step + 1,
             }
         }
-        Ok(draft.rules(low))
+        draft.rules(low)
     }
 
     /// The conditions for the background and for the other frequent endpoints, the largest first.
@@ -180,8 +255,7 @@ impl TraceSample<'_> {
             None => equals("trace:rootName", operation),
         };
         if pattern.is_some() {
-            // An ID is one word, so `/user/*` must not select `/user/7/delete`.
-            name = name.replace(".+", "[^/ ]+");
+            name = name.replace(".+", ID_PATTERN);
         }
         let service = (!is_named_by_root).then(|| service_equals(service));
         let root = match root_service {

@@ -85,6 +85,19 @@ impl SamplingRule {
         &self.text
     }
 
+    /// The same rule as it is set by API: without `for`, and without an `after` that is ignored.
+    pub(crate) fn without_tenant(&self) -> SamplingRule {
+        let (head, query) = self.text.split_at(self.text.find(" when ").unwrap_or(self.text.len()));
+        let mut words = Vec::from_iter(head.split_whitespace());
+        if self.after.is_zero() {
+            words.truncate(2);
+            words.extend(self.excepts_errors.then_some("except errors"));
+        } else if let Some(at) = words.iter().position(|word| *word == "for") {
+            words.drain(at..words.len().min(at + 2));
+        }
+        SamplingRule { text: words.join(" ") + query, tenant: None, ..self.clone() }
+    }
+
     /// Whether the rule can drop traces.
     pub fn removes(&self) -> bool {
         self.keep_ratio < KeepRatio::ALL || self.is_budgeted

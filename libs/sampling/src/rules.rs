@@ -194,6 +194,17 @@ impl TenantSamplingRules {
         })
     }
 
+    /// The rules that would no longer apply if `others` took the place of these.
+    pub fn missing_from(&self, others: &TenantSamplingRules) -> Vec<&SamplingRule> {
+        let effect = |rule: &SamplingRule| {
+            (rule.keep_ratio, rule.is_budgeted, rule.after, rule.excepts_errors)
+        };
+        let stays = |rule: &SamplingRule| {
+            others.iter().any(|other| effect(other) == effect(rule) && other.when == rule.when)
+        };
+        self.0.iter().map(Arc::as_ref).filter(|rule| !stays(rule)).collect()
+    }
+
     /// The keep ratio of the rule with this index; everything is kept without a rule.
     pub fn keep_ratio(&self, rule: Option<usize>) -> KeepRatio {
         rule.and_then(|at| self.0.get(at)).map_or(KeepRatio::ALL, |rule| rule.keep_ratio)

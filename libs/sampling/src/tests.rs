@@ -53,12 +53,13 @@ impl Traces {
     }
 
     fn sample(&self, fixed_share: f64) -> TraceSample<'_> {
-        TraceSample::new(&self.0, fixed_share, &failing_matcher)
+        TraceSample::new(&self.0, fixed_share, &match_nothing)
     }
 }
 
-fn failing_matcher(_: &Query, positions: &[usize]) -> Vec<Option<bool>> {
-    vec![None; positions.len()]
+/// Queries about `vip` fail.
+fn match_nothing(query: &Query, positions: &[usize]) -> Vec<Option<bool>> {
+    vec![(!query.to_string().contains("vip")).then_some(false); positions.len()]
 }
 
 fn rules<T: AsRef<str>>(texts: &[T]) -> TenantSamplingRules {
@@ -113,10 +114,10 @@ fn a_proposal_reaches_its_target_and_keeps_what_matters() {
     }
     let (proposed, _) = propose(&mut traces.sample(0.1), 0.5);
     assert_eq!(
-        proposed[1],
+        proposed[3],
         r#"keep 1% after 2h when { trace:rootService = "gateway" && trace:rootName = "GET /healthz" }"#
     );
-    assert!(proposed[2].ends_with(r#""GET /cart" && trace:duration <= 10ms }"#), "{proposed:?}");
+    assert!(proposed[4].ends_with(r#""GET /cart" && trace:duration <= 10ms }"#), "{proposed:?}");
 }
 
 #[test]
@@ -147,6 +148,38 @@ fn a_proposal_has_the_exceptions_of_the_current_rules() {
 }
 
 #[test]
+fn a_proposal_adds_to_the_current_rules() {
+    const PII: &str = "keep none after 2h when { span.pii = true }";
+    let traces = Traces::of_a_shop();
+    let mut sample = traces.sample(0.0);
+    for (last, is_unchanged) in [
+        ("keep 1% after 3d", true),
+        ("keep none after 2h", true),
+        ("keep some after 2h", true),
+        ("keep 80% after 2h", false),
+        ("keep 80% after 3d except errors", false),
+        ("keep 1% after 6h when { trace:rootService = `gateway` }", false),
+    ] {
+        let current = rules(&[PII, last]);
+        let proposed = sample.propose(0.3, AGE, &current).unwrap();
+        assert_eq!(proposed[0], PII, "exceptions must not come first");
+        assert!(current.missing_from(&rules(&proposed)).is_empty(), "{proposed:?}");
+        assert_eq!(proposed.len() == 2, is_unchanged, "{proposed:?}");
+        assert!(is_unchanged || sample.forecast(&rules(&proposed)).stored_share() <= 0.3);
+    }
+}
+
+#[test]
+fn a_second_proposal_lowers_the_shares_of_the_first() {
+    let traces = Traces::of_a_shop();
+    let mut sample = traces.sample(0.0);
+    let first = rules(&propose(&mut sample, 0.5).0);
+    let second = rules(&sample.propose(0.2, AGE, &first).unwrap());
+    assert!(sample.forecast(&second).stored_share() <= 0.2);
+    assert_eq!([first.missing_from(&second).len(), second.missing_from(&first).len()], [1, 1]);
+}
+
+#[test]
 fn a_health_check_with_the_name_of_requests_gets_no_rule() {
     let mut traces = Traces::default();
     traces.add(100, "web", "GET");
@@ -154,7 +187,7 @@ fn a_health_check_with_the_name_of_requests_gets_no_rule() {
         trace.class.as_mut().unwrap().kind = RequestKind::HealthCheck;
     }
     let (proposed, forecast) = propose(&mut traces.sample(0.0), 0.5);
-    assert_eq!(proposed.len(), 2, "{proposed:?}");
+    assert_eq!(proposed.len(), 4, "{proposed:?}");
     assert!(forecast.stored_share() > 0.45);
 }
 
@@ -167,8 +200,9 @@ fn a_rare_endpoint_that_calls_a_frequent_one_is_protected() {
         }
     }
     let matcher = |query: &Query, positions: &[usize]| {
-        let is_report = query.to_string().contains("/report");
-        Vec::from_iter(positions.iter().map(|at| Some(!is_report || *at >= 100)))
+        let [is_report, is_products] =
+            ["/report", "/products"].map(|path| query.to_string().contains(path));
+        Vec::from_iter(positions.iter().map(|at| Some(is_products || is_report && *at >= 100)))
     };
     let (proposed, forecast) = propose(&mut TraceSample::new(&traces.0, 0.0, &matcher), 0.05);
     assert_eq!(forecast.stages[0].kept.rare_traces, 3, "{proposed:?}");
@@ -185,7 +219,7 @@ fn names_stay_text_and_the_rules_fit_into_the_catalog() {
     }
     let (proposed, forecast) = propose(&mut traces.sample(0.0), 0.1);
     assert!(proposed.concat().len() <= 16 << 10 && proposed.len() > 50);
-    assert!(!proposed.concat().contains("eyJ") && proposed[1].contains("true when"));
+    assert!(!proposed.concat().contains("eyJ") && proposed[3].contains("true when"));
     assert!(forecast.stored_share() > 0.5);
 }
 

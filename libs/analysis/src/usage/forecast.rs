@@ -32,6 +32,9 @@ const SPANS_MAX: f64 = 60_000.0;
 /// The traces stay in memory while rules are tried. A sample ends early at this size.
 const MEMORY_BYTES_MAX: u64 = 48 << 20;
 
+/// The most rules that a warning quotes.
+const NAMED_RULES_MAX: usize = 5;
+
 /// The rules that a forecast is for.
 #[derive(Debug, Clone)]
 pub enum ForecastSubject {
@@ -216,13 +219,11 @@ fn run_trial(
     sample: &mut TraceSample<'_>,
     ForecastRequest { tenant, current, subject, .. }: ForecastRequest,
 ) -> std::result::Result<RuleTrial, SamplingRuleError> {
+    let current_rules = SamplingRuleSet::parse(&current.rules)?.for_tenant(&tenant);
     let texts = match &subject {
         ForecastSubject::Current => current.rules,
         ForecastSubject::Rules(texts) => texts.clone(),
-        ForecastSubject::Target { share, age } => {
-            let current = SamplingRuleSet::parse(&current.rules)?.for_tenant(&tenant);
-            sample.propose(*share, *age, &current)?
-        }
+        ForecastSubject::Target { share, age } => sample.propose(*share, *age, &current_rules)?,
     };
     let parsed = SamplingRuleSet::parse(&texts)?;
     let rules = parsed.for_tenant(&tenant);
@@ -231,6 +232,13 @@ fn run_trial(
     if rules.iter().any(|rule| rule.is_budgeted) {
         warnings.push("what `keep some` may remove counts as kept here".to_owned());
     }
+    let dropped = current_rules.missing_from(&rules);
+    if !dropped.is_empty() {
+        let named = dropped.iter().take(NAMED_RULES_MAX).map(|rule| format!("`{rule}`"));
+        let more = dropped.len().saturating_sub(NAMED_RULES_MAX);
+        let list = Vec::from_iter(named.chain((more > 0).then(|| format!("and {more} more"))));
+        warnings.push(format!("these current rules would no longer apply: {}", list.join(", ")));
+    }
     match subject {
         _ if forecast.all.traces == 0 => {
             warnings.push("there are no traces in this time range".to_owned());
@@ -238,11 +246,17 @@ fn run_trial(
         ForecastSubject::Target { share, .. } if forecast.stored_share() > share => {
             warnings.push(format!(
                 "the target is out of reach: {:.0}% stay, for failed and slow traces, for endpoints \
-                 that are not among the most frequent, and for span metrics",
+                 that are not among the most frequent, for the current rules, and for span metrics",
                 100.0 * forecast.stored_share()
             ));
+        }
+        ForecastSubject::Target { .. } if rules.missing_from(&current_rules).is_empty() => {
+            warnings.push("the current rules already reach the target".to_owned());
         }
         _ => {}
     }
     Ok(RuleTrial { texts, rules, forecast, warnings })
 }
+
+#[cfg(test)]
+mod tests;
