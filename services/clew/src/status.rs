@@ -13,11 +13,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, any, get, post};
 use clew_access::{AccessRequirement, MONITOR, Permission, Route, RouteAccess, WRITE};
 use clew_api::status::{ListenAddresses, ProcessInfo};
-use clew_model::ErrorKind;
-use clew_proto::shard::v1::FlushRequest;
-use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
-use clew_ring::NodeId;
-use clew_runtime::{Clock, Deps, MetricsRegistry, ServiceError};
+use clew_runtime::{Clock, Deps, MetricsRegistry};
 use clew_status::tenants::{fetch_usage, usage_list_json};
 use clew_status::{cluster, fetch_status, verdict};
 use clew_wiring::{Config, PublicServices, Surveyor, is_grpc};
@@ -257,34 +253,11 @@ async fn tenants(State(status): State<ProcessStatus>) -> Response {
 /// Flushes all shards on all nodes, and responds when the blocks are in the catalog.
 async fn flush(State(status): State<ProcessStatus>) -> Response {
     let Some(api) = status.0.api.get() else { return starting_response() };
-    let leaders = api.router.leading_nodes();
-    let flushes = leaders.into_iter().map(|(node, leader)| async move {
-        let flushed = ShardServiceClient::new(leader).flush(FlushRequest::default()).await;
-        flushed.map_err(|status| flush_error(&node, status))
-    });
-    for flushed in futures::future::join_all(flushes).await {
-        if let Err(error) = flushed {
-            return (error.http_status(), format!("{error}\n")).into_response();
-        }
+    let shards = api.router.shard_client();
+    match shards.flush_all().await {
+        Ok(()) => StatusCode::NO_CONTENT.into_response(),
+        Err(error) => (error.http_status(), format!("{error}\n")).into_response(),
     }
-    StatusCode::NO_CONTENT.into_response()
-}
-
-/// Why a node did not flush its shards.
-fn flush_error(node: &NodeId, status: tonic::Status) -> ServiceError {
-    let is_service_status = clew_runtime::error::is_service_status(&status);
-    let mut error = ServiceError::from(status);
-    if is_service_status {
-        error.message = format!("node {node}: {}", error.message);
-    } else {
-        error.kind = ErrorKind::Unavailable;
-        error.message = format!(
-            "node {node} does not respond ({}): other nodes will soon lead its shards, so flush \
-             again",
-            error.message
-        );
-    }
-    error
 }
 
 fn starting_response() -> Response {
@@ -312,23 +285,4 @@ async fn misdirected_otlp(State(status): State<ProcessStatus>) -> Response {
     let text =
         format!("this port answers queries: send OTLP to {otlp_grpc_addr} or {otlp_http_addr}\n");
     (StatusCode::NOT_FOUND, text).into_response()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_node_that_does_not_flush_is_named() {
-        let node = NodeId::parse("ing-1").unwrap();
-        let dead = flush_error(&node, tonic::Status::unknown("transport error"));
-        assert_eq!(dead.http_status(), StatusCode::SERVICE_UNAVAILABLE);
-        assert!(
-            dead.to_string().contains("node ing-1 does not respond (transport error)"),
-            "{dead}"
-        );
-        let refusal = ServiceError::new(ErrorKind::Unavailable, "bucket", "another bucket");
-        let refused = flush_error(&node, refusal.into());
-        assert!(refused.to_string().contains("node ing-1: another bucket"), "{refused}");
-    }
 }

@@ -8,11 +8,12 @@ use clew_catalog::{
     FeatureLevel, Generation, NodeInfo, NodeState, RoleSet, SharedTopology, TenantLimits,
 };
 use clew_model::TenantId;
-use clew_net::rpc::{Channel, ChannelPool};
+use clew_net::rpc::ChannelPool;
 use clew_proto::shard::v1::shard_service_server::ShardService;
 use clew_querier::{LeaderConnection, PeerQuerier};
-use clew_ring::{NodeId, ShardId, ShardMap};
+use clew_ring::{ShardId, ShardMap};
 use clew_runtime::Clock;
+use clew_shard_client::ShardClient;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -39,8 +40,6 @@ struct RoutingTable {
     map: Arc<ShardMap>,
     leaders: BTreeMap<ShardId, clew_distributor::LeaderNode>,
     led_here: BTreeSet<ShardId>,
-    /// The nodes that lead a shard.
-    nodes: BTreeMap<NodeId, Channel>,
     queriers: Arc<[PeerQuerier]>,
 }
 
@@ -57,9 +56,8 @@ impl ClusterRouter {
         ClusterRouter { topology, pool, addr, here, horizon, clock, first_used, routes }
     }
 
-    /// The nodes that lead a shard.
-    pub fn leading_nodes(&self) -> BTreeMap<NodeId, Channel> {
-        self.routes().nodes.clone()
+    pub fn shard_client(&self) -> ShardClient {
+        ShardClient::new(self.pool.clone(), self.topology.clone(), self.clock.clone())
     }
 
     fn routes(&self) -> Arc<RoutingTable> {
@@ -71,12 +69,10 @@ impl ClusterRouter {
             return known.clone();
         }
         let (mut leaders, mut led_here) = (BTreeMap::new(), BTreeSet::new());
-        let mut nodes = BTreeMap::new();
         for (shard, placement) in &topology.shards {
             let Some(lead) = &placement.lead else { continue };
             let Some(leader) = topology.node_for_replica(lead.leader) else { continue };
             if let Ok(channel) = self.pool.get(&leader.addr) {
-                nodes.insert(leader.node.clone(), channel.clone());
                 let node = lead.leader.0;
                 leaders.insert(*shard, clew_distributor::LeaderNode { node, channel });
                 if leader.addr == self.addr {
@@ -90,7 +86,7 @@ impl ClusterRouter {
         // A subset of an ascending list is ascending, so this cannot fail.
         let map = Arc::new(ShardMap::new(used.collect()).unwrap_or_default());
         let queriers = self.peer_queriers(&topology);
-        let now = Arc::new(RoutingTable { map, leaders, led_here, nodes, queriers });
+        let now = Arc::new(RoutingTable { map, leaders, led_here, queriers });
         *routes = Some((topology.revision, now.clone()));
         now
     }
