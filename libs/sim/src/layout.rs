@@ -108,6 +108,7 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
         window: HumanDuration::seconds(40),
         settle: HumanDuration::seconds(5),
         grace: HumanDuration::seconds(if is_bug_injected("bug::no_grace") { 0 } else { 60 }),
+        deletion_delay: HumanDuration::seconds(30),
         orphan_interval: HumanDuration::seconds(20),
         zstd_level: 1,
         sampling: SamplingConfig {

@@ -17,13 +17,13 @@ use crate::ledger::SPANS_PER_TRACE;
 use crate::node::SimNode;
 use crate::scaling::INGESTERS_MIN;
 
-const TENANT: usize = 30;
+const TENANT: usize = 60;
 
 /// Enough traces to reach every shard.
 const TRACES: usize = 24;
 
-/// The limit for each kind of work. It covers the grace period of compactors.
-const WORK_TIMEOUT: Duration = Duration::from_secs(180);
+/// The limit for each kind of work. It covers the delay of deletions, and the grace period.
+const WORK_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Not a divisor of any period, so that polls do not always coincide with periodic work.
 const POLL_INTERVAL: Duration = Duration::from_millis(470);
@@ -65,7 +65,7 @@ impl QuietPeriod<'_> {
     async fn leave_a_leader_behind(&self) -> Option<&SimNode> {
         let ingesters = Vec::from_iter(self.cluster.nodes_with_role(Role::Ingester));
         let leads_a_shard = |status: &GroupStatus| {
-            status.leadership.is_leader && status.group != GroupId::METASTORE
+            status.leadership.is_leader && status.group != GroupId::Metastore
         };
         let node = *ingesters.iter().rfind(|node| self.replicas(node).iter().any(leads_a_shard))?;
         if ingesters.len() < INGESTERS_MIN {
@@ -105,7 +105,7 @@ impl QuietPeriod<'_> {
             {
                 return Some("no new span is flushed and merged".to_owned());
             }
-            let pending = state.deletions().find(|deletion| !deletion.is_done())?;
+            let pending = state.deletions().find(|deletion| deletion.done_at.is_none())?;
             Some(format!("deletion {} is not carried out", pending.id.0))
         };
         self.wait_until_none("Q2", || self.cluster.with_newest_catalog(unfinished).flatten()).await;

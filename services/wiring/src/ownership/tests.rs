@@ -8,7 +8,8 @@ use clew_catalog::{
 use clew_model::{TenantId, UnixNanos};
 use clew_proto::metastore::v1 as proto;
 use clew_runtime::Deps;
-use clew_storage::{BucketOperation, FaultPlan, StorageFault};
+use clew_storage::BucketOperation;
+use clew_storage::faults::{FaultPlan, StorageFault};
 use proto::metastore_service_server::{MetastoreService, MetastoreServiceServer};
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
