@@ -1,6 +1,7 @@
 """A bucket that is down leaves Clew useful. One that denies access keeps a starting node unready."""
 
 import contextlib
+import shutil
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -8,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cluster import wait_until
+from cluster import wait_until, when_complete
 from faulty_store import FaultyStore
 from harness import Clew, http, run_clew
 from ledger import Ledger, request, span
@@ -19,6 +20,8 @@ from test_slos import slos
 
 Start = Callable[..., Clew]
 NO_KEY = b"<Error><Code>KMS.NotFoundException</Code><Message>Invalid keyId</Message></Error>"
+OVER_QUOTA = b"<Error><Code>XMinioAdminBucketQuotaExceeded</Code></Error>"
+SHORT_GRACE = ("compactor.grace=7s", "querier.query_timeout=3s", "querier.view_age_max=3s")
 NO_CHECKSUM = (b"<Error><Code>InvalidRequest</Code><Message>Content-MD5 OR x-amz-checksum- HTTP header is required "
                b"for Put Object requests with Object Lock parameters</Message></Error>")
 
@@ -135,3 +138,35 @@ def test_object_lock_gets_checksums_and_loopback_gets_no_proxy(clew: Start, prox
         assert proxied == []
         run_clew("search", "{}", "--url", "http://clew.invalid", env=env)
         assert proxied and all(path.startswith("http://clew.invalid/") for path in proxied)
+
+
+def test_a_full_bucket_is_reported_and_can_be_freed(clew: Start, proxy: FaultyStore) -> None:
+    server = start(clew, proxy, "compactor.poll_interval=200ms", *SHORT_GRACE)
+    ledger = Ledger(server)
+    assert ledger.send(ledger.batch())
+    server.flush()
+    proxy.rejects = lambda sent: OVER_QUOTA if sent.command == "PUT" else None
+    server.stop()
+    server.start()
+    ledger.connect()
+    ledger.verify()
+    assert "the bucket is full" in server.get("/status/health").text
+    limited = run_clew("tenant", "set", "single-tenant", "--retention-bytes", "1", "--addr", server.rpc_addr)
+    assert limited.returncode == 0, limited
+    wait_until(lambda: "deleted replaced and expired objects" in server.log_text(), "retention makes room")
+    proxy.rejects = lambda _: None
+    wait_until(lambda: "Clew is healthy" in server.get("/status/health").text, "the bucket has room")
+
+
+def test_a_node_without_a_volume_goes_on_from_the_bucket(clew: Start, proxy: FaultyStore) -> None:
+    server = start(clew, proxy, "ingester.flush.age_max=1h")
+    ledger = Ledger(server)
+    assert ledger.send(ledger.batch())
+    assert server.stop() == 0 and "all spans are in the bucket" in server.log_text()
+    shutil.rmtree(server.data)
+    server.start(wait=False)
+    for command in (["catalog", "restore"], ["cluster", "recover", "0"], ["catalog", "resume"]):
+        wait_until(lambda words=command: run_clew(*words, "--addr", server.rpc_addr).returncode == 0, str(command))
+    server.wait_ready()
+    ledger.connect()
+    when_complete(ledger.verify)
