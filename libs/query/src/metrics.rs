@@ -198,7 +198,7 @@ impl QueryEngine {
             let info = sources[*at].info();
             !plan.is_empty()
                 && (plan.reads_outside_steps()
-                    || range.overlaps(info.min_time, info.max_time)
+                    || info.overlaps(range)
                     || has_later_logs(sources[*at].as_ref(), plan))
         };
         let mut needed: Vec<usize> = (0..sources.len()).filter(is_needed).collect();

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use clew_block::RowSet;
-use clew_model::{TimeInterval, Trace, TraceId, TraceSummary, UnixNanos};
+use clew_model::{TimeInterval, TimeRange, Trace, TraceId, TraceSummary, UnixNanos};
 use clew_proto::query::v1::FoundTrace;
 use clew_rollup::RollupOptions;
 use clew_traceql::plan::AttributeScope;
@@ -48,6 +48,12 @@ pub struct SourceInfo {
     pub min_time: UnixNanos,
     /// No span starts or ends after this.
     pub max_time: UnixNanos,
+}
+
+impl SourceInfo {
+    pub(crate) fn overlaps(&self, range: TimeRange) -> bool {
+        range.overlaps(self.min_time, self.max_time)
+    }
 }
 
 /// The spans of a trace that may match a filter.

@@ -1,5 +1,6 @@
 //! Runs searches, newest hours first.
 
+mod horizon;
 pub(crate) mod scan;
 pub(crate) mod split_traces;
 

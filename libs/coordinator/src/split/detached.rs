@@ -121,6 +121,22 @@ impl QueryScope<'_> {
         Ok(extents)
     }
 
+    /// Those of the traces that may have a fragment in some blocks, or in a head. This opens no block.
+    pub(crate) async fn possible_traces(
+        self,
+        blocks: &[BlockRef],
+        ids: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> ReadResult<SplitSet> {
+        let mut found = Vec::new();
+        for ids in ids.ids().chunks(PROBED_IDS_MAX) {
+            let lists =
+                self.query_leaves(blocks, &ExtentsLeafQuery::Possible(ids), missing).await?;
+            found.extend(lists.iter().flat_map(|list| &list.extents).filter_map(trace_id));
+        }
+        Ok(found.into_iter().collect())
+    }
+
     /// The extents of the fragments in some blocks, and in all heads.
     pub(crate) async fn extents(
         self,
@@ -145,6 +161,8 @@ enum ExtentsLeafQuery<'a> {
         limit: u64,
     },
     Traces(&'a [TraceId]),
+    /// Only which of them pass the filters of blocks.
+    Possible(&'a [TraceId]),
 }
 
 impl ExtentsLeafQuery<'_> {
@@ -154,8 +172,10 @@ impl ExtentsLeafQuery<'_> {
                 traces: Some(Traces::LoggedForQuery(plan.query().to_owned())),
                 limit: u32::try_from(limit).unwrap_or(u32::MAX),
                 after: encode_ids(&after).into(),
+                by_filter: false,
             },
-            ExtentsLeafQuery::Traces(ids) => ExtentsRequest {
+            ExtentsLeafQuery::Traces(ids) | ExtentsLeafQuery::Possible(ids) => ExtentsRequest {
+                by_filter: matches!(self, ExtentsLeafQuery::Possible(_)),
                 traces: Some(Traces::TraceIds(encode_ids(ids).into())),
                 ..ExtentsRequest::default()
             },

@@ -264,6 +264,13 @@ impl<'a> LeafSearch<'a> {
         let requested = self.unread_sources.split_off(self.unread_sources.len() - wave);
         let all_fragments = self.all_fragments.as_ref();
         let select = |at: usize| async move {
+            // Outside of the range, only fragments of split traces matter.
+            if !plan.split().is_empty()
+                && !sources[at].info().overlaps(plan.range())
+                && sources[at].possible_traces(plan.split()).await?.is_empty()
+            {
+                return Ok(Default::default());
+            }
             let selected = sources[at].select(plan.selection()).await?;
             let fragments = match all_fragments {
                 Some(selection) => sources[at].select(selection).await?.split,

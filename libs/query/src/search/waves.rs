@@ -95,7 +95,8 @@ pub(super) async fn open_ahead(
         return;
     }
     let count = limits.probes_at_once(sources);
-    let mut sources = Vec::from_iter(sources);
+    let mut sources =
+        Vec::from_iter(sources.iter().filter(|source| source.info().overlaps(plan.range())));
     sources.sort_by_key(|source| Reverse(source.info().max_time));
     join_all(sources.into_iter().take(count).map(|source| source.open())).await;
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use clew_block::TraceExtent;
 use clew_model::TraceId;
 use clew_proto::query::v1::extents_request::Traces;
 use clew_proto::query::v1::{ExtentsRequest, ExtentsResponse};
@@ -15,6 +16,7 @@ use super::ranking::SplitExtents;
 use super::split_set::{SplitSet, decode_ids, encode_ids};
 use crate::engine::{LeafOutcome, QueryEngine, failures};
 use crate::select::candidates::{CandidateTrace, TraceSelection};
+use crate::source::SourceKind;
 use crate::{LogPlan, QueryError, SpanSource};
 
 impl QueryEngine {
@@ -31,7 +33,12 @@ impl QueryEngine {
         let mut failed = BTreeMap::new();
         let (selections, continue_after) = match &request.traces {
             Some(Traces::TraceIds(ids)) => {
-                (ExtentSelection::Traces(decode_ids(ids)?.into_iter().collect()), None)
+                let select = if request.by_filter {
+                    ExtentSelection::Possible
+                } else {
+                    ExtentSelection::Traces
+                };
+                (select(decode_ids(ids)?.into_iter().collect()), None)
             }
             Some(Traces::LoggedForQuery(query)) => match LogPlan::new(&clew_traceql::parse(query)?)
             {
@@ -97,6 +104,8 @@ impl QueryEngine {
 /// The traces to list.
 enum ExtentSelection {
     Traces(SplitSet),
+    /// The same, but blocks list all that pass their filters, without extents.
+    Possible(SplitSet),
     /// For each source, some traces. Only those with a record that the plan depends on are listed.
     Logged(Arc<LogPlan>, Vec<Vec<TraceId>>),
 }
@@ -109,7 +118,18 @@ impl ExtentSelection {
         source: &dyn SpanSource,
     ) -> Result<Vec<CandidateTrace>, QueryError> {
         let selection = match self {
-            ExtentSelection::Traces(ids) => {
+            ExtentSelection::Possible(ids) if source.info().kind == SourceKind::Block => {
+                let without_extent =
+                    |&id| CandidateTrace::new(0, &TraceExtent { id, start: 0, end: 0, spans: 0 });
+                return Ok(source
+                    .possible_traces(ids)
+                    .await?
+                    .ids()
+                    .iter()
+                    .map(without_extent)
+                    .collect());
+            }
+            ExtentSelection::Traces(ids) | ExtentSelection::Possible(ids) => {
                 TraceSelection::fragments(source.possible_traces(ids).await?, Prefilter::All)
             }
             ExtentSelection::Logged(plan, ids) => plan.fragments(ids[at].iter().copied().collect()),

@@ -6,7 +6,9 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use clew_block::{BlockOptions, SpanTable, TablePrefix, write_block};
-use clew_model::otlp::writer::{SpanWriter, encode_request};
+use clew_model::TraceId;
+use clew_model::otlp::SpanView;
+use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
 use clew_proto::query::v1::{Inspected, MetricsRequest, SearchRequest};
 use clew_query::{
     BlockCache, BlockLocation, BlockReader, MetricsPlan, QueryEngine, QueryLimits, SearchPlan,
@@ -52,7 +54,10 @@ fn span(n: u64) -> Vec<u8> {
 }
 
 fn block(spans: Range<u64>) -> Vec<u8> {
-    let request = encode_request(&[], spans.map(span));
+    block_from_request(encode_request(&[], spans.map(span)))
+}
+
+fn block_from_request(request: Vec<u8>) -> Vec<u8> {
     let mut table = SpanTable::new(1);
     table.push(&request.into()).unwrap();
     let options = BlockOptions { page_bytes: 64 << 10, rollup: None, ..BlockOptions::default() };
@@ -64,6 +69,12 @@ static MANY: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
 });
 
 static LARGE: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| vec![block(0..LARGE_SPANS)]);
+
+/// Every span has a large resource of its own, so the tail is mostly resources.
+static MANY_PODS: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
+    let of_pod = |n| encode_request(&encode_resource([("pod", digits(n, 64))]), [span(n)]);
+    vec![block_from_request((0..400).flat_map(of_pod).collect())]
+});
 
 struct SlowBucket {
     deps: Deps,
@@ -339,5 +350,24 @@ fn a_scan_repeats_a_garbled_read_and_does_not_cache_it() {
             assert_eq!(bucket.faults.pending(), 0);
             assert_eq!(bucket.search(&plan(&query, 20)).await.found, [4_000], "{skipped}");
         }
+    });
+}
+
+#[test]
+fn a_block_outside_of_the_range_is_only_opened_for_its_split_traces() {
+    simulate(&MANY_PODS, |bucket| async move {
+        let request = clew_proto::query::v1::SearchRequest {
+            query: "{}".to_owned(),
+            start_unix_nanos: 1_000,
+            end_unix_nanos: 2_000,
+            limit: 20,
+            ..Default::default()
+        };
+        let later = SearchPlan::from_request(&request).unwrap();
+        let tail = u64::from(bucket.blocks[0].place.tail_length);
+        let absent = bucket.search(&later.with_split([TraceId([7; 16])])).await;
+        assert!(absent.reads == [1] && absent.inspected.read_bytes < tail / 10, "{absent:?}");
+        let own = SpanView::parse(&span(0)).unwrap().trace();
+        assert_eq!(bucket.search(&later.with_split(own)).await.inspected.candidates, 1);
     });
 }

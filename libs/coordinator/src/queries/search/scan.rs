@@ -13,6 +13,7 @@ use clew_query::{
 use clew_runtime::{ServiceError, memory_budget};
 use futures::FutureExt;
 
+use super::horizon::HorizonBlocks;
 use crate::cost::StepCost;
 use crate::error::{ReadResult, to_service_error};
 use crate::fanout::heads::collect_head_responses;
@@ -67,7 +68,7 @@ impl SearchScan {
     }
 }
 
-fn leaf_cost(
+pub(super) fn leaf_cost(
     step: &'static str,
     sources: usize,
     nanos: u64,
@@ -96,7 +97,8 @@ impl ShardQuery for SearchScan {
         let plan = &self.plan.with_split(split.ids().iter().copied());
         let request =
             &SearchRequest { split_ids: encode_ids(split.ids()).into(), ..self.request.clone() };
-        let blocks = scope.blocks(!split.is_empty() && !self.exemplars_only, missing);
+        let mut blocks = scope.blocks(!split.is_empty() && !self.exemplars_only, missing);
+        let horizons = HorizonBlocks::extract(&mut blocks, scope.range);
         let (query, leaves) =
             (SearchLeafQuery { request, plan }, blocks.len() + snapshot.cuts.len());
         self.progress.add_steps(leaves);
@@ -119,9 +121,15 @@ impl ShardQuery for SearchScan {
         responses.extend(heads);
         let mut reservation = memory_budget::new_reservation();
         reservation.grow(responses.iter().map(response_bytes).sum()).await?;
-        let response = merge_search(responses, plan);
-        drop(reservation);
+        let mut response = merge_search(responses, plan);
+        reservation.shrink(response_bytes(&response));
         self.report(scope, leaves, &response);
+        for horizon in horizons {
+            response =
+                Box::pin(self.search_horizon(scope, horizon, &split, deferred, response, missing))
+                    .await?;
+        }
+        drop(reservation);
         self.join(scope, PartialSearch { response, large: Vec::new() }, deferred, missing).await
     }
 

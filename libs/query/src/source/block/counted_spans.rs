@@ -118,19 +118,26 @@ impl BlockSource {
         Ok(copied)
     }
 
-    /// Those of the traces that pass the block's filter, or all if they are many.
+    /// Those of the traces that pass the block's filter.
     pub(super) async fn filter_traces(&self, ids: &SplitSet) -> Result<SplitSet, QueryError> {
-        if !(1..=FILTERED_MAX).contains(&ids.ids().len()) {
-            return Ok(ids.clone());
+        let (ids, count) = (ids.clone(), ids.ids().len());
+        if count == 0 {
+            return Ok(ids);
         }
         let filter = self.trace_ids().await?.filter;
-        Ok(ids.ids().iter().filter(|id| filter.contains(id)).copied().collect())
+        let passing = move || ids.ids().iter().filter(|id| filter.contains(id)).copied().collect();
+        if count <= FILTERED_MAX {
+            Ok(passing())
+        } else {
+            self.compute(move || Ok(passing())).await
+        }
     }
 
     /// Those of the traces that are in the block. The work depends on the shorter list. The result is
     /// exact, so that keys of the cache do not change with the marks of unrelated traces.
     pub(super) async fn present_traces(&self, ids: &SplitSet) -> Result<Vec<TraceId>, QueryError> {
-        let ids = self.filter_traces(ids).await?;
+        let are_few = ids.ids().len() <= FILTERED_MAX;
+        let ids = if are_few { self.filter_traces(ids).await? } else { ids.clone() };
         if ids.is_empty() {
             return Ok(Vec::new());
         }
