@@ -53,6 +53,7 @@ fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
         span_sizes: true,
         nesting: true,
         verified_roots: true,
+        conflict_marks: false,
     };
     let meta = BlockMeta {
         tenant: TenantId::parse("a").unwrap(),

@@ -37,6 +37,9 @@ pub struct OutlineResponse {
     pub events: OutlineEvents,
     /// The indices of the spans with links to other traces.
     pub links: Vec<u32>,
+    /// The spans of the outline that have displaced a different span with the same ID and kind, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conflicts: Option<Vec<HexSpanId>>,
     /// Only with `logs=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logs: Option<TraceLogs>,

@@ -217,6 +217,7 @@ pub struct InstrumentationFinding {
 pub enum InstrumentationFault {
     Secret,
     MissingErrorStatus,
+    SpanIdConflict,
     LostContext,
     MissingServerSpan,
     MissingParent,

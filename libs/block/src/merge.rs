@@ -131,6 +131,7 @@ pub struct BlockMerger {
     inputs: Vec<MergeInput>,
     current: Option<TraceInProgress>,
     reports_fragments: bool,
+    marks_conflicts: bool,
 }
 
 #[derive(Debug)]
@@ -182,6 +183,7 @@ impl BlockMerger {
             inputs: blocks.into_iter().map(input).collect(),
             current: None,
             reports_fragments: false,
+            marks_conflicts: false,
         }
     }
 
@@ -189,6 +191,12 @@ impl BlockMerger {
     #[must_use]
     pub fn with_fragment_reports(self) -> BlockMerger {
         BlockMerger { reports_fragments: true, ..self }
+    }
+
+    /// Sets whether fragments are joined as in [`Trace::merge_marking_conflicts`].
+    #[must_use]
+    pub fn with_conflict_marks(self, marks_conflicts: bool) -> BlockMerger {
+        BlockMerger { marks_conflicts, ..self }
     }
 
     pub fn block(&self, input: usize) -> Option<&Block> {
@@ -318,7 +326,7 @@ impl BlockMerger {
             }
             traces.push(Trace { id, spans });
         }
-        let Some(trace) = Trace::merge(traces) else { return Ok(None) };
+        let Some(trace) = Trace::merge_with(traces, self.marks_conflicts) else { return Ok(None) };
         Ok(Some(MergedTrace {
             id,
             spans: trace.spans.len(),

@@ -8,6 +8,7 @@
 //!
 //! Spans from Zipkin follow its own rules: see `span_parts`.
 
+mod conflicts;
 mod decode;
 mod encode;
 mod merge;
@@ -20,6 +21,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use self::conflicts::{
+    SPAN_ID_CONFLICT, has_conflict, is_conflict, merge_traces_marking_conflicts,
+};
 pub(crate) use self::encode::{ResourceGroup, ScopeGroup, group_spans};
 pub use self::merge::{SpanVersion, is_preferred};
 pub use self::parents::{ParentLink, ParentResolver, SpanParent};

@@ -193,7 +193,7 @@ fn span_faults(
     sums: &ServiceSums,
 ) -> Vec<ObservedFault> {
     use InstrumentationFault::{
-        IdsInNames, MissingErrorStatus, MissingParent, TracedTwice, UnknownService,
+        IdsInNames, MissingErrorStatus, MissingParent, SpanIdConflict, TracedTwice, UnknownService,
     };
     let mut faults = Vec::new();
     let mut add =
@@ -204,6 +204,10 @@ fn span_faults(
     if sample.missing_statuses.faulty > 0 {
         let summary = "Spans with an HTTP status of 500 or more are not marked as errors.";
         add(MissingErrorStatus, sample.missing_statuses, summary);
+    }
+    if sample.id_conflicts.faulty > 0 {
+        let summary = "Different spans have the same ID, so only the one that ends last is kept.";
+        add(SpanIdConflict, sample.id_conflicts, summary);
     }
     if sample.missing_parents.is_systematic() {
         add(MissingParent, sample.missing_parents, "Spans have a parent that never arrived.");
@@ -250,6 +254,10 @@ const fn remedy(kind: InstrumentationFault) -> &'static str {
         InstrumentationFault::MissingErrorStatus => {
             "Set the span's status to error where the response is written. Until then, error \
              rates and SLOs miss these failures."
+        }
+        InstrumentationFault::SpanIdConflict => {
+            "Give every span an ID of its own, including each attempt of a retried call. Until \
+             then, traces and error rates miss the other spans."
         }
         InstrumentationFault::LostContext => {
             "Give both services the same OTEL_PROPAGATORS, and check that the client sends the \

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::semconv::ErrorRole;
+use clew_model::trace::SPAN_ID_CONFLICT;
 use clew_redaction::is_secret_name;
 use clew_rollup::{MINUTE_NANOS, ServiceIdentity, ServiceScope, without_ids};
 use clew_traceql::conditions::{all_of, any_of};
@@ -230,7 +231,8 @@ fn suspects(totals: &UsageTotals) -> String {
     let keys = totals.services.values().flat_map(|sums| sums.attributes.keys());
     let secrets = BTreeSet::from_iter(keys.filter(|(_, key)| is_secret_name(key)));
     let secrets = secrets.into_iter().filter_map(attribute_condition).take(CONDITIONS_MAX);
-    any_of(secrets.chain([all_of([codes, "status != error".to_owned()])]))
+    let conflicts = format!("span.{SPAN_ID_CONFLICT} = true");
+    any_of(secrets.chain([conflicts, all_of([codes, "status != error".to_owned()])]))
 }
 
 /// A time range with about `spans_max` of the latest spans of some services, and their number.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use clew_model::otlp::SpanView;
 use clew_model::semconv::ResourceAttributes;
-use clew_model::trace::{ParentLink, ParentResolver, SpanParent, SpanRecord};
+use clew_model::trace::{ParentLink, ParentResolver, SpanParent, SpanRecord, has_conflict};
 use clew_model::{SpanId, Trace, TraceId, UnixNanos};
 use clew_redaction::SecretKind;
 use clew_rollup::{Minute, RollupOptions, ServiceIdentity, to_minute, truncate_text, without_ids};
@@ -73,6 +73,7 @@ pub(crate) struct ServiceSample {
     pub(crate) secrets: BTreeMap<Arc<str>, (Option<SecretKind>, FaultCount)>,
     pub(crate) missing_statuses: FaultCount,
     pub(crate) missing_parents: FaultCount,
+    pub(crate) id_conflicts: FaultCount,
     /// Spans that two instrumentation libraries both report. The key has the names of both.
     pub(crate) repeated_spans: BTreeMap<Arc<str>, FaultCount>,
     /// Successful calls by their address. Those without a span of the server count as faulty.
@@ -148,6 +149,7 @@ impl UsageSample {
         for span in spans.iter().filter(|span| span.is_in_range) {
             let Some(service) = self.services.get_mut(&*span.service) else { continue };
             service.spans.add(span, true);
+            service.id_conflicts.add(span, has_conflict(&span.view));
             if let Some(operation) = entry(&mut service.operations, &without_ids(span.view.name)) {
                 operation.spans.add(span, true);
                 if operation.variants.len() < ID_VARIANTS_MIN {

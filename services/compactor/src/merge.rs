@@ -122,7 +122,8 @@ impl TenantMerge {
             Some(sampling) if sampling.rollups.is_single_block() => (u32::MAX, u64::MAX),
             _ => (config.block_spans_max, config.block_bytes_max.0),
         };
-        let merge = BlockMerger::new(inputs.iter().map(|input| input.block.clone()).collect());
+        let merge = BlockMerger::new(inputs.iter().map(|input| input.block.clone()).collect())
+            .with_conflict_marks(options.conflict_marks);
         let work = MergeState {
             merge: if is_sampled { merge.with_fragment_reports() } else { merge },
             next: None,

@@ -26,6 +26,8 @@ pub struct BlockOptions {
     /// Whether the index says so if all spans without a parent ID are roots. If not, a search for
     /// roots has to read the columns of all of them.
     pub verified_roots: bool,
+    /// Whether a span is marked if it displaces a different one with the same identity.
+    pub conflict_marks: bool,
 }
 
 impl Default for BlockOptions {
@@ -39,6 +41,7 @@ impl Default for BlockOptions {
             span_sizes: true,
             nesting: true,
             verified_roots: true,
+            conflict_marks: true,
         }
     }
 }
@@ -52,6 +55,7 @@ impl BlockOptions {
             span_sizes: level >= 6,
             nesting: level >= 6,
             verified_roots: level >= 8,
+            conflict_marks: level >= 8,
             ..BlockOptions::default()
         }
     }

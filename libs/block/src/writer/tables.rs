@@ -70,7 +70,8 @@ pub(super) fn write_tables(
         }
     }
     fragments.sort_unstable();
-    let (joined, joined_at) = (join_span_parts(tables, &fragments)?, tables.len());
+    let (joined, joined_at) =
+        (rewrite_traces(tables, &fragments, options.conflict_marks)?, tables.len());
     let mut tables = tables.to_vec();
     if joined.row_count() > 0 {
         tables.push(TablePrefix { table: &joined, rows_max: u32::MAX });
@@ -131,11 +132,12 @@ fn trace_rows<'a>(
     rows.map(move |at| TableRowRef { table, at, row: &part.table.rows()[at as usize] })
 }
 
-/// A table with the merged form of all traces that may have parts of spans. A joined span is in no
-/// row of the other tables, so it has to be indexed anew.
-fn join_span_parts(
+/// A table with the merged form of all traces that may have parts of spans, or have a conflict to
+/// mark. A joined or marked span is in no row of the other tables, so it has to be indexed anew.
+fn rewrite_traces(
     tables: &[TablePrefix<'_>],
     fragments: &[TableFragment],
+    marks_conflicts: bool,
 ) -> Result<SpanTable, BlockError> {
     let has_zipkin: Vec<bool> = tables.iter().map(|part| part.table.has_zipkin_spans()).collect();
     let mut joined = SpanTable::new(tables.first().map_or(0, |part| part.table.seed()));
@@ -144,13 +146,16 @@ fn join_span_parts(
             [(_, at, trace, _)] => tables[*at].table.traces_with_span_parts().contains(trace),
             _ => same.iter().any(|(_, at, ..)| has_zipkin[*at]),
         };
-        if !may_have_parts {
+        let is_rewritten = may_have_parts || marks_conflicts && has_conflicting_rows(tables, same);
+        if !is_rewritten {
             continue;
         }
         let fetch = |(_, at, trace, _): &TableFragment| {
             tables[*at].table.fetch(*trace, tables[*at].rows_max)
         };
-        let Some(Trace { id, spans }) = Trace::merge(same.iter().filter_map(fetch)) else {
+        let Some(Trace { id, spans }) =
+            Trace::merge_with(same.iter().filter_map(fetch), marks_conflicts)
+        else {
             continue;
         };
         // One by one, because encoding would order them by resource.
@@ -159,6 +164,26 @@ fn join_span_parts(
         }
     }
     Ok(joined)
+}
+
+/// Whether the fragments of a trace have different spans with the same identity.
+fn has_conflicting_rows(tables: &[TablePrefix<'_>], fragments: &[TableFragment]) -> bool {
+    if let [(_, at, ordinal, _)] = fragments
+        && !tables[*at].table.traces()[*ordinal as usize].repeated
+    {
+        return false;
+    }
+    let mut rows: Vec<&SpanTableRow> = fragments
+        .iter()
+        .flat_map(|(_, at, ordinal, _)| trace_rows(tables, *at, *ordinal))
+        .map(|source| source.row)
+        .filter(|row| row.period.nanos() > 0)
+        .collect();
+    rows.sort_unstable_by_key(|row| (row.span_id, row.kind));
+    rows.windows(2).any(|pair| {
+        (pair[0].span_id, pair[0].kind) == (pair[1].span_id, pair[1].kind)
+            && trace::is_conflict(pair[0].period, pair[1].period)
+    })
 }
 
 /// Maps the rows, resources and scopes of each table to those of the block.

@@ -26,6 +26,7 @@ const WIDE: BlockOptions = BlockOptions {
     span_sizes: true,
     nesting: true,
     verified_roots: true,
+    conflict_marks: false,
 };
 
 fn build_block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {

@@ -31,6 +31,7 @@ pub(crate) const OPTIONS: BlockOptions = BlockOptions {
     span_sizes: true,
     nesting: true,
     verified_roots: true,
+    conflict_marks: false,
 };
 
 pub(crate) fn meta() -> BlockMeta {

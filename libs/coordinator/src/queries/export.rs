@@ -13,9 +13,10 @@ mod policy;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use clew_model::trace::merge_traces_marking_conflicts;
 use clew_model::{ErrorKind, TenantId, TimeRange, TraceId};
 use clew_proto::query::v1 as query;
-use clew_query::{ExportPlan, ExportedSpan, envelope_bytes, merge_traces, traces_bytes};
+use clew_query::{ExportPlan, ExportedSpan, envelope_bytes, traces_bytes};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::future::BoxFuture;
@@ -236,8 +237,11 @@ impl QueryCoordinator {
         drop((reservations, logs.reservations));
         let mut reservation = memory_budget::new_reservation();
         reservation.grow(bytes * ENCODING_GROWTH).await?;
-        let (traces, carriers) =
-            self.compute(move || (merge_traces(traces), carriers_by_trace(logs.traces))).await?;
+        let (traces, carriers) = self
+            .compute(move || {
+                (merge_traces_marking_conflicts(traces), carriers_by_trace(logs.traces))
+            })
+            .await?;
         let evaluate = Arc::new(move |mut room: u64| {
             let evaluated = traces.iter().filter_map(|trace| {
                 let weight = weights.get(&trace.id).copied().unwrap_or(1);

@@ -188,8 +188,10 @@ impl QueryCoordinator {
                 SampleWeightSource::with_attribute(&self.context.config.query.weight_attribute);
             let inspected_bytes = fragments.inspected.bytes.saturating_add(logs.inspected.bytes);
             let finish = move || {
-                let mut trace = Trace::merge(fragments.traces.into_iter().filter(|t| t.id == id))
-                    .filter(|trace| !trace.spans.is_empty());
+                let mut trace = Trace::merge_marking_conflicts(
+                    fragments.traces.into_iter().filter(|t| t.id == id),
+                )
+                .filter(|trace| !trace.spans.is_empty());
                 let carriers = Trace::merge(logs.traces.into_iter().filter(|t| t.id == id));
                 let has_gap =
                     trace.as_ref().zip(carriers.as_ref()).is_some_and(|(trace, carriers)| {

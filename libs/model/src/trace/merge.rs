@@ -1,5 +1,6 @@
 //! Merges fragments into one trace, by the rules in [`crate::trace`].
 
+use super::conflicts::{is_conflict, mark, split_mark};
 use super::span_parts::join_span_parts;
 use super::{ResourceRecord, ScopeRecord, SpanRecord, Trace};
 use crate::TraceId;
@@ -15,6 +16,20 @@ impl Trace {
     /// kept once, after the others of that start. The parts of a Zipkin span are joined, and spans
     /// of different Zipkin endpoints all stay.
     pub fn merge(fragments: impl IntoIterator<Item = Trace>) -> Option<Trace> {
+        Trace::merge_with(fragments, false)
+    }
+
+    /// Like [`Trace::merge`], which only keeps existing marks, but also marks each span that displaces
+    /// a different one with [`SPAN_ID_CONFLICT`](super::SPAN_ID_CONFLICT).
+    pub fn merge_marking_conflicts(fragments: impl IntoIterator<Item = Trace>) -> Option<Trace> {
+        Trace::merge_with(fragments, true)
+    }
+
+    /// [`Trace::merge`] or [`Trace::merge_marking_conflicts`].
+    pub fn merge_with(
+        fragments: impl IntoIterator<Item = Trace>,
+        marks_conflicts: bool,
+    ) -> Option<Trace> {
         let mut fragments = fragments.into_iter();
         let mut merged = fragments.next()?;
         for fragment in fragments {
@@ -36,7 +51,14 @@ impl Trace {
                 later.identity != SpanIdentity::Damaged
                     && !(x.scope.is_zipkin() && y.scope.is_zipkin())
             };
-            later.identity == kept.identity && (is_version() || x == y)
+            let is_dropped = later.identity == kept.identity && (is_version() || x == y);
+            if is_dropped && !x.scope.is_zipkin() && !y.scope.is_zipkin() {
+                let (_, was_marked) = split_mark(&x.bytes);
+                if was_marked || marks_conflicts && is_conflict(later.period, kept.period) {
+                    mark(y);
+                }
+            }
+            is_dropped
         });
         merged.spans = sort_by_start(keyed);
         Some(merged)
@@ -153,6 +175,8 @@ pub struct SpanVersion<'a> {
     bytes: &'a [u8],
     resource: &'a ResourceRecord,
     scope: &'a ScopeRecord,
+    /// Comes last, so that the mark of a conflict only decides between equal copies.
+    is_marked: bool,
 }
 
 impl<'a> SpanVersion<'a> {
@@ -162,8 +186,9 @@ impl<'a> SpanVersion<'a> {
         resource: &'a ResourceRecord,
         scope: &'a ScopeRecord,
     ) -> SpanVersion<'a> {
+        let (bytes, is_marked) = split_mark(bytes);
         let content = bytes.len() + resource.bytes.len() + scope.bytes.len();
-        SpanVersion { content, bytes, resource, scope }
+        SpanVersion { content, bytes, resource, scope, is_marked }
     }
 
     fn from_span(span: &'a SpanRecord) -> SpanVersion<'a> {

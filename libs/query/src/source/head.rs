@@ -121,7 +121,7 @@ impl TableSource {
                     projection.as_ref().filter(|_| !has_span_parts && !table.is_repeated(*ordinal));
                 let attributes =
                     projection.map_or(AttributeSelection::All, |of| of.attribute_selection());
-                Trace::merge([table.project(*ordinal, rows_max, attributes)?])
+                Trace::merge_marking_conflicts([table.project(*ordinal, rows_max, attributes)?])
             };
             Ok(ordinals.iter().filter_map(read).collect())
         })

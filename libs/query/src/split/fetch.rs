@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
 
+use clew_model::trace::merge_traces_marking_conflicts;
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::{FetchRequest, FetchResponse, Inspected, TraceWeight};
 use clew_rollup::SpanTrees;
@@ -14,7 +15,6 @@ use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures, trace_bytes};
 use crate::memory_size::{envelope_bytes, traces_bytes};
 use crate::projection::Projection;
-use crate::search::merge::merge_traces;
 use crate::source::SpanSource;
 
 /// The result of a fetch by ID, and its read statistics.
@@ -155,7 +155,7 @@ impl QueryEngine {
         meter.record_decoded(&fragments)?;
         let traces = match projection {
             Some(_) => fragments,
-            None => self.tasks.compute(move || merge_traces(fragments)).await?,
+            None => self.tasks.compute(move || merge_traces_marking_conflicts(fragments)).await?,
         };
         Ok(LeafOutcome {
             response: FetchedTraces {

@@ -14,7 +14,8 @@ use clew_model::id::from_hex;
 use clew_model::otlp::SpanView;
 use clew_model::otlp::view::status;
 use clew_model::semconv::{ErrorDescription, SpanError};
-use clew_model::{SpanId, Trace, TraceId};
+use clew_model::trace::has_conflict;
+use clew_model::{SpanId, Trace};
 use clew_query::{LoggedEvent, TraceOutline, list_logs};
 use http::{HeaderMap, StatusCode, Uri};
 
@@ -71,7 +72,7 @@ pub(crate) async fn trace_outline(
             let errors = has_errors.then(|| list_errors(&trace, &outline));
             Ok(serde_json::to_writer(
                 out,
-                &build_response(trace.id, outline, logs, errors, weight, message.clone()),
+                &build_response(&trace, outline, logs, errors, weight, message.clone()),
             )?)
         });
         let response = response.await?;
@@ -82,15 +83,16 @@ pub(crate) async fn trace_outline(
 }
 
 fn build_response(
-    id: TraceId,
+    trace: &Trace,
     outline: TraceOutline,
     logs: Option<TraceLogs>,
     errors: Option<Vec<OutlineError>>,
     weight: u64,
     missing: Option<String>,
 ) -> OutlineResponse {
+    let conflicts = list_conflicts(trace, &outline);
     OutlineResponse {
-        trace_id: id.to_string(),
+        trace_id: trace.id.to_string(),
         start_time_unix_nano: Uint64(outline.start),
         duration_nanos: outline.duration,
         span_count: outline.span_count,
@@ -117,11 +119,20 @@ fn build_response(
                 .filter(|all| all.iter().any(|number| *number >= 0)),
         },
         links: outline.link_span,
+        conflicts: (!conflicts.is_empty()).then_some(conflicts),
         logs,
         errors,
         weight: (weight > 1).then_some(weight),
         partial: PartialNotice::new(missing),
     }
+}
+
+fn list_conflicts(trace: &Trace, outline: &TraceOutline) -> Vec<HexSpanId> {
+    let conflicts = outline.place.iter().zip(&outline.id).filter_map(|(place, id)| {
+        let span = SpanView::parse(&trace.spans.get(*place)?.bytes).ok()?;
+        has_conflict(&span).then_some(HexSpanId(*id))
+    });
+    conflicts.collect()
 }
 
 fn list_errors(trace: &Trace, outline: &TraceOutline) -> Vec<OutlineError> {

@@ -13,14 +13,13 @@ use clew_catalog::{
     CatalogRequest as _, CommitFlush, FlushOutcome, Incarnation, LogPosition, ObjectKey,
     ObjectMeta, ShardId,
 };
+use clew_model::trace::merge_traces_marking_conflicts;
 use clew_model::{ErrorKind, TenantId, Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::leaf_request::{self, Question};
 use clew_proto::query::v1::{Cut, LeafRequest, LeafResponse, leaf_response};
 use clew_proto::shard::v1::shard_service_server::ShardService;
 use clew_proto::shard::v1::*;
-use clew_query::{
-    QueryEngine, QueryError, QueryLimits, SpanSource, TableSource, encode_ids, merge_traces,
-};
+use clew_query::{QueryEngine, QueryError, QueryLimits, SpanSource, TableSource, encode_ids};
 use clew_runtime::{ServiceError, TaskSpawner};
 use clew_storage::Bucket;
 use parking_lot::Mutex;
@@ -196,7 +195,7 @@ impl FakeShard {
                 compaction_meta: CompactionMeta::default(),
             };
             let mut writer = BlockWriter::new(&BlockOptions::default(), meta, 7).unwrap();
-            for trace in merge_traces(traces) {
+            for trace in merge_traces_marking_conflicts(traces) {
                 let marks = TraceFlags { split: split.contains(&trace.id), weight: 1.0 };
                 writer.push_trace(&trace, marks).unwrap();
             }

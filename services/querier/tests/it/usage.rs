@@ -99,6 +99,15 @@ async fn a_single_500_without_the_status_error_is_found() {
 }
 
 #[tokio::test]
+async fn a_retried_call_with_the_id_of_its_first_attempt_is_found() {
+    let found = assert_finds(&["ebpf span_id_conflict"], |to, at| {
+        let first = to.add(to.root("ebpf").failed());
+        to.add(if at < 2 { first.later(100).failed_if(false) } else { first });
+    });
+    assert_eq!(rows(&found.await["findings"], "service spans"), ["ebpf 2"]);
+}
+
+#[tokio::test]
 async fn secrets_are_found_but_never_shown() {
     let found = assert_finds(&["leaks secret"], |to, _| {
         let span = to.root("leaks").with("user.password", SECRETS[0]);

@@ -53,6 +53,8 @@ export interface Trace {
   logs: TraceLogs;
   /** The spans with links to other traces. */
   linking: number[];
+  /** The IDs that were used for different spans. */
+  conflicts: string[];
   incomplete: Incomplete;
   adjustment?: SkewAdjustment;
 }
@@ -126,6 +128,7 @@ export function traceOf(outline: OutlineResponse): Trace {
     eventSeverity: Int32Array.from(events.severity ?? []),
     logs: outline.logs ?? { records: [], total: 0 },
     linking: [...new Set(outline.links)],
+    conflicts: outline.conflicts ?? [],
     incomplete: { ...(status && { status }), ...(message !== undefined && { message }) },
   };
 }

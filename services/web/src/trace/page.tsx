@@ -9,6 +9,7 @@ import { Badge, Card, PageHeader, ServiceName, Skeleton, Tabs } from '../shell/c
 import { Copy } from '../shell/copy.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { traceIdIn } from '../traceql/trace-id.ts';
+import { ConflictNotice } from './conflict-notice.tsx';
 import { FailureOrigin } from './failure-origin.tsx';
 import { BACKLINKS_MAX, LinksTab, useBacklinks } from './links.tsx';
 import { LogList, LogsTabLabel } from './log-list.tsx';
@@ -110,6 +111,7 @@ function LoadedTrace({ loaded, isPart }: { loaded: Trace; isPart: boolean }) {
       </PageHeader>
       <Lacking of={trace.incomplete} />
       <FailureOrigin trace={trace} />
+      <ConflictNotice trace={trace} />
       <SkewNotice traces={[loaded]} />
       <div class="trace-controls">
         <Tabs

@@ -9,6 +9,7 @@ import { count } from './volume.ts';
 const FAULTS: Record<InstrumentationFault, [string, Tone]> = {
   secret: ['Secret', 'bad'],
   missing_error_status: ['No error status', 'warn'],
+  span_id_conflict: ['Span ID conflict', 'warn'],
   lost_context: ['Lost context', 'warn'],
   missing_server_span: ['Missing server spans', 'warn'],
   missing_parent: ['Missing parents', 'warn'],
