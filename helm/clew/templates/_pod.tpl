@@ -83,7 +83,7 @@ affinity: {{- . | nindent 2 }}
 {{- end -}}
 
 {{/* The pod template of a role.
-     (dict "root" $ "role" "ingester" "component" map "name" "…" "headless" "…" "zone" "") */}}
+     (dict "root" $ "role" "ingester" "component" map "name" "…" "headless" "…" "zone" "" "checksum" "") */}}
 {{- define "clew.pod" -}}
 {{- $root := .root -}}
 {{- $c := .component -}}
@@ -100,6 +100,9 @@ metadata:
   annotations:
     kubectl.kubernetes.io/default-container: clew
     checksum/config: {{ include "clew.configChecksum" . }}
+    {{- with .checksum }}
+    checksum/pod: {{ . }}
+    {{- end }}
     {{- with merge (dict) $c.podAnnotations $root.Values.podDefaults.podAnnotations }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

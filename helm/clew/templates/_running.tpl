@@ -56,6 +56,44 @@
 {{- toYaml (dict "names" $names) -}}
 {{- end -}}
 
+{{/* The pods of some roles that this upgrade keeps, or none if all are ready: (dict "root" $ "roles" list).
+     As YAML: under `pods` a list of {name, role, set, ordinal, isReady, isRolled}. `isRolled` says that this upgrade
+     replaces the pod under the chart's own update strategy. */}}
+{{- define "clew.degradedPods" -}}
+{{- $root := .root -}}
+{{- $sets := list -}}
+{{- $isDegraded := false -}}
+{{- range $set := (include "clew.statefulSets" $root | fromYaml).sets -}}
+  {{- if has .role $.roles -}}
+    {{- with lookup "apps/v1" "StatefulSet" $root.Release.Namespace .name -}}
+      {{- $sets = append $sets (set $set "running" .) -}}
+      {{- if lt (dig "status" "readyReplicas" 0 . | int) (int .spec.replicas) }}{{ $isDegraded = true }}{{ end -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- $pods := list -}}
+{{- range $set := ternary $sets list $isDegraded -}}
+  {{- $component := include "clew.component" (dict "root" $root "role" .role) | fromYaml -}}
+  {{- $checksum := include "clew.podChecksum" (merge (dict "root" $root "component" $component) .) -}}
+  {{- $spec := .running.spec -}}
+  {{- $isChanged := ne $checksum (dig "metadata" "annotations" "checksum/pod" "" $spec.template) -}}
+  {{- $wasPaused := or (eq $spec.updateStrategy.type "OnDelete") (dig "rollingUpdate" "partition" 0 $spec.updateStrategy) -}}
+  {{- $hasTurn := or (not .zone) (has .zone $root.Values.ingester.rollZones) -}}
+  {{- $startsUpdate := and (or $isChanged $wasPaused) $hasTurn (not $component.updateStrategy) -}}
+  {{- range $ordinal := min .replicas $spec.replicas | int | until -}}
+    {{- $name := printf "%s-%d" $set.name $ordinal -}}
+    {{- $pod := lookup "v1" "Pod" $root.Release.Namespace $name -}}
+    {{- $isReady := false -}}
+    {{- range dig "status" "conditions" list $pod -}}
+      {{- if and (eq .type "Ready") (eq .status "True") }}{{ $isReady = not $pod.metadata.deletionTimestamp }}{{ end -}}
+    {{- end -}}
+    {{- $isRolled := and $startsUpdate (ne $checksum (dig "metadata" "annotations" "checksum/pod" "" $pod)) -}}
+    {{- $pods = append $pods (dict "name" $name "role" $set.role "set" $set.name "ordinal" $ordinal "isReady" $isReady "isRolled" $isRolled) -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml (dict "pods" $pods) -}}
+{{- end -}}
+
 {{/* Refuses what would change the PVCs of a StatefulSet that is there, which Kubernetes does not allow:
      (dict "root" $ "role" "ingester" "name" "…" "persistence" map) */}}
 {{- define "clew.keepsClaims" -}}

@@ -33,7 +33,7 @@ spec:
       clew.dev/zone: {{ . | quote }}
       {{- end }}
   template:
-    {{- include "clew.pod" (merge (dict "headless" $headless) .) | nindent 4 }}
+    {{- include "clew.pod" (merge (dict "headless" $headless "checksum" (include "clew.podChecksum" .)) .) | nindent 4 }}
   {{- with .component.persistence }}
   {{- if .enabled }}
   {{- /* Only ingesters give up their data before they go. Any other pod that is scaled away is being stopped. */}}
@@ -58,6 +58,13 @@ spec:
         resources: {requests: {storage: {{ .size }}}}
   {{- end }}
   {{- end }}
+{{- end -}}
+
+{{/* Tells a later upgrade whether it replaces a pod of a StatefulSet. The templates themselves cannot be compared,
+     because Kubernetes adds defaults. Takes the arguments of `clew.statefulSet`. */}}
+{{- define "clew.podChecksum" -}}
+{{- $headless := printf "%s-headless" (include "clew.roleName" .) -}}
+{{- include "clew.pod" (merge (dict "headless" $headless) .) | fromYaml | toJson | sha256sum -}}
 {{- end -}}
 
 {{/* `replicas` of a Deployment with an autoscaler; empty to leave the field out, so that neither an upgrade nor a

@@ -5,6 +5,7 @@ import secrets
 import pytest
 
 from kube.client import ClewClient
+from kube.kubectl import CommandError
 from kube.load import Ledger, Load, export_request, new_traces, spans_of
 from kube.release import Release
 from kube.waiting import wait_for
@@ -48,6 +49,35 @@ def test_rolling_upgrade(release: Release, ledger: Ledger) -> None:
         release.wait_until_healthy()
     assert not before & release.pod_uids()
     assert not load.query_errors
+
+
+def take_down(release: Release, role: str) -> None:
+    """The first pod stays down until it is deleted, because its image does not exist."""
+    image = release.pods(role)[0]["spec"]["containers"][0]["image"]
+    release.kubectl("set", "image", f"pod/clew-{role}-0", f"clew={image}-missing")
+    release.kubectl("wait", f"statefulset/clew-{role}", "--for=jsonpath={.status.readyReplicas}=2", "--timeout=5m")
+
+
+def test_upgrade_while_a_pod_is_down(release: Release, ledger: Ledger) -> None:
+    roles = ("metastore", "ingester")
+    change = {role: {"podAnnotations": {"clew.dev/repair": secrets.token_hex(4)}} for role in roles}
+    before = release.pod_uids(*roles)
+    with Load(ledger):
+        on_delete: list[str] = []
+        for role in roles:
+            take_down(release, role)
+            with pytest.raises(CommandError, match=rf"not ready \(clew-{role}-0\)"):
+                release.upgrade(change, *on_delete, wait=False)
+            on_delete.append(f"--set={role}.updateStrategy.type=OnDelete")
+
+        release.upgrade(change, *on_delete, wait=False)
+        release.kubectl("delete", "pod", *(f"clew-{role}-0" for role in roles))
+        release.wait_until_healthy()
+        assert len(before - release.pod_uids(*roles)) == len(roles)
+
+        release.upgrade(change)
+        release.wait_until_healthy()
+    assert not before & release.pod_uids(*roles)
 
 
 def scale_up(release: Release) -> None:
