@@ -2865,6 +2865,7 @@ components:
         deletions: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The IDs of the deletions that were recorded."}
         series: {"type":"integer","format":"int64","minimum":0,"description":"Only in a dry run for `series`."}
         moreSeries: {"type":"boolean","description":"Whether there may be more series."}
+        warnings: {"type":"array","items":{"type":"string"},"description":"The sampling rules, mute rules and SLOs that still contain a deleted value."}
       required: ["dryRun","traces","more","traceIDs","deletions"]
       description: "What was deleted or, in a dry run, would be."
     DeletionStatus:
@@ -3145,7 +3146,7 @@ components:
       required: ["labels","value"]
     InstrumentationFault:
       type: "string"
-      enum: ["secret","missing_error_status","lost_context","missing_server_span","missing_parent","unknown_service","clock_skew","ids_in_names","traced_twice"]
+      enum: ["secret","missing_error_status","span_id_conflict","lost_context","missing_server_span","missing_parent","unknown_service","clock_skew","ids_in_names","traced_twice"]
       description: "From the most to the least urgent."
     InstrumentationFinding:
       type: "object"
@@ -3450,6 +3451,7 @@ components:
         spans: {"$ref":"#/components/schemas/OutlineSpans"}
         events: {"$ref":"#/components/schemas/OutlineEvents"}
         links: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The indices of the spans with links to other traces."}
+        conflicts: {"type":"array","items":{"$ref":"#/components/schemas/HexSpanId"},"description":"The spans of the outline that have displaced a different span with the same ID and kind, if any."}
         logs: {"description":"Only with `logs=true`.","$ref":"#/components/schemas/TraceLogs"}
         errors: {"type":"array","items":{"$ref":"#/components/schemas/OutlineError"},"description":"Only with `errors=true`: the first 1,000 spans that have an exception or say why they failed."}
         weight: {"type":"integer","format":"int64","minimum":0,"description":"Only for sampled traces: how many traces this one stands for."}

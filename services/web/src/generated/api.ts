@@ -470,7 +470,11 @@ series?: number,
 /**
  * Whether there may be more series.
  */
-moreSeries?: boolean, };
+moreSeries?: boolean,
+/**
+ * The sampling rules, mute rules and SLOs that still contain a deleted value.
+ */
+warnings?: Array<string>, };
 
 /**
  * A pending or finished deletion.
@@ -1093,7 +1097,7 @@ export type InstantSeries = { labels: Array<KeyValue>, value: Double, };
 /**
  * From the most to the least urgent.
  */
-export type InstrumentationFault = "secret" | "missing_error_status" | "lost_context" | "missing_server_span" | "missing_parent" | "unknown_service" | "clock_skew" | "ids_in_names" | "traced_twice";
+export type InstrumentationFault = "secret" | "missing_error_status" | "span_id_conflict" | "lost_context" | "missing_server_span" | "missing_parent" | "unknown_service" | "clock_skew" | "ids_in_names" | "traced_twice";
 
 /**
  * A fault in the instrumentation of a service.
@@ -1525,6 +1529,10 @@ export type OutlineResponse = { traceID: string, startTimeUnixNano: Uint64, dura
  * The indices of the spans with links to other traces.
  */
 links: Array<number>,
+/**
+ * The spans of the outline that have displaced a different span with the same ID and kind, if any.
+ */
+conflicts?: Array<HexSpanId>,
 /**
  * Only with `logs=true`.
  */
