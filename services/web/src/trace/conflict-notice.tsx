@@ -8,10 +8,15 @@ export function ConflictNotice({ trace }: { trace: Trace }) {
   return (
     <p class="notice">
       <span>
-        <b>Spans are missing.</b> {conflicts.length === 1 ? 'One span ID was' : `${conflicts.length} span IDs were`}{' '}
-        used for different spans. Only the span that ended last is kept.
+        <b>Spans are missing.</b>{' '}
+        {conflicts.length === 1 ? 'One span ID was' : `${conflicts.length} span IDs were`} used for different
+        spans. Only the span that ended last is kept.
       </span>
-      <button type="button" class="small" onClick={() => change({ span: conflicts[0], tab: undefined }, true)}>
+      <button
+        type="button"
+        class="small"
+        onClick={() => change({ span: conflicts[0], tab: undefined }, true)}
+      >
         Show
       </button>
     </p>
