@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_model::TenantId;
 use clew_model::logs::Severity;
 use clew_model::otlp::request::ScannedSpan;
 use clew_model::otlp::{ScanLimits, ScannedRequest, Signal};
@@ -19,6 +20,7 @@ use crate::metrics::IngestMetrics;
 use crate::plan::{self, NoWritableShard, RequestPart};
 use crate::rate::RateLimiter;
 use crate::redaction::RedactionSource;
+use crate::refusals::RefusalTracker;
 use crate::ring_cache::{RingCache, TenantShardLookup};
 use crate::router::WriteRouter;
 
@@ -29,6 +31,7 @@ pub(crate) struct IngestContext {
     pub(crate) deps: Deps,
     pub(crate) router: Arc<dyn WriteRouter>,
     pub(crate) metrics: IngestMetrics,
+    pub(crate) refusals: RefusalTracker,
     pub(crate) span_rates: RateLimiter,
     pub(crate) redaction: RedactionSource,
     pub(crate) rings: RingCache,
@@ -53,6 +56,21 @@ impl IngestContext {
         match signal {
             Signal::Traces => &self.traces,
             Signal::Logs => &self.logs,
+        }
+    }
+
+    /// Counts a refused export, with its tenant if that is known.
+    pub(crate) fn record_refused_export(
+        &self,
+        signal: Signal,
+        tenant: Option<&TenantId>,
+        refusal: &PushError,
+    ) {
+        self.metrics.record_refused_export(signal, tenant, refusal);
+        if let Some(tenant) =
+            tenant.filter(|_| signal == Signal::Traces && !refusal.is_caused_by_sender())
+        {
+            self.refusals.record(tenant, true, self.deps.clock.monotonic());
         }
     }
 

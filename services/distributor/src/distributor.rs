@@ -11,6 +11,7 @@ use axum::routing::post;
 use bytes::Bytes;
 use clew_model::TenantId;
 use clew_model::otlp::Signal;
+use clew_proto::metastore::v1::TenantRefusals;
 use clew_runtime::{Deps, ServiceError, StopToken};
 use futures::future::BoxFuture;
 
@@ -102,6 +103,7 @@ impl DistributorConfig {
             deps,
             router: parts.router,
             metrics,
+            refusals: Default::default(),
             span_rates: RateLimiter::new(RateUnit::Spans),
             rings: RingCache::default(),
             config: self,
@@ -181,6 +183,11 @@ impl DistributorHandle {
         self.accept(Signal::Traces, tenant, body, deadline).await
     }
 
+    /// The tenants whose spans were lately refused because of a limit or a failure of Clew.
+    pub fn recent_refusals(&self) -> Vec<TenantRefusals> {
+        self.ingest.refusals.report(self.ingest.deps.clock.monotonic())
+    }
+
     async fn accept(
         &self,
         signal: Signal,
@@ -195,7 +202,7 @@ impl DistributorHandle {
             self.ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, permit }).await
         };
         push.await.map_err(|refusal: PushError| {
-            self.ingest.metrics.record_refused_export(signal, Some(tenant), &refusal);
+            self.ingest.record_refused_export(signal, Some(tenant), &refusal);
             ServiceError::from(refusal)
         })
     }

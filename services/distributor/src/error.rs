@@ -184,6 +184,12 @@ impl PushError {
         }
     }
 
+    /// Whether a healthy Clew with room to spare would have refused the request, too.
+    pub(crate) const fn is_caused_by_sender(&self) -> bool {
+        matches!(self.kind(), ErrorKind::Invalid)
+            || matches!(self, PushError::SlowBody { .. } | PushError::Model(_))
+    }
+
     /// A stable identifier for metrics and clients.
     pub(crate) const fn reason(&self) -> &'static str {
         match self {

@@ -83,7 +83,7 @@ async fn accept_request(
         Err(error) => Err(PushError::Tenant(error)),
     };
     if let Err(refusal) = &taken {
-        ingest.metrics.record_refused_export(format.signal(), known.as_ref(), refusal);
+        ingest.record_refused_export(format.signal(), known.as_ref(), refusal);
     }
     taken
 }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use clew_jaeger::{JaegerError, datagram_to_otlp, protobuf_to_otlp, thrift_to_otlp};
 use clew_model::TenantId;
 use clew_model::otlp::Rejections;
+use clew_model::otlp::Signal;
 use clew_model::otlp::writer::OtlpRequest;
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
@@ -86,7 +87,7 @@ fn record_datagram(
     refusal: Option<&PushError>,
 ) {
     if let Some(refusal) = refusal {
-        ingest.metrics.record_refused(Some(tenant), refusal.reason());
+        ingest.record_refused_export(Signal::Traces, Some(tenant), refusal);
     }
     let code = refusal.map_or(tonic::Code::Ok, PushError::grpc_code);
     let elapsed = ingest.deps.clock.monotonic() - started;

@@ -42,6 +42,7 @@ mod push;
 mod rate;
 mod rate_unit;
 mod redaction;
+mod refusals;
 mod request_sizes;
 mod response;
 mod ring_cache;

@@ -109,8 +109,14 @@ impl IngestContext {
                 taken.unwrap_or(Err(PushError::Deadline))
             }
         };
-        if let Err(refusal) = &result {
-            tracing::debug!(%tenant, reason = refusal.reason(), %refusal, "refused a request");
+        match &result {
+            Ok(outcome) if outcome.signal == Signal::Traces => {
+                self.refusals.record(&tenant, false, self.deps.clock.monotonic());
+            }
+            Ok(_) => {}
+            Err(refusal) => {
+                tracing::debug!(%tenant, reason = refusal.reason(), %refusal, "refused a request");
+            }
         }
         result
     }

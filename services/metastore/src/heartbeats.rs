@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clew_catalog::{FeatureRange, NodeId, Topology};
 use clew_model::UnixNanos;
-use clew_proto::metastore::v1::{DiskSpace, ReplicaReport};
+use clew_proto::metastore::v1::{DiskSpace, ReplicaReport, TenantRefusals};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -33,6 +33,7 @@ pub(crate) struct LastHeartbeat {
     /// The wall clock of the sender.
     pub(crate) clock: Option<UnixNanos>,
     pub(crate) disk: Option<DiskSpace>,
+    pub(crate) refusals: Vec<TenantRefusals>,
 }
 
 impl Heartbeats {

@@ -191,12 +191,15 @@ impl Metastore {
             });
         }
         let at = self.0.deps.clock.monotonic();
-        let HeartbeatRequest { leaving, replicas, features, clock_unix_nanos, disk, .. } = message;
+        let HeartbeatRequest {
+            leaving, replicas, features, clock_unix_nanos, disk, refusals, ..
+        } = message;
         let features = decode_feature_range(features.as_ref());
         let (is_own, clock) = (addr == self.0.addr, clock_unix_nanos.map(UnixNanos));
-        self.0
-            .heartbeats
-            .record(node, LastHeartbeat { at, leaving, replicas, features, is_own, clock, disk });
+        self.0.heartbeats.record(
+            node,
+            LastHeartbeat { at, leaving, replicas, features, is_own, clock, disk, refusals },
+        );
         let agreed = self.0.clocks().agreed;
         Ok(HeartbeatResponse { agreed_unix_nanos: agreed.map(|agreed| agreed.0) })
     }

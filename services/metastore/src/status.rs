@@ -32,6 +32,7 @@ impl MetastoreInner {
                 replicas: seen.map(|seen| seen.replicas.clone()).unwrap_or_default(),
                 features: seen.map(|seen| encode_feature_range(seen.features)),
                 disk: seen.and_then(|seen| seen.disk),
+                refusals: seen.map(|seen| seen.refusals.clone()).unwrap_or_default(),
                 clock_ahead_nanos: if info.addr == self.addr {
                     Some(clocks.ahead(clocks.own))
                 } else {

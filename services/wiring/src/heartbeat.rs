@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clew_catalog::{FeatureRange, RegisterNode};
+use clew_distributor::DistributorHandle;
 use clew_ingester::IngesterHandle;
 use clew_metastore_client::MetastoreClient;
 use clew_model::ErrorKind;
@@ -25,6 +26,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Sends the heartbeats of this process.
 pub(crate) struct HeartbeatSender {
     pub(crate) node: RegisterNode,
+    pub(crate) distributor: Option<DistributorHandle>,
     pub(crate) ingester: Option<IngesterHandle>,
     pub(crate) disk: Option<PathBuf>,
     pub(crate) clock: Clock,
@@ -50,6 +52,11 @@ impl HeartbeatSender {
             replicas: self.ingester.as_ref().map(IngesterHandle::reports).unwrap_or_default(),
             clock_unix_nanos: Some(self.clock.now_unix().0),
             disk: disk_space(self.disk.as_deref()),
+            refusals: self
+                .distributor
+                .iter()
+                .flat_map(DistributorHandle::recent_refusals)
+                .collect(),
         }
     }
 

@@ -106,7 +106,7 @@ impl Server {
             self.surveyor.set_ingester(ingester.handle());
             platform.stages.logs.spawn(|stop| ingester.run(stop));
         }
-        self.start_heartbeats(&metastore)?;
+        self.start_heartbeats(&metastore, distributor.as_deref())?;
         let otlp = distributor.as_deref().map(Distributor::router);
         let queries = querier.as_ref().map(Querier::router);
         Ok(PublicServices {
@@ -327,9 +327,14 @@ impl Server {
         Ok(())
     }
 
-    fn start_heartbeats(&self, metastore: &Channel) -> Result<(), StartupError> {
+    fn start_heartbeats(
+        &self,
+        metastore: &Channel,
+        distributor: Option<&Distributor>,
+    ) -> Result<(), StartupError> {
         let heartbeats = HeartbeatSender {
             node: self.registration()?,
+            distributor: distributor.map(Distributor::handle),
             ingester: self.ingester().cloned(),
             disk: self.platform.disk.clone(),
             clock: self.deps.clock.clone(),

@@ -8,13 +8,21 @@ use clew_model::TenantId;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
-use clew_proto::metastore::v1::{IncidentsRequest, IncidentsResponse, StatusRequest, WatchRequest};
+use clew_proto::metastore::v1::{
+    IncidentsRequest, IncidentsResponse, NodeStatus, StatusRequest, WatchRequest,
+};
 use clew_proto::shard::v1::{ArrivalsRequest, TenantArrivals};
 use clew_rollup::Minute;
 use clew_runtime::ServiceError;
 use futures::future::join_all;
 
 use crate::coordinator::QueryCoordinator;
+
+/// From this share of refused export requests on, a tenant's sums no longer show its traffic.
+const REFUSED_SHARE_MIN: f64 = 0.1;
+
+/// A tenant that has stopped sending has few recent requests, so a single refusal is a large share.
+const REFUSED_REQUESTS_MIN: u64 = 3;
 
 impl QueryCoordinator {
     /// Whether every node of the cluster supports incidents.
@@ -55,15 +63,22 @@ impl QueryCoordinator {
         self.propose(request, "mute_refused").await
     }
 
-    /// Whether the cluster would take spans: a distributor is alive, and every shard has a leader
-    /// that responds.
-    pub async fn accepts_spans(&self) -> bool {
-        self.has_distributor().await == Some(true)
+    /// Whether every node of the cluster supports routines and recurring mute rules.
+    pub fn supports_routines(&self) -> bool {
+        self.context.router.feature_level() >= FeatureLevel::ROUTINES
+    }
+
+    /// Whether the cluster takes the spans of a tenant: a distributor is alive, few of the tenant's
+    /// requests were lately refused, and every shard has a leader that responds.
+    pub async fn accepts_spans(&self, tenant: &TenantId) -> bool {
+        let distributors = self.live_distributors().await.unwrap_or_default();
+        !distributors.is_empty()
+            && !has_many_refusals(&distributors, tenant)
             && self.ask_shards(false).await.iter().all(Option::is_some)
     }
 
     /// `None` if the metastore does not tell.
-    async fn has_distributor(&self) -> Option<bool> {
+    async fn live_distributors(&self) -> Option<Vec<NodeStatus>> {
         let mut client = ClusterServiceClient::new(self.metastore.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX);
         let status = self.catalog.call(Box::pin(client.status(StatusRequest {}))).await.ok()?;
@@ -71,9 +86,12 @@ impl QueryCoordinator {
         let mut changes = self.catalog.call(watch).await.ok()?;
         let first = self.clock().timeout(self.query_timeout(), changes.message()).await?.ok()??;
         let nodes = Topology::decode(&first.topology).ok()?.nodes;
-        let is_alive = |name: &str| status.nodes.iter().any(|of| of.alive && of.node == name);
-        let mut distributors = nodes.iter().filter(|of| of.roles.contains(RoleSet::DISTRIBUTOR));
-        Some(distributors.any(|info| is_alive(info.node.as_str())))
+        let is_distributor = |name: &str| {
+            nodes
+                .iter()
+                .any(|of| of.node.as_str() == name && of.roles.contains(RoleSet::DISTRIBUTOR))
+        };
+        Some(status.nodes.into_iter().filter(|of| of.alive && is_distributor(&of.node)).collect())
     }
 
     /// `None` for a shard that cannot be reached.
@@ -102,5 +120,36 @@ impl QueryCoordinator {
             spans.into_iter().for_each(|(minute, count)| *sums.entry(minute).or_default() += count);
         }
         all
+    }
+}
+
+/// A distributor that has refused nothing reports nothing, so this is the share among the others.
+fn has_many_refusals(distributors: &[NodeStatus], tenant: &TenantId) -> bool {
+    let reports = distributors.iter().flat_map(|node| &node.refusals);
+    let (mut refused, mut requests) = (0_u64, 0_u64);
+    for report in reports.filter(|report| report.tenant == tenant.as_str()) {
+        refused = refused.saturating_add(report.refused);
+        requests = requests.saturating_add(report.requests);
+    }
+    refused >= REFUSED_REQUESTS_MIN && refused as f64 >= REFUSED_SHARE_MIN * requests as f64
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_proto::metastore::v1::TenantRefusals;
+
+    use super::*;
+
+    #[test]
+    fn only_a_notable_share_of_the_own_requests_counts() {
+        let node = |tenant: &str, refused, requests| NodeStatus {
+            refusals: vec![TenantRefusals { tenant: tenant.to_owned(), requests, refused }],
+            ..NodeStatus::default()
+        };
+        let shop = TenantId::parse("shop").unwrap();
+        assert!(has_many_refusals(&[node("shop", 20, 100), NodeStatus::default()], &shop));
+        assert!(!has_many_refusals(&[node("shop", 20, 100), node("shop", 1, 900)], &shop));
+        assert!(!has_many_refusals(&[node("shop", 1, 2)], &shop));
+        assert!(!has_many_refusals(&[node("other", 100, 100)], &shop));
     }
 }
