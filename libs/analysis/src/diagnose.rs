@@ -3,6 +3,7 @@
 
 mod bad_requests;
 mod coarse;
+mod earlier_day;
 mod evidence;
 mod queues;
 mod rollups;
@@ -25,7 +26,7 @@ pub use self::bad_requests::{BadRequestSample, are_unrelated};
 use self::evidence::EvidenceSampleSize;
 use self::queues::QueueSample;
 use self::rollups::{RollupParts, RollupReader};
-pub use self::watch::{read_sums, read_visits, sample_lags};
+pub use self::watch::{read_history, read_sums, sample_lags};
 use crate::changes::releases_near;
 use crate::expiry::StoredRange;
 use crate::not_found::subtract_from_input;
@@ -59,16 +60,32 @@ impl PreliminaryDiagnosis {
     }
 }
 
+/// A whole diagnosis, which never turns to an earlier day for its baseline.
 pub async fn run_diagnosis(
     reader: TenantReader<'_>,
     request: &DiagnoseRequest,
 ) -> Result<PartialResult<Diagnosis>, ServiceError> {
     let began = reader.monotonic();
-    let PartialResult { value, missing } = begin_diagnosis(reader, request).boxed().await?;
+    let PartialResult { value, missing } = diagnose_window(reader, request).boxed().await?;
     finish_diagnosis(reader, &value, missing, began, false).boxed().await
 }
 
+/// The first two rounds. If they find nothing, the window is also compared with earlier days.
 pub async fn begin_diagnosis(
+    reader: TenantReader<'_>,
+    request: &DiagnoseRequest,
+) -> Result<PartialResult<PreliminaryDiagnosis>, ServiceError> {
+    let mut first = diagnose_window(reader, request).boxed().await?;
+    if request.filter.is_none()
+        && !first.missing.is_temporary()
+        && let Some(second) = earlier_day::diagnose_drift(reader, &first.value).boxed().await
+    {
+        first.value = second;
+    }
+    Ok(first)
+}
+
+async fn diagnose_window(
     reader: TenantReader<'_>,
     DiagnoseRequest { query, filter }: &DiagnoseRequest,
 ) -> Result<PartialResult<PreliminaryDiagnosis>, ServiceError> {
@@ -110,7 +127,11 @@ pub async fn finish_diagnosis(
     missing.merge(explained.missing);
     diagnosis.causes = explained.value;
     note_shared_hosts(&mut diagnosis.causes);
-    let releases = releases?;
+    let mut releases = releases?;
+    // Compared with an earlier day, a cause seems to begin with the window, whenever it really did.
+    if diagnosis.overview.compared_days_ago.is_some() {
+        releases.clear();
+    }
     for cause in &mut diagnosis.causes {
         cause.release = releases.iter().find(|release| cause.began_with(release)).cloned();
     }

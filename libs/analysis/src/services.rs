@@ -1,6 +1,7 @@
 //! The names, filters and health of services, of the peers that they call, and of these calls.
 //!
 //! - `traffic` adds up requests, and `health` says when they are failing, slower or lagging.
+//! - `drift` compares services with yesterday and last week.
 //! - `totals` reads the traffic of services and calls from rollups.
 //! - `filters` has the TraceQL conditions for the spans that were counted.
 //! - `directory` knows which services there are, and `suggestion` which one a wrong name may mean.
@@ -9,6 +10,7 @@
 //! - `list`, `graph_response` and `history` make the responses.
 
 mod directory;
+mod drift;
 mod edges;
 mod excerpt;
 mod filters;
@@ -23,6 +25,7 @@ mod suggestion;
 mod totals;
 mod traffic;
 
+pub(crate) use self::drift::{DriftFinder, ServiceDrift, ServiceDrifts};
 pub(crate) use self::filters::in_any_service;
 pub(crate) use self::totals::is_request;
 pub use directory::{list_scopes, list_services};

@@ -126,6 +126,11 @@ pub enum Health {
 pub struct LatencyShift {
     pub before_ms: f64,
     pub after_ms: f64,
+    /// If set, `after_ms` is the p90 of the whole range, and `before_ms` that of the same time so many
+    /// days earlier: 1 or 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub compared_days_ago: Option<u32>,
 }
 
 /// Get services, databases, queues and hosts, and the calls between them

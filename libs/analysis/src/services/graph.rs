@@ -15,6 +15,7 @@ use clew_rollup::{ConnectionType, FamilySet, Minute, RollupSelection, ServiceSco
 use clew_runtime::{Clock, ServiceError, memory_budget};
 
 use super::directory::{ServiceDirectory, identity_of, read_counts};
+use super::drift::DriftFinder;
 use super::edges::{NodeSelector, TrafficGraph};
 use super::filters::PeerFilters;
 use super::graph_response::{ENTRY_BYTES, GraphEdge, ServiceGraph};
@@ -121,8 +122,13 @@ async fn read_rollups(
 ) -> Result<(TrafficTotals, ServiceDirectory, HealthCriteria), ServiceError> {
     let (selector, name) = (request.selector(), request.name.as_deref());
     let all = read_counts(reader, request.minutes.clone(), &[Operations, Requests]).await?;
-    let (directory, criteria) =
+    let (directory, mut criteria) =
         (ServiceDirectory::new(&all), HealthCriteria::read(reader, &all).await?);
+    if selector.allows(NodeKind::Service) {
+        let finder =
+            DriftFinder { reader, minutes: &request.minutes, service: name, scope: &request.scope };
+        criteria.drifts = finder.find_among(Some(&all)).await;
+    }
     let mut totals = TrafficTotals::new(request.minutes.clone(), &request.scope);
     totals.has_earlier_rules = all.has_earlier_rules;
     totals.health_checks = all.health_checks;

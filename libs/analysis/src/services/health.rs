@@ -14,6 +14,7 @@ use clew_rollup::{SeriesFamily, ServiceIdentity};
 use clew_runtime::ServiceError;
 
 use super::directory::read_counts;
+use super::drift::ServiceDrifts;
 use super::totals::TrafficTotals;
 use super::traffic::{RangePart, RangeTraffic, RequestCounts};
 use crate::TenantReader;
@@ -31,7 +32,7 @@ const UNUSUAL_ERROR_RATE: (f64, f64) = (5.0, 0.25);
 const INDEPENDENT_PER_MINUTE: f64 = 5.0;
 
 /// Unlike the mean, it does not follow a single outlier.
-const COMPARED_QUANTILE: f64 = 0.9;
+pub(super) const COMPARED_QUANTILE: f64 = 0.9;
 /// That quantile of fewer spans is too noisy to compare.
 const COMPARED_SPANS_MIN: f64 = 50.0;
 const SLOWDOWN_FACTOR_MIN: f64 = 2.0;
@@ -58,6 +59,8 @@ pub(super) struct HealthCriteria {
     minutes: f64,
     /// The requests of each service in the hour before, if they are needed.
     earlier: BTreeMap<ServiceIdentity, RequestCounts>,
+    /// The services that are worse than on an earlier day.
+    pub(super) drifts: ServiceDrifts,
 }
 
 impl HealthCriteria {
@@ -90,7 +93,7 @@ impl HealthCriteria {
         let usual_error_rate_max =
             (UNUSUAL_ERROR_RATE.0 * rates[rates.len() / 2]).min(UNUSUAL_ERROR_RATE.1);
         let (services, minutes) = (rates.len(), minutes as f64);
-        HealthCriteria { services, usual_error_rate_max, minutes, earlier: BTreeMap::new() }
+        HealthCriteria { services, usual_error_rate_max, minutes, ..HealthCriteria::default() }
     }
 
     /// `traffic` has the same requests over time, and `waits` those of the messages that a service has
@@ -103,10 +106,15 @@ impl HealthCriteria {
         service: Option<&ServiceIdentity>,
     ) -> HealthAssessment {
         let slowdown = traffic.and_then(|traffic| self.find_rise(traffic, SLOWDOWN_MS_MIN));
+        let drift = service.and_then(|service| self.drifts.get(service));
+        let slowdown = slowdown
+            .or_else(|| Some((drift?.slowdown?, counts.requests * (1.0 - COMPARED_QUANTILE))));
         let lag = waits.and_then(|waits| self.find_rise(waits, LAG_MS_MIN));
         let earlier = service.and_then(|service| self.earlier.get(service));
+        let is_failing = self.is_failing(counts, traffic, earlier)
+            || (drift.is_some_and(|drift| drift.has_more_failures) && has_many_failures(counts));
         let findings = [
-            self.is_failing(counts, traffic, earlier).then_some((Health::Failing, counts.failures)),
+            is_failing.then_some((Health::Failing, counts.failures)),
             lag.map(|(_, affected)| (Health::Lagging, affected)),
             slowdown.as_ref().map(|(_, affected)| (Health::Slower, *affected)),
         ];
@@ -165,7 +173,7 @@ impl HealthCriteria {
         let has_risen =
             after_ms >= before_ms * SLOWDOWN_FACTOR_MIN && after_ms - before_ms >= rise_ms_min;
         (has_risen && (self.services == 0 || is_unusual()))
-            .then_some((LatencyShift { before_ms, after_ms }, affected))
+            .then_some((LatencyShift { before_ms, after_ms, compared_days_ago: None }, affected))
     }
 }
 

@@ -14,6 +14,7 @@ use clew_rollup::{
 use clew_runtime::ServiceError;
 
 use super::directory::{ServiceDirectory, labels_of, read_counts};
+use super::drift::DriftFinder;
 use super::filters::service_filter;
 use super::health::HealthCriteria;
 use super::suggestion::suggest;
@@ -49,7 +50,11 @@ pub async fn service_health(
         true => Some(read_counts(reader, minutes.clone(), &[SeriesFamily::Operations]).await?),
         false => None,
     };
-    let criteria = HealthCriteria::read(reader, all.as_ref().unwrap_or(&totals)).await?;
+    let counts = all.as_ref().unwrap_or(&totals);
+    let mut criteria = HealthCriteria::read(reader, counts).await?;
+    let finder =
+        DriftFinder { reader, minutes: &minutes, service: service.as_deref(), scope: &scope };
+    criteria.drifts = finder.find_among(Some(counts)).await;
     let directory = ServiceDirectory::new(
         all.as_ref().filter(|_| scope.environment.is_some()).unwrap_or(&totals),
     );

@@ -18,11 +18,34 @@ impl Diagnosis {
         };
         let environment = self.overview.environment.as_ref();
         let placed = environment.map(|name| format!("{} (in {name})", first.headline()));
-        fit(placed.into_iter().chain([first.headline()]))
+        let wordings = Vec::from_iter(placed.into_iter().chain([first.headline()]));
+        let Some(day) = self.compared_day() else { return fit(wordings) };
+        let comparisons = [format!("compared with the same time {day}"), format!("against {day}")];
+        let compared = wordings.iter().flat_map(|wording| {
+            comparisons.iter().map(move |comparison| format!("{wording}, {comparison}"))
+        });
+        fit(compared.chain(wordings.iter().cloned()))
     }
 
     /// The first cause and, if there is room, the next independent one. It has no full stop.
     pub fn verdict(&self) -> String {
+        let verdict = self.verdict_without_comparison();
+        match self.compared_day() {
+            Some(day) => format!("{verdict}, compared with the same time {day}"),
+            None => verdict,
+        }
+    }
+
+    /// The day of the baseline, if the diagnosis has chosen an earlier one.
+    fn compared_day(&self) -> Option<String> {
+        self.overview.compared_days_ago.map(|days| match days {
+            1 => "yesterday".to_owned(),
+            7 => "last week".to_owned(),
+            days => format!("{days} days earlier"),
+        })
+    }
+
+    fn verdict_without_comparison(&self) -> String {
         let environment = self
             .overview
             .environment

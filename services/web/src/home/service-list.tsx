@@ -191,7 +191,7 @@ function Row(props: { row: ServiceRow; history: History | undefined; rate: strin
           {slowdown && (
             <Badge
               tone="warn"
-              title={`p90 ${formatMillis(slowdown.before_ms)} → ${formatMillis(slowdown.after_ms)}`}
+              title={`p90 ${formatMillis(slowdown.before_ms)} → ${formatMillis(slowdown.after_ms)}${describeComparison(slowdown.compared_days_ago)}`}
             >
               slower
             </Badge>
@@ -231,4 +231,9 @@ function Figure(props: { value: string; title: string; class?: string; children:
       </div>
     </td>
   );
+}
+
+function describeComparison(daysAgo: number | undefined): string {
+  if (daysAgo === undefined) return '';
+  return `, compared with the same time ${daysAgo === 1 ? 'yesterday' : 'last week'}`;
 }
