@@ -11,6 +11,7 @@ mod fault;
 mod rollup;
 mod system;
 mod traffic;
+mod weeks;
 
 use std::ops::Range;
 
@@ -19,6 +20,7 @@ pub use self::fault::{FaultEffect, FaultTarget, ScenarioFault};
 pub use self::rollup::count_traffic;
 pub use self::system::{NodeKind, RandomSystem, SystemNode};
 pub use self::traffic::{FaultImpact, SkeletonSpan};
+pub use self::weeks::{PageExpectation, RandomWeeks, WeekEvent};
 use crate::WorkloadRng;
 
 /// The history of a busy system is shortened to about this many requests.
