@@ -23,6 +23,7 @@ import { Empty, Failure } from '../shell/notices.tsx';
 import { short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { AcceptButton } from './accept.tsx';
+import { FaultsCard } from './faults.tsx';
 import { formatLength } from './incident.ts';
 import { IncidentBadges } from './list.tsx';
 
@@ -86,6 +87,8 @@ function Report({ incident, markdown }: { incident: IncidentReport; markdown: st
           {note}
         </p>
       ))}
+      {/* A querier of the previous release sends no faults. */}
+      <FaultsCard faults={incident.faults ?? []} />
       {cause && (
         <CauseDetails
           cause={cause}

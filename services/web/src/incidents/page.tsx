@@ -10,6 +10,7 @@ import { Empty, Failure } from '../shell/notices.tsx';
 import { IncidentDetails } from './details.tsx';
 import { countHint, STATE_LABELS } from './incident.ts';
 import { IncidentList } from './list.tsx';
+import { RoutinesCard } from './routines.tsx';
 
 const REFRESH_EVERY = 60_000;
 const INCIDENTS_MAX = 1_000;
@@ -67,6 +68,7 @@ function AllIncidents() {
           <IncidentList incidents={value.incidents} />
         </Card>
       )}
+      <RoutinesCard routines={value?.routines ?? []} />
       <MutesCard />
     </div>
   );

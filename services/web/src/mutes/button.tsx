@@ -2,12 +2,13 @@
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { request } from '../api.ts';
+import { sentence } from '../diagnose/diagnosis.ts';
 import type { MuteFilter, MuteReport, MuteRequest } from '../generated/api.ts';
 import { refreshed } from '../route.ts';
 import { session } from '../session.ts';
 import { Popover } from '../shell/popover.tsx';
 import { When } from '../when.tsx';
-import { describeFilter } from './mutes.ts';
+import { describeFilter, describeRecurrence } from './mutes.ts';
 
 const UNTIL_WORSE = 'worse';
 const LENGTHS = {
@@ -19,13 +20,15 @@ const LENGTHS = {
   [UNTIL_WORSE]: 'Until it gets worse, for up to a week',
 };
 
-/** Sends a change, and then reloads the page's data or keeps the refusal. */
+/** Sends a change, and then reloads the page's data or keeps the refusal. A new rule may come with warnings. */
 function useChange(tenant: string | undefined) {
   const refusal = useSignal('');
+  const warnings = useSignal<string[]>([]);
   const send = async (path: string, options: { method: string; body?: string }): Promise<boolean> => {
     refusal.value = '';
     try {
-      await request(path, {}, { ...options, ...(tenant && { tenant }) });
+      const response = await request(path, {}, { ...options, ...(tenant && { tenant }) });
+      if (options.method === 'POST') warnings.value = ((await response.json()) as MuteReport).warnings ?? [];
       refreshed.value++;
     } catch (error) {
       refusal.value = (error as Error).message;
@@ -37,7 +40,7 @@ function useChange(tenant: string | undefined) {
       {refusal.value}
     </span>
   );
-  return { send, alert };
+  return { send, alert, warnings };
 }
 
 interface MuteButtonProps {
@@ -50,7 +53,7 @@ interface MuteButtonProps {
 }
 
 export function MuteButton({ label = 'Mute', title, filter, tenant, children }: MuteButtonProps) {
-  const { send, alert } = useChange(tenant);
+  const { send, alert, warnings } = useChange(tenant);
   const submit = (form: HTMLFormElement) => {
     const given = [...new FormData(form)].map(([name, value]) => [name, String(value).trim()]);
     const { length, start, author, comment, ...fields }: Record<string, string> = Object.fromEntries(
@@ -66,43 +69,50 @@ export function MuteButton({ label = 'Mute', title, filter, tenant, children }: 
     return send('api/mutes', { method: 'POST', body: JSON.stringify(rule) });
   };
   return (
-    <Popover label={label} title={title}>
-      {close => (
-        <form
-          onSubmit={async event => {
-            event.preventDefault();
-            if (await submit(event.currentTarget)) close();
-          }}
-        >
-          <p>Nobody is notified. It stays visible, and is still counted.</p>
-          {children}
-          <label>
-            How long
-            <select name="length">
-              {Object.entries(LENGTHS).map(([value, text]) => (
-                <option key={value} value={value}>
-                  {text}
-                </option>
-              ))}
-            </select>
-          </label>
-          <label>
-            Why
-            <input type="text" name="comment" />
-          </label>
-          {!session.value?.user && (
-            <label>
-              Your name
-              <input type="text" name="author" autocomplete="name" />
-            </label>
-          )}
-          {alert}
-          <button type="submit" class="primary">
-            {title}
-          </button>
-        </form>
+    <>
+      {warnings.value.length > 0 && (
+        <span class="warn wrap" role="status">
+          {warnings.value.map(warning => sentence(warning)).join(' ')}
+        </span>
       )}
-    </Popover>
+      <Popover label={label} title={title}>
+        {close => (
+          <form
+            onSubmit={async event => {
+              event.preventDefault();
+              if (await submit(event.currentTarget)) close();
+            }}
+          >
+            <p>Nobody is notified. It stays visible, and is still counted.</p>
+            {children}
+            <label>
+              How long
+              <select name="length">
+                {Object.entries(LENGTHS).map(([value, text]) => (
+                  <option key={value} value={value}>
+                    {text}
+                  </option>
+                ))}
+              </select>
+            </label>
+            <label>
+              Why
+              <input type="text" name="comment" />
+            </label>
+            {!session.value?.user && (
+              <label>
+                Your name
+                <input type="text" name="author" autocomplete="name" />
+              </label>
+            )}
+            {alert}
+            <button type="submit" class="primary">
+              {title}
+            </button>
+          </form>
+        )}
+      </Popover>
+    </>
   );
 }
 
@@ -124,11 +134,11 @@ export function UnmuteButton({ rule, tenant }: { rule: MuteReport; tenant?: stri
 }
 
 export function MuteNotice({ rule, tenant }: { rule: MuteReport; tenant?: string | undefined }) {
-  const { filter, end, until_worse: untilWorse, author, comment } = rule;
+  const { filter, end, recurrence, until_worse: untilWorse, author, comment } = rule;
   return (
     <div class="notice">
       <span class="wrap">
-        <b>Muted</b> until <When at={Date.parse(end)} />
+        <b>Muted</b> {recurrence && `${describeRecurrence(recurrence)}, `}until <When at={Date.parse(end)} />
         {untilWorse && ', or until it gets worse'}
         {author && `, by ${author}`} ({describeFilter(filter)}){comment && `: ${comment}`}
       </span>

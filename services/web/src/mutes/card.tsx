@@ -5,7 +5,7 @@ import { Badge, Card } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
 import { When } from '../when.tsx';
 import { MuteButton, UnmuteButton } from './button.tsx';
-import { describeFilter, hasBegun, loadMutes } from './mutes.ts';
+import { describeFilter, describeRecurrence, hasBegun, loadMutes } from './mutes.ts';
 
 const FIELDS = { service: 'Service', environment: 'Environment', owner: 'Owner' };
 
@@ -34,6 +34,7 @@ export function MutesCard() {
             <span class="item-text">
               <b class="wrap">{describeFilter(rule.filter)}</b>
               <small class="wrap">
+                {rule.recurrence && `${describeRecurrence(rule.recurrence)}, `}
                 {!hasBegun(rule) && (
                   <>
                     <Badge>planned</Badge> from <When at={Date.parse(rule.start)} />{' '}

@@ -1,0 +1,58 @@
+// The faults of an incident, if its summary does not already say everything about them.
+
+import { sentence } from '../diagnose/diagnosis.ts';
+import type { FaultReport } from '../generated/api.ts';
+import { href } from '../route.ts';
+import { Badge, Card } from '../shell/components.tsx';
+import { Since } from '../when.tsx';
+
+export function FaultsCard({ faults }: { faults: FaultReport[] }) {
+  if (faults.length < 2 && !faults.some(({ mute, state }) => mute || state === 'retracted')) return null;
+  return (
+    <Card title="Faults" flush>
+      <table>
+        <thead>
+          <tr>
+            <th>Fault</th>
+            <th>Severity</th>
+            <th class="wide">Owner</th>
+            <th class="wide">Environment</th>
+            <th class="wide">Onset</th>
+            <th>End</th>
+          </tr>
+        </thead>
+        <tbody>
+          {faults.map(fault => (
+            <FaultRow
+              key={[fault.environment, fault.namespace, fault.service, fault.symptom, fault.onset].join('|')}
+              fault={fault}
+            />
+          ))}
+        </tbody>
+      </table>
+    </Card>
+  );
+}
+
+function FaultRow({ fault }: { fault: FaultReport }) {
+  const { state, severity, owner, mute, environment, onset, end } = fault;
+  const urgency = severity === 'ticket' ? 'warn' : 'bad';
+  return (
+    <tr>
+      <td class="wrap">
+        {sentence(fault.headline, onset)} {mute && <Badge title={`By the rule ${mute}`}>muted</Badge>}{' '}
+        {state === 'accepted' && <Badge title="It is the new normal">accepted</Badge>}
+        {state === 'retracted' && <Badge title="Its spans have arrived since">retracted</Badge>}
+      </td>
+      <td>
+        <Badge tone={state === 'open' && !mute ? urgency : 'neutral'}>{severity}</Badge>
+      </td>
+      <td class="wide">{owner && <a href={href('incidents', { owner })}>{owner}</a>}</td>
+      <td class="wide">{environment}</td>
+      <td class="wide">
+        <Since time={onset} />
+      </td>
+      <td>{end ? <Since time={end} /> : 'open'}</td>
+    </tr>
+  );
+}
