@@ -75,6 +75,7 @@ SETTINGS_BY_TYPE = {
     "text": {"type": ["string", "number", "boolean"]},
     "secret": {"type": ["string", "number", "boolean"]},
 }
+DESTINATION_KEYS = ("webhookUrlKey", "slackUrlKey", "teamsUrlKey", "pagerdutyRoutingKeyKey")
 SETTINGS_BY_KEY = {
     "querier.link_patterns": {"type": ["array", "string"], "items": {"type": "object", "required": ["url"]}},
     "querier.incidents.receivers": OBJECTS,
@@ -114,18 +115,26 @@ RULES = [
     ("redaction", TEXTS),
     ("incidents.receivers", {"type": "array", "maxItems": 100, "items": {
         "type": "object", "required": ["name"], "additionalProperties": False,
-        "oneOf": [{"required": [key]} for key in ("alertmanagers", "webhookUrlKey", "slackUrlKey")],
+        "oneOf": [{"required": [key]} for key in ("alertmanagers", *DESTINATION_KEYS)],
         "properties": {
             "name": {"type": "string", "pattern": "^[a-zA-Z0-9_-]{1,40}$"},
-            **dict.fromkeys(("webhookUrlKey", "slackUrlKey", "authorizationKey"),
+            **dict.fromkeys((*DESTINATION_KEYS, "authorizationKey"),
                             {"type": "string", "pattern": "^[a-zA-Z0-9_.-]+$"}),
             **dict.fromkeys(("alertmanagers", "tenants", "environments", "owners"), TEXTS),
             "severities": {"type": "array", "items": words("page", "ticket")},
+            "pagerdutyUrl": {"type": "string", "pattern": "^https?://.+"},
             "sloAlerts": {"type": "boolean"}}}}),
     ("incidents.mutes", {"type": "array", "maxItems": 200, "items": {
         "type": "object", "required": ["filter", "author", "end"], "additionalProperties": False,
         "properties": {
             **dict.fromkeys(("tenant", "start", "end", "author", "comment"), {"type": "string"}),
+            "recurrence": {
+                "type": "object", "required": ["start_time", "end_time"], "additionalProperties": False,
+                "properties": {
+                    **dict.fromkeys(("start_time", "end_time"),
+                                    {"type": "string", "pattern": "^[0-2]?[0-9]:[0-5][0-9]$"}),
+                    "weekdays": {"type": "array", "minItems": 1, "items": {"type": "string"}},
+                    "time_zone": {"type": "string", "minLength": 1}}},
             "filter": {"type": "object", "additionalProperties": False, "properties": dict.fromkeys(
                 ("incident", "error_group", "service", "operation", "namespace", "environment", "owner"),
                 {"type": "string", "minLength": 1})}}}}),

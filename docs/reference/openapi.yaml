@@ -1136,6 +1136,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/Error", description: The tenant has no such incident.}
+        "409": {$ref: "#/components/responses/Error", description: Some node is too old for a recurring rule.}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
@@ -1155,6 +1156,48 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/Error", description: The tenant has no such rule.}
         "409": {$ref: "#/components/responses/Error", description: The rule is in the settings.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+  /api/receivers:
+    parameters:
+      - $ref: "#/components/parameters/Tenant"
+    get:
+      operationId: listReceivers
+      summary: List the receivers of notifications, with warnings about their filters
+      tags: [Incidents]
+      x-permission: read
+      responses:
+        "200":
+          description: The receivers, without their URLs and secrets.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ReceiverList"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+  /api/receivers/test:
+    parameters:
+      - $ref: "#/components/parameters/Tenant"
+    post:
+      operationId: testReceivers
+      summary: Send a test notification to one receiver, or to all
+      tags: [Incidents]
+      x-permission: operate
+      requestBody:
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/ReceiverTestRequest"}}
+      responses:
+        "200":
+          description: Whether each receiver has accepted it.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ReceiverTestResponse"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such receiver.}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}

@@ -88,11 +88,12 @@ incidents:
   # -- Each tenant's quota for pinned traces and incidents, such as `1GiB`. Empty: nothing can be pinned.
   pinnedBytesMax: ""
   # -- Receivers that are limited by `tenants`, `environments`, `owners` and `severities`. Each has a
-  # `name`, and one of `alertmanagers`, `webhookUrlKey` and `slackUrlKey`. These keys and
-  # `authorizationKey` are in `existingSecret`. With `sloAlerts: true`, it also gets the alerts of SLOs.
+  # `name`, and one of `alertmanagers`, `webhookUrlKey`, `slackUrlKey`, `teamsUrlKey` and
+  # `pagerdutyRoutingKeyKey` (with `pagerdutyUrl` in the EU). These keys and `authorizationKey` are in
+  # `existingSecret`. With `sloAlerts: true`, it also gets the alerts of SLOs.
   receivers: []
-  # -- Maintenance windows and expected errors, each with a `filter`, an `author` and an `end`
-  # (docs/guides/incidents.md).
+  # -- Maintenance windows and expected errors, each with a `filter`, an `author`, an `end` and maybe a
+  # `recurrence` (docs/guides/incidents.md).
   mutes: []
   existingSecret:
     # -- The secret that holds the URLs of webhooks, and HTTP headers.

@@ -92,8 +92,9 @@
 {{- $receivers := list -}}
 {{- range $given := .receivers -}}
 {{- $receiver := pick $given "name" "alertmanagers" "tenants" "environments" "owners" "severities" -}}
+{{- with $given.pagerdutyUrl }}{{ $_ := set $receiver "pagerduty_url" . }}{{ end -}}
 {{- if $given.sloAlerts }}{{ $_ := set $receiver "slo_alerts" true }}{{ end -}}
-{{- range $key, $setting := dict "webhookUrlKey" "webhook_url_file" "slackUrlKey" "slack_url_file" "authorizationKey" "authorization_file" -}}
+{{- range $key, $setting := dict "webhookUrlKey" "webhook_url_file" "slackUrlKey" "slack_url_file" "teamsUrlKey" "teams_url_file" "pagerdutyRoutingKeyKey" "pagerduty_routing_key_file" "authorizationKey" "authorization_file" -}}
 {{- with get $given $key }}{{ $_ := set $receiver $setting (printf "/etc/clew-receivers/%s" .) }}{{ end -}}
 {{- end -}}
 {{- $receivers = append $receivers $receiver -}}
@@ -246,7 +247,7 @@
 {{/* Not empty if `incidents.receivers` have keys in the secret. */}}
 {{- define "clew.receiverKeys" -}}
 {{- range (.Values.incidents).receivers -}}
-{{- list .webhookUrlKey .slackUrlKey .authorizationKey | compact | join "" -}}
+{{- list .webhookUrlKey .slackUrlKey .teamsUrlKey .pagerdutyRoutingKeyKey .authorizationKey | compact | join "" -}}
 {{- end -}}
 {{- end -}}
 

@@ -116,6 +116,9 @@ spec:
     {{- end }}
     {{- range dig "querier" "incidents" "receivers" list (include "clew.config" $root | fromYaml) }}
     {{- $outside = concat $outside (default list .alertmanagers) }}
+    {{- if or .pagerduty_routing_key_file .pagerduty_url }}
+    {{- $outside = append $outside (default "https://events.pagerduty.com" .pagerduty_url) }}
+    {{- end }}
     {{- end }}
     {{- range without (uniq $outside) "" }}
     # Metrics and alerts from spans.

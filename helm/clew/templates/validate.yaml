@@ -172,6 +172,8 @@
   {{- if dig "querier" "incidents" $key "" $.Values.config -}}
     {{- fail (printf "config.querier.incidents.%s: the URL of a webhook is a credential. Use incidents.existingSecret" $key) -}}
   {{- end -}}
+{{- end -}}
+{{- range $key := list "webhook_url" "slack_url" "teams_url" "pagerduty_routing_key" -}}
   {{- range dig "querier" "incidents" "receivers" list $.Values.config -}}
     {{- if get . $key -}}
       {{- fail (printf "config.querier.incidents.receivers: %s is a credential. Use incidents.receivers and incidents.existingSecret" $key) -}}

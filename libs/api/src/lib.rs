@@ -26,6 +26,7 @@ pub mod metrics;
 pub mod mutes;
 pub mod operation_tree;
 pub mod pins;
+pub mod receivers;
 pub mod sampling;
 pub mod search;
 pub mod services;
@@ -62,6 +63,7 @@ const MODULES: &[fn(&mut generate::ApiDescription)] = &[
     mutes::describe,
     operation_tree::describe,
     pins::describe,
+    receivers::describe,
     sampling::describe,
     search::describe,
     services::describe,

@@ -1,17 +1,20 @@
 //! The rules by which nobody is notified of some incidents, error groups and SLO alerts.
 
+mod recurrence;
+
 use std::time::Duration;
 
 use clew_api::ScopeQuery;
-use clew_api::mutes::{MuteFilter, MuteReport, MuteRequest};
+use clew_api::mutes::{MuteFilter, MuteRecurrence, MuteReport, MuteRequest, matches_pattern};
 use clew_api::text::is_control;
 use clew_diagnose::HarmLevel;
 use clew_model::UnixNanos;
 use clew_model::time::{format_rfc3339, parse_duration, parse_timestamp};
-use clew_rollup::TEXT_BYTES_MAX;
+use clew_rollup::{ServiceIdentity, TEXT_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 
-use crate::incident::{Incident, IncidentId};
+use self::recurrence::WeeklySchedule;
+use crate::IncidentId;
 
 const DAY_SECONDS: u64 = 86_400;
 
@@ -26,13 +29,6 @@ const GRACE: Duration = Duration::from_secs(3_600);
 
 const COMMENT_BYTES_MAX: usize = 500;
 
-/// An incident has got worse if its harm has grown by this factor.
-const WORSE_FACTOR: f64 = 2.0;
-
-/// Harm is measured in so many minutes, and must also have grown by so many standard deviations.
-const MEASURED_MINUTES: f64 = 3.0;
-const DEVIATIONS_MIN: f64 = 6.0;
-
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct MuteRule {
     pub id: String,
@@ -40,6 +36,9 @@ pub struct MuteRule {
     /// In seconds since 1970, like `end`.
     pub start: u64,
     pub end: u64,
+    /// If set, it only applies at these times between `start` and `end`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recurrence: Option<WeeklySchedule>,
     /// If set, it does not mute an incident that is worse than this.
     pub tolerated_harm: Option<HarmLevel>,
     pub author: String,
@@ -65,12 +64,6 @@ pub struct MuteSubject<'a> {
     pub owner: Option<&'a str>,
 }
 
-/// Whether harm has grown by `factor`, and by more than chance.
-pub(crate) fn has_grown(before: HarmLevel, now: HarmLevel, factor: f64) -> bool {
-    let by_chance = 1.0 + DEVIATIONS_MIN / (MEASURED_MINUTES * before.per_minute).max(1.0).sqrt();
-    now.per_request > factor.max(by_chance) * before.per_request
-}
-
 fn check_text(name: &str, text: &str, bytes_max: usize) -> Result<(), MuteError> {
     if text.len() > bytes_max || text.contains(is_control) {
         return Err(MuteError(format!(
@@ -83,11 +76,10 @@ fn check_text(name: &str, text: &str, bytes_max: usize) -> Result<(), MuteError>
 fn check_filter(mut filter: MuteFilter) -> Result<MuteFilter, MuteError> {
     for (name, value) in filter.fields() {
         check_text(name, value, TEXT_BYTES_MAX)?;
-        if value.is_empty() {
-            return Err(MuteError(format!(
-                "invalid {name}: it is empty; leave it out to match all"
-            )));
-        }
+    }
+    if let Some(name) = filter.empty_field() {
+        let advice = "give it a value, or leave it out to match all";
+        return Err(MuteError(format!("invalid {name}: it is empty or null; {advice}")));
     }
     for (name, id) in [("incident", &mut filter.incident), ("error_group", &mut filter.error_group)]
     {
@@ -106,7 +98,8 @@ impl MuteRule {
     /// # Errors
     /// If a text is too long, or the request has no valid end.
     pub fn new(id: String, request: MuteRequest, now: UnixNanos) -> Result<MuteRule, MuteError> {
-        let MuteRequest { filter, start, end, duration, until_worse, author, comment } = request;
+        let MuteRequest { filter, start, end, duration, recurrence, until_worse, author, comment } =
+            request;
         let (author, comment) = (author.unwrap_or_default(), comment.unwrap_or_default());
         check_text("author", &author, TEXT_BYTES_MAX)?;
         check_text("comment", &comment, COMMENT_BYTES_MAX)?;
@@ -135,6 +128,7 @@ impl MuteRule {
             filter: check_filter(filter)?,
             start,
             end,
+            recurrence: recurrence.map(WeeklySchedule::try_from).transpose()?,
             tolerated_harm: until_worse.then(HarmLevel::default),
             author,
             comment,
@@ -150,49 +144,57 @@ impl MuteRule {
         allowed.contains(&self.end).then_some(()).ok_or_else(|| MuteError(message()))
     }
 
-    /// Makes an "until it gets worse" relative to the worst matching incident of the last day.
-    pub fn tolerate(&mut self, incidents: &[Incident], now: UnixNanos) {
-        let is_recent = |of: &&Incident| {
-            of.end.is_none_or(|end| u64::from(end) * 60 + DAY_SECONDS > now.as_seconds())
-        };
-        let matches = |of: &&Incident| of.subjects().iter().any(|subject| self.matches(subject));
-        let harms = incidents.iter().filter(is_recent).filter(matches).map(|of| of.harm);
-        let worst = harms.fold(HarmLevel::default(), HarmLevel::max);
-        self.tolerated_harm = self.tolerated_harm.and(Some(worst));
-    }
-
     /// When it can no longer apply to anything.
     pub fn expires_at(&self) -> UnixNanos {
         UnixNanos::from_seconds(self.end).saturating_add(GRACE)
     }
 
-    pub fn is_active(&self, now: UnixNanos) -> bool {
-        (self.start..self.end).contains(&now.as_seconds())
+    pub fn is_active(&self, time: UnixNanos) -> bool {
+        (self.start..self.end).contains(&time.as_seconds())
+            && self.recurrence.as_ref().is_none_or(|schedule| schedule.contains(time))
     }
 
     pub fn matches(&self, subject: &MuteSubject<'_>) -> bool {
-        let MuteFilter { incident, error_group, service, operation, namespace, environment, owner } =
-            &self.filter;
+        let MuteFilter { incident, error_group, operation, .. } = &self.filter;
         let id = subject.incident.map(|id| id.to_string());
-        let pairs = [
+        // Operations take no wildcards, because their names may have a `*`.
+        let exact = [
             (incident, id.as_deref()),
             (error_group, subject.error_group),
-            (service, subject.service),
             (operation, subject.operation),
+        ];
+        let is_equal = exact.into_iter().all(|(wanted, actual)| {
+            wanted.as_deref().is_none_or(|wanted| {
+                actual == Some(if wanted == ScopeQuery::NONE { "" } else { wanted })
+            })
+        });
+        is_equal && self.matches_patterns(subject)
+    }
+
+    /// Whether some incident, error group or operation of a service could match.
+    pub fn may_match(&self, service: &ServiceIdentity, owner: &str) -> bool {
+        self.matches_patterns(&MuteSubject {
+            service: Some(&service.name),
+            namespace: Some(&service.namespace),
+            environment: Some(&service.environment),
+            owner: Some(owner),
+            ..MuteSubject::default()
+        })
+    }
+
+    fn matches_patterns(&self, subject: &MuteSubject<'_>) -> bool {
+        let MuteFilter { service, namespace, environment, owner, .. } = &self.filter;
+        let pairs = [
+            (service, subject.service),
             (namespace, subject.namespace),
             (environment, subject.environment),
             (owner, subject.owner),
         ];
-        pairs.into_iter().all(|(wanted, actual)| {
-            wanted.as_deref().is_none_or(|wanted| {
-                actual == Some(if wanted == ScopeQuery::NONE { "" } else { wanted })
-            })
+        pairs.into_iter().all(|(pattern, name)| {
+            pattern
+                .as_deref()
+                .is_none_or(|pattern| name.is_some_and(|name| matches_pattern(pattern, name)))
         })
-    }
-
-    /// Whether an incident has got worse than it allows.
-    pub fn is_exceeded_by(&self, incident: &Incident) -> bool {
-        self.tolerated_harm.is_some_and(|harm| has_grown(harm, incident.harm, WORSE_FACTOR))
     }
 
     pub fn to_report(&self) -> MuteReport {
@@ -202,50 +204,13 @@ impl MuteRule {
             filter: self.filter.clone(),
             start,
             end,
+            recurrence: self.recurrence.clone().map(MuteRecurrence::from),
             until_worse: self.tolerated_harm.is_some(),
             author: self.author.clone(),
             comment: self.comment.clone(),
             configured: self.is_configured,
+            warnings: None,
         }
-    }
-}
-
-impl Incident {
-    /// One for each of its environments and error groups.
-    pub fn subjects(&self) -> Vec<MuteSubject<'_>> {
-        let lead = self.causes.first();
-        let subject = |environment, error_group| MuteSubject {
-            incident: Some(self.id),
-            error_group,
-            service: lead.map(|lead| lead.service.as_str()),
-            operation: lead.map(|lead| lead.operation.as_str()),
-            namespace: lead.map(|lead| lead.scope.namespace.as_str()),
-            environment: Some(environment),
-            owner: Some(&self.owner),
-        };
-        match self.error_groups.is_empty() {
-            true => self.environments().map(|environment| subject(environment, None)).collect(),
-            false => {
-                self.error_groups.iter().map(|id| subject(&self.environment, Some(id))).collect()
-            }
-        }
-    }
-
-    /// A rule that mutes it, if there is one for each of its subjects. After the end of a rule, only
-    /// another bad minute unmutes it: it takes five minutes to end after a maintenance.
-    pub fn find_mute<'a>(&self, rules: &'a [MuteRule], now: UnixNanos) -> Option<&'a MuteRule> {
-        let last_bad_second = u64::from(self.bad_until().saturating_sub(1)) * 60;
-        let applies = |rule: &&MuteRule| {
-            rule.start <= now.as_seconds()
-                && now.as_seconds().min(last_bad_second) < rule.end
-                && !rule.is_exceeded_by(self)
-        };
-        let find = |subject: MuteSubject<'_>| {
-            let matching = rules.iter().filter(applies).filter(|rule| rule.matches(&subject));
-            matching.max_by_key(|rule| rule.end)
-        };
-        let found: Option<Vec<_>> = self.subjects().into_iter().map(find).collect();
-        found?.into_iter().min_by_key(|rule| rule.end)
     }
 }
 
@@ -269,6 +234,12 @@ mod tests {
             (json!({"duration": "1h"}), "missing field `filter`"),
             (json!({"filter": {"servce": "a"}, "duration": "1h"}), "unknown field `servce`"),
             (json!({"filter": {"service": ""}, "duration": "1h"}), "it is empty"),
+            (
+                json!({"filter": {"service": null}, "duration": "1h"}),
+                "service: it is empty or null",
+            ),
+            (json!({"filter": {"owner": " "}, "duration": "1h"}), "owner: it is empty"),
+            (json!({"filter": {}, "duration": "1h", "recurrence": null}), "invalid start_time"),
             (json!({"filter": {"incident": "7"}, "duration": "1h"}), "16 hexadecimal digits"),
             (json!({"filter": {}}), "either an end or a duration"),
             (json!({"filter": {}, "duration": "0s"}), "after the start"),
@@ -282,6 +253,31 @@ mod tests {
         }
         let rule = parse(json!({"filter": {}, "until_worse": true})).unwrap();
         assert_eq!(rule.end - rule.start, 7 * DAY_SECONDS);
+    }
+
+    #[test]
+    fn services_take_wildcards_and_operations_do_not() {
+        let filter = json!({"service": "batch-*", "operation": "GET /*"});
+        let rule = parse(json!({"filter": filter, "duration": "1h"})).unwrap();
+        let matches = |service, operation| {
+            let (service, operation) = (Some(service), Some(operation));
+            rule.matches(&MuteSubject { service, operation, ..MuteSubject::default() })
+        };
+        assert!(matches("Batch-7", "GET /*"));
+        assert!(!matches("Batch-7", "GET /a") && !matches("cart", "GET /*"));
+    }
+
+    #[test]
+    fn a_recurring_rule_is_bounded_by_its_start_and_end() {
+        // `NOW` is at 08:00.
+        let recurrence = json!({"start_time": "09:00", "end_time": "10:00"});
+        let rule =
+            parse(json!({"filter": {}, "duration": "2d", "recurrence": recurrence})).unwrap();
+        let time =
+            |hour: &u64| UnixNanos::from_seconds(NOW.as_seconds() - DAY_SECONDS + hour * 3_600);
+        assert_eq!(Vec::from_iter((0..96).filter(|hour| rule.is_active(time(hour)))), [25, 49]);
+        assert_eq!(serde_json::from_value::<MuteRule>(json!(rule)).unwrap(), rule);
+        assert!(rule.to_report().describe().starts_with("09:00-10:00 UTC every day until "));
     }
 
     #[test]

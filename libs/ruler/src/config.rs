@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use clew_api::incidents::AlertSeverity;
-use clew_api::mutes::MuteFilter;
+use clew_api::mutes::{MuteFilter, MuteRecurrence, null_as_empty};
 use clew_config::{Secret, deserialize_optional_bool};
 use clew_runtime::units::{AutoBytes, ByteSize};
 use serde::{Deserialize, Serialize};
@@ -104,10 +104,18 @@ pub struct ReceiverConfig {
     pub name: String,
     pub alertmanagers: Vec<String>,
     pub webhook_url: Secret,
-    /// A file that is read for each request, like the other two.
+    /// A file that is read for each request, like the other files.
     pub webhook_url_file: String,
     pub slack_url: Secret,
     pub slack_url_file: String,
+    /// A Workflows webhook of Microsoft Teams.
+    pub teams_url: Secret,
+    pub teams_url_file: String,
+    /// The integration key of PagerDuty's Events API v2.
+    pub pagerduty_routing_key: Secret,
+    pub pagerduty_routing_key_file: String,
+    /// Empty: the Events API of PagerDuty's US region.
+    pub pagerduty_url: String,
     pub headers: BTreeMap<String, Secret>,
     pub authorization_file: String,
     pub tenants: Vec<String>,
@@ -132,6 +140,9 @@ pub struct MuteConfig {
     pub filter: MuteFilter,
     pub start: Option<String>,
     pub end: String,
+    #[serde(default, deserialize_with = "null_as_empty")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recurrence: Option<MuteRecurrence>,
     pub author: String,
     pub comment: Option<String>,
 }

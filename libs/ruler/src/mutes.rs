@@ -7,7 +7,7 @@ use clew_model::{ErrorKind, TenantId, UnixNanos};
 use clew_proto::metastore::v1::IncidentsRequest;
 use clew_runtime::ServiceError;
 
-use crate::config::MuteConfig;
+use crate::config::{IncidentsConfig, MuteConfig};
 use crate::ruler::Ruler;
 
 impl MuteConfig {
@@ -16,11 +16,37 @@ impl MuteConfig {
     /// # Errors
     /// If it is invalid. It may be over, because settings outlive their rules.
     pub fn to_rule(&self, position: usize) -> Result<MuteRule, MuteError> {
-        let MuteConfig { filter, start, end, author, comment, .. } = self.clone();
+        let MuteConfig { filter, start, end, recurrence, author, comment, .. } = self.clone();
         let (end, author) = (Some(end), Some(author));
-        let request = MuteRequest { filter, start, end, author, comment, ..MuteRequest::default() };
+        let request = MuteRequest {
+            filter,
+            start,
+            end,
+            recurrence,
+            author,
+            comment,
+            ..MuteRequest::default()
+        };
         let rule = MuteRule::new(format!("settings-{}", position + 1), request, UnixNanos(0))?;
         Ok(MuteRule { is_configured: true, ..rule })
+    }
+}
+
+impl IncidentsConfig {
+    /// Names the rules that mute nothing because a field of their filter has no value: those that
+    /// apply to `tenant`, or all of them.
+    pub fn mute_warnings(&self, tenant: Option<&TenantId>) -> Vec<String> {
+        let applies = |mute: &MuteConfig| {
+            mute.tenant.as_deref().zip(tenant).is_none_or(|(name, tenant)| name == tenant.as_str())
+        };
+        let warning = |(mute, number): (&MuteConfig, usize)| {
+            let field = mute.filter.empty_field().filter(|_| applies(mute))?;
+            Some(format!(
+                "querier.incidents.mutes: rule {number} mutes nothing, because its {field} has no \
+                 value: give it one, or leave it out to match all"
+            ))
+        };
+        self.mutes.iter().zip(1..).filter_map(warning).collect()
     }
 }
 
@@ -60,6 +86,11 @@ impl Ruler {
         let mut rule =
             MuteRule::new(format!("{id:016x}"), request, now).map_err(|of| invalid(&of))?;
         rule.check_end(now).map_err(|error| invalid(&error))?;
+        // An older node would ignore the recurrence, and mute all the time.
+        if rule.recurrence.is_some() && !self.coordinator.supports_routines() {
+            let message = "recurring rules need feature level 8: finish the upgrade of all nodes";
+            return Err(ServiceError::new(ErrorKind::Conflict, "mute_refused", message));
+        }
         let mut incidents = self.incidents(tenant).await?;
         if let Some(wanted) = &rule.filter.incident
             && !incidents.iter().any(|incident| incident.id.to_string() == *wanted)

@@ -2,9 +2,13 @@
 
 pub(crate) mod alert;
 pub(crate) mod alertmanager;
+mod filter_warnings;
 pub(crate) mod incidents;
 mod message;
+mod pagerduty;
 pub(crate) mod receiver;
 pub(crate) mod rounds;
+mod teams;
+mod test_notification;
 pub(crate) mod text;
 pub(crate) mod webhook;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clew_analysis::TenantReader;
 use clew_analysis::owners::find_owners;
 use clew_model::TenantId;
+use clew_model::time::HOUR_MINUTES;
 use clew_rollup::{Minute, ServiceIdentity};
 use clew_runtime::ServiceError;
 use parking_lot::Mutex;
@@ -17,19 +18,32 @@ use crate::ruler::Ruler;
 const OWNER_LIFETIME: Duration = Duration::from_secs(300);
 const ABSENCE_LIFETIME: Duration = Duration::from_secs(60);
 
+/// A range that ends at most so many minutes before the end of this one shows the present owners.
+const PRESENT_MINUTES: u32 = 2;
+
 /// Beyond so many services of all tenants, owners are looked up each time.
 const CACHED_SERVICES_MAX: usize = 20_000;
 
+/// The present owners. Alerts are routed by them.
 #[derive(Default)]
 pub(crate) struct OwnerCache(Mutex<BTreeMap<(TenantId, ServiceIdentity), CachedOwner>>);
 
 struct CachedOwner {
     owner: Option<String>,
+    /// Where the search began. If it found no owner, earlier spans may still have one.
+    searched_from: Minute,
     /// On the monotonic clock.
     expires_at: Duration,
 }
 
 impl Ruler {
+    /// The last 24 hours, including this minute.
+    pub(crate) fn last_day(&self) -> Range<Minute> {
+        let end = self.deps.clock.now_unix().as_seconds() / 60 + 1;
+        let end = Minute::try_from(end).unwrap_or(Minute::MAX);
+        end.saturating_sub(24 * HOUR_MINUTES)..end
+    }
+
     /// The owners of those `services` that have one, by their last spans in `minutes`.
     pub(crate) async fn read_owners(
         &self,
@@ -45,7 +59,8 @@ impl Ruler {
         Box::pin(find_owners(reader, attribute, services, minutes)).await
     }
 
-    /// The owners of those `services` that have one. They may be five minutes old.
+    /// The owners of those `services` that have one, at the end of `minutes`. Present owners may be
+    /// five minutes old.
     ///
     /// # Errors
     /// [`ServiceError`] if the spans of `minutes` cannot be read.
@@ -55,12 +70,20 @@ impl Ruler {
         mut services: BTreeSet<ServiceIdentity>,
         minutes: Range<Minute>,
     ) -> Result<BTreeMap<ServiceIdentity, String>, ServiceError> {
+        let end = self.last_day().end;
+        if minutes.end.saturating_add(PRESENT_MINUTES) < end || minutes.start >= end {
+            return self.read_owners(tenant, services, minutes).await;
+        }
+        let (searched_from, minutes) = (minutes.start, minutes.start..minutes.end.min(end));
         let (now, mut owners) = (self.deps.clock.monotonic(), BTreeMap::new());
         {
             let mut cache = self.owners.0.lock();
             cache.retain(|_, cached| now < cached.expires_at);
             services.retain(|service| {
-                let Some(cached) = cache.get(&(tenant.clone(), service.clone())) else {
+                let cached = cache.get(&(tenant.clone(), service.clone()));
+                let cached =
+                    cached.filter(|of| of.owner.is_some() || of.searched_from <= searched_from);
+                let Some(cached) = cached else {
                     return true;
                 };
                 owners.extend(cached.owner.clone().map(|owner| (service.clone(), owner)));
@@ -72,7 +95,10 @@ impl Ruler {
         for service in services.into_iter().take(CACHED_SERVICES_MAX.saturating_sub(cache.len())) {
             let owner = found.get(&service).cloned();
             let expires_at = now + if owner.is_some() { OWNER_LIFETIME } else { ABSENCE_LIFETIME };
-            cache.insert((tenant.clone(), service), CachedOwner { owner, expires_at });
+            cache.insert(
+                (tenant.clone(), service),
+                CachedOwner { owner, searched_from, expires_at },
+            );
         }
         owners.extend(found);
         Ok(owners)

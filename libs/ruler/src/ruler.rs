@@ -1,6 +1,6 @@
 //! The state that the ruler's tasks share.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clew_coordinator::{QueryCoordinator, ReadFreshness};
@@ -8,6 +8,7 @@ use clew_model::TenantId;
 use clew_runtime::Deps;
 
 use crate::config::RulerConfig;
+use crate::http_client::HttpClient;
 use crate::metrics::RulerMetrics;
 use crate::owners::OwnerCache;
 use crate::slo::state::SloState;
@@ -24,6 +25,8 @@ pub struct Ruler {
     pub(crate) metrics: RulerMetrics,
     pub(crate) slos: SloState,
     pub(crate) owners: OwnerCache,
+    /// The client of the running tasks, for test notifications.
+    pub(crate) http_client: OnceLock<Arc<dyn HttpClient>>,
 }
 
 impl Ruler {
@@ -36,6 +39,7 @@ impl Ruler {
             metrics,
             slos: SloState::default(),
             owners: OwnerCache::default(),
+            http_client: OnceLock::new(),
         }
     }
 

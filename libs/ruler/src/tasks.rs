@@ -19,6 +19,9 @@ impl Ruler {
         client: Option<Arc<dyn HttpClient>>,
         stop: &'a StopToken,
     ) -> BoxFuture<'a, ()> {
+        if let Some(client) = &client {
+            self.http_client.get_or_init(|| Arc::clone(client));
+        }
         Box::pin(async move {
             let remote_write = remote_write::run(self, client.clone(), stop);
             let notifications = Box::pin(notify::incidents::run(self, client.clone(), stop));

@@ -22,7 +22,10 @@ pub(crate) struct Cli {
 const COMMAND_GROUPS: [(&str, &[&str]); 7] = [
     ("Run a server", &["serve", "demo", "config", "migrate-config", "token"]),
     ("Query traces", &["search", "trace", "metrics", "explain"]),
-    ("Investigate", &["incidents", "mute", "diagnose", "operations", "errors", "changes", "slo"]),
+    (
+        "Investigate",
+        &["incidents", "mute", "receivers", "diagnose", "operations", "errors", "changes", "slo"],
+    ),
     ("Manage data", &["usage", "import", "export", "pin", "delete", "tenant", "sampling"]),
     ("Operate a cluster", &["cluster", "health", "probe", "check-rollback"]),
     ("Inspect and repair storage", &["block", "analyse", "fsck", "catalog", "log"]),
@@ -86,6 +89,8 @@ pub(crate) enum ClewCommand {
     Incidents(clew_tools::cli::IncidentsArgs),
     /// Notify nobody of an incident, an error group or a service
     Mute(clew_tools::cli::MuteArgs),
+    /// List the receivers of notifications, or send them a test
+    Receivers(clew_tools::cli::ReceiversArgs),
     /// Find out why requests are slow, or fail
     Diagnose(DiagnoseArgs),
     /// Show where the requests to an endpoint spend their time

@@ -101,6 +101,7 @@ fn main() -> ExitCode {
             SloCommand::List(command) => run_and_print(async |_| slo::list(command).await),
         },
         ClewCommand::Mute(command) => run_and_print(async |_| clew_tools::mute::run(command).await),
+        ClewCommand::Receivers(args) => run_with_exit_code(clew_tools::receivers::run(args)),
         ClewCommand::Pin(command) => run_and_print(async |_| pin::run(command).await),
         ClewCommand::Delete(command) => run_and_print(async |_| delete::run(command).await),
         ClewCommand::Tenant(command) => run_and_print(async |_| tenant::run(command).await),

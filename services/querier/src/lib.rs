@@ -30,6 +30,7 @@ mod operation_tree;
 mod owners;
 mod prometheus;
 mod querier;
+mod receivers;
 mod routes;
 mod scope;
 mod search_syntax;

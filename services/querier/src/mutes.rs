@@ -11,7 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use clew_access::{Credential, MUTE, Route};
 use clew_api::errors::ErrorGroupSummary;
-use clew_api::mutes::{MUTES_PATH, MuteList, MuteRequest};
+use clew_api::mutes::{MUTES_PATH, MuteList, MuteReport, MuteRequest};
 use clew_incident::{MuteRule, MuteSubject};
 use clew_model::TenantId;
 use clew_rollup::{Minute, ServiceIdentity, truncate_text};
@@ -31,6 +31,9 @@ const SEVERAL_TENANTS: &str = "mute rules belong to a single tenant";
 
 /// Error groups are listed even if the metastore does not respond.
 const MARKING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A new rule is already stored when its filter is checked, so the response does not wait for long.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn routes() -> Vec<ApiRoute> {
     vec![
@@ -60,7 +63,13 @@ async fn list_or_add(State(api): State<Arc<QuerierState>>, head: Parts, body: By
                 request.author = caller(&head).map(str::to_owned).or(request.author);
                 let rule = Box::pin(api.ruler.add_mute(&tenant, request)).await?;
                 tracing::info!(%tenant, mute = rule.id, who = rule.author, "a mute rule was added");
-                serialize_json(&rule.to_report())
+                let check = Box::pin(api.ruler.check_mute_filter(&tenant, &rule));
+                let warning = match api.deps.clock.timeout(CHECK_TIMEOUT, check).await {
+                    Some(Ok(warning)) => warning,
+                    _ => Some("cannot check now whether the filter matches a service".to_owned()),
+                };
+                let warnings = warning.map(|warning| vec![warning]);
+                serialize_json(&MuteReport { warnings, ..rule.to_report() })
             }
             _ => Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET or POST")),
         }

@@ -23,7 +23,7 @@ use crate::http::freshness::report_freshness;
 use crate::http::query::handle;
 use crate::state::QuerierState;
 use crate::tempo::grpc::StreamingService;
-use crate::{admin, export, incidents, mcp, mutes, prometheus, tempo, ui};
+use crate::{admin, export, incidents, mcp, mutes, prometheus, receivers, tempo, ui};
 
 pub(crate) type ApiRoute = Route<MethodRouter<Arc<QuerierState>>>;
 
@@ -49,6 +49,7 @@ fn http_routes() -> impl Iterator<Item = ApiRoute> {
         admin::routes(),
         incidents::routes(),
         mutes::routes(),
+        receivers::routes(),
         tempo::routes(),
         prometheus::routes(),
     ]

@@ -27,6 +27,7 @@ pub mod operations;
 pub mod pin;
 pub mod probe;
 pub mod query;
+pub mod receivers;
 pub mod rollback;
 pub mod sampling;
 mod scale;

@@ -1,7 +1,7 @@
 //! `clew mute`: adds, lists and removes mute rules.
 
 use clew_api::ScopeQuery;
-use clew_api::mutes::{MUTES_PATH, MuteFilter, MuteList, MuteReport, MuteRequest};
+use clew_api::mutes::{MUTES_PATH, MuteFilter, MuteList, MuteRecurrence, MuteReport, MuteRequest};
 use clew_status::table::format_table;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::api_client::{ApiClient, NO_PARAMETERS};
 use crate::cli::{MuteArgs, MuteCommand, NewMuteArgs};
-use crate::terminal::{escape, format_pretty_json};
+use crate::terminal::{escape, format_pretty_json, print_note};
 
 /// Runs `clew mute` and returns what to print.
 pub async fn run(MuteArgs { command }: MuteArgs) -> Result<String, String> {
@@ -53,6 +53,12 @@ async fn add(args: NewMuteArgs) -> Result<String, String> {
         start: args.start,
         end: args.end,
         duration: args.duration,
+        recurrence: args.between.map(|(start_time, end_time)| MuteRecurrence {
+            start_time,
+            end_time,
+            weekdays: args.weekdays,
+            time_zone: args.time_zone,
+        }),
         until_worse: args.until_worse.then_some(true),
         author: args.author,
         comment: args.comment,
@@ -62,17 +68,16 @@ async fn add(args: NewMuteArgs) -> Result<String, String> {
     let request = client.request(Method::POST, MUTES_PATH, NO_PARAMETERS);
     let request = request.header(CONTENT_TYPE, "application/json").body(json!(rule).to_string());
     let added: MuteReport = client.fetch(request).await?;
-    let (id, filter) = (&added.id, describe_filter(&added.filter));
+    for warning in added.warnings.iter().flatten() {
+        print_note(&format!("warning: {}", escape(warning)));
+    }
+    let (id, filter) = (&added.id, added.filter.describe());
     Ok(escape(&format!("rule {id} mutes {filter} {}", added.describe())) + "\n")
-}
-
-fn describe_filter(filter: &MuteFilter) -> String {
-    let fields = Vec::from_iter(filter.fields().map(|(name, value)| format!("{name}={value}")));
-    if fields.is_empty() { "everything".to_owned() } else { fields.join(" ") }
 }
 
 fn table_row(rule: &MuteReport) -> [String; 6] {
     let end = format!("{}{}", rule.end, if rule.until_worse { ", or worse" } else { "" });
-    [&rule.id, &describe_filter(&rule.filter), &rule.start, &end, &rule.author, &rule.comment]
-        .map(|cell| escape(cell))
+    let times = rule.recurrence.as_ref().map(|of| format!(", {}", of.describe()));
+    let filter = rule.filter.describe() + &times.unwrap_or_default();
+    [&rule.id, &filter, &rule.start, &end, &rule.author, &rule.comment].map(|cell| escape(cell))
 }

@@ -5,6 +5,7 @@ use clew_config::hide_password;
 use clew_model::TenantId;
 use futures::future::join_all;
 
+use super::webhook::hide_url;
 use crate::config::ReceiverConfig;
 use crate::http_client::{HttpClient, post_json};
 use crate::ruler::Ruler;
@@ -60,6 +61,19 @@ impl<'a> AlertmanagerClient<'a> {
             *failures = if result.is_ok() { 0 } else { failures.saturating_add(1) };
         }
         results.iter().any(Result::is_ok)
+    }
+
+    /// Sends a notification outside of the rounds, and returns why some member did not accept it.
+    pub(super) async fn send_once(&self, notification: AlertNotification) -> Result<(), String> {
+        let (addresses, notifications) = (&self.receiver.alertmanagers, [notification]);
+        let sends = Vec::from_iter(addresses.iter().map(|of| self.send_to(of, &notifications)));
+        let results = join_all(sends).await;
+        for ((result, address), number) in results.into_iter().zip(addresses).zip(1..) {
+            result.map_err(|reason| {
+                format!("member {number} of {}: {}", addresses.len(), hide_url(reason, address))
+            })?;
+        }
+        Ok(())
     }
 
     /// A rejection for one tenant does not hold back the others. If there is no response, the rest

@@ -2,30 +2,31 @@
 
 use std::io::Read as _;
 
-use clew_api::ScopeQuery;
 use clew_api::incidents::AlertSeverity;
+use clew_api::mutes::matches_pattern;
+use clew_api::receivers::ReceiverKind;
 use clew_config::Secret;
 use clew_model::TenantId;
 use http::{HeaderMap, header};
 
-use crate::config::{IncidentsConfig, ReceiverConfig, SloConfig};
+use super::pagerduty;
+use crate::config::{IncidentsConfig, ReceiverConfig, RulerConfig, SloConfig};
 use crate::http_client::{request_headers, sensitive_value};
 
 /// Maximum size of a file with a URL or a header.
 const SECRET_BYTES_MAX: u64 = 16 << 10;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum WebhookFormat {
-    Json,
-    Slack,
-}
+/// The name under which `slo.alertmanagers` is listed. No other receiver can have a dot in its name.
+pub(super) const SLO_ALERTMANAGER: &str = "slo.alertmanagers";
 
 /// What a notification is routed by.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct NotificationRoute<'a> {
     pub(crate) tenant: &'a TenantId,
-    pub(crate) environment: &'a str,
-    pub(crate) owner: &'a str,
+    /// One of them has to match. Empty if they are not known, which matches every filter.
+    pub(crate) environments: &'a [&'a str],
+    /// `None` if it concerns every owner, and empty if it has none.
+    pub(crate) owner: Option<&'a str>,
     pub(crate) severity: AlertSeverity,
 }
 
@@ -45,26 +46,51 @@ impl ReceiverConfig {
         }
     }
 
+    /// For each kind but Alertmanager, the secret that names the destination, and its file.
+    fn secrets(&self) -> [(ReceiverKind, &Secret, &str); 4] {
+        [
+            (ReceiverKind::Webhook, &self.webhook_url, &self.webhook_url_file),
+            (ReceiverKind::Slack, &self.slack_url, &self.slack_url_file),
+            (ReceiverKind::Teams, &self.teams_url, &self.teams_url_file),
+            (
+                ReceiverKind::PagerDuty,
+                &self.pagerduty_routing_key,
+                &self.pagerduty_routing_key_file,
+            ),
+        ]
+    }
+
+    fn secret(&self) -> Option<(ReceiverKind, &Secret, &str)> {
+        let mut secrets = self.secrets().into_iter();
+        secrets.find(|(_, secret, file)| !secret.reveal().is_empty() || !file.is_empty())
+    }
+
     /// The number of its settings that name a destination. Exactly one may.
     pub fn destinations(&self) -> usize {
-        let urls = [self.webhook_url.reveal(), self.slack_url.reveal()];
-        let texts = urls.into_iter().chain([&*self.webhook_url_file, &self.slack_url_file]);
+        let texts =
+            self.secrets().into_iter().flat_map(|(_, secret, file)| [secret.reveal(), file]);
         texts.filter(|text| !text.is_empty()).count() + usize::from(!self.alertmanagers.is_empty())
     }
 
-    /// `None` for an Alertmanager.
-    pub(crate) fn webhook_format(&self) -> Option<WebhookFormat> {
-        let is_slack = !self.slack_url.reveal().is_empty() || !self.slack_url_file.is_empty();
-        let format = if is_slack { WebhookFormat::Slack } else { WebhookFormat::Json };
-        self.alertmanagers.is_empty().then_some(format)
+    pub fn kind(&self) -> ReceiverKind {
+        self.webhook_format().unwrap_or(ReceiverKind::Alertmanager)
     }
 
-    pub(crate) fn read_webhook_url(&self) -> Result<Secret, String> {
-        let (url, file) = match self.webhook_format() {
-            Some(WebhookFormat::Slack) => (&self.slack_url, &self.slack_url_file),
-            _ => (&self.webhook_url, &self.webhook_url_file),
-        };
-        if file.is_empty() { Ok(url.clone()) } else { read_secret(file) }
+    /// `None` for an Alertmanager.
+    pub(crate) fn webhook_format(&self) -> Option<ReceiverKind> {
+        self.secret().map(|(kind, ..)| kind)
+    }
+
+    /// The URL of a webhook, or the routing key of PagerDuty.
+    pub(super) fn read_destination(&self) -> Result<Secret, String> {
+        let (_, secret, file) = self.secret().ok_or("the receiver is no webhook")?;
+        if file.is_empty() { Ok(secret.clone()) } else { read_secret(file) }
+    }
+
+    pub(super) fn pagerduty_url(&self) -> &str {
+        Some(self.pagerduty_url.trim())
+            .filter(|url| !url.is_empty())
+            .unwrap_or(pagerduty::EVENTS_URL)
     }
 
     pub(crate) fn read_headers(
@@ -81,14 +107,18 @@ impl ReceiverConfig {
         Ok(headers)
     }
 
+    fn serves(&self, tenant: &TenantId) -> bool {
+        self.tenants.is_empty() || self.tenants.iter().any(|name| name == tenant.as_str())
+    }
+
     pub(crate) fn takes(&self, route: NotificationRoute<'_>) -> bool {
-        let admits = |names: &[String], name: &str| {
-            let name = if name.is_empty() { ScopeQuery::NONE } else { name };
-            names.is_empty() || names.iter().any(|listed| listed == name)
+        let admits = |patterns: &[String], names: &[&str]| {
+            let matches = |name: &&str| patterns.iter().any(|of| matches_pattern(of, name));
+            patterns.is_empty() || names.is_empty() || names.iter().any(matches)
         };
-        admits(&self.tenants, route.tenant.as_str())
-            && admits(&self.environments, route.environment)
-            && admits(&self.owners, route.owner)
+        self.serves(route.tenant)
+            && admits(&self.environments, route.environments)
+            && admits(&self.owners, route.owner.as_slice())
             && (self.severities.is_empty() || self.severities.contains(&route.severity))
     }
 }
@@ -115,13 +145,27 @@ impl IncidentsConfig {
 
     /// The receivers of the alerts of SLOs.
     pub(crate) fn slo_receivers(&self, slo: &SloConfig) -> Vec<ReceiverConfig> {
-        let plain = (!slo.alertmanagers.is_empty()).then(|| ReceiverConfig {
-            alertmanagers: slo.alertmanagers.clone(),
-            headers: slo.alertmanager_headers.clone(),
-            ..ReceiverConfig::plain("alertmanager")
-        });
         let shared = self.receivers.iter().filter(|receiver| receiver.slo_alerts == Some(true));
-        plain.into_iter().chain(shared.cloned()).collect()
+        slo.receiver().into_iter().chain(shared.cloned()).collect()
+    }
+}
+
+impl SloConfig {
+    fn receiver(&self) -> Option<ReceiverConfig> {
+        (!self.alertmanagers.is_empty()).then(|| ReceiverConfig {
+            alertmanagers: self.alertmanagers.clone(),
+            headers: self.alertmanager_headers.clone(),
+            slo_alerts: Some(true),
+            ..ReceiverConfig::plain(SLO_ALERTMANAGER)
+        })
+    }
+}
+
+impl RulerConfig {
+    /// The receivers that may get incidents or alerts of a tenant.
+    pub(super) fn tenant_receivers(&self, tenant: &TenantId) -> Vec<ReceiverConfig> {
+        let all = self.incidents.all_receivers().into_iter().chain(self.slo.receiver());
+        all.filter(|receiver| receiver.serves(tenant)).collect()
     }
 }
 
@@ -139,13 +183,21 @@ mod tests {
             ..ReceiverConfig::default()
         };
         let [a, b] = &["a", "b"].map(|name| TenantId::parse(name).unwrap());
-        let (owner, severity) = ("payments", AlertSeverity::Page);
-        let own = NotificationRoute { tenant: a, environment: "prod", owner, severity };
-        assert!(receiver.takes(own) && receiver.takes(NotificationRoute { owner: "", ..own }));
+        let (owner, severity) = (Some("payments"), AlertSeverity::Page);
+        let own = NotificationRoute { tenant: a, environments: &["prod"], owner, severity };
+        for taken in [
+            own,
+            NotificationRoute { owner: Some(""), ..own },
+            NotificationRoute { owner: None, ..own },
+            NotificationRoute { environments: &["staging", "Prod"], ..own },
+            NotificationRoute { environments: &[], ..own },
+        ] {
+            assert!(receiver.takes(taken), "{taken:?}");
+        }
         for other in [
             NotificationRoute { tenant: b, ..own },
-            NotificationRoute { environment: "", ..own },
-            NotificationRoute { owner: "search", ..own },
+            NotificationRoute { environments: &[""], ..own },
+            NotificationRoute { owner: Some("search"), ..own },
             NotificationRoute { severity: AlertSeverity::Ticket, ..own },
         ] {
             assert!(!receiver.takes(other) && ReceiverConfig::default().takes(other), "{other:?}");

@@ -3,12 +3,14 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use clew_api::incidents::AlertSeverity;
+use clew_api::receivers::ReceiverKind;
 use http::HeaderValue;
 use serde_json::{Value, json};
 
 use super::alert::AlertLabels;
-use super::receiver::WebhookFormat;
 use super::text::{break_links, escape_slack, neutralize_markup};
+use super::{pagerduty, teams};
 use crate::config::ReceiverConfig;
 use crate::http_client::{HttpClient, post_json};
 use crate::ruler::Ruler;
@@ -27,9 +29,9 @@ const ROUND_DURATION: Duration = Duration::from_secs(10);
 const SECRET_BYTES_MIN: usize = 4;
 
 /// Slack takes 3,000 characters in a section, and an escaped one takes up to five.
-const SLACK_CHARS_MAX: usize = 600;
+const LINE_CHARS_MAX: usize = 600;
 
-/// A message in both formats.
+/// A message in all formats.
 pub(crate) struct WebhookMessage {
     /// The same in every attempt.
     pub(crate) key: String,
@@ -39,17 +41,28 @@ pub(crate) struct WebhookMessage {
     pub(crate) labels: AlertLabels,
     /// Its label, and its address if that is known.
     pub(crate) link: (&'static str, Option<String>),
+    pub(crate) severity: AlertSeverity,
+    pub(crate) is_resolved: bool,
+    /// The alert that it triggers or resolves: PagerDuty's `dedup_key`.
+    pub(crate) alert_key: String,
+    /// The key of an earlier alert, which is resolved after this one has been triggered.
+    pub(crate) replaces: Option<String>,
 }
 
 impl WebhookMessage {
+    /// The headline, the details and the labels, for a chat program.
+    pub(super) fn to_lines(&self, shows_severity: bool) -> [String; 3] {
+        let is_shown = |name: &str| name != "alertname" && (name != "severity" || shows_severity);
+        let labels = self.labels.iter().filter(|(name, _)| is_shown(name));
+        let labels = Vec::from_iter(labels.map(|(name, value)| format!("{name}: {value}")));
+        [&self.headline, &self.details, &labels.join(" · ")]
+            .map(|line| line.chars().take(LINE_CHARS_MAX).collect())
+    }
+
     /// Slack shows the blocks. `text` is for its push notifications, and for programs that accept
     /// Slack's format but read Markdown.
-    fn into_slack(mut self, shows_severity: bool) -> Value {
-        self.labels.retain(|name, _| name != "alertname" && (name != "severity" || shows_severity));
-        let labels =
-            Vec::from_iter(self.labels.iter().map(|(name, value)| format!("{name}: {value}")));
-        let lines = [self.headline, self.details, labels.join(" · ")]
-            .map(|line| line.chars().take(SLACK_CHARS_MAX).collect::<String>());
+    fn into_slack(self, shows_severity: bool) -> Value {
+        let lines = self.to_lines(shows_severity);
         let (mut blocks, mut text) = (Vec::new(), Vec::new());
         for line in &lines {
             let plain = escape_slack(&break_links(line));
@@ -128,29 +141,45 @@ impl<'a> WebhookClient<'a> {
         failure.map(|failure| self.failure = Some(failure)).is_none()
     }
 
+    /// Posts a message outside of the rounds, and returns why that failed.
+    pub(super) async fn post_once(&self, message: WebhookMessage) -> Result<(), String> {
+        self.try_post(message).await.map_err(|failure| failure.reason)
+    }
+
     async fn try_post(&self, message: WebhookMessage) -> Result<(), DeliveryFailure> {
         let WebhookClient { ruler, http_client, receiver, .. } = *self;
         let mut headers = receiver.read_headers(&ruler.config.version, None)?;
         if let Ok(key) = HeaderValue::try_from(&message.key) {
             headers.insert("idempotency-key", key);
         }
-        let body = match receiver.webhook_format() {
-            Some(WebhookFormat::Slack) => message.into_slack(!receiver.has_plain_labels),
-            _ => message.json,
-        };
-        let url = receiver.read_webhook_url()?;
+        let secret = receiver.read_destination()?;
         // A secret that was made from a file ends with a line break.
-        let url = url.reveal().trim();
-        match post_json(http_client, &ruler.deps.clock, url, headers, body.to_string().into()).await
-        {
-            Ok(response) if response.status.is_success() => Ok(()),
-            Ok(response) => Err(DeliveryFailure {
-                reason: hide_url(format!("{}: {}", response.status, response.text), url),
-                is_refusal: !response.is_temporary(),
-                retry_after: response.retry_after,
-            }),
-            Err(reason) => Err(hide_url(reason, url).into()),
+        let secret = secret.reveal().trim();
+        if secret.is_empty() {
+            return Err("the file with its URL or key is empty".to_owned().into());
         }
+        let (url, bodies) = match receiver.kind() {
+            ReceiverKind::PagerDuty => {
+                (receiver.pagerduty_url(), pagerduty::to_events(&message, secret))
+            }
+            ReceiverKind::Slack => (secret, vec![message.into_slack(!receiver.has_plain_labels)]),
+            ReceiverKind::Teams => (secret, vec![teams::to_card(&message)]),
+            ReceiverKind::Webhook | ReceiverKind::Alertmanager => (secret, vec![message.json]),
+        };
+        let hide = |reason: String| hide_url(reason.replace(secret, "***"), url);
+        for body in bodies {
+            let body = body.to_string().into();
+            let response = post_json(http_client, &ruler.deps.clock, url, headers.clone(), body);
+            let response = response.await.map_err(hide)?;
+            if !response.status.is_success() {
+                return Err(DeliveryFailure {
+                    reason: hide(format!("{}: {}", response.status, response.text)),
+                    is_refusal: !response.is_temporary(),
+                    retry_after: response.retry_after,
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether all requests of the round have succeeded.
@@ -172,7 +201,7 @@ impl<'a> WebhookClient<'a> {
 }
 
 /// The token of a webhook may be in any part of its URL, which errors and responses repeat.
-fn hide_url(text: String, url: &str) -> String {
+pub(super) fn hide_url(text: String, url: &str) -> String {
     let parts = url.split(|c: char| !c.is_ascii_alphanumeric()).skip(1);
     let mut parts = Vec::from_iter(parts.filter(|part| part.len() >= SECRET_BYTES_MIN));
     parts.sort_by_key(|part| Reverse(part.len()));

@@ -1,7 +1,7 @@
 //! Sends the alerts of SLOs to one receiver: all of them to an Alertmanager, and their changes to a
 //! webhook.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use clew_api::incidents::AlertSeverity;
@@ -13,13 +13,16 @@ use clew_slo::Slo;
 use serde_json::{Value, json};
 
 use super::alert_states::AlertStates;
-use crate::config::ReceiverConfig;
+use crate::config::{IncidentsConfig, ReceiverConfig};
 use crate::http_client::HttpClient;
 use crate::notify::alert::{AlertLabels, AlertState};
 use crate::notify::alertmanager::AlertmanagerClient;
 use crate::notify::receiver::NotificationRoute;
 use crate::notify::webhook::{WebhookClient, WebhookMessage};
 use crate::ruler::Ruler;
+
+/// An Alertmanager gets an alert for at most so many successive owners of a service.
+const OWNERS_MAX: usize = 8;
 
 pub(super) type FiringAlerts = BTreeMap<TenantId, Vec<FiringAlert>>;
 
@@ -31,8 +34,10 @@ pub(super) struct FiringAlert {
     severity: AlertSeverity,
     pub(super) service: String,
     pub(super) scope: ServiceScope,
-    /// Empty if it has none.
-    pub(super) owner: String,
+    /// The environments in which its service runs. Empty if they are not known.
+    pub(super) environments: BTreeSet<String>,
+    /// Empty if it has none, and `None` if it is not known.
+    pub(super) owner: Option<String>,
     pub(super) is_muted: bool,
 }
 
@@ -43,8 +48,16 @@ impl FiringAlert {
         labels: AlertLabels,
         annotations: Value,
     ) -> FiringAlert {
-        let (service, scope, owner) = (slo.service.clone(), slo.total.scope(), String::new());
-        FiringAlert { labels, annotations, severity, service, scope, owner, is_muted: false }
+        FiringAlert {
+            labels,
+            annotations,
+            severity,
+            service: slo.service.clone(),
+            scope: slo.total.scope(),
+            environments: BTreeSet::new(),
+            owner: None,
+            is_muted: false,
+        }
     }
 
     /// Empty if the SLO is not limited to one.
@@ -55,7 +68,45 @@ impl FiringAlert {
     pub(super) fn is_about(&self, service: &ServiceIdentity) -> bool {
         *service.name == *self.service && self.scope.contains(service)
     }
+
+    /// Its severity for the receivers in `receivers`, which get no pages from some environments.
+    pub(super) fn routed_severity(&self, config: &IncidentsConfig) -> AlertSeverity {
+        if config.may_page(self.environment()) { self.severity } else { AlertSeverity::Ticket }
+    }
+
+    pub(super) fn is_taken_by(
+        &self,
+        receiver: &ReceiverConfig,
+        config: &IncidentsConfig,
+        tenant: &TenantId,
+    ) -> bool {
+        let environments = match self.scope.environment.as_deref() {
+            Some(environment) => vec![environment],
+            None => self.environments.iter().map(String::as_str).collect(),
+        };
+        receiver.takes(NotificationRoute {
+            tenant,
+            environments: &environments,
+            owner: self.owner.as_deref(),
+            severity: self.routed_severity(config),
+        })
+    }
 }
+
+/// Identifies an alert for a receiver. The labels leave out the owner, who may change while it fires.
+type AlertKey = (TenantId, AlertLabels);
+
+/// A firing alert as it concerns one receiver.
+struct RoutedAlert<'a> {
+    alert: &'a FiringAlert,
+    /// With the present owner.
+    labels: AlertLabels,
+    severity: AlertSeverity,
+    /// Whether the filters of the receiver match it now.
+    is_taken: bool,
+}
+
+type RoutedAlerts<'a> = BTreeMap<AlertKey, RoutedAlert<'a>>;
 
 pub(super) struct SloAlertSender<'a> {
     ruler: &'a Ruler,
@@ -64,12 +115,45 @@ pub(super) struct SloAlertSender<'a> {
 }
 
 enum AlertDestination<'a> {
-    Alertmanager(AlertmanagerClient<'a>, BTreeMap<TenantId, AlertStates>),
-    Webhook(WebhookClient<'a>, BTreeMap<(TenantId, AlertLabels), PostedAlert>),
+    Alertmanager(AlertmanagerClient<'a>, AlertmanagerAlerts),
+    Webhook(WebhookClient<'a>, BTreeMap<AlertKey, PostedAlert>),
+}
+
+/// The alerts of which an Alertmanager is told.
+#[derive(Default)]
+struct AlertmanagerAlerts {
+    /// Alertmanager routes by labels, so an alert keeps firing with those of each former owner.
+    label_sets: BTreeMap<AlertKey, Vec<AlertLabels>>,
+    states: BTreeMap<TenantId, AlertStates>,
+}
+
+impl AlertmanagerAlerts {
+    fn update(&mut self, firing: &RoutedAlerts<'_>, now: UnixNanos) {
+        self.label_sets.retain(|key, _| firing.get(key).is_some_and(|of| !of.alert.is_muted));
+        for (key, routed) in firing.iter().filter(|(_, of)| of.is_taken && !of.alert.is_muted) {
+            self.states.entry(key.0.clone()).or_default();
+            let label_sets = self.label_sets.entry(key.clone()).or_default();
+            if !label_sets.contains(&routed.labels) {
+                label_sets.truncate(OWNERS_MAX - 1);
+                label_sets.push(routed.labels.clone());
+            }
+        }
+        for (tenant, states) in &mut self.states {
+            let mut alerts = BTreeMap::new();
+            for (key, routed) in firing.iter().filter(|((of, _), _)| of == tenant) {
+                let label_sets = self.label_sets.get(key).into_iter().flatten();
+                alerts.extend(label_sets.map(|of| (of.clone(), routed.alert.annotations.clone())));
+            }
+            states.update(alerts, now);
+        }
+        self.states.retain(|_, states| !states.is_empty());
+    }
 }
 
 /// An alert of which a webhook knows, or is about to be told.
 struct PostedAlert {
+    labels: AlertLabels,
+    severity: AlertSeverity,
     state: AlertState,
     is_delivered: bool,
 }
@@ -87,7 +171,7 @@ impl<'a> SloAlertSender<'a> {
             ),
             None => AlertDestination::Alertmanager(
                 AlertmanagerClient::new(ruler, http_client, receiver),
-                BTreeMap::new(),
+                AlertmanagerAlerts::default(),
             ),
         };
         SloAlertSender { ruler, receiver, destination }
@@ -96,99 +180,109 @@ impl<'a> SloAlertSender<'a> {
     /// For when another querier has taken over.
     pub(super) fn forget(&mut self) {
         match &mut self.destination {
-            AlertDestination::Alertmanager(_, states) => states.clear(),
+            AlertDestination::Alertmanager(_, alerts) => *alerts = AlertmanagerAlerts::default(),
             AlertDestination::Webhook(_, posted) => posted.clear(),
         }
     }
 
-    /// The labels of an alert for this receiver, or `None` if the receiver does not get it.
-    fn labels(&self, tenant: &TenantId, alert: &FiringAlert) -> Option<AlertLabels> {
-        let mut labels = alert.labels.clone();
-        if self.receiver.has_plain_labels {
-            return Some(labels);
-        }
-        let (environment, owner) = (alert.environment(), alert.owner.as_str());
-        let may_page = self.ruler.config.incidents.may_page(environment);
-        let severity = if may_page { alert.severity } else { AlertSeverity::Ticket };
-        let own = [
-            ("severity", &*variant_name(severity)),
-            ("environment", environment),
-            ("owner", owner),
-        ];
-        let own = own.into_iter().filter(|(_, value)| !value.is_empty());
-        labels.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        self.receiver
-            .takes(NotificationRoute { tenant, environment, owner, severity })
-            .then_some(labels)
+    fn route<'b>(&self, tenant: &TenantId, alert: &'b FiringAlert) -> (AlertKey, RoutedAlert<'b>) {
+        let (config, mut labels) = (&self.ruler.config.incidents, alert.labels.clone());
+        let is_plain = self.receiver.has_plain_labels;
+        let severity = if is_plain { alert.severity } else { alert.routed_severity(config) };
+        let add = |labels: &mut AlertLabels, name: &str, value: &str| {
+            if !is_plain && !value.is_empty() {
+                labels.insert(name.to_owned(), value.to_owned());
+            }
+        };
+        add(&mut labels, "severity", &variant_name(severity));
+        add(&mut labels, "environment", alert.environment());
+        let key = (tenant.clone(), labels.clone());
+        add(&mut labels, "owner", alert.owner.as_deref().unwrap_or_default());
+        let is_taken = alert.is_taken_by(self.receiver, config, tenant);
+        (key, RoutedAlert { alert, labels, severity, is_taken })
     }
 
     /// Returns whether the receiver is up to date.
     pub(super) async fn send(&mut self, firing: &FiringAlerts) -> bool {
-        let (now, mut own) = (self.ruler.deps.clock.now_unix(), BTreeMap::new());
+        let (now, mut routed) = (self.ruler.deps.clock.now_unix(), RoutedAlerts::new());
         for (tenant, alerts) in firing {
-            own.extend(
-                alerts
-                    .iter()
-                    .filter_map(|of| Some(((tenant.clone(), self.labels(tenant, of)?), of))),
-            );
+            routed.extend(alerts.iter().map(|alert| self.route(tenant, alert)));
         }
         match &mut self.destination {
-            AlertDestination::Alertmanager(client, states) => {
-                own.keys().for_each(|(tenant, _)| _ = states.entry(tenant.clone()).or_default());
-                for (tenant, states) in states.iter_mut() {
-                    let alerts =
-                        own.iter().filter(|((of, _), alert)| of == tenant && !alert.is_muted);
-                    let alerts =
-                        alerts.map(|((_, labels), of)| (labels.clone(), of.annotations.clone()));
-                    states.update(alerts.collect(), now);
-                }
-                states.retain(|_, states| !states.is_empty());
+            AlertDestination::Alertmanager(client, alerts) => {
+                alerts.update(&routed, now);
                 let encode = |(tenant, states): (&TenantId, &AlertStates)| {
                     (tenant.clone(), Bytes::from(states.to_json(now).to_string()))
                 };
-                let notifications = Vec::from_iter(states.iter().map(encode));
+                let notifications = Vec::from_iter(alerts.states.iter().map(encode));
                 client.send(&notifications).await
             }
             AlertDestination::Webhook(client, posted) => {
-                post_changes(client, posted, &own, now).await
+                update_posted(posted, &routed, now);
+                post_changes(client, posted).await
             }
         }
+    }
+}
+
+/// Adds the alerts that a webhook has to be told of, and ends those that no longer fire. An alert
+/// that it knows stays until then, also if it is muted or has a new owner.
+fn update_posted(
+    posted: &mut BTreeMap<AlertKey, PostedAlert>,
+    firing: &RoutedAlerts<'_>,
+    now: UnixNanos,
+) {
+    let mut wanted =
+        BTreeMap::from_iter(firing.iter().filter(|(_, of)| of.is_taken && !of.alert.is_muted));
+    // Whoever has the page of an SLO learns nothing from its ticket.
+    wanted.retain(|key, routed| {
+        let mut page = (*key).clone();
+        page.1.insert("severity".to_owned(), variant_name(AlertSeverity::Page));
+        let is_delivered = posted.get(&page).is_some_and(|of| of.is_delivered);
+        let has_page = firing.get(&page).is_some_and(|of| of.is_taken || is_delivered);
+        routed.severity == AlertSeverity::Page || !has_page
+    });
+    posted.retain(|key, alert| alert.is_delivered || wanted.contains_key(key));
+    for (key, routed) in wanted {
+        posted.entry(key.clone()).or_insert_with(|| {
+            let annotations = routed.alert.annotations.clone();
+            PostedAlert {
+                labels: routed.labels.clone(),
+                severity: routed.severity,
+                state: AlertState { starts_at: now, resolved_at: None, annotations },
+                is_delivered: false,
+            }
+        });
+    }
+    for (key, PostedAlert { state, .. }) in posted {
+        state.resolved_at = (!firing.contains_key(key)).then(|| state.resolved_at.unwrap_or(now));
     }
 }
 
 async fn post_changes(
     client: &mut WebhookClient<'_>,
-    posted: &mut BTreeMap<(TenantId, AlertLabels), PostedAlert>,
-    firing: &BTreeMap<(TenantId, AlertLabels), &FiringAlert>,
-    now: UnixNanos,
+    posted: &mut BTreeMap<AlertKey, PostedAlert>,
 ) -> bool {
-    posted
-        .retain(|key, alert| alert.is_delivered || firing.get(key).is_some_and(|of| !of.is_muted));
-    for (key, alert) in firing.iter().filter(|(_, alert)| !alert.is_muted) {
-        let state = AlertState {
-            starts_at: now,
-            resolved_at: None,
-            annotations: alert.annotations.clone(),
-        };
-        posted.entry(key.clone()).or_insert(PostedAlert { state, is_delivered: false });
-    }
     if !client.start_round() {
         return false;
     }
-    for (key, PostedAlert { state, is_delivered }) in posted.iter_mut() {
-        let is_firing = firing.contains_key(key);
-        state.resolved_at = (!is_firing).then(|| state.resolved_at.unwrap_or(now));
-        if is_firing != *is_delivered
+    for (key, alert) in posted.iter_mut() {
+        let is_firing = alert.state.resolved_at.is_none();
+        if is_firing != alert.is_delivered
             && client.is_ready()
-            && client.post(describe(&key.1, state)).await
+            && client.post(describe(key, alert)).await
         {
-            *is_delivered = is_firing;
+            alert.is_delivered = is_firing;
         }
     }
+    posted.retain(|_, alert| alert.is_delivered || alert.state.resolved_at.is_none());
     client.end_round()
 }
 
-fn describe(labels: &AlertLabels, state: &AlertState) -> WebhookMessage {
+fn describe((_, identity): &AlertKey, alert: &PostedAlert) -> WebhookMessage {
+    let PostedAlert { labels, severity, state, .. } = alert;
+    // It has no time in it, so that it is the same after a restart.
+    let alert_id = clew_ring::hash::hash(0, json!(identity).to_string().as_bytes());
     let (status, title) = match state.resolved_at {
         Some(_) => ("resolved", "The alert has ended"),
         None => ("firing", "New alert"),
@@ -216,5 +310,109 @@ fn describe(labels: &AlertLabels, state: &AlertState) -> WebhookMessage {
         details: description.to_owned(),
         labels: labels.clone(),
         link: ("Diagnose it", annotation("diagnosis").map(str::to_owned)),
+        severity: *severity,
+        is_resolved: state.resolved_at.is_some(),
+        alert_key: format!("slo-{alert_id:016x}"),
+        replaces: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use AlertSeverity::{Page, Ticket};
+
+    use super::*;
+
+    const NOW: UnixNanos = UnixNanos::from_seconds(60);
+
+    fn firing_alert() -> FiringAlert {
+        FiringAlert {
+            labels: AlertLabels::new(),
+            annotations: json!({}),
+            severity: Page,
+            service: "cart".to_owned(),
+            scope: ServiceScope::ALL,
+            environments: BTreeSet::new(),
+            owner: None,
+            is_muted: false,
+        }
+    }
+
+    /// Each alert has a severity, an owner, and whether the receiver takes it.
+    fn routed<'a>(
+        alert: &'a FiringAlert,
+        alerts: &[(AlertSeverity, &str, bool)],
+    ) -> RoutedAlerts<'a> {
+        let route = |&(severity, owner, is_taken): &(AlertSeverity, &str, bool)| {
+            let mut labels = AlertLabels::from([("severity".to_owned(), variant_name(severity))]);
+            let key = (TenantId::parse("a").unwrap(), labels.clone());
+            labels.insert("owner".to_owned(), owner.to_owned());
+            (key, RoutedAlert { alert, labels, severity, is_taken })
+        };
+        alerts.iter().map(route).collect()
+    }
+
+    /// Delivers the changes of a round, and returns them.
+    fn round(
+        posted: &mut BTreeMap<AlertKey, PostedAlert>,
+        alerts: &[(AlertSeverity, &str, bool)],
+    ) -> Vec<(AlertSeverity, bool)> {
+        update_posted(posted, &routed(&firing_alert(), alerts), NOW);
+        let changed =
+            posted.values_mut().filter(|of| of.is_delivered == of.state.resolved_at.is_some());
+        let deliver = |alert: &mut PostedAlert| {
+            alert.is_delivered = !alert.is_delivered;
+            (alert.severity, alert.is_delivered)
+        };
+        changed.map(deliver).collect()
+    }
+
+    #[test]
+    fn a_webhook_gets_the_ticket_of_a_burn_only_without_its_page() {
+        let posted = &mut BTreeMap::new();
+        assert_eq!(round(posted, &[(Page, "a", true), (Ticket, "a", true)]), [(Page, true)]);
+        assert_eq!(round(posted, &[(Ticket, "a", true)]), [(Page, false), (Ticket, true)]);
+        let posted = &mut BTreeMap::new();
+        assert_eq!(round(posted, &[(Page, "a", false), (Ticket, "a", true)]), [(Ticket, true)]);
+    }
+
+    #[test]
+    fn a_new_owner_neither_ends_nor_repeats_an_alert_in_a_webhook() {
+        for takes_new_owner in [false, true] {
+            let posted = &mut BTreeMap::new();
+            assert_eq!(round(posted, &[(Page, "a", true)]), [(Page, true)]);
+            assert!(round(posted, &[(Page, "b", takes_new_owner)]).is_empty());
+            assert_eq!(round(posted, &[]), [(Page, false)]);
+        }
+    }
+
+    #[test]
+    fn alertmanager_keeps_the_alert_of_a_former_owner_until_it_ends() {
+        let (alert, mut alerts) = (firing_alert(), AlertmanagerAlerts::default());
+        let mut firing_owners = |firing: &[(AlertSeverity, &str, bool)]| {
+            alerts.update(&routed(&alert, firing), NOW);
+            let sent = alerts.states.values().next().unwrap().to_json(NOW);
+            let firing =
+                sent.as_array().unwrap().iter().filter(|of| of["endsAt"] != of["startsAt"]);
+            firing.map(|of| of["labels"]["owner"].as_str().unwrap()).collect::<String>()
+        };
+        assert_eq!(firing_owners(&[(Page, "a", true)]), "a");
+        assert_eq!(firing_owners(&[(Page, "b", true)]), "ab");
+        assert_eq!(firing_owners(&[(Page, "c", false)]), "ab");
+        assert_eq!(firing_owners(&[]), "");
+    }
+
+    #[test]
+    fn an_slo_without_an_environment_is_routed_by_those_of_its_service() {
+        let environments = vec!["production".to_owned()];
+        let receiver = ReceiverConfig { environments, ..ReceiverConfig::default() };
+        let (config, tenant) = (IncidentsConfig::default(), TenantId::parse("a").unwrap());
+        for (names, expected) in
+            [([].as_slice(), true), (&["production", "staging"], true), (&["staging"], false)]
+        {
+            let environments = names.iter().map(|name: &&str| (*name).to_owned()).collect();
+            let alert = FiringAlert { environments, ..firing_alert() };
+            assert_eq!(alert.is_taken_by(&receiver, &config, &tenant), expected, "{names:?}");
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Evaluates the SLOs periodically, and passes the firing alerts on to their receivers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use clew_api::incidents::AlertSeverity;
 use clew_api::slos::describe_budget;
 use clew_api::variant_name;
 use clew_incident::MuteSubject;
-use clew_model::time::{HOUR_MINUTES, format_rfc3339};
+use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_rollup::ServiceIdentity;
 use clew_runtime::{ServiceError, StopToken};
@@ -22,7 +22,7 @@ use super::alert_rules::{ABSENT_ALERT, absent_alert};
 use super::alert_senders::{FiringAlert, FiringAlerts, SloAlertSender};
 use super::causes::{BurnCause, BurnCauseCache};
 use super::{SloStatus, SloStatuses};
-use crate::config::RulerConfig;
+use crate::config::{ReceiverConfig, RulerConfig};
 use crate::http_client::HttpClient;
 use crate::notify::alert::{AlertLabels, complete_labels};
 use crate::notify::rounds::LeasedRounds;
@@ -44,8 +44,10 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
     let Some(http_client) = http_client.filter(|_| !receivers.is_empty()) else { return };
     let mut alerts = AlertEvaluator {
         ruler,
+        receivers: &receivers,
         senders: receivers.iter().map(|of| SloAlertSender::new(ruler, &*http_client, of)).collect(),
         firing: BTreeMap::new(),
+        unrouted: BTreeSet::new(),
         causes: BurnCauseCache::default(),
     };
     let mut rounds = LeasedRounds::new(ruler, LEASE, EVALUATION_INTERVAL, stop);
@@ -64,8 +66,11 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
 
 struct AlertEvaluator<'a> {
     ruler: &'a Ruler,
+    receivers: &'a [ReceiverConfig],
     senders: Vec<SloAlertSender<'a>>,
     firing: FiringAlerts,
+    /// The firing pages that no receiver takes. Each is logged once.
+    unrouted: BTreeSet<AlertLabels>,
     causes: BurnCauseCache,
 }
 
@@ -86,8 +91,27 @@ impl AlertEvaluator<'_> {
                 }
             }
         }
+        self.warn_of_unrouted_pages();
         let sends = Vec::from_iter(self.senders.iter_mut().map(|sender| sender.send(&self.firing)));
         join_all(sends).await.into_iter().all(|is_sent| is_sent) && is_complete
+    }
+
+    fn warn_of_unrouted_pages(&mut self) {
+        let (config, logged) = (&self.ruler.config.incidents, std::mem::take(&mut self.unrouted));
+        for (tenant, alerts) in &self.firing {
+            let is_unrouted = |alert: &&FiringAlert| {
+                !alert.is_muted
+                    && alert.routed_severity(config) == AlertSeverity::Page
+                    && !self.receivers.iter().any(|of| alert.is_taken_by(of, config, tenant))
+            };
+            for alert in alerts.iter().filter(is_unrouted) {
+                if !logged.contains(&alert.labels) {
+                    let (slo, owner) = (alert.labels.get("slo"), alert.owner.as_deref());
+                    tracing::warn!(%tenant, slo, owner, "no receiver takes the page of an SLO");
+                }
+                self.unrouted.insert(alert.labels.clone());
+            }
+        }
     }
 
     async fn firing_alerts(&mut self, tenant: &TenantId) -> Result<Vec<FiringAlert>, ServiceError> {
@@ -125,26 +149,45 @@ impl AlertEvaluator<'_> {
         Ok(firing)
     }
 
-    /// Finds the owners of alerts, and mutes them. What cannot be read stays as in the last round.
+    /// Finds the environments and owners of alerts, and mutes them. What cannot be read stays as in
+    /// the last round.
     async fn triage(&self, tenant: &TenantId, firing: &mut [FiringAlert]) {
         let (ruler, now) = (self.ruler, self.ruler.deps.clock.now_unix());
-        let read = ruler.read(tenant, self.read_owners(tenant, firing));
-        let (owners, mutes) = (Box::pin(read).await, ruler.mutes(tenant).await);
+        let services = Box::pin(ruler.read(tenant, self.read_services(tenant, firing))).await.ok();
+        let owners = match services.clone() {
+            Some(services) => {
+                Box::pin(ruler.read(tenant, ruler.owners(tenant, services, ruler.last_day())))
+                    .await
+                    .ok()
+            }
+            None => None,
+        };
+        let mutes = ruler.mutes(tenant).await;
         for alert in firing {
             let mut known = self.firing.get(tenant).into_iter().flatten();
             let known = known.find(|known| known.labels == alert.labels);
-            let owner = match &owners {
-                Ok(owners) => {
-                    owners.iter().find(|(of, _)| alert.is_about(of)).map(|(_, owner)| owner)
+            alert.environments = match &services {
+                Some(services) => {
+                    let own = services.iter().filter(|service| alert.is_about(service));
+                    own.map(|service| service.environment.to_string()).collect()
                 }
-                Err(_) => known.map(|known| &known.owner),
+                None => known.map(|known| known.environments.clone()).unwrap_or_default(),
             };
-            alert.owner = owner.cloned().unwrap_or_default();
+            alert.owner = match &owners {
+                Some(owners) => {
+                    // The owner in production counts for more than the one in staging.
+                    let own = owners.iter().filter(|(service, _)| alert.is_about(service));
+                    let first =
+                        own.min_by_key(|(of, _)| !ruler.config.incidents.may_page(&of.environment));
+                    Some(first.map(|(_, owner)| owner.clone()).unwrap_or_default())
+                }
+                None => known.and_then(|known| known.owner.clone()),
+            };
             let subject = MuteSubject {
                 service: Some(&alert.service),
                 namespace: Some(alert.scope.namespace.as_deref().unwrap_or_default()),
                 environment: Some(alert.environment()),
-                owner: Some(&alert.owner),
+                owner: alert.owner.as_deref(),
                 ..MuteSubject::default()
             };
             // Only incidents have a harm that could get worse.
@@ -157,18 +200,16 @@ impl AlertEvaluator<'_> {
         }
     }
 
-    async fn read_owners(
+    /// The services of the alerts. It reads a day, because the requests of an SLO may have stopped.
+    async fn read_services(
         &self,
         tenant: &TenantId,
         firing: &[FiringAlert],
-    ) -> Result<BTreeMap<ServiceIdentity, String>, ServiceError> {
-        // The requests of an SLO may have stopped.
-        let end = self.ruler.next_minute();
-        let minutes = end.saturating_sub(24 * HOUR_MINUTES)..end;
+    ) -> Result<BTreeSet<ServiceIdentity>, ServiceError> {
         let reader = TenantReader::new(&self.ruler.coordinator, std::slice::from_ref(tenant));
-        let mut services = Box::pin(list_services(reader, minutes.clone())).await?.value;
+        let mut services = Box::pin(list_services(reader, self.ruler.last_day())).await?.value;
         services.retain(|service| firing.iter().any(|alert| alert.is_about(service)));
-        self.ruler.owners(tenant, services, minutes).await
+        Ok(services)
     }
 
     /// The alert for requests that have stopped. Unless all spans could be read, it stays as it is.

@@ -213,6 +213,16 @@ def test_incidents_match_their_schemas(server):
     check(server, "getIncident", {**values, "format": "markdown"})
 
 
+def test_receivers_and_recurring_rules_match_their_schemas(start):
+    server = start("querier.incidents.receivers=[{name: a, slack_url_file: /missing, owners: [b]}]")
+    assert check(server, "listReceivers")["warnings"]
+    assert check(server, "testReceivers", body={"name": "a"})["results"][0]["reason"]
+    check(server, "testReceivers", body={"name": "b"}, status=404)
+    recurrence = {"start_time": "22:00", "end_time": "02:00", "weekdays": ["friday"], "time_zone": "Europe/Berlin"}
+    rule = check(server, "addMute", body={"filter": {"service": "a"}, "duration": "7d", "recurrence": recurrence})
+    assert rule["warnings"] and rule["recurrence"] == recurrence
+
+
 def test_errors_are_described(server):
     check(server, "search", {"q": "{"}, status=400)
     check(server, "getTraceV1", {"id": UNKNOWN}, status=404)

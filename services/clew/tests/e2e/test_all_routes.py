@@ -32,7 +32,7 @@ LINES = [line.split() for line in (Path(__file__).parents[1] / "routes.txt").rea
 ROUTES = [(port, path) for kind, path, *_ in LINES for port in PORTS[kind]]
 # These read no spans, or have a test of their own below.
 NO_QUERIES = {"/", "/{*page}", "/api/archive/{id}", "/api/echo", "/api/openapi.yaml", "/api/status/buildinfo",
-              "/api/incidents/{id}", "/api/mutes",
+              "/api/incidents/{id}", "/api/mutes", "/api/receivers",
               "/api/pins", "/api/pins/{kind}/{id}", "/api/search/translate",
               "/api/sampling", "/api/slos/{name}", "/tempopb.StreamingQuerier/{*method}"}
 QUERIES = [(PORTS[kind][0], path) for kind, path, get, _ in LINES

@@ -27,7 +27,7 @@ ROUTES: dict[str, dict[str, Any]] = {
 TESTED_APART = {"/api/deletions", "/api/mcp", "/api/scopes", "/api/search/translate", "/api/service-history",
                 "/api/incidents"}
 # These are about one trace, incident or SLO, a whole tenant or the server.
-UNSCOPED_ROUTES = (r"/api/(echo|import|mutes.*|openapi.yaml|pins.*|sampling.*|session|slo-preview|tenant"
+UNSCOPED_ROUTES = (r"/api/(echo|import|mutes.*|openapi.yaml|pins.*|receivers.*|sampling.*|session|slo-preview|tenant"
                    r"|(incidents|slos|status|.*traces)/.*)")
 COMMANDS = {"search": ["--limit=100"], "metrics": [BY_NAME], "diagnose": [], "errors": [], "changes": [],
             "export": ["{ status = error }"], "usage": [], "operations": ["--service=api"]}
@@ -99,7 +99,7 @@ def test_every_route(hour: Hour) -> None:
 def test_every_command(hour: Hour) -> None:
     listed = run_clew("--help").stdout.split("Query traces:")[1].split("Operate a cluster:")[0]
     tested_apart, unscoped = {"explain", "delete", "slo", "incidents", "mute"}, {
-        "trace", "import", "pin", "tenant", "sampling"}
+        "trace", "import", "pin", "receivers", "tenant", "sampling"}
     assert set(re.findall(r"^  (\w+)", listed, re.MULTILINE)) == set(COMMANDS) | tested_apart | unscoped
     for command in COMMANDS:
         assert_scoped(command, lambda scope, command=command: run(hour, command, *COMMANDS[command], **scope))

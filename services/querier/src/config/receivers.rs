@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use clew_api::receivers::ReceiverKind;
 use clew_config::hide_password;
 use clew_model::TenantId;
 use clew_ruler::ReceiverConfig;
@@ -25,16 +26,23 @@ fn check_receiver(receiver: &ReceiverConfig) -> Result<(), &'static str> {
         receiver;
     let is_name = (1..=RECEIVER_NAME_BYTES_MAX).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    let secrets = [webhook_url, slack_url].map(|url| url.reveal().trim());
+    let secrets = [webhook_url, slack_url, &receiver.teams_url].map(|url| url.reveal().trim());
+    let pagerduty_url = receiver.pagerduty_url.trim();
     let mut urls = secrets
         .into_iter()
+        .chain([pagerduty_url])
         .filter(|url| !url.is_empty())
         .chain(alertmanagers.iter().map(String::as_str));
     let requirements = [
         (is_name, "a name of 1 to 40 letters, digits, - and _"),
         (
             receiver.destinations() == 1,
-            "exactly one of alertmanagers, webhook_url, webhook_url_file, slack_url and slack_url_file",
+            "exactly one of alertmanagers, webhook_url, slack_url, teams_url and \
+             pagerduty_routing_key, or of their forms with _file",
+        ),
+        (
+            pagerduty_url.is_empty() || receiver.kind() == ReceiverKind::PagerDuty,
+            "pagerduty_url only with pagerduty_routing_key or pagerduty_routing_key_file",
         ),
         (urls.all(is_http_url), URL),
         (parse_headers(headers).is_ok(), HEADERS),
@@ -110,7 +118,9 @@ impl QuerierConfig {
                 return Err(refuse("a name that no other receiver has"));
             }
         }
-        for (position, mute) in mutes.iter().enumerate() {
+        // A rule with an empty field mutes nothing, and is only warned of.
+        let mutes = mutes.iter().enumerate().filter(|(_, of)| of.filter.empty_field().is_none());
+        for (position, mute) in mutes {
             if let Err(error) = mute.to_rule(position) {
                 let value = format!("rule {} ({error})", position + 1);
                 return Err(invalid("incidents.mutes", value, "a filter, an author and an end"));
@@ -158,6 +168,17 @@ mod tests {
             (&["incidents.webhook_url=https://a b/canary"], "incidents.webhook_url"),
             (&["incidents.webhook_headers.Host=canary"], "incidents.webhook_headers"),
             (&["incidents.receivers=[{name: a, slack_url: 'canary'}]"], "https:// URL"),
+            (&["incidents.receivers=[{name: a, teams_url: 'canary'}]"], "https:// URL"),
+            (
+                &[
+                    "incidents.receivers=[{name: a, pagerduty_routing_key: canary, teams_url_file: b}]",
+                ],
+                "exactly one of",
+            ),
+            (
+                &["incidents.receivers=[{name: a, pagerduty_url: 'http://a', teams_url_file: b}]"],
+                "pagerduty_url only with",
+            ),
             (&["incidents.receivers=[{name: a}]"], "exactly one of"),
             (&["incidents.receivers=[{webhook_url: 'http://canary'}]"], "a name of"),
             (
@@ -176,6 +197,16 @@ mod tests {
             let error = error.to_string();
             assert!(error.contains(part) && !error.contains("canary"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_filter_without_a_value_mutes_nothing_and_is_warned_of() {
+        let rule = "{filter: {service: ~}, author: a, end: '2100-01-01T00:00:00Z'}";
+        let settings = [format!("incidents.mutes=[{rule}]")];
+        let config: QuerierConfig = load(None, Vec::new(), &settings).unwrap().config;
+        config.validate().unwrap();
+        assert!(config.incidents.mutes[0].to_rule(0).is_err());
+        assert!(config.incidents.mute_warnings(None)[0].contains("rule 1 mutes nothing"));
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub(crate) enum MuteCommand {
 #[command(
     group(ArgGroup::new("filter").args(FILTERS).arg("all").required(true).multiple(true)),
     group(ArgGroup::new("length").args(["duration", "end", "until_worse"]).required(true).multiple(true)),
-    after_help = "All of the given filters must match."
+    after_help = "All of the given filters must match. Services, owners, environments and namespaces ignore letter case, and * in them stands for any text."
 )]
 pub(crate) struct NewMuteArgs {
     /// Mute this incident
@@ -71,6 +71,15 @@ pub(crate) struct NewMuteArgs {
     /// When it ends
     #[arg(long, value_name = "TIME")]
     pub(crate) end: Option<String>,
+    /// Only at these times of day, such as 22:00-02:00
+    #[arg(long, value_name = "FROM-TO", value_parser = daily_range)]
+    pub(crate) between: Option<(String, String)>,
+    /// Only on these days, such as monday:friday or sat,sun
+    #[arg(long, value_name = "DAYS", value_delimiter = ',', requires = "between")]
+    pub(crate) weekdays: Option<Vec<String>>,
+    /// The time zone of --between, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "NAME", requires = "between")]
+    pub(crate) time_zone: Option<String>,
     /// Notify if the harm doubles. Without --for and --end, the rule lasts a week
     #[arg(long)]
     pub(crate) until_worse: bool,
@@ -82,6 +91,11 @@ pub(crate) struct NewMuteArgs {
     pub(crate) author: Option<String>,
     #[command(flatten)]
     pub(crate) api: ApiArgs,
+}
+
+fn daily_range(text: &str) -> Result<(String, String), &'static str> {
+    let (start, end) = text.split_once('-').ok_or("use two times of day, such as 22:00-02:00")?;
+    Ok((start.to_owned(), end.to_owned()))
 }
 
 /// The ID becomes a part of a path, so anything else could lead to another route.

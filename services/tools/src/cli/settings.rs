@@ -84,6 +84,7 @@ impl ConfigArgs {
         config.check()?;
         warnings.extend(config.telemetry.warning());
         warnings.extend(config.compactor.warnings());
+        warnings.extend(config.querier.incidents.mute_warnings(None));
         Ok(LoadedConfig { config, warnings })
     }
 }
