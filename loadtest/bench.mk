@@ -100,8 +100,8 @@ bench-false-alarms: system ## Count the incidents and diagnoses of a healthy day
 	FIRST_SEED=$(FIRST_SEED) .ci/cargo test --locked -p clew-incident --profile $(BENCH_PROFILE) a_healthy_day -- --ignored --nocapture
 
 .PHONY: score-incidents
-score-incidents: system ## Score incidents on days of random systems with many faults (DAYS=20 FIRST_SEED=0)
-	SEEDS=$(or $(DAYS),20) FIRST_SEED=$(FIRST_SEED) .ci/cargo test --locked -p clew-incident --profile $(BENCH_PROFILE) days::score -- --ignored --nocapture
+score-incidents: system ## Score incidents on days of random systems with many faults, and on their weeks (DAYS=20 FIRST_SEED=0)
+	SEEDS=$(or $(DAYS),20) FIRST_SEED=$(FIRST_SEED) .ci/cargo test --locked -p clew-incident --profile $(BENCH_PROFILE) ::score -- --ignored --nocapture
 
 .PHONY: bench-pieces
 bench-pieces: system ## Measure parts of ingest and search (ARGS="block" for some)

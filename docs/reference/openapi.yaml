@@ -764,7 +764,7 @@ paths:
         - {"name":"service","in":"query","required":false,"description":"Only those with this service as a cause, as its caller, or among the affected endpoints.","schema":{"type":"string"}}
         - {"name":"slo","in":"query","required":false,"description":"Only those that involve this SLO: `NAME`, or `SERVICE/NAME`.","schema":{"type":"string"}}
         - {"name":"state","in":"query","required":false,"description":"Only those in this state.","schema":{"$ref":"#/components/schemas/IncidentState"}}
-        - {"name":"owner","in":"query","required":false,"description":"Only those of this owner. `<none>` selects those without one.","schema":{"type":"string"}}
+        - {"name":"owner","in":"query","required":false,"description":"Only those with a fault of this owner. `<none>` selects those without one.","schema":{"type":"string"}}
         - {"name":"severity","in":"query","required":false,"description":"Only those of this severity.","schema":{"$ref":"#/components/schemas/AlertSeverity"}}
         - {"name":"muted","in":"query","required":false,"description":"Only those that are muted, or only the others.","schema":{"type":"boolean"}}
         - {"name":"limit","in":"query","required":false,"description":"The number of incidents to return.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":50}}
@@ -3069,6 +3069,27 @@ components:
         readBytes: {"type":"integer","format":"int64","minimum":0}
         micros: {"type":"integer","format":"int64","minimum":0}
       required: ["step","places","candidates","kept","inspectedTraces","inspectedSpans","inspectedBytes","reads","readBytes","micros"]
+    FaultReport:
+      type: "object"
+      properties:
+        service: {"type":"string","description":"Empty if all traffic has stopped."}
+        namespace: {"type":"string"}
+        environment: {"type":"string"}
+        symptom: {"$ref":"#/components/schemas/Symptom"}
+        state: {"$ref":"#/components/schemas/FaultState"}
+        severity: {"$ref":"#/components/schemas/AlertSeverity"}
+        owner: {"type":"string","description":"The owner of its service. For a database or a host, that of the caller."}
+        mute: {"type":"string","description":"The ID of the rule that mutes it, or did at its end."}
+        headline: {"type":"string"}
+        onset: {"type":"string","format":"date-time"}
+        end: {"type":"string","description":"Absent while it is open.","format":"date-time"}
+      required: ["service","namespace","environment","symptom","state","severity","headline","onset"]
+      description: "One symptom of one service, or the silence of an environment. Receivers and mute rules go by faults."
+    FaultState:
+      oneOf:
+        - {"type":"string","enum":["open","ended"]}
+        - {"type":"string","const":"accepted","description":"It is the new normal."}
+        - {"type":"string","const":"retracted","description":"Traffic seemed to be missing, but its spans have arrived since."}
     FeatureLevelStatus:
       type: "object"
       properties:
@@ -3140,30 +3161,31 @@ components:
         tenant: {"type":"string","description":"Only with multitenancy."}
         environment: {"type":"string","description":"Empty if the spans name none."}
         state: {"$ref":"#/components/schemas/IncidentState"}
-        severity: {"$ref":"#/components/schemas/AlertSeverity"}
-        owner: {"type":"string","description":"The owner of the service of its first cause. For a database or a host, that of the caller."}
-        mute: {"description":"The rule that mutes it, or did at its end.","$ref":"#/components/schemas/MuteReport"}
+        severity: {"$ref":"#/components/schemas/AlertSeverity","description":"That of its most urgent open fault. After its end, the highest that it had."}
+        owner: {"type":"string","description":"The owner of its most urgent fault."}
+        mute: {"description":"Only if all of its open faults are muted, or were at its end: the rule of the most urgent.","$ref":"#/components/schemas/MuteReport"}
         silent_environments: {"type":"array","items":{"type":"string"},"description":"Only if all traffic has stopped: in which environments. Such an incident has no causes."}
-        headline: {"type":"string","description":"What happened, in at most 100 characters."}
+        headline: {"type":"string","description":"What is wrong now or, after its end, what happened. It has at most 100 characters."}
         verdict: {"type":"string","description":"What happened, in one sentence."}
         onset: {"type":"string","format":"date-time"}
         end: {"type":"string","description":"Absent while it is open.","format":"date-time"}
         duration_seconds: {"type":"integer","format":"int64","minimum":0,"description":"From the onset to the end, or to the current minute."}
         baseline_start: {"type":"string","description":"The normal time that it is compared with for as long as it lasts.","format":"date-time"}
         baseline_end: {"type":"string","format":"date-time"}
-        causes: {"type":"array","items":{"$ref":"#/components/schemas/CauseReport"},"description":"The most harmful first. Its `series` is the chart of the incident."}
+        faults: {"type":"array","items":{"$ref":"#/components/schemas/FaultReport"},"description":"In the order in which they were noticed."}
+        causes: {"type":"array","items":{"$ref":"#/components/schemas/CauseReport"},"description":"The most urgent first. Its `series` is the chart of the incident."}
         endpoints: {"type":"array","items":{"$ref":"#/components/schemas/CauseImpact"},"description":"The endpoints that are affected most."}
         requests_hit: {"type":"integer","format":"int64","minimum":0,"description":"An estimate of the requests that were slower, failed, late or missing."}
         release: {"description":"The release with which it began.","$ref":"#/components/schemas/Release"}
         slos: {"type":"array","items":{"type":"string"},"description":"The SLOs that are involved, each as `SERVICE/NAME`."}
         timeline: {"type":"array","items":{"$ref":"#/components/schemas/IncidentTimelineEntry"},"description":"The earliest first."}
         notes: {"type":"array","items":{"type":"string"},"description":"What is missing from this report, as sentences."}
-      required: ["id","environment","state","severity","headline","verdict","onset","duration_seconds","baseline_start","baseline_end","causes","endpoints","requests_hit","slos","timeline","notes"]
-      description: "A fault, with its causes and its impact."
+      required: ["id","environment","state","severity","headline","verdict","onset","duration_seconds","baseline_start","baseline_end","faults","causes","endpoints","requests_hit","slos","timeline","notes"]
+      description: "Faults that belong together, with their causes and their impact."
     IncidentState:
       oneOf:
         - {"type":"string","enum":["open","ended"]}
-        - {"type":"string","const":"accepted","description":"Somebody has ended it by accepting the change as the new normal."}
+        - {"type":"string","const":"accepted","description":"Somebody has accepted the change as the new normal, or it was harmless for a day."}
     IncidentTimelineEntry:
       type: "object"
       properties:
@@ -3178,8 +3200,9 @@ components:
         incidents: {"type":"array","items":{"$ref":"#/components/schemas/IncidentReport"},"description":"The open ones by their severity and harm, with the muted ones last. Then the others, those that ended last first."}
         total: {"type":"integer","format":"int64","minimum":0,"description":"How many match, including those beyond the limit."}
         muted: {"type":"integer","format":"int64","minimum":0,"description":"How many of these are open and muted."}
+        routines: {"type":"array","items":{"$ref":"#/components/schemas/RoutineReport"},"description":"The changes that recur, and so opened no incident: the last time of each, the latest first. Only the time range, the scope and `service` select among them."}
         warning: {"type":"string","description":"Why incidents may be missing or out of date at present."}
-      required: ["incidents","total","muted"]
+      required: ["incidents","total","muted","routines"]
       description: "The incidents that match. Those after the first 20 come without texts from spans."
     InstantSeries:
       type: "object"
@@ -3233,6 +3256,7 @@ components:
       properties:
         before_ms: {"type":"number","format":"double"}
         after_ms: {"type":"number","format":"double"}
+        compared_days_ago: {"type":"integer","format":"int64","minimum":0,"description":"If set, `after_ms` is the p90 of the whole range, and `before_ms` that of the same time so many days earlier: 1 or 7."}
       required: ["before_ms","after_ms"]
       description: "The p90 in the first half of the range, and in its last quarter."
     LinkOrigin:
@@ -3333,13 +3357,23 @@ components:
         namespace: {"type":"string","description":"`<none>` selects the services without one, as for `environment` and `owner`."}
         environment: {"type":"string"}
         owner: {"type":"string"}
-      description: "What a rule mutes. All given fields must match, so `{}` mutes the whole tenant."
+      description: "What a rule mutes. All given fields must match, so `{}` mutes the whole tenant. No field may be null or empty. `service`, `namespace`, `environment` and `owner` ignore letter case, and `*` in them stands for any text."
     MuteList:
       type: "object"
       properties:
         mutes: {"type":"array","items":{"$ref":"#/components/schemas/MuteReport"}}
       required: ["mutes"]
       description: "The rules that are in effect or will be, those that end first at the top."
+    MuteRecurrence:
+      type: "object"
+      additionalProperties: false
+      properties:
+        start_time: {"type":"string","description":"A time of day, such as `22:00`."}
+        end_time: {"type":"string","description":"At most `24:00`. If it is before `start_time`, it is on the next day."}
+        weekdays: {"type":"array","items":{"type":"string"},"description":"The days on which the range begins, such as `saturday` or `monday:friday`. By default, all."}
+        time_zone: {"type":"string","description":"An IANA name, such as `Europe/Berlin`. By default, UTC."}
+      required: ["start_time","end_time"]
+      description: "The times between its start and its end at which a rule applies."
     MuteReport:
       type: "object"
       properties:
@@ -3347,10 +3381,12 @@ components:
         filter: {"$ref":"#/components/schemas/MuteFilter"}
         start: {"type":"string","format":"date-time"}
         end: {"type":"string","format":"date-time"}
+        recurrence: {"$ref":"#/components/schemas/MuteRecurrence"}
         until_worse: {"type":"boolean"}
         author: {"type":"string","description":"Empty if it is not known."}
         comment: {"type":"string"}
         configured: {"type":"boolean","description":"Whether it comes from the settings, so that only an operator can remove it."}
+        warnings: {"type":"array","items":{"type":"string"},"description":"Only when a rule is added: why it may not do what was meant."}
       required: ["id","filter","start","end","until_worse","author","comment","configured"]
       description: "A rule by which nobody is notified of something."
     MuteRequest:
@@ -3361,6 +3397,7 @@ components:
         start: {"type":"string","description":"In RFC 3339, like `end`. By default, now."}
         end: {"type":"string","description":"At most a year from now."}
         duration: {"type":"string","description":"The time from `start`, such as `2h`, instead of `end`."}
+        recurrence: {"$ref":"#/components/schemas/MuteRecurrence"}
         until_worse: {"type":"boolean","description":"Leaves out incidents that do twice the harm of the worst matching one of the last day. Without `end` and `duration`, the rule lasts a week."}
         author: {"type":"string","description":"Only used without access control. Otherwise the author is the caller."}
         comment: {"type":"string"}
@@ -3648,6 +3685,49 @@ components:
         samples: {"type":"array","items":{"$ref":"#/components/schemas/SeriesSample"}}
         exemplars: {"type":"array","items":{"$ref":"#/components/schemas/SeriesExemplar"}}
       required: ["labels","samples"]
+    ReceiverKind:
+      type: "string"
+      enum: ["alertmanager","webhook","slack","teams","pagerduty"]
+      description: "The protocol of a receiver."
+    ReceiverList:
+      type: "object"
+      properties:
+        receivers: {"type":"array","items":{"$ref":"#/components/schemas/ReceiverReport"}}
+        warnings: {"type":"array","items":{"type":"string"},"description":"Filters of receivers and of configured mute rules that match no service of the last day, and pages that no receiver would take."}
+      required: ["receivers","warnings"]
+      description: "The receivers that may get the notifications of a tenant."
+    ReceiverReport:
+      type: "object"
+      properties:
+        name: {"type":"string"}
+        kind: {"$ref":"#/components/schemas/ReceiverKind"}
+        environments: {"type":"array","items":{"type":"string"}}
+        owners: {"type":"array","items":{"type":"string"}}
+        severities: {"type":"array","items":{"$ref":"#/components/schemas/AlertSeverity"}}
+        incidents: {"type":"boolean","description":"Whether it is notified of incidents."}
+        slo_alerts: {"type":"boolean","description":"Whether it gets the alerts of SLOs."}
+      required: ["name","kind","environments","owners","severities","incidents","slo_alerts"]
+      description: "A destination of notifications, and which of them it gets. An empty list does not limit these."
+    ReceiverTestRequest:
+      type: "object"
+      additionalProperties: false
+      properties:
+        name: {"type":"string","description":"The name of a receiver. Without it, all receivers of the tenant get one."}
+      description: "Who gets a test notification."
+    ReceiverTestResponse:
+      type: "object"
+      properties:
+        results: {"type":"array","items":{"$ref":"#/components/schemas/ReceiverTestResult"}}
+      required: ["results"]
+      description: "One result for each receiver that was tested."
+    ReceiverTestResult:
+      type: "object"
+      properties:
+        name: {"type":"string"}
+        accepted: {"type":"boolean"}
+        reason: {"type":"string","description":"Why it was not accepted."}
+      required: ["name","accepted"]
+      description: "What became of the test notification for one receiver."
     Release:
       type: "object"
       properties:
@@ -3726,6 +3806,24 @@ components:
         paused: {"type":"boolean"}
         paused_since: {"type":["string","null"],"format":"date-time"}
       required: ["paused","paused_since"]
+    RoutinePeriod:
+      type: "string"
+      enum: ["hour","day","week"]
+    RoutineReport:
+      type: "object"
+      properties:
+        tenant: {"type":"string","description":"Only with multitenancy."}
+        service: {"type":"string","description":"Empty for a pause of all traffic."}
+        namespace: {"type":"string"}
+        environment: {"type":"string"}
+        symptom: {"$ref":"#/components/schemas/Symptom"}
+        headline: {"type":"string"}
+        period: {"description":"Absent for a pause of which history knows too little.","$ref":"#/components/schemas/RoutinePeriod"}
+        reason: {"type":"string","description":"Why it is no incident."}
+        onset: {"type":"string","description":"When it last began.","format":"date-time"}
+        ongoing: {"type":"boolean","description":"Whether Clew is still waiting for it to end in time."}
+      required: ["service","namespace","environment","symptom","headline","reason","onset","ongoing"]
+      description: "A change that opened no incident, because it recurs."
     SamplingForecast:
       type: "object"
       properties:

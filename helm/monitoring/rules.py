@@ -271,6 +271,10 @@ def causes():
               "Clew: senders lose invalid spans",
               "{{ $value | humanizePercentage }} of the spans are invalid and rejected for "
               "good.", "30m"),
+        alert("ClewRateLimited", "ticket",
+              total('clew_distributor_requests_refused_total{reason=~"(span_)?rate_limited"}', "15m") + " > 0",
+              "Clew: a tenant exceeds its rate limit",
+              "Its exports are refused, and its missing traffic opens no incident.", "15m"),
         alert("ClewRemoteWriteFailing", "ticket",
               failing("clew_querier_remote_write_requests_total", "failed|refused", "result"),
               "Clew: remote write fails",

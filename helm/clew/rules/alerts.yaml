@@ -382,6 +382,16 @@ groups:
       summary: 'Clew: senders lose invalid spans'
       description: '{{ $value | humanizePercentage }} of the spans are invalid and rejected for good.'
       runbook_url: docs/runbooks.md#clewspansrejected
+  - alert: ClewRateLimited
+    expr: sum by (cluster, namespace) (rate(clew_distributor_requests_refused_total{reason=~"(span_)?rate_limited"}[15m]))
+      > 0
+    for: 15m
+    labels:
+      severity: ticket
+    annotations:
+      summary: 'Clew: a tenant exceeds its rate limit'
+      description: Its exports are refused, and its missing traffic opens no incident.
+      runbook_url: docs/runbooks.md#clewratelimited
   - alert: ClewRemoteWriteFailing
     expr: sum by (cluster, namespace, result) (increase(clew_querier_remote_write_requests_total{result=~"failed|refused"}[5m]))
       > 0

@@ -59,13 +59,15 @@ async fn explain(
     (failures.explain(received.clone(), &count(&requests).await), received)
 }
 
-/// The sums of some minutes, in which ordinary 404s are successes.
+/// Sums in steps of `step` minutes, in which ordinary 404s are successes.
 pub(crate) async fn subtract_from_sums(
     reader: TenantReader<'_>,
     sums: Rollup,
+    step: u32,
 ) -> Result<Rollup, ServiceError> {
-    let (failures, mut sums) = reader.compute(|| (ClientFailures::new(&sums, 1), sums)).await?;
-    let (ordinary, _) = explain(reader, failures, 1).await;
+    let (failures, mut sums) =
+        reader.compute(move || (ClientFailures::new(&sums, step), sums)).await?;
+    let (ordinary, _) = explain(reader, failures, step).await;
     let subtract = move || {
         ordinary.subtract_from(&mut sums);
         sums

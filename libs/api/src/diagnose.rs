@@ -105,11 +105,12 @@ pub struct ServiceShare {
 }
 
 /// The symptom to explain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
 #[serde(rename_all = "snake_case")]
 pub enum Symptom {
     /// Requests are slow.
+    #[default]
     Latency,
     /// Requests fail.
     Errors,

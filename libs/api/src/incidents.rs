@@ -3,10 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::changes::Release;
-use crate::diagnose::{CauseImpact, CauseReport};
+use crate::diagnose::{CauseImpact, CauseReport, Symptom};
 use crate::mutes::MuteReport;
 use crate::params::{LimitBounds, TimeRangeParams};
-use crate::{ApiQuery, ScopeQuery};
+use crate::text::join_parts;
+use crate::{ApiQuery, ScopeQuery, variant_name};
 
 pub const INCIDENTS_LIMIT: LimitBounds = LimitBounds { default: 50, max: 1_000 };
 
@@ -26,7 +27,7 @@ pub struct IncidentsQuery {
     pub slo: Option<String>,
     /// Only those in this state.
     pub state: Option<IncidentState>,
-    /// Only those of this owner. `<none>` selects those without one.
+    /// Only those with a fault of this owner. `<none>` selects those without one.
     pub owner: Option<String>,
     /// Only those of this severity.
     pub severity: Option<AlertSeverity>,
@@ -55,6 +56,10 @@ pub struct IncidentsResponse {
     /// How many of these are open and muted.
     #[serde(default)]
     pub muted: usize,
+    /// The changes that recur, and so opened no incident: the last time of each, the latest first. Only the
+    /// time range, the scope and `service` select among them.
+    #[serde(default)]
+    pub routines: Vec<RoutineReport>,
     /// Why incidents may be missing or out of date at present.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
@@ -66,7 +71,7 @@ pub struct IncidentsResponse {
 pub enum IncidentState {
     Open,
     Ended,
-    /// Somebody has ended it by accepting the change as the new normal.
+    /// Somebody has accepted the change as the new normal, or it was harmless for a day.
     Accepted,
 }
 
@@ -83,7 +88,7 @@ pub enum AlertSeverity {
     Page,
 }
 
-/// A fault, with its causes and its impact.
+/// Faults that belong together, with their causes and their impact.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct IncidentReport {
@@ -95,18 +100,19 @@ pub struct IncidentReport {
     /// Empty if the spans name none.
     pub environment: String,
     pub state: IncidentState,
+    /// That of its most urgent open fault. After its end, the highest that it had.
     #[serde(default)]
     pub severity: AlertSeverity,
-    /// The owner of the service of its first cause. For a database or a host, that of the caller.
+    /// The owner of its most urgent fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The rule that mutes it, or did at its end.
+    /// Only if all of its open faults are muted, or were at its end: the rule of the most urgent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mute: Option<MuteReport>,
     /// Only if all traffic has stopped: in which environments. Such an incident has no causes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_environments: Option<Vec<String>>,
-    /// What happened, in at most 100 characters.
+    /// What is wrong now or, after its end, what happened. It has at most 100 characters.
     #[serde(default)]
     pub headline: String,
     /// What happened, in one sentence.
@@ -124,7 +130,10 @@ pub struct IncidentReport {
     pub baseline_start: String,
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub baseline_end: String,
-    /// The most harmful first. Its `series` is the chart of the incident.
+    /// In the order in which they were noticed.
+    #[serde(default)]
+    pub faults: Vec<FaultReport>,
+    /// The most urgent first. Its `series` is the chart of the incident.
     pub causes: Vec<CauseReport>,
     /// The endpoints that are affected most.
     pub endpoints: Vec<CauseImpact>,
@@ -139,6 +148,93 @@ pub struct IncidentReport {
     pub timeline: Vec<IncidentTimelineEntry>,
     /// What is missing from this report, as sentences.
     pub notes: Vec<String>,
+}
+
+/// One symptom of one service, or the silence of an environment. Receivers and mute rules go by faults.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct FaultReport {
+    /// Empty if all traffic has stopped.
+    pub service: String,
+    pub namespace: String,
+    pub environment: String,
+    pub symptom: Symptom,
+    pub state: FaultState,
+    pub severity: AlertSeverity,
+    /// The owner of its service. For a database or a host, that of the caller.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// The ID of the rule that mutes it, or did at its end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mute: Option<String>,
+    pub headline: String,
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub onset: String,
+    /// Absent while it is open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub end: Option<String>,
+}
+
+/// Such as `cart is 500 ms slower (open, page, owner checkout, since 2026-01-31T12:00:00Z)`.
+impl std::fmt::Display for FaultReport {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let parts = [
+            ("", &*variant_name(self.state)),
+            ("", &variant_name(self.severity)),
+            ("", if self.mute.is_some() { "muted" } else { "" }),
+            ("owner ", self.owner.as_deref().unwrap_or_default()),
+            ("since ", &self.onset),
+        ];
+        write!(f, "{} ({})", self.headline, join_parts(&parts, ", "))
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum FaultState {
+    #[default]
+    Open,
+    Ended,
+    /// It is the new normal.
+    Accepted,
+    /// Traffic seemed to be missing, but its spans have arrived since.
+    Retracted,
+}
+
+/// A change that opened no incident, because it recurs.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct RoutineReport {
+    /// Only with multitenancy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// Empty for a pause of all traffic.
+    pub service: String,
+    pub namespace: String,
+    pub environment: String,
+    pub symptom: Symptom,
+    pub headline: String,
+    /// Absent for a pause of which history knows too little.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub period: Option<RoutinePeriod>,
+    /// Why it is no incident.
+    pub reason: String,
+    /// When it last began.
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub onset: String,
+    /// Whether Clew is still waiting for it to end in time.
+    pub ongoing: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum RoutinePeriod {
+    Hour,
+    Day,
+    Week,
 }
 
 /// Something that happened in an incident.

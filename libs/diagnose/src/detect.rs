@@ -45,6 +45,8 @@ pub(crate) struct CauseCandidate {
     pub(crate) harm: f64,
     /// Whether it is a delay that only shows in a percentile of an endpoint.
     pub(crate) is_faint: bool,
+    /// Whether it is a delay beside a far worse one.
+    pub(crate) is_overshadowed: bool,
     /// What the callers of a service saw while it lost traffic.
     pub(crate) loss: TrafficLoss,
     /// The queue in which messages wait, if it is known.
@@ -66,6 +68,7 @@ impl CauseCandidate {
             affected: 0.0,
             requests: 0.0,
             is_faint: false,
+            is_overshadowed: false,
             loss: TrafficLoss::Unexplained,
             added_ms: 0.0,
             impact: 0.0,

@@ -82,6 +82,8 @@ pub struct RequestOverview {
     pub is_weighted: bool,
     /// What may have been meant, if the query names something that has no spans.
     pub suggestion: Option<String>,
+    /// Set if the baseline is the same time on an earlier day, although the query named none.
+    pub compared_days_ago: Option<u32>,
 }
 
 /// Harm, in failed requests that would be as bad.
@@ -122,6 +124,10 @@ pub struct CauseExtent {
     pub upstream: Vec<Arc<str>>,
     /// Its service, and those that it depends on.
     pub downstream: Vec<Arc<str>>,
+    /// Whether the sums tell which endpoints it harms. Totals do not.
+    pub has_endpoints: bool,
+    /// The operations of its site that would be causes by themselves. Empty in totals.
+    pub operations: Vec<Arc<str>>,
     /// What it did in its latest bad minutes.
     pub harm: HarmLevel,
 }
@@ -144,7 +150,7 @@ pub enum TrafficLoss {
     NotCalled,
     /// Their calls failed.
     Refused,
-    /// Their calls succeeded, so only its telemetry is lost.
+    /// Their calls succeeded, or its own calls still arrive. So only its telemetry is lost.
     SpansMissing,
 }
 
@@ -215,6 +221,8 @@ pub struct Cause {
     pub(crate) load: Option<(f64, f64)>,
     /// Whether it is a delay that only shows in a percentile of an endpoint.
     pub is_faint: bool,
+    /// Whether it is a delay beside a far worse one, which may have caused it. Only a watcher gets these.
+    pub is_overshadowed: bool,
     pub loss: TrafficLoss,
     pub extent: CauseExtent,
     pub found: SpanEvidence,
@@ -256,6 +264,7 @@ impl Cause {
             site_share: 0.0,
             load: None,
             is_faint: false,
+            is_overshadowed: false,
             loss: TrafficLoss::Unexplained,
             release: None,
             extent: CauseExtent::default(),

@@ -1,6 +1,7 @@
 //! What a diagnosis is asked, and what it works on.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use clew_rollup::{Minute, PeerDirectory, Rollup, ServiceScope};
 
@@ -21,13 +22,22 @@ pub struct DiagnosisQuery {
     /// If set, only calls to this service and everything downstream of it count.
     pub service: Option<String>,
     pub scope: ServiceScope,
+    /// Causes in these services are reported even beside far worse ones.
+    pub culprits: Vec<Arc<str>>,
 }
 
 impl DiagnosisQuery {
     /// Asks what got worse in a window.
     pub fn new(window: Range<Minute>) -> DiagnosisQuery {
-        let (quantile, scope) = (clew_api::diagnose::DEFAULT_QUANTILE, ServiceScope::ALL);
-        DiagnosisQuery { window, baseline: None, about: None, quantile, service: None, scope }
+        DiagnosisQuery {
+            window,
+            baseline: None,
+            about: None,
+            quantile: clew_api::diagnose::DEFAULT_QUANTILE,
+            service: None,
+            scope: ServiceScope::ALL,
+            culprits: Vec::new(),
+        }
     }
 
     pub(crate) fn is_about(&self, symptom: Symptom) -> bool {

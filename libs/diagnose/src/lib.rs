@@ -40,6 +40,8 @@ pub use report::headline_of;
 pub use segments::{COARSE_STEPS_MAX, TimeSegment};
 pub use stats::is_significant_rise;
 pub use suspects::{DiagnosisSuspects, LastingFailure, VagueChange, find_suspects};
+pub use table::builder::is_background;
+pub use thresholds::HALF_FAILURE_MS;
 pub use watch::{ScreeningResult, VisitsByMinute, count_visits, screen};
 
 use crate::table::DiagnosisTable;

@@ -20,7 +20,24 @@ pub(crate) fn urgency(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> f64
     NEGLIGIBLE_SHARE * per_minute * within / timeline.count_minutes(timeline.window().steps)
 }
 
-pub(crate) fn rank(
+/// The causes that are reported: the most urgent, and those of the query's culprits.
+pub(crate) fn rank(table: &DiagnosisTable<'_>, causes: Vec<CauseCandidate>) -> Vec<CauseCandidate> {
+    let is_culprit = |cause: &CauseCandidate| {
+        let ends = [cause.culprit, cause.site.service];
+        ends.iter().any(|end| table.query.culprits.contains(&table.identity(*end).name))
+    };
+    let mut causes = rank_all(table, causes);
+    let mut room = CAUSES_MAX.saturating_sub(causes.iter().filter(|of| is_culprit(of)).count());
+    causes.retain(|cause| {
+        let takes_room = !is_culprit(cause) && !cause.is_overshadowed && room > 0;
+        room -= usize::from(takes_room);
+        takes_room || is_culprit(cause)
+    });
+    causes
+}
+
+/// Orders the causes, and marks those that are overshadowed.
+pub(crate) fn rank_all(
     table: &DiagnosisTable<'_>,
     mut causes: Vec<CauseCandidate>,
 ) -> Vec<CauseCandidate> {
@@ -38,5 +55,6 @@ pub(crate) fn rank(
             cause.delays_requests() && urgency(table, cause) < share * urgency(table, worst)
         })
     };
-    causes.iter().filter(|cause| !is_overshadowed(cause)).take(CAUSES_MAX).cloned().collect()
+    let mark = |cause| CauseCandidate { is_overshadowed: is_overshadowed(cause), ..cause.clone() };
+    causes.iter().map(mark).collect()
 }

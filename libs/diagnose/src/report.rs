@@ -97,6 +97,7 @@ pub(crate) fn report(
         is_empty: input.now.is_some() && timeline.steps.is_empty(),
         is_weighted: table.has_weights,
         suggestion: None,
+        compared_days_ago: None,
     };
     let explaining = causes.iter().filter(|of| of.about() == about && of.kind != CauseKind::Queue);
     let explained = explaining.fold(0.0, |sum, of| sum + of.exclusive_share);
@@ -218,6 +219,7 @@ pub(crate) fn describe(
             .then(|| grown_load(table, candidate))
             .flatten(),
         is_faint: candidate.is_faint,
+        is_overshadowed: candidate.is_overshadowed,
         loss: candidate.loss,
         found: SpanEvidence {
             is_unanswered: is_unanswered(table, candidate),

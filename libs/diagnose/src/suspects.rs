@@ -164,6 +164,8 @@ pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> Diagnosi
         names.extend(suspects.doubtful.iter().cloned());
         names.extend(suspects.lasting.iter().map(LastingFailure::observer).cloned());
         names.extend(query.service.as_deref().map(Arc::from));
+        let wanted = found.iter().filter(|of| query.culprits.contains(&name(of.site.service)));
+        names.extend(wanted.map(|candidate| name(candidate.site.observer())));
         suspects.services = ServiceSet::Named(Vec::from_iter(names));
     }
     suspects

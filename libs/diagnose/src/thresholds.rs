@@ -100,7 +100,7 @@ pub(crate) const REPEATED_FAILURES_MAX: f64 = 0.05;
 // Harm, in failed requests
 
 /// A request that takes this much longer counts as half a failure, and none as more than one.
-pub(crate) const HALF_FAILURE_MS: f64 = 2_000.0;
+pub const HALF_FAILURE_MS: f64 = 2_000.0;
 
 /// The same for a message that waits longer. Nobody expects it to be handled at once.
 pub(crate) const HALF_FAILURE_LAG_MS: f64 = 10_000.0;

@@ -10,7 +10,7 @@ use crate::detect::backlog::{QueueEdge, find_queue_edges};
 use crate::detect::detect;
 use crate::diagnosis::Cause;
 use crate::input::{DiagnosisInput, DiagnosisQuery};
-use crate::rank::rank;
+use crate::rank::rank_all;
 use crate::report::describe;
 use crate::stats::{ratio, to_f64};
 use crate::table::builder::is_background;
@@ -26,7 +26,7 @@ const LATEST_STEPS: usize = 3;
 
 #[derive(Debug)]
 pub struct ScreeningResult {
-    /// The most urgent of each environment.
+    /// All of them, because the most urgent may be known or muted.
     pub causes: Vec<Cause>,
     /// These are only judged if the input has a sample of their lags.
     pub linked_queues: Vec<QueueEdge>,
@@ -117,7 +117,7 @@ fn find_causes(
     }
     let mut causes = Vec::new();
     for candidates in environments.into_values() {
-        let ranked = rank(table, attribute(table, candidates));
+        let ranked = rank_all(table, attribute(table, candidates));
         causes.extend(ranked.iter().map(|cause| describe(table, input, cause, &ranked)));
     }
     causes

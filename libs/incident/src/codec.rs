@@ -1,22 +1,26 @@
-//! The stored form of incidents and their texts: a version, and JSON. A new field needs a default.
+//! The stored form of incidents, their texts and routines: a version, and JSON. A new field needs a default.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::description::IncidentTexts;
 use crate::incident::Incident;
+use crate::routine::RoutineLog;
 
 const VERSION: u8 = 1;
 
-fn encode(value: &impl Serialize) -> Vec<u8> {
-    let mut bytes = vec![VERSION];
+/// This tells the record of routines from those of incidents. It needs feature level 8.
+const ROUTINES_VERSION: u8 = 2;
+
+fn encode(version: u8, value: &impl Serialize) -> Vec<u8> {
+    let mut bytes = vec![version];
     #[allow(clippy::expect_used, reason = "only I/O and keys that are no strings can fail")]
     serde_json::to_writer(&mut bytes, value).expect("an incident is JSON");
     bytes
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    serde_json::from_slice(bytes.strip_prefix(&[VERSION])?).ok()
+fn decode<T: DeserializeOwned>(version: u8, bytes: &[u8]) -> Option<T> {
+    serde_json::from_slice(bytes.strip_prefix(&[version])?).ok()
 }
 
 impl Incident {
@@ -24,7 +28,7 @@ impl Incident {
     pub fn encode(&self, bytes_max: usize) -> Vec<u8> {
         let mut incident = self.clone();
         loop {
-            let bytes = encode(&incident);
+            let bytes = encode(VERSION, &incident);
             match &mut incident {
                 _ if bytes.len() <= bytes_max => return bytes,
                 Incident { timeline, .. } if timeline.len() > 2 => drop(timeline.remove(1)),
@@ -36,16 +40,38 @@ impl Incident {
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Incident> {
-        decode(bytes)
+        decode(VERSION, bytes).map(Incident::with_fault_states)
+    }
+}
+
+impl RoutineLog {
+    /// To stay within `bytes_max`, this leaves out those that were seen longest ago.
+    pub fn encode(&self, bytes_max: usize) -> Vec<u8> {
+        let mut log = self.clone();
+        loop {
+            let bytes = encode(ROUTINES_VERSION, &log);
+            if bytes.len() <= bytes_max || !log.forget_oldest() {
+                return bytes;
+            }
+        }
+    }
+
+    pub fn decode(bytes: &[u8]) -> Option<RoutineLog> {
+        decode(ROUTINES_VERSION, bytes)
+    }
+
+    /// Whether a record has routines, and not an incident.
+    pub fn is_in(record: &[u8]) -> bool {
+        record.first() == Some(&ROUTINES_VERSION)
     }
 }
 
 impl IncidentTexts {
     pub fn encode(&self) -> Vec<u8> {
-        encode(self)
+        encode(VERSION, self)
     }
 
     pub fn decode(bytes: &[u8]) -> Option<IncidentTexts> {
-        decode(bytes)
+        decode(VERSION, bytes)
     }
 }

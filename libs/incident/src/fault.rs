@@ -1,40 +1,91 @@
-//! A cause as the sums show it, and the rules by which causes belong to one incident.
+//! A fault is the unit of the watcher. It has its own onset, end, baseline, severity, owner and mute,
+//! so that nothing else in its incident can hide it.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
-use clew_diagnose::{Cause, CauseExtent, CauseKind, Symptom};
+use clew_api::incidents::{AlertSeverity, FaultState};
+use clew_diagnose::{Cause, CauseKind, HarmLevel, Symptom};
 use clew_rollup::Minute;
 use serde::{Deserialize, Serialize};
 
-use crate::incident::Incident;
+use crate::figure::{FaultFigure, FigureKind};
+use crate::harm::{HarmBudget, harm_to_users, possible_harm};
 
-/// A fault that comes back within this many minutes reopens its incident.
-pub(crate) const FLAP_MINUTES: u32 = 30;
-
-/// Faults with one cause begin at most this many minutes apart.
-const COINCIDENCE_MINUTES: u32 = 1;
-
-/// The same for faults at the two ends of a call.
+/// Faults at the two ends of a call begin at most this many minutes apart.
 const CASCADE_MINUTES: u32 = 2;
 
-/// If so many services get the same symptom together, they share something that spans do not show,
-/// such as a host.
-const WIDESPREAD_SERVICES_MIN: usize = 3;
+/// A fault in more operations than this is taken to be in all of them.
+const OPERATIONS_MAX: usize = 5;
 
-/// What the watcher looks for in each new minute of an incident.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// One symptom of one service, or the silence of an environment.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct TrackedFault {
+    /// Where the sums show it. Empty for a silence.
     pub service: String,
     pub namespace: String,
+    pub environment: String,
     /// Empty unless the fault is in calls.
     pub caller: String,
     pub symptom: Symptom,
     /// From its first to its last bad minute.
     pub minutes: Range<Minute>,
+    /// The minutes with which it is compared, however long it lasts.
+    pub baseline: Range<Minute>,
+    /// Earlier minutes are no longer compared, because they were far worse than the present.
+    pub compared_from: Minute,
+    pub state: FaultState,
+    /// The minute after the last bad one, or that in which it was accepted.
+    pub end: Option<Minute>,
+    /// When the watcher first noticed it, in seconds since 1970.
+    pub opened_at: u64,
+    /// How often it has come back soon after an end.
+    pub relapses: u32,
+    pub description: FaultDescription,
     pub requests_hit: u64,
     /// A diagnosis has counted the requests up to this minute, which may be after the last known one.
-    #[serde(default)]
     pub counted_until: Minute,
+    /// What it did in its latest bad minutes.
+    pub harm: HarmLevel,
+    pub peak_harm: HarmLevel,
+    /// What it did when people were last told. `None` until an event has it.
+    pub announced_harm: Option<HarmLevel>,
+    /// How many times as much the worst endpoint suffers as the average request. Only a diagnosis
+    /// tells that in a tenant whose sums are totals.
+    pub endpoint_factor: f64,
+    pub budget: HarmBudget,
+    /// For lost traffic, the visits per minute in the baseline.
+    pub usual_visits: f64,
+    /// Whether those include health checks and polling, because there was nothing else.
+    pub counts_background: bool,
+    pub burns_slo: bool,
+    pub severity: AlertSeverity,
+    /// Empty if its service has none. `None` if that is not known, so that it concerns every owner.
+    pub owner: Option<String>,
+    /// The ID of the rule that mutes it.
+    pub mute: Option<String>,
+    /// The IDs of the groups of its latest failures. They are only looked up for rules that name one.
+    pub error_groups: Vec<String>,
+}
+
+/// What the last diagnosis said of a fault, without texts from spans.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FaultDescription {
+    /// The service to blame, which may be at the other end of a call.
+    pub service: String,
+    pub namespace: String,
+    pub caller: String,
+    pub symptom: Symptom,
+    /// Those that it affects. Empty if they are unknown, or many.
+    pub operations: Vec<String>,
+    pub headline: String,
+    pub verdict: String,
+    /// The names that the last two may have.
+    pub names: BTreeSet<String>,
+    /// The harm of the fault at the time.
+    pub harm: HarmLevel,
 }
 
 /// The number of bad minutes from `first` on.
@@ -47,44 +98,101 @@ fn caller_of(cause: &Cause) -> &str {
     if cause.kind == CauseKind::Queue { "" } else { &cause.caller }
 }
 
-/// Whether a cause is one of many among `all` that began alike.
-pub(crate) fn is_widespread(cause: &Cause, all: &[Cause]) -> bool {
-    let alike = all.iter().filter(|of| {
-        of.environment == cause.environment
-            && of.about() == cause.about()
-            && of.minutes.start.abs_diff(cause.minutes.start) <= COINCIDENCE_MINUTES
-    });
-    alike.count() >= WIDESPREAD_SERVICES_MIN
+pub(crate) fn operations_of(cause: &Cause) -> Vec<String> {
+    let all = cause.extent.operations.iter().chain([&cause.operation]);
+    let names = BTreeSet::from_iter(all.filter(|name| !name.is_empty()).map(ToString::to_string));
+    if names.len() > OPERATIONS_MAX { Vec::new() } else { Vec::from_iter(names) }
 }
 
 impl TrackedFault {
+    /// A fault that has no bad minutes yet.
     pub(crate) fn new(cause: &Cause) -> TrackedFault {
-        let mut fault = TrackedFault {
-            service: cause.service.to_string(),
-            namespace: cause.namespace.to_string(),
+        let (service, namespace) = (cause.service.to_string(), cause.namespace.to_string());
+        TrackedFault {
+            description: FaultDescription {
+                service: service.clone(),
+                namespace: namespace.clone(),
+                symptom: cause.about(),
+                operations: operations_of(cause),
+                ..FaultDescription::default()
+            },
+            service,
+            namespace,
+            environment: cause.environment.to_string(),
             caller: caller_of(cause).to_owned(),
             symptom: cause.about(),
             minutes: cause.minutes.start..cause.minutes.start,
-            requests_hit: 0,
-            counted_until: 0,
-        };
+            ..TrackedFault::default()
+        }
+    }
+
+    /// The fault with all bad minutes of a cause.
+    pub(crate) fn of(cause: &Cause) -> TrackedFault {
+        let mut fault = TrackedFault::new(cause);
         fault.extend(cause);
         fault
+    }
+
+    pub const fn is_open(&self) -> bool {
+        self.end.is_none()
+    }
+
+    /// Whether it is about all traffic of its environment having stopped.
+    pub fn is_silence(&self) -> bool {
+        self.symptom == Symptom::Traffic && self.service.is_empty()
+    }
+
+    /// The figure in which lost traffic shows.
+    pub(crate) fn visits(&self) -> FaultFigure {
+        let kind = if self.counts_background { FigureKind::AllVisits } else { FigureKind::Visits };
+        FaultFigure {
+            kind,
+            ..FaultFigure::visits(&self.environment, &self.service, &self.namespace)
+        }
+    }
+
+    pub(crate) const fn close(&mut self, state: FaultState, end: Minute) {
+        (self.state, self.end) = (state, Some(end));
     }
 
     /// Adds the bad minutes that are new, so a minute that is judged again counts once.
     #[allow(clippy::cast_possible_truncation, reason = "the conversion saturates")]
     pub(crate) fn extend(&mut self, cause: &Cause) {
         let Some(last) = cause.extent.bad_minutes.last() else { return };
+        if *last < self.minutes.end {
+            return;
+        }
         let share = count_bad_minutes(cause, self.minutes.end.max(self.counted_until)) as f64
             / cause.extent.bad_minutes.len() as f64;
         let added = (share * cause.extent.requests).round() as u64;
         self.requests_hit = self.requests_hit.saturating_add(added);
-        self.minutes.end = self.minutes.end.max(last + 1);
+        (self.minutes.end, self.harm) = (last + 1, cause.extent.harm);
+        self.peak_harm = self.peak_harm.max(self.harm);
+        self.charge(cause);
+    }
+
+    /// Charges the budget for the bad minutes that it has not counted yet.
+    pub(crate) fn charge(&mut self, cause: &Cause) {
+        let harm = harm_to_users(cause).max(self.endpoint_factor * cause.extent.harm.per_request);
+        for minute in &cause.extent.bad_minutes {
+            self.budget.charge(self.symptom, *minute, harm);
+        }
+    }
+
+    pub(crate) fn learn_endpoint_factor(&mut self, diagnosed: &Cause) {
+        let per_request = diagnosed.extent.harm.per_request;
+        if per_request > 0.0
+            && self.symptom == diagnosed.about()
+            && diagnosed.kind != CauseKind::Queue
+        {
+            self.endpoint_factor = possible_harm(diagnosed) / per_request;
+        }
     }
 
     pub(crate) fn has_service_of(&self, cause: &Cause) -> bool {
-        *self.service == *cause.service && *self.namespace == *cause.namespace
+        *self.service == *cause.service
+            && *self.namespace == *cause.namespace
+            && *self.environment == *cause.environment
     }
 
     pub(crate) fn is_same(&self, cause: &Cause) -> bool {
@@ -105,43 +213,15 @@ impl TrackedFault {
             && self.minutes.start < cause.minutes.end
     }
 
-    /// Whether a cause is this fault again, another symptom of it, or its consequence.
-    fn shares_cause_with(&self, cause: &Cause, is_widespread: bool) -> bool {
-        if self.is_same(cause) {
-            return cause.minutes.start < self.minutes.end + FLAP_MINUTES;
-        }
-        let CauseExtent { upstream, downstream, .. } = &cause.extent;
-        let is_on_path = upstream.iter().chain(downstream).any(|name| **name == *self.service);
-        // If a caller stops calling one service, the others get a larger share of its calls.
-        let is_diverted = !self.caller.is_empty()
-            && *self.caller == *cause.caller
-            && [self.symptom, cause.about()].contains(&Symptom::Traffic);
-        // Each namespace may have its own people on call.
-        let namespaces = [&*self.namespace, &*cause.namespace];
-        let coincides = self.onset_distance(cause) <= COINCIDENCE_MINUTES
-            && (namespaces[0] == namespaces[1] || namespaces.contains(&""))
-            && (is_on_path || is_diverted || is_widespread && self.symptom == cause.about());
-        coincides || self.is_related(cause) && cause.minutes.start <= self.minutes.end
-    }
-
     pub(crate) const fn onset_distance(&self, cause: &Cause) -> u32 {
         self.minutes.start.abs_diff(cause.minutes.start)
     }
-}
 
-impl Incident {
-    /// Whether a cause is a part of this incident, or its return.
-    pub(crate) fn includes(&self, cause: &Cause, is_widespread: bool) -> bool {
-        let grace = if self.is_accepted() { 0 } else { FLAP_MINUTES };
-        *self.environment == *cause.environment
-            && !self.is_silence()
-            && self.onset < cause.minutes.end
-            && self.end.is_none_or(|end| cause.minutes.start < end + grace)
-            && self.faults.iter().any(|fault| fault.shares_cause_with(cause, is_widespread))
-    }
-
-    pub(crate) fn tracks(&self, cause: &Cause) -> bool {
-        *self.environment == *cause.environment
-            && self.faults.iter().any(|fault| fault.is_same(cause))
+    pub(crate) fn names(&self) -> impl Iterator<Item = &String> {
+        let FaultDescription { service, namespace, caller, operations, names, .. } =
+            &self.description;
+        let own = [&self.service, &self.namespace, &self.environment, &self.caller];
+        let described = [service, namespace, caller].into_iter().chain(operations).chain(names);
+        own.into_iter().chain(described).chain(&self.owner)
     }
 }

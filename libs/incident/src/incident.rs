@@ -7,13 +7,14 @@ use std::str::FromStr;
 
 use clew_api::changes::Release;
 use clew_api::diagnose::{CauseImpact, CauseReport};
-use clew_api::incidents::AlertSeverity;
+use clew_api::incidents::{AlertSeverity, FaultState};
 use clew_diagnose::HarmLevel;
 use clew_model::id::from_hex;
 use clew_model::{TraceId, UnixNanos};
 use clew_rollup::{Minute, to_minute, truncate_text};
 use serde::{Deserialize, Serialize};
 
+use crate::alert::FaultAlert;
 use crate::fault::TrackedFault;
 use crate::mute::MuteRule;
 
@@ -45,17 +46,18 @@ impl FromStr for IncidentId {
     }
 }
 
+/// Faults that people would take for one problem.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Incident {
     pub id: IncidentId,
     pub environment: String,
     pub onset: Minute,
-    /// The minute after the last bad one, or that in which it was accepted.
+    /// That of its last fault.
     pub end: Option<Minute>,
-    /// The minutes with which it is compared, however long it lasts.
+    /// That of its first fault.
     pub baseline: Range<Minute>,
     pub verdict: String,
-    /// The first one leads, and its series is the chart.
+    /// The most urgent first. Its series is the chart of the incident.
     pub causes: Vec<CauseReport>,
     pub endpoints: Vec<CauseImpact>,
     /// An estimate of the requests that were slower, failed, late or missing.
@@ -71,12 +73,18 @@ pub struct Incident {
     pub deliveries: BTreeMap<String, u32>,
     /// It lasts as long as any of these.
     pub faults: Vec<TrackedFault>,
+    /// False in the records of releases up to 0.4.0, until they are decoded.
+    #[serde(default)]
+    pub has_fault_states: bool,
     /// The end of the minutes that `verdict`, `causes` and `endpoints` are about.
     pub diagnosed_until: Minute,
+    /// When its harm last fell. While it is open, earlier minutes no longer describe it.
+    #[serde(default)]
+    pub eased_at: Minute,
     /// The most that it has done.
     #[serde(default)]
     pub harm: HarmLevel,
-    /// It never falls.
+    /// That of its most urgent fault, like the next two. After its end, the highest that it had.
     #[serde(default)]
     pub severity: AlertSeverity,
     /// Empty if it has none.
@@ -84,10 +92,7 @@ pub struct Incident {
     pub owner: String,
     #[serde(default)]
     pub mute: Option<MuteRule>,
-    /// The IDs of the groups of its latest failures. They are only looked up for rules that name one.
-    #[serde(default)]
-    pub error_groups: Vec<String>,
-    /// If all traffic has stopped: the usual visits per minute in each environment that is silent.
+    /// If all traffic has stopped: the usual visits per minute in each environment that fell silent.
     #[serde(default)]
     pub silent_environments: BTreeMap<String, f64>,
 }
@@ -99,15 +104,10 @@ pub struct IncidentEvent {
     /// When it was noticed, in seconds since 1970.
     pub at: u64,
     pub kind: IncidentEventKind,
+    /// That of the fault that it is about, like the next six.
     pub verdict: String,
-    /// That of the leading cause at the time, like `namespace`.
     pub service: String,
     pub namespace: String,
-    /// Who did it. Empty for the watcher.
-    pub caller: String,
-    /// The names that `verdict` may have.
-    pub names: BTreeSet<String>,
-    /// That of the incident after the event, like the next three.
     #[serde(default)]
     pub severity: AlertSeverity,
     #[serde(default)]
@@ -116,19 +116,27 @@ pub struct IncidentEvent {
     pub harm: HarmLevel,
     #[serde(default)]
     pub is_muted: bool,
+    /// Who did it. Empty for the watcher.
+    pub caller: String,
+    /// The names that `verdict` may have.
+    pub names: BTreeSet<String>,
+    /// Those that are active after it.
+    #[serde(default)]
+    pub alerts: Vec<FaultAlert>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum IncidentEventKind {
     Opened,
+    /// A fault has begun, ended or eased while the incident goes on.
     CauseChanged,
     Ended,
     /// The fault came back soon after the end.
     Reopened,
-    /// Somebody declared it the new normal, which ends it for good.
+    /// It is the new normal, which ends it for good.
     Accepted,
-    /// It has become a page, or does far more harm. This and the next two need feature level 7.
+    /// A fault has become a page, or does far more harm.
     Worsened,
     Muted,
     Unmuted,
@@ -141,6 +149,18 @@ impl IncidentEventKind {
 }
 
 impl Incident {
+    pub(crate) fn new(id: IncidentId, fault: TrackedFault) -> Incident {
+        Incident {
+            id,
+            environment: fault.environment.clone(),
+            onset: fault.minutes.start,
+            baseline: fault.baseline.clone(),
+            faults: vec![fault],
+            has_fault_states: true,
+            ..Incident::default()
+        }
+    }
+
     pub const fn is_open(&self) -> bool {
         self.end.is_none()
     }
@@ -160,11 +180,53 @@ impl Incident {
         std::iter::once(&self.environment).chain(others).map(String::as_str)
     }
 
-    /// What happened, in at most 100 characters.
+    /// What is wrong now, or what happened, in at most 100 characters.
     pub fn headline(&self) -> String {
-        // Earlier releases stored none.
-        let stored = self.causes.first().map(|lead| &lead.headline).filter(|of| !of.is_empty());
+        let stored = match self.lead_fault().filter(|lead| self.is_open() && !self.leads(lead)) {
+            Some(lead) => Some(&lead.description.headline),
+            None => self.causes.first().map(|cause| &cause.headline),
+        };
+        // Releases up to 0.3.0 stored none.
+        let stored = stored.filter(|headline| !headline.is_empty());
         stored.cloned().unwrap_or_else(|| clew_diagnose::headline_of(&self.verdict))
+    }
+
+    /// The fault that matters most now.
+    pub fn lead_fault(&self) -> Option<&TrackedFault> {
+        self.faults.iter().rev().max_by_key(|fault| self.precedence(fault))
+    }
+
+    /// Among equally urgent faults, the diagnosis decides.
+    pub(crate) fn precedence(&self, fault: &TrackedFault) -> impl Ord + use<> {
+        (fault.urgency(), self.leads(fault))
+    }
+
+    /// Whether the first cause and the verdict are about this fault.
+    pub fn leads(&self, fault: &TrackedFault) -> bool {
+        match self.causes.first() {
+            Some(cause) => fault.is_described_by(cause),
+            None => self.is_silence(),
+        }
+    }
+
+    /// Makes the description begin with the most urgent open fault.
+    pub(crate) fn put_lead_first(&mut self) {
+        let lead = self.lead_fault().filter(|lead| lead.is_open() && !self.leads(lead)).cloned();
+        let Some(lead) = lead else { return };
+        if let Some(at) = self.causes.iter().position(|cause| lead.is_described_by(cause)) {
+            self.causes[..=at].rotate_right(1);
+        }
+        self.verdict = lead.description.verdict;
+    }
+
+    /// Derives from its faults what is stored for the whole incident.
+    pub(crate) fn sum_up_faults(&mut self) {
+        let ends: Option<Vec<Minute>> = self.faults.iter().map(|fault| fault.end).collect();
+        self.end = ends.and_then(|ends| ends.into_iter().max());
+        // The faults of an incident mostly hit the same requests.
+        let hit = self.faults.iter().map(|fault| fault.requests_hit);
+        self.requests_hit = hit.fold(self.requests_hit, u64::max);
+        self.harm = self.faults.iter().map(|fault| fault.peak_harm).fold(self.harm, HarmLevel::max);
     }
 
     /// That of its latest event.
@@ -192,32 +254,49 @@ impl Incident {
         ids.filter_map(|id| TraceId::parse_padded(id).ok()).filter(|id| seen.insert(*id)).collect()
     }
 
-    /// Accepts the change as the new normal. Returns `false` if the incident is not open.
+    /// Accepts its open faults as the new normal. Returns `false` if it has none.
     pub fn accept(&mut self, caller: &str, now: UnixNanos) -> bool {
-        let was_open = self.is_open();
+        let (was_open, end) = (self.is_open(), to_minute(now.0).max(self.bad_until()));
         if was_open {
-            self.end = Some(to_minute(now.0).max(self.bad_until()));
-            self.record(IncidentEventKind::Accepted, caller, now);
+            let open = self.faults.iter_mut().filter(|fault| fault.is_open());
+            open.for_each(|fault| fault.close(FaultState::Accepted, end));
+            self.end = Some(end);
+            self.record(IncidentEventKind::Accepted, None, Vec::new(), caller, now);
         }
         was_open
     }
 
-    /// Adds an event to the timeline.
-    pub fn record(&mut self, kind: IncidentEventKind, caller: &str, now: UnixNanos) {
-        let lead = self.causes.first();
+    /// Adds an event about the fault at a position, or else about the most urgent one.
+    pub(crate) fn record(
+        &mut self,
+        kind: IncidentEventKind,
+        fault: Option<usize>,
+        alerts: Vec<FaultAlert>,
+        caller: &str,
+        now: UnixNanos,
+    ) {
+        let fault = fault.map(|at| &self.faults[at]).or(self.lead_fault());
+        let fault = fault.cloned().unwrap_or_default();
+        let (mut verdict, mut names) = (fault.description.verdict.clone(), BTreeSet::new());
+        names.extend(fault.description.names.iter().cloned());
+        if self.leads(&fault) {
+            verdict.clone_from(&self.verdict);
+            names.extend(self.causes.iter().flat_map(names_in).cloned());
+        }
         self.timeline.push(IncidentEvent {
             sequence: self.sequence() + 1,
             at: now.as_seconds(),
             kind,
-            verdict: self.verdict.clone(),
-            service: lead.map(|lead| lead.service.clone()).unwrap_or_default(),
-            namespace: lead.map(|lead| lead.scope.namespace.clone()).unwrap_or_default(),
+            verdict,
+            service: fault.description.service,
+            namespace: fault.description.namespace,
+            severity: fault.severity,
+            owner: fault.owner.unwrap_or_default(),
+            harm: fault.harm,
+            is_muted: fault.mute.is_some(),
             caller: truncate_text(caller).to_owned(),
-            names: self.causes.iter().flat_map(names_in).cloned().collect(),
-            severity: self.severity,
-            owner: self.owner.clone(),
-            harm: self.harm,
-            is_muted: self.mute.is_some(),
+            names,
+            alerts,
         });
         if self.timeline.len() > EVENTS_MAX {
             self.timeline.remove(1);
@@ -228,24 +307,27 @@ impl Incident {
     pub fn names(&self) -> BTreeSet<&String> {
         let mut names = BTreeSet::from([&self.environment, &self.owner]);
         names.extend(self.silent_environments.keys());
-        names.extend(self.timeline.iter().map(|event| &event.owner));
         names.extend(self.causes.iter().flat_map(names_in));
-        let impacts =
-            self.causes.iter().filter_map(|of| of.affected.as_ref()).chain(&self.endpoints);
-        names.extend(impacts.flat_map(|of| [&of.service, &of.operation]));
-        names.extend(self.faults.iter().flat_map(|of| [&of.service, &of.namespace, &of.caller]));
-        names.extend(self.timeline.iter().flat_map(|event| &event.names));
+        names.extend(self.endpoints.iter().flat_map(|of| [&of.service, &of.operation]));
+        names.extend(self.faults.iter().flat_map(TrackedFault::names));
+        for event in &self.timeline {
+            names.extend(event.names.iter().chain([&event.owner]));
+            for alert in &event.alerts {
+                names.extend([&alert.service, &alert.namespace].into_iter().chain(&alert.owner));
+            }
+        }
         names.retain(|name| !name.is_empty());
         names
     }
 }
 
-fn names_in(cause: &CauseReport) -> impl Iterator<Item = &String> {
+pub(crate) fn names_in(cause: &CauseReport) -> impl Iterator<Item = &String> {
     let release =
         cause.release.iter().flat_map(|of| [&of.service, &of.version, &of.previous_version]);
     [&cause.service, &cause.scope.namespace, &cause.operation, &cause.caller]
         .into_iter()
         .chain([&cause.callee, &cause.queue, &cause.slow_span].into_iter().flatten())
+        .chain(cause.affected.iter().flat_map(|of| [&of.service, &of.operation]))
         .chain(release)
         .filter(|name| !name.is_empty())
 }

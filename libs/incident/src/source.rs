@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use async_trait::async_trait;
-use clew_diagnose::{Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, VisitsByMinute};
+use clew_diagnose::{Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup};
 use clew_model::UnixNanos;
-use clew_rollup::{Minute, Rollup, ServiceSet};
+use clew_rollup::{Minute, Rollup, RollupSelection, ServiceSet};
 
 use crate::incident::IncidentId;
 
@@ -17,23 +17,19 @@ pub trait WatchSource: Sync {
 
     fn new_id(&self) -> IncidentId;
 
-    /// The sums of each minute by service and edge and, with `names`, by operation and endpoint.
+    /// The sums of each minute by service and edge and, with `names`, by operation and endpoint. Also
+    /// returns whether they are partial.
     async fn sums(
         &self,
         minutes: Range<Minute>,
         services: &ServiceSet,
         names: bool,
-    ) -> Result<Rollup, Self::Error>;
+    ) -> Result<(Rollup, bool), Self::Error>;
 
-    /// The visits in an environment. Those of each `step` minutes may be spread evenly over them.
-    async fn visits(
-        &self,
-        environment: &str,
-        minutes: Range<Minute>,
-        step: u32,
-    ) -> Result<VisitsByMinute, Self::Error>;
+    /// Sums of any age, perhaps in longer steps than were selected. Fails unless they are complete.
+    async fn history(&self, selection: RollupSelection) -> Result<SegmentRollup, Self::Error>;
 
-    /// Whether Clew itself is able to take spans at the moment.
+    /// Whether Clew itself takes the tenant's spans at the moment.
     async fn accepts_spans(&self) -> bool;
 
     /// The lags of those linked `queues` that may be late in the `recent` minutes.

@@ -1,9 +1,12 @@
 //! The sums of a tenant's last minutes, which stay in memory so that each is read once.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
+use clew_diagnose::TimeSegment;
 use clew_rollup::{Minute, Rollup, ServiceSet};
 
+use crate::figure::{FaultFigure, FigureStep};
 use crate::source::WatchSource;
 
 pub(crate) const RECENT_MINUTES: u32 = 30;
@@ -22,12 +25,20 @@ pub(crate) struct RecentSums {
     pub(crate) rollup: Rollup,
     pub(crate) minutes: Range<Minute>,
     pub(crate) has_names: bool,
+    /// The minutes whose counts are too low, because Clew could not take or read all spans.
+    pub(crate) incomplete: BTreeSet<Minute>,
     bytes_max: usize,
 }
 
 impl RecentSums {
     pub(crate) fn new(has_names: bool, bytes_max: usize) -> RecentSums {
-        RecentSums { rollup: Rollup::default(), minutes: 0..0, has_names, bytes_max }
+        let (rollup, incomplete) = Default::default();
+        RecentSums { rollup, minutes: 0..0, has_names, incomplete, bytes_max }
+    }
+
+    /// A figure in each minute.
+    pub(crate) fn steps(&self, figure: &FaultFigure) -> Vec<FigureStep> {
+        figure.steps(&self.rollup, &TimeSegment { minutes: self.minutes.clone(), step: 1 })
     }
 
     pub(crate) const fn covers(&self, minutes: &Range<Minute>) -> bool {
@@ -46,12 +57,15 @@ impl RecentSums {
         new: Range<Minute>,
     ) -> Result<(), S::Error> {
         let first = new.end.saturating_sub(RECENT_MINUTES);
+        self.incomplete.retain(|minute| *minute >= first);
         let kept = self.minutes.start.max(first)..self.minutes.end.min(new.start);
         self.minutes =
             if kept.is_empty() || new.end < self.minutes.end { first..first } else { kept };
         while self.minutes.end < new.end {
             let end = new.end.min(self.minutes.end + READ_MINUTES);
-            let more = source.sums(self.minutes.end..end, &ServiceSet::All, self.has_names).await?;
+            let (more, is_partial) =
+                source.sums(self.minutes.end..end, &ServiceSet::All, self.has_names).await?;
+            self.incomplete.extend((self.minutes.end..end).filter(|_| is_partial));
             if self.has_names && more.indexed().any(|(_, cells)| cells.len() > NAMED_SERIES_MAX) {
                 (self.has_names, self.minutes) = (false, first..first);
                 continue;

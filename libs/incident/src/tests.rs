@@ -1,9 +1,13 @@
 //! The watcher on a [simulated system](system).
 
 mod days;
+mod masking;
+mod migration;
+mod routines;
 mod silence;
 mod system;
 mod triage;
+mod weeks;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,11 +15,12 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
 
+use clew_api::incidents::AlertSeverity::Page;
 use clew_rollup::Minute;
 
 use self::system::FaultEffect::{self, Failing, Gone, SlowDatabase, SlowerByMs};
 use self::system::{DAY, InjectedFault, MESSAGE, SimulatedSystem};
-use crate::IncidentEventKind::{Accepted, CauseChanged, Ended, Opened, Reopened};
+use crate::IncidentEventKind::{Accepted, CauseChanged, Ended, Opened, Reopened, Worsened};
 use crate::*;
 
 /// Tests count their minutes from here.
@@ -26,8 +31,9 @@ const SLOW: FaultEffect = SlowerByMs(300.0);
 struct WatchedSystem {
     system: SimulatedSystem,
     watcher: TenantWatcher,
-    records: BTreeMap<IncidentId, Vec<u8>>,
+    records: BTreeMap<IncidentId, Incident>,
     texts: IncidentTexts,
+    routines: RoutineLog,
     mutes: Vec<MuteRule>,
 }
 
@@ -37,36 +43,42 @@ impl WatchedSystem {
             services,
             effect,
             minutes: START + minutes.start..START + minutes.end,
+            environment: 0,
         });
-        let (environments, faults) = (vec!["production"], faults.collect());
         WatchedSystem {
-            system: SimulatedSystem {
-                services,
-                visits: 60.0,
-                environments,
-                faults,
-                now: START,
-                ..Default::default()
-            },
+            system: SimulatedSystem::new(services, faults.collect(), START),
             watcher: TenantWatcher::new(0, usize::MAX),
             records: BTreeMap::new(),
             texts: IncidentTexts::default(),
+            routines: RoutineLog::default(),
             mutes: Vec::new(),
         }
     }
 
     fn judge(&mut self, from: Minute) -> usize {
         let stored = self.incidents();
-        let judging = self.watcher.judge(&self.system, &stored, from..self.system.now);
+        let policy =
+            TriagePolicy { mutes: &self.mutes, ticket_environments: &["staging".to_owned()] };
+        let records = WatchedRecords { incidents: &stored, routines: &mut self.routines, policy };
+        let judging = self.watcher.judge(&self.system, records, from..self.system.now);
         let Poll::Ready(Ok(updates)) = pin!(judging).poll(&mut Context::from_waker(Waker::noop()))
         else {
             panic!("the simulated system never waits");
         };
         let count = updates.len();
-        for IncidentUpdate { mut incident, texts, .. } in updates {
-            self.triage(&mut incident);
-            self.records.insert(incident.id, incident.encode(usize::MAX));
+        let open = stored.into_iter().filter(Incident::is_open);
+        let mut incidents = BTreeMap::from_iter(open.map(|incident| (incident.id, incident)));
+        for IncidentUpdate { incident, texts, .. } in updates {
+            incidents.insert(incident.id, incident);
             texts.into_iter().for_each(|texts| self.texts = texts);
+        }
+        for mut incident in incidents.into_values() {
+            // Each service is its own owner.
+            for fault in incident.faults.iter_mut().filter(|fault| !fault.is_silence()) {
+                fault.owner = Some(fault.description.service.clone());
+            }
+            incident.triage(policy, self.system.now());
+            self.records.insert(incident.id, incident);
         }
         count
     }
@@ -80,7 +92,34 @@ impl WatchedSystem {
     }
 
     fn incidents(&self) -> Vec<Incident> {
-        self.records.values().map(|bytes| Incident::decode(bytes).unwrap()).collect()
+        self.records.values().cloned().collect()
+    }
+
+    /// Replaces the watcher with one that has only what is stored.
+    fn fail_over(&mut self) -> &mut Self {
+        self.watcher = TenantWatcher::new(0, usize::MAX);
+        self.routines = RoutineLog::decode(&self.routines.encode(usize::MAX)).unwrap();
+        for incident in self.records.values_mut() {
+            *incident = Incident::decode(&incident.encode(usize::MAX)).unwrap();
+        }
+        self
+    }
+
+    /// The minutes in which a receiver is paged, each with the service.
+    fn pages(&self, takes: impl Fn(&FaultAlert) -> bool) -> Vec<(Minute, String)> {
+        let mut pages = Vec::new();
+        for incident in self.records.values() {
+            let all = incident.undelivered_notifications(0, |of| of.severity == Page && takes(of));
+            pages.extend(all.iter().filter(|of| !of.kind.is_end()).map(|of| {
+                (Minute::try_from(of.event.at / 60).unwrap() - START, of.alert.service.clone())
+            }));
+        }
+        pages.sort();
+        pages
+    }
+
+    fn page_minutes(&self) -> Vec<Minute> {
+        self.pages(|_| true).into_iter().map(|(minute, _)| minute).collect()
     }
 
     /// The culprit and the minutes of each incident.
@@ -117,10 +156,11 @@ fn a_fault_opens_after_two_minutes_and_ends_five_after_it_is_over() {
 
 #[test]
 fn a_fault_opens_although_no_diagnosis_can_read_its_baseline() {
-    for effect in [SLOW, Failing(0.8)] {
+    for effect in [SLOW, Failing(0.8), Gone] {
         let mut watched = WatchedSystem::new(4, &[(1..2, effect, 5..15)]);
         watched.run_until(5).system.readable_from = START + 5;
         assert_eq!(watched.run_until(9).summary(), ["service-1 5.."], "{effect:?}");
+        assert!(effect == SLOW || watched.page_minutes().len() == 1, "{effect:?}");
         assert!(watched.incidents()[0].partial);
         assert_eq!(watched.run_until(40).summary(), ["service-1 5..15"], "{effect:?}");
     }
@@ -151,10 +191,14 @@ fn the_baseline_stays_frozen_also_for_the_next_watcher() {
     for effect in [SLOW, Failing(0.3), Gone] {
         let mut watched = WatchedSystem::new(4, &[(1..2, effect, 5..100)]);
         for minute in [6, 10, 90] {
-            watched.run_until(minute).watcher = TenantWatcher::new(0, usize::MAX);
+            watched.run_until(minute).fail_over();
         }
         assert_eq!(watched.run_until(110).summary(), ["service-1 5..100"], "{effect:?}");
-        assert_eq!(watched.events().len(), 2, "{effect:?}");
+        let events = watched.events();
+        assert!(matches!(
+            events[..],
+            [(Opened, _), (Ended, _)] | [(Opened, _), (Worsened, _), (Ended, _)]
+        ));
     }
 }
 
@@ -221,7 +265,8 @@ fn a_fault_that_flaps_is_one_incident() {
 fn a_slow_service_that_starts_to_fail_changes_the_cause() {
     let mut watched = WatchedSystem::new(4, &[(1..2, SLOW, 2..20), (1..2, Failing(0.9), 10..20)]);
     assert_eq!(watched.run_until(30).summary(), ["service-1 2..20"]);
-    assert_eq!(watched.events(), [(Opened, 4), (CauseChanged, 12), (Ended, 25)]);
+    // The delay takes longer to become a page.
+    assert_eq!(watched.events(), [(Opened, 4), (CauseChanged, 12), (Worsened, 16), (Ended, 25)]);
 }
 
 #[test]
@@ -232,7 +277,7 @@ fn an_accepted_change_is_the_new_normal() {
     assert!(
         incident.accept("jo", watched.system.now()) && !incident.accept("jo", watched.system.now())
     );
-    watched.records.insert(incident.id, incident.encode(usize::MAX));
+    watched.records.insert(incident.id, incident);
     assert_eq!(watched.run_until(70).summary(), ["service-1 2..6", "service-1 40..50"]);
     assert_eq!(watched.events(), [(Opened, 4), (Accepted, 6)]);
 }
@@ -272,8 +317,9 @@ fn a_quiet_minute_is_read_once_and_memory_is_bounded() {
     watched.run_until(2).system.minutes_read.store(0, Ordering::Relaxed);
     assert!(watched.run_until(22).watcher.bytes() <= bytes * 2 / 3);
     assert_eq!(
-        (watched.system.minutes_read.into_inner(), watched.system.diagnoses.into_inner()),
-        (20, 0)
+        [&watched.system.minutes_read, &watched.system.diagnoses]
+            .map(|of| of.load(Ordering::Relaxed)),
+        [20, 0]
     );
 }
 
@@ -284,10 +330,11 @@ fn a_record_has_no_texts_and_is_bounded() {
     assert!(!format!("{incident:?}").contains(MESSAGE));
     assert!(incident.with_texts(&watched.texts).verdict.contains(MESSAGE));
     assert_eq!(Vec::from_iter(incident.names()), ["GET /", "gateway-0", "production", "service-1"]);
-    (0..100).for_each(|_| incident.record(CauseChanged, "", watched.system.now()));
-    let bytes = incident.encode(3_000);
+    (0..100)
+        .for_each(|_| incident.record(CauseChanged, None, Vec::new(), "", watched.system.now()));
+    let bytes = incident.encode(4_000);
     let small = Incident::decode(&bytes).unwrap();
-    assert!(bytes.len() <= 3_000 && incident.timeline.len() == 20);
+    assert!(bytes.len() <= 4_000 && incident.timeline.len() == 20);
     assert_eq!((small.timeline[0].kind, small.sequence()), (Opened, 101));
 }
 
@@ -322,4 +369,21 @@ fn parameter(name: &str, default: u32) -> u32 {
 #[ignore = "a benchmark: make bench-false-alarms"]
 fn a_healthy_day_of_a_thousand_services_opens_at_most_one() {
     assert_false_alarms(parameter("FIRST_SEED", 2), 1_000, 24, 1);
+}
+
+/// Shows what the watcher made of a system whose test has failed.
+impl Drop for WatchedSystem {
+    fn drop(&mut self) {
+        for incident in self.records.values().filter(|_| std::thread::panicking()).take(30) {
+            println!("incident {}: {}", incident.id, incident.verdict);
+            for TrackedFault { service, minutes, state, description, harm, .. } in &incident.faults
+            {
+                let minutes = [minutes.start, minutes.end].map(|at| at.wrapping_sub(START));
+                println!("  {service} {minutes:?} {state:?} {}: {harm:.3?}", description.headline);
+            }
+            for IncidentEvent { at, kind, service, severity, .. } in &incident.timeline {
+                println!("  at {}: {kind:?} {service} {severity:?}", at / 60 - u64::from(START));
+            }
+        }
+    }
 }

@@ -1,115 +1,282 @@
-//! Decides how urgent an incident is and whether it is muted, and which of its events a receiver gets.
-//! Each event keeps the result, so any node can send the notifications from the timeline alone.
+//! Decides for each fault how urgent it is and whether it is muted, and turns what has changed into
+//! events.
 
-use clew_api::incidents::AlertSeverity;
-use clew_model::UnixNanos;
+use std::cmp::Reverse;
 
-use crate::incident::{Incident, IncidentEvent, IncidentEventKind};
-use crate::mute::{MuteRule, has_grown};
+use clew_api::incidents::{AlertSeverity, FaultState};
+use clew_diagnose::HarmLevel;
+use clew_model::time::DAY_MINUTES;
+use clew_model::{UnixNanos, inject_bug};
+use clew_rollup::to_minute;
 
-/// An incident pages if it is as bad as the failure of this share of an endpoint's requests.
-const PAGE_HARM_MIN: f64 = 0.02;
+use crate::alert::FaultAlert;
+use crate::fault::TrackedFault;
+use crate::harm::has_grown;
+use crate::incident::{Incident, IncidentEventKind, IncidentId};
+use crate::mute::{MuteRule, MuteSubject};
 
 /// People are told again if the harm has grown by this factor since they last were.
 const WORSENED_FACTOR: f64 = 5.0;
 
-impl Incident {
-    /// The severity that its harm and its environments call for.
-    pub fn assess(&self, may_page: impl Fn(&str) -> bool) -> AlertSeverity {
-        let is_felt = self.harm.per_endpoint_request >= PAGE_HARM_MIN || !self.slos.is_empty();
-        match is_felt && self.environments().any(may_page) {
-            true => AlertSeverity::Page,
-            false => AlertSeverity::Ticket,
-        }
+/// A fault is worse than a mute rule or an acceptance allows if its harm has grown by this factor.
+pub(crate) const TOLERATED_GROWTH_MAX: f64 = 2.0;
+
+/// Who accepts a harmless change that nobody else has.
+const WATCHER_NAME: &str = "Clew";
+
+/// The settings by which faults are triaged.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct TriagePolicy<'a> {
+    pub mutes: &'a [MuteRule],
+    /// The environments that never page.
+    pub ticket_environments: &'a [String],
+}
+
+impl<'a> TriagePolicy<'a> {
+    pub(crate) fn may_page(&self, environment: &str) -> bool {
+        !self.ticket_environments.iter().any(|name| name.trim().eq_ignore_ascii_case(environment))
     }
 
-    /// Takes over a severity and a mute. The events after the sequence number `stored` get these. If
-    /// there are none, a change that people should know of becomes an event.
-    pub fn triage(
-        &mut self,
-        stored: u32,
-        severity: AlertSeverity,
-        mute: Option<&MuteRule>,
-        now: UnixNanos,
-    ) {
-        let Some(last) = self.timeline.last() else { return };
-        let (has_events, was_muted) = (last.sequence > stored, last.is_muted);
-        if !has_events && !self.is_open() {
-            return;
-        }
-        // The events of earlier releases have no harm.
-        let is_worse = severity > last.severity
-            || last.harm.per_request > 0.0 && has_grown(last.harm, self.harm, WORSENED_FACTOR);
-        self.severity = if stored == 0 { severity } else { severity.max(self.severity) };
-        self.mute = mute.cloned();
-        for event in self.timeline.iter_mut().filter(|event| event.sequence > stored) {
-            (event.severity, event.harm) = (self.severity, self.harm);
-            (event.owner, event.is_muted) = (self.owner.clone(), mute.is_some());
-        }
-        match (mute, was_muted) {
-            _ if has_events => {}
-            (Some(rule), false) => self.record(IncidentEventKind::Muted, &rule.author, now),
-            _ if is_worse => self.record(IncidentEventKind::Worsened, "", now),
-            (None, true) => self.record(IncidentEventKind::Unmuted, "", now),
-            _ => {}
-        }
-    }
-
-    /// The events that a receiver lacks, if it has those up to `delivered`. Whoever was told of an
-    /// incident is also told of its end, even if it was muted or passed to another owner since.
-    pub fn undelivered_events(
+    /// A rule that mutes a fault, if there is one for each of its subjects. After the end of a rule,
+    /// only another bad minute unmutes it: it takes five minutes to end after a maintenance.
+    pub(crate) fn find_mute(
         &self,
-        delivered: u32,
-        is_wanted: impl Fn(&IncidentEvent) -> bool,
-    ) -> Vec<&IncidentEvent> {
-        let last_muted = self.timeline.iter().rfind(|event| event.is_muted);
-        // What a receiver had not taken before a mute is dropped.
-        let dropped = delivered + 1..=last_muted.map_or(0, |event| event.sequence);
-        let mut is_told = false;
-        let mut events = Vec::from_iter(self.timeline.iter().filter(|event| {
-            if event.kind.is_end() {
-                return std::mem::take(&mut is_told);
-            }
-            let is_due = !event.is_muted && !dropped.contains(&event.sequence) && is_wanted(event);
-            is_told |= is_due;
-            is_due
-        }));
-        events.retain(|event| event.sequence > delivered);
-        events
+        incident: Option<&Incident>,
+        fault: &TrackedFault,
+        now: UnixNanos,
+    ) -> Option<&'a MuteRule> {
+        let opened_at =
+            incident.and_then(|of| of.faults.first()).map_or(0, |first| first.opened_at);
+        let last_bad = UnixNanos::from_seconds(u64::from(fault.minutes.end.saturating_sub(1)) * 60);
+        let applies = |rule: &&MuteRule| {
+            // Whoever muted an incident did not know of the faults that have joined it since.
+            let was_known =
+                rule.filter.incident.is_none() || fault.opened_at <= rule.start.max(opened_at);
+            was_known
+                && (rule.is_active(now) || rule.is_active(last_bad.min(now)))
+                && !rule.is_exceeded_by(fault)
+        };
+        let find = |subject: MuteSubject<'_>| {
+            let matching = self.mutes.iter().filter(|rule| rule.matches(&subject));
+            matching.filter(applies).max_by_key(|rule| rule.end)
+        };
+        let found: Option<Vec<_>> =
+            fault.subjects(incident.map(|of| of.id)).into_iter().map(find).collect();
+        found?.into_iter().min_by_key(|rule| rule.end)
+    }
+
+    pub(crate) fn rule_of(&self, fault: &TrackedFault) -> Option<&'a MuteRule> {
+        self.mutes.iter().find(|rule| Some(&rule.id) == fault.mute.as_ref())
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use IncidentEventKind::{CauseChanged, Ended, Muted, Opened, Reopened, Unmuted};
-
-    use super::*;
-
-    /// The events that a receiver for the owner `a` gets, of those with these owners and mutes.
-    fn due(events: &[(IncidentEventKind, &str, bool)], delivered: u32) -> Vec<u32> {
-        let mut incident = Incident::default();
-        for (at, (kind, owner, is_muted)) in events.iter().enumerate() {
-            incident.owner = (*owner).to_owned();
-            incident.record(*kind, "", UnixNanos(0));
-            incident.timeline[at].is_muted = *is_muted;
-        }
-        let events = incident.undelivered_events(delivered, |event| event.owner == "a");
-        events.iter().map(|event| event.sequence).collect()
+impl MuteRule {
+    /// Makes an "until it gets worse" relative to the worst matching fault of the last day.
+    pub fn tolerate(&mut self, incidents: &[Incident], now: UnixNanos) {
+        let is_recent =
+            |of: &&TrackedFault| of.end.is_none_or(|end| end + DAY_MINUTES > to_minute(now.0));
+        let faults = incidents.iter().flat_map(|of| self.matching_faults(of)).filter(is_recent);
+        let worst = faults.map(|fault| fault.peak_harm).fold(HarmLevel::default(), HarmLevel::max);
+        self.tolerated_harm = self.tolerated_harm.and(Some(worst));
     }
 
-    #[test]
-    fn only_who_was_told_of_an_incident_is_told_of_its_end() {
-        let muted_later = [(Opened, "a", false), (Muted, "a", true), (Ended, "a", true)];
-        assert_eq!((due(&muted_later, 1), due(&muted_later, 0)), (vec![3], vec![]));
-        let unmuted = [(Opened, "a", true), (Unmuted, "a", false), (Ended, "a", false)];
-        assert_eq!(due(&unmuted, 0), [2, 3]);
-        let passed_on = [
-            (Opened, "a", false),
-            (CauseChanged, "b", false),
-            (Ended, "b", false),
-            (Reopened, "b", false),
-            (Ended, "b", false),
-        ];
-        assert_eq!(due(&passed_on, 0), [1, 3]);
+    /// Whether an open fault that it matches has got worse than it allows.
+    pub fn is_exceeded_in(&self, incident: &Incident) -> bool {
+        self.matching_faults(incident).any(|fault| fault.is_open() && self.is_exceeded_by(fault))
+    }
+
+    fn matching_faults<'a>(
+        &self,
+        incident: &'a Incident,
+    ) -> impl Iterator<Item = &'a TrackedFault> {
+        let subjects = |fault: &'a TrackedFault| fault.subjects(Some(incident.id));
+        incident.faults.iter().filter(move |of| subjects(of).iter().any(|of| self.matches(of)))
+    }
+
+    fn is_exceeded_by(&self, fault: &TrackedFault) -> bool {
+        let is_worse = |harm| has_grown(harm, fault.peak_harm, TOLERATED_GROWTH_MAX);
+        self.tolerated_harm.is_some_and(is_worse)
+    }
+}
+
+impl TrackedFault {
+    /// One for each of its operations and error groups.
+    fn subjects(&self, incident: Option<IncidentId>) -> Vec<MuteSubject<'_>> {
+        fn each(names: &[String]) -> impl Iterator<Item = Option<&str>> {
+            names.iter().map(|name| Some(name.as_str())).chain(names.is_empty().then_some(None))
+        }
+        let (description, has_service) = (&self.description, !self.is_silence());
+        let subjects = each(&description.operations).flat_map(|operation| {
+            each(&self.error_groups).map(move |error_group| MuteSubject {
+                incident,
+                error_group,
+                service: has_service.then_some(description.service.as_str()),
+                operation,
+                namespace: has_service.then_some(description.namespace.as_str()),
+                environment: Some(&self.environment),
+                owner: self.owner.as_deref(),
+            })
+        });
+        subjects.collect()
+    }
+
+    pub(crate) const fn urgency(&self) -> (bool, bool, AlertSeverity) {
+        (self.is_open(), self.mute.is_none(), self.severity)
+    }
+
+    /// Whether it is open, or has ended before anybody was told.
+    pub fn needs_triage(&self) -> bool {
+        self.is_open() || self.announced_harm.is_none()
+    }
+}
+
+/// An alert that differs from the last event's.
+struct AlertChange {
+    alert: FaultAlert,
+    /// The position of its fault.
+    fault: usize,
+    kind: IncidentEventKind,
+    /// Whether those who know of the alert are told again.
+    is_news: bool,
+}
+
+impl Incident {
+    /// Triages its faults, and adds an event for each change that people should know of.
+    pub fn triage(&mut self, policy: TriagePolicy<'_>, now: UnixNanos) {
+        let has_alerts = self.timeline.last().is_some_and(|event| !event.alerts.is_empty());
+        if !has_alerts && !self.faults.iter().any(TrackedFault::needs_triage) {
+            return;
+        }
+        let mutes =
+            Vec::from_iter(self.faults.iter().map(|of| policy.find_mute(Some(self), of, now)));
+        for (fault, mute) in self.faults.iter_mut().zip(mutes).filter(|of| of.0.needs_triage()) {
+            let is_felt = fault.budget.is_exhausted || fault.burns_slo;
+            fault.severity = match is_felt && policy.may_page(&fault.environment) {
+                true => AlertSeverity::Page,
+                false => AlertSeverity::Ticket,
+            };
+            fault.mute = mute.map(|rule| rule.id.clone());
+            // After a recovery, the next rise is news again.
+            if fault.announced_harm.is_some_and(|told| has_grown(fault.harm, told, WORSENED_FACTOR))
+            {
+                fault.announced_harm = Some(fault.harm);
+            }
+        }
+        inject_bug!("bug::mute_covers_incident", {
+            let any = self.faults.iter().find_map(|fault| fault.mute.clone());
+            self.faults.iter_mut().for_each(|fault| fault.mute.clone_from(&any));
+        });
+        self.put_lead_first();
+        if let Some(lead) = self.lead_fault().cloned() {
+            (self.severity, self.owner) = (lead.severity, lead.owner.clone().unwrap_or_default());
+            self.mute = policy.rule_of(&lead).cloned();
+        }
+        // A fault in history may be over before anybody is told of it.
+        self.announce(TrackedFault::needs_triage, policy, now);
+        self.announce(TrackedFault::is_open, policy, now);
+        if !self.is_open() {
+            self.severity =
+                self.timeline.iter().map(|of| of.severity).fold(self.severity, Ord::max);
+        }
+    }
+
+    /// Records events until the last one has the alerts of the active faults.
+    fn announce(
+        &mut self,
+        is_active: fn(&TrackedFault) -> bool,
+        policy: TriagePolicy<'_>,
+        now: UnixNanos,
+    ) {
+        let active = self.active_alerts(is_active);
+        let mut alerts = self.timeline.last().map(|event| event.alerts.clone()).unwrap_or_default();
+        let (count, sequence) = (alerts.len(), self.sequence());
+        alerts.retain(|known| active.iter().any(|(_, alert)| alert.has_subject_of(known)));
+        let has_lost_alerts = alerts.len() < count;
+        let changes = active.into_iter().filter_map(|(at, alert)| self.compare(at, alert, &alerts));
+        let mut changes = Vec::from_iter(changes);
+        while let Some(first) = changes.first() {
+            // One message is about one owner, because receivers may route by that label.
+            let key = |of: &AlertChange| {
+                (of.kind, of.alert.owner.clone(), of.alert.severity, of.alert.is_muted)
+            };
+            let (lead, lead_key) = (first.fault, key(first));
+            for change in changes.extract_if(.., |change| key(change) == lead_key) {
+                self.apply(change, &mut alerts);
+            }
+            let kind = match self.timeline.last() {
+                None => IncidentEventKind::Opened,
+                Some(last) if last.kind.is_end() => IncidentEventKind::Reopened,
+                Some(_) => lead_key.0,
+            };
+            let rule = policy.rule_of(&self.faults[lead]);
+            let author = rule.filter(|_| kind == IncidentEventKind::Muted).map(|of| &*of.author);
+            self.record(kind, Some(lead), alerts.clone(), author.unwrap_or_default(), now);
+        }
+        if has_lost_alerts && self.sequence() == sequence {
+            self.record_end_of_faults(alerts, now);
+        }
+        for fault in self.faults.iter_mut().filter(|fault| is_active(fault)) {
+            fault.announced_harm.get_or_insert(fault.harm);
+        }
+    }
+
+    fn record_end_of_faults(&mut self, remaining: Vec<FaultAlert>, now: UnixNanos) {
+        let last = self.faults.iter().max_by_key(|fault| fault.end);
+        let (kind, caller) = match last.map(|fault| fault.state) {
+            _ if !remaining.is_empty() => (IncidentEventKind::CauseChanged, ""),
+            Some(FaultState::Accepted) => (IncidentEventKind::Accepted, WATCHER_NAME),
+            _ => (IncidentEventKind::Ended, ""),
+        };
+        self.record(kind, None, remaining, caller, now);
+    }
+
+    /// Each with the position of its fault, the most urgent first. Faults with one culprit and symptom
+    /// share an alert.
+    fn active_alerts(&self, is_active: fn(&TrackedFault) -> bool) -> Vec<(usize, FaultAlert)> {
+        let mut faults =
+            Vec::from_iter(self.faults.iter().enumerate().filter(|of| is_active(of.1)));
+        faults.sort_by_key(|(_, fault)| Reverse(self.precedence(fault)));
+        let mut alerts = Vec::<(usize, FaultAlert)>::new();
+        for (at, alert) in faults.into_iter().map(|(at, fault)| (at, FaultAlert::of(fault))) {
+            if !alerts.iter().any(|(_, known)| known.has_subject_of(&alert)) {
+                alerts.push((at, alert));
+            }
+        }
+        alerts
+    }
+
+    fn compare(&self, at: usize, alert: FaultAlert, last: &[FaultAlert]) -> Option<AlertChange> {
+        let fault = &self.faults[at];
+        let Some(known) = last.iter().find(|known| known.has_subject_of(&alert)) else {
+            let kind = IncidentEventKind::CauseChanged;
+            return Some(AlertChange { alert, fault: at, kind, is_news: true });
+        };
+        // The events of earlier releases may have no harm.
+        let told = fault.announced_harm.filter(|told| told.per_request > 0.0);
+        let is_worse = alert.severity > known.severity
+            || told.is_some_and(|told| has_grown(told, fault.harm, WORSENED_FACTOR));
+        let (kind, is_news) = match (known.is_muted, alert.is_muted) {
+            (false, true) => (IncidentEventKind::Muted, false),
+            _ if is_worse => (IncidentEventKind::Worsened, true),
+            (true, false) => (IncidentEventKind::Unmuted, true),
+            _ if (&alert.owner, alert.severity) == (&known.owner, known.severity) => return None,
+            _ => (IncidentEventKind::CauseChanged, false),
+        };
+        let alert = FaultAlert { sequence: known.sequence, ..alert };
+        Some(AlertChange { alert, fault: at, kind, is_news })
+    }
+
+    /// Applies a change to the alerts of the next event.
+    fn apply(&mut self, change: AlertChange, alerts: &mut Vec<FaultAlert>) {
+        let (mut alert, next) = (change.alert, self.sequence() + 1);
+        let mut earlier = self.timeline.iter().flat_map(|event| &event.alerts);
+        let first = earlier.find(|known| known.has_service_of(&alert));
+        alert.first_sequence = first.map_or(next, |known| known.first_sequence);
+        if change.is_news {
+            let fault = &mut self.faults[change.fault];
+            (alert.sequence, fault.announced_harm) = (next, Some(fault.harm));
+        }
+        alerts.retain(|known| !known.has_subject_of(&alert));
+        alerts.push(alert);
     }
 }

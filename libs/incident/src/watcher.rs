@@ -1,27 +1,36 @@
-//! Judges the new minutes of a tenant: [follows](tracking) its open incidents, and [looks](opening)
-//! for new ones. All that it keeps in memory can be read again, so any node can take over.
+//! Judges the new minutes of a tenant: [follows](tracking) its open faults and its [routines], and
+//! [looks](opening) for new ones. All that it keeps in memory can be read again, so any node can take over.
 
 mod baseline;
+mod candidate;
+mod creep;
 mod opening;
+mod routines;
 mod screening;
 mod silence;
 mod tracking;
+mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use clew_api::incidents::AlertSeverity;
 use clew_diagnose::{Diagnosis, DiagnosisQuery};
 use clew_model::inject_bug;
 use clew_rollup::{Minute, ServiceScope};
 
-use self::opening::DismissedFault;
+use self::candidate::DismissedFault;
+use self::screening::FrozenBaseline;
 use self::silence::LiveTraffic;
-use self::tracking::FrozenBaseline;
-use crate::description::{IncidentTexts, is_same_cause};
+use self::traffic::TrafficReview;
+use crate::description::IncidentTexts;
+use crate::fault::TrackedFault;
 use crate::incident::{Incident, IncidentId};
+use crate::routine::RoutineLog;
 use crate::source::WatchSource;
 use crate::sums::RecentSums;
+use crate::triage::TriagePolicy;
 
 /// History is judged this many minutes at a time.
 const STRIDE_MINUTES: u32 = 10;
@@ -29,7 +38,9 @@ const STRIDE_MINUTES: u32 = 10;
 /// Nobody is told of an incident whose last bad minute was already this old when it was found.
 const HISTORICAL_MINUTES: u32 = 10;
 
-const OPEN_INCIDENTS_MAX: usize = 20;
+/// A fault opens no incident while so many are open: if it is muted, a ticket, or may page. So neither of
+/// the first two can crowd out a page. The catalog keeps 200.
+const OPEN_INCIDENTS_MAX: [usize; 3] = [50, 100, 180];
 
 /// A busier tenant has too many operations and endpoints to try keeping them apart.
 const NAMED_SPANS_PER_MINUTE_MAX: u64 = 50_000;
@@ -40,32 +51,48 @@ pub struct IncidentUpdate {
     pub incident: Incident,
     /// Only if it was diagnosed, like `upstream`.
     pub texts: Option<IncidentTexts>,
-    /// The services of its causes, and those that depend on them.
-    pub upstream: BTreeSet<Arc<str>>,
+    /// For the service of each cause: itself, and those that depend on it.
+    pub upstream: BTreeMap<Arc<str>, Vec<Arc<str>>>,
 }
 
 impl IncidentUpdate {
-    /// Returns whether another cause now leads. A diagnosis that misses the incident changes nothing.
-    fn describe(&mut self, (diagnosis, partial): &(Diagnosis, bool)) -> bool {
-        let causes = self.incident.own_causes(diagnosis);
-        let Some(lead) = causes.first() else { return false };
-        let has_changed =
-            self.incident.causes.first().is_some_and(|known| !is_same_cause(known, lead));
-        self.upstream = causes.iter().flat_map(|cause| cause.extent.upstream.clone()).collect();
-        self.texts = Some(self.incident.describe(Diagnosis { causes, ..diagnosis.clone() }));
-        self.incident.partial = *partial;
-        has_changed
+    /// A diagnosis that misses the incident changes nothing.
+    fn describe(&mut self, (diagnosis, partial): &(Diagnosis, bool), has_names: bool) {
+        let mut diagnosis = diagnosis.clone();
+        diagnosis.overview.compared_days_ago = creep::compared_days_ago(&self.incident);
+        diagnosis.causes = self.incident.describe_faults(&diagnosis, has_names);
+        if !diagnosis.causes.is_empty() {
+            let causes = diagnosis.causes.iter();
+            self.upstream.extend(causes.map(|of| (of.service.clone(), of.extent.upstream.clone())));
+            self.texts = Some(self.incident.describe(diagnosis));
+            self.incident.partial = *partial;
+        }
     }
+}
+
+/// What is stored for a tenant.
+#[derive(Debug)]
+pub struct WatchedRecords<'a> {
+    pub incidents: &'a [Incident],
+    /// The watcher changes it. After an error, it must not be stored.
+    pub routines: &'a mut RoutineLog,
+    pub policy: TriagePolicy<'a>,
 }
 
 #[derive(Debug)]
 pub struct TenantWatcher {
     sums: RecentSums,
-    baselines: BTreeMap<IncidentId, FrozenBaseline>,
+    /// By incident and first minute.
+    baselines: BTreeMap<(IncidentId, Minute), FrozenBaseline>,
     /// When each open incident was last diagnosed again, whatever the result.
     refreshed_at: BTreeMap<IncidentId, Minute>,
+    /// By incident and position of the fault.
+    traffic_reviews: BTreeMap<(IncidentId, usize), TrafficReview>,
     dismissed: Vec<DismissedFault>,
     live: LiveTraffic,
+    /// When the tenant was last compared with earlier days.
+    compared_at: Minute,
+    judged_until: Minute,
 }
 
 /// The judgement of one minute, or of a stride of history.
@@ -73,6 +100,8 @@ struct WatchStep<'a, S> {
     watcher: &'a mut TenantWatcher,
     source: &'a S,
     incidents: &'a mut Vec<IncidentUpdate>,
+    routines: &'a mut RoutineLog,
+    policy: TriagePolicy<'a>,
     minutes: Range<Minute>,
     /// Whether these are the latest minutes.
     is_live: bool,
@@ -85,20 +114,24 @@ impl TenantWatcher {
             sums: RecentSums::new(spans_per_minute <= NAMED_SPANS_PER_MINUTE_MAX, bytes_max),
             baselines: BTreeMap::new(),
             refreshed_at: BTreeMap::new(),
+            traffic_reviews: BTreeMap::new(),
             dismissed: Vec::new(),
             live: LiveTraffic::default(),
+            compared_at: 0,
+            judged_until: 0,
         }
     }
 
     /// Judges `minutes`, which reach up to the present, and returns the incidents that differ from
-    /// the `stored` ones. Judging a minute again changes nothing, unless it has got more spans.
+    /// the stored ones. They still need their [triage](Incident::triage). Judging a minute again
+    /// changes nothing, unless it has got more spans.
     ///
     /// # Errors
     /// Those of the source.
     pub async fn judge<S: WatchSource>(
         &mut self,
         source: &S,
-        stored: &[Incident],
+        WatchedRecords { incidents: stored, routines, policy }: WatchedRecords<'_>,
         minutes: Range<Minute>,
     ) -> Result<Vec<IncidentUpdate>, S::Error> {
         let known = stored;
@@ -110,6 +143,9 @@ impl TenantWatcher {
         let mut incidents = Vec::from_iter(known.iter().map(unchanged));
         self.dismissed.retain(|dismissed| dismissed.still_holds(&minutes));
         self.baselines.retain(|_, baseline| baseline.minutes.end <= minutes.start);
+        if minutes.start < self.judged_until {
+            traffic::retract_late_traffic(source, &mut incidents, minutes.start).await;
+        }
         for start in minutes.clone().step_by(STRIDE_MINUTES as usize) {
             let end = minutes.end.min(start + STRIDE_MINUTES);
             self.sums.advance(source, start..end).await?;
@@ -118,24 +154,26 @@ impl TenantWatcher {
                 watcher: self,
                 source,
                 incidents: &mut incidents,
+                routines,
+                policy,
                 minutes: start..end,
                 is_live,
             };
             step.follow_incidents().await?;
-            step.look_for_faults().await?;
             if is_live {
                 step.look_for_silence(minutes.clone()).await?;
             }
+            Box::pin(step.look_for_faults()).await?;
         }
+        self.judged_until = minutes.end;
         let mut open = BTreeSet::new();
         for IncidentUpdate { incident, .. } in &mut incidents {
-            // The faults of an incident mostly hit the same requests.
-            let hit = incident.faults.iter().map(|fault| fault.requests_hit);
-            incident.requests_hit = hit.fold(incident.requests_hit, u64::max);
+            incident.sum_up_faults();
             incident.is_historical &= incident.bad_until() + HISTORICAL_MINUTES <= minutes.end;
             open.extend(incident.is_open().then_some(incident.id));
         }
-        self.baselines.retain(|id, _| open.contains(id));
+        self.baselines.retain(|(id, _), _| open.contains(id));
+        self.traffic_reviews.retain(|(id, _), _| open.contains(id));
         self.refreshed_at.retain(|id, _| open.contains(id));
         incidents.retain(|update| !stored.contains(&update.incident));
         Ok(incidents)
@@ -143,7 +181,7 @@ impl TenantWatcher {
 
     /// Whether spans have been arriving, so that minutes without any have to be judged as well.
     pub fn expects_spans(&self) -> bool {
-        !self.live.is_empty()
+        self.live.expects_spans()
     }
 
     /// Approximate size in memory.
@@ -154,14 +192,31 @@ impl TenantWatcher {
 
     /// Frees its memory. The next judgement reads all sums again.
     pub fn forget_sums(&mut self) {
-        self.sums.take();
+        self.sums.incomplete = self.sums.take().incomplete;
         self.baselines.clear();
     }
 }
 
-impl<S> WatchStep<'_, S> {
-    fn has_room(&self) -> bool {
-        self.incidents.iter().filter(|of| of.incident.is_open()).count() < OPEN_INCIDENTS_MAX
+impl<S: WatchSource> WatchStep<'_, S> {
+    fn faults(&self) -> impl Iterator<Item = &TrackedFault> + Clone {
+        self.incidents.iter().flat_map(|update| &update.incident.faults)
+    }
+
+    /// How a new fault would probably be triaged: `None` if it would be muted.
+    fn expected_severity(&self, fault: &TrackedFault, is_harmful: bool) -> Option<AlertSeverity> {
+        let may_page = is_harmful && self.policy.may_page(&fault.environment);
+        let severity = if may_page { AlertSeverity::Page } else { AlertSeverity::Ticket };
+        self.policy.find_mute(None, fault, self.source.now()).is_none().then_some(severity)
+    }
+
+    fn may_open_incident(&self, severity: Option<AlertSeverity>) -> bool {
+        let [muted, ticket, page] = OPEN_INCIDENTS_MAX;
+        let open = self.incidents.iter().filter(|of| of.incident.is_open()).count();
+        open < match severity {
+            None => muted,
+            Some(AlertSeverity::Ticket) => ticket,
+            Some(AlertSeverity::Page) => page,
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use clew_api::mutes::MuteRequest;
 use clew_catalog::SetMute;
-use clew_incident::{Incident, IncidentId, MuteError, MuteRule};
+use clew_incident::{Incident, MuteError, MuteRule};
 use clew_model::{ErrorKind, TenantId, UnixNanos};
 use clew_proto::metastore::v1::IncidentsRequest;
 use clew_runtime::ServiceError;
@@ -133,26 +133,16 @@ impl Ruler {
 
     async fn triage_open_incidents(&self, tenant: &TenantId) -> Result<(), ServiceError> {
         let snapshot = self.incident_snapshot(tenant, None).await?;
-        for mut incident in snapshot.incidents.into_iter().filter(Incident::is_open) {
-            self.find_error_groups(tenant, &mut incident, &snapshot.mutes).await;
-            self.triage_stored(tenant, incident.id, &incident.error_groups, &snapshot.mutes)
-                .await?;
+        for mut read in snapshot.incidents.into_iter().filter(Incident::is_open) {
+            self.find_error_groups(tenant, &mut read, &snapshot.mutes).await;
+            let apply = |stored: &mut Incident| {
+                for (fault, read) in stored.faults.iter_mut().zip(&read.faults) {
+                    fault.error_groups.clone_from(&read.error_groups);
+                }
+                stored.triage(self.triage_policy(&snapshot.mutes), self.deps.clock.now_unix());
+            };
+            self.update_incident(tenant, read.id, apply).await?;
         }
         Ok(())
-    }
-
-    /// Applies the rules to a stored incident that has these error groups.
-    pub(crate) async fn triage_stored(
-        &self,
-        tenant: &TenantId,
-        id: IncidentId,
-        error_groups: &[String],
-        mutes: &[MuteRule],
-    ) -> Result<(), ServiceError> {
-        let apply = |stored: &mut Incident| {
-            stored.error_groups = error_groups.to_vec();
-            self.triage(stored, stored.sequence(), mutes);
-        };
-        self.update_incident(tenant, id, apply).await.map(drop)
     }
 }

@@ -1,4 +1,5 @@
 //! W1: a fault is one incident, also if the querier that watches crashes.
+//! W2: a fault pages although another in its incident is muted.
 //! B1: while the bucket hangs, recent sums are answered, and a fault opens an incident.
 
 use std::ops::Range;
@@ -16,6 +17,10 @@ const TENANT: usize = 21;
 /// The tenant whose fault comes while the bucket hangs.
 const OUTAGE_TENANT: usize = 22;
 
+/// The tenant whose services fail together. The first of them is muted.
+const MUTED_TENANT: usize = 61;
+const NEIGHBOURS: [&str; 3] = ["importer", "checkout", "search"];
+
 const REQUESTS_PER_MINUTE: u64 = 12;
 
 /// Enough for a lease to expire, for the next minute to be due, and for it to be judged.
@@ -32,8 +37,8 @@ pub(crate) const fn has_incident(seed: u64) -> bool {
 impl ClientActors {
     pub(crate) async fn check_incident(&self, cluster: &SimCluster) {
         let now = cluster.clock.now_unix().as_seconds() / 60;
-        self.send_requests(cluster, TENANT, now - 25..now - 10, false).await;
-        self.send_requests(cluster, TENANT, now - 10..now - 5, true).await;
+        self.send_requests(cluster, (TENANT, "payments"), now - 25..now - 10, false).await;
+        self.send_requests(cluster, (TENANT, "payments"), now - 10..now - 5, true).await;
         cluster.clock.sleep(JUDGED).await;
         let open = self.list_incidents(TENANT).await;
         let [(id, false)] = &open[..] else {
@@ -53,8 +58,8 @@ impl ClientActors {
         };
         cluster.crash(watching).await;
         cluster.start(watching);
-        self.send_requests(cluster, TENANT, now - 5..now - 4, true).await;
-        self.send_requests(cluster, TENANT, now - 4..now + 2, false).await;
+        self.send_requests(cluster, (TENANT, "payments"), now - 5..now - 4, true).await;
+        self.send_requests(cluster, (TENANT, "payments"), now - 4..now + 2, false).await;
         cluster.clock.sleep(JUDGED).await;
         let ended = self.list_incidents(TENANT).await;
         if ended != [(id.clone(), true)] {
@@ -62,13 +67,35 @@ impl ClientActors {
         }
     }
 
+    pub(crate) async fn check_muted_neighbour(&self, cluster: &SimCluster) {
+        let now = cluster.clock.now_unix().as_seconds() / 60;
+        let rule = json!({"filter": {"service": NEIGHBOURS[0]}, "duration": "1h"});
+        let (querier, body) = (self.pick(&self.queriers), rule.to_string().into());
+        self.client.post_json(querier, "/api/mutes", MUTED_TENANT, body, RESPONSE_TIMEOUT).await;
+        for service in NEIGHBOURS {
+            self.send_requests(cluster, (MUTED_TENANT, service), now - 25..now - 8, false).await;
+            self.send_requests(cluster, (MUTED_TENANT, service), now - 8..now + 2, true).await;
+        }
+        cluster.clock.sleep(JUDGED).await;
+        let listed = self.read_json(MUTED_TENANT, "/api/incidents").await.unwrap_or_default();
+        let incidents = listed["incidents"].as_array().into_iter().flatten();
+        let faults = incidents.flat_map(|incident| incident["faults"].as_array()).flatten();
+        let paging = faults.filter(|fault| fault["severity"] == "page" && fault["mute"].is_null());
+        let mut paging =
+            Vec::from_iter(paging.map(|fault| fault["service"].as_str().unwrap_or_default()));
+        paging.sort_unstable();
+        if paging != NEIGHBOURS[1..] {
+            self.journal.violation("W2", format_args!("the services that page are {paging:?}"));
+        }
+    }
+
     pub(crate) async fn check_bucket_outage(&self, cluster: &SimCluster) {
         let now = cluster.clock.now_unix().as_seconds() / 60;
-        self.send_requests(cluster, OUTAGE_TENANT, now - 25..now - 3, false).await;
+        self.send_requests(cluster, (OUTAGE_TENANT, "payments"), now - 25..now - 3, false).await;
         cluster.clock.sleep(JUDGED).await;
         let hangs = StorageFaultRates { stalls: 1_000, stall: HANG, ..StorageFaultRates::NONE };
         cluster.env.store.set_fault_rates(hangs);
-        self.send_requests(cluster, OUTAGE_TENANT, now - 3..now + 2, true).await;
+        self.send_requests(cluster, (OUTAGE_TENANT, "payments"), now - 3..now + 2, true).await;
         let path = format!("/api/errors?start={}&end={}", now * 60, (now + 2) * 60);
         let querier = self.pick(&self.queriers);
         let errors = self.client.get(querier, &path, OUTAGE_TENANT, RESPONSE_TIMEOUT).await;
@@ -87,7 +114,7 @@ impl ClientActors {
     async fn send_requests(
         &self,
         cluster: &SimCluster,
-        tenant: usize,
+        (tenant, service): (usize, &str),
         minutes: Range<u64>,
         fail: bool,
     ) {
@@ -97,7 +124,7 @@ impl ClientActors {
                 "id": "1",
                 "kind": "SERVER",
                 "name": "pay",
-                "localEndpoint": {"serviceName": "payments"},
+                "localEndpoint": {"serviceName": service},
                 "timestamp": number * 60_000_000 / REQUESTS_PER_MINUTE + 1,
                 "duration": 5_000,
                 "tags": if fail { json!({"error": "declined"}) } else { json!({}) },

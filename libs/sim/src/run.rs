@@ -390,6 +390,7 @@ impl Simulation {
         }
         if has_incident(options.seed) {
             Box::pin(self.actors.check_incident(&self.cluster)).await;
+            Box::pin(self.actors.check_muted_neighbour(&self.cluster)).await;
             Box::pin(self.actors.check_bucket_outage(&self.cluster)).await;
         }
     }

@@ -126,7 +126,14 @@ fn resolve(
     let quantile = quantile.unwrap_or(DEFAULT_QUANTILE);
     let scope = resolve_scope(&scope)?;
     Ok(DiagnoseRequest {
-        query: DiagnosisQuery { window, baseline, about, quantile, service, scope },
+        query: DiagnosisQuery {
+            baseline,
+            about,
+            quantile,
+            service,
+            scope,
+            ..DiagnosisQuery::new(window)
+        },
         filter,
     })
 }

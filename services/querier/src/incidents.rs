@@ -11,11 +11,14 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use clew_access::{Credential, OPERATE, READ, Route};
-use clew_api::incidents::{INCIDENTS_LIMIT, IncidentReport, IncidentsQuery, IncidentsResponse};
+use clew_api::incidents::{
+    INCIDENTS_LIMIT, IncidentReport, IncidentsQuery, IncidentsResponse, RoutineReport,
+};
 use clew_api::params::{ParamError, TimeBounds, parse_bool, require_length};
 use clew_api::{ApiQuery as _, parse_variant};
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_incident::{Incident, IncidentId};
+use clew_model::time::parse_timestamp;
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute, ServiceScope};
 use futures::future::join_all;
@@ -89,8 +92,16 @@ impl QueryHandler for IncidentsQuery {
         }
         let limit = self.limit.unwrap_or(INCIDENTS_LIMIT.default).min(INCIDENTS_LIMIT.max);
         let (mut found, mut total, mut muted) = (Vec::new(), 0, 0);
+        let mut routines = Vec::new();
         for tenant in tenants {
-            let mut incidents = api.ruler.incidents(tenant).await?;
+            let (mut incidents, log) = api.ruler.incidents_and_routines(tenant).await?;
+            let selected = log
+                .reports()
+                .into_iter()
+                .filter(|of| is_routine_selected(of, &self, &scope, bounds));
+            let name = api.config.multitenancy_enabled.then(|| tenant.to_string());
+            routines
+                .extend(selected.map(|routine| RoutineReport { tenant: name.clone(), ..routine }));
             incidents.retain(|incident| {
                 overlaps(incident, bounds) && is_selected(incident, &self, &scope)
             });
@@ -110,8 +121,16 @@ impl QueryHandler for IncidentsQuery {
         for (tenant, incident) in others {
             incidents.push(build_report(api, tenant, incident, Some(TEXTS_OMITTED_NOTE)));
         }
-        let value =
-            IncidentsResponse { incidents, total, muted, warning: watch_warning(api).await };
+        // All are whole minutes in UTC, so they sort as texts.
+        routines.sort_by(|a, b| b.onset.cmp(&a.onset));
+        routines.truncate(limit);
+        let value = IncidentsResponse {
+            incidents,
+            total,
+            muted,
+            routines,
+            warning: watch_warning(api).await,
+        };
         Ok(PartialResult { value, missing: MissingSources::default() })
     }
 }
@@ -119,9 +138,10 @@ impl QueryHandler for IncidentsQuery {
 /// Open incidents count by their harm to users, and the others by their end.
 fn by_urgency(a: &Incident, b: &Incident) -> Ordering {
     let key = |of: &Incident| {
-        let is_felt = of.harm.per_endpoint_request > 0.0;
+        let harm = of.lead_fault().map_or(of.harm, |lead| lead.harm);
+        let is_felt = harm.per_endpoint_request > 0.0;
         // Positive floats are ordered like their bits.
-        let urgency = (of.mute.is_none(), of.severity, is_felt, of.harm.per_minute.to_bits());
+        let urgency = (of.mute.is_none(), of.severity, is_felt, harm.per_minute.to_bits());
         (of.is_open().then_some(urgency), of.end, of.onset)
     };
     key(a).cmp(&key(b))
@@ -133,10 +153,25 @@ fn overlaps(incident: &Incident, TimeBounds { start, end }: TimeBounds) -> bool 
         && start.zip(incident.end).is_none_or(|(start, ended)| start < time(ended))
 }
 
+fn is_routine_selected(
+    routine: &RoutineReport,
+    query: &IncidentsQuery,
+    scope: &ServiceScope,
+    bounds: TimeBounds,
+) -> bool {
+    let onset = parse_timestamp(&routine.onset).unwrap_or_default();
+    bounds.end.is_none_or(|end| onset < end)
+        && bounds.start.is_none_or(|start| routine.ongoing || start <= onset)
+        && query.service.as_ref().is_none_or(|name| *name == routine.service)
+        && scope.environment.as_deref().is_none_or(|name| name == routine.environment)
+        && scope.namespace.as_deref().is_none_or(|name| [name, ""].contains(&&*routine.namespace))
+}
+
 fn is_selected(incident: &Incident, query: &IncidentsQuery, scope: &ServiceScope) -> bool {
-    let Incident { causes, endpoints, slos, .. } = incident;
+    let Incident { causes, endpoints, slos, faults, .. } = incident;
     let involves = |name: &String| {
         causes.iter().any(|cause| cause.service == *name || cause.caller == *name)
+            || faults.iter().any(|fault| fault.description.service == *name)
             || endpoints.iter().any(|endpoint| endpoint.service == *name)
     };
     let spends =
@@ -149,7 +184,9 @@ fn is_selected(incident: &Incident, query: &IncidentsQuery, scope: &ServiceScope
     query.state.is_none_or(|state| state == state_of(incident))
         && query.service.as_ref().is_none_or(involves)
         && query.slo.as_ref().is_none_or(spends)
-        && query.owner.as_deref().is_none_or(|wanted| is_owner(wanted, &incident.owner))
+        && query.owner.as_deref().is_none_or(|wanted| {
+            faults.iter().any(|fault| is_owner(wanted, fault.owner.as_deref().unwrap_or_default()))
+        })
         && query.severity.is_none_or(|severity| severity == incident.severity)
         && query.muted.is_none_or(|muted| muted == incident.mute.is_some())
         && scope
@@ -201,7 +238,7 @@ pub(crate) async fn report_with_texts(
 ) -> IncidentReport {
     let read = Box::pin(api.ruler.with_texts(tenant, stored.clone()));
     match api.deps.clock.timeout(TEXTS_TIMEOUT, read).await {
-        Some(incident) if incident.causes != stored.causes || incident.is_silence() => {
+        Some(incident) if incident.causes != stored.causes || incident.causes.is_empty() => {
             build_report(api, tenant, incident, None)
         }
         _ => build_report(api, tenant, stored, Some(TEXTS_GONE_NOTE)),

@@ -128,10 +128,7 @@ async fn find_rules(
     rules.retain(|rule| rule.is_active(now) && rule.filter.incident.is_none());
     if rules.iter().any(|rule| rule.tolerated_harm.is_some()) {
         let incidents = api.ruler.incidents(tenant).await?;
-        rules.retain(|rule| {
-            let mut worse = incidents.iter().filter(|of| of.is_open() && rule.is_exceeded_by(of));
-            !worse.any(|incident| incident.subjects().iter().any(|of| rule.matches(of)))
-        });
+        rules.retain(|rule| !incidents.iter().any(|incident| rule.is_exceeded_in(incident)));
     }
     let identity = |ErrorGroupSummary { service, scope, .. }: &ErrorGroupSummary| {
         ServiceIdentity::new(&**service, &*scope.namespace, &*scope.environment)

@@ -48,7 +48,8 @@ async fn list(args: IncidentsArgs) -> Result<String, QueryCommandError> {
     fetch_report(&args.api, args.json, &query, format_list).await
 }
 
-fn format_list(IncidentsResponse { incidents, total, warning, .. }: &IncidentsResponse) -> String {
+fn format_list(response: &IncidentsResponse) -> String {
+    let IncidentsResponse { incidents, total, routines, warning, .. } = response;
     let header = [
         "ID",
         "STATE",
@@ -82,7 +83,15 @@ fn format_list(IncidentsResponse { incidents, total, warning, .. }: &IncidentsRe
     let shown = incidents.len();
     let more =
         (shown < *total).then(|| format!("{shown} of {total} incidents; --limit shows more."));
-    more.iter().chain(warning).fold(table, |text, note| text + "\n" + &escape(note) + "\n")
+    let text =
+        more.iter().chain(warning).fold(table, |text, note| text + "\n" + &escape(note) + "\n");
+    let rows = Vec::from_iter(
+        routines.iter().map(|of| [&of.onset, &of.headline, &of.reason].map(|cell| escape(cell))),
+    );
+    match rows.is_empty() {
+        true => text,
+        false => text + "\n" + &format_table(["LAST ONSET", "ROUTINE", "REASON"], &rows),
+    }
 }
 
 fn format_incident(incident: &IncidentReport, api: &ApiArgs) -> String {
@@ -101,6 +110,8 @@ fn format_incident(incident: &IncidentReport, api: &ApiArgs) -> String {
         ("hit", format!("about {} requests", incident.requests_hit)),
     ];
     rows.extend(endpoints.iter().map(|endpoint| ("", endpoint.to_string())));
+    let faults = incident.faults.iter().filter(|_| incident.faults.len() > 1);
+    rows.extend(faults.map(|fault| ("fault", fault.to_string())));
     let mut lines = format_result(&incident.headline, verdict, causes);
     lines.extend([String::new(), format!("Incident {id}")]);
     lines.extend(format_rows(rows));

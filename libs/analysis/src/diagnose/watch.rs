@@ -3,12 +3,8 @@
 use std::ops::Range;
 
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_diagnose::{
-    DiagnosisQuery, LagHistory, QueueEdge, TimeSegment, VisitsByMinute, count_visits,
-};
-use clew_rollup::{
-    FamilySet, Minute, Rollup, RollupSelection, SeriesFamily, ServiceScope, ServiceSet,
-};
+use clew_diagnose::{DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup, TimeSegment};
+use clew_rollup::{Minute, Rollup, RollupSelection, ServiceScope, ServiceSet};
 use clew_runtime::ServiceError;
 use futures::FutureExt;
 
@@ -34,36 +30,22 @@ pub async fn read_sums(
         rollup.remove_call_histograms();
         rollup
     };
-    let value = subtract_from_sums(reader, reader.compute(reduce).await?).boxed().await?;
+    let value = subtract_from_sums(reader, reader.compute(reduce).await?, 1).boxed().await?;
     Ok(PartialResult { value, missing })
 }
 
-/// The visits in an environment. Those of a step, or of an hour whose spans have expired, are spread
-/// evenly over its minutes.
-pub async fn read_visits(
+/// Sums of earlier hours or days. Where spans have expired, the steps are whole hours.
+pub async fn read_history(
     reader: TenantReader<'_>,
-    environment: &str,
-    minutes: Range<Minute>,
-    step: u32,
-) -> Result<PartialResult<VisitsByMinute>, ServiceError> {
-    let stored = reader.stored_range(&minutes).await?;
-    let segment = TimeSegment { step: step.max(stored.resolution()), minutes: stored.minutes };
-    let selection = RollupSelection {
-        minutes: segment.minutes.clone(),
-        step: segment.step,
-        names: false,
-        histograms: FamilySet::NONE,
-        ..select(&[SeriesFamily::OwnTimes], ServiceSet::All)
-    };
-    let scope = ServiceScope { environment: Some(environment.into()), namespace: None };
-    let PartialResult { value, missing } = reader.rollups(&selection.in_scope(&scope)).await?;
-    let mut counts = reader.compute(move || count_visits(&value.rollup)).await?;
-    let spread = |(minute, count): (Minute, f64)| {
-        let step = segment.step_at(minute);
-        step.clone().map(move |minute| (minute, count / step.len() as f64))
-    };
-    let value = counts.remove(environment).into_iter().flatten().flat_map(spread).collect();
-    Ok(PartialResult { value, missing })
+    selection: RollupSelection,
+) -> Result<PartialResult<SegmentRollup>, ServiceError> {
+    let stored = reader.stored_range(&selection.minutes).await?;
+    let step = selection.step.max(stored.resolution());
+    let segment = TimeSegment { step, minutes: stored.minutes };
+    let selection = RollupSelection { minutes: segment.minutes.clone(), step, ..selection };
+    let PartialResult { value, missing } = reader.rollups(&selection).await?;
+    let rollup = subtract_from_sums(reader, value.rollup, step).boxed().await?;
+    Ok(PartialResult { value: SegmentRollup { segment, rollup }, missing })
 }
 
 /// Samples the lags of those linked queues that have a late message in the `recent` minutes.

@@ -111,6 +111,27 @@ impl<'a> DropComparison<'a> {
         }
     }
 
+    /// Whether the services that it mainly calls are as busy as ever, although nobody else is seen to
+    /// call them more.
+    fn keeps_callees_busy(&self) -> bool {
+        let DropComparison { table, service, .. } = *self;
+        let calls = table.services[service].calls.iter();
+        let callees = calls.filter(|(to, of)| table.is_traced(**to) && !of.is_messaging);
+        let mut verdicts = callees.filter_map(|(&callee, calls)| {
+            let ((usual, now), (usual_visits, visits)) =
+                (self.counts(&calls.answered), self.visits(callee));
+            let callers = table.services[callee].callers.iter().filter(|at| table.is_traced(**at));
+            let edges = callers.filter_map(|at| table.calls(FaultSite::calls(*at, callee)));
+            let (usual_calls, all_calls) = self.counts(edges.flat_map(|of| &of.answered));
+            let missing = usual - now;
+            (missing >= MAJOR_SHARE * usual_visits && missing > 0.0).then_some(
+                usual_visits - visits < MAJOR_SHARE * missing
+                    && usual_calls - all_calls > REMAINING_MAX * missing,
+            )
+        });
+        verdicts.next().is_some_and(|first| first && verdicts.all(|is_busy| is_busy))
+    }
+
     /// The number of visits that are missing because whole requests are.
     fn missing_requests(&self) -> f64 {
         let classes = self.table.cells_by_class(FaultSite::visits(self.service)).into_iter();
@@ -176,6 +197,7 @@ pub(super) fn locate(
         () if table.services[service].callers.iter().any(|at| table.is_traced(*at)) => {
             TrafficLoss::NotCalled
         }
+        () if comparison.keeps_callees_busy() => TrafficLoss::SpansMissing,
         () => TrafficLoss::Unexplained,
     };
     if queue.is_some() {

@@ -12,7 +12,8 @@ use crate::diagnosis::{
 use crate::stats::{FaultPeriod, largest, ratio, to_count};
 use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepStats, durations};
 use crate::thresholds::{
-    CLEAR_GROWTH, HALF_FAILURE_MS, INDIRECT_HARM, NEGLIGIBLE_SHARE, TRACES_MIN, VISIBLE_GROWTH,
+    CLEAR_GROWTH, DRASTIC_TRACES_MIN, HALF_FAILURE_MS, INDIRECT_HARM, NEGLIGIBLE_SHARE, TRACES_MIN,
+    VISIBLE_GROWTH,
 };
 
 /// Maximum number of values in a series.
@@ -235,6 +236,8 @@ pub(super) fn affected_endpoints(
 /// The harm for each request to the entry endpoint that suffers most.
 pub(super) fn endpoint_harm(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> f64 {
     let harm_of = |amount: f64| match cause.kind {
+        // Beside failures that callers tolerate, an endpoint may have one or two of its own.
+        CauseKind::Error if amount < DRASTIC_TRACES_MIN => 0.0,
         CauseKind::Error => amount,
         _ => amount / (cause.delay_ms() + HALF_FAILURE_MS),
     };

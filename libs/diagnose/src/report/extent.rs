@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use clew_rollup::OVERFLOW_NAME;
+
 use super::affected::{affected_endpoints, endpoint_harm};
 use crate::detect::CauseCandidate;
 use crate::diagnosis::{CauseExtent, CauseKind, CauseUnit, HarmLevel};
 use crate::stats::{median, ratio};
-use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
-use crate::thresholds::MINOR_SHARE;
+use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, added_failures};
+use crate::thresholds::{CLEAR_GROWTH, MINOR_SHARE, NOTICEABLE_MS, TRACES_MIN};
 
 /// The median of so many steps is the present state of a fault. One outlier does not move it.
 const LATEST_STEPS: usize = 3;
@@ -37,7 +39,26 @@ pub(super) fn measure_extent(table: &DiagnosisTable<'_>, cause: &CauseCandidate)
         request_share: ratio(requests, all.count).min(1.0),
         endpoints: affected_endpoints(table, cause),
         upstream: upstream(table, cause.culprit),
+        has_endpoints: table.cells(cause.site).any(|cell| cell.class.is_some()),
+        operations: affected_operations(table, cause),
     }
+}
+
+fn affected_operations(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> Vec<Arc<str>> {
+    let is_affected = |totals @ [before, now]: [SeriesTotals; 2]| match cause.unit {
+        CauseUnit::Rate => {
+            added_failures(totals) >= TRACES_MIN * now.mean_weight()
+                && now.failures().rate() >= CLEAR_GROWTH * before.failures().rate()
+        }
+        CauseUnit::Ms => {
+            before.samples.min(now.samples) >= TRACES_MIN
+                && now.mean_ms() >= CLEAR_GROWTH * before.mean_ms() + NOTICEABLE_MS
+        }
+        _ => false,
+    };
+    let named = table.operations(cause.site).filter(|(name, _)| ***name != *OVERFLOW_NAME);
+    let affected = named.filter(|(_, cells)| is_affected(cause.period.totals(*cells)));
+    affected.map(|(name, _)| Arc::clone(name)).collect()
 }
 
 fn upstream(table: &DiagnosisTable<'_>, culprit: usize) -> Vec<Arc<str>> {

@@ -39,7 +39,8 @@ fn detail_key(series: &RollupSeries) -> (SeriesFamily, Option<&ServiceIdentity>)
     (series.family(), services_of(series)[0])
 }
 
-pub(crate) fn is_background(class: &RequestClass) -> bool {
+/// Whether these requests are health checks or polling.
+pub fn is_background(class: &RequestClass) -> bool {
     class.kind.is_background()
         || (class.kind == RequestKind::Unclassified && is_health_check(&class.operation))
 }

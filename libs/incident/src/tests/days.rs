@@ -20,7 +20,7 @@ fn watch(
     let minutes = START..START + scenario.window.end;
     let mut watched = WatchedSystem::new(0, &[]);
     let by_minute = minutes.map(|minute| (minute, all.subset(&(minute..minute + 1), |_| true)));
-    watched.system.recorded = Some(by_minute.collect());
+    watched.system.record(by_minute.collect());
     watched.run_until(scenario.window.end);
     watched
 }

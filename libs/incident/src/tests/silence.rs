@@ -1,5 +1,7 @@
 //! All traffic stops.
 
+use clew_api::incidents::FaultState;
+
 use super::system::FaultEffect::Unheard;
 use super::*;
 
@@ -11,20 +13,83 @@ fn environments_that_fall_silent_together_are_one_incident() {
     assert_eq!(incident.headline(), "all traffic stopped in 2 environments");
     assert!(incident.verdict.contains("collectors") && !incident.is_historical);
     // The next watcher ends it.
-    watched.run_until(100).watcher = TenantWatcher::new(0, usize::MAX);
+    watched.run_until(100).fail_over();
     assert_eq!(watched.run_until(250).summary(), ["silence 10..200", "silence 220..230"]);
-    assert_eq!(watched.events(), [(Opened, 13), (Ended, 205)]);
+    // Staging is a ticket.
+    assert_eq!(watched.events(), [(Opened, 13), (CauseChanged, 13), (Ended, 205)]);
     assert_eq!(Vec::from_iter(watched.incidents()[1].environments()), ["production"]);
 }
 
-#[test]
-fn a_night_like_the_last_and_a_usual_pause_open_nothing() {
-    let mut nightly =
-        WatchedSystem::new(4, &[(0..4, Gone, 30..500), (0..4, Gone, DAY + 10..DAY + 500)]);
-    nightly.system.now += DAY;
-    assert_eq!(nightly.run_until(DAY + 60).summary(), [""; 0]);
-    assert!(!nightly.watcher.expects_spans());
+/// A system that is silent in these minutes after each of some midnights, and is watched on the last day.
+fn with_nights(nights: &[Range<Minute>]) -> WatchedSystem {
+    let nights = nights
+        .iter()
+        .zip(0..)
+        .map(|(of, day)| (0..1, Gone, day * DAY + of.start..day * DAY + of.end));
+    let mut watched = WatchedSystem::new(1, &Vec::from_iter(nights));
+    watched.system.now += DAY * Minute::try_from(watched.system.faults.len() - 1).unwrap();
+    watched.system.visits = 30.0;
+    watched
+}
 
+#[test]
+fn one_precedent_excuses_no_outage() {
+    assert_eq!(with_nights(&[30..60, 10..100]).run_until(DAY + 20).page_minutes(), [DAY + 13]);
+}
+
+#[test]
+fn a_usual_night_is_routine_until_it_lasts_too_long() {
+    let mut watched = with_nights(&[30..200, 10..200, 20..900]);
+    assert_eq!(watched.run_until(2 * DAY + 60).summary(), [""; 0]);
+    let routine = watched.routines.reports().remove(0);
+    assert_eq!(
+        routine.reason,
+        "the same happened 2 times before, such as at about this time the day before"
+    );
+    assert!(routine.ongoing && !watched.watcher.expects_spans());
+    let pages = watched.fail_over().run_until(2 * DAY + 300).page_minutes();
+    assert!(
+        matches!(pages[..], [minute] if (201..=280).contains(&(minute - 2 * DAY))),
+        "{pages:?}"
+    );
+    assert!(watched.incidents()[0].verdict.starts_with("traffic has not resumed in production"));
+}
+
+#[test]
+fn an_environment_that_stays_off_hides_no_other() {
+    let mut watched =
+        WatchedSystem::new(2, &[9..900, 10..20, 50..60].map(|minutes| (0..2, Gone, minutes)));
+    watched.system.environments.push("preview");
+    watched.system.faults[0].environment = 1;
+    assert_eq!(watched.run_until(40).incidents()[0].headline(), "all traffic stopped in preview");
+    let pages = watched.run_until(70).pages(|alert| alert.environment == "production");
+    assert_eq!(Vec::from_iter(pages.iter().map(|of| of.0)), [13, 53]);
+}
+
+#[test]
+fn spans_that_arrive_late_correct_the_record() {
+    for services in [0..4, 1..2] {
+        let mut watched = WatchedSystem::new(4, &[(services, Gone, 10..20)]);
+        assert_eq!(watched.run_until(40).incidents()[0].faults[0].state, FaultState::Ended);
+        watched.system.faults.clear();
+        watched.system.sums.clear();
+        watched.judge(START + 10);
+        let incident = watched.incidents().remove(0);
+        assert_eq!((incident.faults[0].state, incident.requests_hit), (FaultState::Retracted, 0));
+        assert!(incident.headline().ends_with("arrived late") && incident.timeline.len() == 2);
+    }
+}
+
+#[test]
+fn spans_that_clew_refuses_are_no_drop() {
+    let mut watched = WatchedSystem::new(4, &[(1..2, Gone, 10..20)]);
+    watched.run_until(10).system.is_down = true;
+    watched.run_until(22).system.is_down = false;
+    assert_eq!(watched.run_until(50).summary(), [""; 0]);
+}
+
+#[test]
+fn the_pauses_between_jobs_open_nothing() {
     let pauses = Vec::from_iter((0..8).map(|at| (0..4, Gone, 30 * at + 20..30 * at + 30)));
     let mut with_jobs = WatchedSystem::new(4, &pauses);
     with_jobs.system.now += 120;

@@ -4,7 +4,6 @@
 #![allow(clippy::cast_possible_truncation, reason = "made-up numbers are small")]
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::f64::consts::TAU;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,12 +11,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use async_trait::async_trait;
 use clew_diagnose::{
     Diagnosis, DiagnosisInput, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup, TimeSegment,
-    VisitsByMinute, count_visits, diagnose,
+    diagnose,
 };
 use clew_model::UnixNanos;
 use clew_rollup::{
     CallSide, ConnectionType, Dimensions, Minute, OVERFLOW_NAME, RequestClass, RequestKind, Rollup,
-    RollupSeries, SeriesDetail, SeriesStats, ServiceIdentity, ServiceSet,
+    RollupSelection, RollupSeries, SeriesDetail, SeriesStats, ServiceIdentity, ServiceSet,
 };
 
 use crate::{IncidentId, WatchSource};
@@ -58,6 +57,8 @@ pub(super) enum FaultEffect {
     /// All of these services use the same one.
     SlowDatabase,
     Gone,
+    /// Only this share of the requests is left.
+    Thinned(f64),
     /// The spans of all environments are lost.
     Unheard,
 }
@@ -67,6 +68,8 @@ pub(super) struct InjectedFault {
     pub(super) services: Range<u32>,
     pub(super) effect: FaultEffect,
     pub(super) minutes: Range<Minute>,
+    /// By its position.
+    pub(super) environment: usize,
 }
 
 #[derive(Default)]
@@ -75,17 +78,20 @@ pub(super) struct SimulatedSystem {
     pub(super) services: u32,
     /// The mean number of visits to a service in a minute.
     pub(super) visits: f64,
-    /// Faults are in the first.
     pub(super) environments: Vec<&'static str>,
     pub(super) faults: Vec<InjectedFault>,
     pub(super) now: Minute,
     pub(super) sums: BTreeMap<Minute, Rollup>,
     /// Earlier minutes cannot be read, as in an outage of the bucket.
     pub(super) readable_from: Minute,
+    /// The first minute of which there is any history.
+    pub(super) first_minute: Minute,
     /// Whether Clew takes no spans.
     pub(super) is_down: bool,
     /// The sums of all minutes, if these were made elsewhere.
     pub(super) recorded: Option<BTreeMap<Minute, Rollup>>,
+    /// The same by hour, which is quicker to read.
+    recorded_hours: BTreeMap<u32, Rollup>,
     pub(super) minutes_read: AtomicUsize,
     pub(super) diagnoses: AtomicUsize,
     pub(super) ids: AtomicUsize,
@@ -101,6 +107,26 @@ struct ServiceStats {
 }
 
 impl SimulatedSystem {
+    pub(super) fn new(services: u32, faults: Vec<InjectedFault>, now: Minute) -> SimulatedSystem {
+        let (environments, first_minute) = (vec!["production"], now - 4 * 60);
+        SimulatedSystem {
+            services,
+            visits: 60.0,
+            environments,
+            faults,
+            now,
+            first_minute,
+            ..Default::default()
+        }
+    }
+
+    pub(super) fn record(&mut self, minutes: BTreeMap<Minute, Rollup>) {
+        for (minute, sums) in &minutes {
+            self.recorded_hours.entry(minute / 60).or_default().merge(sums.clone());
+        }
+        self.recorded = Some(minutes);
+    }
+
     /// Lets a minute pass.
     pub(super) fn tick(&mut self) {
         self.sums.insert(self.now, self.simulate(self.now, 1.0));
@@ -121,7 +147,7 @@ impl SimulatedSystem {
                 let faults = self.faults.iter().filter(|of| {
                     of.services.contains(&number)
                         && of.minutes.contains(&minute)
-                        && (*environment == self.environments[0]
+                        && (*environment == self.environments[of.environment]
                             || of.effect == FaultEffect::Unheard)
                 });
                 let effects = Vec::from_iter(faults.map(|fault| fault.effect));
@@ -146,6 +172,7 @@ impl SimulatedSystem {
     ) -> ServiceStats {
         let mut traits = TestRng::new([self.seed, number, 0]);
         let (popularity, usual_ms) = (traits.log_normal(1.0) / 1.65, 15.0 * traits.log_normal(0.8));
+        let popularity = if self.services == 1 { 1.0 } else { popularity };
         let failure_rate = 0.001 * traits.log_normal(1.2);
         let [restart, release] = [(); 2].map(|()| traits.uniform() * f64::from(DAY));
         let (release_factor, job_start) =
@@ -166,6 +193,12 @@ impl SimulatedSystem {
             if time >= of_day + part || effects.iter().any(is_lost) {
                 return stats;
             }
+            if effects
+                .iter()
+                .any(|of| matches!(of, FaultEffect::Thinned(left) if rng.uniform() > *left))
+            {
+                continue;
+            }
             let mut own = typical_ms
                 * rng.log_normal(0.6)
                 * if time > release { release_factor } else { 1.0 };
@@ -182,7 +215,7 @@ impl SimulatedSystem {
                     FaultEffect::SlowerByMs(ms) => own += ms,
                     FaultEffect::Failing(share) => failing += share,
                     FaultEffect::SlowDatabase => database += 200.0,
-                    FaultEffect::Gone | FaultEffect::Unheard => {}
+                    FaultEffect::Gone | FaultEffect::Unheard | FaultEffect::Thinned(_) => {}
                 }
             }
             let (network, fails) = (0.5 + rng.uniform(), rng.uniform() < failing);
@@ -289,7 +322,7 @@ impl ServiceStats {
 
 #[async_trait]
 impl WatchSource for SimulatedSystem {
-    type Error = Infallible;
+    type Error = ();
 
     fn now(&self) -> UnixNanos {
         UnixNanos::from_seconds(u64::from(self.now) * 60 + 15)
@@ -304,19 +337,29 @@ impl WatchSource for SimulatedSystem {
         minutes: Range<Minute>,
         services: &ServiceSet,
         _: bool,
-    ) -> Result<Rollup, Infallible> {
+    ) -> Result<(Rollup, bool), ()> {
         self.minutes_read.fetch_add(minutes.len(), Ordering::Relaxed);
-        Ok(self.read(&minutes, services))
+        Ok((self.read(&minutes, services), false))
     }
 
-    async fn visits(
-        &self,
-        environment: &str,
-        minutes: Range<Minute>,
-        _: u32,
-    ) -> Result<VisitsByMinute, Infallible> {
-        let mut visits = count_visits(&self.read(&minutes, &ServiceSet::All));
-        Ok(visits.remove(environment).unwrap_or_default())
+    async fn history(&self, selection: RollupSelection) -> Result<SegmentRollup, ()> {
+        let Range { start, end } = selection.minutes;
+        if start < self.readable_from {
+            return Err(());
+        }
+        let (minutes, mut rollup) =
+            (start.max(self.first_minute)..end.min(self.now), Rollup::default());
+        let selection = RollupSelection { minutes: minutes.clone(), ..selection };
+        if self.recorded.is_some() {
+            let hours = self.recorded_hours.range(start / 60..=end / 60);
+            hours.for_each(|(_, sums)| rollup.merge(sums.select(&selection)));
+        } else {
+            rollup = self.read(&minutes, &ServiceSet::All).select(&selection);
+        }
+        Ok(SegmentRollup {
+            segment: TimeSegment { minutes: start..end, step: selection.step },
+            rollup,
+        })
     }
 
     async fn accepts_spans(&self) -> bool {
@@ -328,11 +371,11 @@ impl WatchSource for SimulatedSystem {
         _: &DiagnosisQuery,
         _: &[QueueEdge],
         _: Range<Minute>,
-    ) -> Result<Vec<(QueueEdge, LagHistory)>, Infallible> {
+    ) -> Result<Vec<(QueueEdge, LagHistory)>, ()> {
         Ok(Vec::new())
     }
 
-    async fn diagnose(&self, query: DiagnosisQuery) -> Result<(Diagnosis, bool), Infallible> {
+    async fn diagnose(&self, query: DiagnosisQuery) -> Result<(Diagnosis, bool), ()> {
         self.diagnoses.fetch_add(1, Ordering::Relaxed);
         let baseline =
             query.baseline.clone().unwrap_or(query.window.start - 60..query.window.start);
@@ -352,7 +395,7 @@ impl WatchSource for SimulatedSystem {
         Ok((diagnosis, self.readable_from > 0))
     }
 
-    async fn compute<T, F>(&self, work: F) -> Result<T, Infallible>
+    async fn compute<T, F>(&self, work: F) -> Result<T, ()>
     where
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,

@@ -1,22 +1,15 @@
 //! Severities and mute rules, as incidents go on.
 
-use clew_api::incidents::AlertSeverity::{self, Page, Ticket};
+use clew_api::incidents::AlertSeverity::{self, Ticket};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::IncidentEventKind::{Muted, Unmuted, Worsened};
+use crate::IncidentEventKind::{Muted, Unmuted};
 
 impl WatchedSystem {
-    pub(super) fn triage(&self, incident: &mut Incident) {
-        let stored = self.records.get(&incident.id).and_then(|bytes| Incident::decode(bytes));
-        let (severity, now) = (incident.assess(|name| name != "staging"), self.system.now());
-        let mute = incident.find_mute(&self.mutes, now);
-        incident.triage(stored.map_or(0, |of| of.sequence()), severity, mute, now);
-    }
-
-    fn mute(&mut self, request: Value) -> &mut Self {
+    pub(super) fn mute(&mut self, request: Value) -> &mut Self {
         let (request, now) = (serde_json::from_value(request).unwrap(), self.system.now());
-        let mut rule = MuteRule::new("1".to_owned(), request, now).unwrap();
+        let mut rule = MuteRule::new(self.mutes.len().to_string(), request, now).unwrap();
         rule.tolerate(&self.incidents(), now);
         self.mutes.push(rule);
         self
@@ -24,7 +17,11 @@ impl WatchedSystem {
 
     /// The events of the first incident of which a new receiver would be told.
     fn told(&self) -> Vec<IncidentEventKind> {
-        self.incidents()[0].undelivered_events(0, |_| true).iter().map(|of| of.kind).collect()
+        self.incidents()[0]
+            .undelivered_notifications(0, |_| true)
+            .iter()
+            .map(|of| of.kind)
+            .collect()
     }
 }
 
@@ -46,8 +43,8 @@ fn an_outage_in_a_service_with_a_lasting_incident_is_news() {
     let faults = [(1..2, Failing(0.1), 2..200), (1..2, Failing(0.9), 100..200)];
     let mut watched = WatchedSystem::new(4, &faults);
     watched.system.visits = 300.0;
-    assert_eq!(watched.run_until(100).told(), [Opened]);
-    assert_eq!(watched.run_until(103).told(), [Opened, Worsened]);
+    assert!(matches!(watched.run_until(100).page_minutes()[..], [4..=8]));
+    assert!(matches!(watched.run_until(103).page_minutes()[..], [_, 101..=103]));
     assert!(watched.incidents()[0].diagnosed_until > START + 100);
 }
 
@@ -72,4 +69,58 @@ fn after_a_maintenance_only_a_fault_that_goes_on_is_news() {
     let mut watched = WatchedSystem::new(4, &[(1..2, Failing(0.5), 5..20)]);
     watched.mute(json!({"filter": {"service": "service-2"}, "duration": "1h"}));
     assert_eq!(watched.run_until(50).told(), [Opened, Ended]);
+}
+
+#[test]
+fn a_small_fault_only_pages_if_it_lasts() {
+    let pages = |effect, minutes| {
+        WatchedSystem::new(1, &[(0..1, effect, minutes)]).run_until(40).page_minutes()
+    };
+    assert_eq!(pages(Failing(0.5), 5..40), [7]);
+    assert!(matches!(pages(SLOW, 5..40)[..], [11..=16]));
+    assert_eq!([pages(SLOW, 5..10), pages(SlowerByMs(60.0), 5..40)], [[0; 0]; 2]);
+}
+
+#[test]
+fn a_page_ends_although_a_ticket_goes_on_and_the_next_one_is_news() {
+    let faults = [
+        (SlowerByMs(60.0), 2..200),
+        (SlowerByMs(3_000.0), 40..50),
+        (SlowerByMs(3_000.0), 120..130),
+    ];
+    let mut watched =
+        WatchedSystem::new(1, &faults.map(|(effect, minutes)| (0..1, effect, minutes)));
+    let incident = watched.run_until(110).incidents().remove(0);
+    let paged = incident.undelivered_notifications(0, |alert| alert.severity == Page);
+    assert_eq!(Vec::from_iter(paged.iter().map(|of| of.kind)), [Worsened, Ended]);
+    assert!(
+        incident.severity == Ticket && incident.headline().ends_with(" ms slower"),
+        "{}",
+        incident.headline()
+    );
+    assert!(matches!(watched.run_until(140).page_minutes()[..], [41..=44, 121..=124]));
+}
+
+#[test]
+fn a_harmless_change_becomes_the_new_normal() {
+    for effect in [SlowerByMs(60.0), Gone] {
+        let mut watched = WatchedSystem::new(4, &[(1..2, effect, 5..3 * DAY)]);
+        watched.run_until(15).system.now += DAY - 30;
+        assert!(watched.run_until(DAY).incidents()[0].is_open(), "{effect:?}");
+        let incidents = watched.run_until(DAY + 60).incidents();
+        assert!(incidents.len() == 1 && incidents[0].is_accepted(), "{effect:?}: {incidents:?}");
+    }
+}
+
+#[test]
+fn only_who_was_told_of_a_fault_is_told_of_its_end() {
+    let mut watched = WatchedSystem::new(4, &[(1..2, Failing(0.5), 2..20)]);
+    watched.run_until(10).mute(json!({"filter": {"service": "service-1"}, "duration": "1h"}));
+    let incident = watched.run_until(30).incidents().remove(0);
+    let told = |delivered| {
+        Vec::from_iter(
+            incident.undelivered_notifications(delivered, |_| true).iter().map(|of| of.kind),
+        )
+    };
+    assert_eq!((told(1), told(0)), (vec![Ended], vec![]));
 }

@@ -3,18 +3,27 @@
 
 use std::ops::Range;
 
-use clew_diagnose::{Cause, DiagnosisQuery};
+use clew_api::incidents::FaultState;
+use clew_diagnose::{DiagnosisQuery, Symptom};
 use clew_model::time::HOUR_MINUTES;
 use clew_rollup::Minute;
 
+use super::candidate::FaultCandidate;
 use super::{WatchStep, environment_query};
-use crate::incident::Incident;
+use crate::fault::TrackedFault;
+use crate::source::WatchSource;
 
 /// The window of the diagnosis that confirms a cause. By default, its baseline is the hour before.
 const DIAGNOSIS_MINUTES: u32 = 15;
 
 /// The length of a baseline between other faults.
 const BASELINE_MINUTES: Range<u32> = 8..45;
+
+/// An open fault without a bad minute for this long is probably over.
+const QUIET_MINUTES: u32 = 2;
+
+/// The time right before a longer fault is no baseline, because it may have crept up.
+const SKIPPED_MINUTES_MAX: usize = 180;
 
 /// The latest minutes before `end` that are long enough for a baseline, and have none of the `faults`.
 fn latest_gap(mut faults: Vec<Range<Minute>>, mut end: Minute) -> Range<Minute> {
@@ -30,31 +39,46 @@ fn latest_gap(mut faults: Vec<Range<Minute>>, mut end: Minute) -> Range<Minute> 
     end.saturating_sub(BASELINE_MINUTES.end)..end
 }
 
-impl<S> WatchStep<'_, S> {
-    /// `incident` is the one that the cause belongs to.
-    pub(super) fn confirming_query(
-        &self,
-        cause: &Cause,
-        incident: Option<&Incident>,
-    ) -> DiagnosisQuery {
+impl<S: WatchSource> WatchStep<'_, S> {
+    /// The query does not depend on the incident that a new fault may join.
+    pub(super) fn confirming_query(&self, candidate: &FaultCandidate) -> DiagnosisQuery {
+        let cause = &candidate.cause;
         let (onset, end) = (cause.minutes.start, self.minutes.end + u32::from(self.is_live));
         let query = |start, baseline| environment_query(&cause.environment, start..end, baseline);
-        if let Some(Incident { baseline, .. }) = incident {
+        if let Some(baseline) = &candidate.baseline {
+            let start = end.saturating_sub(HOUR_MINUTES).max(baseline.end);
+            return query(start, Some(baseline.clone()));
+        }
+        if let Some(TrackedFault { baseline, .. }) =
+            self.faults().find(|of| of.is_continued_by(cause))
+        {
             return query(onset.max(baseline.end), Some(baseline.clone()));
         }
         let start = end.saturating_sub(DIAGNOSIS_MINUTES);
-        let incidents = self.incidents.iter().map(|update| &update.incident);
-        let incidents =
-            incidents.filter(|of| of.environments().any(|of| *of == *cause.environment));
+        let faults = self.faults().filter(|fault| *fault.environment == *cause.environment);
         // What came before an accepted change is no longer normal.
-        let accepted = incidents.clone().filter(|of| of.is_accepted() && of.tracks(cause));
-        let since = accepted.map(|of| of.onset + 1);
+        let accepted =
+            faults.clone().filter(|of| of.state == FaultState::Accepted && of.is_same(cause));
+        let since = accepted.map(|of| of.minutes.start + 1);
         if let Some(since) = since.filter(|at| *at < onset && at + HOUR_MINUTES > start).max() {
             return query(onset, Some(since..onset));
         }
-        let faults = incidents.filter(|of| !of.is_accepted()).flat_map(|of| &of.faults);
-        let over = faults.map(|fault| fault.minutes.clone());
-        let over = Vec::from_iter(over.filter(|of| of.start < onset && of.end < self.minutes.end));
+        let is_over = |fault: &&TrackedFault| match fault.state {
+            FaultState::Open => fault.minutes.end + QUIET_MINUTES <= self.minutes.end,
+            FaultState::Ended => true,
+            FaultState::Accepted | FaultState::Retracted => false,
+        };
+        let over = faults.filter(|fault| is_over(fault) && fault.minutes.start < onset);
+        let (long, short): (Vec<_>, Vec<_>) =
+            over.partition(|of| of.minutes.len() > SKIPPED_MINUTES_MAX);
+        // Requests that have stopped failing take longer again, and make more calls.
+        let has_just_failed = |of: &&TrackedFault| {
+            of.symptom == Symptom::Errors && onset < of.minutes.end + BASELINE_MINUTES.start
+        };
+        if let Some(failures) = long.into_iter().find(has_just_failed) {
+            return query(onset, Some(failures.baseline.clone()));
+        }
+        let over = Vec::from_iter(short.iter().map(|fault| fault.minutes.clone()));
         if over.iter().all(|fault| fault.end + HOUR_MINUTES <= start) {
             return query(start, None);
         }

@@ -4,12 +4,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use clew_diagnose::{
-    Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge,
-    ScreeningResult, SegmentRollup, TimeSegment, diagnose, screen,
+    Cause, CauseKind, Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge, ScreeningResult,
+    SegmentRollup, TimeSegment, diagnose, screen,
 };
 use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceSet};
 
-use super::{STRIDE_MINUTES, WatchStep};
+use super::{STRIDE_MINUTES, WatchStep, environment_query};
 use crate::schedule::LIVE_MINUTES;
 use crate::source::WatchSource;
 use crate::sums::READ_MINUTES;
@@ -27,8 +27,24 @@ pub(super) struct ServiceFocus {
     pub(super) has_names: bool,
 }
 
+/// The sums with which some faults are compared.
+#[derive(Debug)]
+pub(super) struct FrozenBaseline {
+    focus: ServiceFocus,
+    pub(super) minutes: Range<Minute>,
+    pub(super) rollup: Rollup,
+}
+
+pub(super) struct BaselineComparison {
+    /// By their onsets.
+    pub(super) causes: Vec<Cause>,
+    /// The recent minutes with spans.
+    pub(super) active_minutes: Vec<Minute>,
+    pub(super) baseline: FrozenBaseline,
+}
+
 impl ServiceFocus {
-    pub(super) fn select(&self, sums: &Rollup, minutes: &Range<Minute>) -> Rollup {
+    fn select(&self, sums: &Rollup, minutes: &Range<Minute>) -> Rollup {
         sums.subset(minutes, |series| match series {
             RollupSeries::Request { class, .. } => class.service.environment == self.environment,
             RollupSeries::Own { service, .. } => service.environment == self.environment,
@@ -87,15 +103,13 @@ impl<S: WatchSource> WatchStep<'_, S> {
                 DiagnosisInput { totals, now: Some(sums.minutes.end), ..DiagnosisInput::default() };
             (diagnose(&input, &query, &ServiceSet::All), sums)
         };
-        let (mut diagnosis, sums) = self.source.compute(job).await?;
+        let (diagnosis, sums) = self.source.compute(job).await?;
         self.watcher.sums = sums;
-        // Some of these sums may have been partial too, so their counts say nothing about traffic.
-        diagnosis.causes.retain(|cause| cause.unit != CauseUnit::PerMinute);
         Ok(diagnosis)
     }
 
     /// Returns the causes, and gives the sums back.
-    pub(super) async fn screen(
+    async fn screen(
         &self,
         totals: Vec<SegmentRollup>,
         query: DiagnosisQuery,
@@ -127,17 +141,50 @@ impl<S: WatchSource> WatchStep<'_, S> {
         Ok((causes, input.totals))
     }
 
-    /// Reads the earlier sums of some services, and keeps what is in focus.
-    pub(super) async fn read(
-        &self,
-        focus: &ServiceFocus,
-        services: &ServiceSet,
-        minutes: Range<Minute>,
-    ) -> Result<Rollup, S::Error> {
+    /// Compares the recent minutes from `first` on with a baseline, whose sums may be `known`. The lags
+    /// of linked queues are only sampled from `unknown` on.
+    pub(super) async fn compare_with_baseline(
+        &mut self,
+        (focus, minutes): (ServiceFocus, Range<Minute>),
+        known: Option<FrozenBaseline>,
+        (first, unknown): (Minute, Minute),
+    ) -> Result<BaselineComparison, S::Error> {
+        let before = match known {
+            Some(known) if known.focus == focus => Some(known.rollup),
+            _ if self.watcher.sums.covers(&minutes) => None,
+            _ => Some(self.read(&focus, minutes.clone()).await?),
+        };
+        let sums = self.watcher.sums.take();
+        let window = sums.minutes.start.max(minutes.end).max(first)..sums.minutes.end;
+        let query = environment_query(&focus.environment, window.clone(), Some(minutes.clone()));
+        let baseline = minutes.clone();
+        let select = move || {
+            let before = before.unwrap_or_else(|| focus.select(&sums.rollup, &baseline));
+            let recent = by_minute(focus.select(&sums.rollup, &window), window);
+            (recent, by_minute(before, baseline), sums, focus)
+        };
+        let (recent, before, sums, focus) = self.source.compute(select).await?;
+        self.watcher.sums = sums;
+        let active_minutes = Vec::from_iter(recent.rollup.indexed().map(|of| of.0));
+        let unknown = unknown.max(query.window.start)..query.window.end;
+        let (mut causes, mut parts) =
+            self.screen(vec![recent, before], query, focus.services.clone(), unknown).await?;
+        causes.sort_by_key(|cause| cause.minutes.start);
+        let rollup = parts.pop().map(|part| part.rollup).unwrap_or_default();
+        Ok(BaselineComparison {
+            causes,
+            active_minutes,
+            baseline: FrozenBaseline { focus, minutes, rollup },
+        })
+    }
+
+    /// Reads earlier sums, and keeps what is in focus.
+    async fn read(&self, focus: &ServiceFocus, minutes: Range<Minute>) -> Result<Rollup, S::Error> {
         let mut all = Rollup::default();
         for start in minutes.clone().step_by(READ_MINUTES as usize) {
             let (part, focus) = (start..minutes.end.min(start + READ_MINUTES), focus.clone());
-            let sums = self.source.sums(part.clone(), services, focus.has_names).await?;
+            let (sums, _) =
+                self.source.sums(part.clone(), &ServiceSet::All, focus.has_names).await?;
             all.merge(self.source.compute(move || focus.select(&sums, &part)).await?);
         }
         Ok(all)

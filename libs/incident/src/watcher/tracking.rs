@@ -1,35 +1,66 @@
-//! Compares open incidents with their frozen baselines, and ends them.
+//! Compares open faults with their frozen baselines, ends them, and keeps the description of their
+//! incident up to date.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use clew_diagnose::Cause;
-use clew_rollup::{Minute, Rollup, ServiceSet};
+use clew_api::incidents::FaultState;
+use clew_diagnose::{Cause, DiagnosisQuery, Symptom};
+use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
+use clew_rollup::{Minute, ServiceSet};
 
-use super::screening::{ServiceFocus, by_minute};
+use super::screening::{BaselineComparison, ServiceFocus};
 use super::{IncidentUpdate, WatchStep, environment_query};
-use crate::incident::IncidentEventKind;
-use crate::mute::has_grown;
+use crate::fault::{TrackedFault, operations_of};
+use crate::harm::has_grown;
 use crate::source::WatchSource;
 
-/// An incident ends after this many minutes with spans, but without its faults. It needs as many
-/// more for each time that it was reopened, so that people are not paged again and again.
+/// A fault ends after this many minutes with spans, but without it. It needs as many more for each time
+/// that it has come back, so that people are not paged again and again.
 pub(super) const HEALTHY_MINUTES: u32 = 5;
 
 /// Silence is no recovery, but after this many minutes there is nothing left to watch.
 const SILENT_MINUTES: u32 = 120;
 
-/// An open incident is diagnosed again after this many minutes, or after a third of its age.
-const REFRESH_MINUTES_MIN: u32 = 5;
+/// A fault that has been harmless for this long is the new normal. So is lost traffic without failures.
+const HARMLESS_MINUTES: u32 = DAY_MINUTES;
 
-/// It is also diagnosed again if its harm grows by this factor from one minute to the next.
+/// An open incident is diagnosed again after a third of its age, within these limits.
+const REFRESH_MINUTES: (u32, u32) = (5, HOUR_MINUTES);
+
+/// It is also diagnosed again if the harm of a fault has grown or shrunk by this factor.
 const JUMP_FACTOR: f64 = 2.0;
 
-/// The sums of an incident's baseline.
-#[derive(Debug)]
-pub(super) struct FrozenBaseline {
-    focus: ServiceFocus,
-    pub(super) minutes: Range<Minute>,
-    pub(super) rollup: Rollup,
+/// An open incident is described by at most so many of its last minutes, and at least the second number.
+const PRESENT_MINUTES: (u32, u32) = (3 * HOUR_MINUTES, 3);
+
+/// A diagnosis begins at most this long before the first fault.
+const LEAD_MINUTES: u32 = 15;
+
+/// Maximum number of faults for which a diagnosis is asked.
+const CULPRITS_MAX: usize = 8;
+
+impl TrackedFault {
+    /// Adds the bad minutes of its causes. Returns the minute from which on it is known to be over.
+    fn follow(&mut self, causes: &[Cause]) -> Minute {
+        let has_own = causes.iter().any(|cause| self.is_same(cause));
+        let mut doubtful_until = self.minutes.end;
+        for cause in causes {
+            let is_moved = !has_own && self.is_related(cause) && self.symptom == cause.about();
+            if self.is_same(cause) || is_moved {
+                if cause.minutes.end > self.minutes.end && !cause.extent.operations.is_empty() {
+                    self.description.operations = operations_of(cause);
+                }
+                self.extend(cause);
+                doubtful_until = doubtful_until.max(cause.minutes.end);
+            } else if self.has_service_of(cause) && cause.about() == Symptom::Errors {
+                // Failures are taken to explain a delay, or lost traffic.
+                doubtful_until = doubtful_until.max(cause.minutes.end);
+            }
+        }
+        doubtful_until
+    }
 }
 
 impl<S: WatchSource> WatchStep<'_, S> {
@@ -42,128 +73,156 @@ impl<S: WatchSource> WatchStep<'_, S> {
 
     pub(super) async fn follow(&mut self, at: usize) -> Result<(), S::Error> {
         let (incident, now) = (&self.incidents[at].incident, self.minutes.end);
-        if !incident.is_open() || incident.bad_until() >= now {
+        if !incident.is_open() {
             return Ok(());
         }
         if incident.is_silence() {
-            return self.follow_silence(at).await;
+            self.follow_silences(at);
+            return Ok(());
         }
-        let harm_before = incident.harm;
-        // A fault that has just come back may only stand out without its earlier minutes.
-        let bad_until = incident.bad_until();
-        let is_over = self.extend_faults(at, 0).await? && self.extend_faults(at, bad_until).await?;
-        let IncidentUpdate { incident, texts, .. } = &mut self.incidents[at];
-        let refreshed_at = self
-            .watcher
-            .refreshed_at
-            .get(&incident.id)
-            .copied()
-            .unwrap_or(0)
-            .max(incident.diagnosed_until);
-        let interval = (now.saturating_sub(incident.onset) / 3).max(REFRESH_MINUTES_MIN);
-        // If it was found in history, its description stops there.
-        let has_caught_up = texts.is_some();
-        let has_jumped = has_grown(harm_before, incident.harm, JUMP_FACTOR);
-        if is_over {
-            incident.end = Some(incident.bad_until());
+        let mut by_baseline = BTreeMap::<_, Vec<usize>>::new();
+        for (number, fault) in incident.faults.iter().enumerate() {
+            if fault.is_open() && fault.minutes.end < now {
+                by_baseline
+                    .entry((fault.baseline.start, fault.baseline.end))
+                    .or_default()
+                    .push(number);
+            }
+        }
+        let (is_judged, mut has_ended) = (!by_baseline.is_empty(), false);
+        for ((start, end), numbers) in by_baseline {
+            has_ended |= Box::pin(self.follow_faults(at, &numbers, start..end)).await?;
+        }
+        self.incidents[at].incident.sum_up_faults();
+        if has_ended || is_judged && self.is_live && self.is_outdated(at) {
             self.refresh(at).await;
-            self.incidents[at].incident.record(IncidentEventKind::Ended, "", self.source.now());
-        } else if self.is_live
-            && incident.bad_until() > refreshed_at
-            && (has_caught_up || has_jumped || now >= refreshed_at + interval)
-            && self.refresh(at).await
-        {
-            self.incidents[at].incident.record(
-                IncidentEventKind::CauseChanged,
-                "",
-                self.source.now(),
-            );
         }
         Ok(())
     }
 
-    /// Adds the bad ones of the recent minutes from `first` on. Returns whether the incident is over.
-    async fn extend_faults(&mut self, at: usize, first: Minute) -> Result<bool, S::Error> {
-        let (causes, active_minutes) = self.compare_with_baseline(at, first).await?;
-        let incident = &mut self.incidents[at].incident;
-        // With few requests, it takes a while until a recovery is certain.
-        let mut doubtful_until = incident.bad_until();
-        for fault in &mut incident.faults {
-            for cause in &causes {
-                if fault.is_related(cause) && fault.symptom == cause.about() {
-                    fault.extend(cause);
-                    incident.harm = incident.harm.max(cause.extent.harm);
-                    doubtful_until = doubtful_until.max(cause.minutes.end);
-                }
-            }
-        }
-        let healthy = active_minutes.into_iter().filter(|minute| *minute >= doubtful_until).count();
-        let relapses = incident.timeline.iter().filter(|of| of.kind == IncidentEventKind::Reopened);
-        let needed = (HEALTHY_MINUTES as usize * (1 + relapses.count()))
-            .min(self.watcher.sums.minutes.len());
-        Ok(healthy >= needed || self.minutes.end >= doubtful_until + SILENT_MINUTES)
-    }
-
-    /// The causes around an incident's faults by their onsets, and the recent minutes with spans.
-    async fn compare_with_baseline(
+    /// Follows the faults of an incident that have one baseline. Returns whether any has ended.
+    async fn follow_faults(
         &mut self,
         at: usize,
+        numbers: &[usize],
+        baseline: Range<Minute>,
+    ) -> Result<bool, S::Error> {
+        let faults = &self.incidents[at].incident.faults;
+        let first = numbers.iter().map(|number| faults[*number].compared_from).min().unwrap_or(0);
+        let mut over = self.extend_faults(at, numbers, &baseline, first).await?;
+        let faults = &self.incidents[at].incident.faults;
+        // A fault that has eased, or has just come back, may only stand out without its earlier minutes.
+        if let Some(first) = over.iter().map(|number| faults[*number].minutes.end).max() {
+            let still_over = self.extend_faults(at, numbers, &baseline, first).await?;
+            for number in over.extract_if(.., |number| !still_over.contains(number)) {
+                self.incidents[at].incident.faults[number].compared_from = first;
+            }
+        }
+        let (now, mut has_ended) = (self.minutes.end, false);
+        for &number in numbers {
+            let fault = &mut self.incidents[at].incident.faults[number];
+            let harmless_since = fault.budget.harmful_until.max(fault.minutes.start);
+            if over.contains(&number) {
+                fault.close(FaultState::Ended, fault.minutes.end);
+            } else if now >= harmless_since + HARMLESS_MINUTES && !fault.burns_slo {
+                fault.close(FaultState::Accepted, now);
+            }
+            match fault.is_open() {
+                true => self.review_traffic(at, number).await,
+                false => has_ended = true,
+            }
+        }
+        Ok(has_ended)
+    }
+
+    /// Adds the bad ones of the recent minutes from `first` on. Returns the faults that are over.
+    async fn extend_faults(
+        &mut self,
+        at: usize,
+        numbers: &[usize],
+        baseline: &Range<Minute>,
         first: Minute,
-    ) -> Result<(Vec<Cause>, Vec<Minute>), S::Error> {
+    ) -> Result<Vec<usize>, S::Error> {
         let incident = &self.incidents[at].incident;
+        let faults = numbers.iter().map(|number| &incident.faults[*number]);
         let focus = ServiceFocus {
             environment: incident.environment.as_str().into(),
             services: ServiceSet::Named(
-                incident.faults.iter().map(|of| of.service.as_str().into()).collect(),
+                faults.clone().map(|of| of.service.as_str().into()).collect(),
             ),
             has_names: self.watcher.sums.has_names,
         };
-        let minutes = incident.baseline.clone();
-        let before = match self.watcher.baselines.remove(&incident.id) {
-            Some(known) if known.focus == focus => Some(known.rollup),
-            _ if self.watcher.sums.covers(&minutes) => None,
-            _ => Some(self.read(&focus, &ServiceSet::All, minutes.clone()).await?),
+        let (key, unknown) =
+            ((incident.id, baseline.start), faults.map(|of| of.minutes.end).min().unwrap_or(0));
+        let known = self.watcher.baselines.remove(&key);
+        let BaselineComparison { causes, active_minutes, baseline } =
+            self.compare_with_baseline((focus, baseline.clone()), known, (first, unknown)).await?;
+        self.watcher.baselines.insert(key, baseline);
+        let (now, recent) = (self.minutes.end, self.watcher.sums.minutes.len());
+        let is_over = |number: &usize| {
+            let fault = &mut self.incidents[at].incident.faults[*number];
+            // With few requests, it takes a while until a recovery is certain.
+            let doubtful_until = fault.follow(&causes);
+            let healthy = active_minutes.iter().filter(|minute| **minute >= doubtful_until).count();
+            let needed = HEALTHY_MINUTES.saturating_mul(1 + fault.relapses) as usize;
+            healthy >= needed.min(recent) || now >= doubtful_until + SILENT_MINUTES
         };
-        let sums = self.watcher.sums.take();
-        let window = sums.minutes.start.max(minutes.end).max(first)..sums.minutes.end;
-        let query = environment_query(&focus.environment, window.clone(), Some(minutes.clone()));
-        let select = move || {
-            let before = before.unwrap_or_else(|| focus.select(&sums.rollup, &minutes));
-            let recent = by_minute(focus.select(&sums.rollup, &window), window);
-            (recent, by_minute(before, minutes), sums, focus)
-        };
-        let (recent, before, sums, focus) = self.source.compute(select).await?;
-        self.watcher.sums = sums;
-        let active_minutes = Vec::from_iter(recent.rollup.indexed().map(|of| of.0));
-        let parts = vec![recent, before];
-        let unknown = incident.bad_until().max(query.window.start)..query.window.end;
-        let (mut causes, mut parts) =
-            self.screen(parts, query, focus.services.clone(), unknown).await?;
-        let baseline = parts.pop().map(|part| FrozenBaseline {
-            focus,
-            minutes: part.segment.minutes,
-            rollup: part.rollup,
-        });
-        self.watcher.baselines.extend(baseline.map(|baseline| (incident.id, baseline)));
-        causes.sort_by_key(|cause| cause.minutes.start);
-        Ok((causes, active_minutes))
+        Ok(numbers.iter().copied().filter(is_over).collect())
     }
 
-    /// Diagnoses the whole incident against its baseline, and returns whether another cause now
-    /// leads. After a failure it keeps its description, which must not keep it from ending.
-    pub(super) async fn refresh(&mut self, at: usize) -> bool {
-        let incident = &self.incidents[at].incident;
-        self.watcher.refreshed_at.insert(incident.id, self.minutes.end);
-        let window =
-            incident.baseline.end..self.minutes.end.min(incident.bad_until() + HEALTHY_MINUTES);
-        let query =
-            environment_query(&incident.environment, window, Some(incident.baseline.clone()));
+    /// Whether the description of an open incident no longer fits its faults.
+    fn is_outdated(&mut self, at: usize) -> bool {
+        let (IncidentUpdate { incident, texts, .. }, now) =
+            (&mut self.incidents[at], self.minutes.end);
+        let refreshed_at = self.watcher.refreshed_at.get(&incident.id).copied().unwrap_or(0);
+        let refreshed_at = refreshed_at.max(incident.diagnosed_until);
+        let mut open = incident.faults.iter().filter(|fault| fault.is_open());
+        let has_eased = open.clone().any(|of| has_grown(of.harm, of.description.harm, JUMP_FACTOR));
+        let has_jumped =
+            open.clone().any(|of| has_grown(of.description.harm, of.harm, JUMP_FACTOR));
+        // In totals, only a diagnosis shows that a fault has spread beyond a muted operation.
+        let is_partly_muted = !self.watcher.sums.has_names
+            && open.any(|of| {
+                self.policy.rule_of(of).is_some_and(|rule| rule.filter.operation.is_some())
+            });
+        let age = if is_partly_muted { 0 } else { now.saturating_sub(incident.onset) };
+        let interval = (age / 3).clamp(REFRESH_MINUTES.0, REFRESH_MINUTES.1);
+        if has_eased {
+            incident.eased_at = now.saturating_sub(PRESENT_MINUTES.1);
+        }
+        // If it was found in history, its description stops there.
+        let has_caught_up = texts.is_some();
+        incident.bad_until() > refreshed_at
+            && (has_caught_up || has_jumped || has_eased || now >= refreshed_at + interval)
+    }
+
+    /// Diagnoses the present of an open incident, or the whole of one that has ended. After a failure it
+    /// keeps its description, which must not keep it from ending.
+    pub(super) async fn refresh(&mut self, at: usize) {
+        let (incident, now) = (&mut self.incidents[at].incident, self.minutes.end);
+        self.watcher.refreshed_at.insert(incident.id, now);
+        incident.faults.iter_mut().for_each(|fault| fault.description.harm = fault.harm);
+        let mut faults =
+            Vec::from_iter(incident.faults.iter().filter(|of| of.is_open() == incident.is_open()));
+        faults.sort_by_key(|fault| Reverse(fault.urgency()));
+        let Some(first) = faults.iter().min_by_key(|fault| fault.minutes.start) else { return };
+        let end = now.min(incident.bad_until() + HEALTHY_MINUTES);
+        let mut start = first.baseline.end.max(first.minutes.start.saturating_sub(LEAD_MINUTES));
+        if incident.is_open() {
+            let present = incident.eased_at.max(end.saturating_sub(PRESENT_MINUTES.0));
+            start = start.max(present.min(end.saturating_sub(PRESENT_MINUTES.1)));
+        }
+        let query = DiagnosisQuery {
+            culprits: faults
+                .iter()
+                .take(CULPRITS_MAX)
+                .map(|of| of.service.as_str().into())
+                .collect(),
+            ..environment_query(&incident.environment, start..end, Some(first.baseline.clone()))
+        };
         match self.source.diagnose(query).await {
-            Ok(diagnosis) => self.incidents[at].describe(&diagnosis),
-            Err(_) => {
-                self.incidents[at].incident.partial = true;
-                false
-            }
+            Ok(diagnosis) => self.incidents[at].describe(&diagnosis, self.watcher.sums.has_names),
+            Err(_) => self.incidents[at].incident.partial = true,
         }
     }
 }

@@ -2,17 +2,18 @@
 //! admitted, limited, counted or logged as one of the tenant's.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use clew_analysis::TenantReader;
 use clew_analysis::diagnose::{
-    DiagnoseRequest, read_sums, read_visits, run_diagnosis, sample_lags,
+    DiagnoseRequest, read_history, read_sums, run_diagnosis, sample_lags,
 };
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_diagnose::{CauseUnit, Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, VisitsByMinute};
+use clew_diagnose::{CauseUnit, Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup};
 use clew_incident::{IncidentId, WatchSource};
 use clew_model::{ErrorKind, TenantId, UnixNanos};
-use clew_rollup::{Minute, Rollup, ServiceSet};
+use clew_rollup::{Minute, Rollup, RollupSelection, ServiceSet};
 use clew_runtime::ServiceError;
 use futures::future::BoxFuture;
 
@@ -20,6 +21,9 @@ use crate::ruler::Ruler;
 
 /// The error reason if a read takes too long.
 pub(super) const TIMEOUT: &str = "timeout";
+
+/// A page waits for history, so it goes out without it after this time.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct WatcherReader<'a> {
     pub(super) ruler: &'a Ruler,
@@ -37,14 +41,20 @@ impl WatcherReader<'_> {
         &self,
         read: BoxFuture<'_, Result<T, ServiceError>>,
     ) -> Result<T, ServiceError> {
+        self.run_within(Duration::MAX, read).await
+    }
+
+    async fn run_within<T>(
+        &self,
+        limit: Duration,
+        read: BoxFuture<'_, Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
         let Ruler { deps, coordinator, .. } = self.ruler;
-        let read = self.ruler.read(self.tenant, read);
-        deps.clock.timeout(coordinator.query_timeout(), read).await.unwrap_or_else(|| {
-            Err(ServiceError::new(
-                ErrorKind::Unavailable,
-                TIMEOUT,
-                "a read took longer than querier.query_timeout",
-            ))
+        let (read, limit) =
+            (self.ruler.read(self.tenant, read), limit.min(coordinator.query_timeout()));
+        deps.clock.timeout(limit, read).await.unwrap_or_else(|| {
+            let message = format!("a read took longer than {limit:?}");
+            Err(ServiceError::new(ErrorKind::Unavailable, TIMEOUT, message))
         })
     }
 
@@ -80,26 +90,30 @@ impl WatchSource for WatcherReader<'_> {
         minutes: Range<Minute>,
         services: &ServiceSet,
         names: bool,
-    ) -> Result<Rollup, ServiceError> {
+    ) -> Result<(Rollup, bool), ServiceError> {
         let sums = self.run(Box::pin(read_sums(self.reader(), minutes, services, names))).await?;
         self.check(&sums.missing).await?;
-        Ok(sums.value)
+        Ok((sums.value, lacks_sums(&sums.missing)))
     }
 
-    async fn visits(
-        &self,
-        environment: &str,
-        minutes: Range<Minute>,
-        step: u32,
-    ) -> Result<VisitsByMinute, ServiceError> {
-        let read = read_visits(self.reader(), environment, minutes, step);
-        let visits = self.run(Box::pin(read)).await?;
-        self.check(&visits.missing).await?;
-        Ok(visits.value)
+    async fn history(&self, selection: RollupSelection) -> Result<SegmentRollup, ServiceError> {
+        let partial = |why: String| ServiceError::new(ErrorKind::Unavailable, "partial", why);
+        if self.ruler.coordinator.is_bucket_down().await {
+            return Err(partial("the bucket does not respond".to_owned()));
+        }
+        let read =
+            self.run_within(HISTORY_TIMEOUT, Box::pin(read_history(self.reader(), selection)));
+        let PartialResult { value, missing } = read.await.inspect_err(|error| {
+            tracing::info!(tenant = %self.tenant, reason = error.message, "cannot compare with earlier days");
+        })?;
+        match missing.message().filter(|_| lacks_sums(&missing)) {
+            Some(message) => Err(partial(message)),
+            None => Ok(value),
+        }
     }
 
     async fn accepts_spans(&self) -> bool {
-        self.ruler.coordinator.accepts_spans().await
+        self.ruler.coordinator.accepts_spans(self.tenant).await
     }
 
     async fn sample_lags(

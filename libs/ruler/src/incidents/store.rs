@@ -1,9 +1,10 @@
-//! Reads and changes the incidents in the catalog.
+//! Reads and changes the incidents and the routines in the catalog.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use clew_catalog::{INCIDENT_BYTES_MAX, IncidentRecord, PutIncident};
-use clew_incident::{Incident, IncidentId, MuteRule};
+use clew_incident::{Incident, IncidentId, MuteRule, RoutineLog};
 use clew_model::{ErrorKind, TenantId};
 use clew_proto::metastore::v1::IncidentsRequest;
 use clew_query::DeletedNames;
@@ -14,9 +15,13 @@ use crate::ruler::Ruler;
 /// How often a write is tried while others are first.
 pub(super) const WRITE_ATTEMPTS: usize = 5;
 
+/// The ID of the record with a tenant's routines. Those of incidents are random.
+const ROUTINES_ID: u64 = 0;
+
 /// Some incidents of a tenant at one revision of the catalog.
 pub(crate) struct IncidentSnapshot {
     pub(crate) incidents: Vec<Incident>,
+    pub(crate) routines: RoutineLog,
     pub(crate) mutes: Vec<MuteRule>,
     pub(super) revision: u64,
     /// The revision of the tenant's latest deletion.
@@ -45,9 +50,28 @@ fn decode(record: &[u8]) -> Result<Incident, ServiceError> {
 impl Ruler {
     /// The incidents of a tenant, the latest first.
     pub async fn incidents(&self, tenant: &TenantId) -> Result<Vec<Incident>, ServiceError> {
-        let mut incidents = self.incident_snapshot(tenant, None).await?.incidents;
+        Ok(self.incidents_and_routines(tenant).await?.0)
+    }
+
+    pub async fn incidents_and_routines(
+        &self,
+        tenant: &TenantId,
+    ) -> Result<(Vec<Incident>, RoutineLog), ServiceError> {
+        let IncidentSnapshot { mut incidents, routines, .. } =
+            self.incident_snapshot(tenant, None).await?;
         incidents.sort_by_key(|incident| Reverse(incident.onset));
-        Ok(incidents)
+        Ok((incidents, routines))
+    }
+
+    /// The tenants that have an open incident, or a routine that goes on.
+    pub(super) async fn followed_tenants(&self) -> Result<BTreeSet<TenantId>, ServiceError> {
+        let stored =
+            self.coordinator.stored_incidents(IncidentsRequest::default()).await?.incidents;
+        let open = stored.iter().filter(|of| {
+            Incident::decode(&of.record).is_some_and(|incident| incident.is_open())
+                || RoutineLog::decode(&of.record).is_some_and(|log| log.next_due().is_some())
+        });
+        Ok(open.filter_map(|of| TenantId::parse(&of.tenant).ok()).collect())
     }
 
     pub async fn incident(
@@ -101,12 +125,14 @@ impl Ruler {
             mutes_only: false,
         };
         let response = self.coordinator.stored_incidents(request).await?;
+        let (routines, incidents): (Vec<_>, Vec<_>) =
+            response.incidents.iter().partition(|of| RoutineLog::is_in(&of.record));
         Ok(IncidentSnapshot {
-            incidents: response
-                .incidents
-                .iter()
-                .map(|of| decode(&of.record))
-                .collect::<Result<_, _>>()?,
+            incidents: incidents.iter().map(|of| decode(&of.record)).collect::<Result<_, _>>()?,
+            routines: routines
+                .first()
+                .and_then(|of| RoutineLog::decode(&of.record))
+                .unwrap_or_default(),
             mutes: self.decode_mutes(tenant, &response.mutes),
             revision: response.revision,
             last_deletion: response.last_deletion,
@@ -120,10 +146,8 @@ impl Ruler {
         incident: &Incident,
         revision: u64,
     ) -> Result<bool, ServiceError> {
-        let name_hashes =
-            Vec::from_iter(incident.names().into_iter().map(|name| DeletedNames::hash_name(name)));
-        let bytes =
-            incident.encode(INCIDENT_BYTES_MAX.saturating_sub(size_of_val(name_hashes.as_slice())));
+        let (name_hashes, bytes_max) = hash_names(incident.names());
+        let bytes = incident.encode(bytes_max);
         // JSON has no infinite numbers, and such a record would stay for months.
         decode(&bytes)?;
         let (tenant, is_open, sequence) = (tenant.clone(), incident.is_open(), incident.sequence());
@@ -131,4 +155,30 @@ impl Ruler {
             IncidentRecord { tenant, id: incident.id.0, bytes, is_open, sequence, name_hashes };
         self.coordinator.put_incident(PutIncident { record, revision }).await
     }
+
+    /// Returns `false` if it conflicts with a change since `revision`.
+    pub(super) async fn put_routines(
+        &self,
+        tenant: &TenantId,
+        routines: &RoutineLog,
+        revision: u64,
+    ) -> Result<bool, ServiceError> {
+        let (name_hashes, bytes_max) = hash_names(routines.names());
+        let record = IncidentRecord {
+            tenant: tenant.clone(),
+            id: ROUTINES_ID,
+            bytes: routines.encode(bytes_max),
+            is_open: routines.next_due().is_some(),
+            sequence: 0,
+            name_hashes,
+        };
+        self.coordinator.put_incident(PutIncident { record, revision }).await
+    }
+}
+
+/// Also returns the bytes that they leave for the record.
+fn hash_names(names: BTreeSet<&String>) -> (Vec<u64>, usize) {
+    let hashes = Vec::from_iter(names.into_iter().map(|name| DeletedNames::hash_name(name)));
+    let bytes_left = INCIDENT_BYTES_MAX.saturating_sub(size_of_val(hashes.as_slice()));
+    (hashes, bytes_left)
 }

@@ -1,40 +1,36 @@
-//! Reads what the [triage](Incident::triage) of an incident needs: its owner and its error groups.
+//! Reads what the [triage](Incident::triage) of faults needs: their owners and their error groups.
 
 use std::collections::BTreeSet;
 
-use clew_analysis::error_groups::{ErrorsRequest, ReportedGroup, group_errors};
+use clew_analysis::error_groups::{ErrorsRequest, group_errors};
 use clew_analysis::services::list_services;
-use clew_api::diagnose::{CauseKind, CauseReport};
-use clew_incident::{Incident, MuteRule};
+use clew_api::diagnose::Symptom;
+use clew_diagnose::is_significant_rise;
+use clew_incident::{FaultDescription, Incident, MuteRule, TrackedFault, TriagePolicy};
 use clew_model::TenantId;
+use clew_model::time::DAY_MINUTES;
 use clew_rollup::{ServiceIdentity, ServiceScope};
 use clew_runtime::ServiceError;
 
 use super::source::WatcherReader;
 use crate::ruler::Ruler;
 
-/// The error groups of an incident are those of so many of its latest minutes.
-const LATEST_MINUTES: u32 = 3;
+/// The error groups of a fault are those of so many of its latest minutes.
+const LATEST_MINUTES: u32 = 5;
 
-/// A group belongs to an incident if it has this share of the additional failures.
+/// A group belongs to a fault if it has this share of the additional failures, or has risen by itself.
 const GROUP_SHARE_MIN: f64 = 0.1;
 
 /// The number of groups of a service that are compared.
-const GROUPS_MAX: usize = 20;
+const GROUPS_MAX: usize = 50;
 
 impl Ruler {
-    /// `stored` is the sequence number of its last stored event, or 0.
-    pub(crate) fn triage(&self, incident: &mut Incident, stored: u32, mutes: &[MuteRule]) {
-        // Earlier releases cannot read the events that it adds if there are no others.
-        if self.coordinator.supports_mutes() || incident.sequence() > stored {
-            let now = self.deps.clock.now_unix();
-            let severity = incident.assess(|name| self.config.incidents.may_page(name));
-            incident.triage(stored, severity, incident.find_mute(mutes, now), now);
-        }
+    pub(crate) fn triage_policy<'a>(&'a self, mutes: &'a [MuteRule]) -> TriagePolicy<'a> {
+        TriagePolicy { mutes, ticket_environments: &self.config.incidents.ticket_environments }
     }
 
-    /// Sets the error groups of an incident, if a rule names any. If they cannot be read, the known
-    /// ones stay.
+    /// Sets the error groups of an incident's faults, if a rule names any. If they cannot be read, the
+    /// known ones stay.
     pub(crate) async fn find_error_groups(
         &self,
         tenant: &TenantId,
@@ -42,13 +38,18 @@ impl Ruler {
         mutes: &[MuteRule],
     ) {
         let is_needed = mutes.iter().any(|rule| rule.filter.error_group.is_some());
-        let lead = incident.causes.first().filter(|of| is_needed && of.kind == CauseKind::Error);
-        let Some(lead) = lead else { return incident.error_groups.clear() };
         let source = WatcherReader { ruler: self, tenant, allows_partial: true };
-        match source.run(Box::pin(read_error_groups(&source, incident, lead))).await {
-            Ok(groups) => incident.error_groups = groups,
-            Err(error) => {
-                tracing::warn!(%tenant, incident = %incident.id, reason = error.message, "cannot tell whether the errors of an incident are muted");
+        for fault in incident.faults.iter_mut().filter(|fault| fault.needs_triage()) {
+            if !is_needed || fault.symptom != Symptom::Errors {
+                fault.error_groups.clear();
+                continue;
+            }
+            let read = source.run(Box::pin(read_error_groups(&source, fault))).await;
+            match read {
+                Ok(groups) => fault.error_groups = groups,
+                Err(error) => {
+                    tracing::warn!(%tenant, incident = %incident.id, reason = error.message, "cannot tell whether the errors of an incident are muted");
+                }
             }
         }
     }
@@ -56,51 +57,70 @@ impl Ruler {
 
 async fn read_error_groups(
     source: &WatcherReader<'_>,
-    incident: &Incident,
-    lead: &CauseReport,
+    fault: &TrackedFault,
 ) -> Result<Vec<String>, ServiceError> {
-    let end = incident.bad_until();
-    let window = end.saturating_sub(LATEST_MINUTES).max(incident.onset)..end;
-    let scale = window.len() as f64 / incident.baseline.len().max(1) as f64;
-    let mut added = Vec::new();
+    let window = fault.minutes.end.saturating_sub(LATEST_MINUTES).max(fault.minutes.start)
+        ..fault.minutes.end;
+    let [before, now] =
+        [&fault.baseline, &window].map(|minutes| 60.0 * minutes.len().max(1) as f64);
+    let FaultDescription { service, caller, .. } = &fault.description;
+    let mut groups = Vec::new();
     // The failure of a call begins in its caller's span.
-    let service = if lead.caller.is_empty() { &lead.service } else { &lead.caller };
-    for service in BTreeSet::from([service, &lead.service]) {
+    for service in BTreeSet::from([service, caller]).into_iter().filter(|name| !name.is_empty()) {
         let request = ErrorsRequest {
             window: window.clone(),
-            baseline: Some(incident.baseline.clone()),
+            baseline: Some(fault.baseline.clone()),
             scope: ServiceScope {
-                environment: Some(incident.environment.as_str().into()),
+                environment: Some(fault.environment.as_str().into()),
                 namespace: None,
             },
             service: Some(service.clone()),
             limit: GROUPS_MAX,
             ..ErrorsRequest::default()
         };
-        let groups = group_errors(source.reader(), &request).await?.value.groups;
-        added.extend(groups.iter().filter(|of| !of.is_ordinary).map(|reported| {
-            let ReportedGroup { group, .. } = reported;
-            (reported.id(), (group.stats.count() - scale * group.stats.baseline_count).max(0.0))
+        let found = group_errors(source.reader(), &request).await?.value.groups;
+        groups.extend(found.iter().filter(|of| !of.is_ordinary).map(|reported| {
+            let (count, usual) =
+                (reported.group.stats.count(), reported.group.stats.baseline_count);
+            // With far more trials than hits, the test compares failures per second.
+            let trials = 1.0 + count + usual;
+            let has_risen = is_significant_rise((usual, trials * before), (count, trials * now), 1);
+            (reported.id(), (count - usual * now / before).max(0.0), has_risen)
         }));
     }
-    let total: f64 = added.iter().map(|(_, count)| count).sum();
-    added.retain(|(_, count)| *count > GROUP_SHARE_MIN * total);
-    Ok(added.iter().map(|(id, _)| format!("{id:016x}")).collect())
+    let total: f64 = groups.iter().map(|(_, added, _)| added).sum();
+    groups.retain(|(_, added, has_risen)| *has_risen || *added > GROUP_SHARE_MIN * total);
+    Ok(groups.iter().map(|(id, ..)| format!("{id:016x}")).collect())
 }
 
-/// Sets the owner of the first cause's service or, as for a database, of its caller.
-pub(super) async fn add_owner(
+/// Sets the owners that are not known yet. One that cannot be read stays unknown, so that every owner is told.
+pub(super) async fn add_owners(
     source: &WatcherReader<'_>,
     incident: &mut Incident,
 ) -> Result<(), ServiceError> {
-    let Some(CauseReport { service, caller, scope, .. }) = incident.causes.first() else {
-        return Ok(());
-    };
+    let is_unknown =
+        |of: &&mut TrackedFault| of.owner.is_none() && of.needs_triage() && !of.is_silence();
+    for fault in incident.faults.iter_mut().filter(is_unknown) {
+        let owner = read_owner(source, fault).await?;
+        let may_be_unread = owner.is_empty()
+            && !source.ruler.config.incidents.owner_attribute.is_empty()
+            && source.ruler.coordinator.is_bucket_down().await;
+        fault.owner = (!may_be_unread).then_some(owner);
+    }
+    Ok(())
+}
+
+/// The owner of a fault's service or, as for a database, of its caller.
+async fn read_owner(
+    source: &WatcherReader<'_>,
+    fault: &TrackedFault,
+) -> Result<String, ServiceError> {
+    let FaultDescription { service, namespace, caller, .. } = &fault.description;
     // A service that has vanished only has spans in the baseline.
-    let minutes = incident.baseline.start..incident.bad_until();
-    let environment = incident.environment.as_str();
+    let (end, environment) = (fault.minutes.end, fault.environment.as_str());
+    let minutes = fault.baseline.start.max(end.saturating_sub(DAY_MINUTES))..end;
     let mut candidates =
-        vec![ServiceIdentity::new(service.as_str(), &*scope.namespace, environment)];
+        vec![ServiceIdentity::new(service.as_str(), namespace.as_str(), environment)];
     if !caller.is_empty() {
         let all =
             source.run(Box::pin(list_services(source.reader(), minutes.clone()))).await?.value;
@@ -111,6 +131,5 @@ pub(super) async fn add_owner(
         }
     }
     let read = source.ruler.read_owners(source.tenant, candidates.into_iter().collect(), minutes);
-    incident.owner = source.run(Box::pin(read)).await?.into_values().next().unwrap_or_default();
-    Ok(())
+    Ok(source.run(Box::pin(read)).await?.into_values().next().unwrap_or_default())
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use clew_coordinator::TaskLease;
 use clew_incident::{TenantWatcher, WatchSchedule};
 use clew_model::TenantId;
-use clew_rollup::Minute;
+use clew_rollup::{Minute, to_minute};
 use clew_runtime::{ServiceError, StopToken};
 use futures::future::{BoxFuture, Either, select};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -83,7 +83,7 @@ async fn keep_lease(ruler: &Ruler, lease: &mut TaskLease) {
     }
 }
 
-/// Returns when there are spans that no watcher has taken, or open incidents.
+/// Returns when there are spans that no watcher has taken, or something to follow.
 async fn wait_for_work(ruler: &Ruler) {
     let (clock, mut listed_at) = (&ruler.deps.clock, None);
     loop {
@@ -96,7 +96,7 @@ async fn wait_for_work(ruler: &Ruler) {
         }
         if listed_at.is_none_or(|at| clock.monotonic() >= at + LEASE_DURATION) {
             listed_at = Some(clock.monotonic());
-            if ruler.recent_incidents().await.is_ok_and(|all| all.iter().any(|of| of.1.is_open())) {
+            if ruler.followed_tenants().await.is_ok_and(|tenants| !tenants.is_empty()) {
                 return;
             }
         }
@@ -113,6 +113,8 @@ struct WatchedTenant {
     open_incidents: usize,
     /// Whether its spans have been arriving, so that their absence means something.
     expects_spans: bool,
+    /// The minute from which it has to be judged, even if no spans arrive.
+    due_at: Option<Minute>,
     pending: Option<PendingMinutes>,
 }
 
@@ -150,10 +152,9 @@ impl ClusterWatcher<'_> {
     /// Returns when there is nothing left to watch.
     async fn run(&mut self) {
         let Ruler { coordinator, deps, metrics, .. } = self.ruler;
-        let Ok(recent) = self.ruler.recent_incidents().await else { return };
-        for (tenant, incident) in recent {
-            self.tenants.entry(tenant).or_default().open_incidents +=
-                usize::from(incident.is_open());
+        let Ok(followed) = self.ruler.followed_tenants().await else { return };
+        for tenant in followed {
+            self.tenants.entry(tenant).or_default().due_at = Some(0);
         }
         loop {
             let arrivals = self.evaluate_during(Box::pin(coordinator.arrivals(true))).await;
@@ -173,8 +174,9 @@ impl ClusterWatcher<'_> {
             self.tenants.entry(tenant).or_default().schedule.add_arrivals(&spans, now);
         }
         self.tenants.retain(
-            |_, WatchedTenant { schedule, open_incidents, expects_spans, pending, .. }| {
-                let needs_every_minute = *open_incidents > 0 || *expects_spans;
+            |_, WatchedTenant { schedule, open_incidents, expects_spans, due_at, pending, .. }| {
+                let is_due = due_at.is_some_and(|minute| minute <= to_minute(now.0));
+                let needs_every_minute = *open_incidents > 0 || *expects_spans || is_due;
                 if pending.as_ref().is_none_or(|pending| !pending.is_running)
                     && let Some(due) = schedule.take_due(now, needs_every_minute)
                 {
@@ -188,7 +190,7 @@ impl ClusterWatcher<'_> {
                         ..due.end;
                 }
                 let is_busy = pending.as_ref().is_some_and(|of| of.is_running || of.failures == 0);
-                is_busy || needs_every_minute || !schedule.is_idle(now)
+                is_busy || needs_every_minute || due_at.is_some() || !schedule.is_idle(now)
             },
         );
     }
@@ -221,10 +223,10 @@ impl ClusterWatcher<'_> {
             else {
                 return;
             };
-            let mut evaluator = evaluator.take().unwrap_or_else(|| TenantEvaluator {
+            let mut evaluator = evaluator.take().unwrap_or_else(|| {
                 // The rest is for baselines and other tenants.
-                watcher: TenantWatcher::new(schedule.spans_per_minute(), bytes_max / 4 * 3),
-                last_deletion: 0,
+                let watcher = TenantWatcher::new(schedule.spans_per_minute(), bytes_max / 4 * 3);
+                TenantEvaluator::new(watcher, ruler.deps.clock.now_unix())
             });
             pending.is_running = true;
             let (tenant, minutes) = (tenant.clone(), pending.minutes.clone());
@@ -248,6 +250,9 @@ impl ClusterWatcher<'_> {
             watched.bytes = bytes;
         }
         watched.expects_spans = result.is_ok() && evaluator.watcher.expects_spans();
+        if result.is_ok() {
+            watched.due_at = evaluator.next_due();
+        }
         watched.evaluator = Some(evaluator);
         let outcome = if result.is_ok() { "done" } else { "failed" };
         self.ruler.metrics.watch.evaluations.with_label_values(&[outcome]).inc();

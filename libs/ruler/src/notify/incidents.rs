@@ -149,15 +149,17 @@ impl IncidentEventSender<'_> {
         let messages = IncidentMessages { config: &ruler.config, receiver, tenant, incident };
         let stored = stored_sequence(incident, &receiver.name);
         let mut delivered = self.unstored.get(&key).copied().unwrap_or(stored);
-        let events = incident.undelivered_events(delivered, |event| messages.is_wanted(event));
-        if !events.is_empty() {
+        let notifications =
+            incident.undelivered_notifications(delivered, |alert| messages.takes(alert));
+        if !notifications.is_empty() {
             let incident = &load_texts(ruler, tenant, incident, round_start).await;
-            for event in events {
-                let message = IncidentMessages { incident, ..messages }.to_webhook(event);
+            for notification in notifications {
+                let message =
+                    IncidentMessages { incident, ..messages }.to_webhook(notification, delivered);
                 if !self.client.is_ready() || !self.client.post(message).await {
                     break;
                 }
-                delivered = event.sequence;
+                delivered = notification.event.sequence;
             }
         }
         if delivered > stored {

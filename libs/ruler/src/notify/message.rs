@@ -1,10 +1,11 @@
 //! What is said about an event of an incident: as an alert, or to a webhook.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clew_api::incidents::AlertSeverity;
 use clew_api::variant_name;
-use clew_incident::{Incident, IncidentEvent, IncidentEventKind};
+use clew_incident::{FaultAlert, Incident, IncidentEvent, IncidentEventKind, IncidentNotification};
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_rollup::Minute;
@@ -32,72 +33,99 @@ pub(super) struct IncidentMessages<'a> {
     pub(super) incident: &'a Incident,
 }
 
+fn takes(receiver: &ReceiverConfig, tenant: &TenantId, alert: &FaultAlert) -> bool {
+    let (environments, owner) = (&[alert.environment.as_str()], alert.owner.as_deref());
+    receiver.takes(NotificationRoute { tenant, environments, owner, severity: alert.severity })
+}
+
+impl Ruler {
+    /// Whether there are receivers, but none of them takes an alert that is not muted.
+    pub fn is_unrouted(&self, tenant: &TenantId, alert: &FaultAlert) -> bool {
+        let receivers = self.config.incidents.all_receivers();
+        !alert.is_muted
+            && !receivers.is_empty()
+            && !receivers.iter().any(|of| takes(of, tenant, alert))
+    }
+}
+
+/// The events in which an alert with the same labels has last fired.
+struct AlertRun<'a> {
+    alert: &'a FaultAlert,
+    first: &'a IncidentEvent,
+    /// Its position in the timeline.
+    last: usize,
+}
+
 impl IncidentMessages<'_> {
-    pub(super) fn is_wanted(self, IncidentEvent { owner, severity, .. }: &IncidentEvent) -> bool {
-        self.incident.environments().any(|environment| {
-            let tenant = self.tenant;
-            self.receiver.takes(NotificationRoute {
-                tenant,
-                environment,
-                owner,
-                severity: *severity,
-            })
-        })
+    pub(super) fn takes(self, alert: &FaultAlert) -> bool {
+        takes(self.receiver, self.tenant, alert)
     }
 
     /// The same in every attempt, on every node.
-    fn idempotency_key(self, event: &IncidentEvent) -> String {
-        format!("{}-{}", self.incident.id, event.sequence)
+    fn idempotency_key(self, sequence: u32) -> String {
+        format!("{}-{sequence}", self.incident.id)
     }
 
-    /// Alertmanager notifies nobody of changed annotations. So each cause is an alert of its own,
-    /// which the next event resolves. It follows from the timeline alone, so a failover changes
-    /// nothing.
+    /// One alert for each service with a fault. Its labels stay the same, so a silence in Alertmanager
+    /// holds until the severity changes. It follows from the timeline alone, so a failover changes nothing.
     pub(super) fn to_alerts(self, now: UnixNanos) -> Vec<Value> {
-        let timeline = &self.incident.timeline;
-        let alert = |(position, event): (usize, &IncidentEvent)| {
-            let next = timeline.get(position + 1);
-            let latest = next.filter(|next| next.kind.is_end()).unwrap_or(event);
-            let description = format!("{}. {}.", title(next.unwrap_or(event)), self.impact());
+        let (timeline, mut runs) = (&self.incident.timeline, BTreeMap::<_, AlertRun<'_>>::new());
+        for (position, event) in timeline.iter().enumerate() {
+            for alert in event.alerts.iter().filter(|alert| !alert.is_muted && self.takes(alert)) {
+                let mut labels = self.labels(alert);
+                labels.insert("sequence".to_owned(), alert.first_sequence.to_string());
+                let going_on = runs.get(&labels).filter(|run| run.last + 1 >= position);
+                let first = going_on.map_or(event, |run| run.first);
+                runs.insert(labels, AlertRun { alert, first, last: position });
+            }
+        }
+        let encode = |(labels, AlertRun { alert, first, last }): (AlertLabels, AlertRun<'_>)| {
+            let next = timeline.get(last + 1);
+            let latest = next.unwrap_or(&timeline[last]);
+            let description = format!("{}. {}.", title(latest.kind), self.impact());
             let mut annotations = json!({
-                "summary": neutralize_markup(self.verdict(latest)),
+                "summary": neutralize_markup(&self.describe(latest, alert).1),
                 "description": neutralize_markup(&description),
             });
             if let Some(link) = self.link() {
                 annotations["link"] = link.into();
             }
-            let starts_at = match event.kind {
+            let starts_at = match first.kind {
                 IncidentEventKind::Opened => start_of(self.incident.onset),
-                _ => UnixNanos::from_seconds(event.at),
+                _ => UnixNanos::from_seconds(first.at),
             };
             let resolved_at = next.map(|next| UnixNanos::from_seconds(next.at));
             let state = AlertState { starts_at, resolved_at, annotations };
-            let mut labels = self.labels(event);
-            labels.insert("sequence".to_owned(), event.sequence.to_string());
             state.is_repeated(now).then(|| state.to_json(&labels, "link", now))
         };
-        let fires = |event: &IncidentEvent| {
-            !event.kind.is_end() && !event.is_muted && self.is_wanted(event)
-        };
-        timeline.iter().enumerate().filter(|(_, event)| fires(event)).filter_map(alert).collect()
+        runs.into_iter().filter_map(encode).collect()
     }
 
-    fn to_json(self, event: &IncidentEvent) -> Value {
+    fn to_json(
+        self,
+        IncidentNotification { event, kind, alert }: IncidentNotification<'_>,
+    ) -> Value {
         let Incident { id, onset, end, requests_hit, endpoints, slos, partial, .. } = self.incident;
+        let (headline, verdict) = self.describe(event, alert);
+        let end = end.or_else(|| self.incident.fault_of(alert)?.end).filter(|_| kind.is_end());
+        let faults = event.alerts.iter().filter(|of| !of.is_muted && self.takes(of));
+        let faults = faults
+            .map(|of| json!({"headline": self.describe(event, of).0, "labels": self.labels(of)}));
         json!({
             "version": 1,
-            "key": self.idempotency_key(event),
+            "key": self.idempotency_key(event.sequence),
             "incident": id.to_string(),
-            "event": variant_name(event.kind),
-            "status": if event.kind.is_end() { "resolved" } else { "firing" },
+            "event": variant_name(kind),
+            "status": if kind.is_end() { "resolved" } else { "firing" },
             "time": format_rfc3339(UnixNanos::from_seconds(event.at)),
             "onset": format_rfc3339(start_of(*onset)),
-            "end": end.filter(|_| event.kind.is_end()).map(|end| format_rfc3339(start_of(end))),
-            "headline": self.headline(event),
-            "verdict": self.verdict(event),
+            "end": end.map(|end| format_rfc3339(start_of(end))),
+            "headline": headline,
+            "verdict": verdict,
             "impact": self.impact(),
             "link": self.link(),
-            "labels": self.labels(event),
+            "labels": self.labels(alert),
+            "faults": Vec::from_iter(faults),
             "requests_hit": requests_hit,
             "endpoints": endpoints,
             "slos": slos,
@@ -105,31 +133,48 @@ impl IncidentMessages<'_> {
         })
     }
 
-    pub(super) fn to_webhook(self, event: &IncidentEvent) -> WebhookMessage {
+    /// `previous` is the last event of which the receiver was told, or 0.
+    pub(super) fn to_webhook(
+        self,
+        notification: IncidentNotification<'_>,
+        previous: u32,
+    ) -> WebhookMessage {
+        let IncidentNotification { event, kind, alert } = notification;
+        let (headline, verdict) = self.describe(event, alert);
+        let is_elsewhere = |of: &&FaultAlert| !of.is_muted && self.takes(of) && *of != alert;
+        let others = event.alerts.iter().filter(is_elsewhere).take(NAMES_MAX);
+        let others = others.map(|other| format!(". Also: {}", self.describe(event, other).0));
+        // News starts an alert of its own, because somebody may have acknowledged the last one.
+        let (key, earlier) = (self.idempotency_key(event.sequence), self.idempotency_key(previous));
+        let is_resolved = kind.is_end();
         WebhookMessage {
-            key: self.idempotency_key(event),
-            json: self.to_json(event),
-            headline: format!("{}: {}", title(event), self.headline(event)),
-            details: format!("{}. {}", self.verdict(event), self.impact()),
-            labels: self.labels(event),
+            json: self.to_json(notification),
+            headline: format!("{}: {headline}", title(kind)),
+            details: format!("{verdict}. {}{}", self.impact(), String::from_iter(others)),
+            labels: self.labels(alert),
             link: ("Open the incident", self.link()),
+            severity: alert.severity,
+            is_resolved,
+            alert_key: if is_resolved { earlier.clone() } else { key.clone() },
+            replaces: (!is_resolved && previous > 0).then_some(earlier),
+            key,
         }
     }
 
-    fn labels(self, event: &IncidentEvent) -> AlertLabels {
+    fn labels(self, alert: &FaultAlert) -> AlertLabels {
         let id = self.incident.id.to_string();
         let (severity, owner) = match self.receiver.has_plain_labels {
             true => (AlertSeverity::Page, ""),
-            false => (event.severity, event.owner.as_str()),
+            false => (alert.severity, alert.owner.as_deref().unwrap_or_default()),
         };
         let own = [
             ("alertname", "ServiceIncident"),
             ("severity", &variant_name(severity)),
             ("owner", owner),
             ("incident", id.as_str()),
-            ("service", event.service.as_str()),
-            ("namespace", event.namespace.as_str()),
-            ("environment", self.incident.environment.as_str()),
+            ("service", alert.service.as_str()),
+            ("namespace", alert.namespace.as_str()),
+            ("environment", alert.environment.as_str()),
         ];
         complete_labels(self.config, self.tenant, &own)
     }
@@ -138,16 +183,20 @@ impl IncidentMessages<'_> {
         ui_link(self.config, self.tenant, &format!("incidents/{}", self.incident.id), &[])
     }
 
-    /// Only the current verdict has details from spans, such as the message of an exception.
-    fn verdict<'a>(&'a self, event: &'a IncidentEvent) -> &'a str {
-        let is_latest = self.incident.sequence() == event.sequence;
-        if is_latest { &self.incident.verdict } else { &event.verdict }
-    }
-
-    fn headline(self, event: &IncidentEvent) -> String {
-        match self.incident.sequence() == event.sequence {
-            true => self.incident.headline(),
-            false => clew_diagnose::headline_of(&event.verdict),
+    /// The headline and the verdict of an alert at an event. Only those of the incident's present first
+    /// cause have details from spans, such as the message of an exception.
+    fn describe(self, event: &IncidentEvent, alert: &FaultAlert) -> (String, String) {
+        let (incident, fault) = (self.incident, self.incident.fault_of(alert));
+        let later = incident.timeline.iter().filter(|of| of.sequence > event.sequence);
+        let is_current = later.map(|of| &of.alerts).all(|alerts| alerts.contains(alert));
+        match fault {
+            Some(fault) if is_current && incident.leads(fault) && !fault.is_silence() => {
+                (incident.headline(), incident.verdict.clone())
+            }
+            Some(fault) if is_current || fault.is_silence() || event.service != alert.service => {
+                (fault.description.headline.clone(), fault.description.verdict.clone())
+            }
+            _ => (clew_diagnose::headline_of(&event.verdict), event.verdict.clone()),
         }
     }
 
@@ -196,10 +245,10 @@ pub(super) async fn load_texts(
     loaded.unwrap_or_else(|| incident.clone())
 }
 
-const fn title(event: &IncidentEvent) -> &'static str {
-    match event.kind {
+const fn title(kind: IncidentEventKind) -> &'static str {
+    match kind {
         IncidentEventKind::Opened => "New incident",
-        IncidentEventKind::CauseChanged => "The incident has a new cause",
+        IncidentEventKind::CauseChanged => "The incident has changed",
         IncidentEventKind::Reopened => "The incident is back",
         IncidentEventKind::Ended => "The incident has ended",
         IncidentEventKind::Accepted => "The incident was accepted as the new normal",
@@ -215,12 +264,13 @@ fn start_of(minute: Minute) -> UnixNanos {
 
 #[cfg(test)]
 mod tests {
-    use IncidentEventKind::{CauseChanged, Ended, Opened, Reopened};
+    use AlertSeverity::{Page, Ticket};
+    use clew_incident::{FaultDescription, TrackedFault, TriagePolicy};
 
     use super::*;
 
     #[test]
-    fn one_alert_fires_at_a_time_and_resolved_ones_are_repeated_for_five_minutes() {
+    fn an_alert_keeps_its_labels_and_is_repeated_for_five_minutes_after_its_end() {
         let config = RulerConfig {
             multitenancy_enabled: false,
             slo: Default::default(),
@@ -229,31 +279,47 @@ mod tests {
             version: String::new(),
         };
         let mut incident = Incident { onset: 8, ..Incident::default() };
-        // The sequence of each alert, and the minutes of its start and end.
-        for (minute, kind, expected) in [
-            (10, Some(Opened), vec![(1, 8, 15)]),
-            (12, Some(CauseChanged), vec![(1, 8, 12), (2, 12, 17)]),
-            (20, Some(Ended), vec![(2, 12, 20)]),
-            (26, None, vec![]),
-            (30, Some(Reopened), vec![(4, 30, 35)]),
+        // The open faults. Then the service and sequence of each alert, and the minutes of its start and end.
+        for (minute, open, expected) in [
+            (10, vec![("cart", Page)], vec![("cart", 1, 8, 15)]),
+            (
+                12,
+                vec![("cart", Page), ("mail", Ticket)],
+                vec![("cart", 1, 8, 17), ("mail", 2, 12, 17)],
+            ),
+            (20, vec![("mail", Ticket)], vec![("cart", 1, 8, 20), ("mail", 2, 12, 25)]),
+            (26, vec![], vec![("mail", 2, 12, 26)]),
+            (32, vec![("cart", Page)], vec![("cart", 1, 32, 37)]),
         ] {
-            if let Some(kind) = kind {
-                incident.record(kind, "", start_of(minute));
-            }
+            incident.faults =
+                Vec::from_iter(open.into_iter().map(|(service, severity)| TrackedFault {
+                    description: FaultDescription {
+                        service: service.to_owned(),
+                        ..Default::default()
+                    },
+                    burns_slo: severity == Page,
+                    ..TrackedFault::default()
+                }));
+            incident.triage(TriagePolicy::default(), start_of(minute));
             let messages = IncidentMessages {
                 config: &config,
                 receiver: &ReceiverConfig::default(),
                 tenant: &TenantId::single(),
                 incident: &incident,
             };
-            let alerts = messages.to_alerts(start_of(minute));
-            let found = alerts
-                .iter()
-                .map(|of| json!([of["labels"]["sequence"], of["startsAt"], of["endsAt"]]));
-            let time = |minute| format_rfc3339(start_of(minute));
-            let expected = expected.into_iter().map(|(sequence, start, end): (u32, _, _)| {
-                json!([sequence.to_string(), time(start), time(end)])
+            let found = messages.to_alerts(start_of(minute)).into_iter().map(|of| {
+                json!([
+                    of["labels"]["service"],
+                    of["labels"]["sequence"],
+                    of["startsAt"],
+                    of["endsAt"]
+                ])
             });
+            let time = |minute| format_rfc3339(start_of(minute));
+            let expected =
+                expected.into_iter().map(|(service, sequence, start, end): (_, u32, _, _)| {
+                    json!([service, sequence.to_string(), time(start), time(end)])
+                });
             assert_eq!(Vec::from_iter(found), Vec::from_iter(expected), "{minute}");
         }
     }

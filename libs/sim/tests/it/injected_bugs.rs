@@ -40,7 +40,9 @@ fn cheapest_options(name: &str) -> &'static str {
         | "skeletons_overlap" => "--layout single --seconds 20 --from 2",
         "detached_is_orphan" | "logs_outlive_deletion" => "--layout single",
         "deletion_spares_evidence" | "leaves_take_all_memory" => "--layout single --seconds 5",
-        "watcher_forgets" | "wait_for_bucket" => "--layout single --seconds 5 --from 3",
+        "watcher_forgets" | "mute_covers_incident" | "wait_for_bucket" => {
+            "--layout single --seconds 5 --from 3"
+        }
         "slo_forgets" => "--layout single --seconds 20 --from 5",
         "thinned_is_whole" | "sample_parts" | "parts_within_horizon" => "--layout single",
         "proposal_outlives_term" | "restore_without_pause" | "turns_in_order" => {

@@ -82,8 +82,9 @@ impl RandomWeeks {
         }
         let begin_together = |trace: &[SkeletonSpan]| {
             let first = trace.first()?.start;
+            // The very first instant of a minute belongs to the one before.
             Some(Vec::from_iter(
-                trace.iter().map(|span| SkeletonSpan { start: span.start - first, ..*span }),
+                trace.iter().map(|span| SkeletonSpan { start: span.start - first + 1, ..*span }),
             ))
         };
         count_traffic(&scenario, start + minute, begin_together).0

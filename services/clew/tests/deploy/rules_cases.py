@@ -126,6 +126,8 @@ CASES = {
          s("clew_distributor_spans_received_total"): "0+1000x300"},
         {s("clew_distributor_spans_rejected_total", reason="bad_id"): "0+1x300",
          s("clew_distributor_spans_received_total"): "0+1000x300"}, 120),
+    "ClewRateLimited": ({s("clew_distributor_requests_refused_total", reason="span_rate_limited"): "0+5x300"},
+                        {s("clew_distributor_requests_refused_total", reason="too_large"): "0+5x300"}, 120),
     "ClewRemoteWriteFailing": failing("clew_querier_remote_write_requests_total", "refused", "sent"),
     "ClewRemoteWriteBehind": levels("clew_querier_remote_write_lag_seconds", 900, 20),
     "ClewSloEvaluationFailing": failing("clew_querier_slo_evaluations_total", "failed", "done"),

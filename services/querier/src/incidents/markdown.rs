@@ -42,6 +42,11 @@ pub(super) fn format_markdown(report: &IncidentReport, ui_url: &str) -> String {
     let mut blocks =
         vec![format!("# {}", escape_markdown(&report.headline)), escape_markdown(verdict), facts];
     blocks.extend(report.notes.iter().cloned());
+    if report.faults.len() > 1 {
+        let items =
+            report.faults.iter().map(|fault| format!("- {}", escape_markdown(&fault.to_string())));
+        blocks.extend(["## Faults".to_owned(), Vec::from_iter(items).join("\n")]);
+    }
     for (number, cause) in (1..).zip(causes) {
         let service = escape_markdown(&cause.scope.qualify(&cause.service));
         blocks.extend([format!("## Cause {number}: {service}"), format_cause(cause, &link)]);

@@ -1,8 +1,10 @@
 //! An incident as a response.
 
-use clew_api::incidents::{IncidentReport, IncidentState, IncidentTimelineEntry};
+use clew_api::incidents::{
+    AlertSeverity, FaultReport, FaultState, IncidentReport, IncidentState, IncidentTimelineEntry,
+};
 use clew_api::text::join_parts;
-use clew_incident::{Incident, IncidentEvent, IncidentEventKind, MuteRule};
+use clew_incident::{Incident, IncidentEvent, IncidentEventKind, MuteRule, TrackedFault};
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_rollup::to_minute;
@@ -11,6 +13,9 @@ use crate::state::QuerierState;
 use clew_diagnose::encode::time;
 
 const PARTIAL_NOTE: &str = "Not all data was available, so figures and evidence may be incomplete.";
+
+const UNROUTED_NOTE: &str =
+    "No receiver takes one of its pages, so nobody was told of it: see `clew receivers`.";
 
 pub(super) fn state_of(incident: &Incident) -> IncidentState {
     match (incident.is_open(), incident.is_accepted()) {
@@ -27,6 +32,9 @@ pub(super) fn build_report(
     note: Option<&str>,
 ) -> IncidentReport {
     let until = incident.end.unwrap_or_else(|| to_minute(api.deps.clock.now_unix().0));
+    let mut alerts = incident.timeline.last().into_iter().flat_map(|event| &event.alerts);
+    let is_unrouted =
+        alerts.any(|of| of.severity == AlertSeverity::Page && api.ruler.is_unrouted(tenant, of));
     IncidentReport {
         id: incident.id.to_string(),
         tenant: api.config.multitenancy_enabled.then(|| tenant.to_string()),
@@ -47,8 +55,10 @@ pub(super) fn build_report(
         notes: note
             .into_iter()
             .chain(incident.partial.then_some(PARTIAL_NOTE))
+            .chain(is_unrouted.then_some(UNROUTED_NOTE))
             .map(str::to_owned)
             .collect(),
+        faults: incident.faults.iter().map(describe_fault).collect(),
         headline: incident.headline(),
         environment: incident.environment,
         verdict: incident.verdict,
@@ -56,6 +66,22 @@ pub(super) fn build_report(
         endpoints: incident.endpoints,
         requests_hit: incident.requests_hit,
         slos: incident.slos,
+    }
+}
+
+fn describe_fault(fault: &TrackedFault) -> FaultReport {
+    FaultReport {
+        service: fault.description.service.clone(),
+        namespace: fault.description.namespace.clone(),
+        environment: fault.environment.clone(),
+        symptom: fault.description.symptom,
+        state: fault.state,
+        severity: fault.severity,
+        owner: fault.owner.clone().filter(|owner| !owner.is_empty()),
+        mute: fault.mute.clone(),
+        headline: fault.description.headline.clone(),
+        onset: time(fault.minutes.start),
+        end: fault.end.map(time),
     }
 }
 
@@ -69,7 +95,10 @@ fn build_timeline(incident: &Incident) -> Vec<IncidentTimelineEntry> {
         if incident.is_silence() { "Spans stop arriving" } else { "The first requests are hit" };
     let onset = Some(entry(time(incident.onset), "onset", what));
     let end = incident.end.filter(|_| !incident.is_accepted());
-    let recovery = end.map(|end| entry(time(end), "recovery", "Back to normal"));
+    let is_retracted = incident.faults.iter().all(|fault| fault.state == FaultState::Retracted);
+    let what =
+        if is_retracted { "The last of the spans that arrived late" } else { "Back to normal" };
+    let recovery = end.map(|end| entry(time(end), "recovery", what));
     let mut timeline = Vec::from_iter([release, onset, recovery].into_iter().flatten());
     timeline.extend(incident.timeline.iter().map(describe_event));
     // All are whole seconds in UTC, so they sort as texts.

@@ -52,6 +52,7 @@ async fn show(call: &ToolCall, id: &str) -> Result<ToolReport, ApiError> {
     let link = call.link(&format!("incidents/{}", found.id), None, &[]);
     Ok(ToolReport::new(without(&summary(&found), &["notes"]), link)
         .with_list(ReportList::page("causes", &found.causes, offset, cause_row))
+        .with_list(ReportList::page("faults", &found.faults, offset, compact))
         .with_list(ReportList::page("endpoints", &found.endpoints, offset, compact))
         .with_list(ReportList::page("timeline", &found.timeline, offset, compact))
         .with_notes(found.notes)
@@ -59,5 +60,5 @@ async fn show(call: &ToolCall, id: &str) -> Result<ToolReport, ApiError> {
 }
 
 fn summary(incident: &IncidentReport) -> Value {
-    without(&json!(incident), &["causes", "endpoints", "timeline"])
+    without(&json!(incident), &["faults", "causes", "endpoints", "timeline"])
 }

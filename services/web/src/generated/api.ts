@@ -840,6 +840,29 @@ export type ExplainedStep = { step: string,
  */
 places: number, candidates: number, kept: number, inspectedTraces: number, inspectedSpans: number, inspectedBytes: number, reads: number, readBytes: number, micros: number, };
 
+/**
+ * One symptom of one service, or the silence of an environment. Receivers and mute rules go by faults.
+ */
+export type FaultReport = {
+/**
+ * Empty if all traffic has stopped.
+ */
+service: string, namespace: string, environment: string, symptom: Symptom, state: FaultState, severity: AlertSeverity,
+/**
+ * The owner of its service. For a database or a host, that of the caller.
+ */
+owner?: string,
+/**
+ * The ID of the rule that mutes it, or did at its end.
+ */
+mute?: string, headline: string, onset: string,
+/**
+ * Absent while it is open.
+ */
+end?: string, };
+
+export type FaultState = "open" | "ended" | "accepted" | "retracted";
+
 export type FeatureLevelStatus = { level: number, next: number,
 /**
  * The nodes that keep the level from rising.
@@ -927,7 +950,7 @@ shift_ms: number, first_traces: Array<TracePreview>, formats: Array<string>,
 skipped: Array<ImportProblem>, warnings: Array<ImportProblem>, };
 
 /**
- * A fault, with its causes and its impact.
+ * Faults that belong together, with their causes and their impact.
  */
 export type IncidentReport = {
 /**
@@ -941,13 +964,17 @@ tenant?: string,
 /**
  * Empty if the spans name none.
  */
-environment: string, state: IncidentState, severity: AlertSeverity,
+environment: string, state: IncidentState,
 /**
- * The owner of the service of its first cause. For a database or a host, that of the caller.
+ * That of its most urgent open fault. After its end, the highest that it had.
+ */
+severity: AlertSeverity,
+/**
+ * The owner of its most urgent fault.
  */
 owner?: string,
 /**
- * The rule that mutes it, or did at its end.
+ * Only if all of its open faults are muted, or were at its end: the rule of the most urgent.
  */
 mute?: MuteReport,
 /**
@@ -955,7 +982,7 @@ mute?: MuteReport,
  */
 silent_environments?: Array<string>,
 /**
- * What happened, in at most 100 characters.
+ * What is wrong now or, after its end, what happened. It has at most 100 characters.
  */
 headline: string,
 /**
@@ -975,7 +1002,11 @@ duration_seconds: number,
  */
 baseline_start: string, baseline_end: string,
 /**
- * The most harmful first. Its `series` is the chart of the incident.
+ * In the order in which they were noticed.
+ */
+faults: Array<FaultReport>,
+/**
+ * The most urgent first. Its `series` is the chart of the incident.
  */
 causes: Array<CauseReport>,
 /**
@@ -1034,7 +1065,7 @@ slo?: string,
  */
 state?: IncidentState,
 /**
- * Only those of this owner. `<none>` selects those without one.
+ * Only those with a fault of this owner. `<none>` selects those without one.
  */
 owner?: string,
 /**
@@ -1088,6 +1119,11 @@ total: number,
  */
 muted: number,
 /**
+ * The changes that recur, and so opened no incident: the last time of each, the latest first. Only the
+ * time range, the scope and `service` select among them.
+ */
+routines: Array<RoutineReport>,
+/**
  * Why incidents may be missing or out of date at present.
  */
 warning?: string, };
@@ -1140,7 +1176,12 @@ export type LatencyPercentiles = { p50_ms: number, p99_ms: number, };
 /**
  * The p90 in the first half of the range, and in its last quarter.
  */
-export type LatencyShift = { before_ms: number, after_ms: number, };
+export type LatencyShift = { before_ms: number, after_ms: number,
+/**
+ * If set, `after_ms` is the p90 of the whole range, and `before_ms` that of the same time so many
+ * days earlier: 1 or 7.
+ */
+compared_days_ago?: number, };
 
 /**
  * What a link leads away from.
@@ -1227,7 +1268,9 @@ message?: string, };
 export type ModifiedSpan = { span: PatchSpan, changes: Array<PatchChange>, };
 
 /**
- * What a rule mutes. All given fields must match, so `{}` mutes the whole tenant.
+ * What a rule mutes. All given fields must match, so `{}` mutes the whole tenant. No field may be
+ * null or empty. `service`, `namespace`, `environment` and `owner` ignore letter case, and `*` in
+ * them stands for any text.
  */
 export type MuteFilter = {
 /**
@@ -1257,9 +1300,30 @@ namespace?: string, environment?: string, owner?: string, };
 export type MuteList = { mutes: Array<MuteReport>, };
 
 /**
+ * The times between its start and its end at which a rule applies.
+ */
+export type MuteRecurrence = {
+/**
+ * A time of day, such as `22:00`.
+ */
+start_time: string,
+/**
+ * At most `24:00`. If it is before `start_time`, it is on the next day.
+ */
+end_time: string,
+/**
+ * The days on which the range begins, such as `saturday` or `monday:friday`. By default, all.
+ */
+weekdays?: Array<string>,
+/**
+ * An IANA name, such as `Europe/Berlin`. By default, UTC.
+ */
+time_zone?: string, };
+
+/**
  * A rule by which nobody is notified of something.
  */
-export type MuteReport = { id: string, filter: MuteFilter, start: string, end: string, until_worse: boolean,
+export type MuteReport = { id: string, filter: MuteFilter, start: string, end: string, recurrence?: MuteRecurrence, until_worse: boolean,
 /**
  * Empty if it is not known.
  */
@@ -1267,7 +1331,11 @@ author: string, comment: string,
 /**
  * Whether it comes from the settings, so that only an operator can remove it.
  */
-configured: boolean, };
+configured: boolean,
+/**
+ * Only when a rule is added: why it may not do what was meant.
+ */
+warnings?: Array<string>, };
 
 /**
  * A new rule. It needs `end`, `duration` or `until_worse`.
@@ -1284,7 +1352,7 @@ end?: string,
 /**
  * The time from `start`, such as `2h`, instead of `end`.
  */
-duration?: string,
+duration?: string, recurrence?: MuteRecurrence,
 /**
  * Leaves out incidents that do twice the harm of the worst matching one of the last day. Without
  * `end` and `duration`, the rule lasts a week.
@@ -1718,6 +1786,57 @@ export type QueryStats = { inspectedTraces?: number, totalBlocks?: number, compl
 export type RangeSeries = { labels: Array<KeyValue>, samples: Array<SeriesSample>, exemplars?: Array<SeriesExemplar>, };
 
 /**
+ * The protocol of a receiver.
+ */
+export type ReceiverKind = "alertmanager" | "webhook" | "slack" | "teams" | "pagerduty";
+
+/**
+ * The receivers that may get the notifications of a tenant.
+ */
+export type ReceiverList = { receivers: Array<ReceiverReport>,
+/**
+ * Filters of receivers and of configured mute rules that match no service of the last day, and
+ * pages that no receiver would take.
+ */
+warnings: Array<string>, };
+
+/**
+ * A destination of notifications, and which of them it gets. An empty list does not limit these.
+ */
+export type ReceiverReport = { name: string, kind: ReceiverKind, environments: Array<string>, owners: Array<string>, severities: Array<AlertSeverity>,
+/**
+ * Whether it is notified of incidents.
+ */
+incidents: boolean,
+/**
+ * Whether it gets the alerts of SLOs.
+ */
+slo_alerts: boolean, };
+
+/**
+ * Who gets a test notification.
+ */
+export type ReceiverTestRequest = {
+/**
+ * The name of a receiver. Without it, all receivers of the tenant get one.
+ */
+name?: string, };
+
+/**
+ * One result for each receiver that was tested.
+ */
+export type ReceiverTestResponse = { results: Array<ReceiverTestResult>, };
+
+/**
+ * What became of the test notification for one receiver.
+ */
+export type ReceiverTestResult = { name: string, accepted: boolean,
+/**
+ * Why it was not accepted.
+ */
+reason?: string, };
+
+/**
  * A version that began to get traffic.
  */
 export type Release = { service: string, namespace?: string,
@@ -1803,6 +1922,37 @@ export type RequestUsage = { total: number,
 background: number, };
 
 export type RetentionStatus = { paused: boolean, paused_since: string | null, };
+
+export type RoutinePeriod = "hour" | "day" | "week";
+
+/**
+ * A change that opened no incident, because it recurs.
+ */
+export type RoutineReport = {
+/**
+ * Only with multitenancy.
+ */
+tenant?: string,
+/**
+ * Empty for a pause of all traffic.
+ */
+service: string, namespace: string, environment: string, symptom: Symptom, headline: string,
+/**
+ * Absent for a pause of which history knows too little.
+ */
+period?: RoutinePeriod,
+/**
+ * Why it is no incident.
+ */
+reason: string,
+/**
+ * When it last began.
+ */
+onset: string,
+/**
+ * Whether Clew is still waiting for it to end in time.
+ */
+ongoing: boolean, };
 
 /**
  * What sampling rules would keep, judged by a uniform sample of the traces of a time range.

@@ -119,7 +119,8 @@ impl<'a> WeekPlanner<'a> {
         }
         if let Some(office) = calendar.office_day(days[1]) {
             let minutes = office.open.start..calendar.minute_at(days[1], 12 * HOUR_MINUTES);
-            self.add_fault("no traffic until noon", minutes, 120, EventEffect::Traffic(0.0), false);
+            // After a change to summer time, last week's office opened an hour later.
+            self.add_fault("no traffic until noon", minutes, 150, EventEffect::Traffic(0.0), false);
         }
     }
 

@@ -1,0 +1,95 @@
+//! What recurs opens no incident, and what creeps does.
+
+use super::*;
+
+const BACKUP: FaultEffect = SlowerByMs(600.0);
+
+/// One service that has these effects in these minutes of consecutive days, and is watched on the last.
+fn with_days(days: &[(FaultEffect, Range<Minute>)]) -> WatchedSystem {
+    let faults = days
+        .iter()
+        .zip(0..)
+        .map(|((effect, of), day)| (0..1, *effect, day * DAY + of.start..day * DAY + of.end));
+    let mut watched = WatchedSystem::new(1, &Vec::from_iter(faults));
+    watched.system.now += DAY * Minute::try_from(days.len() - 1).unwrap();
+    watched.system.visits = 40.0;
+    watched
+}
+
+fn pages(days: &[(FaultEffect, Range<Minute>)]) -> Vec<Minute> {
+    let mut watched = with_days(days);
+    let start = watched.system.now - START;
+    watched.run_until(start + 120).page_minutes().into_iter().map(|minute| minute - start).collect()
+}
+
+#[test]
+fn a_nightly_delay_is_routine_also_in_summer_time() {
+    for today in [10..50, 70..110] {
+        let mut watched = with_days(&[(BACKUP, 10..50), (BACKUP, today)]);
+        assert_eq!(watched.run_until(DAY + 130).summary(), [""; 0]);
+        let routine = watched.routines.reports().remove(0);
+        assert_eq!(routine.reason, "the same happened at about this time the day before");
+        assert!(routine.headline.contains("service-0 is") && !routine.ongoing, "{routine:?}");
+    }
+}
+
+#[test]
+fn a_routine_pages_when_it_is_worse_or_longer() {
+    assert!(matches!(pages(&[(BACKUP, 10..50), (SlowerByMs(2_000.0), 10..50)])[..], [12..=13]));
+    assert!(matches!(pages(&[(BACKUP, 10..50), (BACKUP, 10..200)])[..], [60..=70]));
+    let mut watched = with_days(&[(BACKUP, 10..50), (BACKUP, 10..50)]);
+    let minutes = START + DAY + 25..START + DAY + 50;
+    watched.system.faults.push(InjectedFault {
+        services: 0..1,
+        effect: SlowerByMs(900.0),
+        minutes,
+        environment: 0,
+    });
+    let pages = watched.run_until(DAY + 60).page_minutes();
+    assert!(matches!(pages[..], [minute] if (26..=32).contains(&(minute - DAY))), "{pages:?}");
+}
+
+#[test]
+fn failures_need_two_precedents() {
+    let failing = (Failing(0.4), 10..30);
+    assert!(matches!(pages(&[failing.clone(), failing.clone()])[..], [12..=13]));
+    assert_eq!(pages(&[failing.clone(), failing.clone(), failing]), [0; 0]);
+}
+
+#[test]
+fn what_began_before_the_recent_minutes_is_found_by_comparing_with_yesterday() {
+    for effect in [SlowerByMs(900.0), Failing(0.25)] {
+        let mut watched = WatchedSystem::new(1, &[(0..1, effect, DAY - 300..DAY + 40)]);
+        watched.system.now += DAY;
+        assert_eq!(watched.run_until(DAY + 20).page_minutes(), [DAY + 1], "{effect:?}");
+        let verdict = watched.incidents().remove(0).verdict;
+        assert!(verdict.contains("yesterday"), "{verdict}");
+        assert!(matches!(
+            watched.run_until(DAY + 90).incidents()[..],
+            [Incident { end: Some(_), .. }]
+        ));
+    }
+}
+
+#[test]
+fn an_accepted_change_is_not_found_again_by_comparing_with_yesterday() {
+    let mut watched = WatchedSystem::new(1, &[(0..1, BACKUP, DAY + 5..3 * DAY)]);
+    watched.system.now += DAY;
+    let now = watched.run_until(DAY + 15).system.now();
+    assert!(watched.records.values_mut().all(|incident| incident.accept("jo", now)));
+    assert_eq!(watched.run_until(DAY + 90).incidents().len(), 1);
+}
+
+#[test]
+fn less_traffic_is_a_ticket_and_none_is_a_page() {
+    let mut watched = WatchedSystem::new(4, &[(3..4, Gone, 40..60)]);
+    watched.system.visits = 300.0;
+    watched.system.faults.push(InjectedFault {
+        services: 3..4,
+        effect: FaultEffect::Thinned(0.25),
+        minutes: START + 10..START + 90,
+        environment: 0,
+    });
+    assert_eq!(watched.run_until(40).summary(), ["service-3 10.."]);
+    assert!(matches!(watched.run_until(50).page_minutes()[..], [43..=44]));
+}

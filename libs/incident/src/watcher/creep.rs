@@ -1,0 +1,160 @@
+//! Compares the recent minutes with the same time yesterday and last week. That finds what grows too slowly
+//! to show within half an hour, and what has been wrong since the first request of the day.
+
+use std::collections::BTreeMap;
+
+use clew_diagnose::{
+    CauseKind, DiagnosisInput, DiagnosisQuery, SegmentRollup, TimeSegment, is_background, screen,
+};
+use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
+use clew_rollup::SeriesFamily::{Calls, Gaps, OwnTimes, Requests};
+use clew_rollup::{
+    FamilySet, RequestClass, Rollup, RollupSelection, RollupSeries, SHORT_STEP_MINUTES,
+    ServiceScope, ServiceSet,
+};
+
+use super::WatchStep;
+use super::candidate::FaultCandidate;
+use super::screening::by_minute;
+use crate::figure::{FaultFigure, mean_of};
+use crate::harm::is_harmful;
+use crate::history::FigureChange;
+use crate::incident::Incident;
+use crate::source::WatchSource;
+
+const DAYS_AGO: [u32; 2] = [1, 7];
+
+/// The minutes between comparisons: in a tenant whose sums have names, and in a larger one.
+const INTERVAL_MINUTES: (u32, u32) = (10, 30);
+
+/// The baseline is an hour, and begins this long before the present time of day.
+const BASELINE_LEAD_MINUTES: u32 = 45;
+
+/// What is shorter is left to the screening of the recent minutes.
+const BAD_MINUTES_MIN: usize = 10;
+
+/// The whole baseline is only read if an endpoint with so many requests has got this much worse. That is
+/// half of the least harm that may page.
+const SUSPECT_REQUESTS_MIN: f64 = 30.0;
+const SUSPECT_DELAY_NANOS: f64 = 50e6;
+const SUSPECT_FAILURE_RATE: f64 = 0.005;
+
+/// The number of days, if the baseline of an incident is the same time on an earlier one.
+pub(super) fn compared_days_ago(incident: &Incident) -> Option<u32> {
+    let distance = incident.onset.saturating_sub(incident.baseline.start);
+    DAYS_AGO.into_iter().find(|days| distance.abs_diff(days * DAY_MINUTES) <= HOUR_MINUTES)
+}
+
+/// The requests, their nanoseconds and their failures, by endpoint.
+fn sum_requests(sums: &Rollup) -> BTreeMap<&RequestClass, [f64; 3]> {
+    let mut totals = BTreeMap::<_, [f64; 3]>::new();
+    for (series, stats) in sums.minutes().flat_map(|(_, cells)| cells) {
+        if let RollupSeries::Request { class, .. } = series {
+            let sums = totals.entry(class).or_default().iter_mut();
+            for (sum, amount) in sums.zip([stats.count, stats.nanos, stats.errors]) {
+                *sum += series.weight().unwrap_or(1.0) * amount as f64;
+            }
+        }
+    }
+    totals
+}
+
+fn has_suspect(before: &Rollup, now: &Rollup) -> bool {
+    let before = sum_requests(before);
+    sum_requests(now).iter().filter(|(class, _)| !is_background(class)).any(|(class, now)| {
+        before.get(class).is_some_and(|before| {
+            let growth = |at: usize| now[at] / now[0] - before[at] / before[0];
+            now[0].min(before[0]) >= SUSPECT_REQUESTS_MIN
+                && (growth(1) >= SUSPECT_DELAY_NANOS || growth(2) >= SUSPECT_FAILURE_RATE)
+        })
+    })
+}
+
+impl<S: WatchSource> WatchStep<'_, S> {
+    /// Only harmful changes count, because no two days are alike.
+    pub(super) async fn look_for_creep(&mut self) -> Result<Vec<FaultCandidate>, S::Error> {
+        let (now, has_names) = (self.minutes.end, self.watcher.sums.has_names);
+        let interval = if has_names { INTERVAL_MINUTES.0 } else { INTERVAL_MINUTES.1 };
+        let mut candidates = Vec::new();
+        if !self.is_live
+            || now < self.watcher.compared_at + interval
+            || self.watcher.sums.rollup.is_empty()
+        {
+            return Ok(candidates);
+        }
+        self.watcher.compared_at = now;
+        for days in DAYS_AGO {
+            let start = now.saturating_sub(days * DAY_MINUTES + BASELINE_LEAD_MINUTES);
+            let start = start - start % SHORT_STEP_MINUTES;
+            let segment =
+                TimeSegment { minutes: start..start + HOUR_MINUTES, step: SHORT_STEP_MINUTES };
+            if let Some(baseline) = self.read_suspect_baseline(segment).await? {
+                candidates.extend(self.compare_with_day(baseline).await?);
+            }
+        }
+        Ok(candidates)
+    }
+
+    /// `None` if all requests are as they were then, or if that time cannot be read.
+    async fn read_suspect_baseline(
+        &mut self,
+        segment: TimeSegment,
+    ) -> Result<Option<SegmentRollup>, S::Error> {
+        let select = |families: FamilySet, histograms| {
+            let (TimeSegment { minutes, step }, names) =
+                (segment.clone(), self.watcher.sums.has_names);
+            RollupSelection { minutes, step, families, histograms, names, ..RollupSelection::ALL }
+                .in_scope(&ServiceScope::ALL)
+        };
+        let all = FamilySet::from_slice(&[Requests, OwnTimes, Gaps, Calls]);
+        let (requests, whole) = (
+            select(FamilySet::NONE.with(Requests), FamilySet::NONE),
+            select(all, all.without(Calls)),
+        );
+        let Ok(before) = self.source.history(requests).await else { return Ok(None) };
+        let sums = self.watcher.sums.take();
+        let check = move || (has_suspect(&before.rollup, &sums.rollup), sums);
+        let (is_suspect, sums) = self.source.compute(check).await?;
+        self.watcher.sums = sums;
+        Ok(if is_suspect { self.source.history(whole).await.ok() } else { None })
+    }
+
+    async fn compare_with_day(
+        &mut self,
+        baseline: SegmentRollup,
+    ) -> Result<Vec<FaultCandidate>, S::Error> {
+        let (mut sums, minutes) = (self.watcher.sums.take(), baseline.segment.minutes.clone());
+        let query = DiagnosisQuery {
+            baseline: Some(minutes.clone()),
+            ..DiagnosisQuery::new(sums.minutes.clone())
+        };
+        let job = move || {
+            let totals =
+                vec![baseline, by_minute(std::mem::take(&mut sums.rollup), sums.minutes.clone())];
+            // Without `now`, traffic and queues are not compared. They differ from day to day.
+            let mut input = DiagnosisInput { totals, ..DiagnosisInput::default() };
+            let mut causes = screen(&input, &query, &ServiceSet::All, None).causes;
+            causes.retain(|cause| {
+                cause.kind != CauseKind::Mix
+                    && !cause.is_over
+                    && is_harmful(cause)
+                    && cause.extent.bad_minutes.len() >= BAD_MINUTES_MIN
+            });
+            sums.rollup = input.totals.pop().map(|recent| recent.rollup).unwrap_or_default();
+            let measured = causes.into_iter().map(|cause| {
+                let figure = FaultFigure::of(&cause);
+                let steps = figure.steps(&input.totals[0].rollup, &input.totals[0].segment);
+                (mean_of(&steps, |_| true), figure, cause)
+            });
+            (Vec::from_iter(measured), sums)
+        };
+        let (causes, sums) = self.source.compute(job).await?;
+        self.watcher.sums = sums;
+        let candidates = causes.into_iter().map(|(before, figure, cause)| {
+            let change = self.measure(&cause, figure, before.unwrap_or(0.0));
+            let change = change.map(|change| FigureChange { is_abrupt: false, ..change });
+            FaultCandidate { cause, baseline: Some(minutes.clone()), change }
+        });
+        Ok(candidates.collect())
+    }
+}
