@@ -161,13 +161,19 @@ impl HealthCriteria {
         }
         let before_ms = early.quantile_ms(COMPARED_QUANTILE)?;
         let after_ms = late.quantile_ms(COMPARED_QUANTILE)?;
-        let is_unusual = || {
+        let has_more_above = |ms: f64, draws_per_minute: f64| {
             let [before, now] = [(early, 2.0), (late, 4.0)].map(|(part, parts)| {
-                let draws = part.counts.spans.min(INDEPENDENT_PER_MINUTE * self.minutes / parts);
-                (draws * part.share_above(before_ms), draws)
+                let draws = part.known_durations().min(draws_per_minute * self.minutes / parts);
+                (draws * part.share_above(ms), draws)
             });
-            after_ms >= before_ms * SLOWDOWN_FACTOR_MIN.powi(4)
-                || is_significant_rise(before, now, self.services)
+            is_significant_rise(before, now, self.services)
+        };
+        // A leap needs less evidence, but not none: if about a tenth of the durations is always
+        // long, chance alone makes the quantile leap between the short ones and the long ones.
+        let leap_ms = before_ms * SLOWDOWN_FACTOR_MIN.powi(4);
+        let is_unusual = || {
+            has_more_above(before_ms, INDEPENDENT_PER_MINUTE)
+                || (after_ms >= leap_ms && has_more_above(leap_ms, f64::INFINITY))
         };
         let affected = late.counts.requests * (1.0 - COMPARED_QUANTILE);
         let has_risen =
@@ -238,6 +244,25 @@ mod tests {
         assert_eq!([unknown(900), unknown(2_000)], [Health::Healthy, Health::Failing]);
         let small = HealthCriteria::new([counts(10_000, 300); 5].iter(), 60);
         assert_eq!(small.assess(&counts(10_000, 300), None, None, None).health, Health::Failing);
+    }
+
+    #[test]
+    fn a_quantile_that_leaps_by_chance_is_no_lag() {
+        let criteria = HealthCriteria::new([counts(10_000, 0); 1_000].iter(), 60);
+        let health = |long_early: u64, long_late: u64| {
+            let mut waits = RangeTraffic::default();
+            for (part, long) in
+                [(RangePart::FirstHalf, long_early), (RangePart::LastQuarter, long_late)]
+            {
+                let mut stats = SeriesStats::default();
+                for message in 0..1_000 {
+                    stats.count(if message < long { 300_000_000_000 } else { 5_000_000 }, false, 0);
+                }
+                waits.part_mut(part).add(&stats, 1.0);
+            }
+            criteria.assess(&counts(2_000, 0), None, Some(&waits), None).health
+        };
+        assert_eq!([health(90, 110), health(90, 200)], [Health::Healthy, Health::Lagging]);
     }
 
     #[test]

@@ -164,6 +164,11 @@ impl PeriodTraffic {
         other.durations.iter().for_each(|(weight, more)| self.add_durations(*weight, more));
     }
 
+    /// How many durations were measured, without weights. For a sample, these are fewer than the spans.
+    pub(super) fn known_durations(&self) -> f64 {
+        self.durations.iter().map(|(_, histogram)| histogram.total() as f64).sum()
+    }
+
     pub(super) fn share_above(&self, ms: f64) -> f64 {
         let above = self.buckets().filter(|(nanos, _)| *nanos as f64 / NANOS_PER_MILLI > ms);
         let all: f64 = self.buckets().map(|(_, count)| count).sum();
