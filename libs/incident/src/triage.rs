@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use clew_api::incidents::{AlertSeverity, FaultState};
-use clew_diagnose::HarmLevel;
+use clew_diagnose::{HarmLevel, Symptom};
 use clew_model::time::DAY_MINUTES;
 use clew_model::{UnixNanos, inject_bug};
 use clew_rollup::to_minute;
@@ -251,8 +251,11 @@ impl Incident {
             let kind = IncidentEventKind::CauseChanged;
             return Some(AlertChange { alert, fault: at, kind, is_news: true });
         };
-        // The events of earlier releases may have no harm.
-        let told = fault.announced_harm.filter(|told| told.per_request > 0.0);
+        // The events of earlier releases may have no harm. The share of lost traffic grows by itself
+        // whenever the rest of the system gets quiet.
+        let told = fault
+            .announced_harm
+            .filter(|told| told.per_request > 0.0 && fault.symptom != Symptom::Traffic);
         let is_worse = alert.severity > known.severity
             || told.is_some_and(|told| has_grown(told, fault.harm, WORSENED_FACTOR));
         let (kind, is_news) = match (known.is_muted, alert.is_muted) {

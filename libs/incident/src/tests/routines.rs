@@ -93,3 +93,12 @@ fn less_traffic_is_a_ticket_and_none_is_a_page() {
     assert_eq!(watched.run_until(40).summary(), ["service-3 10.."]);
     assert!(matches!(watched.run_until(50).page_minutes()[..], [43..=44]));
 }
+
+#[test]
+fn a_stopped_service_does_not_get_worse_when_the_others_get_quiet() {
+    let faults = [(3..4, Gone, 10..200), (0..3, FaultEffect::Thinned(0.1), 40..200)];
+    let mut watched = WatchedSystem::new(4, &faults);
+    watched.system.visits = 300.0;
+    let pages = watched.run_until(90).pages(|alert| alert.service == "service-3");
+    assert_eq!(pages.len(), 1, "{pages:?}");
+}
