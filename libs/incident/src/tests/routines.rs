@@ -102,3 +102,12 @@ fn a_stopped_service_does_not_get_worse_when_the_others_get_quiet() {
     let pages = watched.run_until(90).pages(|alert| alert.service == "service-3");
     assert_eq!(pages.len(), 1, "{pages:?}");
 }
+
+#[test]
+fn a_few_quiet_minutes_do_not_turn_less_traffic_into_an_outage() {
+    let mut watched =
+        WatchedSystem::new(1, &[(0..1, FaultEffect::Thinned(0.23), DAY + 10..2 * DAY)]);
+    watched.system.now += DAY;
+    assert_eq!(watched.run_until(DAY + 180).summary().len(), 1);
+    assert_eq!(watched.page_minutes(), [0; 0]);
+}

@@ -16,6 +16,9 @@ use crate::source::WatchSource;
 /// The present rate is that of so many minutes.
 const LATEST_MINUTES: u32 = 3;
 
+/// The true rate may be so many standard deviations above that.
+const CHANCE_DEVIATIONS: f64 = 2.0;
+
 /// With fewer usual visits in a minute, so many minutes without any may be chance.
 const OUTAGE_VISITS_MIN: f64 = 5.0;
 
@@ -66,7 +69,9 @@ impl<S: WatchSource> WatchStep<'_, S> {
             // Traffic that fades out is no outage.
             _ => earlier.filter(|earlier| *earlier > OUTAGE_REMAINING_MAX * before),
         };
-        if change.is_outage(verdict)
+        // Among the many minutes that are reviewed, some have few visits by chance.
+        let rate_max = rate + CHANCE_DEVIATIONS * (rate / f64::from(LATEST_MINUTES)).sqrt();
+        if (FigureChange { now: rate_max, ..change.clone() }).is_outage(verdict)
             && usual >= Some(OUTAGE_VISITS_MIN)
             && self.source.accepts_spans().await
         {
