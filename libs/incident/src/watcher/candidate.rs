@@ -30,6 +30,10 @@ const REQUESTS_MIN: f64 = 10.0;
 const MARGINAL_SHARE: f64 = 0.001;
 const MARGINAL_REQUESTS_MIN: f64 = 30.0;
 
+/// If it is also a harmless delay, it needs more still: among thousands of calls with a long tail, a
+/// few dozen slow ones coincide every hour.
+const MARGINAL_DELAY_REQUESTS_MIN: f64 = 100.0;
+
 /// The first minute of a system is no baseline, so a cause needs this many.
 const FIRST_MINUTES_MIN: u32 = 2;
 
@@ -66,6 +70,16 @@ impl DismissedFault {
         self.fault.is_same(cause)
             && count_bad_minutes(cause, self.until) == 0
             && !has_grown(self.fault.harm, cause.extent.harm, TOLERATED_GROWTH_MAX)
+    }
+}
+
+fn requests_needed(cause: &Cause) -> f64 {
+    if cause.extent.request_share >= MARGINAL_SHARE {
+        REQUESTS_MIN
+    } else if cause.unit == CauseUnit::Ms && !is_harmful(cause) {
+        MARGINAL_DELAY_REQUESTS_MIN
+    } else {
+        MARGINAL_REQUESTS_MIN
     }
 }
 
@@ -152,11 +166,9 @@ impl<S: WatchSource> WatchStep<'_, S> {
         let is_urgent = self.is_live
             && cause.extent.request_share >= URGENT_SHARE
             && count_bad_minutes(cause, self.minutes.end - 1) > 0;
-        let is_marginal = cause.extent.request_share < MARGINAL_SHARE;
         let new_minutes = self.count_new_minutes(cause, self.incident_of(cause, all));
         new_minutes + usize::from(is_urgent) >= BAD_MINUTES_MIN
-            && cause.extent.requests
-                >= if is_marginal { MARGINAL_REQUESTS_MIN } else { REQUESTS_MIN }
+            && cause.extent.requests >= requests_needed(cause)
             && (candidate.baseline.is_some() || self.has_baseline(cause))
             && !self.watcher.dismissed.iter().any(|dismissed| dismissed.covers(cause))
     }
