@@ -135,8 +135,7 @@ impl SelectedRows<'_> {
                 self.span_codes(&ScopedField::Intrinsic(*intrinsic), none, &mut names)?
             }
             FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. } => {
-                let durations = self.columns.durations(self.rows).into_iter();
-                (durations.map(|nanos| names.push(duration(nanos))).collect(), RowSet::new())
+                (self.duration_codes(&mut names), RowSet::new())
             }
             FieldRef::Intrinsic {
                 intrinsic:
@@ -227,6 +226,15 @@ impl SelectedRows<'_> {
             None => of_resource(resource),
         };
         self.columns.resources(self.rows).into_iter().map(code).collect()
+    }
+
+    fn duration_codes(&self, names: &mut ValueInterner) -> Vec<u32> {
+        let durations = self.columns.durations(self.rows);
+        if self.index.is_missing_index_parts() {
+            return vec![names.push(duration(0)); durations.len()];
+        }
+        names.values.reserve(durations.len());
+        durations.into_iter().map(|nanos| names.push(duration(nanos))).collect()
     }
 
     /// The value of a field of each row's trace.

@@ -111,7 +111,12 @@ impl SelectedRows<'_> {
     /// have to be decoded.
     fn visit_traces(&self, mut visit: impl FnMut(&dyn TraceRows, &[SelectedSpan])) -> RowSet {
         let (mut unknown, mut spans, mut next) = (RowSet::new(), Vec::new(), 0);
-        for ordinal in self.traces().iter() {
+        let traces = self.traces();
+        self.index.require_traces(&traces);
+        if self.index.is_missing_index_parts() {
+            return unknown;
+        }
+        for ordinal in traces.iter() {
             let Some(trace) = self.index.ordered_trace_rows(ordinal) else {
                 self.index.add_rows(ordinal, &mut unknown);
                 continue;

@@ -6,6 +6,7 @@ use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 use super::candidates::CandidateTrace;
 use crate::eval::structure::{SpanParent, TraceStructure};
 use crate::logs::JoinedLogs;
+use crate::split::split_set::SplitSet;
 
 /// The index of a source, as searches and metrics queries use it.
 pub(crate) trait RowIndex {
@@ -62,6 +63,11 @@ pub(crate) trait RowIndex {
     }
 
     fn find(&self, id: &clew_model::TraceId) -> Option<u32>;
+
+    /// The ordinals of those split traces that have a fragment here, in the order of their IDs.
+    fn find_all(&self, split: &SplitSet) -> Vec<u32> {
+        split.ids().iter().filter_map(|id| self.find(id)).collect()
+    }
 
     /// Whether the rows of a trace are far apart.
     fn is_scattered(&self) -> bool {

@@ -62,7 +62,7 @@ fn filter_rows(
     filter: &RowMatcher<'_, impl RowIndex>,
 ) -> Result<MatchingRows, BlockError> {
     let (candidates, count) = (filter.candidates()?, index.row_count());
-    let split = selection.split.ids().iter().filter_map(|id| index.find(id));
+    let split = index.find_all(&selection.split);
     let elsewhere = RowSet::from_iter(index.hidden().into_iter().chain(split));
     // A span that was stored several times counts once, in the version that merging would keep.
     let repeated = RowSet::from_iter(index.repeated().iter().copied());
@@ -82,6 +82,10 @@ fn filter_rows(
     let mut within = RowSet::from_range(0..count);
     within.subtract(&excluded);
     let mut found = filter.matches(within)?;
+    if index.is_missing_index_parts() {
+        // Nearly all rows may be undecided, and the next pass will decide them.
+        return Ok(MatchingRows::from_set(found.matching, count, Vec::new()));
+    }
     let open = index.traces_with_rows(&found.undecided);
     found.matching.subtract(&index.rows_of_traces(&open));
     undecided.union_with(&open);

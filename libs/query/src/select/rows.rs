@@ -9,6 +9,9 @@ use super::events::{is_on_events, look_up, mentions_events, same_event_rows, wit
 use super::index::RowIndex;
 use crate::split::split_set::SplitSet;
 
+/// Looking up one trace in a split set costs about as much as finding this many of its traces in an index.
+const SPLIT_LOOKUP_COST: u64 = 8;
+
 /// A set of rows or traces. "All" is a separate case, because it is common and cheap to intersect.
 pub(super) enum OrdinalSet {
     All,
@@ -86,9 +89,8 @@ pub(super) fn split_traces_with(
 ) -> Vec<CandidateTrace> {
     // The rest of the condition may hold for a span or a record in another source.
     let logged = index.logs().map(|logs| &logs.traces);
-    // Look up the shorter list in the longer one.
     let count = rows.as_some().map_or(u64::MAX, RowSet::len).min(index.trace_count().into());
-    if count <= split.ids().len() as u64 {
+    if count.saturating_mul(SPLIT_LOOKUP_COST) <= split.ids().len() as u64 {
         let mut traces = match rows {
             OrdinalSet::All => RowSet::from_range(0..index.trace_count()),
             OrdinalSet::Some(rows) => index.traces_with_rows(rows),
@@ -101,7 +103,7 @@ pub(super) fn split_traces_with(
         rows.as_some().is_none_or(|rows| index.has_row(*ordinal, rows))
             || logged.is_some_and(|logged| logged.contains(*ordinal))
     };
-    let found = split.ids().iter().filter_map(|id| index.find(id)).filter(is_wanted);
+    let found = index.find_all(split).into_iter().filter(is_wanted);
     found.filter_map(|ordinal| index.candidate(ordinal)).collect()
 }
 

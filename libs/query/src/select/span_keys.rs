@@ -15,8 +15,8 @@ pub(super) fn best_span_keys(
 ) -> Result<Vec<u64>, BlockError> {
     // Another source may have the log record or the part that makes a span of a fragment match.
     let can_rank_fragments = selection.logs.is_none() && !index.has_zipkin_spans();
-    let split = if can_rank_fragments { selection.split.ids() } else { &[] };
-    let fragments = split.iter().filter_map(|id| index.candidate(index.find(id)?));
+    let split = if can_rank_fragments { index.find_all(&selection.split) } else { Vec::new() };
+    let fragments = split.into_iter().filter_map(|ordinal| index.candidate(ordinal));
     let (mut keys, mut rows) = (vec![0; index.trace_count() as usize], RowSet::new());
     for trace in whole.iter().copied().chain(fragments).filter(|trace| !trace.has_duplicates) {
         if let Some(key) = keys.get_mut(trace.ordinal as usize) {

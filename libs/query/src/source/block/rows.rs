@@ -9,6 +9,7 @@ use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 use crate::eval::structure::SpanParent;
 use crate::select::candidates::CandidateTrace;
 use crate::select::{FilterRows, RowIndex, TraceRows};
+use crate::split::split_set::SplitSet;
 
 impl RowIndex for BlockSearcher {
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
@@ -44,7 +45,7 @@ impl RowIndex for BlockSearcher {
         if rows.is_empty() {
             return RowSet::new();
         }
-        RowSet::from_ascending(&self.traces().traces_of_rows(rows.iter()))
+        RowSet::from_ascending(&self.traces().traces_of_rows(rows.to_vec().into_iter()))
     }
 
     fn candidate(&self, ordinal: u32) -> Option<CandidateTrace> {
@@ -58,11 +59,7 @@ impl RowIndex for BlockSearcher {
     }
 
     fn rows_of_traces(&self, ordinals: &RowSet) -> RowSet {
-        if ordinals.is_empty() {
-            return RowSet::new();
-        }
-        let traces = ordinals.iter().filter_map(|ordinal| self.traces().get(ordinal));
-        RowSet::from_ascending(&Vec::from_iter(traces.flat_map(|trace| trace.rows())))
+        RowSet::from_ascending(&list_rows(self, ordinals))
     }
 
     fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
@@ -76,6 +73,15 @@ impl RowIndex for BlockSearcher {
 
     fn find(&self, id: &TraceId) -> Option<u32> {
         self.traces().find(id)
+    }
+
+    /// Most split traces of a range are in other blocks, and one pass over both lists rules them out.
+    fn find_all(&self, split: &SplitSet) -> Vec<u32> {
+        if split.is_empty() {
+            return Vec::new();
+        }
+        let traces = self.traces();
+        traces.filter_present(split.ids()).iter().filter_map(|id| traces.find(id)).collect()
     }
 
     fn columns(&self) -> Box<dyn RowColumns + '_> {
@@ -93,7 +99,7 @@ impl RowIndex for BlockSearcher {
     }
 
     fn require_traces(&self, ordinals: &RowSet) {
-        RowIndex::require(self, &self.rows_of_traces(ordinals).to_vec());
+        RowIndex::require(self, &list_rows(self, ordinals));
     }
 
     fn is_missing_index_parts(&self) -> bool {
@@ -111,6 +117,14 @@ impl RowIndex for BlockSearcher {
     fn start_end(&self, row: u32) -> Option<(u64, u64)> {
         self.row_start_end(row)
     }
+}
+
+/// The rows of some traces, in ascending order.
+fn list_rows(index: &BlockSearcher, ordinals: &RowSet) -> Vec<u32> {
+    let mut rows = Vec::new();
+    let traces = ordinals.iter().filter_map(|ordinal| index.traces().get(ordinal));
+    traces.for_each(|trace| rows.extend(trace.rows()));
+    rows
 }
 
 /// A trace of a block, whose rows are contiguous.

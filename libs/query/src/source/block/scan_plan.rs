@@ -133,8 +133,7 @@ fn candidate_trace_rows(
         RowSet::from_iter(candidates(index, selection)?.iter().map(|trace| trace.ordinal));
     if selection.page.order.sorts_spans() {
         // Every fragment is ranked, since another source may make its trace a candidate.
-        let fragments = selection.split.ids().iter().filter_map(|id| index.find(id));
-        fragments.for_each(|ordinal| traces.insert(ordinal));
+        index.find_all(&selection.split).into_iter().for_each(|ordinal| traces.insert(ordinal));
     }
     Ok(index.rows_of_traces(&traces))
 }

@@ -26,6 +26,7 @@ use crate::QueryError;
 use crate::logs::JoinedLogs;
 use crate::select::candidates::{CandidateTrace, TraceSelection};
 use crate::select::{RowIndex, TraceRows};
+use crate::split::split_set::SplitSet;
 
 /// Maximum number of pages that are read for one selection. If there are more, traces are evaluated
 /// one by one.
@@ -299,6 +300,14 @@ impl RowIndex for VerifiedIndex<'_> {
     fn find(&self, id: &TraceId) -> Option<u32> {
         let is_deleted = self.deleted.binary_search(id).is_ok();
         if is_deleted { None } else { RowIndex::find(self.index, id) }
+    }
+
+    fn find_all(&self, split: &SplitSet) -> Vec<u32> {
+        let mut ordinals = self.index.find_all(split);
+        if !self.deleted.is_empty() {
+            ordinals.retain(|ordinal| self.candidate(*ordinal).is_some());
+        }
+        ordinals
     }
 
     fn columns(&self) -> Box<dyn RowColumns + '_> {
