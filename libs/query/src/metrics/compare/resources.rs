@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use clew_model::otlp::view::resource_attributes;
+use clew_model::otlp::view::{KeyValueView, messages};
 use clew_traceql::plan::AttributeScope;
 use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
+use hashbrown::HashMap;
 
 use super::attribute::AttributeCounts;
 use super::attribute_label;
@@ -18,12 +19,16 @@ use crate::eval::trace_view::to_static;
 /// Maximum size of the table of counts by resource and cell. Beyond it, rows are sorted instead.
 const TABLE_MAX: usize = 8 << 20;
 
+/// The number of the field `attributes` in OTLP's `Resource`.
+const ATTRIBUTES_FIELD: u32 = 1;
+
 /// The counts of the resources that have an attribute.
 #[derive(Default)]
 struct ResourceAttributeCounts<'a> {
+    name: &'a str,
     last_resource: Option<u32>,
-    any_value: Vec<&'a CellCounts>,
-    by_value: BTreeMap<LabelValue, Vec<&'a CellCounts>>,
+    /// Each encoded value, with the counts of the resources that have it.
+    values: Vec<(Option<Static>, Vec<&'a CellCounts>)>,
 }
 
 /// Counts the values of all resource attributes. `found` is scratch space.
@@ -33,23 +38,34 @@ pub(super) fn count_resource_attributes(
     found: &mut AttributeCounts,
 ) -> Vec<(Static, AttributeCounts)> {
     let counts = count_by_resource(cells, rows);
-    let mut attributes: BTreeMap<&str, ResourceAttributeCounts<'_>> = BTreeMap::new();
+    let mut attributes = Vec::<ResourceAttributeCounts<'_>>::new();
+    // Thousands of pods have the same pairs of key and value, so each pair is only decoded once.
+    let (mut by_name, mut by_pair) = (HashMap::new(), HashMap::new());
     for (ordinal, counts) in (0..).zip(&counts).filter(|(_, counts)| !counts.is_empty()) {
-        let pairs = resource_attributes(rows.columns.resource_message(ordinal));
-        for pair in pairs.filter_map(Result::ok) {
-            let having = attributes.entry(pair.key).or_default();
+        let pairs = messages(rows.columns.resource_message(ordinal), ATTRIBUTES_FIELD);
+        for encoded in pairs.filter_map(Result::ok) {
+            let position = *by_pair.entry(encoded).or_insert_with(|| {
+                let KeyValueView { key: name, value } = KeyValueView::parse(encoded).ok()?;
+                let attribute = *by_name.entry(name).or_insert_with(|| {
+                    attributes.push(ResourceAttributeCounts { name, ..Default::default() });
+                    attributes.len() - 1
+                });
+                let values = &mut attributes[attribute].values;
+                values.push((to_static(&value).ok().flatten(), Vec::new()));
+                Some((attribute, values.len() - 1))
+            });
+            let Some((attribute, value)) = position else { continue };
+            let having = &mut attributes[attribute];
             // If a resource repeats a key, the first value counts.
-            if having.last_resource.replace(ordinal) == Some(ordinal) {
-                continue;
-            }
-            having.any_value.push(counts);
-            for value in distinct_values(to_static(&pair.value).ok().flatten()) {
-                having.by_value.entry(value).or_default().push(counts);
+            if having.last_resource.replace(ordinal) != Some(ordinal) {
+                having.values[value].1.push(counts);
             }
         }
     }
-    let count = |(name, having)| {
-        (attribute_label(AttributeScope::Resource, name), count_attribute(cells, having, found))
+    attributes.sort_unstable_by_key(|having| having.name);
+    let count = |having: ResourceAttributeCounts<'_>| {
+        let label = attribute_label(AttributeScope::Resource, having.name);
+        (label, count_attribute(cells, having, found))
     };
     attributes.into_iter().map(count).collect()
 }
@@ -70,13 +86,20 @@ fn count_attribute(
     having: ResourceAttributeCounts<'_>,
     found: &mut AttributeCounts,
 ) -> AttributeCounts {
-    for (value, counts) in having.by_value {
+    let (mut any_value, mut by_value) = (Vec::new(), BTreeMap::<_, Vec<&CellCounts>>::new());
+    for (value, counts) in having.values.into_iter().filter(|(_, counts)| !counts.is_empty()) {
+        for value in distinct_values(value) {
+            by_value.entry(value).or_default().extend_from_slice(&counts);
+        }
+        any_value.extend(counts);
+    }
+    for (value, counts) in by_value {
         cells.counter.sum(counts.into_iter().flatten().copied());
         cells.add_counted(&|| Some((&value.0).into()), found);
     }
     // A resource may have several values or none, so their sum is not the total.
     cells.take_all();
-    cells.counter.sum(having.any_value.into_iter().flatten().copied());
+    cells.counter.sum(any_value.into_iter().flatten().copied());
     cells.add_counted(&|| None, found);
     found.take(cells.take_all())
 }
