@@ -64,7 +64,7 @@ pub(crate) trait RowIndex {
 
     fn find(&self, id: &clew_model::TraceId) -> Option<u32>;
 
-    /// The ordinals of those split traces that have a fragment here, in the order of their IDs.
+    /// The ordinals of the split traces that are in this source, sorted by trace ID.
     fn find_all(&self, split: &SplitSet) -> Vec<u32> {
         split.ids().iter().filter_map(|id| self.find(id)).collect()
     }

@@ -9,7 +9,7 @@ use super::events::{is_on_events, look_up, mentions_events, same_event_rows, wit
 use super::index::RowIndex;
 use crate::split::split_set::SplitSet;
 
-/// Looking up one trace in a split set costs about as much as finding this many of its traces in an index.
+/// Matching traces are looked up one by one only if the split set is at least this many times larger.
 const SPLIT_LOOKUP_COST: u64 = 8;
 
 /// A set of rows or traces. "All" is a separate case, because it is common and cheap to intersect.

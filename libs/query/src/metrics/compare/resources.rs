@@ -19,7 +19,7 @@ use crate::eval::trace_view::to_static;
 /// Maximum size of the table of counts by resource and cell. Beyond it, rows are sorted instead.
 const TABLE_MAX: usize = 8 << 20;
 
-/// The number of the field `attributes` in OTLP's `Resource`.
+/// The protobuf field number of `Resource.attributes` in OTLP.
 const ATTRIBUTES_FIELD: u32 = 1;
 
 /// The counts of the resources that have an attribute.
@@ -27,7 +27,7 @@ const ATTRIBUTES_FIELD: u32 = 1;
 struct ResourceAttributeCounts<'a> {
     name: &'a str,
     last_resource: Option<u32>,
-    /// Each encoded value, with the counts of the resources that have it.
+    /// One entry per distinct encoding of a value, with the span counts of the resources that have it.
     values: Vec<(Option<Static>, Vec<&'a CellCounts>)>,
 }
 

@@ -75,7 +75,7 @@ impl RowIndex for BlockSearcher {
         self.traces().find(id)
     }
 
-    /// Most split traces of a range are in other blocks, and one pass over both lists rules them out.
+    /// Most split traces are in other blocks, so the two sorted lists of IDs are intersected first.
     fn find_all(&self, split: &SplitSet) -> Vec<u32> {
         if split.is_empty() {
             return Vec::new();
