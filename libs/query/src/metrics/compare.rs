@@ -9,6 +9,7 @@ mod attribute;
 mod cells;
 mod counter;
 mod finalize;
+mod majority;
 mod pending;
 mod resources;
 mod rows;

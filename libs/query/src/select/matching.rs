@@ -110,7 +110,12 @@ impl MatchingRows {
         index: &impl RowIndex,
         filter: &RowFilter,
     ) -> Result<RowSet, BlockError> {
-        let mut rows = self.set.clone().unwrap_or_else(|| RowSet::from_ascending(&self.rows));
+        let count = index.row_count();
+        let mut rows = match &self.set {
+            Some(set) => set.clone(),
+            None if self.rows.len() == count as usize => RowSet::from_range(0..count),
+            None => RowSet::from_ascending(&self.rows),
+        };
         let mut found = RowMatcher::new(index, filter).matches(rows.clone())?;
         if !found.undecided.is_empty() {
             let open = index.traces_with_rows(&found.undecided);
@@ -120,10 +125,7 @@ impl MatchingRows {
                 (std::mem::take(&mut self.undecided), std::mem::take(&mut self.split));
             undecided.extend(open.iter());
             undecided.sort_unstable();
-            *self = MatchingRows {
-                split,
-                ..MatchingRows::from_set(rows, index.row_count(), undecided)
-            };
+            *self = MatchingRows { split, ..MatchingRows::from_set(rows, count, undecided) };
         }
         Ok(found.matching)
     }

@@ -79,7 +79,9 @@ impl CompareCells {
         found: &mut AttributeCounts,
     ) {
         match rows {
-            ValueRows::List(list) if !found.may_keep(0, list.len() as u64) => {
+            ValueRows::List(list)
+                if !self.counter.has_majority() && !found.may_keep(0, list.len() as u64) =>
+            {
                 let selected = self.add_to_all(list);
                 if found.may_keep(1, selected) {
                     self.counter.count(rows);

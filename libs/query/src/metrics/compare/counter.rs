@@ -5,6 +5,7 @@ use std::cell::OnceCell;
 
 use clew_block::{RowBitmap, RowSegments, ValueRows};
 
+use super::majority::MajorityCell;
 use crate::metrics::lanes::{LANES, LaneCounts, add_each};
 
 /// 16 bits, so that the cells of all rows stay in the CPU cache.
@@ -22,6 +23,7 @@ const DENSE: usize = 16;
 pub(super) struct CellCounter {
     /// The cell of every row of the source, padded to whole words of [`RowBitmap`].
     row_cells: Vec<CompareCellId>,
+    majority: Option<MajorityCell>,
     segments: OnceCell<Option<RowSegments>>,
     /// The number of rows in each cell.
     totals: Vec<u32>,
@@ -37,9 +39,16 @@ impl CellCounter {
         row_cells.resize(row_cells.len().next_multiple_of(64), NO_CELL);
         let mut lanes = vec![LaneCounts::default(); cells];
         add_each(&row_cells, usize::from, &mut lanes);
-        let totals = lanes.iter_mut().map(|of| std::mem::take(of).into_iter().sum()).collect();
+        let totals =
+            Vec::from_iter(lanes.iter_mut().map(|of| std::mem::take(of).into_iter().sum()));
+        let majority = MajorityCell::find(&row_cells, &totals);
         let (segments, counts) = (OnceCell::new(), vec![(0, 0); cells + 1]);
-        CellCounter { row_cells, segments, totals, lanes, counts, used: 0 }
+        CellCounter { row_cells, majority, segments, totals, lanes, counts, used: 0 }
+    }
+
+    /// Whether nearly all rows are in one cell, which makes any count cheap.
+    pub(super) const fn has_majority(&self) -> bool {
+        self.majority.is_some()
     }
 
     #[inline]
@@ -58,6 +67,13 @@ impl CellCounter {
     }
 
     pub(super) fn count(&mut self, rows: ValueRows<'_>) {
+        if let Some(majority) = &mut self.majority {
+            let (cell, (count, others)) = (majority.cell, majority.split(rows));
+            let most = (count > 0).then_some((cell, count));
+            let others = others.iter().map(|row| (self.row_cells[*row as usize], 1));
+            self.used = sum_by_cell(others.chain(most), &mut self.lanes, &mut self.counts);
+            return;
+        }
         match rows {
             ValueRows::One(row) => self.count_few(&[row]),
             ValueRows::List(rows) if rows.len() <= self.lanes.len() => self.count_few(rows),
@@ -88,26 +104,13 @@ impl CellCounter {
     }
 
     fn count_few(&mut self, rows: &[u32]) {
-        let row_cells = std::mem::take(&mut self.row_cells);
-        self.sum(rows.iter().filter_map(|row| Some((*row_cells.get(*row as usize)?, 1))));
-        self.row_cells = row_cells;
+        let parts = rows.iter().filter_map(|row| Some((*self.row_cells.get(*row as usize)?, 1)));
+        self.used = sum_by_cell(parts, &mut self.lanes, &mut self.counts);
     }
 
-    /// Adds up counts by cell. The work does not depend on the number of cells.
+    /// Adds up counts by cell.
     pub(super) fn sum(&mut self, parts: impl Iterator<Item = (CompareCellId, u32)>) {
-        let (lanes, counts, mut used) = (&mut *self.lanes, &mut *self.counts, 0);
-        parts.for_each(|(cell, more)| {
-            // Written without a branch on the count, because it would be unpredictable.
-            if let Some([count, ..]) = lanes.get_mut(usize::from(cell)) {
-                counts[used].0 = cell;
-                used = used.wrapping_add(usize::from(*count == 0));
-                *count = count.wrapping_add(more);
-            }
-        });
-        for (cell, count) in &mut counts[..used] {
-            *count = std::mem::take(&mut lanes[*cell as usize][0]);
-        }
-        self.used = used;
+        self.used = sum_by_cell(parts, &mut self.lanes, &mut self.counts);
     }
 
     /// `result` computes the count of a cell from its total and from the sum of its lanes.
@@ -119,6 +122,28 @@ impl CellCounter {
             self.used += usize::from(count > 0);
         }
     }
+}
+
+/// Writes the total of each cell of `parts` to `counts`, and returns the number of these cells. The
+/// work does not depend on the number of all cells.
+fn sum_by_cell(
+    parts: impl Iterator<Item = (CompareCellId, u32)>,
+    lanes: &mut [LaneCounts],
+    counts: &mut CellCounts,
+) -> usize {
+    let mut used = 0;
+    parts.for_each(|(cell, more)| {
+        // Written without a branch on the count, because it would be unpredictable.
+        if let Some([count, ..]) = lanes.get_mut(usize::from(cell)) {
+            counts[used].0 = cell;
+            used = usize::wrapping_add(used, usize::from(*count == 0));
+            *count = count.wrapping_add(more);
+        }
+    });
+    for (cell, count) in &mut counts[..used] {
+        *count = std::mem::take(&mut lanes[*cell as usize][0]);
+    }
+    used
 }
 
 /// The cells that are not empty, given the count of each.
@@ -167,7 +192,11 @@ mod tests {
     proptest! {
         #[test]
         fn few_many_and_most_rows_are_counted_alike(
-            row_cells in vec(prop_oneof![9 => 0u16..30, 1 => Just(NO_CELL)], 100..160),
+            row_cells in prop_oneof![
+                vec(prop_oneof![9 => 0u16..30, 1 => Just(NO_CELL)], 100..160),
+                vec(prop_oneof![40 => Just(3), 1 => 0u16..30], 120..=128),
+                vec(prop_oneof![20 => Just(NO_CELL), 1 => 0u16..30], 100..160),
+            ],
             run in 1usize..20,
             values in vec(btree_set(0u32..200, 0..190), 1..5),
         ) {
@@ -179,8 +208,9 @@ mod tests {
                 for cell in cells.filter(|cell| **cell < 26) {
                     *right.entry(*cell).or_default() += 1;
                 }
-                let bits = RowBitmap::from(&RowSet::from_ascending(&rows));
-                for rows in [ValueRows::List(&rows), ValueRows::Bits(&bits)] {
+                let set = RowSet::from_ascending(&rows);
+                let bits = RowBitmap::from(&set);
+                for rows in [ValueRows::List(&rows), ValueRows::Bits(&bits), ValueRows::Set(&set)] {
                     counter.count(rows);
                     prop_assert_eq!(counter.counts().len(), right.len());
                     prop_assert_eq!(&BTreeMap::from_iter(counter.counts().to_vec()), &right);
