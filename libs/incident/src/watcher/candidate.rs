@@ -179,3 +179,21 @@ impl<S: WatchSource> WatchStep<'_, S> {
         self.watcher.dismissed.push(DismissedFault { fault: TrackedFault::of(cause), until });
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_harmless_delay_in_a_tiny_part_of_a_system_needs_a_hundred_requests() {
+        let needed = |kind, unit, each, request_share| {
+            let mut cause = Cause::new(kind, "orders-db".into());
+            (cause.unit, cause.each, cause.extent.request_share) = (unit, each, request_share);
+            requests_needed(&cause)
+        };
+        assert_eq!(needed(CauseKind::Call, CauseUnit::Ms, (5.0, 45.0), 0.000_1), 100.0);
+        assert_eq!(needed(CauseKind::Call, CauseUnit::Ms, (5.0, 45.0), 0.01), 10.0);
+        assert_eq!(needed(CauseKind::Call, CauseUnit::Ms, (5.0, 900.0), 0.000_1), 30.0);
+        assert_eq!(needed(CauseKind::Error, CauseUnit::Rate, (0.0, 0.005), 0.000_1), 30.0);
+    }
+}
