@@ -163,7 +163,13 @@ impl Shard {
         let rollup = self.config.rollups.with_rules(level.counting_rules());
         let mut counted = BTreeMap::new();
         for (tenant, table) in segment.tables() {
-            let source = table.source("a flush", table.rows(), Duration::ZERO, &self.flush_tasks);
+            let source = table.source(
+                "a flush",
+                table.rows(),
+                Duration::ZERO,
+                &self.flush_tasks,
+                &self.deps.cpu,
+            );
             // If this fails, the writer counts the spans itself.
             if let Ok(Some(rollup)) = source.finish_rollup(&rollup).await {
                 counted.insert(tenant, rollup);

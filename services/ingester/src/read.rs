@@ -99,7 +99,13 @@ impl Shard {
             if FamilySet::from_bits(request.families).contains(SeriesFamily::Usage));
         let name = format!("head of shard {}", self.shard.0);
         let source = |(table, rows): &(Arc<TenantTable>, TableRows)| {
-            let source = table.source(&name, *rows, self.deps.clock.monotonic(), &self.deps.tasks);
+            let source = table.source(
+                &name,
+                *rows,
+                self.deps.clock.monotonic(),
+                &self.deps.tasks,
+                &self.deps.cpu,
+            );
             match cut.reads_logs {
                 true => source.logs(),
                 false => (rows.spans > 0 || counts_usage && rows.logs > 0)

@@ -1,8 +1,9 @@
-//! The failures of a decoded trace, as rollups count them, with their texts.
+//! The failures of a trace, as rollups count them, with their texts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use clew_model::otlp::SpanView;
 use clew_model::otlp::view::status;
 use clew_model::semconv::{
     CountingRules, ErrorDescription, ErrorSource, LogRecordDigest, SpanErrorDigest, TraceFailure,
@@ -11,11 +12,12 @@ use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
 use clew_rollup::{
     FailureExemplar, FailureOrigin, FailureSeries, FamilySet, Minute, RollupBuilder, RollupOptions,
-    RollupSelection, SeriesFamily, TraceErrors,
+    RollupSelection, RollupSpan, SeriesFamily, TraceErrors,
 };
 
 use super::spans::rollup_spans;
 use crate::eval::trace_view::TraceView;
+use crate::select::{RowIndex, TraceRows};
 
 /// Number of distinct log messages of its visit that a failure lists.
 const VISIT_LOGS_MAX: usize = 16;
@@ -45,6 +47,26 @@ pub(super) fn read_errors(
         errors.add_span(at, span, &trace.spans[at].resource.bytes);
     }
     (view.spans().iter().map(|span| span.span().unwrap_or(SpanId([0; 8]))).collect(), errors)
+}
+
+/// The same for the `spans` of a trace in an index. `None` if the failed ones are not in memory.
+pub(super) fn read_indexed_errors(
+    index: &dyn RowIndex,
+    ordinal: u32,
+    rows: &dyn TraceRows,
+    spans: &[RollupSpan],
+    builder: &RollupBuilder,
+) -> Option<(Vec<SpanId>, TraceErrors)> {
+    if spans.len() != rows.count() as usize {
+        return None;
+    }
+    let mut errors = builder.new_errors(index.candidate(ordinal)?.id);
+    for (at, _) in (0..).zip(spans).filter(|(_, span)| i32::from(span.status) == status::ERROR) {
+        let record = index.span(rows.row(at))?;
+        errors.add_span(at as usize, &SpanView::parse(&record.bytes).ok()?, &record.resource.bytes);
+    }
+    let ids = (0..rows.count()).map(|at| rows.span_id(at).map(SpanId)).collect::<Option<_>>()?;
+    Some((ids, errors))
 }
 
 /// The failures of a whole trace whose log records are attached, each in the span where it began.

@@ -1,9 +1,10 @@
-//! Computes rollups from the index of a source, without decoding a span.
+//! Computes rollups from the index of a source. Only failed spans are decoded, for their errors.
 
 use std::sync::Arc;
 
 use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
 use clew_model::TraceId;
+use clew_model::otlp::view::status;
 use clew_model::semconv::SERVICE_NAME;
 use clew_rollup::{
     AttributeColumns, FamilySet, Rollup, RollupBuilder, RollupField, RollupParent, RollupResource,
@@ -12,6 +13,7 @@ use clew_rollup::{
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::{SpanStatus, Static};
 
+use super::failures::read_indexed_errors;
 use super::plan::RollupPlan;
 use super::spans::to_rollup_parent;
 use crate::select::candidates::CandidateTrace;
@@ -179,9 +181,17 @@ fn count(
     let rows = reader.read(|index| covering_rows(index, traces));
     let values = RollupColumns::from_index(reader, rows, plan.selection(), &mut builder)?;
     let unknown = reader.read(|index| index.traces_with_rows(&values.unknown));
+    let failed = match plan.counts_failures() {
+        true => reader.read(|index| index.traces_with_rows(&values.failed_rows())),
+        false => RowSet::new(),
+    };
     let mut spans = Vec::new();
     let mut count_trace = |index: &dyn RowIndex, trace: u32| {
-        let Some(of_trace) = index.trace_rows(trace).filter(|_| !unknown.contains(trace)) else {
+        // The order of spans decides between equally likely origins of a failure.
+        let has_failed = failed.contains(trace);
+        let of_trace =
+            if has_failed { index.ordered_trace_rows(trace) } else { index.trace_rows(trace) };
+        let Some(of_trace) = of_trace.filter(|_| !unknown.contains(trace)) else {
             return found.undecided.push(trace);
         };
         spans.clear();
@@ -189,10 +199,17 @@ fn count(
             (0..of_trace.count()).filter_map(|at| values.span(&mut builder, of_trace.as_ref(), at)),
         );
         if builder.needs_error_details(&spans) {
-            return found.undecided.push(trace);
+            let Some((ids, mut errors)) =
+                read_indexed_errors(index, trace, of_trace.as_ref(), &spans, &builder)
+            else {
+                return found.undecided.push(trace);
+            };
+            reader.log_carriers(&errors.trace_id).inspect(|carriers| errors.add_carriers(carriers));
+            builder.add_failed_trace(&spans, &ids, &errors);
+        } else {
+            builder.add_trace(&spans);
         }
         found.spans += spans.len();
-        builder.add_trace(&spans);
         if builder.len() > BUILDER_CELLS_MAX {
             drain(&mut builder, &mut found.rollup);
         }
@@ -353,6 +370,12 @@ impl RollupColumns {
             })?;
         }
         Ok(())
+    }
+
+    fn failed_rows(&self) -> RowSet {
+        let has_failed = |(_, code): &(&u32, &u32)| i32::try_from(**code) == Ok(status::ERROR);
+        let rows = self.rows.iter().zip(&self.statuses).filter(has_failed).map(|(row, _)| *row);
+        RowSet::from_ascending(&Vec::from_iter(rows))
     }
 
     /// The span at a position in a trace.

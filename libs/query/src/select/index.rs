@@ -1,6 +1,8 @@
 //! What a search needs from the index of a source.
 
 use clew_block::{BlockError, LookupResult, RowBitmap, RowColumns, RowSet};
+use clew_model::trace::SpanRecord;
+use clew_model::{Trace, TraceId};
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
 use super::candidates::CandidateTrace;
@@ -62,7 +64,7 @@ pub(crate) trait RowIndex {
         None
     }
 
-    fn find(&self, id: &clew_model::TraceId) -> Option<u32>;
+    fn find(&self, id: &TraceId) -> Option<u32>;
 
     /// The ordinals of the split traces that are in this source, sorted by trace ID.
     fn find_all(&self, split: &SplitSet) -> Vec<u32> {
@@ -115,13 +117,18 @@ pub(crate) trait RowIndex {
         self.trace_rows(ordinal)
     }
 
+    /// The whole span of a row, if it is in memory.
+    fn span(&self, _row: u32) -> Option<SpanRecord> {
+        None
+    }
+
     /// In nanoseconds.
     fn duration(&self, row: u32) -> Option<u64>;
 
     fn span_id(&self, row: u32) -> Option<[u8; 8]>;
 
     /// The IDs of the trace and the span.
-    fn identity(&self, row: u32) -> Option<(clew_model::TraceId, [u8; 8])> {
+    fn identity(&self, row: u32) -> Option<(TraceId, [u8; 8])> {
         let trace = self.candidate(*self.columns().traces(&[row]).first()?)?;
         Some((trace.id, self.span_id(row)?))
     }
@@ -183,6 +190,11 @@ impl FilterRows {
 /// and so delays new queries of the shard. Long scans must therefore take many short steps.
 pub(crate) trait IndexReader {
     fn read<R>(&self, step: impl FnOnce(&dyn RowIndex) -> R) -> R;
+
+    /// The carriers of a trace's log records. Required of an index that has [spans](RowIndex::span).
+    fn log_carriers(&self, _trace: &TraceId) -> Option<Trace> {
+        None
+    }
 }
 
 impl<T: RowIndex> IndexReader for T {

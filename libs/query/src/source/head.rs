@@ -18,7 +18,7 @@ use clew_traceql::plan::AttributeScope;
 use clew_traceql::value::Static;
 use parking_lot::RwLock;
 
-use self::rollup::{SettledRollup, TableRows};
+use self::rollup::SettledTraces;
 use self::snapshot::TableSnapshot;
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
@@ -42,7 +42,7 @@ pub struct TableSource {
     logs: Option<Arc<TableSource>>,
     /// If this source has log records, the one with their spans.
     spans: Option<Arc<TableSource>>,
-    settled: Option<(Arc<SettledRollup>, TableRows)>,
+    settled: Option<SettledTraces>,
 }
 
 #[derive(Clone)]
@@ -141,6 +141,11 @@ impl TableSource {
 impl IndexReader for TableSource {
     fn read<R>(&self, step: impl FnOnce(&dyn RowIndex) -> R) -> R {
         self.table.read(|table| step(&TableSnapshot::new(table, self.rows_max)))
+    }
+
+    fn log_carriers(&self, trace: &TraceId) -> Option<Trace> {
+        let logs = self.logs.as_ref()?;
+        logs.table.read(|table| Trace::merge(table.fetch(table.find(trace)?, logs.rows_max)))
     }
 }
 

@@ -59,7 +59,7 @@ proptest! {
             let table = Arc::new(RwLock::new(SpanTable::new(7)));
             let source = |rows| TableSource::active("head", Arc::clone(&table), rows, deps.tasks.clone());
             let with_sums = |rows, spans| {
-                source(rows).with_settled_rollup(Arc::clone(&sums), TableRows { spans, logs: 0 })
+                source(rows).with_settled_rollup(Arc::clone(&sums), TableRows { spans, logs: 0 }, deps.cpu.clone())
             };
             for (arrivals, [cut, settled, split]) in steps {
                 for at in arrivals {

@@ -9,7 +9,7 @@ use clew_block::{SpanBatch, SpanTable};
 use clew_model::{TenantId, TraceId};
 use clew_query::{SettledRollup, TableRows, TableSource};
 use clew_raft::LogId;
-use clew_runtime::TaskSpawner;
+use clew_runtime::{CpuTime, TaskSpawner};
 use parking_lot::{Mutex, RwLock};
 
 use super::drain::{DrainLimits, SegmentDrain};
@@ -249,6 +249,7 @@ impl TenantTable {
         rows: TableRows,
         now: Duration,
         tasks: &TaskSpawner,
+        cpu: &CpuTime,
     ) -> TableSource {
         let prefix =
             |table, rows| TableSource::active(name, Arc::clone(table), rows, tasks.clone());
@@ -260,7 +261,7 @@ impl TenantTable {
             return source;
         }
         let settled = self.rows_while(|entry| entry.applied_at + SETTLING_TIME <= now);
-        source.with_settled_rollup(Arc::clone(&self.rollup), settled)
+        source.with_settled_rollup(Arc::clone(&self.rollup), settled, cpu.clone())
     }
 
     /// Whether it was a small table among many after its latest batch. Reading all its spans is quick,

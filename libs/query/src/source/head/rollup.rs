@@ -10,11 +10,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use clew_block::{BlockError, RowSet, SpanTable};
 use clew_model::{Trace, inject_bug};
 use clew_rollup::{FamilySet, Rollup, RollupOptions, RollupSelection};
+use clew_runtime::{CpuPhase, CpuTime};
 use tokio::sync::Mutex;
 
 use super::TableSource;
 use crate::QueryError;
 use crate::rollup::{IndexRollup, RollupPlan, add_traces, roll_up, roll_up_traces};
+use crate::select::IndexReader;
 
 /// Settled traces are added once they have the spans of the table divided by this, because each
 /// addition visits all series.
@@ -47,6 +49,14 @@ pub struct SettledRollup {
     total_bytes: Arc<AtomicUsize>,
 }
 
+/// The traces of a source that have no rows beyond `rows`, and where their sums are kept.
+#[derive(Clone)]
+pub(super) struct SettledTraces {
+    sums: Arc<SettledRollup>,
+    rows: TableRows,
+    cpu: CpuTime,
+}
+
 #[derive(Debug, Default)]
 struct CountedTraces {
     /// With all details, apart from usage.
@@ -77,9 +87,15 @@ impl SettledRollup {
 
 impl TableSource {
     /// Lets queries keep and use sums of the traces that have no rows beyond the `settled` ones.
+    /// Adding to them is work that the flush is spared, so `cpu` counts it as building a block.
     #[must_use]
-    pub fn with_settled_rollup(self, sums: Arc<SettledRollup>, settled: TableRows) -> TableSource {
-        TableSource { settled: Some((sums, settled)), ..self }
+    pub fn with_settled_rollup(
+        self,
+        sums: Arc<SettledRollup>,
+        settled: TableRows,
+        cpu: CpuTime,
+    ) -> TableSource {
+        TableSource { settled: Some(SettledTraces { sums, rows: settled, cpu }), ..self }
     }
 
     /// The rollup of all traces, for a flush. `None` if queries have counted none with these options.
@@ -90,7 +106,7 @@ impl TableSource {
         &self,
         options: &RollupOptions,
     ) -> Result<Option<Rollup>, QueryError> {
-        let Some((sums, _)) = &self.settled else { return Ok(None) };
+        let Some(SettledTraces { sums, cpu, .. }) = self.settled.clone() else { return Ok(None) };
         let mut counted = std::mem::take(&mut *sums.counted.lock().await);
         sums.set_bytes(0);
         if counted.traces.is_empty() || counted.options != *options {
@@ -98,6 +114,7 @@ impl TableSource {
         }
         let source = self.clone();
         let finish = move || {
+            let _cpu = cpu.measure(CpuPhase::Build);
             let all = RowSet::from_range(0..source.table.read(SpanTable::trace_count));
             let is_complete = counted.add(&source, all, source.rows())?;
             Ok(is_complete.then_some(counted.rollup))
@@ -112,7 +129,7 @@ impl TableSource {
             && !plan.options().is_legacy();
         let counted = match self.settled.clone().filter(|_| has_sums) {
             None => self.tasks.compute(move || roll_up(&source, &plan)).await?,
-            Some((sums, settled)) => {
+            Some(SettledTraces { sums, rows: settled, cpu }) => {
                 let mut counted = Arc::clone(&sums.counted).lock_owned().await;
                 let count = move || {
                     if counted.traces.is_empty() {
@@ -120,9 +137,11 @@ impl TableSource {
                     } else if counted.options != *plan.options() {
                         return roll_up(&source, &plan);
                     }
+                    let building = cpu.measure(CpuPhase::Build);
                     if counted.settle(&source, settled)? {
                         sums.set_bytes(counted.rollup.bytes());
                     }
+                    drop(building);
                     let (rollup, rest) = counted.select(&source, &plan)?;
                     drop(counted);
                     let mut found = roll_up_traces(&source, &plan, rest.iter())?;
@@ -165,20 +184,18 @@ impl TableSource {
         plan: &RollupPlan,
         traces: &RowSet,
     ) -> Result<Rollup, BlockError> {
-        let spans = TableSource { rows_max: rows.spans, ..self.clone() };
-        let IndexRollup { rollup, undecided, .. } = roll_up_traces(&spans, plan, traces.iter())?;
+        let logs =
+            self.logs.as_deref().map(|logs| TableSource { rows_max: rows.logs, ..logs.clone() });
+        let source = TableSource { rows_max: rows.spans, logs: logs.map(Arc::new), ..self.clone() };
+        let IndexRollup { rollup, undecided, .. } = roll_up_traces(&source, plan, traces.iter())?;
         let mut builder = plan.new_builder();
         for ordinals in undecided.chunks(DECODED_AT_ONCE) {
-            let decode = |table: &SpanTable, trace, rows| Trace::merge(table.fetch(trace, rows));
             let traces: Vec<Trace> = self.table.read(|table| {
-                ordinals.iter().filter_map(|trace| decode(table, *trace, rows.spans)).collect()
+                let decode = |trace: &u32| Trace::merge(table.fetch(*trace, rows.spans));
+                ordinals.iter().filter_map(decode).collect()
             });
-            let logs = self.logs.as_ref().map_or_else(Vec::new, |logs| {
-                logs.table.read(|table| {
-                    let found = traces.iter().filter_map(|trace| table.find(&trace.id));
-                    found.filter_map(|trace| decode(table, trace, rows.logs)).collect()
-                })
-            });
+            let logs =
+                Vec::from_iter(traces.iter().filter_map(|trace| source.log_carriers(&trace.id)));
             add_traces(&traces, &logs, &mut builder)?;
         }
         Ok(add(rollup, builder.take()))

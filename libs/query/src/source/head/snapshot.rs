@@ -2,6 +2,7 @@
 
 use clew_block::{BlockError, LookupResult, RowColumns, RowSet, RowSummary, SpanTable};
 use clew_model::TraceId;
+use clew_model::trace::SpanRecord;
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
 use crate::eval::pipeline::needs_whole_span;
@@ -168,6 +169,10 @@ impl RowIndex for TableSnapshot<'_> {
 
     fn ordered_trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
         self.read_trace_rows(ordinal, true)
+    }
+
+    fn span(&self, row: u32) -> Option<SpanRecord> {
+        self.table.span(row)
     }
 
     fn duration(&self, row: u32) -> Option<u64> {
