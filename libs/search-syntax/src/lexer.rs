@@ -1,10 +1,12 @@
-//! From text to terms and operators. This never fails, because any message may be pasted.
+//! From text to terms and operators. This never fails, because any message may be pasted: what
+//! is malformed becomes a token, or words if the text has other words.
 
 use std::ops::Range;
 
 use clew_traceql::AttributeScope;
 
 use crate::comparison::{Comparison, split_comparison};
+use crate::keys::is_short_key;
 
 /// Anything longer is a word. The translation repeats a key for each reading of each value.
 const KEY_BYTES_MAX: usize = 512;
@@ -27,6 +29,36 @@ pub(crate) enum TokenKind<'a> {
     Or,
     Not,
     Term(Term<'a>),
+    /// A comparison that cannot be read, with a hint.
+    Malformed(&'static str),
+    /// An operator or a bracket that belongs to no comparison.
+    StraySymbol,
+}
+
+/// Why something that begins like a comparison is none.
+#[derive(Debug)]
+pub(crate) struct SyntaxMistake<'a> {
+    pub(crate) hint: &'static str,
+    /// The text after it.
+    pub(crate) rest: &'a str,
+}
+
+pub(crate) struct TokenizedText<'a> {
+    pub(crate) tokens: Vec<Token<'a>>,
+    /// The offset of the stages that follow them.
+    pub(crate) stages_start: usize,
+    /// A likely condition that is malformed, and was taken for words.
+    pub(crate) taken_for_words: Option<&'a str>,
+}
+
+impl Token<'_> {
+    pub(crate) const fn is_word(&self) -> bool {
+        matches!(self.kind, TokenKind::Term(Term::Word(_)))
+    }
+
+    const fn is_condition(&self) -> bool {
+        matches!(self.kind, TokenKind::Term(Term::Comparison(_)) | TokenKind::Malformed(_))
+    }
 }
 
 #[derive(Debug, PartialEq)]
@@ -44,11 +76,17 @@ pub(crate) enum TextKind {
     Message,
 }
 
-/// The tokens, and the offset of the stages that follow them.
-pub(crate) fn tokenize(text: &str) -> (Vec<Token<'_>>, usize) {
-    let (tokens, end) = tokenize_as(text, TextKind::Conditions);
-    let has_words = tokens.iter().any(|token| matches!(token.kind, TokenKind::Term(Term::Word(_))));
-    if has_words { tokenize_as(text, TextKind::Message) } else { (tokens, end) }
+pub(crate) fn tokenize(text: &str) -> TokenizedText<'_> {
+    let (tokens, stages_start) = tokenize_as(text, TextKind::Conditions);
+    if !tokens.iter().any(Token::is_word) {
+        return TokenizedText { tokens, stages_start, taken_for_words: None };
+    }
+    let malformed = tokens.iter().filter(|token| matches!(token.kind, TokenKind::Malformed(_)));
+    let taken_for_words = malformed
+        .map(|token| &text[token.range.clone()])
+        .find(|text| split_key(text, false).is_some_and(|(key, _)| is_short_key(key)));
+    let (tokens, stages_start) = tokenize_as(text, TextKind::Message);
+    TokenizedText { tokens, stages_start, taken_for_words }
 }
 
 fn tokenize_as(text: &str, text_kind: TextKind) -> (Vec<Token<'_>>, usize) {
@@ -60,27 +98,43 @@ fn tokenize_as(text: &str, text_kind: TextKind) -> (Vec<Token<'_>>, usize) {
         rest = after.trim_start();
     }
     let end = text.len() - rest.len();
-    let whole = text[..end].trim();
-    if !whole.is_empty() && !tokens.iter().any(|token| matches!(token.kind, TokenKind::Term(_))) {
+    let (whole, has_condition) = (text[..end].trim(), tokens.iter().any(Token::is_condition));
+    if !has_condition || text_kind == TextKind::Message {
+        tokens.retain(|token| token.kind != TokenKind::StraySymbol);
+    }
+    let has_term = tokens.iter().any(|token| matches!(token.kind, TokenKind::Term(_)));
+    if !whole.is_empty() && !has_term && !has_condition {
         // Such as `???`.
         tokens =
             vec![Token { kind: TokenKind::Term(Term::Phrase(whole.to_owned())), range: 0..end }];
     }
-    resolve_lower_case_operators(&mut tokens);
+    if has_condition {
+        // A pasted statement has other words, too.
+        let is_where = |token: &Token<'_>| text[token.range.clone()].eq_ignore_ascii_case("WHERE");
+        if matches!(&tokens[..], [first, rest @ ..] if is_where(first) && has_only_operators(rest))
+        {
+            tokens.remove(0);
+        }
+        resolve_lower_case_operators(&mut tokens);
+    }
     (tokens, end)
+}
+
+/// Whether all words are `and`, `or` and `not`.
+fn has_only_operators(tokens: &[Token<'_>]) -> bool {
+    tokens.iter().all(|token| !token.is_word() || lower_case_operator(token).is_some())
+}
+
+fn lower_case_operator(token: &Token<'_>) -> Option<TokenKind<'static>> {
+    let TokenKind::Term(Term::Word(word)) = token.kind else { return None };
+    keyword(&word.to_ascii_uppercase())
 }
 
 /// In a text that has only conditions besides them, `and`, `or` and `not` are no words of a message.
 fn resolve_lower_case_operators(tokens: &mut [Token<'_>]) {
-    let operator = |token: &Token<'_>| match token.kind {
-        TokenKind::Term(Term::Word(word)) => Some(keyword(&word.to_ascii_uppercase())),
-        _ => None,
-    };
-    let has_condition =
-        tokens.iter().any(|token| matches!(token.kind, TokenKind::Term(Term::Comparison(_))));
-    if has_condition && tokens.iter().filter_map(operator).all(|kind| kind.is_some()) {
+    if has_only_operators(tokens) {
         for token in tokens {
-            if let Some(kind) = operator(token).flatten() {
+            if let Some(kind) = lower_case_operator(token) {
                 token.kind = kind;
             }
         }
@@ -104,28 +158,44 @@ fn split_token(text: &str, text_kind: TextKind) -> (Option<TokenKind<'_>>, &str)
     if let Some(rest) = text.strip_prefix(')') {
         return (Some(TokenKind::Close), rest);
     }
-    if let Some(rest) = text.strip_prefix(['-', '!']).filter(|rest| can_be_negated(rest)) {
-        return (Some(TokenKind::Not), rest);
+    if let Some(rest) = text.strip_prefix(['-', '!', '+']).filter(|rest| can_have_sign(rest)) {
+        // Lucene's `+` requires a term, and all terms are required.
+        return ((!text.starts_with('+')).then_some(TokenKind::Not), rest);
     }
-    if let Some((phrase, rest)) = split_quoted(text) {
-        return ((!phrase.is_empty()).then_some(TokenKind::Term(Term::Phrase(phrase))), rest);
+    if starts_next_condition(text) {
+        return (keyword(&text[..2]), &text[2..]);
     }
     let (word, rest) = split_while(text, |c| c.is_ascii_uppercase() || "&|".contains(c));
     let is_whole = rest.chars().next().is_none_or(|c| c.is_whitespace() || "()".contains(c));
     if let Some(kind) = keyword(word).filter(|_| is_whole) {
         return (Some(kind), rest);
     }
-    if let Some((comparison, rest)) = split_comparison(text, text_kind) {
-        return (Some(TokenKind::Term(Term::Comparison(comparison))), rest);
+    let quoted = split_quoted(text);
+    // In a message, `"name" is null` has a phrase and no key.
+    let may_compare = quoted.is_none() || text_kind == TextKind::Conditions;
+    match may_compare.then(|| split_comparison(text, text_kind)).flatten() {
+        Some(Ok((comparison, rest))) => {
+            return (Some(TokenKind::Term(Term::Comparison(comparison))), rest);
+        }
+        Some(Err(SyntaxMistake { hint, rest })) if text_kind == TextKind::Conditions => {
+            return (Some(TokenKind::Malformed(hint)), rest);
+        }
+        Some(Err(_)) | None => {}
+    }
+    if let Some((phrase, rest)) = quoted {
+        return ((!phrase.is_empty()).then_some(TokenKind::Term(Term::Phrase(phrase))), rest);
     }
     let (word, rest) = split_unquoted_value(text);
+    if word.chars().all(|c| "=<>~&|^[]{}".contains(c)) || word == "!=" {
+        return (Some(TokenKind::StraySymbol), rest);
+    }
     let word = trim_punctuation(word);
     let is_noise = word.chars().all(|c| c.is_ascii_punctuation() || "–—→•·".contains(c));
     ((!is_noise).then_some(TokenKind::Term(Term::Word(word))), rest)
 }
 
-/// Not `-1` or `-v`, which are parts of messages.
-fn can_be_negated(text: &str) -> bool {
+/// Not `-1`, `-v` or `+49`, which are parts of messages.
+fn can_have_sign(text: &str) -> bool {
     text.starts_with('(')
         || text.chars().take(3).filter(|c| c.is_alphabetic()).count() == 3
         || split_quoted(text).is_some()
@@ -152,7 +222,14 @@ fn starts_stages(text: &str) -> bool {
     text.strip_prefix('|').is_some_and(is_stage)
 }
 
-/// Up to white space, the stages, or a `)` that it has not opened.
+/// The second half of `a=1&&b=2`.
+fn starts_next_condition(text: &str) -> bool {
+    let condition = text.strip_prefix("&&").or_else(|| text.strip_prefix("||"));
+    let after_key = condition.and_then(|condition| split_key(condition, false));
+    after_key.is_some_and(|(_, rest)| rest.starts_with(['=', ':', '<', '>', '!']))
+}
+
+/// Up to white space, the next condition, the stages, or a `)` that it has not opened.
 pub(crate) fn split_unquoted_value(text: &str) -> (&str, &str) {
     let mut depth = 0usize;
     for (at, character) in text.char_indices() {
@@ -162,6 +239,7 @@ pub(crate) fn split_unquoted_value(text: &str) -> (&str, &str) {
             c if c == ')' || c.is_whitespace() || starts_stages(&text[at..]) => {
                 return text.split_at(at);
             }
+            '&' | '|' if starts_next_condition(&text[at..]) => return text.split_at(at),
             _ => {}
         }
     }
@@ -184,11 +262,16 @@ pub(crate) fn split_quoted(text: &str) -> Option<(String, &str)> {
             let (content, rest) = split_while(characters.as_str(), |c| !"“”".contains(c));
             (content, rest.strip_prefix('”')?)
         }
-        // Within a word, it is an apostrophe.
-        '\'' => characters
-            .as_str()
-            .split_once('\'')
-            .filter(|(_, rest)| !rest.starts_with(char::is_alphanumeric))?,
+        '\'' => {
+            // SQL doubles a quote within a text.
+            let mut rest = characters.as_str().split_once('\'')?.1;
+            while let Some(after) = rest.strip_prefix('\'') {
+                rest = after.split_once('\'')?.1;
+            }
+            let content = text[1..text.len() - rest.len() - 1].replace("''", "'");
+            // Within a word, it is an apostrophe.
+            return (!rest.starts_with(char::is_alphanumeric)).then_some((content, rest));
+        }
         _ => return None,
     };
     Some((content.to_owned(), rest))

@@ -10,12 +10,15 @@ mod lexer;
 mod numbers;
 mod parser;
 mod readings;
+mod sql;
 mod stored;
+mod values;
 mod writer;
 
 use clew_traceql::{ParseError, QUERY_BYTES_MAX};
 
 pub use self::keys::{group_fields, is_ambiguous_key};
+use self::lexer::TokenizedText;
 pub use self::readings::Condition;
 pub use self::stored::{AttributeNames, required_environment, required_service};
 use self::writer::FilterWriter;
@@ -28,7 +31,7 @@ pub struct Translation {
     pub clauses: Vec<Clause>,
     /// The end of `query`, from the `|` after the clauses on.
     pub stages: String,
-    /// Says what was left out.
+    /// Says what was left out, or taken for text.
     pub note: Option<String>,
     /// Whether `stages` depends on which attributes are stored.
     pub has_ambiguous_keys: bool,
@@ -72,7 +75,7 @@ pub fn translate(text: &str, stored: &AttributeNames) -> Result<Translation, Par
         let message = format!("query is longer than {QUERY_BYTES_MAX} bytes: {}", text.len());
         return Err(ParseError::at(text, 0, message));
     }
-    let (tokens, stages_start) = lexer::tokenize(text);
+    let TokenizedText { tokens, stages_start, taken_for_words } = lexer::tokenize(text);
     let nodes = parser::parse(text, &tokens)?;
     let writer = FilterWriter::new(text, &tokens);
     let (starts, clauses): (Vec<usize>, Vec<Clause>) = writer.clauses(&nodes).into_iter().unzip();
@@ -97,5 +100,8 @@ pub fn translate(text: &str, stored: &AttributeNames) -> Result<Translation, Par
         let part = origins.iter().rfind(|(start, _)| line > 1 || *start < col);
         return Err(ParseError::at(text, part.map_or(0, |(_, origin)| *origin), message));
     }
-    Ok(Translation { query, clauses, stages, note: writer.note(), has_ambiguous_keys })
+    let as_text =
+        |part| format!("Searched for `{}` as text: it is no condition.", parser::shorten(part));
+    let note = writer.note().or_else(|| taken_for_words.map(as_text));
+    Ok(Translation { query, clauses, stages, note, has_ambiguous_keys })
 }

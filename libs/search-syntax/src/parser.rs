@@ -12,6 +12,9 @@ const DEPTH_MAX: usize = 32;
 /// The most values in all comparisons.
 const VALUES_MAX: usize = 1024;
 
+/// How much of the text a message repeats.
+const QUOTED_CHARACTERS_MAX: usize = 60;
+
 pub(crate) struct Node<'a> {
     pub(crate) kind: NodeKind<'a>,
     pub(crate) range: Range<usize>,
@@ -31,19 +34,32 @@ pub(crate) fn parse<'a>(
 ) -> Result<Vec<Node<'a>>, ParseError> {
     let mut values = 0;
     for Token { kind, range } in tokens {
-        let TokenKind::Term(Term::Comparison(comparison)) = kind else { continue };
-        values += comparison.test.value_count();
-        if values > VALUES_MAX {
-            return Err(ParseError::at(
-                text,
-                range.start,
-                format!("more than {VALUES_MAX} conditions"),
-            ));
-        }
+        let not_understood =
+            |hint| format!("`{}` is not understood: {hint}", shorten(&text[range.clone()]));
+        let problem = match kind {
+            TokenKind::Malformed(hint) => not_understood(*hint),
+            TokenKind::StraySymbol => not_understood("join conditions with AND or OR"),
+            TokenKind::Term(Term::Comparison(comparison)) => {
+                values += comparison.test.value_count();
+                if values <= VALUES_MAX {
+                    continue;
+                }
+                format!("more than {VALUES_MAX} conditions")
+            }
+            _ => continue,
+        };
+        return Err(ParseError::at(text, range.start, problem));
     }
-    let may_be_message =
-        tokens.iter().any(|token| matches!(token.kind, TokenKind::Term(Term::Word(_))));
+    let may_be_message = tokens.iter().any(Token::is_word);
     Parser { text, tokens, may_be_message }.parse_all(0)
+}
+
+/// The beginning of a text, for a message.
+pub(crate) fn shorten(text: &str) -> String {
+    match text.char_indices().nth(QUOTED_CHARACTERS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
 }
 
 struct Parser<'a> {
@@ -81,6 +97,7 @@ impl<'a> Parser<'a> {
                 TokenKind::And | TokenKind::Or => {
                     self.check_stray(token, "needs a condition on each side")?
                 }
+                TokenKind::Malformed(_) | TokenKind::StraySymbol => {}
                 TokenKind::Open | TokenKind::Not | TokenKind::Term(_) => {
                     nodes.extend(self.parse_any(depth)?);
                     continue;

@@ -2,13 +2,14 @@
 
 use clew_model::logs::LEVEL;
 use clew_model::semconv::ErrorRole;
-use clew_traceql::conditions::{SERVICE_FIELD, all_of, escape_regex};
+use clew_traceql::conditions::{SERVICE_FIELD, all_of, any_of, escape_regex};
 use clew_traceql::{AttributeScope, FieldRef, Intrinsic, SpanKind, SpanStatus, Static, ValueType};
 
-use crate::comparison::{ComparedValue, Comparison, Notation, ValueTest, time_unit};
+use crate::comparison::{Comparison, Notation, time_unit};
 use crate::keys::{AttributeReach, fields_of_key, known_fields};
 use crate::levels::{is_level_key, level_readings};
 use crate::numbers::{DIGITS_MAX, NUMBER_PATTERN, above_pattern, is_number, ranges_with_prefix};
+use crate::values::{ComparedValue, ValueTest};
 
 /// The parts of a comparison in TraceQL.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +28,7 @@ impl Condition {
 /// Conditions that must all hold.
 pub(crate) type Reading = Vec<Condition>;
 
-pub(crate) fn write_reading(reading: &Reading) -> String {
+fn write_reading(reading: &Reading) -> String {
     let parts = reading
         .iter()
         .map(|Condition { field, operator, value }| format!("{field} {operator} {value}"));
@@ -73,20 +74,31 @@ impl Comparison<'_> {
             && self.test.single().map_or(is_among_words, is_plain)
     }
 
-    /// The ways in which a span can match, the most likely first. They ignore `is_negated`.
-    pub(crate) fn readings(&self, context: ClauseContext) -> Vec<Reading> {
-        let asks_for_absence = self.test.single().is_some_and(|(operator, value)| {
+    /// The ways in which a span can pass a part of the test, in TraceQL.
+    pub(crate) fn alternatives(&self, test: &ValueTest, context: ClauseContext) -> Vec<String> {
+        let write = |test, context| any_of(self.alternatives(test, context));
+        match test {
+            ValueTest::Any(tests) => {
+                tests.iter().flat_map(|test| self.alternatives(test, context)).collect()
+            }
+            ValueTest::All(tests) => vec![all_of(tests.iter().map(|test| write(test, context)))],
+            ValueTest::Not(test) => vec![format!("!({})", write(test, context.negated()))],
+            _ => self.readings(test, context).iter().map(write_reading).collect(),
+        }
+    }
+
+    /// The same for a test that has no parts, the most likely first.
+    pub(crate) fn readings(&self, test: &ValueTest, context: ClauseContext) -> Vec<Reading> {
+        let asks_for_absence = test.single().is_some_and(|(operator, value)| {
             !value.is_quoted
                 && matches!((operator, value.text.as_str()), ("=", "nil") | ("!=", "*"))
         });
         let mut fields = fields_of_key(self.key, context.reach);
-        if (context.is_negated || self.is_negated || asks_for_absence) && !fields[0].is_event() {
+        if (context.is_negated || asks_for_absence) && !fields[0].is_event() {
             fields.retain(|field| !field.is_event());
         }
-        let mut readings: Vec<Reading> = match &self.test {
-            ValueTest::Compare(operator, values) => {
-                values.iter().flat_map(|value| self.compare(&fields, operator, value)).collect()
-            }
+        let mut readings: Vec<Reading> = match test {
+            ValueTest::Compare(operator, value) => self.compare(&fields, operator, value),
             ValueTest::Range([(above, lower), (below, upper)]) => conjunctions(
                 self.compare(&fields, above, lower),
                 &self.compare(&fields, below, upper),
@@ -97,6 +109,7 @@ impl Comparison<'_> {
                     each.reduce(|all, next| conjunctions(all, &next)).unwrap_or_default();
                 [self.compare(&fields, "=", whole), with_all].concat()
             }
+            ValueTest::Any(_) | ValueTest::All(_) | ValueTest::Not(_) => Vec::new(),
         };
         if self.notation == Notation::Prose {
             // `duration: unknown` is a message, not a mistake.

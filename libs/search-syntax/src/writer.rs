@@ -13,7 +13,8 @@ use crate::keys::AttributeReach;
 use crate::lexer::{Term, Token, TokenKind, trim_punctuation};
 use crate::numbers::is_number;
 use crate::parser::{Node, NodeKind};
-use crate::readings::{ClauseContext, Condition, write_reading};
+use crate::readings::{ClauseContext, Condition};
+use crate::values::unescaped_characters;
 
 /// Of a long message, only this many words are searched for. That leaves room for other patterns.
 const WORDS_MAX: usize = PATTERNS_MAX / 2;
@@ -31,8 +32,7 @@ pub(crate) struct FilterWriter<'a> {
 
 impl<'a> FilterWriter<'a> {
     pub(crate) fn new(text: &'a str, tokens: &'a [Token<'a>]) -> Self {
-        let has_words =
-            tokens.iter().any(|token| matches!(token.kind, TokenKind::Term(Term::Word(_))));
+        let has_words = tokens.iter().any(Token::is_word);
         let mut writer =
             FilterWriter { text, has_words, words: Vec::new(), has_long_phrase: false };
         for token in tokens {
@@ -90,11 +90,9 @@ impl<'a> FilterWriter<'a> {
 
     fn condition(&self, node: &Node<'a>, context: ClauseContext) -> Option<Condition> {
         match &node.kind {
-            NodeKind::Term(Term::Comparison(comparison))
-                if comparison.test.single().is_some() && !comparison.is_negated =>
-            {
-                let [only] =
-                    <[_; 1]>::try_from(comparison.readings(context).into_iter().next()?).ok()?;
+            NodeKind::Term(Term::Comparison(comparison)) if comparison.test.single().is_some() => {
+                let readings = comparison.readings(&comparison.test, context);
+                let [only] = <[_; 1]>::try_from(readings.into_iter().next()?).ok()?;
                 Some(only)
             }
             NodeKind::Not(inner) => {
@@ -144,12 +142,7 @@ impl<'a> FilterWriter<'a> {
             Term::Phrase(text) => vec![phrase(text)],
             Term::Word(word) => self.word_alternatives(word, context),
             Term::Comparison(comparison) => {
-                let context = if comparison.is_negated { context.negated() } else { context };
-                let mut all =
-                    Vec::from_iter(comparison.readings(context).iter().map(write_reading));
-                if comparison.is_negated {
-                    all = vec![format!("!({})", any_of(all))];
-                }
+                let all = comparison.alternatives(&comparison.test, context);
                 all.into_iter().chain(word.map(phrase)).collect()
             }
         })
@@ -177,6 +170,9 @@ impl<'a> FilterWriter<'a> {
         } else {
             all.push(text);
         }
+        let unescaped =
+            String::from_iter(unescaped_characters(word).map(|(character, _)| character));
+        all.extend((unescaped != word).then(|| phrase(&unescaped)));
         all
     }
 }

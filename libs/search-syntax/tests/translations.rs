@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "translations/dialects.rs"]
+mod dialects;
 #[path = "../../../fuzz/src/search_syntax.rs"]
 mod fuzz;
 #[path = "translations/meanings.rs"]
@@ -46,6 +48,18 @@ fn mistakes_are_refused_at_their_position() {
         ("a=1 NOT", 5, "`NOT` needs a condition after it"),
         ("é=1 duration>soon b=2", 5, "cannot be compared"),
         ("slow name=~[ b=2", 6, "regular expression"),
+        ("a=1 service:(cart OR", 5, "`service:(cart OR` is not understood: write several values"),
+        ("code:(1 OR 2 AND 3)", 1, "write several values"),
+        ("code:[400..499]", 1, "[1 TO 5]"),
+        ("code:[400 499] a=1", 1, "`code:[400 499]` is not understood"),
+        ("code>(1 OR 2)", 1, "write several values"),
+        ("duration => 5s", 1, "the operators are"),
+        ("service ~= cart", 1, "the operators are"),
+        ("service:!cart", 1, "the operators are"),
+        ("service:cart~1", 1, "no fuzzy search"),
+        ("service IN cart", 1, "IN (a, b)"),
+        ("http.status_code BETWEEN 400", 1, "BETWEEN 1 AND 5"),
+        ("service=a | service=b", 11, "`|` is not understood: join conditions"),
         ("slow | rate(1)", 6, "unexpected"),
         (&format!("{}a", "(".repeat(10_000)), 34, "nested deeper"),
     ] {
@@ -60,6 +74,12 @@ fn a_long_message_is_shortened_and_says_so() {
         translated(&Vec::from_iter((0..100).map(|at| format!("word{at} (a.js:{at})"))).join("\n"));
     assert_eq!(found.clauses.len(), 32);
     assert_eq!(found.note.unwrap(), "Searched for the 32 longest of 200 words.");
+}
+
+#[test]
+fn a_malformed_condition_among_words_is_text_and_says_so() {
+    let note = translated("timeout service:(cart OR").note;
+    assert_eq!(note.unwrap(), "Searched for `service:(cart OR` as text: it is no condition.");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use clew_traceql::{AttributeScope, Intrinsic, SpanFilter, SpanValues, Static, pa
 use proptest::prelude::*;
 
 /// A span with at most one event.
-struct TestSpan(Vec<(AttributeScope, &'static str, Static)>);
+pub(crate) struct TestSpan(pub(crate) Vec<(AttributeScope, &'static str, Static)>);
 
 impl TestSpan {
     fn get(&self, scope: AttributeScope, name: &str) -> Option<Static> {
@@ -51,7 +51,7 @@ impl SpanValues for TestSpan {
     }
 }
 
-fn finds(text: &str, span: &TestSpan) -> bool {
+pub(crate) fn finds(text: &str, span: &TestSpan) -> bool {
     let query = translate(text, &AttributeNames::default()).unwrap().query;
     SpanFilter::new(parse(&query).unwrap().as_filter().unwrap()).matches(span).unwrap()
 }
@@ -144,6 +144,13 @@ fn what_is_shown_can_be_pasted() {
         "file contains errors",
         "listen on addr=[::1]:80",
         "point=(1, 2) is outside",
+        "at shop.Cart.<init>(Cart.java:12)",
+        "java.util.Map<java.lang.String, Object>",
+        "expected items=[a b c] but got status={code: 5",
+        "handler x => x.id failed | retry <> 3",
+        "UPDATE t SET a = 'it''s' WHERE t.deleted_at IS NOT NULL AND \"b\" <> 1",
+        "column \"name\" is null",
+        "dial tcp 10.0.0.1:5432: call +4930123 now",
     ] {
         assert!(finds(text, &span("text", Static::string(text))), "{text}");
     }
