@@ -11,6 +11,9 @@ const PROMQL_EVALUATION: &str = "promql_evaluation";
 /// The error reason for a PromQL query with more series than [`TenantLimit::Series`] allows.
 const PROMQL_SERIES: &str = "promql_series";
 
+/// How many times a query starts again because a head no longer has its cut.
+pub(crate) const RESTARTS_MAX: usize = 4;
+
 /// Why a step of a query has no result.
 #[derive(Debug)]
 pub(crate) enum ReadError {

@@ -9,14 +9,11 @@ use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
 use crate::coordinator::QueryCoordinator;
-use crate::error::{ReadResult, is_request_error, unless_restarted};
+use crate::error::{RESTARTS_MAX, ReadResult, is_request_error, unless_restarted};
 use crate::freshness::ReadFreshness;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
-
-/// How many times a query starts again because a head no longer has its cut.
-pub(crate) const RESTARTS_MAX: usize = 4;
 
 /// Number of tenants that a query reads concurrently.
 const TENANTS_AT_ONCE: usize = 8;

@@ -7,9 +7,8 @@ use clew_runtime::ServiceError;
 
 use super::context::QueryContext;
 use super::scope::QueryScope;
-use crate::error::{ReadResult, unless_restarted};
+use crate::error::{RESTARTS_MAX, ReadResult, unless_restarted};
 use crate::partial::missing::MissingSources;
-use crate::run::RESTARTS_MAX;
 use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 
