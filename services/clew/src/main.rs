@@ -128,10 +128,7 @@ fn main() -> ExitCode {
 }
 
 fn run_demo_with_server(mut args: DemoArgs) -> ExitCode {
-    let mut settings =
-        Vec::from_iter(args.http_addr.iter().map(|addr| format!("http_addr={addr}")));
-    settings.append(&mut args.settings);
-    serve(demo::run_with_server(settings, async |url| {
+    serve(demo::run_with_server(args.server_settings(), async |url| {
         args.url = Some(url);
         clew_tools::demo::wait_for_server(&args).await?;
         // If standard output is closed, the shop goes on without it.

@@ -93,7 +93,7 @@ def test_no_labels_overlap_on_the_map_of_the_demo(process: Clew) -> None:
 
 def test_its_own_server_gets_live_traffic_and_leaves_nothing_behind(clew: Starter, tmp_path: pathlib.Path) -> None:
     own, other = clew(run=False), clew(run=False)
-    addresses = [f"--set={name}_addr=127.0.0.1:0" for name in ("otlp_grpc", "otlp_http", "rpc")]
+    addresses = ["--otlp-grpc-addr=127.0.0.1:0", "--otlp-http-addr=127.0.0.1:0", "--set=rpc_addr=127.0.0.1:0"]
     # These variables are meant for another cluster.
     env = clean_env({"TMPDIR": str(tmp_path), "CLEW_URL": other.url, "CLEW_BUCKET_URL": str(other.data)})
     with own.log.open("wb") as log:
