@@ -2,6 +2,7 @@
 
 mod link_patterns;
 mod receivers;
+mod warnings;
 
 use std::time::Duration;
 

@@ -124,6 +124,23 @@ impl ReceiverConfig {
 }
 
 impl IncidentsConfig {
+    /// Names the receivers with a file that cannot be read now. It may still appear later.
+    pub fn file_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for receiver in &self.receivers {
+            let files = receiver.secrets().map(|(_, _, file)| file);
+            let files = files.into_iter().chain([&*receiver.authorization_file]);
+            for error in
+                files.filter(|file| !file.is_empty()).filter_map(|of| read_secret(of).err())
+            {
+                let name = &receiver.name;
+                warnings
+                    .push(format!("querier.incidents.receivers: {name} is not notified: {error}"));
+            }
+        }
+        warnings
+    }
+
     /// Those of `receivers`, and of the settings for a single receiver of each kind.
     pub fn all_receivers(&self) -> Vec<ReceiverConfig> {
         let plain = [

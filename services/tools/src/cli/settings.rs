@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clew_config::{ConfigError, LoadedConfig};
+use clew_runtime::Clock;
 use clew_wiring::{Config, Role};
 
 use super::connection::CLIENT_VARIABLES;
@@ -84,7 +85,10 @@ impl ConfigArgs {
         config.check()?;
         warnings.extend(config.telemetry.warning());
         warnings.extend(config.compactor.warnings());
-        warnings.extend(config.querier.incidents.mute_warnings(None));
+        warnings.extend(config.querier.warnings(Clock::system().now_unix()));
+        if config.runs(Role::Querier) {
+            warnings.extend(config.querier.incidents.file_warnings());
+        }
         Ok(LoadedConfig { config, warnings })
     }
 }
