@@ -9,7 +9,7 @@ use crate::values::{
     OPERATOR_HINT, Parsed, ValueTest, skip_value, split_lucene_test, split_operator, split_test,
 };
 
-/// Operators of other languages that begin like none of ours.
+/// Operators of other query languages, which are refused with a hint.
 const FOREIGN_OPERATORS: [&str; 6] = ["~=", "~*", "~ ", "^=", "$=", "*="];
 
 #[derive(Debug, Clone, PartialEq)]

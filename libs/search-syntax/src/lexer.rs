@@ -47,7 +47,7 @@ pub(crate) struct TokenizedText<'a> {
     pub(crate) tokens: Vec<Token<'a>>,
     /// The offset of the stages that follow them.
     pub(crate) stages_start: usize,
-    /// A likely condition that is malformed, and was taken for words.
+    /// A malformed condition on a known key, which is searched for as text instead.
     pub(crate) taken_for_words: Option<&'a str>,
 }
 
@@ -194,7 +194,7 @@ fn split_token(text: &str, text_kind: TextKind) -> (Option<TokenKind<'_>>, &str)
     ((!is_noise).then_some(TokenKind::Term(Term::Word(word))), rest)
 }
 
-/// Not `-1`, `-v` or `+49`, which are parts of messages.
+/// Whether a sign before this text is an operator. In `-1`, `-v` and `+49` it is not.
 fn can_have_sign(text: &str) -> bool {
     text.starts_with('(')
         || text.chars().take(3).filter(|c| c.is_alphabetic()).count() == 3

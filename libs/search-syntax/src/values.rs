@@ -214,7 +214,7 @@ pub(crate) fn unescaped_characters(text: &str) -> impl Iterator<Item = (char, bo
     })
 }
 
-/// Splits after the `length` of a value, which goes on if a backslash escapes its delimiter.
+/// Splits off a value. `length` finds the next delimiter, and escaped delimiters are skipped.
 fn split_escaped(text: &str, length: impl Fn(&str) -> usize) -> (&str, &str) {
     let mut end = length(text);
     loop {
@@ -295,7 +295,7 @@ fn split_several(text: &str) -> Option<(ValueTest, &str)> {
     Some((test.or(is_name.then_some(literal)), rest))
 }
 
-/// `[a b]` or `{id: 5}`, as programs print collections in their logs.
+/// Reads a logged collection, such as `[a b]` or `{id: 5}`, as one literal value.
 fn split_printed_collection(text: &str) -> Option<(ValueTest, &str)> {
     let (value, rest) = text.starts_with(['[', '{']).then(|| split_brackets(text))??;
     let is_range = value.contains("..") || value.contains(" TO");
@@ -319,7 +319,7 @@ fn ends_value(rest: &str) -> bool {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Connective {
+enum BooleanOperator {
     And,
     Or,
     /// Only white space.
@@ -345,25 +345,25 @@ fn split_group(text: &str, depth: usize) -> Option<(ValueTest, &str)> {
     }
 }
 
-fn split_connective(text: &str) -> Option<(Connective, &str)> {
+fn split_connective(text: &str) -> Option<(BooleanOperator, &str)> {
     let (space, text) = split_while(text, char::is_whitespace);
     let (word, rest) = split_while(text, |c| !c.is_whitespace() && !"()".contains(c));
     match word.to_ascii_uppercase().as_str() {
-        _ if word.starts_with(',') => Some((Connective::Or, &text[1..])),
-        "OR" | "||" | "|" => Some((Connective::Or, rest)),
-        "AND" | "&&" | "&" => Some((Connective::And, rest)),
+        _ if word.starts_with(',') => Some((BooleanOperator::Or, &text[1..])),
+        "OR" | "||" | "|" => Some((BooleanOperator::Or, rest)),
+        "AND" | "&&" | "&" => Some((BooleanOperator::And, rest)),
         "TO" => None,
-        _ => (!space.is_empty()).then_some((Connective::Implicit, text)),
+        _ => (!space.is_empty()).then_some((BooleanOperator::Implicit, text)),
     }
 }
 
-fn combine(mut tests: Vec<ValueTest>, connective: Option<Connective>) -> Option<ValueTest> {
+fn combine(mut tests: Vec<ValueTest>, connective: Option<BooleanOperator>) -> Option<ValueTest> {
     Some(match connective {
         None => tests.pop()?,
-        Some(Connective::Or) => ValueTest::Any(tests),
-        Some(Connective::And) => ValueTest::All(tests),
+        Some(BooleanOperator::Or) => ValueTest::Any(tests),
+        Some(BooleanOperator::And) => ValueTest::All(tests),
         // As in Lucene, `(a b)` is either value, and `(>=1 <5 -c)` requires everything.
-        Some(Connective::Implicit) => {
+        Some(BooleanOperator::Implicit) => {
             let is_alternative = |test: &ValueTest| {
                 matches!(test, ValueTest::Compare("=", _) | ValueTest::Range(_) | ValueTest::Any(_))
             };
@@ -428,7 +428,7 @@ fn split_list(text: &str) -> Option<(Vec<ComparedValue>, &str)> {
         if let Some(after) = after.trim_start().strip_prefix(']') {
             return Some((values, after));
         }
-        (_, rest) = split_connective(after).filter(|(next, _)| *next == Connective::Or)?;
+        (_, rest) = split_connective(after).filter(|(next, _)| *next == BooleanOperator::Or)?;
     }
 }
 
