@@ -1,8 +1,9 @@
 //! Counts from cached joins and from head sums stay right while traces continue (P2, P3), after a
-//! deletion (D1), and while shards have no leader (P4).
+//! deletion (D1), and while shards have no leader or blocks cannot be read (P3, P4).
 
 use std::time::Duration;
 
+use clew_storage::simulated::StorageFaultRates;
 use clew_wiring::Role;
 
 use crate::actors::ClientActors;
@@ -18,6 +19,9 @@ const TRACES: usize = 24;
 
 /// After this time, a flush is in a checkpoint.
 const SUMMED: Duration = Duration::from_secs(8);
+
+/// After this time, restarted nodes answer queries.
+const RESTARTED: Duration = Duration::from_secs(8);
 
 /// A dashboard gets head sums after a few refreshes.
 const REFRESHES: usize = 4;
@@ -45,6 +49,29 @@ impl ClientActors {
         self.delete_traces(TENANT, few).await;
         self.refresh_dashboard(group).await;
         self.check_without_ingesters(group, cluster).await;
+        self.check_retries_without_bucket(group, cluster).await;
+    }
+
+    /// Retries are in heads, and their first copies in cached sums whose blocks cannot be read.
+    async fn check_retries_without_bucket(&self, group: GroupIndex, cluster: &SimCluster) {
+        let (traces, querier) = (self.new_traces(TENANT, TRACES), self.pick(&self.queriers));
+        self.send_spans(TENANT, &traces, 0..SPANS_PER_TRACE).await;
+        self.flush_all(cluster).await;
+        cluster.clock.sleep(SUMMED).await;
+        // A querier that has summed the blocks still has them in its cache.
+        for node in Vec::from_iter(cluster.present_nodes().filter(|node| node.runs(Role::Querier)))
+        {
+            cluster.crash(node).await;
+            cluster.start(node);
+        }
+        cluster.clock.sleep(RESTARTED).await;
+        self.check_count(group, CountQuery::Promql, querier).await;
+        self.send_spans(TENANT, &traces, 0..SPANS_PER_TRACE).await;
+        let store = &cluster.env.store;
+        store.set_fault_rates(StorageFaultRates { fails_before: 1_000, ..StorageFaultRates::NONE });
+        self.check_count(group, CountQuery::Promql, querier).await;
+        store.set_fault_rates(StorageFaultRates::NONE);
+        self.check_group(group, cluster).await;
     }
 
     /// All spans of the tenant have to be older than a dashboard accepts.

@@ -14,7 +14,7 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 57] = [
+pub const INJECTED_BUGS: [(&str, &str); 58] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -49,6 +49,7 @@ pub const INJECTED_BUGS: [(&str, &str); 57] = [
     ("bug::merged_rollup_of_deleted", "a merged rollup is still used after a deletion"),
     ("bug::merged_rollup_without_heads", "a merged rollup is used although heads have spans"),
     ("bug::checkpoint_without_retractions", "a trace that continues is summed twice"),
+    ("bug::incomplete_retraction", "a retry counts again while its summed block cannot be read"),
     ("bug::checkpoint_of_deleted", "a checkpoint is still used after a deletion"),
     ("bug::settled_for_ever", "a head's rollup keeps a trace that has continued"),
     ("bug::joined_for_ever", "the cached join of a split trace is used although it has continued"),

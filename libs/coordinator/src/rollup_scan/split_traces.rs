@@ -1,10 +1,12 @@
 //! Counts split traces as a whole: from their span trees or, if these are not enough, from their
 //! spans.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::{Trace, TraceId, inject_bug};
 use clew_query::{PartialRollup, RollupPlan, SplitSet, count_span_trees};
+use clew_rollup::{Minute, to_minute};
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use crate::cost::StepCost;
@@ -28,6 +30,10 @@ pub(super) struct SplitTraceCounter<'a> {
 
 impl SplitTraceCounter<'_> {
     /// The rollup of the whole traces, and the retraction of what summed blocks have of them.
+    ///
+    /// If one of those blocks cannot be read, the traces stay as they were summed up to its last
+    /// minute. Their newer spans in these minutes may be retries, and a partial count may be too
+    /// low, but not too high.
     pub(super) async fn join(
         self,
         split: &SplitSet,
@@ -39,7 +45,19 @@ impl SplitTraceCounter<'_> {
         if retracts {
             let summed = self.scope.snapshot.with_summed(true);
             let counter = SplitTraceCounter { scope: self.scope.with_snapshot(&summed), ..self };
-            let (retracted, _reservation) = counter.count(split, missing).await?;
+            let mut unread = MissingSources::default();
+            let (retracted, _reservation) = counter.count(split, &mut unread).await?;
+            let later = counter.minutes_after(&unread);
+            inject_bug!("bug::incomplete_retraction", let later = None);
+            missing.merge(unread);
+            if let Some(later) = later {
+                if later.is_empty() {
+                    return Ok((PartialRollup::default(), memory_budget::new_reservation()));
+                }
+                drop((whole, reservation));
+                let plan = &self.plan.with_minutes(later);
+                return Box::pin(SplitTraceCounter { plan, ..self }.join(split, missing)).await;
+            }
             let cancel = move || {
                 whole.retracted = retracted.rollup;
                 whole.rollup.cancel_equal_cells(&mut whole.retracted);
@@ -49,6 +67,18 @@ impl SplitTraceCounter<'_> {
             reservation.set(whole.bytes()).await?;
         }
         Ok((whole, reservation))
+    }
+
+    /// The minutes of the plan that come after all unread blocks, unless that is all of them.
+    fn minutes_after(self, unread: &MissingSources) -> Option<Range<Minute>> {
+        if unread.is_empty() {
+            return None;
+        }
+        let blocks = self.scope.snapshot.blocks_with_spans_or_logs(self.plan.range());
+        let blocks = blocks.iter().filter(|block| unread.contains(&block.display_name()));
+        let last = blocks.map(|block| to_minute(block.block.max_time.0)).max()?;
+        let minutes = &self.plan.selection().minutes;
+        (last >= minutes.start).then_some(last.saturating_add(1)..minutes.end)
     }
 
     async fn count(

@@ -21,6 +21,7 @@ fn cheapest_options(name: &str) -> &'static str {
         | "span_parts_replace" => "--layout single --seconds 5",
         "no_drain"
         | "checkpoint_without_retractions"
+        | "incomplete_retraction"
         | "joined_for_ever"
         | "head_sums_of_deleted"
         | "traces_stay_home"
