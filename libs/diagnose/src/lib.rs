@@ -42,7 +42,7 @@ pub use stats::is_significant_rise;
 pub use suspects::{DiagnosisSuspects, LastingFailure, VagueChange, find_suspects};
 pub use table::builder::is_background;
 pub use thresholds::HALF_FAILURE_MS;
-pub use watch::{ScreeningResult, VisitsByMinute, count_visits, screen};
+pub use watch::{VisitsByMinute, count_visits, find_linked_queues, screen};
 
 use crate::table::DiagnosisTable;
 

@@ -1,15 +1,15 @@
 //! The pipeline for a watcher, which runs it every minute and needs only the causes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_rollup::{Minute, Rollup, RollupSeries, ServiceSet, service_hash};
+use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceSet, service_hash};
 
 use crate::attribute::attribute;
 use crate::detect::backlog::{QueueEdge, find_queue_edges};
 use crate::detect::detect;
 use crate::diagnosis::Cause;
-use crate::input::{DiagnosisInput, DiagnosisQuery};
+use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 use crate::rank::rank_all;
 use crate::report::describe;
 use crate::stats::{ratio, to_f64};
@@ -24,26 +24,48 @@ const SMALL_SYSTEM_SITES: usize = 1_000;
 const TURNS: u32 = 5;
 const LATEST_STEPS: usize = 3;
 
-#[derive(Debug)]
-pub struct ScreeningResult {
-    /// All of them, because the most urgent may be known or muted.
-    pub causes: Vec<Cause>,
-    /// These are only judged if the input has a sample of their lags.
-    pub linked_queues: Vec<QueueEdge>,
-}
-
-/// Finds the causes in some services, and in the calls to and from them. A caller that comes back
-/// every minute passes its `turn`, which leaves most unchanged sites of a large system for later.
+/// Finds the causes in some services, and in the calls to and from them: all, because the most urgent
+/// may be known or muted. A caller that comes back every minute passes its `turn`, which leaves most
+/// unchanged sites of a large system for later.
 pub fn screen(
     input: &DiagnosisInput,
     query: &DiagnosisQuery,
     services: &ServiceSet,
     turn: Option<Minute>,
-) -> ScreeningResult {
-    let table = &DiagnosisTable::new(input, query);
-    let mut linked_queues = find_queue_edges(table, 0);
-    linked_queues.retain(|edge| services.contains(&edge.consumer.name));
-    ScreeningResult { causes: find_causes(table, input, services, turn), linked_queues }
+) -> Vec<Cause> {
+    find_causes(&DiagnosisTable::new(input, query), input, services, turn)
+}
+
+/// The queues of some services that [`screen`] only judges if its input has a sample of their lags.
+pub fn find_linked_queues(
+    totals: &[SegmentRollup],
+    query: &DiagnosisQuery,
+    services: &ServiceSet,
+) -> Vec<QueueEdge> {
+    let mut consumers = BTreeSet::new();
+    for series in totals.iter().flat_map(|part| part.rollup.series()) {
+        if let RollupSeries::Call { server, connection: ConnectionType::Messaging, .. } = series {
+            consumers.extend(services.contains(&server.name).then_some(server));
+        }
+    }
+    if consumers.is_empty() {
+        return Vec::new();
+    }
+    // A table of the consumers alone takes a fraction of the time.
+    let of_consumers = |SegmentRollup { segment, rollup }: &SegmentRollup| {
+        let is_wanted = |series: &RollupSeries| match series {
+            RollupSeries::Call { server, .. } => consumers.contains(server),
+            RollupSeries::Own { service, .. } => consumers.contains(service),
+            _ => false,
+        };
+        SegmentRollup {
+            segment: segment.clone(),
+            rollup: rollup.subset(&(0..Minute::MAX), is_wanted),
+        }
+    };
+    let (totals, now) = (totals.iter().map(of_consumers).collect(), Some(query.window.end));
+    let input = DiagnosisInput { totals, now, ..DiagnosisInput::default() };
+    find_queue_edges(&DiagnosisTable::new(&input, query), 0)
 }
 
 /// Minutes without visits are left out.

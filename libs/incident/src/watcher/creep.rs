@@ -133,7 +133,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
                 vec![baseline, by_minute(std::mem::take(&mut sums.rollup), sums.minutes.clone())];
             // Without `now`, traffic and queues are not compared. They differ from day to day.
             let mut input = DiagnosisInput { totals, ..DiagnosisInput::default() };
-            let mut causes = screen(&input, &query, &ServiceSet::All, None).causes;
+            let mut causes = screen(&input, &query, &ServiceSet::All, None);
             causes.retain(|cause| {
                 cause.kind != CauseKind::Mix
                     && !cause.is_over

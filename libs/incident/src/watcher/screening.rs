@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use clew_diagnose::{
-    Cause, CauseKind, Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge, ScreeningResult,
-    SegmentRollup, TimeSegment, diagnose, screen,
+    Cause, CauseKind, Diagnosis, DiagnosisInput, DiagnosisQuery, QueueEdge, SegmentRollup,
+    TimeSegment, diagnose, find_linked_queues, screen,
 };
 use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceSet};
 
@@ -116,13 +116,12 @@ impl<S: WatchSource> WatchStep<'_, S> {
         services: ServiceSet,
         recent: Range<Minute>,
     ) -> Result<(Vec<Cause>, Vec<SegmentRollup>), S::Error> {
-        let input =
-            DiagnosisInput { totals, now: Some(query.window.end), ..DiagnosisInput::default() };
         let is_routine = services == ServiceSet::All && recent.len() <= LIVE_MINUTES as usize;
         let turn = (self.is_live && is_routine).then_some(recent.end);
-        let job = move || (screen(&input, &query, &services, turn), input, query, services);
-        let (result, mut input, query, services) = self.source.compute(job).await?;
-        let ScreeningResult { mut causes, linked_queues } = result;
+        let job = move || (find_linked_queues(&totals, &query, &services), totals, query, services);
+        let (linked_queues, totals, query, services) = self.source.compute(job).await?;
+        let mut input =
+            DiagnosisInput { totals, now: Some(query.window.end), ..DiagnosisInput::default() };
         if !linked_queues.is_empty() {
             let queues = queues_in_turn(linked_queues, recent.end);
             input.lags = match self.source.sample_lags(&query, &queues, recent).await {
@@ -132,10 +131,8 @@ impl<S: WatchSource> WatchStep<'_, S> {
                 lags => lags?,
             };
         }
-        if !input.lags.is_empty() {
-            let job = move || (screen(&input, &query, &services, turn).causes, input);
-            (causes, input) = self.source.compute(job).await?;
-        }
+        let job = move || (screen(&input, &query, &services, turn), input);
+        let (mut causes, input) = self.source.compute(job).await?;
         // With more of the expensive requests, each is as fast as ever.
         causes.retain(|cause| cause.kind != CauseKind::Mix);
         Ok((causes, input.totals))
