@@ -17,6 +17,7 @@ mod rollup;
 mod rules;
 mod search_syntax;
 mod seeds;
+mod skip_index;
 mod traceql;
 mod units;
 mod yaml;
@@ -62,6 +63,8 @@ pub static TARGETS: &[FuzzTarget] = &[
     target("block", block::check, block::seeds),
     target("pages", block::check_pages, block::page_seeds),
     target("postings", block::check_postings, block::postings_seeds),
+    target("skip_index", skip_index::check_page, skip_index::page_seeds),
+    target("tag_summary", skip_index::check_tag_summary, skip_index::tag_summary_seeds),
     target("rollup", rollup::check, rollup::seeds),
     target("catalog", catalog::check, catalog::seeds),
     target("raft", clew_raft::fuzz::check_codecs, clew_raft::fuzz::seeds),

@@ -13,6 +13,9 @@ use crate::{ApiQuery, KeyValue, PartialNotice, Uint64};
 /// programs that mark these places, and was never sent with the span.
 pub const HIGHLIGHT_ATTRIBUTE: &str = "clew.highlight";
 
+/// What the message of a search that ran out of time names as missing.
+pub const UNSEARCHED_TRACES: &str = "older traces";
+
 /// The traces that match a query.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
@@ -22,9 +25,12 @@ pub struct SearchResponse {
     #[serde(default)]
     pub metrics: QueryStats,
     /// Where the next page starts, if the request has `sort`, `order` or `cursor`, and more traces
-    /// match.
+    /// match. Also where a search that ran out of time goes on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
+    /// If the search ran out of time: it has covered the traces that start after this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub searched_after_unix_nano: Option<Uint64>,
     #[serde(flatten)]
     pub partial: PartialNotice,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -9,5 +9,4 @@ pub(crate) mod records;
 pub(crate) mod removed_traces;
 pub(crate) mod services;
 pub(crate) mod trace_filter;
-pub(crate) mod trace_index;
 pub(crate) mod trace_table;

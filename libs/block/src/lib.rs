@@ -5,6 +5,7 @@
 //! - [`Block`]: opened from the tail of a block, gives the byte ranges of all other sections and
 //!   decodes them: [`BlockSearcher`] for lookups, [`SpanPage`] for spans.
 //! - [`BlockMerger`]: from many blocks of one tenant to the traces of one.
+//! - [`SkipIndexWriter`] and [`SkipIndexPage`]: which of many blocks may have a trace or a value.
 //! - [`pack`]: joins the blocks of several tenants into one object; [`BlockFooter::block_range`]
 //!   finds them again, from the object's end.
 //!
@@ -31,6 +32,7 @@ mod page;
 mod reader;
 mod row_columns;
 mod rowset;
+mod skip_index;
 mod stored_attribute;
 mod term;
 mod text;
@@ -50,9 +52,6 @@ pub use format::object::{pack, pack_last};
 pub use format::removed_traces::RemovedTraces;
 pub use format::services::ServiceDictionary;
 pub use format::trace_filter::TraceFilter;
-pub use format::trace_index::{
-    TRACE_INDEX_BLOCKS_MAX, TraceIndexEntry, TraceIndexLayout, TraceIndexPage, TraceIndexWriter,
-};
 pub use format::trace_table::{TraceEntry, TraceExtent, TraceTable};
 pub use index::span_columns::SpanColumns;
 pub use index::{BlockSearcher, IndexPart, OpenIndexPart, PartCache};
@@ -73,6 +72,12 @@ pub use row_columns::{RowColumns, TraceVisitor};
 pub use rowset::bitmap::RowBitmap;
 pub use rowset::row_set::{LookupResult, RowSet, ValueRows};
 pub use rowset::segments::RowSegments;
+pub use skip_index::collector::{BlockValueCollector, BlockValues};
+pub use skip_index::page::SkipIndexPage;
+pub use skip_index::tag_summary::{SummarisedValues, TagDirectory, TagSummary};
+pub use skip_index::terms::{ValueClause, ValueTerm, value_clauses};
+pub use skip_index::writer::SkipIndexWriter;
+pub use skip_index::{IndexedBlock, SKIP_INDEX_BLOCKS_MAX, SkipIndexLayout};
 pub use stored_attribute::{StoredAttribute, StoredValueVisitor};
 pub use text::TextPattern;
 pub use writer::{

@@ -13,6 +13,7 @@
 //! and the rows' scopes as columns of numbers; then every field's values in the order of fields, as
 //! in [`values`]. A trace larger than a page has pages of its own; the parts repeat its ID.
 
+mod all_values;
 mod assemble;
 mod attribute;
 mod copy;
@@ -36,6 +37,7 @@ use clew_model::TraceId;
 use clew_model::trace::{ResourceRecord, ScopeRecord};
 use clew_model::wire::put_varint;
 
+pub(crate) use self::all_values::{FieldValueSink, visit_attributes, visit_page_values};
 pub use self::assemble::AttributeSelection;
 pub use self::attribute::PageAttributeReader;
 pub(crate) use self::copy::{CopiedRow, RowCopier};

@@ -75,12 +75,27 @@ impl Block {
         if tail.len() < footer.tail_length as usize {
             return Err(BlockError::TailTooShort { needed: u64::from(footer.tail_length) });
         }
-        let mut zstd = Decompressor::default();
-        let stored = |kind| copy_from_tail(&footer, kind, tail);
-        let mut read = |kind| unpack_section(kind, footer.section(kind)?, stored(kind)?, &mut zstd);
-        let resources = stored(SectionKind::Resources)?;
+        let resources = copy_from_tail(&footer, SectionKind::Resources, tail)?;
         let checksum = footer.section(SectionKind::Resources)?.crc32c;
         verify_checksum(SectionKind::Resources.as_str(), &resources, checksum)?;
+        let page_directory = copy_from_tail(&footer, SectionKind::PageDirectory, tail)?;
+        Ok((Block::from_tail_parts(footer, page_directory, tail)?, resources))
+    }
+
+    /// `tail` has the sections that follow the resources.
+    fn from_tail_parts(
+        footer: BlockFooter,
+        page_directory: Bytes,
+        tail: &Bytes,
+    ) -> Result<Block, BlockError> {
+        let mut zstd = Decompressor::default();
+        let mut read = |kind| {
+            let stored = match kind {
+                SectionKind::PageDirectory => page_directory.clone(),
+                _ => copy_from_tail(&footer, kind, tail)?,
+            };
+            unpack_section(kind, footer.section(kind)?, stored, &mut zstd)
+        };
         let pages = footer.section_range(SectionKind::Pages)?;
         let columns = footer.section_range(SectionKind::Columns)?;
         let page_directory = read(SectionKind::PageDirectory)?;
@@ -99,7 +114,7 @@ impl Block {
         let scopes = read(SectionKind::Scopes)?;
         let (scopes, rest) = read_records::<ScopeRecord>(SectionKind::Scopes, &scopes)?;
         rest.finish()?;
-        let block = Block {
+        Ok(Block {
             directory,
             text,
             pages: Arc::new(PageDirectory::parse(&page_directory, pages, columns, footer.version)?),
@@ -114,8 +129,7 @@ impl Block {
             trace_ids: BlockTraceIds::parse(&footer, tail)?,
             keys: Arc::new(BlockKeys::parse(&read(SectionKind::Keys)?)?),
             footer: Arc::new(footer),
-        };
-        Ok((block, resources))
+        })
     }
 
     pub fn footer(&self) -> &BlockFooter {
@@ -262,6 +276,7 @@ impl Block {
             let chunk = OpenIndexPart(IndexPartContent::Columns(Arc::new(chunk)));
             parts.supply(IndexPart::Columns(page), chunk);
         }
+        self.records.require_resources()?;
         self.new_searcher(postings, parts)
     }
 
@@ -270,7 +285,6 @@ impl Block {
         postings: Postings,
         parts: LoadedIndexParts,
     ) -> Result<BlockSearcher, BlockError> {
-        self.records.require_resources()?;
         Ok(BlockSearcher::new(SearcherInputs {
             keys: Arc::clone(&self.keys),
             postings,

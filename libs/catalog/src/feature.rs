@@ -89,6 +89,8 @@ impl FeatureLevel {
     pub const SPLIT_TRACES_BY_RESULT: FeatureLevel = FeatureLevel(8);
     /// Queriers store a tenant's routines among its incidents, and know recurring mute rules.
     pub const ROUTINES: FeatureLevel = FeatureLevel(8);
+    /// Compactors write value indexes, and delete them with their blocks.
+    pub const VALUE_INDEX: FeatureLevel = FeatureLevel(8);
 
     /// The latest rules by which all nodes of a cluster at this level can count spans.
     pub fn counting_rules(self) -> CountingRules {

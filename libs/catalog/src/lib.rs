@@ -55,10 +55,10 @@ mod planner;
 pub mod restore;
 mod sampling;
 mod shard;
+mod skip_index;
 mod state;
 mod timeline;
 mod topology;
-mod trace_index;
 mod view;
 mod view_transfer;
 mod wire;
@@ -124,13 +124,15 @@ pub use restore::{
 };
 pub use sampling::TenantSampling;
 pub use shard::{ShardLeadership, ShardLog, ShardPlacement, ShardView};
+pub use skip_index::{
+    ListedSkipIndex, SkipIndexKey, SkipIndexKind, SkipIndexListing, SkipIndexPart,
+};
 pub use state::{
     CatalogState, ObjectLiveness, RetentionPause, SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX,
     SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLO_RECORD_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX,
 };
 pub use timeline::{AgeSource, Timeline};
 pub use topology::{SharedTopology, Topology};
-pub use trace_index::TraceIndexKey;
 pub use view::{CatalogView, ClusterMembers};
 pub use view_transfer::ViewDelta;
 pub use wire::view::{decode_changes, encode_changes};

@@ -45,7 +45,8 @@ pub struct QueryConfig {
     pub default_spans_per_spanset: u32,
     /// Highest `spss` of a search. 0: unlimited.
     pub spans_per_spanset_max: u32,
-    /// Longest time range of a search, from `start` to `end`. 0: unlimited.
+    /// Longest time range of a search, from `start` to `end`, unless it needs an ID or another value of an
+    /// attribute. 0: unlimited.
     pub search_range_max: HumanDuration,
     /// Maximum length of a TraceQL query.
     pub expression_bytes_max: ByteSize,
@@ -68,6 +69,9 @@ pub struct QueryConfig {
     /// The tenant's own limit, which can only be lower.
     #[serde(skip)]
     pub tenant_series_max: Option<u32>,
+    /// The tenant's own limit on the range of a search, which also holds for a search for an ID.
+    #[serde(skip)]
+    pub tenant_search_range_max: Option<HumanDuration>,
     /// Maximum number of values in all series of a metrics query. Each takes up to 16 bytes of
     /// memory.
     pub samples_max: usize,
@@ -108,6 +112,7 @@ impl Default for QueryConfig {
             metrics_range_max: HumanDuration::seconds(0),
             series_max: None,
             tenant_series_max: None,
+            tenant_search_range_max: None,
             samples_max: 10_000_000,
             weight_attribute: String::new(),
         }

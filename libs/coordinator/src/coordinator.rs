@@ -18,7 +18,6 @@ use crate::lease::TaskLease;
 use crate::partial::quarantine::DamageReporter;
 use crate::rollup_cache::{RollupCacheWriter, RollupStore};
 use crate::routing::ReadRouter;
-use crate::trace_index::TraceIndexReader;
 
 /// A read waits for a store that throttles or is silent for the query timeout divided by this. A
 /// query may try a block twice, and still needs time to respond.
@@ -36,7 +35,6 @@ pub struct QueryCoordinator {
     pub(crate) context: QueryContext,
     pub(crate) bucket: Bucket,
     pub(crate) rollup_store: RollupStore,
-    pub(crate) trace_indexes: TraceIndexReader,
     pub(crate) catalog: MetastoreClient,
     pub(crate) metastore: Channel,
     pub(crate) rng: Rng,
@@ -62,7 +60,6 @@ impl QueryCoordinator {
         let coordinator = QueryCoordinator {
             rollup_store: RollupStore::new(cache_bucket, deps, &context.metrics),
             context,
-            trace_indexes: TraceIndexReader::new(bucket.clone(), deps),
             bucket,
             catalog,
             metastore,

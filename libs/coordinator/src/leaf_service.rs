@@ -173,7 +173,9 @@ impl QueryContext {
         self.metrics.shard_groups.inc();
         match group.question.clone() {
             Question::SplitIds(_) => scope.respond(&CrossShardQuery, deferred).await,
-            Question::Search(request) => scope.respond(&SearchScan::new(request)?, deferred).await,
+            Question::Search(request) => {
+                scope.respond(&SearchScan::new(self, request)?, deferred).await
+            }
             Question::TagNames(request) => scope.respond(&TagScan::new(request), deferred).await,
             Question::TagValues(request) => scope.respond(&TagScan::new(request), deferred).await,
             Question::Metrics(request) => {

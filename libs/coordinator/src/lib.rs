@@ -10,8 +10,10 @@
 //! - `snapshot`: fixes what a query reads. These are the objects in one view of the catalog and,
 //!   from the log of every shard, the entries after that view's watermark, up to an index that the
 //!   leader returned. No wall clock decides where data is read.
+//! - `skip_index`: rules out blocks with the trace and value indexes in the bucket.
 //! - `fanout`: sends a leaf query to the leaders of shards, and to the queriers that cache the
 //!   blocks.
+//! - `narrowing`: finds the few sources that a query for a rare value needs.
 //! - `split`: fetches traces that have spans in several sources.
 //! - `shard_groups`: divides a query with many such traces by shard and by time.
 //! - `rollup_scan`: adds up the rollups of blocks and heads.
@@ -33,6 +35,7 @@ mod freshness;
 mod leaf_service;
 mod lease;
 mod metrics;
+mod narrowing;
 mod partial;
 mod progress;
 pub mod queries;
@@ -42,10 +45,10 @@ mod rollup_scan;
 mod routing;
 mod run;
 mod shard_groups;
+mod skip_index;
 mod snapshot;
 mod split;
 mod timeout;
-mod trace_index;
 
 pub use admin::deletion::{DeletionHook, DeletionResult};
 pub use admin::series_deletion::SeriesDeletionRequest;
@@ -63,7 +66,7 @@ pub use partial::quarantine::DamageReporter;
 pub use progress::{ProgressUpdate, SearchProgress, SeriesProgress};
 pub use queries::metrics::{MetricsOutput, SpanCountQuery};
 pub use queries::rollups::{PEER_LOOKBACK, TenantRollups};
-pub use queries::search::{QueryExplanation, SearchResult, search_metrics};
+pub use queries::search::{QueryExplanation, SearchResult, SearchTimeLimit, search_metrics};
 pub use queries::tags::{TagNamesResult, TagValuesResult};
 pub use queries::trace_by_id::TraceLookupResult;
 pub use rollup_cache::RollupCacheWriter;

@@ -42,6 +42,17 @@ pub struct SearchRequest {
     pub skipped_split_traces: BTreeSet<TraceId>,
     /// `None` for the newest traces, without a next page.
     pub page: Option<SearchPage>,
+    /// If an earlier page ran out of time: the traces that start after this time were all searched.
+    pub searched_after: Option<UnixNanos>,
+}
+
+impl SearchRequest {
+    /// The part of the range that earlier pages have not covered.
+    pub fn remaining_range(&self) -> TimeRange {
+        let range = self.range.unwrap_or(TimeRange::ALL);
+        let end = self.searched_after.map_or(range.end, |end| end.min(range.end).max(range.start));
+        TimeRange { end, ..range }
+    }
 }
 
 /// Deletes the given traces, or all that a search finds.
@@ -152,5 +163,6 @@ pub(crate) fn to_leaf_request(
         spans_per_spanset: search.spans_per_spanset,
         split_ids: bytes::Bytes::new(),
         weight_attribute: config.weight_attribute.clone(),
+        time_limit_nanos: 0,
     }
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::Trace;
-use clew_proto::query::v1::Inspected;
-use clew_runtime::TaskSpawner;
+use clew_proto::query::v1::{Inspected, SearchRequest};
+use clew_runtime::{Clock, TaskSpawner};
 
 use crate::QueryError;
+use crate::search::deadline::SearchDeadline;
 use crate::source::SpanSource;
 
 /// Limits on the work of one query at one leaf.
@@ -134,11 +135,24 @@ pub(crate) fn failures(
 pub struct QueryEngine {
     pub(crate) tasks: TaskSpawner,
     pub(crate) limits: Arc<QueryLimits>,
+    /// Without one, the time limits of requests are ignored.
+    pub(crate) clock: Option<Clock>,
 }
 
 impl QueryEngine {
     pub fn new(tasks: TaskSpawner, limits: QueryLimits) -> QueryEngine {
-        QueryEngine { tasks, limits: Arc::new(limits) }
+        QueryEngine { tasks, limits: Arc::new(limits), clock: None }
+    }
+
+    /// Makes searches stop at the time limits of their requests.
+    #[must_use]
+    pub fn with_clock(self, clock: Clock) -> QueryEngine {
+        QueryEngine { clock: Some(clock), ..self }
+    }
+
+    /// The deadline of a request that begins now.
+    pub fn deadline_for(&self, request: &SearchRequest) -> Option<SearchDeadline> {
+        SearchDeadline::from_request(self.clock.as_ref()?, request.time_limit_nanos)
     }
 
     pub fn limits(&self) -> &QueryLimits {

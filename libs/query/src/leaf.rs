@@ -43,7 +43,8 @@ impl QueryEngine {
         Ok(match query {
             Question::Search(request) => {
                 let plan = SearchPlan::from_request(&request)?;
-                self.search(sources, &plan).await?.map(Answer::Search)
+                let deadline = self.deadline_for(&request);
+                self.search_until(sources, &plan, deadline.as_ref()).await?.map(Answer::Search)
             }
             Question::Fetch(request) => self.fetch(sources, &request).await?.map(Answer::Fetch),
             Question::TagNames(request) => {

@@ -49,13 +49,14 @@ pub use metrics::{
     GroupPartition, MetricsEvaluator, MetricsPlan, PartialMetrics, RollupEstimator, SeriesOptions,
     SourceMetrics,
 };
-pub use plan::SearchPlan;
+pub use plan::{SearchPlan, ValueSelector};
 pub use projection::{Projection, merge_projections};
 pub use rollup::{
     DELETED_NAME, DeletedNames, IndexRollup, LocatedFailure, PartialRollup, RecountedCalls,
     RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_trace, count_trace_with_logs,
     encode_rollup_options, locate_failures, recount_calls,
 };
+pub use search::deadline::SearchDeadline;
 pub use search::merge::{merge_search, merge_traces};
 pub use search::order::{SearchAfter, SearchPage, SortField, SortOrder};
 pub use search::search_traces;
@@ -73,7 +74,8 @@ pub use split::fetch::{FetchedTraces, add_weights, fetched_bytes};
 pub use split::ranking::SplitCandidateQueue;
 pub use split::split_set::{SplitSet, decode_ids, encode_ids};
 pub use tags::{
-    TagField, merge_tag_names, merge_tag_values, tag_query_log_plan, tag_query_needs_traces,
+    TagField, merge_tag_names, merge_tag_values, tag_query_has_filter, tag_query_log_plan,
+    tag_query_needs_traces,
 };
 pub use trace::alignment::SpanAlignment;
 pub use trace::log_list::{LoggedEvent, list_logs};

@@ -2,6 +2,7 @@
 //! and what to show.
 
 mod legacy;
+mod value_selectors;
 
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use clew_traceql::plan::{Intrinsic, Prefilter, ScopedField, ValuePredicate};
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static, referenced_fields};
 
 pub(crate) use self::legacy::TagMatcher;
+pub use self::value_selectors::ValueSelector;
 
 use crate::eval::pipeline::{CompiledPipeline, PipelineFilter, fragment_prefilter};
 use crate::eval::sample_weights::SampleWeightSource;

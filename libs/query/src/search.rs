@@ -10,6 +10,7 @@
 //!
 //! For split traces, only the IDs are returned, and the extents that the root ranks them by.
 
+pub(crate) mod deadline;
 pub(crate) mod highlight;
 mod leaf_search;
 pub(crate) mod merge;
@@ -24,8 +25,9 @@ use std::sync::Arc;
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::{FoundTrace, SearchResponse};
 
+use self::deadline::SearchDeadline;
 use self::leaf_search::LeafSearch;
-use self::order::TraceRank;
+use self::order::{SortOrder, TraceRank};
 use self::trace_match::{TraceEvalError, evaluate_trace};
 use self::value_budget::within_value_budget;
 use self::waves::open_ahead;
@@ -49,26 +51,42 @@ impl QueryEngine {
         sources: &[Arc<dyn SpanSource>],
         plan: &SearchPlan,
     ) -> Result<LeafOutcome<SearchResponse>, QueryError> {
+        self.search_until(sources, plan, None).await
+    }
+
+    /// As [`QueryEngine::search`]. A search for the newest traces stops at the `deadline`, and its response
+    /// says how far it got.
+    ///
+    /// # Errors
+    /// As [`QueryEngine::search`].
+    pub async fn search_until(
+        &self,
+        sources: &[Arc<dyn SpanSource>],
+        plan: &SearchPlan,
+        deadline: Option<&SearchDeadline>,
+    ) -> Result<LeafOutcome<SearchResponse>, QueryError> {
+        let deadline = deadline.filter(|_| plan.page().order == SortOrder::NEWEST_FIRST);
         if plan.is_empty() {
             return Ok(LeafOutcome { response: SearchResponse::default(), failed: Vec::new() });
         }
-        within_value_budget(plan, |plan| self.search_sources(sources, plan)).await
+        within_value_budget(plan, |plan| self.search_sources(sources, plan, deadline)).await
     }
 
     async fn search_sources(
         &self,
         sources: &[Arc<dyn SpanSource>],
         plan: SearchPlan,
+        deadline: Option<&SearchDeadline>,
     ) -> Result<LeafOutcome<SearchResponse>, QueryError> {
-        let mut leaf = LeafSearch::new(self, sources, &plan);
-        futures::join!(open_ahead(sources, &plan, &self.limits), leaf.run()).1?;
+        let mut leaf = LeafSearch::new(self, sources, &plan, deadline);
+        leaf.run_beside(open_ahead(sources, &plan, &self.limits)).await?;
         if !leaf.needs_unlimited_pass {
             return Ok(leaf.finish());
         }
         drop(leaf);
         let plan = plan.without_limit();
-        let mut leaf = LeafSearch::new(self, sources, &plan);
-        leaf.run().await?;
+        let mut leaf = LeafSearch::new(self, sources, &plan, deadline);
+        leaf.run_beside(async {}).await?;
         Ok(leaf.finish())
     }
 

@@ -93,8 +93,8 @@ pub trait SpanSource: Send + Sync {
         true
     }
 
-    /// Reads what every operation on the source begins with. This is only an optimization.
-    async fn open(&self) {}
+    /// Reads what [selecting](SpanSource::select) traces begins with. This is only an optimization.
+    async fn open(&self, _selection: &TraceSelection) {}
 
     /// A superset of the matching traces, in no particular order.
     async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError>;

@@ -19,6 +19,7 @@ use clew_proto::query::v1::{
 };
 use clew_runtime::memory_budget;
 use clew_traceql::plan::AttributeScope;
+use clew_traceql::value::Static;
 use futures::stream::{self, StreamExt};
 
 use self::collect::TagCollector;
@@ -27,7 +28,7 @@ pub(crate) use self::field::{collect_long_values, visit_values};
 use self::names::TagNameSet;
 pub use self::names::merge_tag_names;
 use self::restriction::{TagFilter, TagRestriction, TagSpanSelector};
-pub use self::restriction::{tag_query_log_plan, tag_query_needs_traces};
+pub use self::restriction::{tag_query_has_filter, tag_query_log_plan, tag_query_needs_traces};
 use self::values::TagValueSet;
 pub use self::values::merge_tag_values;
 use crate::QueryError;
@@ -73,6 +74,37 @@ impl QueryEngine {
         let restriction = names_restriction(request, SplitSet::default());
         let (names, inspected) = self.collect_from(traces, &restriction, names).await?;
         Ok(names.into_response(inspected))
+    }
+
+    /// The response with those of the `known` names that the request asks for.
+    ///
+    /// # Errors
+    /// [`QueryError`] if the scope is unknown.
+    pub fn tag_names_from_list(
+        &self,
+        known: &[(AttributeScope, String)],
+        request: &TagNamesRequest,
+    ) -> Result<TagNamesResponse, QueryError> {
+        let mut names = self.names(request)?;
+        let scope = AttributeScope::from_word(&request.scope);
+        let wanted = known.iter().filter(|(own, _)| scope.is_none_or(|scope| scope == *own));
+        wanted.for_each(|(scope, name)| names.insert(*scope, name));
+        Ok(names.into_response(Inspected::default()))
+    }
+
+    /// The response with the `known` values of the field of the request.
+    ///
+    /// # Errors
+    /// [`QueryError`] if the field is invalid.
+    pub fn tag_values_from_list(
+        &self,
+        known: &[Static],
+        request: &TagValuesRequest,
+    ) -> Result<TagValuesResponse, QueryError> {
+        let field = Some(TagField::parse(&request.tag)?);
+        let mut values = TagValueSet::new(field, request.limit, request.bytes_max, &self.limits);
+        known.iter().for_each(|value| values.insert(value));
+        Ok(values.into_response(Inspected::default()))
     }
 
     fn names(&self, request: &TagNamesRequest) -> Result<TagNameSet, QueryError> {

@@ -14,7 +14,7 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 58] = [
+pub const INJECTED_BUGS: [(&str, &str); 59] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -73,7 +73,8 @@ pub const INJECTED_BUGS: [(&str, &str); 58] = [
     ("bug::detached_is_orphan", "log records are dropped although another block has their spans"),
     ("bug::logs_outlive_deletion", "a merge keeps the log records of deleted traces"),
     ("bug::thinned_is_whole", "a count takes the spans that sampling has left for all"),
-    ("bug::index_covers_all", "a trace index rules out blocks that it does not cover"),
+    ("bug::index_covers_all", "a skip index rules out blocks that it does not cover"),
+    ("bug::value_has_whole_trace", "a query only reads the blocks that have its value"),
     ("bug::uploads_in_queue", "request bodies that are still arriving block other requests"),
     ("bug::turns_in_order", "permits are granted in the order of arrival"),
 ];

@@ -41,12 +41,12 @@ mod sampled_calls;
 mod sampling;
 mod scaling;
 mod shrink;
+mod skip_indexes;
 mod slo;
 mod span_parts;
 mod stalled_senders;
 mod targeted_faults;
 mod time;
-mod trace_indexes;
 
 pub use injected_bugs::{DETECTION_SEEDS_MAX, INJECTED_BUGS};
 pub use layout::ClusterLayout;

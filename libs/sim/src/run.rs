@@ -33,8 +33,8 @@ use crate::pins::{PinLedger, has_pins};
 use crate::quiet_period::QuietPeriod;
 use crate::restore::{RestoreScenario, has_restore};
 use crate::sampled_calls::has_sampled_calls;
+use crate::skip_indexes::{find_unused_index, has_value_search};
 use crate::slo::has_slo;
-use crate::trace_indexes::find_unused_index;
 
 /// Without faults, all spans are flushed and their rollups merged after this time.
 const ROLLUPS_MERGED: Duration = Duration::from_secs(35);
@@ -387,6 +387,9 @@ impl Simulation {
         Box::pin(self.actors.check_long_outage(&self.cluster)).await;
         if has_sampled_calls(options.seed) {
             Box::pin(self.actors.check_sampled_calls(&self.cluster)).await;
+        }
+        if has_value_search(options.seed) {
+            Box::pin(self.actors.check_value_search(&self.cluster)).await;
         }
         if has_incident(options.seed) {
             Box::pin(self.actors.check_incident(&self.cluster)).await;

@@ -92,7 +92,7 @@ impl Compactor {
         Box::pin(async move {
             let worker = &self.worker;
             let jobs = (0..worker.config.jobs_max).map(|_| worker.work(stop.clone()));
-            let indexes = Box::pin(worker.index_traces(&worker.node, stop.clone()));
+            let indexes = Box::pin(worker.maintain_indexes(&worker.node, stop.clone()));
             let deletions = async {
                 stop.run_until_stopped(worker.metrics.follow_deletions(worker.topology.clone()))
                     .await;

@@ -29,18 +29,18 @@ mod rollup_accumulator;
 mod rollups;
 mod sampling;
 mod shard_rings;
+mod skip_index;
 mod split_flags;
 mod split_id_cache;
 mod sweep;
 mod throttle;
-mod trace_index;
 
 pub use compactor::{Compactor, CompactorDeps};
 pub use config::{CompactorConfig, RetentionConfig, SamplingConfig};
 pub use error::CompactorError;
 pub use pages::block_identity;
 pub use sampling::{RuleEvaluator, SamplingDecision};
-pub use trace_index::TraceIndexer;
+pub use skip_index::SkipIndexer;
 
 /// A failpoint at which tests can abort the process.
 pub(crate) fn crash_point(name: &str) {

@@ -67,6 +67,7 @@ impl TenantQueryLimits {
             search_range_max: strictest(general.search_range_max, |own| own.search_range_max),
             metrics_range_max: strictest(general.metrics_range_max, |own| own.metrics_range_max),
             tenant_series_max: series,
+            tenant_search_range_max: own_search_range_max(&own).map(HumanDuration),
             ..general.clone()
         }
     }
@@ -92,9 +93,7 @@ impl TenantQueryLimits {
         tenants: &[TenantId],
         request: SearchRequest,
     ) -> Result<SearchRequest, ApiError> {
-        let own = self.overrides(tenants);
-        let longest = own.iter().filter_map(|own| own.search_range_max);
-        let longest = longest.filter(|longest| !longest.is_zero()).min();
+        let longest = own_search_range_max(&self.overrides(tenants));
         let Some(longest) = longest.filter(|_| request.range.is_none()) else { return Ok(request) };
         let (longest, limit) = (HumanDuration(longest), TenantLimit::SearchRange);
         let message = format!(
@@ -153,6 +152,10 @@ fn too_many_series(found: &str, max: u64) -> ApiError {
         TenantLimit::Series
     );
     ApiError::new(StatusCode::BAD_REQUEST, message).with_limit(TenantLimit::Series)
+}
+
+fn own_search_range_max(own: &[TenantLimits]) -> Option<Duration> {
+    own.iter().filter_map(|own| own.search_range_max).filter(|longest| !longest.is_zero()).min()
 }
 
 fn own_series_max(own: &[TenantLimits]) -> Option<u64> {

@@ -53,7 +53,7 @@ pub async fn run(fsck: FsckArgs, print: &mut dyn FnMut(&str)) -> Result<(), Stri
     // Queriers manage this cache themselves.
     listed.retain(|name, _| !name.starts_with(ObjectKey::MERGED_ROLLUPS_PREFIX));
     // And compactors this one.
-    listed.retain(|name, _| !name.starts_with(clew_catalog::TraceIndexKey::PREFIX));
+    listed.retain(|name, _| !name.starts_with(clew_catalog::SkipIndexKey::PREFIX));
     report.listed = listed.len();
     let seen = fetch_view(&metastore, None).await?;
     let objects = all_objects(&seen);

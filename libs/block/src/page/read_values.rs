@@ -142,6 +142,17 @@ impl StringColumnReader {
         StringCursor { column: self, value, digit_offsets }
     }
 
+    /// Visits each entry of the dictionary or, without one, each value.
+    pub(super) fn visit_distinct(&self, mut visit: impl FnMut(&[u8])) {
+        match self.distinct_count() {
+            Some(count) => (0..count).filter_map(|at| self.value_by_ordinal(at)).for_each(visit),
+            None => {
+                let mut cursor = self.cursor();
+                (0..self.count).for_each(|at| cursor.get(at).into_iter().for_each(&mut visit));
+            }
+        }
+    }
+
     /// The size of the dictionary, if the column has one.
     pub(super) fn distinct_count(&self) -> Option<usize> {
         match &self.encoding {

@@ -22,6 +22,12 @@ impl Block {
     /// Opens a searcher that loads index parts lazily from `cache`. Returns `None` for blocks of
     /// earlier releases, which have no index directory.
     pub fn search_lazily(&self, cache: Arc<dyn PartCache>) -> Option<BlockSearcher> {
+        self.has_resources().then(|| self.search_span_attributes(cache))?
+    }
+
+    /// As [`Block::search_lazily`], for a block that may lack its resources. The searcher is then only
+    /// good for lookups of the attributes of spans.
+    pub fn search_span_attributes(&self, cache: Arc<dyn PartCache>) -> Option<BlockSearcher> {
         let IndexDirectory { postings, locator } = self.directory.clone()?;
         let pages = self.pages.entries().len();
         let counts = IndexPartCounts {

@@ -14,3 +14,4 @@ mod resources;
 mod round_trip;
 mod spans;
 mod text;
+mod value_index;

@@ -86,7 +86,7 @@ impl OpenedBlock {
     }
 }
 
-fn build_table(buffers: &[Bytes]) -> SpanTable {
+pub(crate) fn build_table(buffers: &[Bytes]) -> SpanTable {
     let mut table = SpanTable::new(42);
     for buffer in buffers {
         let before = table.row_count();
@@ -97,7 +97,7 @@ fn build_table(buffers: &[Bytes]) -> SpanTable {
     table
 }
 
-fn encode_batches(batches: &[Batch]) -> Vec<Bytes> {
+pub(crate) fn encode_batches(batches: &[Batch]) -> Vec<Bytes> {
     batches.chunks(2).map(traces_data).collect()
 }
 

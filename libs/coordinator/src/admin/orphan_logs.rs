@@ -78,6 +78,8 @@ impl SnapshotRead for OrphanLogSearch<'_> {
                 break;
             }
             let read = SearchRead {
+                selectors: &[],
+                time_limit: None,
                 plan,
                 search,
                 progress: &SearchProgress::default(),

@@ -17,6 +17,7 @@ use crate::error::to_service_error;
 use crate::metrics::CoordinatorMetrics;
 use crate::partial::quarantine::{DamageReporter, DamageReports};
 use crate::routing::{ReadRouter, ShardClients};
+use crate::skip_index::SkipIndexReader;
 use crate::snapshot::catalog_view::CatalogViewCache;
 use crate::snapshot::open_cuts::OpenCuts;
 use crate::snapshot::rings::GenerationRings;
@@ -28,6 +29,7 @@ pub(crate) struct QueryContext {
     pub(crate) snapshots: SnapshotSource,
     pub(crate) shards: ShardClients,
     pub(crate) blocks: BlockExecutor,
+    pub(crate) indexes: SkipIndexReader,
     pub(crate) placer: BlockPlacer,
     pub(crate) joins: JoinCache,
     pub(super) reports: DamageReports,
@@ -61,6 +63,7 @@ impl QueryContext {
             rings: GenerationRings::default(),
         };
         let context = QueryContext {
+            indexes: SkipIndexReader::new(bucket.clone(), Arc::clone(&router), deps),
             router,
             snapshots,
             shards,

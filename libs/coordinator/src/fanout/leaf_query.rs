@@ -11,7 +11,8 @@ use clew_proto::query::v1::leaf_request::Question as Message;
 use clew_proto::query::v1::leaf_response::Answer;
 use clew_query::{
     FetchedTraces, LeafOutcome, MetricsPlan, PartialMetrics, PartialRollup, Projection,
-    QueryEngine, QueryError, RollupPlan, SearchPlan, SpanSource, decode_ids, encode_ids,
+    QueryEngine, QueryError, RollupPlan, SearchDeadline, SearchPlan, SpanSource, decode_ids,
+    encode_ids,
 };
 use clew_rollup::RollupOptions;
 use clew_runtime::ServiceError;
@@ -51,6 +52,7 @@ pub(crate) trait LeafQuery: Sync {
 pub(crate) struct SearchLeafQuery<'a> {
     pub(crate) request: &'a query::SearchRequest,
     pub(crate) plan: &'a SearchPlan,
+    pub(crate) deadline: Option<&'a SearchDeadline>,
 }
 
 /// Fetches a source's fragments of some traces.
@@ -100,7 +102,8 @@ impl LeafQuery for SearchLeafQuery<'_> {
     }
 
     fn message(&self) -> Message {
-        Message::Search(self.request.clone())
+        let time_limit_nanos = self.deadline.map_or(0, SearchDeadline::time_limit_nanos);
+        Message::Search(query::SearchRequest { time_limit_nanos, ..self.request.clone() })
     }
 
     fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
@@ -112,7 +115,7 @@ impl LeafQuery for SearchLeafQuery<'_> {
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
-        engine.search(sources, self.plan).await
+        engine.search_until(sources, self.plan, self.deadline).await
     }
 }
 

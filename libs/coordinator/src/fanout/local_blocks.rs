@@ -60,7 +60,7 @@ impl BlockExecutor {
         let reader = BlockReader::new(bucket, cache.clone(), tasks.clone())
             .with_disk_cache(disk)
             .with_read_memory(deps.reads.limit());
-        let engine = QueryEngine::new(tasks.clone(), limits);
+        let engine = QueryEngine::new(tasks.clone(), limits).with_clock(deps.clock.clone());
         let filters = TraceFilterCache::new(config.filter_cache_bytes.0);
         BlockExecutor { reader, cache, filters, engine, tasks }
     }

@@ -48,6 +48,11 @@ impl<'a> QueryScope<'a> {
         QueryScope { snapshot, is_whole: false, costs: None, ..self }
     }
 
+    /// The sources that have all traces that can match. Their results are those of the whole scope.
+    pub(crate) fn narrowed_to(self, snapshot: &'a TenantSnapshot) -> QueryScope<'a> {
+        QueryScope { snapshot, ..self }
+    }
+
     pub(crate) fn record(self, cost: StepCost) {
         if let Some(costs) = self.costs {
             costs.push(cost);

@@ -15,7 +15,7 @@ use clew_catalog::FeatureLevel;
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
-use clew_query::{PartialMetrics, RollupEstimator};
+use clew_query::{PartialMetrics, RollupEstimator, ValueSelector};
 use clew_rollup::{FamilySet, LONG_SPAN_NANOS, RollupOptions, SeriesFamily};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -29,6 +29,7 @@ use crate::coordinator::QueryCoordinator;
 use crate::cost::{StepCost, StepCosts};
 use crate::error::{ReadError, ReadResult, to_service_error};
 use crate::fanout::scope::QueryScope;
+use crate::narrowing::{MatchLocation, ThinnedBlocks};
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::grid_range;
 use crate::request::metrics::{MetricsRequest, MetricsSampling};
@@ -178,7 +179,14 @@ async fn count_stored(
     if scope.snapshot.head_sums.is_some() {
         return Err(ReadError::Restart);
     }
-    let mut scan = scan.clone();
+    let location = match scan.plan.uses_rollups() {
+        true => MatchLocation::Anywhere,
+        false => {
+            let selectors = ValueSelector::all_of(&scan.request.query);
+            Box::pin(scope.locate_matches(&selectors, ThinnedBlocks::Reported)).await?
+        }
+    };
+    let (scope, mut scan) = (location.narrow(scope), scan.clone());
     loop {
         let partial = Box::pin(scan.count_or_sample(scope, sampling, missing)).await?;
         if !scan.plan.uses_rollups() {

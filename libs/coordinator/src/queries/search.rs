@@ -2,19 +2,23 @@
 
 mod horizon;
 pub(crate) mod scan;
+mod slices;
 pub(crate) mod split_traces;
+mod time_limit;
 
 use async_trait::async_trait;
-use clew_model::{TenantId, TimeRange};
+use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
 use clew_proto::tempopb;
-use clew_query::{SearchAfter, SearchPlan, SortOrder, merge_search};
+use clew_query::{SearchAfter, SearchPlan, SortOrder, ValueSelector, merge_search};
 use clew_runtime::ServiceError;
-use clew_runtime::memory_budget::{self, MemoryReservation};
+use clew_runtime::memory_budget::MemoryReservation;
 use futures::future::BoxFuture;
 
 use self::scan::{PartialSearch, SearchScan};
+use self::slices::SlicedSearch;
+pub use self::time_limit::SearchTimeLimit;
 use crate::coordinator::QueryCoordinator;
 use crate::cost::{StepCost, StepCosts};
 use crate::error::{ReadResult, to_service_error};
@@ -23,9 +27,8 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SearchProgress;
 use crate::queries::search::split_traces::LargeSplitTrace;
-use crate::request::{SearchRequest, leaf_bounds, to_leaf_request};
+use crate::request::{SearchRequest, to_leaf_request};
 use crate::run::SnapshotRead;
-use crate::shard_groups::ShardQuery;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
@@ -47,6 +50,8 @@ pub(crate) struct SearchRead<'a> {
     pub(crate) search: &'a SearchRequest,
     pub(crate) progress: &'a SearchProgress,
     pub(crate) shards: ShardSelection<'a>,
+    pub(crate) selectors: &'a [ValueSelector],
+    pub(crate) time_limit: Option<&'a SearchTimeLimit>,
 }
 
 #[async_trait]
@@ -64,50 +69,26 @@ impl SnapshotRead for SearchRead<'_> {
         last: bool,
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Value> {
-        let SearchRead { plan, search, progress, .. } = self;
-        let range = search.range.unwrap_or(TimeRange::ALL);
+        let SearchRead { plan, search, progress, shards, selectors, time_limit } = *self;
+        let range = search.remaining_range();
         snapshot.report_known_missing(range, missing);
-        let (costs, mut extent) = (StepCosts::default(), SearchExtent::default());
+        let costs = StepCosts::default();
         let scope = QueryScope::new(&coordinator.context, snapshot, range, last).with_costs(&costs);
-        let mut scan = SearchScan {
+        let scan = SearchScan {
             request: query::SearchRequest {
                 tenant: snapshot.tenant.to_string(),
                 ..to_leaf_request(search, &coordinator.context.config.query)
             },
-            plan: SearchPlan::clone(plan),
-            progress: SearchProgress::clone(progress),
+            plan: plan.clone(),
+            progress: progress.clone(),
             exemplars_only: search.exemplars_only,
             skipped: search.skipped_split_traces.iter().copied().collect(),
+            deadline: time_limit.map(|limit| limit.of_leaves.clone()),
         };
-        let (mut found, mut reservation) = (None, memory_budget::new_reservation());
-        let mut sources = ResumableScope::new(scope, self.shards);
-        for slice in scope.time_slices() {
-            if slice != range {
-                (scan.request.start_unix_nanos, scan.request.end_unix_nanos) =
-                    leaf_bounds(Some(slice));
-                scan.plan = SearchPlan::from_request(&scan.request).map_err(to_service_error)?;
-            }
-            extent.add(SearchExtent::from_blocks(&snapshot.blocks_in(slice, 0, false)));
-            let mut part = loop {
-                let scope = sources.current().with_range(slice);
-                let part = scope.evaluate(&scan, &scan.skipped, missing).await;
-                // There is no progress to keep yet.
-                if found.is_none() {
-                    break part?;
-                }
-                if let Some(part) = sources.finish_step(part, missing).await? {
-                    break part;
-                }
-            };
-            if let Some(newer) = found.take() {
-                part = scan.merge(scope, [newer, part]).await?;
-            }
-            reservation.set(SearchScan::bytes(&part)).await?;
-            if has_newest(&found.insert(part).response, plan, slice) {
-                break;
-            }
-        }
-        let PartialSearch { response, large } = found.unwrap_or_default();
+        let (sources, deadline) =
+            (ResumableScope::new(scope, shards), time_limit.map(|it| &it.of_root));
+        let (PartialSearch { response, large }, extent, reservation) =
+            SlicedSearch { scan, sources, selectors, deadline }.run(missing).await?;
         let all = snapshot.view.shards.len() as f64;
         let share = snapshot.shards.as_ref().map(|shards| shards.len() as f64 / all);
         Ok(TenantSearchResult {
@@ -139,6 +120,21 @@ impl QueryCoordinator {
         search: &'a SearchRequest,
         progress: &'a SearchProgress,
     ) -> BoxFuture<'a, Result<PartialResult<SearchResult>, ServiceError>> {
+        self.search_within(tenants, search, progress, None)
+    }
+
+    /// As [`QueryCoordinator::search`]. If a search for the newest traces reaches the time limit, the result
+    /// has what it found, and [says how far it got](SearchResult::searched_after).
+    ///
+    /// # Errors
+    /// As [`QueryCoordinator::search`].
+    pub fn search_within<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
+        search: &'a SearchRequest,
+        progress: &'a SearchProgress,
+        time_limit: Option<&'a SearchTimeLimit>,
+    ) -> BoxFuture<'a, Result<PartialResult<SearchResult>, ServiceError>> {
         Box::pin(async move {
             let request = to_leaf_request(search, &self.context.config.query);
             let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
@@ -151,7 +147,14 @@ impl QueryCoordinator {
                 let value = SearchResult { response, explanation, ..SearchResult::default() };
                 return Ok(PartialResult { value, missing: MissingSources::default() });
             }
-            let read = SearchRead { plan, search, progress, shards: ShardSelection::All };
+            let time_limit = time_limit.filter(|_| plan.page().order == SortOrder::NEWEST_FIRST);
+            // Examples are mostly of common values, and come from few blocks.
+            let selectors = &match search.exemplars_only {
+                true => Vec::new(),
+                false => ValueSelector::all_of(&search.query),
+            };
+            let shards = ShardSelection::All;
+            let read = SearchRead { plan, search, progress, shards, selectors, time_limit };
             let (found, missing) = match search.range.filter(|_| search.exemplars_only) {
                 Some(range) => self.search_sample(tenants, read, range).await?,
                 None => self.run(tenants, &read).await?,
@@ -171,6 +174,7 @@ impl QueryCoordinator {
                 Ok([of_one_tenant]) => of_one_tenant,
                 Err(responses) => merge_search(responses, plan),
             };
+            let searched_after = time_limit::cut_short(&mut merged, plan, self.context.horizon());
             let has_next_page = merged.traces.len() > search.limit as usize;
             merged.traces.truncate(search.limit as usize);
             let last = merged.traces.last().filter(|_| has_next_page);
@@ -183,6 +187,7 @@ impl QueryCoordinator {
                     reservations,
                     large_split_traces,
                     next_page,
+                    searched_after,
                 },
                 missing,
             })
@@ -223,6 +228,8 @@ pub struct SearchResult {
     pub large_split_traces: Vec<LargeSplitTrace>,
     /// Where the next page starts, if the request has a page and more traces match.
     pub next_page: Option<SearchAfter>,
+    /// If the time ran out: only the traces that start after this time were all searched.
+    pub searched_after: Option<UnixNanos>,
 }
 
 /// How a search ran.

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_catalog::{
-    CatalogView, ClusterId, DataGap, DeletionId, ObjectMeta, QuarantinedBlock, ShardId, TenantBlock,
+    CatalogView, ClusterId, DataGap, DeletionId, ObjectKey, ObjectMeta, QuarantinedBlock, ShardId,
+    TenantBlock,
 };
 use clew_model::{TenantId, TimeRange, TraceId};
 use clew_proto::query::v1::{Cut, HeadSums};
@@ -263,12 +264,22 @@ impl TenantSnapshot {
         })
     }
 
+    /// The blocks in some objects, ordered by key.
+    pub(crate) fn blocks_of_objects(&self, keys: &BTreeSet<ObjectKey>) -> Vec<BlockRef> {
+        if let Some(listed) = &self.listed {
+            return listed.iter().filter(|block| keys.contains(&block.object)).cloned().collect();
+        }
+        let objects = keys.iter().filter_map(|key| self.view.object(&self.tenant, key));
+        let blocks = objects.filter_map(|object| Some((object, object.block(&self.tenant)?)));
+        self.to_block_refs(Box::new(blocks), &|object, _| keys.contains(&object.key))
+    }
+
     fn filter_blocks(
         &self,
         range: TimeRange,
         is_wanted: impl Fn(&TenantBlock) -> bool,
     ) -> Vec<BlockRef> {
-        let TenantSnapshot { tenant, view, shards, newer, .. } = self;
+        let TenantSnapshot { tenant, view, shards, .. } = self;
         if let Some(listed) = &self.listed {
             return listed.iter().filter(|block| is_wanted(&block.block)).cloned().collect();
         }
@@ -283,6 +294,16 @@ impl TenantSnapshot {
             None => Box::new(view.blocks_near(tenant, range.start, range.end)),
             Some(shards) => Box::new(shards.iter().flat_map(|s| view.shard_blocks(tenant, *s))),
         };
+        self.to_block_refs(listed, &is_selected)
+    }
+
+    /// The selected ones among some blocks of the view, and among the newer ones.
+    fn to_block_refs<'a>(
+        &self,
+        listed: Box<dyn Iterator<Item = (&'a Arc<ObjectMeta>, &'a TenantBlock)> + 'a>,
+        is_selected: &dyn Fn(&ObjectMeta, &TenantBlock) -> bool,
+    ) -> Vec<BlockRef> {
+        let TenantSnapshot { tenant, view, newer, .. } = self;
         let to_block_ref = |object: &ObjectMeta, block: &TenantBlock, lists: Tombstones| BlockRef {
             object: object.key,
             block: block.log_block().filter(|_| self.reads_logs).unwrap_or_else(|| block.clone()),

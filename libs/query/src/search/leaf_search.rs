@@ -17,6 +17,7 @@ use futures::stream::{self, StreamExt};
 use hashbrown::HashMap;
 
 use super::RankedTraces;
+use super::deadline::SearchDeadline;
 use super::order::{SortField, SortOrder, TraceRank};
 use super::waves::SourceWaves;
 use crate::QueryError;
@@ -114,6 +115,9 @@ pub(super) struct LeafSearch<'a> {
     failed: BTreeMap<usize, QueryError>,
     batch: usize,
     waves: SourceWaves,
+    deadline: Option<&'a SearchDeadline>,
+    /// The best sort key that the work of the current and of all later steps can yield.
+    pending_key: Option<u64>,
 }
 
 impl<'a> LeafSearch<'a> {
@@ -121,6 +125,7 @@ impl<'a> LeafSearch<'a> {
         engine: &'a QueryEngine,
         sources: &'a [Arc<dyn SpanSource>],
         plan: &'a SearchPlan,
+        deadline: Option<&'a SearchDeadline>,
     ) -> Self {
         let (page, has_split) = (plan.page(), !plan.split().is_empty());
         // A split trace starts no later than its fragments, so one that starts early may have its
@@ -164,11 +169,25 @@ impl<'a> LeafSearch<'a> {
                 if may_skip_sources { plan.limit() } else { usize::MAX },
                 engine.limits.probes_at_once(sources),
             ),
+            deadline,
+            pending_key: None,
         }
     }
 
-    pub(super) async fn run(&mut self) -> Result<(), QueryError> {
+    /// Runs the search and some `other` work, until both are done or the deadline has come.
+    pub(super) async fn run_beside(&mut self, other: impl Future) -> Result<(), QueryError> {
+        let deadline = self.deadline;
+        let both = async { futures::join!(other, self.run()).1 };
+        match deadline {
+            Some(deadline) => deadline.run(both).await.unwrap_or(Ok(())),
+            None => both.await,
+        }
+    }
+
+    async fn run(&mut self) -> Result<(), QueryError> {
         loop {
+            let next_key = self.waiting.peek().map(|next| next.key);
+            self.pending_key = next_key.into_iter().chain(self.unread_key_min()).min();
             if self.should_sweep() {
                 self.sweep().await?;
             }
@@ -180,6 +199,7 @@ impl<'a> LeafSearch<'a> {
             } else if self.wants_more_sources() {
                 self.query_sources().await?;
             } else {
+                self.pending_key = None;
                 return Ok(());
             }
         }
@@ -260,7 +280,8 @@ impl<'a> LeafSearch<'a> {
     async fn query_sources(&mut self) -> Result<(), QueryError> {
         let (sources, plan, before) = (self.sources, self.plan, self.meter.snapshot());
         let unread = self.unread_sources.iter().rev().map(|at| sources[*at].info());
-        let wave = self.waves.next_size(unread, &self.engine.limits).max(1);
+        let remaining = self.deadline.map(SearchDeadline::remaining);
+        let wave = self.waves.next_size(unread, &self.engine.limits, remaining).max(1);
         let requested = self.unread_sources.split_off(self.unread_sources.len() - wave);
         let all_fragments = self.all_fragments.as_ref();
         let select = |at: usize| async move {
@@ -355,6 +376,7 @@ impl<'a> LeafSearch<'a> {
                 split_candidates: encode_ids(split.ids()).into(),
                 inspected: Some(self.meter.finish()),
                 split_extents: self.split_extents.into_messages(),
+                searched_after_unix_nanos: self.pending_key.map_or(0, |key| (!key).max(1)),
             },
             failed: failures(self.sources, self.failed),
         }

@@ -22,6 +22,7 @@ pub fn merge_search(
     let mut split = Vec::new();
     let mut split_extents = Vec::new();
     let mut inspected = Inspected::default();
+    let searched_after = responses.iter().map(|part| part.searched_after_unix_nanos).max();
     for mut response in responses {
         traces.append(&mut response.traces);
         split_extents.append(&mut response.split_extents);
@@ -45,6 +46,7 @@ pub fn merge_search(
         split_candidates: encode_ids(split.ids()).into(),
         inspected: Some(inspected),
         split_extents,
+        searched_after_unix_nanos: searched_after.unwrap_or(0),
     }
 }
 

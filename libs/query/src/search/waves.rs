@@ -4,6 +4,7 @@
 
 use std::cmp::Reverse;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clew_traceql::plan::{AttributeScope, Intrinsic, Prefilter, ScopedField};
 use futures::future::join_all;
@@ -35,13 +36,22 @@ pub(super) struct SourceWaves {
     /// Number of traces in the last wave, and in all waves.
     last_traces: u64,
     all_traces: u64,
+    /// The sources of the last wave, and the time that was left before it, if there is a deadline.
+    last_pace: Option<(usize, Duration)>,
 }
 
 impl SourceWaves {
     pub(super) const fn new(limit: usize, sources_max: usize) -> SourceWaves {
         let limit = limit as u64;
         let next_traces = limit.saturating_mul(FIRST_WAVE_FACTOR);
-        SourceWaves { sources_max, limit, next_traces, last_traces: 0, all_traces: 0 }
+        SourceWaves {
+            sources_max,
+            limit,
+            next_traces,
+            last_traces: 0,
+            all_traces: 0,
+            last_pace: None,
+        }
     }
 
     /// How many of the `unread` sources, in their order, are in the next wave.
@@ -49,9 +59,11 @@ impl SourceWaves {
         &mut self,
         unread: impl Iterator<Item = &'a SourceInfo>,
         limits: &QueryLimits,
+        remaining: Option<Duration>,
     ) -> usize {
         let (mut count, mut traces, mut bytes) = (0, 0u64, 0u64);
-        for source in unread.take(self.sources_max) {
+        let in_time = remaining.and_then(|remaining| self.sources_in_time(remaining));
+        for source in unread.take(self.sources_max.min(in_time.unwrap_or(usize::MAX)).max(1)) {
             count += 1;
             traces = traces.saturating_add(source.traces);
             bytes = bytes.saturating_add(source.bytes);
@@ -62,7 +74,19 @@ impl SourceWaves {
         }
         self.last_traces = traces;
         self.all_traces = self.all_traces.saturating_add(traces);
+        self.last_pace = remaining.map(|remaining| (count, remaining));
         count
+    }
+
+    /// How many sources take two thirds of the remaining time, at the pace of the last wave. The sources of
+    /// a wave finish together, so one that the deadline interrupts yields nothing.
+    fn sources_in_time(&self, remaining: Duration) -> Option<usize> {
+        let (sources, remaining_before) = self.last_pace?;
+        let took = remaining_before.saturating_sub(remaining);
+        usize::try_from(
+            (2 * sources as u128 * remaining.as_nanos()).checked_div(3 * took.as_nanos())?,
+        )
+        .ok()
     }
 
     /// Records how many candidates all waves have found, and whether the last one read from the
@@ -98,7 +122,7 @@ pub(super) async fn open_ahead(
     let mut sources =
         Vec::from_iter(sources.iter().filter(|source| source.info().overlaps(plan.range())));
     sources.sort_by_key(|source| Reverse(source.info().max_time));
-    join_all(sources.into_iter().take(count).map(|source| source.open())).await;
+    join_all(sources.into_iter().take(count).map(|source| source.open(selection))).await;
 }
 
 /// Whether a prefilter tests a field that may have a value of its own in every span.

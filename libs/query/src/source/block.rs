@@ -21,6 +21,7 @@ mod reads;
 mod resources;
 mod rollup;
 mod rows;
+mod rule_out;
 mod scan;
 mod scan_plan;
 mod search_results;
@@ -106,12 +107,18 @@ impl SpanSource for BlockSource {
         self.cached(CachedPartKind::Block).is_some()
     }
 
-    async fn open(&self) {
+    async fn open(&self, selection: &TraceSelection) {
         // The operation that needs the block tries again, and reports the error.
-        drop(self.open_block().await);
+        match selection.needs_span_values() {
+            true => drop(self.open_around_resources().await),
+            false => drop(self.open_block().await),
+        }
     }
 
     async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError> {
+        if Box::pin(self.is_ruled_out(selection)).await? {
+            return Ok(SelectedTraces::default());
+        }
         let index = self.borrow_index().await?;
         let verified = self.verify_conditions(&index, selection, selection.limit).await?;
         let (selection, deleted) = (Arc::clone(selection), Arc::clone(&self.block.deleted));

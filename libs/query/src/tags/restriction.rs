@@ -104,6 +104,11 @@ impl TagQuery {
     }
 }
 
+/// Whether the query of a tag request leaves out any spans.
+pub fn tag_query_has_filter(query: &str) -> bool {
+    !matches!(TagQuery::parse(query, false), TagQuery::Everything)
+}
+
 /// Whether every span passes a stage, whatever its trace.
 fn matches_all_spans(stage: &PipelineStage) -> bool {
     fn is_match_all(spansets: &SpansetExpr) -> bool {

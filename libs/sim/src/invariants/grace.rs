@@ -1,6 +1,6 @@
 //! I5: nothing is deleted that a query may still read.
 
-use clew_catalog::{CatalogState, TraceIndexKey};
+use clew_catalog::{CatalogState, SkipIndexKey};
 use clew_wiring::Role;
 
 use super::invariant::Invariant;
@@ -32,8 +32,8 @@ impl Invariant for ReadObjectsExist {
                 .nodes_with_role(Role::Querier)
                 .any(|node| *node.name == *name && !node.runs(Role::Compactor))
         };
-        // Queries do not depend on trace indexes.
-        let is_needed = |key: &str| !key.starts_with(TraceIndexKey::PREFIX);
+        // Queries do not depend on skip indexes.
+        let is_needed = |key: &str| !key.starts_with(SkipIndexKey::PREFIX);
         match missed.iter().find(|(name, key)| queriers(name) && is_needed(key)) {
             Some((name, key)) => Err(format!("{name} reads {key}, which was deleted")),
             None => Ok(()),

@@ -18,6 +18,7 @@ fn cheapest_options(name: &str) -> &'static str {
         | "late_is_new"
         | "sums_without_sampled"
         | "fragments_count_alone"
+        | "value_has_whole_trace"
         | "span_parts_replace" => "--layout single --seconds 5",
         "no_drain"
         | "checkpoint_without_retractions"

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use clew_catalog::*;
-use clew_compactor::{CompactorConfig, TraceIndexer};
+use clew_compactor::{CompactorConfig, SkipIndexer};
 use clew_metastore_client::MetastoreClient;
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
@@ -177,17 +177,19 @@ fn set_latency(cluster: &TestCluster, delay: Duration) {
     cluster.store.set_fault_rates(rates);
 }
 
-async fn index(cluster: &TestCluster, indexer: &mut TraceIndexer, id: TraceId) {
+async fn index(cluster: &TestCluster, indexer: &mut SkipIndexer, id: TraceId) {
     set_latency(cluster, Duration::ZERO);
     for shard in cluster.candidate_shards(id) {
-        while indexer.index_shard(shard).await.unwrap() {}
+        while indexer.index_shard(SkipIndexKind::Traces, shard).await.unwrap() {}
     }
     set_latency(cluster, Duration::from_secs(1));
 }
 
 fn indexes(cluster: &TestCluster) -> Vec<(String, u64)> {
-    let all = cluster.store.sizes().into_iter();
-    all.filter(|(key, _)| key.starts_with(TraceIndexKey::PREFIX)).collect()
+    let is_of_traces = |object: &str| {
+        SkipIndexKey::parse(object).is_some_and(|(key, _)| key.kind == SkipIndexKind::Traces)
+    };
+    cluster.store.sizes().into_iter().filter(|(object, _)| is_of_traces(object)).collect()
 }
 
 async fn measure(shards: u32, days: u64, merges_per_day: u64) {
@@ -198,7 +200,7 @@ async fn measure(shards: u32, days: u64, merges_per_day: u64) {
     let catalog = MetastoreClient::new(metastore(&cluster), deps.clock.clone());
     let bucket = Bucket::simulated(&cluster.store, "compactor", &deps);
     let config = CompactorConfig { cpu_share: 1.0, ..CompactorConfig::default() };
-    let mut indexer = TraceIndexer::new(&config, &deps, catalog.clone(), bucket);
+    let mut indexer = SkipIndexer::new(&config, &deps, catalog.clone(), bucket);
     let (merges, mut traces, mut recent) = (days * merges_per_day, 0, 0);
     let (ring, mut latest) = (cluster.ring(), BTreeMap::new());
     // A new trace at home in the shard, and the rest of the one before.
@@ -275,6 +277,7 @@ async fn measure(shards: u32, days: u64, merges_per_day: u64) {
     let search = querier.get("split trace of two hours ago, in a week", &path).await;
     assert_eq!(search.body.matches("\"traceID\"").count(), 1, "{}", search.body);
     measure_rates(&cluster, recent + 1).await;
+    measure_values(&cluster, &mut indexer, wanted, days).await;
 
     // The first index of a shard is that of its flushes, and the next ones are of days.
     let damaged: Vec<_> = indexes(&cluster).into_iter().take(2).collect();
@@ -301,6 +304,33 @@ async fn measure(shards: u32, days: u64, merges_per_day: u64) {
     let current = cluster.catalog.read(|state| state.view(&[]));
     let known = Some(Arc::new(view));
     assert_eq!(*catalog.current_view(Default::default(), known).await.unwrap(), current);
+}
+
+/// Searches the finished days for the name of the spans of one trace, and for a name that no span has.
+async fn measure_values(
+    cluster: &TestCluster,
+    indexer: &mut SkipIndexer,
+    wanted: TraceId,
+    days: u64,
+) {
+    let shards = u32::try_from(cluster.catalog.read(|state| state.shard_logs().count())).unwrap();
+    set_latency(cluster, Duration::ZERO);
+    for shard in (0..shards).map(ShardId) {
+        cluster.index_absent_blocks(shard, DAY);
+        while indexer.index_shard(SkipIndexKind::Values, shard).await.unwrap() {}
+    }
+    set_latency(cluster, Duration::from_secs(1));
+    let range = format!("start={}&end={}", (NOW - days * DAY) / SECOND, NOW / DAY * DAY / SECOND);
+    for (what, name, traces) in
+        [("a value", format!("op-{wanted}"), 1), ("no value", "op-8123".to_owned(), 0)]
+    {
+        let path = format!("/api/search?q=%7Bname%3D%22{name}%22%7D&{range}");
+        let what = format!("{what} in the finished days, cold");
+        let search = TestQuerier::start(cluster).await.get(&what, &path).await;
+        assert_eq!(search.body.matches("\"traceID\"").count(), traces, "{}", search.body);
+        // A listing and a page of each day in each shard, and the blocks of the trace.
+        assert!(search.reads <= u64::from(shards) * (days + 6) + 40, "{what}");
+    }
 }
 
 /// Asks for the rate by service over the last hour, which has this many `spans`, in both languages.

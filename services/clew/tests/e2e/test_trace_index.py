@@ -19,7 +19,7 @@ def send_and_flush(ledger, flush):
 
 
 def indexed_shards(bucket):
-    return {path.name for path in bucket.glob("trace-index/*")}
+    return {path.name for path in bucket.glob("trace-index/[0-9]*")}
 
 
 def verify_through_indexes(querier, ledger):

@@ -59,6 +59,10 @@ def test_what_people_type_is_found(shop, use):
     use("typed", server, message=MESSAGE, requestId=REQUEST_ID, **ids[5])
 
 
+def test_an_id_outside_of_the_range_is_found_in_everything_stored(shop, use):
+    use("everywhere", shop[0], requestId=REQUEST_ID)
+
+
 def test_order_pages_and_export_cover_the_whole_range(shop, use):
     use("list", shop[0])
 

@@ -15,7 +15,7 @@ use super::services::suggest_names;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::tempo::handlers::parse_search_request;
-use crate::tempo::responses::run_search;
+use crate::tempo::responses::{SearchPolicy, run_search};
 use crate::tempo::scalar_values::to_json;
 
 const DEFAULT_LIMIT: usize = 10;
@@ -56,7 +56,14 @@ pub(super) async fn search_traces(call: &ToolCall) -> Result<ToolReport, ApiErro
     let search = async {
         let request =
             parse_search_request(api, tenants, &QueryParams::from_pairs(parameters.concat()))?;
-        run_search(api, tenants, &request, *partial, &SearchProgress::default()).await
+        run_search(
+            api,
+            tenants,
+            &request,
+            SearchPolicy::without_time_limit(*partial),
+            &SearchProgress::default(),
+        )
+        .await
     };
     let (found, incomplete) = call.run("search", search).await?;
     check_size(&found.response)?;

@@ -60,6 +60,7 @@ impl ResponseFields {
         if self == ResponseFields::Tempo {
             response.traces.iter_mut().for_each(|trace| trace.weight = 0);
             response.next_cursor.clear();
+            response.searched_after_unix_nano = 0;
             self.restrict_values(&mut response.traces);
             self.restrict_search_metrics(&mut response.metrics);
         }

@@ -32,7 +32,7 @@ use tonic::{Code, Request, Response, Status};
 use super::client_options::ResponseFields;
 use super::metrics_params::{for_client, parse_grpc_instant, parse_grpc_range};
 use super::params::{parse_grpc_search, parse_grpc_tag_names, parse_grpc_tag_values};
-use super::responses::{self, MetricsResult};
+use super::responses::{self, MetricsResult, SearchPolicy};
 use crate::config::QuerierConfig;
 use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
@@ -196,9 +196,9 @@ impl StreamingService {
             (Arc::clone(&self.0), caller.tenants.clone(), SearchProgress::with_listener());
         let StreamCaller { partial, fields, .. } = caller;
         let (listener, mut sent) = (progress.clone(), SentTraces::default());
-        let response = async move {
-            responses::run_search(&api, &tenants, &request, partial, &progress).await
-        };
+        let policy = SearchPolicy::new(&api, partial, fields);
+        let response =
+            async move { responses::run_search(&api, &tenants, &request, policy, &progress).await };
         let latest = move || Some(sent.next_update(&listener, fields));
         self.run_streaming(route, caller, response, latest, move |found| {
             let SearchResult { mut response, reservations, .. } = found;
@@ -394,7 +394,8 @@ impl SentTraces {
 
 /// The complete response. Each packet says that all steps are done.
 fn search_packets(whole: SearchResponse) -> impl Iterator<Item = SearchResponse> {
-    let SearchResponse { traces, metrics, status, message, next_cursor } = whole;
+    let SearchResponse { traces, metrics, status, message, next_cursor, searched_after_unix_nano } =
+        whole;
     let traces = traces.into_iter().map(|mut trace| {
         responses::show_first_spanset(&mut trace);
         trace
@@ -405,6 +406,7 @@ fn search_packets(whole: SearchResponse) -> impl Iterator<Item = SearchResponse>
         status,
         message: message.clone(),
         next_cursor: next_cursor.clone(),
+        searched_after_unix_nano,
     })
 }
 

@@ -20,7 +20,7 @@ use super::encode::{
     trace_v2_protobuf, values_v1, values_v2,
 };
 use super::grpc::StreamCaller;
-use super::responses::{self, MetricsResult};
+use super::responses::{self, MetricsResult, SearchPolicy};
 use super::sse::{search_events, wants_events};
 use super::streaming_body::{BodyEncoding, search_body, series_body};
 use super::tag_path::tag_from_path;
@@ -188,16 +188,19 @@ pub(crate) async fn search(
         let events = search_in_events(&api, &uri, &headers).await;
         return events.unwrap_or_else(IntoResponse::into_response);
     }
+    // The time in the queue counts towards the timeout.
+    let policy = PartialResponsePolicy::from_headers(&headers, &api.config).and_then(|partial| {
+        Ok(SearchPolicy::new(&api, partial, ResponseFields::from_headers(&headers)?))
+    });
     run_limited(&api, "search", &headers, async {
         let context = RequestContext::from_request(&api, &uri, &headers)?;
         let request = parse_search_request(&api, &context.tenants, &context.parameters)?;
         let explain = params::parse_explain(&context.parameters)?;
-        let partial = PartialResponsePolicy::from_headers(&headers, &api.config)?;
         let PartialResult { mut value, missing } = responses::run_search(
             &api,
             &context.tenants,
             &request,
-            partial,
+            policy?,
             &SearchProgress::default(),
         )
         .await?;

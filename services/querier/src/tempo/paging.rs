@@ -33,6 +33,8 @@ struct SearchCursor {
     range_end: UnixNanos,
     /// The [`fingerprint`] of the search.
     fingerprint: u32,
+    /// See [`SearchRequest::searched_after`].
+    searched_after: Option<UnixNanos>,
 }
 
 /// The page that a request asks for, before it is compared with the rest of the request.
@@ -64,6 +66,11 @@ impl PageParams {
             (Some(cursor), Some(TimeExpr::Ago(age))) => cursor.range_end.saturating_add(age),
             (Some(cursor), _) => cursor.range_end,
         }
+    }
+
+    /// See [`SearchRequest::searched_after`].
+    pub(super) fn searched_after(&self) -> Option<UnixNanos> {
+        self.cursor?.searched_after
     }
 
     /// The page of `request`, or `None` if it has none of the parameters.
@@ -110,8 +117,16 @@ pub(super) fn encode_cursor(request: &SearchRequest, after: SearchAfter) -> Stri
         after,
         range_end: request.range.map_or(UnixNanos(0), |range| range.end),
         fingerprint: fingerprint(request),
+        searched_after: request.searched_after,
     };
     cursor.encode()
+}
+
+/// The cursor with which `request` goes on after it has run out of time.
+pub(super) fn encode_resuming_cursor(request: &SearchRequest, searched_after: UnixNanos) -> String {
+    let after =
+        SearchAfter { value: searched_after.0.saturating_add(1), id: TraceId([u8::MAX; 16]) };
+    encode_cursor(&SearchRequest { searched_after: Some(searched_after), ..request.clone() }, after)
 }
 
 fn parse_field(text: &str) -> Result<SortField, ApiError> {
@@ -164,6 +179,7 @@ impl SearchCursor {
         bytes.extend(self.after.id.0);
         bytes.extend(self.range_end.0.to_be_bytes());
         bytes.extend(self.fingerprint.to_be_bytes());
+        bytes.extend(self.searched_after.iter().flat_map(|time| time.0.to_be_bytes()));
         bytes.extend(crc32c::crc32c(&bytes).to_be_bytes());
         format!("{CURSOR_PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes))
     }
@@ -184,13 +200,19 @@ impl SearchCursor {
         let ([field, ascending], rest) = content.split_first_chunk()?;
         let (value, rest) = rest.split_first_chunk()?;
         let (id, rest) = rest.split_first_chunk()?;
-        let (range_end, fingerprint) = rest.split_first_chunk()?;
+        let (range_end, rest) = rest.split_first_chunk()?;
+        let (fingerprint, rest) = rest.split_first_chunk()?;
+        let searched_after = match rest {
+            [] => None,
+            time => Some(UnixNanos(u64::from_be_bytes(time.try_into().ok()?))),
+        };
         let (_, field) = *SORT_FIELDS.get(usize::from(*field))?;
         Some(SearchCursor {
             order: SortOrder { field, ascending: *ascending != 0 },
             after: SearchAfter { value: u64::from_be_bytes(*value), id: TraceId(*id) },
             range_end: UnixNanos(u64::from_be_bytes(*range_end)),
-            fingerprint: u32::from_be_bytes(fingerprint.try_into().ok()?),
+            fingerprint: u32::from_be_bytes(*fingerprint),
+            searched_after,
         })
     }
 }

@@ -11,7 +11,7 @@ use clew_coordinator::{QueryConfig, TenantLimit};
 use clew_model::time::SECOND_NANOS;
 use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::tempopb;
-use clew_query::SpanPruner;
+use clew_query::{SpanPruner, ValueSelector};
 use clew_runtime::units::HumanDuration;
 
 use super::logfmt;
@@ -143,8 +143,10 @@ pub(crate) fn parse_search(
         exemplars_only: false,
         skipped_split_traces: BTreeSet::new(),
         page: None,
+        searched_after: None,
     };
     request.page = page.resolve(&request)?;
+    request.searched_after = page.searched_after();
     check_search(&request, limits)?;
     Ok(request)
 }
@@ -165,12 +167,20 @@ pub(crate) fn check_search(request: &SearchRequest, limits: &QueryConfig) -> Res
             "spss {spans_per_spanset} exceeds max spss {max}"
         )));
     }
-    check_range(request.range, limits)
+    check_range(request.range, limits.search_range_max).or_else(|too_long| {
+        // Value indexes make the cost of a search for an ID nearly independent of its range.
+        match ValueSelector::all_of(&request.query).iter().any(|selector| selector.may_be_rare) {
+            true => check_range(
+                request.range,
+                limits.tenant_search_range_max.unwrap_or(HumanDuration::seconds(0)),
+            ),
+            false => Err(too_long),
+        }
+    })
 }
 
-fn check_range(range: Option<TimeRange>, limits: &QueryConfig) -> Result<(), ApiError> {
+fn check_range(range: Option<TimeRange>, longest: HumanDuration) -> Result<(), ApiError> {
     let Some(range) = range else { return Ok(()) };
-    let longest = limits.search_range_max;
     let (start, end) = (range.start.as_seconds(), range.end.as_seconds());
     if !longest.0.is_zero() && end.saturating_sub(start) > longest.0.as_secs() {
         let (limit, length) = (TenantLimit::SearchRange, HumanDuration::seconds(end - start));
@@ -235,6 +245,7 @@ pub(crate) fn parse_grpc_search(
         exemplars_only: false,
         skipped_split_traces: BTreeSet::new(),
         page: None,
+        searched_after: None,
     };
     check_search(&request, limits)?;
     Ok(request)

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use clew_api::search::UNSEARCHED_TRACES;
 use clew_coordinator::request::metrics::MetricsRequest;
 use clew_coordinator::request::{SearchRequest, TagNamesQuery, TagScope, TagValuesQuery};
 use clew_coordinator::{
     MetricsOutput, MissingSources, PartialResult, ProgressUpdate, QueryExplanation, SearchProgress,
-    SearchResult, SeriesProgress, TagNamesResult, TagValuesResult, search_metrics,
+    SearchResult, SearchTimeLimit, SeriesProgress, TagNamesResult, TagValuesResult, search_metrics,
 };
 use clew_model::TenantId;
+use clew_model::time::format_rfc3339;
 use clew_proto::common::v1::KeyValue;
 use clew_proto::tempopb;
 use clew_query::to_any_value;
@@ -16,11 +18,12 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 use clew_traceql::series::{Exemplar, LabelValue, SeriesLabels, StepSeries};
 use clew_traceql::{FieldRef, Intrinsic, SpanKind, SpanStatus};
+use http::StatusCode;
 use prost::Message;
 
 use super::client_options::ResponseFields;
 use super::encode::INTRINSIC_NAMES;
-use super::paging::encode_cursor;
+use super::paging::{encode_cursor, encode_resuming_cursor};
 use crate::http::error::ApiError;
 use crate::http::partial::PartialResponsePolicy;
 use crate::state::QuerierState;
@@ -28,19 +31,65 @@ use crate::state::QuerierState;
 /// Series take up this many times more space in memory than as a message.
 const MESSAGE_GROWTH: u64 = 2;
 
+/// What a client accepts in place of a complete search.
+pub(crate) struct SearchPolicy {
+    partial: PartialResponsePolicy,
+    fields: ResponseFields,
+    /// `None` if the search fails at the timeout.
+    time_limit: Option<SearchTimeLimit>,
+}
+
+impl SearchPolicy {
+    /// For a request that has just arrived.
+    pub(crate) fn new(
+        api: &QuerierState,
+        partial: PartialResponsePolicy,
+        fields: ResponseFields,
+    ) -> Self {
+        let time_limit = (partial == PartialResponsePolicy::Allow)
+            .then(|| SearchTimeLimit::new(&api.deps.clock, api.config.query_timeout.0));
+        SearchPolicy { partial, fields, time_limit }
+    }
+
+    /// For a client that cannot go on with a cursor.
+    pub(crate) const fn without_time_limit(partial: PartialResponsePolicy) -> Self {
+        SearchPolicy { partial, fields: ResponseFields::All, time_limit: None }
+    }
+}
+
 /// The matching traces. For older clients, the first spanset has to be
 /// [repeated](show_first_spanset).
 pub(crate) async fn run_search(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &SearchRequest,
-    partial: PartialResponsePolicy,
+    SearchPolicy { partial, fields, time_limit }: SearchPolicy,
     progress: &SearchProgress,
 ) -> Result<PartialResult<SearchResult>, ApiError> {
-    let mut result = api.coordinator.search(tenants, request, progress).await?;
+    let mut result =
+        api.coordinator.search_within(tenants, request, progress, time_limit.as_ref()).await?;
     partial.check_search(&result.missing).inspect_err(|_| api.count_missing(&result.missing))?;
     let response = &mut result.value.response;
-    if let Some(after) = result.value.next_page {
+    if let Some(after) = result.value.searched_after {
+        let (timeout, time) = (api.config.query_timeout, format_rfc3339(after));
+        let is_stuck = after >= request.remaining_range().end
+            || request.page.and_then(|page| page.after).is_some_and(|last| after.0 >= last.value);
+        if is_stuck {
+            let message = format!("the query took longer than {timeout}");
+            return Err(ApiError::new(StatusCode::GATEWAY_TIMEOUT, message));
+        }
+        // Grafana ignores the status, and would say that nothing matches.
+        if fields == ResponseFields::Tempo && response.traces.is_empty() {
+            let message =
+                format!("the query took longer than {timeout}, and found no trace after {time}");
+            return Err(ApiError::new(StatusCode::GATEWAY_TIMEOUT, message));
+        }
+        let why =
+            format!("in {timeout}, the search only got back to {time}, where nextCursor goes on");
+        result.missing.add("timeout", UNSEARCHED_TRACES.to_owned(), why);
+        response.searched_after_unix_nano = after.0;
+        response.next_cursor = encode_resuming_cursor(request, after);
+    } else if let Some(after) = result.value.next_page {
         response.next_cursor = encode_cursor(request, after);
     }
     if let Some(message) = result.missing.message() {

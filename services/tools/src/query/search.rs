@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
+use clew_api::PartialNotice;
 use clew_api::search::{
     HIGHLIGHT_ATTRIBUTE, MatchedSpanSet, MatchedTrace, SearchResponse, ServiceSpanCounts,
+    UNSEARCHED_TRACES,
 };
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
@@ -39,13 +41,22 @@ pub async fn run(
     let (mut cursor, mut missing) = (search.cursor.clone(), BTreeSet::new());
     loop {
         let page = pages.fetch(cursor.take(), limit - printer.count, printer.count).await?;
-        let SearchResponse { traces, next_cursor, partial, .. } = read_as(&page)?;
+        let SearchResponse { traces, next_cursor, searched_after_unix_nano, mut partial, .. } =
+            read_as(&page)?;
         printer.print_page(&traces, &page)?;
+        if let Some(time) = searched_after_unix_nano.filter(|_| printer.count < limit) {
+            print_note(&format!(
+                "searched back to {}, going on",
+                format_rfc3339(UnixNanos(time.0))
+            ));
+        }
+        drop_timeout(&mut partial);
         if partial.missing().is_some_and(|parts| missing.insert(parts.to_owned())) {
             report_status(&partial);
         }
         cursor = next_cursor;
-        if cursor.is_none() || traces.is_empty() || printer.count >= limit {
+        let is_stuck = traces.is_empty() && searched_after_unix_nano.is_none();
+        if cursor.is_none() || is_stuck || printer.count >= limit {
             break;
         }
     }
@@ -61,6 +72,14 @@ pub async fn run(
         None => {}
     }
     Ok(if missing.is_empty() { ResultStatus::Complete } else { ResultStatus::Partial })
+}
+
+/// The traces that a page had no time for are not missing, because the next page has them.
+fn drop_timeout(notice: &mut PartialNotice) {
+    let Some(message) = notice.missing() else { return };
+    let rest =
+        Vec::from_iter(message.split("; ").filter(|part| !part.starts_with(UNSEARCHED_TRACES)));
+    *notice = PartialNotice::new(Some(rest.join("; ")).filter(|rest| !rest.is_empty()));
 }
 
 /// Requests the pages of a search.
@@ -81,6 +100,9 @@ impl SearchPages<'_> {
         }
         for suggestion in self.client.suggest(&self.query, &self.range).await {
             print_note(&escape(&suggestion));
+        }
+        if !self.range.is_empty() {
+            print_note("to search everything that is stored, leave out --since, --start and --end");
         }
     }
 

@@ -2126,9 +2126,13 @@ status: number, message: string, };
 export type SearchResponse = { traces: Array<MatchedTrace>, metrics: QueryStats,
 /**
  * Where the next page starts, if the request has `sort`, `order` or `cursor`, and more traces
- * match.
+ * match. Also where a search that ran out of time goes on.
  */
-nextCursor?: string, explain?: ExplainedQuery,
+nextCursor?: string,
+/**
+ * If the search ran out of time: it has covered the traces that start after this time.
+ */
+searchedAfterUnixNano?: Uint64, explain?: ExplainedQuery,
 /**
  * Only in incomplete responses.
  */

@@ -1,10 +1,13 @@
 // Traces that a search finds, as they come in.
 
-import { Refusal, request, seconds } from '../api.ts';
+import { type Incomplete, Refusal, request, seconds } from '../api.ts';
 import type { MatchedTrace, SearchErrorEvent, SearchResponse } from '../generated/api.ts';
 import { scopeQuery } from '../scope.ts';
 import type { Span } from '../time.ts';
 import { incompleteOf } from './metrics.ts';
+
+/** What the message of a search that ran out of time names as missing. */
+const UNSEARCHED_TRACES = 'older traces';
 
 export const SORTS = ['start', 'duration', 'spans'] as const;
 export type Sort = (typeof SORTS)[number];
@@ -14,6 +17,8 @@ export interface SearchRequest {
   range: Span;
   sort: Sort;
   order: 'asc' | 'desc';
+  /** Whether everything that is stored is searched, instead of the range. */
+  allTime?: boolean;
 }
 
 export function totalOf(trace: MatchedTrace, count: 'spanCount' | 'errorCount'): number {
@@ -28,19 +33,39 @@ const SORT_KEYS: Record<Sort, (trace: MatchedTrace) => number> = {
 
 /**
  * The first `limit` traces of a search. It continues after `earlier`, a shorter result of the same request,
- * and reports what it has whenever there is more.
+ * and after each response that ran out of time. It reports what it has whenever there is more.
  */
 export async function search(
-  { query, range, sort, order }: SearchRequest,
+  searched: SearchRequest,
   limit: number,
   earlier: SearchResponse | undefined,
   abort: AbortSignal,
   soFar: (response: SearchResponse) => void,
 ): Promise<SearchResponse> {
-  const head: SearchResponse =
+  let head: SearchResponse =
     earlier?.nextCursor && earlier.traces.length < limit ? earlier : { traces: [], metrics: {} };
+  for (;;) {
+    head = await nextPage(searched, limit, head, abort, soFar);
+    if (!head.searchedAfterUnixNano || head.traces.length >= limit) return head;
+  }
+}
+
+/** The traces that a response had no time for are not missing, because the next one has them. */
+function withoutTimeout({ status, message = '' }: SearchResponse): Incomplete {
+  const rest = message.split('; ').filter(part => !part.startsWith(UNSEARCHED_TRACES));
+  return status && rest.length > 0 ? { status, message: rest.join('; ') } : {};
+}
+
+async function nextPage(
+  { query, range, sort, order, allTime }: SearchRequest,
+  limit: number,
+  head: SearchResponse,
+  abort: AbortSignal,
+  soFar: (response: SearchResponse) => void,
+): Promise<SearchResponse> {
   const missing = limit - head.traces.length;
-  const parameters = { q: query || '{}', ...scopeQuery(), ...seconds(range), limit: missing, spss: 1 };
+  const times = allTime ? {} : seconds(range);
+  const parameters = { q: query || '{}', ...scopeQuery(), ...times, limit: missing, spss: 1 };
   const options = { accept: 'text/event-stream', signal: abort };
   const response = await request(
     'api/search',
@@ -66,8 +91,10 @@ export async function search(
       if (!known.has(trace.traceID)) traces.set(trace.traceID, trace);
     }
     const page = [...traces.values()].sort((a, b) => sign * (key(a) - key(b))).slice(0, missing);
-    last = { ...data, ...incompleteOf(data, head), traces: [...head.traces, ...page] };
-    soFar(last);
+    const { status: _status, message: _message, ...rest } = data;
+    last = { ...rest, ...incompleteOf(withoutTimeout(data), head), traces: [...head.traces, ...page] };
+    const { searchedAfterUnixNano } = head;
+    soFar({ ...(searchedAfterUnixNano && { searchedAfterUnixNano }), ...last });
   }
   return last;
 }

@@ -46,6 +46,8 @@ export function useTraceSearch(
     range: box ?? range,
     sort: SORTS.find(sort => sort === parameters.get('sort')) ?? 'start',
     order: parameters.get('order') === 'asc' ? 'asc' : 'desc',
+    // The address names the query, so that the next search is within the range again.
+    ...(query !== '' && !box && parameters.get('everywhere') === query && { allTime: true }),
   };
   const limit = Math.min(LIMIT_MAX, Math.max(1, Math.floor(Number(parameters.get('limit'))) || PAGE_SIZE));
   // An error in an unfinished query would otherwise be about the added stage.
@@ -77,8 +79,9 @@ export function Traces({ input, range, box, found, onFilter }: Props) {
   const about = parameter === 'slow' || parameter === 'errors' ? parameter : undefined;
   if (found.error && !found.value) return <Failure error={found.error} />;
   if (!found.loading && found.value?.traces.length === 0 && !box) {
-    return <NoTraces input={input} range={range} response={found.value} />;
+    return <NoTraces input={input} request={found.request} response={found.value} />;
   }
+  if (found.request.allTime) return <List found={found} />;
   const actions = box ? (
     <a href={href('diagnose', { q: query || undefined, ...timeRangeOf(box) })}>What changed at that time?</a>
   ) : (
@@ -168,11 +171,19 @@ function Durations({
   );
 }
 
+/** How far back a running search has got, once it has needed more than one request. */
+function progressOf(response: SearchResponse | undefined): string {
+  const nanos = response?.searchedAfterUnixNano;
+  if (!nanos) return 'Searching…';
+  const { date, time } = partsOf(Number(nanos) / 1e6, zone.value === 'utc');
+  return `Searching before ${date} ${time}…`;
+}
+
 function List({ found }: { found: TraceSearch }) {
   const { value, error, loading, isStale, request, limit } = found;
-  const { query, range } = request;
+  const { query, range, allTime } = request;
   const estimate = mayEstimate(query);
-  const total = useCached(['count', query, range, estimate], abort =>
+  const total = useCached(allTime ? undefined : ['count', query, range, estimate], abort =>
     queryInstant(unweighted(query, 'count_over_time()'), range, abort, estimate),
   );
   const traces = value?.traces ?? [];
@@ -181,16 +192,24 @@ function List({ found }: { found: TraceSearch }) {
   const counted = total.value?.estimated
     ? `${shownCount(matches, true)} spans`
     : countOf(matches, 'matching span');
-  const spans = total.value && !total.isStale && counted;
+  const spans = !allTime && total.value && !total.isStale && counted;
   const status = [
-    loading ? 'Searching…' : `${value?.nextCursor ? 'First ' : ''}${countOf(traces.length, 'trace')}`,
+    loading ? progressOf(value) : `${value?.nextCursor ? 'First ' : ''}${countOf(traces.length, 'trace')}`,
     spans && `${total.value?.status ? 'at least ' : ''}${spans} in all`,
   ];
   return (
     <Card
-      title="Traces"
+      title={allTime ? 'Traces of any time' : 'Traces'}
       hint={<span role="status">{status.filter(Boolean).join(' · ')}</span>}
-      actions={<Export query={query} range={range} />}
+      actions={
+        allTime ? (
+          <button type="button" onClick={() => change({ everywhere: undefined })}>
+            Back to the time range
+          </button>
+        ) : (
+          <Export query={query} range={range} />
+        )
+      }
       flush
     >
       <Lacking of={value} />
@@ -221,7 +240,16 @@ function List({ found }: { found: TraceSearch }) {
 
 const SHOWN_QUERY_CHARS_MAX = 600;
 
-function NoTraces({ input, range, response }: { input: Input; range: Span; response: SearchResponse }) {
+function NoTraces({
+  input,
+  request,
+  response,
+}: {
+  input: Input;
+  request: SearchRequest;
+  response: SearchResponse;
+}) {
+  const { range, allTime } = request;
   const { text, query, selection } = input;
   const wider = acrossSpans(selection);
   const mayBeMessage = query !== text && !text.startsWith('"') && /\s-|[=<>]|\bNOT\b/.test(text);
@@ -231,7 +259,7 @@ function NoTraces({ input, range, response }: { input: Input; range: Span; respo
   return (
     <Card>
       <Lacking of={response} />
-      <Empty title="No traces match">
+      <Empty title={allTime ? 'No stored traces match' : 'No traces match'}>
         {!suggested.isStale && suggested.value?.map(suggestion => <p key={suggestion}>{suggestion}</p>)}
         {query !== text && (
           <p class="faint wrap">
@@ -246,9 +274,14 @@ function NoTraces({ input, range, response }: { input: Input; range: Span; respo
           <code>any.</code> may be on another one.
         </p>
         <div class="toolbar">
-          {range.to - range.from < WEEK && writtenRange.value.to === 'now' && (
+          {!allTime && range.to - range.from < WEEK && writtenRange.value.to === 'now' && (
             <button type="button" onClick={() => setRange({ from: 'now-7d', to: 'now' })}>
               Search the last 7 days
+            </button>
+          )}
+          {!allTime && query !== '' && (
+            <button type="button" onClick={() => change({ everywhere: query })}>
+              Search everything stored
             </button>
           )}
           {wider && (

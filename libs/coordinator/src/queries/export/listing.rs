@@ -10,7 +10,7 @@ use std::sync::Arc;
 use clew_catalog::{ObjectKey, ShardId};
 use clew_model::{ErrorKind, TenantId, TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1::{self as query, Cut};
-use clew_query::{ExportPlan, SearchPlan, SplitSet, decode_ids, encode_ids};
+use clew_query::{ExportPlan, SearchPlan, SplitSet, ValueSelector, decode_ids, encode_ids};
 use clew_runtime::ServiceError;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -22,6 +22,7 @@ use crate::error::{to_service_error, unless_restarted};
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
+use crate::narrowing::ThinnedBlocks;
 use crate::partial::missing::MissingSources;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::selection::ShardSelection;
@@ -166,6 +167,14 @@ impl QueryCoordinator {
             let mut missing = std::mem::take(&mut snapshot.missing);
             snapshot.report_known_missing(cursor.range, &mut missing);
             let scope = QueryScope::new(&self.context, &snapshot, cursor.range, false);
+            let has_logs = scope.has_logs();
+            let selectors = ValueSelector::all_of(&cursor.request.query);
+            let located = Box::pin(scope.locate_matches(&selectors, ThinnedBlocks::Ignored)).await;
+            let Some(location) = unless_restarted(located)? else {
+                self.context.metrics.restarts.inc();
+                continue;
+            };
+            let scope = location.narrow(scope);
             let Some(detached) = unless_restarted(
                 scope.detached_traces(cursor.plan.log_plan(), &mut missing).await,
             )?
@@ -173,7 +182,6 @@ impl QueryCoordinator {
                 self.context.metrics.restarts.inc();
                 continue;
             };
-            let has_logs = scope.has_logs();
             let split = scope.split_set(&mut missing).await?.union(&detached.ids);
             // Within a shard, the later fragment has the mark. So heads need few of those in blocks.
             let of_heads = match split.ids().len() as u64 <= self.context.config.split_set_max {
@@ -192,7 +200,7 @@ impl QueryCoordinator {
                 ..cursor.request.clone()
             };
             let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
-            let heads = stream::iter(snapshot.cuts.clone())
+            let heads = stream::iter(scope.snapshot.cuts.clone())
                 .map(|cut| self.list_head(&snapshot, cut, request.clone(), &plan, &cursor.policy))
                 .buffered(HEADS_AT_ONCE);
             let heads: Vec<Option<HeadCandidates>> = heads.try_collect().await?;
@@ -200,10 +208,10 @@ impl QueryCoordinator {
                 self.context.metrics.restarts.inc();
                 continue;
             };
+            let is_wide = !split.is_empty() && cursor.blocks_max.is_none();
+            let blocks = scope.snapshot.blocks_in(cursor.range, self.context.horizon(), is_wide);
             // The rest can take hours, and reads no head of this snapshot.
             snapshot.cut_guards.clear();
-            let is_wide = !split.is_empty() && cursor.blocks_max.is_none();
-            let blocks = snapshot.blocks_in(cursor.range, self.context.horizon(), is_wide);
             let one_in =
                 cursor.blocks_max.map_or(1, |max| blocks.len().div_ceil(max.max(1)).max(1));
             let blocks = blocks.into_iter().step_by(one_in).collect();
@@ -244,7 +252,7 @@ impl QueryCoordinator {
         let (mut ids, mut split, mut oldest) = (Vec::new(), Vec::new(), u64::MAX);
         loop {
             let mut missing = MissingSources::default();
-            let search = SearchLeafQuery { request: &request, plan };
+            let search = SearchLeafQuery { request: &request, plan, deadline: None };
             let responses = self.context.query_heads(&snapshot, &search).await;
             let Some(pages) =
                 unless_restarted(collect_head_responses(responses, false, &mut missing))?

@@ -71,7 +71,10 @@ impl SearchScan {
         found: SearchResponse,
         missing: &mut MissingSources,
     ) -> ReadResult<SearchResponse> {
-        if side == HorizonSide::Before && has_newest(&found, &self.plan, scope.range) {
+        let is_cut_short = found.searched_after_unix_nanos != 0;
+        if side == HorizonSide::Before
+            && (is_cut_short || has_newest(&found, &self.plan, scope.range))
+        {
             return Ok(found);
         }
         let beyond = side.blocks_beyond(scope, missing);
@@ -83,7 +86,7 @@ impl SearchScan {
         let request =
             &SearchRequest { split_ids: encode_ids(crossing.ids()).into(), ..self.request.clone() };
         let (QueryScope { context, snapshot, .. }, query) =
-            (scope, SearchLeafQuery { request, plan });
+            (scope, SearchLeafQuery { request, plan, deadline: None });
         let (responses, nanos) =
             context.timed(context.query_blocks(snapshot, &blocks, &query, missing)).await;
         let responses = responses?;

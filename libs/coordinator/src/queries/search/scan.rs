@@ -7,8 +7,8 @@ use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
 use clew_proto::query::v1::{SearchRequest, SearchResponse};
 use clew_query::{
-    LogPlan, SearchPlan, SplitCandidateQueue, SplitSet, decode_ids, encode_ids, merge_search,
-    response_bytes,
+    LogPlan, SearchDeadline, SearchPlan, SplitCandidateQueue, SplitSet, decode_ids, encode_ids,
+    merge_search, response_bytes,
 };
 use clew_runtime::{ServiceError, memory_budget};
 use futures::FutureExt;
@@ -16,8 +16,9 @@ use futures::FutureExt;
 use super::horizon::HorizonBlocks;
 use crate::cost::StepCost;
 use crate::error::{ReadResult, to_service_error};
+use crate::fanout::context::QueryContext;
 use crate::fanout::heads::collect_head_responses;
-use crate::fanout::leaf_query::{SearchLeafQuery, decode_leaf_response};
+use crate::fanout::leaf_query::{LeafQuery, SearchLeafQuery, decode_leaf_response};
 use crate::fanout::resumable::ResumableScope;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
@@ -34,6 +35,8 @@ pub(crate) struct SearchScan {
     /// See [`crate::request::SearchRequest`] for both.
     pub(super) exemplars_only: bool,
     pub(super) skipped: SplitSet,
+    /// When the leaves stop reading blocks.
+    pub(super) deadline: Option<SearchDeadline>,
 }
 
 #[derive(Default)]
@@ -44,9 +47,13 @@ pub(crate) struct PartialSearch {
 }
 
 impl SearchScan {
-    pub(crate) fn new(request: SearchRequest) -> Result<SearchScan, ServiceError> {
+    pub(crate) fn new(
+        context: &QueryContext,
+        request: SearchRequest,
+    ) -> Result<SearchScan, ServiceError> {
         let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
         Ok(SearchScan {
+            deadline: context.blocks.engine().deadline_for(&request),
             request,
             plan,
             progress: SearchProgress::default(),
@@ -56,7 +63,11 @@ impl SearchScan {
     }
 
     pub(crate) fn leaf_query(&self) -> SearchLeafQuery<'_> {
-        SearchLeafQuery { request: &self.request, plan: &self.plan }
+        SearchLeafQuery {
+            request: &self.request,
+            plan: &self.plan,
+            deadline: self.deadline.as_ref(),
+        }
     }
 
     /// Completes steps, and shows the traces so far to streaming clients.
@@ -99,8 +110,10 @@ impl ShardQuery for SearchScan {
             &SearchRequest { split_ids: encode_ids(split.ids()).into(), ..self.request.clone() };
         let mut blocks = scope.blocks(!split.is_empty() && !self.exemplars_only, missing);
         let horizons = HorizonBlocks::extract(&mut blocks, scope.range);
-        let (query, leaves) =
-            (SearchLeafQuery { request, plan }, blocks.len() + snapshot.cuts.len());
+        let (query, leaves) = (
+            SearchLeafQuery { request, plan, ..self.leaf_query() },
+            blocks.len() + snapshot.cuts.len(),
+        );
         self.progress.add_steps(leaves);
         let mut heads_missing = MissingSources::default();
         // If a head no longer has the cut, there is no point in waiting for the blocks.
@@ -150,7 +163,7 @@ impl ShardQuery for SearchScan {
     }
 
     fn message(&self) -> Question {
-        Question::Search(self.request.clone())
+        self.leaf_query().message()
     }
 
     fn encode(partial: Self::Partial) -> Result<Answer, ServiceError> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use clew_block::TagDirectory;
 use clew_model::{TimeRange, Trace};
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
@@ -12,10 +13,11 @@ use clew_proto::query::v1::{
 };
 use clew_query::{
     LogPlan, QueryEngine, QueryError, SplitSet, TagField, decode_ids, encode_ids, merge_tag_names,
-    merge_tag_values, tag_query_log_plan,
+    merge_tag_values, tag_query_has_filter, tag_query_log_plan,
 };
 use clew_runtime::ServiceError;
 use clew_traceql::AttributeScope;
+use futures::StreamExt;
 use prost::Message;
 
 use crate::error::{ReadResult, to_service_error};
@@ -26,13 +28,14 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::request::leaf_bounds;
 use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
+use crate::skip_index::{SummarisedTags, TagSelection};
 use crate::split::batches::PendingSplitTraces;
 use crate::split::detached::DetachedTraces;
 
 /// What differs between a request for names and one for values.
 #[async_trait]
-pub(crate) trait TagRequest: Send + Sync + Sized {
-    type Response: Message;
+pub(crate) trait TagRequest: Send + Sync + Clone + 'static {
+    type Response: Message + 'static;
 
     fn with_scope(&self, range: TimeRange, split: &SplitSet) -> Self;
     fn log_plan(&self) -> Option<Arc<LogPlan>>;
@@ -43,6 +46,13 @@ pub(crate) trait TagRequest: Send + Sync + Sized {
         &self,
         engine: &QueryEngine,
         traces: Vec<Trace>,
+    ) -> Result<Self::Response, QueryError>;
+    /// `None` unless tag summaries can answer it.
+    fn selection(&self) -> Option<TagSelection>;
+    fn list_summarised(
+        &self,
+        engine: &QueryEngine,
+        tags: &SummarisedTags,
     ) -> Result<Self::Response, QueryError>;
     fn merge(&self, responses: Vec<Self::Response>) -> Self::Response;
     fn candidates(response: &mut Self::Response) -> &mut Bytes;
@@ -68,12 +78,12 @@ impl<R: TagRequest> TagScan<R> {
     ) -> ReadResult<R::Response> {
         let none = &SplitSet::default();
         if !needs_traces && (self.logs.is_none() || !scope.has_logs()) {
-            let of_spans = self.query_leaves(scope, none, missing).await?;
+            let of_spans = self.list_fragments(scope, missing).await?;
             let Some(request) = self.request.for_events().filter(|_| scope.has_logs()) else {
                 return Ok(of_spans);
             };
             let (scan, logs) = (TagScan::new(request), scope.snapshot.logs());
-            let of_logs = scan.query_leaves(scope.with_snapshot(&logs), none, missing).await?;
+            let of_logs = scan.list_fragments(scope.with_snapshot(&logs), missing).await?;
             return Ok(self.request.merge(vec![of_spans, of_logs]));
         }
         let mut sum = self.request.merge(Vec::new());
@@ -82,6 +92,38 @@ impl<R: TagRequest> TagScan<R> {
             sum = self.request.merge(vec![sum, part]);
         }
         Ok(sum)
+    }
+
+    /// Lists each source on its own, or takes its tags from a summary.
+    async fn list_fragments(
+        &self,
+        scope: QueryScope<'_>,
+        missing: &mut MissingSources,
+    ) -> ReadResult<R::Response> {
+        let none = &SplitSet::default();
+        let Some(selection) = self.request.selection() else {
+            return self.query_leaves(scope, none, missing).await;
+        };
+        let QueryScope { context, snapshot, range, .. } = scope;
+        let mut blocks = scope.blocks(false, missing);
+        blocks.retain(|block| range.overlaps(block.block.min_time, block.block.max_time));
+        let (mut sum, mut unsummarised) = (self.request.merge(Vec::new()), Vec::new());
+        let mut shards = Box::pin(context.indexes.summarised_tags(snapshot, blocks, &selection));
+        while let Some((tags, blocks)) = shards.next().await {
+            unsummarised.extend(blocks);
+            let (request, engine) = (self.request.clone(), context.blocks.engine().clone());
+            let add = move || {
+                Ok::<_, QueryError>(
+                    request.merge(vec![sum, request.list_summarised(&engine, &tags)?]),
+                )
+            };
+            sum = context.compute(add).await?.map_err(to_service_error)?;
+        }
+        let request = self.request.with_scope(range, none);
+        let mut responses =
+            scope.query_leaves(&unsummarised, &request.leaf_query(), missing).await?;
+        responses.push(sum);
+        Ok(self.request.merge(responses))
     }
 
     async fn query_leaves(
@@ -222,6 +264,18 @@ impl TagRequest for TagNamesRequest {
         engine.tag_names_from_traces(traces, self).await
     }
 
+    fn selection(&self) -> Option<TagSelection> {
+        (!tag_query_has_filter(&self.query)).then_some(TagSelection::Names)
+    }
+
+    fn list_summarised(
+        &self,
+        engine: &QueryEngine,
+        tags: &SummarisedTags,
+    ) -> Result<Self::Response, QueryError> {
+        engine.tag_names_from_list(&tags.names, self)
+    }
+
     fn merge(&self, responses: Vec<Self::Response>) -> Self::Response {
         merge_tag_names(responses, self.limit)
     }
@@ -271,6 +325,21 @@ impl TagRequest for TagValuesRequest {
         traces: Vec<Trace>,
     ) -> Result<Self::Response, QueryError> {
         engine.tag_values_from_traces(traces, self).await
+    }
+
+    fn selection(&self) -> Option<TagSelection> {
+        let fields = TagField::parse(&self.tag).ok()?.fields();
+        let is_summarised = !fields.is_empty() && fields.iter().all(TagDirectory::supports);
+        (is_summarised && !tag_query_has_filter(&self.query))
+            .then_some(TagSelection::Values(fields))
+    }
+
+    fn list_summarised(
+        &self,
+        engine: &QueryEngine,
+        tags: &SummarisedTags,
+    ) -> Result<Self::Response, QueryError> {
+        engine.tag_values_from_list(&tags.values, self)
     }
 
     fn merge(&self, responses: Vec<Self::Response>) -> Self::Response {

@@ -48,15 +48,18 @@ impl PartCache for CachedParts {
 }
 
 impl BlockSource {
-    pub(super) async fn borrow_index(&self) -> Result<BorrowedIndex, QueryError> {
-        let BlockWithResources { block, resource_bytes } = self.open_with_resources().await?;
-        let part_cache = || CachedParts {
+    pub(super) fn part_cache(&self) -> Arc<dyn PartCache> {
+        Arc::new(CachedParts {
             cache: self.reader.cache.clone(),
             object: Arc::clone(&self.block.object),
             offset: self.block.place.offset,
-        };
+        })
+    }
+
+    pub(super) async fn borrow_index(&self) -> Result<BorrowedIndex, QueryError> {
+        let BlockWithResources { block, resource_bytes } = self.open_with_resources().await?;
         let is_large = index_length(&block) > self.reader.whole_max;
-        let lazy = is_large.then(|| block.search_lazily(Arc::new(part_cache()))).flatten();
+        let lazy = is_large.then(|| block.search_lazily(self.part_cache())).flatten();
         let is_whole = lazy.is_none();
         let search = match lazy {
             Some(search) => Arc::new(search),

@@ -1,5 +1,6 @@
 //! Opens a block: reads its footer, and checks that it is the block that the catalog lists.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use crate::QueryError;
 /// Resources of up to this size are decoded with the tail. An entry of their own would save little.
 const EAGER_RESOURCE_BYTES_MAX: u64 = 16 << 10;
 
-/// The trace IDs are only read on their own if that saves this many bytes, because opening the block
+/// Parts of a tail are only read on their own if that saves this many bytes, because reading the rest
 /// later takes another round trip.
 const SKIPPED_TAIL_BYTES_MIN: u64 = 128 << 10;
 
@@ -61,6 +62,41 @@ impl BlockSource {
             self.cache_part(CachedPartKind::PackedResources, entry);
         }
         Ok(BlockCacheEntry { cached: CachedPart::Block(Arc::new(block)), bytes })
+    }
+
+    /// The start and the end of the tail, if the resources between them are worth skipping.
+    pub(super) fn tail_parts(&self) -> Option<[Range<u64>; 2]> {
+        let place = &self.block.place;
+        let (start, end) = Block::estimate_tail_parts(place.spans, place.traces, place.splits);
+        let skipped = u64::from(place.tail_length).saturating_sub(start.saturating_add(end));
+        let first = place.length.checked_sub(place.tail_length.into())?;
+        (skipped >= SKIPPED_TAIL_BYTES_MIN)
+            .then(|| [first..first + start, place.length - end..place.length])
+    }
+
+    /// As [`BlockSource::open_block`], for a caller that will probably not need the resources.
+    pub(super) async fn open_around_resources(&self) -> Result<Arc<Block>, QueryError> {
+        let Some([start, end]) = self.tail_parts() else { return self.open_block().await };
+        let make = async {
+            // One read of both would include the resources.
+            let (start, end) = futures::try_join!(
+                self.read(start, ReadPath::Disk),
+                self.read(end, ReadPath::Disk)
+            )?;
+            let (start, end) = (start.bytes, end.bytes);
+            let bytes = 2 * (start.len() + end.len());
+            match self.compute(move || Ok(Block::open_around_resources(&start, &end))).await? {
+                Ok(block) if self.block.identity().check(block.footer()).is_ok() => {
+                    Ok(BlockCacheEntry { cached: CachedPart::Block(Arc::new(block)), bytes })
+                }
+                // The parts were too short, or the whole tail shows what is wrong.
+                _ => self.retry_if_corrupt(|via| self.read_tail(via)).await,
+            }
+        };
+        match Box::pin(self.get_or_load_part(CachedPartKind::Block, make)).await? {
+            CachedPart::Block(block) => Ok(block),
+            _ => Err(self.wrong_part_error()),
+        }
     }
 
     /// The filter and the split IDs, without the rest of a large tail.

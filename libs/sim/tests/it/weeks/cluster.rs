@@ -1,12 +1,13 @@
 //! A catalog of many days, a bucket with the blocks that queries may read, and empty heads.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use clew_block::{
-    BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, SpanTable, TablePrefix, pack, write_block,
+    BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, IndexedBlock, SkipIndexLayout,
+    SkipIndexWriter, SpanTable, TablePrefix, TagSummary, pack, write_block,
 };
 use clew_catalog::*;
 use clew_metastore::ViewReply;
@@ -175,6 +176,44 @@ impl TestCluster {
         }
         self.catalog.propose(CommitFlush { object }, UnixNanos(at)).unwrap();
         key
+    }
+
+    /// Writes what a compactor would for the blocks that are only in the catalog: a value index of each
+    /// `window`, in which they have no values.
+    pub(crate) fn index_absent_blocks(&self, shard: ShardId, window: u64) {
+        let (kind, tenant) = (SkipIndexKind::Values, TenantId::single());
+        let view = self.catalog.read(|state| state.view(&[]));
+        let mut windows = BTreeMap::<_, Vec<_>>::new();
+        for (object, block) in view.shard_blocks(&tenant, shard) {
+            if object.size == ABSENT_BYTES {
+                let digest = SkipIndexKey::block_digest(object.key, block);
+                let blocks = windows.entry(object.data_at.0 / window).or_default();
+                blocks.push((kind.position(object.key, block), digest));
+            }
+        }
+        let seed = SkipIndexKey::tenant_seed(view.cluster.unwrap(), &tenant);
+        for (random, mut blocks) in windows {
+            blocks.sort_unstable();
+            let (first, last) = (blocks[0].0, blocks[blocks.len() - 1].0);
+            let key = SkipIndexKey {
+                kind,
+                shard,
+                seed,
+                first,
+                last,
+                pages: 1,
+                random,
+                written: last,
+                parts: 1,
+            };
+            let blocks = blocks.iter().map(|(_, digest)| (IndexedBlock::new(*digest), Vec::new()));
+            let writer =
+                SkipIndexWriter::new(SkipIndexLayout::of_values(seed, 1, 1), blocks.collect());
+            let page = writer.unwrap().write_pages(1).unwrap().unwrap();
+            self.store.insert(&key.object(SkipIndexPart::Pages(0)), page.into());
+            let tags = TagSummary::default().encode().unwrap();
+            self.store.insert(&key.object(SkipIndexPart::Tags), tags.into());
+        }
     }
 
     /// Registers the three blocks that a merge makes of 24 flushes, each with a third of the IDs.

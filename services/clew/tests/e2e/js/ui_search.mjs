@@ -59,6 +59,14 @@ await run({
     await page.waitForURL(new RegExp(`trace/${data.trace}`));
   },
 
+  async everywhere(page) {
+    await visit(page, { q: data.requestId, from: 'now-1m', to: 'now' });
+    await button(page, 'Search everything stored').click();
+    await region(page, 'Traces of any time').locator('mark').getByText(data.requestId).waitFor();
+    await button(page, 'Back to the time range').click();
+    await page.getByText('No traces match').waitFor();
+  },
+
   async list(page) {
     await visit(page, { q: 'service=web' });
     await status(page, /^First 50 traces/);

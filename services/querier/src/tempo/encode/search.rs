@@ -35,11 +35,14 @@ impl SearchJson<'_> {
 
     /// Writes what follows the list of traces.
     fn put_rest(&self, out: &mut Vec<u8>) -> serde_json::Result<()> {
-        let SearchResponse { metrics, next_cursor, .. } = self.response;
+        let SearchResponse { metrics, next_cursor, searched_after_unix_nano, .. } = self.response;
         let none = SearchMetrics::default();
         put(out, r#","metrics":"#, &query_stats(metrics.as_ref().unwrap_or(&none)))?;
         if !next_cursor.is_empty() {
             put(out, r#","nextCursor":"#, next_cursor)?;
+        }
+        if *searched_after_unix_nano != 0 {
+            put(out, r#","searchedAfterUnixNano":"#, &searched_after_unix_nano.to_string())?;
         }
         if let Some(message) = self.missing {
             put(out, r#","status":"#, &PARTIAL)?;

@@ -1,0 +1,141 @@
+//! Visits all values of a page that a query can test, field by field and without assembling spans.
+
+use bytes::Bytes;
+use clew_model::otlp::{AnyValueView, KeyValueView, LinkView, SpanView};
+use clew_model::wire::{ProtobufReader, WireError, WireValue};
+use clew_traceql::plan::AttributeScope;
+
+use super::fields::PageFields;
+use super::read_values::FieldValues;
+use super::shapes::{FieldEncoding, ShapeField};
+use super::{BlockRecords, PageEntry, SpanPage};
+use crate::error::BlockError;
+use crate::skip_index::terms::{EVENT_NAME, NAME, STATUS_MESSAGE};
+
+/// Field numbers of a span in OTLP.
+const LINKS: u32 = 13;
+const STATUS: u32 = 15;
+
+/// Receives values, which may repeat.
+pub(crate) trait FieldValueSink {
+    /// The next values belong to this attribute or, without a scope, to this intrinsic.
+    fn begin_field(&mut self, scope: Option<AttributeScope>, name: &str);
+
+    fn add_value(&mut self, value: &AnyValueView<'_>);
+}
+
+/// Values that cannot be parsed are left out, because no query matches them.
+pub(crate) fn visit_page_values(
+    packed: &[u8],
+    columns: &Bytes,
+    entry: &PageEntry,
+    records: &BlockRecords,
+    sink: &mut impl FieldValueSink,
+) -> Result<(), BlockError> {
+    let page = PageFields::read(packed, entry, records, usize::MAX)?;
+    let counts = page.shapes.values_before(page.shapes.len(), &records.shapes);
+    let mut needs_spans = false;
+    for ((field, values), count) in records.shapes.fields().iter().zip(&page.columns).zip(counts) {
+        match values {
+            FieldValues::Bytes(values) if field.encoding == FieldEncoding::Raw => {
+                values.visit_distinct(|raw| needs_spans |= visit_links(raw, sink) != Ok(true));
+            }
+            _ if count > 0 => visit_column(field, values, count, sink),
+            _ => {}
+        }
+    }
+    if needs_spans {
+        for trace in SpanPage::decode(packed, columns, entry, records)?.all_traces(records)? {
+            let spans = trace.spans.iter().flat_map(|span| SpanView::parse(&span.bytes));
+            spans.for_each(|span| visit_span(&span, sink));
+        }
+    }
+    Ok(())
+}
+
+fn visit_column(
+    field: &ShapeField,
+    values: &FieldValues,
+    count: usize,
+    sink: &mut impl FieldValueSink,
+) {
+    let scope = if field.in_event { AttributeScope::Event } else { AttributeScope::Span };
+    match (field.encoding, str::from_utf8(&field.name)) {
+        (FieldEncoding::Name, _) => sink.begin_field(None, NAME),
+        (FieldEncoding::StatusMessage, _) => sink.begin_field(None, STATUS_MESSAGE),
+        (FieldEncoding::EventName, _) => sink.begin_field(None, EVENT_NAME),
+        (encoding, Ok(name)) if encoding.is_attribute() => sink.begin_field(Some(scope), name),
+        _ => return,
+    }
+    match values {
+        FieldValues::Empty => {
+            sink.add_value(&AnyValueView::Bool(field.encoding == FieldEncoding::True));
+        }
+        FieldValues::Bytes(values) => values.visit_distinct(|bytes| {
+            let value = match field.encoding {
+                FieldEncoding::Other => AnyValueView::parse(bytes).ok(),
+                _ => str::from_utf8(bytes).ok().map(AnyValueView::String),
+            };
+            value.iter().for_each(|value| sink.add_value(value));
+        }),
+        FieldValues::Ints(numbers) => {
+            let distinct = numbers.distinct_count();
+            let get =
+                |at| if distinct.is_some() { numbers.distinct_at(at) } else { numbers.get(at) };
+            for number in (0..distinct.unwrap_or(count)).filter_map(get) {
+                sink.add_value(&match field.encoding {
+                    FieldEncoding::Double => {
+                        AnyValueView::Double(f64::from_bits(number.cast_unsigned()))
+                    }
+                    _ => AnyValueView::Int(number),
+                });
+            }
+        }
+    }
+}
+
+/// Visits the links in raw bytes. Returns whether they have no other values, which only the assembled
+/// span could attribute to a field.
+fn visit_links(raw: &[u8], sink: &mut impl FieldValueSink) -> Result<bool, WireError> {
+    let mut reader = ProtobufReader::new(raw);
+    while let Some(field) = reader.next_field()? {
+        match (field.number, field.value) {
+            (LINKS, WireValue::Bytes(link)) => {
+                visit_attributes(AttributeScope::Link, LinkView::parse(link)?.attributes(), sink);
+            }
+            (STATUS, WireValue::Bytes([])) => {}
+            (_, WireValue::Bytes(_)) => return Ok(false),
+            _ => {}
+        }
+    }
+    Ok(true)
+}
+
+fn visit_span(span: &SpanView<'_>, sink: &mut impl FieldValueSink) {
+    visit_intrinsic(NAME, span.name, sink);
+    visit_intrinsic(STATUS_MESSAGE, span.status_message, sink);
+    visit_attributes(AttributeScope::Span, span.attributes(), sink);
+    for event in span.events().map_while(Result::ok) {
+        visit_intrinsic(EVENT_NAME, event.name, sink);
+        visit_attributes(AttributeScope::Event, event.attributes(), sink);
+    }
+    for link in span.links().map_while(Result::ok) {
+        visit_attributes(AttributeScope::Link, link.attributes(), sink);
+    }
+}
+
+fn visit_intrinsic(name: &str, text: &str, sink: &mut impl FieldValueSink) {
+    sink.begin_field(None, name);
+    sink.add_value(&AnyValueView::String(text));
+}
+
+pub(crate) fn visit_attributes<'a>(
+    scope: AttributeScope,
+    pairs: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>,
+    sink: &mut impl FieldValueSink,
+) {
+    for pair in pairs.map_while(Result::ok) {
+        sink.begin_field(Some(scope), pair.key);
+        sink.add_value(&pair.value);
+    }
+}

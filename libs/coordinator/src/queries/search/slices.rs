@@ -1,0 +1,198 @@
+//! Searches a time range slice by slice, newest first, until no older trace can get into the response or
+//! the time has run out.
+
+use clew_model::{TimeRange, UnixNanos};
+use clew_proto::query::v1::SearchResponse;
+use clew_query::{SearchDeadline, SearchPlan, SortOrder, ValueSelector, merge_search};
+use clew_runtime::memory_budget::{self, MemoryReservation};
+
+use super::scan::{PartialSearch, SearchScan};
+use super::{SearchExtent, has_newest};
+use crate::error::{ReadResult, to_service_error};
+use crate::fanout::resumable::ResumableScope;
+use crate::fanout::scope::QueryScope;
+use crate::narrowing::{MatchLocation, NarrowedSources, ThinnedBlocks};
+use crate::partial::missing::MissingSources;
+use crate::request::leaf_bounds;
+use crate::shard_groups::ShardQuery;
+
+/// A search for a value looks it up in this many blocks first, and then in so many times more each time. So
+/// one that is common costs no more than the newest blocks.
+const FIRST_PERIOD_BLOCKS: usize = 256;
+const PERIOD_GROWTH: usize = 4;
+
+/// A part of the range that has yet to be searched.
+#[derive(Debug, Clone, Copy)]
+struct SearchSlice {
+    range: TimeRange,
+    /// Whether value indexes have been asked.
+    is_located: bool,
+}
+
+enum SliceOutcome {
+    Searched(Box<PartialSearch>, SearchExtent),
+    /// The newest first.
+    Divided(Vec<TimeRange>),
+}
+
+pub(super) struct SlicedSearch<'a> {
+    pub(super) scan: SearchScan,
+    pub(super) sources: ResumableScope<'a>,
+    pub(super) selectors: &'a [ValueSelector],
+    /// When it gives up the current slice. The leaves stop earlier.
+    pub(super) deadline: Option<&'a SearchDeadline>,
+}
+
+impl SlicedSearch<'_> {
+    pub(super) async fn run(
+        mut self,
+        missing: &mut MissingSources,
+    ) -> ReadResult<(PartialSearch, SearchExtent, MemoryReservation)> {
+        let slice = |is_located| move |range| SearchSlice { range, is_located };
+        let mut pending = Vec::from_iter(self.periods().into_iter().rev().map(slice(false)));
+        let (mut found, mut extent) = (None::<PartialSearch>, SearchExtent::default());
+        let mut reservation = memory_budget::new_reservation();
+        while let Some(next) = pending.pop() {
+            self.set_range(next.range)?;
+            let step = Box::pin(self.search_slice(next, missing));
+            let step = match self.deadline {
+                Some(deadline) => {
+                    deadline.run(step).await.unwrap_or_else(|| Ok(interrupted(next.range)))
+                }
+                None => step.await,
+            };
+            let outcome = match found {
+                // There is no progress to keep yet.
+                None => Some(step?),
+                Some(_) => self.sources.finish_step(step, missing).await?,
+            };
+            match outcome {
+                None => pending.push(next),
+                Some(SliceOutcome::Divided(ranges)) => {
+                    pending.extend(ranges.into_iter().rev().map(slice(true)));
+                }
+                Some(SliceOutcome::Searched(part, blocks)) => {
+                    extent.add(blocks);
+                    let sum = match found.take() {
+                        Some(newer) => {
+                            self.scan.merge(self.sources.current(), [newer, *part]).await?
+                        }
+                        None => *part,
+                    };
+                    reservation.set(SearchScan::bytes(&sum)).await?;
+                    let response = &mut found.insert(sum).response;
+                    if response.searched_after_unix_nanos != 0 {
+                        // Older slices are left, and newer ones are done.
+                        let (first, last) = (next.range.start.0.max(1), next.range.end.0.max(1));
+                        response.searched_after_unix_nanos =
+                            response.searched_after_unix_nanos.clamp(first, last);
+                        break;
+                    }
+                    if has_newest(response, &self.scan.plan, next.range) {
+                        break;
+                    }
+                }
+            }
+        }
+        Ok((found.unwrap_or_default(), extent, reservation))
+    }
+
+    fn set_range(&mut self, range: TimeRange) -> ReadResult<()> {
+        let SearchScan { request, plan, .. } = &mut self.scan;
+        if range != plan.range() {
+            (request.start_unix_nanos, request.end_unix_nanos) = leaf_bounds(Some(range));
+            *plan = SearchPlan::from_request(request).map_err(to_service_error)?;
+        }
+        Ok(())
+    }
+
+    /// The periods that are narrowed one after the other, the newest first.
+    fn periods(&self) -> Vec<TimeRange> {
+        let QueryScope { context, snapshot, range, .. } = self.sources.current();
+        if self.selectors.is_empty() || self.scan.plan.page().order != SortOrder::NEWEST_FIRST {
+            return vec![range];
+        }
+        let blocks = snapshot.view.blocks_between(&snapshot.tenant, range.start, range.end);
+        growing_periods(range, blocks.map(|(_, block)| block.max_time).collect(), context.horizon())
+    }
+
+    async fn search_slice(
+        &self,
+        SearchSlice { range, is_located }: SearchSlice,
+        missing: &mut MissingSources,
+    ) -> ReadResult<SliceOutcome> {
+        let (scope, scan) = (self.sources.current().with_range(range), &self.scan);
+        let location = match is_located {
+            true => None,
+            false => Some(scope.locate_matches(self.selectors, ThinnedBlocks::Ignored).await?),
+        };
+        let part = match location {
+            None => scope.evaluate(scan, &scan.skipped, missing).await?,
+            Some(MatchLocation::Anywhere) => return Ok(SliceOutcome::Divided(scope.time_slices())),
+            Some(MatchLocation::Period(period)) => {
+                return Ok(SliceOutcome::Divided(scope.with_range(period).time_slices()));
+            }
+            Some(MatchLocation::Sources(sources)) => {
+                let NarrowedSources { snapshot, inspected } = &*sources;
+                let mut part =
+                    scope.narrowed_to(snapshot).evaluate(scan, &scan.skipped, missing).await?;
+                let cost =
+                    SearchResponse { inspected: Some(*inspected), ..SearchResponse::default() };
+                part.response = merge_search([part.response, cost], &scan.plan);
+                part
+            }
+        };
+        let extent = SearchExtent::from_blocks(&scope.snapshot.blocks_in(range, 0, false));
+        Ok(SliceOutcome::Searched(Box::new(part), extent))
+    }
+}
+
+/// The outcome of a slice of which nothing is known.
+fn interrupted(range: TimeRange) -> SliceOutcome {
+    let response =
+        SearchResponse { searched_after_unix_nanos: range.end.0.max(1), ..Default::default() };
+    SliceOutcome::Searched(
+        Box::new(PartialSearch { response, large: Vec::new() }),
+        SearchExtent::default(),
+    )
+}
+
+/// Adjacent periods with more and more of the blocks that have these `ends`. Each looks at a `horizon` on both
+/// sides, so none is shorter than that.
+fn growing_periods(mut range: TimeRange, mut ends: Vec<UnixNanos>, horizon: u64) -> Vec<TimeRange> {
+    ends.sort_unstable_by(|a, b| b.cmp(a));
+    let (mut periods, mut rest, mut count) = (Vec::new(), ends.as_slice(), FIRST_PERIOD_BLOCKS);
+    while let [newest, ..] = *rest
+        && rest.len() > 2 * count
+    {
+        let border =
+            rest[count].min(UnixNanos(newest.min(range.end).0.saturating_sub(horizon.max(1))));
+        if border <= range.start {
+            break;
+        }
+        periods.push(TimeRange { start: UnixNanos(border.0 + 1), ..range });
+        range.end = border;
+        let taken = rest.partition_point(|end| *end > border);
+        (rest, count) = (&rest[taken..], count.max(taken).saturating_mul(PERIOD_GROWTH));
+    }
+    periods.push(range);
+    periods
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn periods_grow_and_cover_the_range() {
+        let starts = |blocks: u64, horizon| {
+            let periods =
+                growing_periods(TimeRange::ALL, (1..=blocks).map(UnixNanos).collect(), horizon);
+            assert!(periods.windows(2).all(|pair| pair[0].start.0 == pair[1].end.0 + 1));
+            Vec::from_iter(periods.iter().map(|period| period.start.0))
+        };
+        assert_eq!(starts(500, 1), [0]);
+        assert_eq!(starts(10_000, 1), [9_745, 8_721, 4_625, 0]);
+        assert_eq!(starts(10_000, 1_000), [9_001, 5_001, 0]);
+    }
+}

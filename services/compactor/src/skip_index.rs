@@ -1,0 +1,177 @@
+//! Writes the trace and value indexes of shards, and deletes those that are no longer needed.
+//!
+//! Shards are divided among the compactors by rendezvous hashing. That needs no lease: every index
+//! is right on its own, a duplicate is deleted, and one that is deleted by mistake is written again.
+
+mod blocks;
+mod plan;
+mod store;
+mod write;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_catalog::{
+    CatalogView, NodeId, NodeState, RoleSet, ShardId, SkipIndexKey, SkipIndexKind, Topology,
+};
+use clew_metastore_client::{MetastoreClient, ViewScope};
+use clew_model::TenantId;
+use clew_ring::hash::hash;
+use clew_runtime::{Deps, StopToken};
+use clew_storage::Bucket;
+
+use self::plan::{IndexPlanner, LiveBlock, StoredIndex};
+use self::store::IndexStore;
+use crate::compactor::CompactionWorker;
+use crate::throttle::CpuThrottle;
+use crate::{CompactorConfig, CompactorError};
+
+/// How often the indexes of a shard are listed although no block has changed.
+const LISTING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Maintains skip indexes.
+pub struct SkipIndexer {
+    catalog: MetastoreClient,
+    store: IndexStore,
+    config: CompactorConfig,
+    shards: BTreeMap<ShardId, IndexedShard>,
+}
+
+/// What is known from earlier rounds.
+#[derive(Default)]
+struct IndexedShard {
+    view: Option<Arc<CatalogView>>,
+    kinds: BTreeMap<SkipIndexKind, KnownIndexes>,
+}
+
+#[derive(Default)]
+struct KnownIndexes {
+    indexes: BTreeMap<SkipIndexKey, StoredIndex>,
+    /// When nothing was left to do, and the sum of the digests of the blocks then.
+    complete: Option<(Duration, u64)>,
+}
+
+impl CompactionWorker {
+    /// Maintains the indexes of this node's shards until `stop`.
+    pub(crate) async fn maintain_indexes(&self, node: &NodeId, stop: StopToken) {
+        let catalog = self.metastore.catalog().clone();
+        let mut indexer = SkipIndexer::new(&self.config, &self.deps, catalog, self.bucket.clone());
+        let rounds = async {
+            let mut has_backlog = false;
+            loop {
+                if !std::mem::take(&mut has_backlog) {
+                    self.deps.clock.sleep(self.config.poll_interval.0).await;
+                }
+                let (shards, level) = {
+                    let topology = self.topology.borrow();
+                    (own_shards(&topology, node), topology.feature_level)
+                };
+                indexer.shards.retain(|shard, _| shards.contains(shard));
+                let mut has_failed = false;
+                for kind in SkipIndexKind::ALL.into_iter().filter(|it| level >= it.feature_level())
+                {
+                    for shard in &shards {
+                        match Box::pin(indexer.index_shard(kind, *shard)).await {
+                            Ok(has_changed) => has_backlog |= has_changed,
+                            Err(error) => {
+                                tracing::warn!(%shard, ?kind, %error, "cannot update indexes now");
+                                has_failed = true;
+                            }
+                        }
+                    }
+                }
+                has_backlog &= !has_failed;
+            }
+        };
+        let _: Option<()> = stop.run_until_stopped(rounds).await;
+    }
+}
+
+fn own_shards(topology: &Topology, node: &NodeId) -> Vec<ShardId> {
+    let is_own = |shard: &ShardId| {
+        let nodes = topology.nodes.iter().filter(|info| info.roles.contains(RoleSet::COMPACTOR));
+        let active = nodes.filter(|info| info.state == NodeState::Active);
+        let owner = active.max_by_key(|info| hash(shard.0.into(), info.node.as_str().as_bytes()));
+        owner.is_some_and(|info| info.node == *node)
+    };
+    topology.shards.keys().copied().filter(is_own).collect()
+}
+
+/// The blocks of a tenant in a shard. A log block is looked up like any other.
+fn live_blocks<'a>(view: &'a CatalogView, tenant: &TenantId, shard: ShardId) -> Vec<LiveBlock<'a>> {
+    let mut live = Vec::new();
+    for (object, block) in view.shard_blocks(tenant, shard) {
+        let own = [Some(block.clone()), block.log_block()].into_iter().flatten();
+        live.extend(own.filter(|it| it.spans > 0).map(|block| LiveBlock { object, block }));
+    }
+    live
+}
+
+impl SkipIndexer {
+    pub fn new(
+        config: &CompactorConfig,
+        deps: &Deps,
+        catalog: MetastoreClient,
+        bucket: Bucket,
+    ) -> SkipIndexer {
+        let throttle = CpuThrottle::new(deps.clock.clone(), config.cpu_share);
+        let store = IndexStore::new(bucket, deps.clone(), throttle);
+        SkipIndexer { catalog, store, config: config.clone(), shards: BTreeMap::new() }
+    }
+
+    /// Makes one round over the indexes of a kind in a shard. Returns whether it changed any.
+    ///
+    /// # Errors
+    /// [`CompactorError`] if the metastore or the bucket fails.
+    pub async fn index_shard(
+        &mut self,
+        kind: SkipIndexKind,
+        shard: ShardId,
+    ) -> Result<bool, CompactorError> {
+        let SkipIndexer { catalog, store, config, shards } = self;
+        let indexed = shards.entry(shard).or_default();
+        let scope = ViewScope { tenant: None, shard: Some(shard) };
+        let view = catalog.current_view(scope, indexed.view.clone()).await?;
+        indexed.view = Some(Arc::clone(&view));
+        let (Some(cluster), known) = (view.cluster, indexed.kinds.entry(kind).or_default()) else {
+            return Ok(false);
+        };
+        let clock = &store.deps.clock;
+        let planner = IndexPlanner { config, kind, now: clock.now_unix(), has_deletion: false };
+        let blocks = || view.tenants().flat_map(|tenant| view.shard_blocks(tenant, shard));
+        let digests = blocks().map(|(object, block)| SkipIndexKey::block_digest(object.key, block));
+        let (now, sum) = (clock.monotonic(), digests.fold(0, u64::wrapping_add));
+        let is_small = known.indexes.is_empty() && !planner.needs_index(blocks().map(|of| of.1));
+        // A deletion is over one grace period after its last block was replaced.
+        let interval = match view.deletions().next() {
+            Some(_) => LISTING_INTERVAL.min(config.grace.0 / 4),
+            None => LISTING_INTERVAL,
+        };
+        let is_current = |(at, known)| known == sum && now < at + interval;
+        if known.complete.is_some_and(|complete| is_small || is_current(complete)) {
+            return Ok(false);
+        }
+        known.complete = None;
+        let incomplete = store.refresh(kind, shard, &mut known.indexes).await?;
+        let mut unused = Vec::from_iter(known.indexes.keys().copied().chain(incomplete));
+        let mut has_changed = false;
+        for tenant in view.tenants() {
+            let seed = SkipIndexKey::tenant_seed(cluster, tenant);
+            let stored = known.indexes.values().filter(|index| index.key().seed == seed);
+            let has_deletion = view.deletions().any(|deletion| deletion.tenant == *tenant);
+            let live = live_blocks(&view, tenant, shard);
+            let plan = IndexPlanner { has_deletion, ..planner }.plan(&live, stored);
+            unused.retain(|key| !plan.used.contains(key));
+            for job in plan.jobs {
+                has_changed |= Box::pin(store.build((kind, shard, seed), job)).await?;
+            }
+        }
+        for key in unused {
+            store.delete(key, "unused").await?;
+            has_changed = true;
+        }
+        known.complete = (!has_changed).then_some((now, sum));
+        Ok(has_changed)
+    }
+}
