@@ -24,7 +24,7 @@ const ZSTD_WINDOW_LOGS: (u32, u32) = (23, 27);
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 pub(crate) const UNKNOWN_FORMAT: &str = "the format is unknown: use OTLP in JSON or protobuf, the \
-    output of Python's console exporter, or a download from Tempo, Grafana, Jaeger or Zipkin";
+    output of the console exporters of Python and Go, or a download from Tempo, Grafana, Jaeger or Zipkin";
 
 /// Begins the colours in a log.
 const ESCAPE: u8 = 0x1b;

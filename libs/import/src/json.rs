@@ -2,6 +2,8 @@
 //! streamed. Any other object is a record, which is recognised by its keys. The documents may be
 //! part of the output of a program, between the other lines of its log.
 
+mod elasticsearch;
+mod go;
 mod jaeger;
 pub(crate) mod otlp;
 pub(crate) mod plain;
@@ -121,6 +123,8 @@ impl JsonReader<'_, '_, '_> {
                 ("scopelogs", b'[') => return self.read_bare_resource(Signal::Logs, record),
                 // Tempo, Jaeger's API v3, and Grafana's query inspector.
                 ("trace" | "result" | "response", b'{')
+                // Elasticsearch's responses, and their documents.
+                | ("hits", b'{' | b'[') | ("source", b'{')
                 // Jaeger, Tempo's search, and Grafana's responses and panel data.
                 | ("data" | "traces" | "frames" | "series", b'[') => self.read_value(depth + 1)?,
                 // Grafana's responses, by the name of the query.
@@ -143,7 +147,7 @@ impl JsonReader<'_, '_, '_> {
             record.is_wrapper = true;
         }
         self.scanner.next_request = None;
-        self.is_log |= python::is_span(&record.members);
+        self.is_log |= python::is_span(&record.members) || go::is_span(&record.members);
         self.collector.position.line = line;
         record.convert(self.collector)
     }

@@ -72,15 +72,28 @@ impl SpanChunk {
         let (spans, process) = (std::mem::take(&mut self.spans), &self.process);
         let json =
             format!(r#"{{"traceID":{trace_id},"spans":[{spans}],"processes":{{{process}}}}}"#);
-        match clew_jaeger::json_to_otlp(json.as_bytes(), collector.limits.record_bytes_max) {
-            Ok(request) => {
-                collector.skip_rejected(&request.rejected);
-                collector.add_request("Jaeger JSON", request.bytes.into())
-            }
-            Err(error) => {
-                collector.skip("malformed_span", span_count, without_position(&error.to_string()));
-                Ok(())
-            }
+        convert_json(Ok(json), span_count, collector)
+    }
+}
+
+/// Converts a trace with this many spans, or skips them.
+pub(super) fn convert_json(
+    json: Result<String, String>,
+    span_count: u64,
+    collector: &mut SpanCollector<'_>,
+) -> Result<(), ReadError> {
+    let bytes_max = collector.limits.record_bytes_max;
+    let to_otlp = |json: String| {
+        clew_jaeger::json_to_otlp(json.as_bytes(), bytes_max).map_err(|error| error.to_string())
+    };
+    match json.and_then(to_otlp) {
+        Ok(request) => {
+            collector.skip_rejected(&request.rejected);
+            collector.add_request("Jaeger JSON", request.bytes.into())
+        }
+        Err(error) => {
+            collector.skip("malformed_span", span_count, without_position(&error));
+            Ok(())
         }
     }
 }

@@ -1,12 +1,12 @@
-//! An object that is recognised by its keys: a span of Zipkin or Python, a trace of Jaeger, or a
-//! data frame.
+//! An object that is recognised by its keys: a span of Zipkin, Python or Go, a span or a trace of Jaeger,
+//! or a data frame.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
 use super::raw::{RawJson, without_position};
-use super::{jaeger, python};
+use super::{elasticsearch, go, jaeger, python};
 use crate::collector::SpanCollector;
 use crate::error::ReadError;
 use crate::grafana;
@@ -56,6 +56,9 @@ impl JsonRecord {
         if python::is_span(&self.members) {
             return collector.add_span(python::FORMAT, python::to_otlp(&self.members));
         }
+        if go::is_span(&self.members) {
+            return collector.add_span(go::FORMAT, go::to_otlp(&self.members));
+        }
         let members = self.members.iter().map(|(key, text)| Ok((&**key, RawJson::new(text)?)));
         let members: BTreeMap<&str, RawJson<'_>> = match members.collect::<Result<_, String>>() {
             Ok(members) => members,
@@ -71,6 +74,9 @@ impl JsonRecord {
         }
         if let Some(spans) = get("spans").filter(|_| has("traceID") || has("processes")) {
             return jaeger::convert_trace(get("traceID"), spans, get("processes"), collector);
+        }
+        if elasticsearch::is_span(&members) {
+            return jaeger::convert_json(elasticsearch::to_jaeger_trace(&members), 1, collector);
         }
         if let Some(fields) = get("schema").and_then(|schema| schema.get("fields")) {
             let columns = get("data").and_then(|data| data.get("values"));

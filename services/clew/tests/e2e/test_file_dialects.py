@@ -4,6 +4,7 @@ import io
 import itertools
 import json
 import math
+import pathlib
 
 import duckdb
 import pytest
@@ -49,6 +50,37 @@ def test_the_console_exporter_of_python_gives_the_same_span_as_otlp(server):
     (span,) = sent.scope_spans[0].spans
     span.flags = span.links[0].flags = 0
     assert (found.resource, list(found.scope_spans[0].spans)) == (sent.resource, [span])
+
+
+@pytest.mark.parametrize("version", ["1.41", "1.48"])
+def test_the_stdout_exporter_of_go(server, version):
+    printed = (pathlib.Path(__file__).parent / f"recorded/go-stdout-{version}.jsonl").read_text()
+    assert upload(server, f"listening on :8080\n{printed}") == ["other_text"]
+    (found,) = server.trace(json.loads(printed.splitlines()[0])["SpanContext"]["TraceID"])[0]
+    (scope,) = found.scope_spans
+    root, child = sorted(scope.spans, key=lambda span: span.name)
+    assert (found.resource.attributes[0].value.string_value, scope.scope.name) == ("cart", "shop/cart")
+    assert (root.kind, root.status.code, root.parent_span_id) == (files.SERVER, 1, b"")
+    assert (child.kind, child.status.code, child.parent_span_id) == (files.CLIENT, files.ERROR, root.span_id)
+    assert child.start_time_unix_nano == child.events[0].time_unix_nano == 1_769_860_800_123_456_789
+    assert child.links[0].span_id == root.span_id
+    price, big = (each.value for each in child.attributes[:2])
+    assert big.int_value == 2**60 + 1 and (price.double_value if version == "1.41" else price.int_value) == 5
+
+
+@pytest.mark.parametrize("form", ["documents", "hits", "response"])
+def test_the_rows_of_jaeger_in_elasticsearch(server, form):
+    trace_id = next(IDS)
+    whole = files.jaeger(trace_id)["data"][0]
+    rows = []
+    for each in whole["spans"]:
+        each["process"] = whole["processes"][each.pop("processID")]
+        each["tag"] = {tag["key"].replace(".", "@"): tag["value"] for tag in each.pop("tags")}
+        rows.append(each if form == "documents" else {"_index": "jaeger-span-2026-01-31", "_id": "a", "_source": each})
+    if form == "response":
+        rows = [{"took": 3, "timed_out": False, "hits": {"total": {"value": 2}, "hits": rows}}]
+    assert upload(server, "\n".join(map(json.dumps, rows))) == []
+    assert stored(server, trace_id) == expected()
 
 
 @pytest.mark.parametrize(("prefix", "warnings"), [

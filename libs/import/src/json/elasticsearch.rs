@@ -1,0 +1,47 @@
+//! A span as Jaeger stores it in Elasticsearch or OpenSearch. It is like a span of Jaeger's API, but has its
+//! own process.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::plain::to_text;
+use super::raw::{RawJson, VALUE_BYTES_MAX};
+
+/// In the names of tags that are stored as fields, this stands for a dot, unless Jaeger is told otherwise.
+const DOT_REPLACEMENT: char = '@';
+
+pub(super) fn is_span(members: &BTreeMap<&str, RawJson<'_>>) -> bool {
+    ["traceID", "spanID", "operationName"].iter().all(|key| members.contains_key(key))
+}
+
+/// A trace with this span, in the JSON of Jaeger's API.
+pub(super) fn to_jaeger_trace(members: &BTreeMap<&str, RawJson<'_>>) -> Result<String, String> {
+    if members.values().map(|value| value.text().len()).sum::<usize>() > VALUE_BYTES_MAX {
+        return Err(format!("a span has more than {VALUE_BYTES_MAX} bytes"));
+    }
+    let members = members.iter().map(|(key, value)| Ok((*key, value.parse()?)));
+    let mut span: Value = members.collect::<Result<_, String>>()?;
+    join_tags(&mut span);
+    if let Some(process) = span.get_mut("process") {
+        join_tags(process);
+    }
+    Ok(json!({ "spans": [span] }).to_string())
+}
+
+/// Moves the members of `tag` to the list `tags`. Binary values, which are hexadecimal here, stay so as text.
+fn join_tags(owner: &mut Value) {
+    let Some(owner) = owner.as_object_mut() else { return };
+    let mut tags = match owner.remove("tags") {
+        Some(Value::Array(tags)) => tags,
+        _ => Vec::new(),
+    };
+    for tag in tags.iter_mut().filter(|tag| to_text(&tag["type"]) == "binary") {
+        tag["type"] = "string".into();
+    }
+    if let Some(Value::Object(fields)) = owner.remove("tag") {
+        let to_tag = |(key, value): (String, Value)| json!({ "key": key.replace(DOT_REPLACEMENT, "."), "value": value });
+        tags.extend(fields.into_iter().map(to_tag));
+    }
+    owner.insert("tags".to_owned(), tags.into());
+}
