@@ -87,7 +87,7 @@ impl SamplingRule {
 
     /// The same rule as it is set by API: without `for`, and without an `after` that is ignored.
     pub(crate) fn without_tenant(&self) -> SamplingRule {
-        let (head, query) = self.text.split_at(self.text.find(" when ").unwrap_or(self.text.len()));
+        let (head, query) = split_query(&self.text);
         let mut words = Vec::from_iter(head.split_whitespace());
         if self.after.is_zero() {
             words.truncate(2);
@@ -95,7 +95,8 @@ impl SamplingRule {
         } else if let Some(at) = words.iter().position(|word| *word == "for") {
             words.drain(at..words.len().min(at + 2));
         }
-        SamplingRule { text: words.join(" ") + query, tenant: None, ..self.clone() }
+        words.extend(query.into_iter().flat_map(|query| ["when", query]));
+        SamplingRule { text: words.join(" "), tenant: None, ..self.clone() }
     }
 
     /// Whether the rule can drop traces.
@@ -110,11 +111,19 @@ impl SamplingRule {
     }
 }
 
+/// The text before the word `when`, and the query after it.
+fn split_query(text: &str) -> (&str, Option<&str>) {
+    let split = text.match_indices("when").find_map(|(at, word)| {
+        let (head, query) = (&text[..at], &text[at + word.len()..]);
+        let is_word = head.ends_with(char::is_whitespace)
+            && query.starts_with(|c: char| c.is_whitespace() || c == '{');
+        is_word.then(|| (head, Some(query.trim())))
+    });
+    split.unwrap_or((text, None))
+}
+
 fn parse_rule(text: &str) -> Result<SamplingRule, String> {
-    let (head, query) = match text.find(" when ") {
-        Some(at) => (&text[..at], Some(text[at + " when ".len()..].trim())),
-        None => (text, None),
-    };
+    let (head, query) = split_query(text);
     let mut words = head.split_whitespace().peekable();
     let (keep_ratio, is_budgeted) = match (words.next(), words.next()) {
         (Some("keep"), Some("some")) => (KeepRatio::ALL, true),

@@ -237,3 +237,15 @@ fn only_some_rules_surely_keep_failed_traces() {
         assert_eq!(rules(texts).keeps_failed_traces(), keeps, "{texts:?}");
     }
 }
+
+#[test]
+fn any_space_may_surround_the_words_of_a_rule() {
+    let plain = SamplingRule::parse("keep 10% after 2h when { status = ok }").unwrap();
+    for space in ["\u{a0}", "\t", "\n  "] {
+        let rule = SamplingRule::parse(&plain.text().replace(' ', space)).unwrap();
+        assert_eq!(
+            (rule.keep_ratio, rule.after, &rule.when),
+            (plain.keep_ratio, plain.after, &plain.when)
+        );
+    }
+}

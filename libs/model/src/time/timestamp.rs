@@ -17,7 +17,7 @@ impl TimestampError {
     pub const ADVICE: &str = "use seconds since 1970 or a time such as 2026-01-31T12:00:00Z";
 }
 
-/// Parses a time in the form of RFC 3339, a date (its midnight in UTC), or a Unix time.
+/// Parses a time in the form of RFC 3339 or ISO 8601, a date (its midnight in UTC), or a Unix time.
 ///
 /// A Unix time is in seconds if it has a fraction or at most ten digits. As for any time since
 /// 2001, 13 digits are milliseconds and 16 are microseconds. Other numbers are nanoseconds, as in
@@ -46,12 +46,19 @@ fn parse_unix_time(text: &str) -> Option<u128> {
 fn parse_rfc3339(text: &str) -> Option<u128> {
     // The `+` of an offset becomes a space in a URL whose author did not escape it.
     let with_plus = text.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"));
+    // ISO 8601 also has the offsets `+0100` and `+01`, and a comma before the fraction.
+    let parse = |text: String| {
+        let text = text.replacen(',', ".", 1);
+        let iso = |format| DateTime::parse_from_str(&text, format).ok();
+        let formats = ["%Y-%m-%dT%H:%M:%S%.f%#z", "%Y-%m-%d %H:%M:%S%.f%#z"];
+        DateTime::parse_from_rfc3339(&text).ok().or_else(|| formats.into_iter().find_map(iso))
+    };
     let time = [Some(text.to_owned()), with_plus]
         .into_iter()
         .flatten()
         // A time without an offset is in UTC.
         .chain([format!("{text}Z"), format!("{text}T00:00:00Z")])
-        .find_map(|text| DateTime::parse_from_rfc3339(&text).ok())?;
+        .find_map(parse)?;
     let seconds = u128::try_from(time.timestamp()).ok()?;
     Some(seconds * 1_000_000_000 + u128::from(time.timestamp_subsec_nanos()))
 }
@@ -94,6 +101,11 @@ mod tests {
             "2024-03-01T01:00:00+01:00",
             "2024-03-01T01:00:00 01:00",
             "2024-02-29T19:00:00-05:00",
+            "2024-03-01T01:00:00+0100",
+            "2024-03-01T01:00:00 0100",
+            "2024-03-01 01:00:00 +0100",
+            "2024-03-01 01:00:00+01",
+            "2024-02-29T18:30:00,000-0530",
             "2024-03-01 00:00:00",
             " 2024-03-01 ",
         ] {
