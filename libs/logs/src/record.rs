@@ -2,7 +2,8 @@
 
 use clew_model::TraceId;
 use clew_model::logs::{
-    DEFAULT_EVENT_NAME, ERROR_SEVERITY, LEVEL, LOGGER, MESSAGE, SEVERITY_NUMBER, Severity,
+    DEFAULT_EVENT_NAME, ERROR_SEVERITY, EVENT_NAME_ATTRIBUTES, LEVEL, LOGGER, MESSAGE,
+    SEVERITY_NUMBER, Severity,
 };
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::{last_field, messages, parse_short_key_value};
@@ -30,6 +31,8 @@ pub struct LogRecordView<'a> {
     pub(crate) uid: &'a [u8],
     severity_text: &'a [u8],
     event_name: &'a [u8],
+    /// The strings in the [`EVENT_NAME_ATTRIBUTES`].
+    name_attributes: [&'a [u8]; EVENT_NAME_ATTRIBUTES.len()],
     /// An encoded `AnyValue`.
     body: &'a [u8],
     dropped_attributes: u64,
@@ -54,7 +57,13 @@ impl<'a> LogRecordView<'a> {
                 5 => record.body = field.bytes()?,
                 RECORD_ATTRIBUTES => match split_attribute(field.bytes()?) {
                     (b"log.record.uid", value) => record.uid = last_field(value, 1),
-                    (key, _) => record.has_exception |= key.starts_with(b"exception."),
+                    (key, value) => {
+                        record.has_exception |= key.starts_with(b"exception.");
+                        let mut names = EVENT_NAME_ATTRIBUTES.iter();
+                        if let Some(at) = names.position(|name| name.as_bytes() == key) {
+                            record.name_attributes[at] = last_field(value, 1);
+                        }
+                    }
                 },
                 7 => record.dropped_attributes = field.varint()?,
                 9 => record.trace_id = field.bytes()?,
@@ -90,7 +99,10 @@ impl<'a> LogRecordView<'a> {
         put_fixed64_field(out, 1, time);
         let name = match self.event_name {
             b"" if self.has_exception => b"exception",
-            b"" => DEFAULT_EVENT_NAME.as_bytes(),
+            b"" => {
+                let mut names = self.name_attributes.into_iter();
+                names.find(|name| !name.is_empty()).unwrap_or(DEFAULT_EVENT_NAME.as_bytes())
+            }
             name => name,
         };
         put_bytes_field(out, 2, name);

@@ -264,3 +264,9 @@ def test_tempo_and_jaeger_report_the_cap(clew: Callable[..., Clew]) -> None:
     assert [len(each["logs"]) for each in jaeger["spans"]] == [1, 1]
     tempo = [server.get(f"/api/v2/traces/{trace}{path}").json()["message"] for path in ("", "/outline")]
     assert all("1 log record was dropped" in notice for notice in [jaeger["warnings"][0], *tempo])
+
+
+@pytest.mark.parametrize("key", ["event.name", "otel.event.name"])
+def test_an_attribute_names_a_record(server: Clew, key: str) -> None:
+    send(server, span(1), record(1, 1, 5, "INFO", "hello", attributes=pairs({key: "gen_ai.choice"})))
+    assert len(matches(server, '{ event:name = "gen_ai.choice" }')) == 1
