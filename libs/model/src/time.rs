@@ -102,12 +102,27 @@ pub struct TimeInterval {
 }
 
 impl TimeInterval {
-    /// Normalises the times of a span. A missing start becomes the end, and an end before the start
-    /// becomes the start.
-    pub const fn from_span_times(start: u64, end: u64) -> TimeInterval {
+    /// A missing start becomes the end, and an end before the start becomes the start.
+    pub const fn new(start: u64, end: u64) -> TimeInterval {
         match start {
             0 => TimeInterval { start: end, end },
             _ => TimeInterval { start, end: if end < start { start } else { end } },
+        }
+    }
+
+    /// The same for the times of a span, of which an impossible one counts as missing: a time that is
+    /// negative as a signed number, like Go's zero time, or one that makes the span last for decades.
+    #[inline]
+    pub const fn from_span_times(start: u64, end: u64) -> TimeInterval {
+        const DURATION_MAX: u64 = 10 * 365 * 24 * HOUR_NANOS;
+        const YEAR_2000: u64 = 946_684_800 * SECOND_NANOS;
+        let start = if start.cast_signed() < 0 { 0 } else { start };
+        let end = if end.cast_signed() < 0 { 0 } else { end };
+        match end.saturating_sub(start) {
+            ..=DURATION_MAX => TimeInterval::new(start, end),
+            // Such as seconds that were sent as nanoseconds.
+            _ if start < YEAR_2000 => TimeInterval::new(0, end),
+            _ => TimeInterval::new(start, 0),
         }
     }
 
@@ -143,6 +158,17 @@ impl TimeInterval {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_impossible_time_counts_as_missing() {
+        let (now, go_zero) = (1_800_000_000 * SECOND_NANOS, 11_651_379_494_838_206_464);
+        for (start, end) in [(now, go_zero), (go_zero, now), (now, 3 * now), (1_800_000_000, now)] {
+            assert_eq!(TimeInterval::from_span_times(start, end), TimeInterval::new(now, now));
+        }
+        assert!(!TimeInterval::from_span_times(go_zero, go_zero).is_known());
+        let year = 365 * 24 * HOUR_NANOS;
+        assert_eq!(TimeInterval::from_span_times(now, now + year).nanos(), year);
+    }
 
     #[test]
     fn unknown_times_are_ignored() {

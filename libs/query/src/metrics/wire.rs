@@ -92,8 +92,7 @@ impl PartialMetrics {
         }
         measured.split = decode_ids(&split_candidates)?;
         measured.counted_spans = CountedSpanIds::decode(split_spans)?;
-        measured.thinned =
-            TimeInterval::from_span_times(thinned_start_unix_nanos, thinned_end_unix_nanos);
+        measured.thinned = TimeInterval::new(thinned_start_unix_nanos, thinned_end_unix_nanos);
         measured.inspected = inspected.unwrap_or_default();
         let steps = u64::from(plan.grid().count());
         let has_values =

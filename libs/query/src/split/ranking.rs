@@ -85,8 +85,7 @@ impl SplitExtents {
         let mut extents = SplitExtents::default();
         for message in messages {
             let Some(id) = TraceId::from_wire(&message.trace_id) else { continue };
-            let period =
-                TimeInterval::from_span_times(message.start_unix_nanos, message.end_unix_nanos);
+            let period = TimeInterval::new(message.start_unix_nanos, message.end_unix_nanos);
             let SplitTraceExtent { spans_min, spans_max, span_key_min, .. } = message;
             let largest_end = message.largest_end_unix_nanos;
             extents

@@ -72,7 +72,7 @@ impl<'a> MessagingSpans<'a> {
     /// The span that a consumer refers to, if this trace has it.
     pub fn producer(&self, id: SpanId) -> Option<MessageProducer> {
         let (span, service) = self.spans.get(&id)?;
-        Some(MessageProducer { service: Arc::clone(&service.name), sent_at: span.end_unix_nanos })
+        Some(MessageProducer { service: Arc::clone(&service.name), sent_at: span.period().end })
     }
 
     /// One message for each consumer's span that refers to a producer.

@@ -117,8 +117,8 @@ impl RollupBuilder {
                 name: self.operation(view.name),
                 kind: u8::try_from(view.kind).unwrap_or(0),
                 status: u8::try_from(view.status_code).unwrap_or(0),
-                start: view.start_unix_nanos,
-                nanos: view.end_unix_nanos.saturating_sub(view.start_unix_nanos),
+                start: view.period().start,
+                nanos: view.duration_nanos(),
                 bytes: 0,
                 parent: match parent.and_then(|at| u32::try_from(at).ok()) {
                     Some(at) => RollupParent::Span(at),
