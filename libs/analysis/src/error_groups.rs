@@ -2,6 +2,7 @@
 //! from a few of their traces. `docs/design/errors.md` explains the design.
 
 mod activity;
+mod common_text;
 mod counts;
 mod examples;
 mod filters;
@@ -215,6 +216,7 @@ pub async fn group_errors(
             || scan.sampled.iter().any(|stratum| stratum.contains(&group.site.service.name));
     }
     Box::pin(scan.confirm_new_groups(&mut groups, &timeline, &baseline, &history)).await?;
+    Box::pin(scan.join_by_text(&mut groups, &timeline)).await?;
     rank(&mut groups);
     let mut hidden = request.cut(&mut groups);
     Box::pin(scan.read_examples(&mut groups)).await?;

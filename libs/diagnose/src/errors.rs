@@ -4,6 +4,7 @@
 //! variants of one message. An [`ErrorTimeline`] gives each group its [`ErrorTrend`].
 //! `docs/design/errors.md` explains the design.
 
+mod common_text;
 mod counts;
 mod group;
 mod grouper;
@@ -12,8 +13,9 @@ mod tests;
 mod trend;
 mod variants;
 
+pub use self::common_text::{CommonTemplate, find_common_templates};
 pub use self::counts::SortedCounts;
 pub use self::group::{EntryPoint, ErrorGroup, ErrorSite, GroupStats};
 pub use self::grouper::{ErrorGrouper, ErrorPeriod, FailureCount};
 pub use self::trend::{ErrorTimeline, ErrorTrend};
-pub use self::variants::MessageVariation;
+pub use self::variants::{MessageVariation, WORD_VARIANTS_MIN};

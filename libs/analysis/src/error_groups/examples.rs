@@ -53,7 +53,7 @@ impl ErrorScan<'_> {
 
     /// Reads all examples of the first `thorough` groups, and one of the others. Returns whether
     /// all were there.
-    async fn verify_examples(
+    pub(super) async fn verify_examples(
         &self,
         groups: &mut [ReportedGroup],
         thorough: usize,

@@ -76,6 +76,8 @@ pub struct ErrorGroup {
     pub variation: MessageVariation,
     /// The fingerprints that its site had before the window.
     pub earlier_fingerprints: Arc<[ErrorFingerprint]>,
+    /// The baseline's failures with the same site, type and frames, but with messages that the window lacks.
+    pub vanished_baseline_count: f64,
     /// Whether there are too many groups around it to tell them apart, so that a rare one means
     /// nothing.
     pub is_crowded: bool,

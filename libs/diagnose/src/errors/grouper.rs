@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use clew_model::semconv::ErrorFingerprint;
 use clew_rollup::{
     FailureExemplar, FailureSeries, MINUTE_NANOS, Minute, OVERFLOW_NAME, ServiceIdentity,
 };
@@ -173,6 +174,15 @@ impl ErrorGrouper {
             let mut present = join_variants(errors);
             let absent = Vec::from_iter(present.extract_if(.., |of| of.stats.minutes.is_empty()));
             vanished += absent.iter().filter(|group| is_rare(group)).count();
+            let class_of = |group: &ErrorGroup| group.key.map(ErrorFingerprint::without_message);
+            let mut vanished_counts = BTreeMap::<_, f64>::new();
+            for group in &absent {
+                *vanished_counts.entry(class_of(group)).or_default() += group.stats.baseline_count;
+            }
+            for group in &mut present {
+                group.vanished_baseline_count =
+                    vanished_counts.get(&class_of(group)).copied().unwrap_or(0.0);
+            }
             let overflow = self.overflow.get(&site.service).or(nameless);
             let is_crowded = overflow.is_some() || present.len() + absent.len() > SITE_GROUPS_MAX;
             let earlier = present.iter().chain(&absent);

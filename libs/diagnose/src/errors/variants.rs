@@ -7,8 +7,8 @@ use clew_model::semconv::ErrorFingerprint;
 
 use super::group::{ErrorGroup, GroupStats};
 
-/// If this many templates differ only in one word, that word is a value.
-const WORD_VARIANTS_MIN: usize = 10;
+/// If this many templates differ only in one word or part, that is a value.
+pub const WORD_VARIANTS_MIN: usize = 10;
 
 /// If the same frames have this many different messages, the whole message is a value.
 const MESSAGE_VARIANTS_MIN: usize = 10;
@@ -20,25 +20,28 @@ const ID_OBSERVED_MAX: u64 = 3;
 pub(super) type SiteErrors = BTreeMap<ErrorFingerprint, Box<GroupStats>>;
 
 /// What differs between the message templates of a group.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum MessageVariation {
     #[default]
     Nothing,
     /// The word at this position.
     Word(u32),
+    /// The part for which this template has a `*`.
+    Part(String),
     Everything,
 }
 
 impl MessageVariation {
     /// Turns the message template of one failure into the template of its group.
-    pub fn generalize(self, template: &str) -> String {
+    pub fn generalize(&self, template: &str) -> String {
         match self {
             MessageVariation::Nothing => template.to_owned(),
             MessageVariation::Word(position) => {
                 let words = (0..).zip(template.split_ascii_whitespace());
-                Vec::from_iter(words.map(|(at, word)| if at == position { "*" } else { word }))
+                Vec::from_iter(words.map(|(at, word)| if at == *position { "*" } else { word }))
                     .join(" ")
             }
+            MessageVariation::Part(common) => common.clone(),
             MessageVariation::Everything => "*".to_owned(),
         }
     }

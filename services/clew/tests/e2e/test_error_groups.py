@@ -72,6 +72,16 @@ def test_the_message_that_only_failing_requests_log_names_their_group(server: Cl
     requests.assert_queries_find_their_spans()
 
 
+def test_full_names_in_a_message_make_one_group(server: Clew) -> None:
+    requests = Requests(server)
+    names = [f"{first} {middle}{first[0]}{last}" for first in ("Ann", "Bo", "Émile", "Wei", "Olu")
+             for middle, last in (("", "ee"), ("", "ones"), ("van der ", "erg"), ("", "ay"))]
+    requests.send([requests.thrown(f"the account of {name} is locked") for name in names]
+                  + [requests.thrown("the account service is down") for _ in range(3)])
+    assert requests.counts(limit=5) == [("the account of * is locked", 20), ("the account service is down", 3)]
+    requests.assert_queries_find_their_spans()
+
+
 @pytest.mark.parametrize("checkpoints", [False, True])
 def test_a_logged_exception_names_its_group_wherever_it_is_stored(clew: Start, checkpoints: bool) -> None:
     server = clew("metastore.shards=1", "compactor.fan_in=4", "compactor.poll_interval=200ms",

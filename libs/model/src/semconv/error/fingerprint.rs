@@ -99,6 +99,12 @@ impl ErrorFingerprint {
         ErrorFingerprint { sum: 0, weighted_sum: 0, words: 0, ..self }
     }
 
+    /// Names the errors of this class whose messages have a common template. It is never stored.
+    #[must_use]
+    pub fn with_template(self, template: &str) -> ErrorFingerprint {
+        ErrorFingerprint { class: hash(self.class, template.as_bytes()), ..self.without_message() }
+    }
+
     /// Reads what [`fmt::Display`] writes.
     pub fn parse(text: &str) -> Option<ErrorFingerprint> {
         let number =
