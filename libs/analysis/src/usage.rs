@@ -38,6 +38,9 @@ const QUICK_MINUTES_MIN: usize = 30;
 /// A quick sample comes from at most this many blocks.
 const QUICK_BLOCKS_MAX: usize = 3;
 
+/// A period is only compared with if the data began before one in this many parts of it had passed.
+const OPENING_DIVISOR: u32 = 10;
+
 type Result<T> = std::result::Result<T, ServiceError>;
 
 #[derive(Debug, Clone)]
@@ -159,7 +162,7 @@ impl<'a> UsageScan<'a> {
         Ok(totals)
     }
 
-    /// `None` if rollups only have whole hours of the range before.
+    /// `None` if rollups only have whole hours of the range before, or if the data began within it.
     async fn read_previous(&mut self, minutes: &Range<Minute>) -> Result<Option<UsageTotals>> {
         let Some(start) = minutes.start.checked_sub(minutes.end - minutes.start) else {
             return Ok(None);
@@ -169,8 +172,19 @@ impl<'a> UsageScan<'a> {
             return Ok(None);
         }
         let UsageRequest { service, scope, .. } = self.request;
-        let empty = UsageTotals::new(before, RollupSelection::WHOLE_RANGE);
-        self.read_totals(empty, service.as_deref(), scope).await.map(Some)
+        let empty = |minutes| UsageTotals::new(minutes, RollupSelection::WHOLE_RANGE);
+        let length = before.end - before.start;
+        let opening = start..start + length.div_ceil(OPENING_DIVISOR);
+        let own = self.read_totals(empty(opening.clone()), service.as_deref(), scope).await?;
+        if own.spans() == 0.0 {
+            // The service may be new, or quiet.
+            let earlier = start.saturating_sub(length)..opening.end;
+            let earlier = self.reader.stored_range(&earlier).await?.minutes;
+            if self.read_totals(empty(earlier), None, &ServiceScope::ALL).await?.spans() == 0.0 {
+                return Ok(None);
+            }
+        }
+        self.read_totals(empty(before), service.as_deref(), scope).await.map(Some)
     }
 
     async fn count_requests(&mut self, minutes: &Range<Minute>) -> Result<Option<RequestUsage>> {

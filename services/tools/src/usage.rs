@@ -60,7 +60,7 @@ fn format_report(found: &UsageResponse, args: &UsageArgs) -> String {
     }
     lines.extend(found.suggestion.clone());
     if !found.services.is_empty() {
-        lines.push("BYTES are uncompressed OTLP, and ~ marks estimates. CHANGE compares with the range before.".to_owned());
+        lines.push("BYTES are uncompressed OTLP, and ~ marks estimates. CHANGE compares with the previous period.".to_owned());
         lines.extend(format_tables(found));
         lines.extend(format_findings(found, args));
         let scope = args.scope.to_query();

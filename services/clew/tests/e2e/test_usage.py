@@ -86,13 +86,20 @@ def test_stored_bytes_are_those_of_the_bucket_and_grow_until_the_retention(clew:
 def test_a_retry_counts_once_and_the_range_before_is_compared(server: Clew) -> None:
     ledger = UsageLedger(server)
     before = UsageLedger(server, seed=2, end=ledger.end - 600)
-    before.add("shop", before.span())
+    late = before.span()
+    late.start_time_unix_nano = late.end_time_unix_nano = (before.end - 30) * 10**9
+    before.add("shop", late)
     before.send()
     for sender in (ledger, UsageLedger(server, end=ledger.end)):
         sender.add("shop", sender.span(), sender.span(), host__name="x" * 500)
         sender.send()
     (row,) = ledger.usage()["services"]
     assert (row["spans"], row["bytes"]) == (2, ledger.services["shop"]["bytes"])
+    assert "previous_bytes" not in row, "the data began within the period before"
+    earlier = UsageLedger(server, seed=3, end=before.end - 600)
+    earlier.add("cart", earlier.span())
+    earlier.send()
+    (row,) = ledger.usage()["services"]
     assert row["previous_bytes"] == before.services["shop"]["bytes"]
 
 
