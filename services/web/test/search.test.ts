@@ -2,7 +2,16 @@ import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { differencesOf } from '../src/search/difference.ts';
-import { boxBetween, cornersOf, durationsOf, gridOf, readBox, stepOf, written } from '../src/search/heat.ts';
+import {
+  boxBetween,
+  cornersOf,
+  durationsOf,
+  gridOf,
+  readBox,
+  stepOf,
+  ticksOf,
+  written,
+} from '../src/search/heat.ts';
 import { excerptsOf } from '../src/search/highlight.ts';
 import { slowThreshold } from '../src/search/operations.ts';
 import { drawnQuery, groupSeries } from '../src/search/series.ts';
@@ -130,4 +139,10 @@ test('of many series, only those that can be drawn are fetched step by step', ()
   assert.equal(names('({ .a } | rate() by (name)) / ({} | rate() by (name))', null).length, 20);
   assert.deepEqual(names('{} | rate() by (name) | topk(200)', null), []);
   assert.deepEqual(names('({} | rate() by (name)) / ({} | rate())', null), []);
+});
+
+test('the axis of the heatmap has round values', () => {
+  const heat = gridOf([bucket(0.008388608, [[60, 3]]), bucket(137.438953472, [[600, 5]])], RANGE, 60);
+  assert.deepEqual(ticksOf(heat, 2, true), [0.01, 0.1, 1, 10, 60]);
+  assert.deepEqual(ticksOf(heat, 1.5, false), [0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100]);
 });

@@ -34,7 +34,7 @@ export function Evidence({ cause, within }: { cause: CauseReport; within: Query 
           <ServiceName name={callee} scope={environmentOf(cause)} />
         </Fact>
       )}
-      <Fact label="Change there">{formatOwnChange(cause)}</Fact>
+      <Fact label="Baseline → now">{formatOwnChange(cause)}</Fact>
       {cause.since && (
         <Fact label={cause.ended ? 'Began' : 'Since'}>
           <Since time={cause.since} />

@@ -123,6 +123,25 @@ export function cornersOf(heat: Heat, frame: Frame, box: Box): [number, number, 
   return [x(box.from), y(box.high), x(box.to), y(box.low)];
 }
 
+/** The longer units of time are no powers of ten. */
+const LONG_TICKS = [10, 30, 60, 300, 600, 1800, 3600, 10800, 21600, 86400];
+
+/** Round values for the vertical axis, at least `rowsMin` rows apart. */
+export function ticksOf({ bounds }: Heat, rowsMin: number, isSeconds: boolean): number[] {
+  const [low, high] = [(bounds[0] ?? 1) / 2, bounds.at(-1) ?? 1];
+  const factors = rowsMin <= 1 ? [1, 2, 5] : rowsMin <= Math.log2(3) ? [1, 3] : [1];
+  const round: number[] = [];
+  for (let power = Math.floor(Math.log10(low)); 10 ** power <= high; power++) {
+    round.push(...factors.map(factor => Number(`${factor}e${power}`)));
+  }
+  const wanted = isSeconds ? [...round.filter(value => value < 10), ...LONG_TICKS] : round;
+  const ticks: number[] = [];
+  for (const value of wanted.filter(value => value > low && value <= high)) {
+    if (Math.log2(value / (ticks.at(-1) ?? 0)) >= rowsMin) ticks.push(value);
+  }
+  return ticks.length > 0 ? ticks : [high];
+}
+
 const clamp = (share: number) => Math.min(1, Math.max(0, share));
 
 /** The conditions for the durations in a box. The upper bound of a row belongs to it. */

@@ -6,8 +6,8 @@ import { type Exemplar, Overlay } from '../chart/overlay.tsx';
 import { useWidth } from '../chart/width.ts';
 import { dark, zone } from '../settings.ts';
 import { partsOf } from '../time.ts';
-import { type Box, boxBetween, cornersOf, type Frame, type Heat, stepOf } from './heat.ts';
-import { countOf } from './metrics.ts';
+import { type Box, boxBetween, cornersOf, type Frame, type Heat, stepOf, ticksOf } from './heat.ts';
+import { countOf, FORMATS } from './metrics.ts';
 
 export const HEATMAP_HEIGHT = 150;
 const LEFT = 56;
@@ -134,15 +134,13 @@ function draw(canvas: HTMLCanvasElement, heat: Heat, frame: Frame, show: Props['
   pen.font = '11px system-ui, sans-serif';
   pen.textBaseline = 'middle';
   pen.textAlign = 'right';
-  const every = Math.ceil(22 / row);
-  heat.bounds.forEach((bound, at) => {
-    if (at % every !== 0) return;
-    const y = frame.height - frame.bottom - (at + 1) * row;
+  for (const tick of ticksOf(heat, 22 / row, show === FORMATS.seconds)) {
+    const [, y] = cornersOf(heat, frame, { from: 0, to: 0, low: tick, high: tick });
     pen.fillStyle = line;
     pen.fillRect(frame.left, y, frame.width - frame.left, 0.5);
     pen.fillStyle = faint;
-    pen.fillText(show(bound), frame.left - 6, Math.max(6, y));
-  });
+    pen.fillText(show(tick), frame.left - 6, Math.max(6, y));
+  }
   pen.textAlign = 'center';
   const utc = zone.value === 'utc';
   const shown = { from: (heat.times[0] ?? 0) - heat.step * 1e3, to: heat.times.at(-1) ?? 0 };

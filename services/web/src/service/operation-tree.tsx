@@ -83,7 +83,7 @@ function Controls({ subject: { operations = [] }, operation }: { subject: Subjec
       )}
       <div class="segmented">
         {toggle('slowest', 'Slowest 5%')}
-        {toggle('before', 'Beside the time before')}
+        {toggle('before', 'Compare to previous period')}
       </div>
     </>
   );

@@ -26,6 +26,7 @@ import { BreakdownCard } from './breakdown.tsx';
 import { ErrorGroupsCard } from './error-groups.tsx';
 import { Examples } from './examples.tsx';
 import { type ComparedHistories, loadHistories } from './history.ts';
+import { ServiceIncidents } from './incidents.tsx';
 import { LagCard, LagNotice } from './lag.tsx';
 import { Neighbours } from './neighbours.tsx';
 import { OperationTreeCard } from './operation-tree.tsx';
@@ -172,6 +173,7 @@ function Sections({ subject }: { subject: Subject }) {
   }[kind];
   return (
     <>
+      <ServiceIncidents subject={subject} />
       <ChartOptions />
       {earlier.error && <Failure error={earlier.error} />}
       <Lacking of={earlier.value} />

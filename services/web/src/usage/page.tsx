@@ -109,7 +109,7 @@ function Overview({ found }: { found: UsageResponse }) {
   return (
     <Card class="usage-overview">
       <div class="stats">
-        <Stat label="Received" value={sizeOf(found)} hint={trend && `${trend} on the range before`} />
+        <Stat label="Received" value={sizeOf(found)} hint={trend && `${trend} vs. previous period`} />
         <Stat label="Spans" value={count(found.spans)} />
         <Stat
           label="Log records"

@@ -47,6 +47,7 @@ await run({
 
     await here(page, '#/service/orders?from=now-2h');
     await page.getByRole('link', { name: 'checkout-team' }).waitFor();
+    await card('Incidents').getByText(/^50% of POST/).waitFor();
     await page.getByRole('button', { name: 'Mute', exact: true }).click();
     await page.getByRole('button', { name: 'Mute this service', exact: true }).click();
     await page.getByText(/Muted until .*service orders/).waitFor();
