@@ -1,6 +1,10 @@
 # The second tier of tail sampling. It waits for a trace to finish, then keeps it if it has errors or is
 # slow, and keeps a tenth of the others. If the process dies, waiting traces are lost. The decision also
 # applies to spans that arrive late, as long as it is remembered (decision_cache). CLEW_OTLP_ENDPOINT is host:4317 of Clew.
+#
+# Start the collector (0.154 or later) with this flag. Otherwise Clew cannot know what was dropped, and error
+# rates, percentiles and SLOs are far too high:
+#   --feature-gates=processor.tailsamplingprocessor.usetracestate
 extensions:
   health_check: {endpoint: "0.0.0.0:13133"}
   # Mount a volume here that the user of the collector (10001 in its images) can write to.

@@ -269,6 +269,23 @@ def test_a_sampler_that_is_away_or_full_loses_nothing(deployment: Deployment) ->
     deployment.wait_for("about a tenth", lambda: 15 <= len(deployment.clew.found_ids(query, limit=300)) <= 45)
 
 
+def test_tail_sampling_keeps_the_error_rate(deployment: Deployment) -> None:
+    fast = {"processors": {"tail_sampling": {"decision_wait": "1s"}}}
+    ledger, clew = deployment.start(Clew(), ["tail-sampling"], fast), deployment.clew
+    new_id = ledger.random.randbytes
+    ledger.stub.Export(request([span(new_id(16), new_id(8)) for _ in range(5_000)]))
+    assert ledger.send(deployment.failed_traces(50))
+    deployment.verify()
+
+    def count(query: str) -> float:
+        series = clew.get("/api/metrics/query", q=f"{query} | count_over_time()", since="10m").json()["series"]
+        return sum(each.get("value", 0) for each in series)
+
+    assert count("{ status = error }") == 50
+    deployment.wait_for("the weighted count", lambda: 4_300 <= count("{ status != error }") <= 5_700)
+    assert len(clew.found_ids("{ status != error }", limit=5_000)) < 600
+
+
 def test_span_metrics_have_the_names_that_grafana_asks_for(deployment: Deployment) -> None:
     ledger = deployment.start(Clew(), ["gateway"], {"connectors": {"spanmetrics": {"metrics_flush_interval": "1s"}}})
     assert ledger.send(deployment.failed_traces(3))

@@ -17,6 +17,9 @@ CACHE = pathlib.Path(os.environ.get("CACHE") or pathlib.Path.home() / ".cache" /
 # `make collector` builds the default.
 OTELCOL = pathlib.Path(os.environ.get("OTELCOL") or CACHE / "collector" / "otelcol")
 
+# Without it, the sampler does not record how many traces each kept one stands for.
+TAIL_SAMPLING_FLAG = "--feature-gates=processor.tailsamplingprocessor.usetracestate"
+
 
 class Collector:
     """One process, restartable on the same queue. It merges `overlays` into `config` itself."""
@@ -26,7 +29,7 @@ class Collector:
             f"127.0.0.1:{port}" for port in free_ports(4))
         self.log = directory / "log"
         self.env = clean_env({"QUEUE_DIRECTORY": str(directory), **env})
-        self.command = [str(OTELCOL)]
+        self.command = [str(OTELCOL), *([TAIL_SAMPLING_FLAG] if "tail_sampling" in config["processors"] else [])]
         for number, part in enumerate([self._on_loopback(config), *overlays]):
             path = directory / f"config-{number}.json"
             path.write_text(json.dumps(part))
