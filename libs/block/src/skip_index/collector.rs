@@ -60,6 +60,8 @@ struct TermSink {
 #[derive(Debug)]
 struct CollectedField {
     field: TagField,
+    /// For its recent values. With seeds that differ in few bits, similar values would have the same hash.
+    seed: u64,
     hasher: FieldHasher,
     /// The type code and bytes of each term. `None` if there are too many, or one is long.
     values: Option<HashSet<Box<[u8]>>>,
@@ -147,7 +149,7 @@ impl TermSink {
     /// Adds a scalar, or an element of an array.
     #[inline]
     fn add_scalar(&mut self, code: u8, bytes: &[u8]) {
-        let seed = (self.current as u64) << 8 | u64::from(code);
+        let seed = self.fields[self.current].seed.wrapping_mul(2 * u64::from(code) + 1);
         if code == code::PRESENT || !is_new(&mut self.recent, hash64(seed, bytes)) {
             return;
         }
@@ -171,10 +173,11 @@ impl TermSink {
 
 impl FieldValueSink for TermSink {
     fn begin_field(&mut self, scope: Option<AttributeScope>, name: &str) {
-        let hash = hash64(scope.map_or(0, |scope| scope as u64 + 1), name.as_bytes());
+        let hash = hash64(hash64(0, name.as_bytes()), &[scope.map_or(0, |scope| scope as u8 + 1)]);
         self.current = *self.positions.entry(hash).or_insert_with(|| {
             self.fields.push(CollectedField {
                 field: (scope, name.into()),
+                seed: hash,
                 hasher: FieldHasher::new(name),
                 values: (self.fields.len() < BLOCK_FIELDS_MAX).then(HashSet::new),
             });

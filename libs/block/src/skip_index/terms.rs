@@ -167,11 +167,15 @@ fn gram_clauses(phrase: &str) -> Vec<ValueClause> {
     words.sort_by_key(|(word, _)| std::cmp::Reverse((digits(word), word.len())));
     let mut clauses = Vec::new();
     for (word, is_whole_start) in words {
+        // Padded and counted IDs differ in their last digits, but may share a gram of any longer list.
+        let digits = word.windows(GRAM_BYTES).rfind(|gram| is_digits(gram));
+        clauses.extend(digits.map(|gram| vec![gram_term(gram)]));
         let mut choices = gram_choices(word, is_whole_start);
         let last = choices.pop();
         let first = choices.into_iter().next().filter(|_| word.len() >= 2 * GRAM_BYTES);
         clauses.extend(last.into_iter().chain(first));
     }
+    clauses.dedup();
     let to_clause = |terms| ValueClause { terms, has_grams: true };
     clauses.into_iter().take(PHRASE_CLAUSES_MAX).map(to_clause).collect()
 }
@@ -211,8 +215,9 @@ mod tests {
             ["478a08146f", "95447892", "ord-9544789a", "0af7651916cd43dd8448eb211c80319c", uuid]
         {
             assert!(may_contain(&format!("GET /a/x{}y?b", id.to_uppercase()), id), "{id}");
-            assert!(!may_contain(&id.replace('4', "3"), id), "{id}");
+            assert!(!may_contain(&id.replace(['4', '9'], "3"), id), "{id}");
         }
+        assert!(!may_contain("/cart/c000000044", "c000000045"));
         for too_short in ["8123", "478a08146", "a=9544789a", "no such user"] {
             assert_eq!(gram_clauses(too_short), [], "{too_short}");
         }

@@ -18,12 +18,14 @@ from test_log_queries import pairs, send as send_json
 SECOND, DAY = 10**9, 86_400
 DAYS, ORDERS_PER_DAY = 12, 20
 NOW = int(time.time())
-RANGE = {"start": NOW - 14 * DAY, "end": NOW}
+RANGE = {"start": NOW - 13 * DAY, "end": NOW}
 
-# Each flush is alone in its window, so it is never merged, and is indexed as soon as there is a later one.
-SETTINGS = ["metastore.shards=1", "compactor.fan_in=2", "compactor.window=1h", "compactor.cpu_share=1",
-            "compactor.poll_interval=100ms", "compactor.deletion_delay=0s", "compactor.grace=11s",
-            "querier.view_age_max=1s", "querier.query_timeout=10s"]
+# Merges leave about one block for each day.
+SETTINGS = ["metastore.shards=1", "compactor.fan_in=2", "compactor.levels=1",
+            f"compactor.block_spans_max={ORDERS_PER_DAY}",
+            "compactor.window=3650d", "compactor.cpu_share=1", "compactor.poll_interval=100ms",
+            "compactor.deletion_delay=0s", "compactor.grace=11s", "querier.view_age_max=1s",
+            "querier.query_timeout=10s", "querier.query.search_range_max=13d"]
 INDEX_READS = 'clew_querier_value_index_reads_total{outcome="ok"}'
 
 
@@ -67,12 +69,17 @@ def search(server, query):
 def load(server):
     for day in range(DAYS):
         send_day(server, day)
+    wait_for_merges(server)
     return server
 
 
+def wait_for_merges(server):
+    wait_until(lambda: sum(block["level"] == 0 for block in blocks(server)) < 2, "the merges")
+
+
 def wait_for_indexes(server):
-    wait_until(lambda: sum(path.name.endswith("-tags") for path in index_objects(server)) >= DAYS - 1, "the indexes")
-    restart(server)
+    wait_for_merges(server)
+    wait_until(lambda: search(server, '{ span.order.id = "none" }')[1] <= 3, "the indexes")
 
 
 @pytest.fixture(scope="module")
@@ -119,7 +126,8 @@ def test_a_found_trace_has_its_spans_from_other_blocks(shop):
 def test_metrics_exports_and_deletions_find_a_value(shop):
     query = '{ span.order.id = "ord-45" || span.order.id = "ord-101" }'
     counted = shop.get("/api/metrics/query", q=f"{query} | count_over_time()", **RANGE, explain="true")
-    assert counted.json()["series"][0]["value"] == 2 and "find traces by value index" in counted.text
+    assert counted.json()["series"][0]["value"] == 2
+    assert "find traces by value index" in [step["step"] for step in counted.json()["explain"]["steps"]], counted.text
     exported = shop.get("/api/export", q=query, **RANGE, whole_traces="true")
     assert sorted(json.loads(line)["name"] for line in exported.text.splitlines()) == ["checkout", "checkout", "ship"]
     would = run_clew("delete", "--api", shop.url, "--query", query, "--dry-run")
@@ -140,8 +148,8 @@ def test_names_and_values_of_a_long_range_come_from_summaries(shop):
 
 
 def test_only_a_search_for_a_value_may_exceed_the_longest_range(shop):
-    assert shop.get("/api/search", q='{ resource.service.name = "shop" }', **RANGE).status == 400
-    assert shop.get("/api/search", q='{ span.order.id = "ord-1" }', **RANGE).status == 200
+    assert shop.get("/api/search", q='{ resource.service.name = "shop" }', since="14d").status == 400
+    assert shop.get("/api/search", q='{ span.order.id = "ord-1" }', since="14d").status == 200
     recent = run_clew("search", "--api", shop.url, "--since", "1h", "order.id=ord-45")
     assert "leave out --since" in recent.stderr, recent
     assert trace_id(45).hex() in run_clew("search", "--api", shop.url, "order.id=ord-45").stdout
@@ -178,7 +186,7 @@ def test_deleted_values_leave_the_indexes(clew):
     done = run_clew("delete", "--api", server.url, "--query", '{ resource.k8s.pod.name = "pod-2" && .order.number != 40 }')
     assert "deleted 19 traces" in done.stdout, done
     wait_for_deletions(server)
-    assert len(before - set(index_objects(server))) == 2, "the pages and the tags of that day"
+    assert before - set(index_objects(server)), "the index with that day is replaced"
     assert search(server, '{ resource.k8s.pod.name = "pod-2" }')[0] == [40]
     orders = server.get("/api/v2/search/tag/span.order.id/values", **RANGE, limit=1_000).json()["tagValues"]
     assert len(orders) == DAYS * ORDERS_PER_DAY - 19
