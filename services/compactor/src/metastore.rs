@@ -1,13 +1,15 @@
 //! The compactor's client of the metastore.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clew_catalog::CatalogRequest;
 use clew_metastore_client::MetastoreClient;
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
+use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{
-    CheckRequest, CheckResponse, GarbageRequest, LeaseRequest, LeaseResponse,
+    CheckRequest, CheckResponse, GarbageRequest, LeaseRequest, LeaseResponse, StatusRequest,
 };
 use clew_runtime::Clock;
 
@@ -17,6 +19,7 @@ use crate::CompactorError;
 pub(crate) struct CompactionClient {
     catalog: MetastoreClient,
     jobs: CompactionServiceClient<Channel>,
+    cluster: ClusterServiceClient<Channel>,
 }
 
 impl CompactionClient {
@@ -24,7 +27,9 @@ impl CompactionClient {
         let jobs = CompactionServiceClient::new(channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        CompactionClient { catalog: MetastoreClient::new(channel, clock), jobs }
+        let cluster =
+            ClusterServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        CompactionClient { catalog: MetastoreClient::new(channel, clock), jobs, cluster }
     }
 
     pub(crate) fn catalog(&self) -> &MetastoreClient {
@@ -37,6 +42,13 @@ impl CompactionClient {
         request: R,
     ) -> Result<R::Response, CompactorError> {
         Ok(self.catalog.apply(request).await?)
+    }
+
+    /// The names of the nodes in the topology whose heartbeats have ceased.
+    pub(crate) async fn stopped_nodes(&self) -> Result<BTreeSet<String>, CompactorError> {
+        let mut client = self.cluster.clone();
+        let status = self.catalog.call(Box::pin(client.status(StatusRequest {}))).await?;
+        Ok(status.nodes.into_iter().filter(|of| !of.alive).map(|of| of.node).collect())
     }
 
     pub(crate) async fn lease(

@@ -1,6 +1,6 @@
 //! Writes the trace and value indexes of shards, and deletes those that are no longer needed.
 //!
-//! Shards are divided among the compactors by rendezvous hashing. That needs no lease: every index
+//! Shards are divided among the running compactors by rendezvous hashing. That needs no lease: every index
 //! is right on its own, a duplicate is deleted, and one that is deleted by mistake is written again.
 
 mod blocks;
@@ -8,7 +8,7 @@ mod plan;
 mod store;
 mod write;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +29,9 @@ use crate::{CompactorConfig, CompactorError};
 
 /// How often the indexes of a shard are listed although no block has changed.
 const LISTING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How often a compactor asks which of the others have stopped.
+const LIVENESS_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Maintains skip indexes.
 pub struct SkipIndexer {
@@ -58,14 +61,21 @@ impl CompactionWorker {
         let catalog = self.metastore.catalog().clone();
         let mut indexer = SkipIndexer::new(&self.config, &self.deps, catalog, self.bucket.clone());
         let rounds = async {
-            let mut has_backlog = false;
+            let (mut has_backlog, mut stopped, mut ask_at) =
+                (false, BTreeSet::new(), Duration::ZERO);
             loop {
                 if !std::mem::take(&mut has_backlog) {
                     self.deps.clock.sleep(self.config.poll_interval.0).await;
                 }
+                let has_others = compactors(&self.topology.borrow()).any(|other| other != node);
+                let now = self.deps.clock.monotonic();
+                if has_others && now >= ask_at {
+                    ask_at = now + LIVENESS_INTERVAL;
+                    stopped = self.metastore.stopped_nodes().await.unwrap_or(stopped);
+                }
                 let (shards, level) = {
                     let topology = self.topology.borrow();
-                    (own_shards(&topology, node), topology.feature_level)
+                    (own_shards(&topology, node, &stopped), topology.feature_level)
                 };
                 indexer.shards.retain(|shard, _| shards.contains(shard));
                 let mut has_failed = false;
@@ -88,12 +98,17 @@ impl CompactionWorker {
     }
 }
 
-fn own_shards(topology: &Topology, node: &NodeId) -> Vec<ShardId> {
+fn compactors(topology: &Topology) -> impl Iterator<Item = &NodeId> {
+    let nodes = topology.nodes.iter().filter(|info| info.roles.contains(RoleSet::COMPACTOR));
+    nodes.filter(|info| info.state == NodeState::Active).map(|info| &info.node)
+}
+
+/// A node with data stays in the topology when it has stopped, and so does the former name of a single node.
+fn own_shards(topology: &Topology, node: &NodeId, stopped: &BTreeSet<String>) -> Vec<ShardId> {
     let is_own = |shard: &ShardId| {
-        let nodes = topology.nodes.iter().filter(|info| info.roles.contains(RoleSet::COMPACTOR));
-        let active = nodes.filter(|info| info.state == NodeState::Active);
-        let owner = active.max_by_key(|info| hash(shard.0.into(), info.node.as_str().as_bytes()));
-        owner.is_some_and(|info| info.node == *node)
+        let running =
+            compactors(topology).filter(|of| *of == node || !stopped.contains(of.as_str()));
+        running.max_by_key(|of| hash(shard.0.into(), of.as_str().as_bytes())) == Some(node)
     };
     topology.shards.keys().copied().filter(is_own).collect()
 }

@@ -1,6 +1,7 @@
 """Look-ups by ID through trace indexes find every span, whatever happens to the cluster around them."""
 
 from cluster import ClusterLedger, wait_rounds, wait_until, when_complete
+from harness import free_ports
 from ledger import Ledger
 from test_catalog_restore import Apart, send
 
@@ -72,3 +73,16 @@ def test_indexes_stay_right_after_a_restore_and_with_more_shards(clew):
         return len(indexed_shards(cluster.bucket)) == 5
     wait_until(all_are_indexed, "indexes of the new shards")
     verify_through_indexes(querier, ledger)
+
+
+def test_a_single_node_with_a_new_address_writes_all_indexes(clew, tmp_path):
+    server = clew(*SETTINGS, "metastore.shards=8", f"bucket.url={tmp_path}")
+    server.stop()
+    [server.rpc_port] = free_ports(1)
+    server.start()
+    ledger = Ledger(server)
+
+    def all_are_indexed():
+        send_and_flush(ledger, server.flush)
+        return len(indexed_shards(tmp_path)) == 8
+    wait_until(all_are_indexed, "indexes of all shards")
