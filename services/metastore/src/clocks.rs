@@ -53,7 +53,10 @@ impl MetastoreInner {
         let mut all = vec![own];
         all.extend(nodes.iter().map(|(_, clock)| *clock).chain(bucket));
         let agreed = if is_leader { agreed_time(&all) } else { self.time.leader_time(now) };
-        let has_other = has_heard || self.bucket.is_remote() || self.may_hear_others(now);
+        let has_other = has_heard
+            || self.members.len() > 1
+            || self.bucket.is_remote()
+            || self.may_hear_others(now);
         ClockReadings { own, nodes, bucket, agreed, alone: is_leader && !has_other }
     }
 
@@ -63,7 +66,6 @@ impl MetastoreInner {
             self.group
                 .with_state(|machine| machine.state.nodes().any(|info| info.addr != self.addr))
         };
-        now.saturating_sub(self.leader_since()) <= HEARTBEAT_TIMEOUT
-            && (self.members.len() > 1 || knows_others())
+        now.saturating_sub(self.leader_since()) <= HEARTBEAT_TIMEOUT && knows_others()
     }
 }

@@ -22,6 +22,7 @@ use crate::outcome::CommandError;
 pub(super) const AT: u32 = 2;
 
 pub(super) const RENEW_JOB: u32 = 21;
+pub(super) const SET_MUTE: u32 = 61;
 
 /// Each kind of command is a field of its own, and an entry of the log has one of them.
 macro_rules! commands {
@@ -81,7 +82,7 @@ commands! {
     53: ForgetEvidence,
     54: ConfirmBackupsPruned,
     60: PutIncident,
-    61: SetMute,
+    SET_MUTE: SetMute,
 }
 
 messages! {
