@@ -3915,7 +3915,8 @@ components:
       properties:
         traces: {"type":"array","items":{"$ref":"#/components/schemas/MatchedTrace"}}
         metrics: {"$ref":"#/components/schemas/QueryStats"}
-        nextCursor: {"type":"string","description":"Where the next page starts, if the request has `sort`, `order` or `cursor`, and more traces match."}
+        nextCursor: {"type":"string","description":"Where the next page starts, if the request has `sort`, `order` or `cursor`, and more traces match. Also where a search that ran out of time goes on."}
+        searchedAfterUnixNano: {"description":"If the search ran out of time: it has covered the traces that start after this time.","$ref":"#/components/schemas/Uint64"}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
         explain: {"$ref":"#/components/schemas/ExplainedQuery"}
