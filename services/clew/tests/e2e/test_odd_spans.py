@@ -64,17 +64,19 @@ def test_any_time_is_stored_or_refused(server, ledger, name, flushed):
 GO_ZERO_TIME = 11_651_379_494_838_206_464
 
 
-@pytest.mark.parametrize(("start", "end"), [(NOW, GO_ZERO_TIME), (GO_ZERO_TIME, NOW), (NOW // 10**9, NOW)])
+@pytest.mark.parametrize(("start", "end"), [(NOW, GO_ZERO_TIME), (GO_ZERO_TIME, NOW), (NOW // 10**9, NOW)],
+                         ids=["end", "start", "start in seconds"])
 def test_an_impossible_time_does_not_decide_for_its_trace(server, ledger, start, end):
     trace_id, seconds = ledger.random.randbytes(16), NOW // 10**9
     skipped = span(trace_id, b"skipped!", b"pipeline")
     skipped.start_time_unix_nano, skipped.end_time_unix_nano = start, end
-    assert ledger.send(request([span(trace_id, b"pipeline", start=NOW, duration=2 * 10**9), skipped]))
+    assert ledger.send(request([span(trace_id, b"pipeline", start=NOW, duration=2 * 10**9), skipped], trace_id.hex()))
+    own = f'{{ resource.service.name = "{trace_id.hex()}" }}'
     for _ in ("in the head", "in a block"):
         then = {"start": seconds - 60, "end": seconds + 60}
-        assert [trace["durationMs"] for trace in server.search("{}", **then)["traces"]] == [2_000]
-        assert server.found_ids("{}", start=seconds + 60, end=seconds + 3_600) == []
-        (longest,) = server.get("/api/metrics/query", q="{} | max_over_time(duration)", **then).json()["series"]
+        assert [trace["durationMs"] for trace in server.search(own, **then)["traces"]] == [2_000]
+        assert server.found_ids(own, start=seconds + 60, end=seconds + 3_600) == []
+        (longest,) = server.get("/api/metrics/query", q=f"{own} | max_over_time(duration)", **then).json()["series"]
         assert longest["value"] == 2
         server.flush()
 

@@ -20,7 +20,8 @@ def send_much(ledger, traces):
 
 
 def test_large_searches_at_once_stay_within_the_budget_while_spans_come_in(clew):
-    server = clew("read_memory_max=64MiB")
+    # On a busy machine, the last searches wait for most of a minute, and would return what they have.
+    server = clew("read_memory_max=64MiB", "querier.query_timeout=110s")
     ledger = Ledger(server)
     send_much(ledger, 600)
     server.flush()
@@ -46,6 +47,7 @@ def test_large_searches_at_once_stay_within_the_budget_while_spans_come_in(clew)
         watching.result()
         assert sending.result() > 1_000
     assert {answer.status for answer in answers} <= {200, 429}, answers
+    assert not any(answer.headers.get("X-Clew-Partial") for answer in answers)
     found = [answer.json()["traces"] for answer in answers if answer.status == 200]
     assert found and all(len(traces) >= 800 for traces in found)
     for refused in (answer for answer in answers if answer.status == 429):
