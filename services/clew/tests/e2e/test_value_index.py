@@ -13,7 +13,8 @@ from harness import run_clew
 from ledger import Ledger, request, span
 from stores import moto, s3_settings
 from test_compaction import blocks, wait_for_deletions
-from test_log_queries import pairs, send as send_json
+from test_log_queries import pairs
+from test_log_queries import send as send_json
 
 SECOND, DAY = 10**9, 86_400
 DAYS, ORDERS_PER_DAY = 12, 20
@@ -183,7 +184,8 @@ def test_deleted_values_leave_the_indexes(clew):
     server = load(clew(*SETTINGS))
     wait_for_indexes(server)
     before = set(index_objects(server))
-    done = run_clew("delete", "--api", server.url, "--query", '{ resource.k8s.pod.name = "pod-2" && .order.number != 40 }')
+    query = '{ resource.k8s.pod.name = "pod-2" && .order.number != 40 }'
+    done = run_clew("delete", "--api", server.url, "--query", query)
     assert "deleted 19 traces" in done.stdout, done
     wait_for_deletions(server)
     assert before - set(index_objects(server)), "the index with that day is replaced"
