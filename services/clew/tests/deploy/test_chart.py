@@ -654,13 +654,14 @@ def test_presets_are_as_the_page_on_sizing_says(preset, rate):
 
 
 @pytest.mark.parametrize("mode", ["single", "distributed"])
-@pytest.mark.parametrize(("preset", "rate"), [("small", 20_000), ("medium", 80_000), ("large", 320_000)])
-def test_compactors_of_a_preset_can_merge_what_the_page_on_sizing_says(mode, preset, rate):
+@pytest.mark.parametrize(("preset", "indexed", "merged"),
+                         [("small", 20_000, 17_000), ("medium", 100_000, 69_000), ("large", 500_000, 265_000)])
+def test_compactors_of_a_preset_can_merge_what_the_page_on_sizing_says(mode, preset, indexed, merged):
     objects = render(cases.CASES[f"{mode}-{preset}"])
     compactor = {"jobs_max": 1, "cpu_share": 0.5, **yaml.safe_load(settings(objects)).get("compactor", {})}
     pods = 1 if mode == "single" else named(objects, "Deployment", "clew-compactor")["spec"]["replicas"]
-    # docs/operations/sizing.md has 25 CPU seconds per million spans.
-    assert pods * compactor["jobs_max"] * compactor["cpu_share"] >= rate * 25 / 1e6
+    # docs/operations/sizing.md has these CPU seconds per million spans.
+    assert pods * compactor["jobs_max"] * compactor["cpu_share"] >= (indexed * 2.7 + merged * 25) / 1e6
 
 
 def test_scaling_in_moves_data_first():
