@@ -38,7 +38,7 @@ const QUICK_MINUTES_MIN: usize = 30;
 /// A quick sample comes from at most this many blocks.
 const QUICK_BLOCKS_MAX: usize = 3;
 
-/// A period is only compared with if the data began before one in this many parts of it had passed.
+/// The previous period is only used if the tenant had data by the end of its first tenth.
 const OPENING_DIVISOR: u32 = 10;
 
 type Result<T> = std::result::Result<T, ServiceError>;
@@ -162,7 +162,7 @@ impl<'a> UsageScan<'a> {
         Ok(totals)
     }
 
-    /// `None` if rollups only have whole hours of the range before, or if the data began within it.
+    /// The totals of the previous period. `None` if only hourly rollups cover it, or if the data began during it.
     async fn read_previous(&mut self, minutes: &Range<Minute>) -> Result<Option<UsageTotals>> {
         let Some(start) = minutes.start.checked_sub(minutes.end - minutes.start) else {
             return Ok(None);

@@ -101,7 +101,8 @@ impl SkipIndexKey {
     /// Value indexes are below the prefix of trace indexes, which the policies of buckets already allow.
     pub const PREFIX: &'static str = "trace-index/";
 
-    /// The seed of a tenant. Senders do not know the cluster ID, so they cannot fill one page.
+    /// The hash seed of a tenant's indexes. It depends on the cluster ID, so that senders cannot choose
+    /// values that all land on one page.
     pub fn tenant_seed(cluster: ClusterId, tenant: &TenantId) -> u64 {
         hash(hash(0, &cluster.0), tenant.as_str().as_bytes())
     }

@@ -18,7 +18,7 @@ const STATUS: u32 = 15;
 
 /// Receives values, which may repeat.
 pub(crate) trait FieldValueSink {
-    /// The next values belong to this attribute or, without a scope, to this intrinsic.
+    /// Names the field of the values that follow. `scope` is `None` for an intrinsic.
     fn begin_field(&mut self, scope: Option<AttributeScope>, name: &str);
 
     fn add_value(&mut self, value: &AnyValueView<'_>);

@@ -109,7 +109,7 @@ impl BlockValueCollector {
         visit_page_values(packed, columns, entry, self.block.records(), &mut self.sink)
     }
 
-    /// The values of all pages, for the block with this digest.
+    /// Returns the collected terms and tags. `digest` identifies the block in the index.
     pub fn finish(self, digest: u64) -> BlockValues {
         let TermSink { equalities: mut hashes, grams, grams_max, fields, .. } = self.sink;
         let lacks_grams = grams.len() > grams_max;

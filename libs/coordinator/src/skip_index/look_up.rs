@@ -64,7 +64,7 @@ impl SkipIndexReader {
         stream::iter(shards).buffered(SHARDS_AT_ONCE).concat().await
     }
 
-    /// Those of `blocks` that may satisfy all clauses.
+    /// Returns the blocks that may match all clauses, including those that no index covers.
     pub(crate) async fn look_up_values(
         &self,
         snapshot: &TenantSnapshot,

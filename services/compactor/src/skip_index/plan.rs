@@ -158,8 +158,8 @@ impl IndexPlanner<'_> {
         IndexPlan { jobs: jobs.collect(), used }
     }
 
-    /// Whether it is time to remove the values of replaced blocks, which may have been deleted. That happens
-    /// before a deletion is done, and otherwise within one window.
+    /// Whether the index must be rewritten because it has values of replaced blocks, which may be deleted data.
+    /// This is due after half the grace period during a deletion, and otherwise after one window.
     fn must_be_purged(self, index: &UsedIndex<'_>) -> bool {
         let age_min =
             if self.has_deletion { self.config.grace.0 / 2 } else { self.config.window.0 };

@@ -147,7 +147,7 @@ impl SlicedSearch<'_> {
     }
 }
 
-/// The outcome of a slice of which nothing is known.
+/// The outcome if the deadline interrupts a slice: no traces, and the whole slice is still to be searched.
 fn interrupted(range: TimeRange) -> SliceOutcome {
     let response =
         SearchResponse { searched_after_unix_nanos: range.end.0.max(1), ..Default::default() };
