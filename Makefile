@@ -1,14 +1,12 @@
 # Clew. `make` alone lists the targets that are described after ##, and `make help-dev` those after ###.
-#
-# Build results go to one directory outside the checkout, so that a fresh clone builds only what
-# changed (see .ci/cargo). Set CARGO_TARGET_DIR to use another.
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
+# Tools that tests install are kept here, for all checkouts.
 export CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/clew
-export CARGO_TARGET_DIR ?= $(CACHE)/target
+export CARGO_TARGET_DIR ?= $(CURDIR)/target
 # .ci/python leaves modules to be compiled when they are first imported, so the bytecode has to be kept.
 export PYTHONPYCACHEPREFIX ?= $(CACHE)/pycache
 unexport PYTHONDONTWRITEBYTECODE
@@ -18,8 +16,8 @@ CLEW := $(CARGO_TARGET_DIR)/debug/clew
 DATA_DIR ?= .clew
 ARGS ?=
 
-# Development and tests share one build, whose binaries can be told to fail and whose clock can be simulated.
-DEV_BUILD := --locked --workspace --features clew/failpoints,clew-sim/simulation
+# Development and tests share one build, which is also that of plain `cargo run` and `cargo test`.
+DEV_BUILD := --locked --workspace
 
 # Runs a command, and adds its time to the report at the end of `make test`.
 STEP := .ci/report.py step
@@ -40,7 +38,7 @@ run: build ## Start Clew on local disk (data in .clew, ARGS="--set key=value")
 NODES ?= 3
 
 .PHONY: cluster
-cluster: build ## Start a cluster of processes on this machine (data in .clew-cluster, NODES=3)
+cluster: build curl ## Start a cluster of processes on this machine (data in .clew-cluster, NODES=3)
 	.ci/cluster $(CLEW) .clew-cluster $(NODES) $(ARGS)
 
 DEMO_URL ?= http://localhost:3200
@@ -56,12 +54,12 @@ demo: $(if $(IS_SDK_DEMO),python,build) ## Run a simulated web shop with inciden
 
 .PHONY: build
 build: system ### Build clew and clew-loadtest, and link them into bin/
-	.ci/cargo build $(DEV_BUILD) --bin clew --bin clew-loadtest --timings
+	cargo build $(DEV_BUILD) --bin clew --bin clew-loadtest --timings
 	@mkdir -p bin && ln -sf $(abspath $(CLEW) $(CLEW)-loadtest) bin/
 
 .PHONY: release
 release: system ### Build the optimised binary (slower build, faster program)
-	.ci/cargo build --locked --release -p clew --bin clew
+	cargo build --locked --release -p clew --bin clew
 
 # The crate with the sources of RocksDB has a lock file of its own: libs/rocksdb-sys replaces it in Cargo.lock.
 ROCKSDB_SOURCES := libs/rocksdb-sys/sources/Cargo.toml
@@ -104,8 +102,8 @@ test-all: test-system ## Run `make test`, and test every feature, with a browser
 # Runs the targets PREPARE, and then SUITES. Installers use only one core, so they run in parallel with the build.
 # Most tests of the binary wait for it, so the suites run side by side, and so do their tests.
 .PHONY: suites
-suites: system
-	@$(MAKE) --no-print-directory --jobs=2 --assume-old=system $(PREPARE)
+suites: test-system
+	@$(MAKE) --no-print-directory --jobs=2 --assume-old=test-system $(PREPARE)
 	@echo "Each suite prints its results when it ends."
 	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target $(addprefix --assume-old=,$(PREPARE)) $(SUITES)
 
@@ -116,19 +114,18 @@ unit: rust-tests web-tests ### Run the tests of the crates, including simulation
 .PHONY: rust-tests
 rust-tests: test-build
 	MAKEFLAGS= $(STEP) "Rust tests" .ci/rust-tests $(DEV_BUILD)
-	MAKEFLAGS= $(STEP) doctests .ci/cargo test --locked -p clew-traceql --doc --quiet
+	MAKEFLAGS= $(STEP) doctests cargo test --locked -p clew-traceql --doc --quiet
 
 .PHONY: web-tests
 web-tests:
 	$(STEP) "web UI tests" .ci/web test
 
 .PHONY: test-build
-test-build: system
-	MAKEFLAGS= RUSTC_WRAPPER="$(or $(RUSTC_WRAPPER),$(CURDIR)/.ci/rustc)" \
-	  $(STEP) build .ci/cargo build $(DEV_BUILD) --bins --tests --timings
+test-build: test-system
+	MAKEFLAGS= $(STEP) build cargo build $(DEV_BUILD) --bins --tests --timings
 
 .PHONY: msrv
-msrv: system ### Check that everything compiles with the oldest supported Rust
+msrv: test-system ### Check that everything compiles with the oldest supported Rust
 	$(STEP) "oldest Rust" .ci/msrv check $(DEV_BUILD) --all-targets --quiet
 
 PYTEST = -m pytest -q --maxfail=20 -rfE $(if $(TEST_REPORT),--junit-xml $(TEST_REPORT)/$@.xml)
@@ -137,7 +134,7 @@ PYTEST = -m pytest -q --maxfail=20 -rfE $(if $(TEST_REPORT),--junit-xml $(TEST_R
 TESTED = CLEW_BINARY=$(CLEW) CLEW_LOADTEST=$(CARGO_TARGET_DIR)/debug/clew-loadtest
 
 .PHONY: browser
-browser: system
+browser: test-system
 	@$(STEP) "install a browser" .ci/browser
 
 E2E := services/clew/tests/e2e
@@ -145,7 +142,7 @@ E2E_TOOLS = python legacy-clients browser
 E2E_PYTEST = $(TESTED) $(STEP) "end-to-end tests" $(PYTHON) $(PYTEST) -n 4 --dist loadgroup
 
 # The way of a span from a real SDK to a search and a diagnosis, through crashes, on one node and on a cluster.
-E2E_CORE := $(patsubst %,$(E2E)/test_%.py,cluster crash diagnose first_light golden readme released)
+E2E_CORE := $(foreach name,cluster crash diagnose first_light golden readme released,$(wildcard $(E2E)/*/test_$(name).py))
 
 .PHONY: e2e e2e-core e2e-rest
 e2e: test-system test-build $(E2E_TOOLS) $(if $(THOROUGH),shop-programs) ### Test the binary with real clients, and with crashes
@@ -168,12 +165,12 @@ shop-programs: collector
 	@$(STEP) "install the shop" .ci/shop
 
 .PHONY: collector
-collector: ### Build the OpenTelemetry Collector for the long tests (needs Go)
+collector: test-system ### Build the OpenTelemetry Collector for the long tests (needs Go)
 	@$(STEP) "build the collector" .ci/collector
 
 .PHONY: deploy-tools
-deploy-tools: system $(if $(THOROUGH),collector)
-	@$(STEP) "install deployment clients" .ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt
+deploy-tools: test-system $(if $(THOROUGH),collector)
+	@$(STEP) "install deployment clients" .ci/python $(DEPLOY_VENV) services/clew/tests/support/deploy/requirements.txt
 	@$(STEP) "install Prometheus" .ci/prometheus $(DEPLOY_TOOLS)
 	@$(STEP) "install Kubernetes" .ci/kubernetes $(CACHE)/kubernetes
 
@@ -201,31 +198,31 @@ web: ### Build the web UI after a change in services/web (needs Node)
 
 .PHONY: screenshots
 screenshots: build python browser ### Take the README's screenshots from the data of the demo
-	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/screenshots.py
+	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/support/screenshots.py
 
 .PHONY: generate
 generate: test-system build ### Write the generated files: API types and schemas; version, schema and README of the chart, alerts, dashboards, configuration page
-	@.ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt
+	@.ci/python $(DEPLOY_VENV) services/clew/tests/support/deploy/requirements.txt
 	$(DEPLOY_VENV)/bin/python packaging/metadata.py
-	CLEW_GENERATE=1 .ci/cargo test --locked --quiet -p clew-api generate::
-	CLEW_UPDATE_GOLDEN=1 .ci/cargo test $(DEV_BUILD) --quiet --bin clew the_golden_file_has_every_route
+	CLEW_GENERATE=1 cargo test --locked --quiet -p clew-api generate::
+	CLEW_UPDATE_GOLDEN=1 cargo test $(DEV_BUILD) --quiet --bin clew the_golden_file_has_every_route
 	$(DEPLOY_VENV)/bin/python docs/reference.py $(CLEW)
 	$(DEPLOY_VENV)/bin/python helm/generate.py
 	$(DEPLOY_VENV)/bin/python helm/monitoring/rules.py
 	$(DEPLOY_VENV)/bin/python helm/monitoring/dashboards.py
 
 .PHONY: loadtest
-loadtest: build ### Load a new local server and check every response (ARGS="--traces 50000")
+loadtest: build curl ### Load a new local server and check every response (ARGS="--traces 50000")
 	loadtest/local $(CARGO_TARGET_DIR)/debug $(ARGS)
 
 .PHONY: upgrade-test
 upgrade-test: test-build python ### Upgrade a cluster of another release node by node (RELEASED=path/to/clew)
-	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/rolling_upgrade.py --released "$(RELEASED)"
+	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/support/rolling_upgrade.py --released "$(RELEASED)"
 
 SEED ?= $(shell date +%s)
 SEEDS ?= 50
 JOBS ?= $(shell nproc)
-SIM = .ci/cargo run --locked --quiet --profile sim -p clew-sim --features simulation --
+SIM = cargo run --locked --quiet --profile sim -p clew-sim --
 
 .PHONY: sim
 sim: system ### Simulate a cluster with many seeds (SEEDS=50), or show one run (SEED=7)
@@ -235,12 +232,12 @@ FUZZ_SECONDS ?= 20
 
 .PHONY: fuzz
 fuzz: system ### Fuzz every parser for a while (FUZZ_SECONDS=20), or some of them (ARGS="yaml promql")
-	fuzz/run $(CACHE)/target-fuzz $(FUZZ_SECONDS) $(ARGS)
+	fuzz/run $(CARGO_TARGET_DIR)/fuzzing $(FUZZ_SECONDS) $(ARGS)
 
 .PHONY: verify
-verify: system ## Check format, lints, layering and licences, without changing anything
+verify: test-system ## Check format, lints, layering and licences, without changing anything
 	$(STEP) rustfmt cargo fmt --all --check
-	$(STEP) clippy .ci/cargo clippy $(DEV_BUILD) --all-targets --quiet -- -D warnings
+	$(STEP) clippy cargo clippy $(DEV_BUILD) --all-targets --quiet -- -D warnings
 	$(STEP) cargo-deny .ci/conda cargo-deny=0.19 --locked --log-level error check licenses bans sources
 	$(STEP) actionlint .ci/conda actionlint=1.7 .github/workflows/*
 	$(STEP) "Ruff and mypy" .ci/lint-python $(CACHE)/venv-lint
@@ -249,25 +246,28 @@ verify: system ## Check format, lints, layering and licences, without changing a
 
 .PHONY: fix
 fix: system ## Format the code, and apply automatic fixes
-	.ci/cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged --quiet
+	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged --quiet
 	cargo fmt --all
 
 .PHONY: system
-system: ### Install missing system packages (Debian)
-	@.ci/system
+system: ### Install the missing system packages that a build needs (Debian)
+	@.ci/system build
 
-# Tests and packages need a newer Python than the build.
 .PHONY: test-system
 test-system: system
-	@.ci/system 3.11
+	@.ci/system python curl
+
+.PHONY: curl
+curl:
+	@.ci/system curl
 
 .PHONY: python
-python: system
-	@$(STEP) "install clients" .ci/python $(VENV) services/clew/tests/e2e/requirements.txt
+python: test-system
+	@$(STEP) "install clients" .ci/python $(VENV) services/clew/tests/support/requirements.txt
 
 .PHONY: legacy-clients
-legacy-clients: system
-	@$(STEP) "install legacy clients" .ci/python $(CACHE)/venv-legacy services/clew/tests/e2e/requirements-legacy.txt
+legacy-clients: test-system
+	@$(STEP) "install legacy clients" .ci/python $(CACHE)/venv-legacy services/clew/tests/support/requirements-legacy.txt
 
 .PHONY: clean
 clean: ## Remove build results, and the data in .clew

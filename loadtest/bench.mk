@@ -7,8 +7,8 @@ BENCH_PROGRAMS = $(CARGO_TARGET_DIR)/$(if $(filter dev,$(BENCH_PROFILE)),debug,$
 BENCH_PACKAGES = $(if $(filter dev,$(BENCH_PROFILE)),$(DEV_BUILD),--locked -p clew -p clew-loadtest)
 
 .PHONY: bench-build
-bench-build: system
-	.ci/cargo build --profile $(BENCH_PROFILE) $(BENCH_PACKAGES) --bin clew --bin clew-loadtest
+bench-build: test-system
+	cargo build --profile $(BENCH_PROFILE) $(BENCH_PACKAGES) --bin clew --bin clew-loadtest
 
 # ClickHouse is large, so it is only installed when ARGS asks for it.
 CLICKHOUSE_VENV := $(CACHE)/venv-clickhouse
@@ -45,7 +45,7 @@ bench-production: $(PRODUCTION_BUILD) ## Compare the cost of dashboards and SLOs
 
 .PHONY: bench-cost
 bench-cost: $(PRODUCTION_BUILD) python ## Measure what a span of production traffic costs (ARGS="--nodes 3 --live")
-	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/span_cost.py $(ARGS)
+	PYTHONPATH=services/clew/tests/support CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/span_cost.py $(ARGS)
 
 .PHONY: bench-scale-out
 bench-scale-out: $(PRODUCTION_BUILD) ## Compare the cost of ingest and queries with one shard and with eight (ARGS="--shards 1 4")
@@ -53,17 +53,17 @@ bench-scale-out: $(PRODUCTION_BUILD) ## Compare the cost of ingest and queries w
 
 .PHONY: bench-pages
 bench-pages: $(PRODUCTION_BUILD) python browser ## Compare the CPU time of each page with that of ingest (ARGS="--hours 24 --rate 200")
-	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/page_cost.py $(ARGS)
+	PYTHONPATH=services/clew/tests/support CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/page_cost.py $(ARGS)
 
 .PHONY: bench-hours
 bench-hours: MINUTES = 90
 bench-hours: $(PRODUCTION_BUILD) python ## Draw memory, CPU time, requests and query times of three nodes and S3 under load (MINUTES=90 ARGS="--rate 2000")
-	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/long_run.py \
+	PYTHONPATH=services/clew/tests/support CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/long_run.py \
 	  --minio ".ci/conda minio:minio-server=2025.01" --minutes $(MINUTES) $(ARGS)
 
 .PHONY: bench-watch
 bench-watch: $(PRODUCTION_BUILD) python ## Compare the CPU time of watching for incidents with that of ingest (ARGS="--rate 2500")
-	PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(VENV)/bin/python services/clew/tests/bench/watch_cost.py $(ARGS)
+	PYTHONPATH=services/clew/tests/support CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(VENV)/bin/python services/clew/tests/bench/watch_cost.py $(ARGS)
 
 .PHONY: incident-drill
 incident-drill: SERVICES = 1000
@@ -72,7 +72,7 @@ incident-drill: BACKFILL_SECONDS = 360
 incident-drill: $(PRODUCTION_BUILD) deploy-tools ## Time an incident from its fault to Alertmanager, through a failover (SERVICES=1000 RATE=2000)
 	PATH="$$PATH:$(DEPLOY_TOOLS)/usr/bin" CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) THOROUGH=1 \
 	  DRILL_SERVICES=$(SERVICES) DRILL_RATE=$(RATE) DRILL_BACKFILL_SECONDS=$(BACKFILL_SECONDS) \
-	  $(DEPLOY_VENV)/bin/python $(PYTEST) -s services/clew/tests/deploy/test_incident_drill.py
+	  $(DEPLOY_VENV)/bin/python $(PYTEST) -s services/clew/tests/deploy/monitoring/test_incident_drill.py
 
 .PHONY: overload
 overload: bench-build ## Send a server twice as much as it can handle, and check what it acknowledged
@@ -93,30 +93,30 @@ bench-compare: bench-build ## Compare the cost of two commits (A=main B=HEAD)
 
 .PHONY: bench-weeks
 bench-weeks: system ## Count reads and round trips with the blocks of 96 shards and 14 days
-	.ci/cargo test --locked -p clew-sim --features simulation --profile $(BENCH_PROFILE) --test it two_weeks -- --ignored --nocapture
+	cargo test --locked -p clew-sim --profile $(BENCH_PROFILE) --test it two_weeks -- --ignored --nocapture
 
 .PHONY: bench-false-alarms
 bench-false-alarms: system ## Count the incidents and diagnoses of a healthy day with 1,000 services (FIRST_SEED=0)
-	FIRST_SEED=$(FIRST_SEED) .ci/cargo test --locked -p clew-incident --profile $(BENCH_PROFILE) a_healthy_day -- --ignored --nocapture
+	FIRST_SEED=$(FIRST_SEED) cargo test --locked -p clew-incident --profile $(BENCH_PROFILE) a_healthy_day -- --ignored --nocapture
 
 .PHONY: score-incidents
 score-incidents: system ## Score incidents on days of random systems with many faults, and on their weeks (DAYS=20 FIRST_SEED=0)
-	SEEDS=$(or $(DAYS),20) FIRST_SEED=$(FIRST_SEED) .ci/cargo test --locked -p clew-incident --profile $(BENCH_PROFILE) ::score -- --ignored --nocapture
+	SEEDS=$(or $(DAYS),20) FIRST_SEED=$(FIRST_SEED) cargo test --locked -p clew-incident --profile $(BENCH_PROFILE) ::score -- --ignored --nocapture
 
 .PHONY: bench-pieces
 bench-pieces: system ## Measure parts of ingest and search (ARGS="block" for some)
-	.ci/cargo bench --locked --workspace --profile $(BENCH_PROFILE) --bench pieces -- $(ARGS)
+	cargo bench --locked --workspace --profile $(BENCH_PROFILE) --bench pieces -- $(ARGS)
 
 .PHONY: chaos
 chaos: test-build python ## Cause faults in a cluster under load, and check its data (SEED=7 MINUTES=10)
-	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/chaos.py --seed $(SEED) --minutes $(MINUTES)
+	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/support/chaos.py --seed $(SEED) --minutes $(MINUTES)
 
 .PHONY: soak-compaction
 soak-compaction: test-build python ## Kill compactors at every step while spans arrive, expire and are deleted (MINUTES=10)
-	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/soak_life.py --minutes $(MINUTES)
+	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/support/soak_life.py --minutes $(MINUTES)
 
 FIRST_SEED ?= 0
 
 .PHONY: score-diagnose
 score-diagnose: system ## Score diagnoses on random systems with random faults (SEEDS=1000 FIRST_SEED=0)
-	SEEDS=$(SEEDS) FIRST_SEED=$(FIRST_SEED) .ci/cargo test $(DEV_BUILD) --test scenarios -- --ignored --nocapture
+	SEEDS=$(SEEDS) FIRST_SEED=$(FIRST_SEED) cargo test $(DEV_BUILD) --test scenarios -- --ignored --nocapture

@@ -45,7 +45,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-env-changed=CXX");
     println!("cargo:rerun-if-env-changed=CXXFLAGS");
     if variable("CARGO_CFG_TARGET_OS")? != "linux" {
-        return Err("Clew runs on Linux: RocksDB is not configured for another system".into());
+        return Err("Clew only builds on Linux. Elsewhere, run `docker compose up`".into());
     }
     let package = sources()?;
     let out = PathBuf::from(variable("OUT_DIR")?);
@@ -91,9 +91,9 @@ fn compiler(package: &Path, out: &Path, rust_opt_level: &str) -> cc::Build {
     build
 }
 
-/// Where the library is kept. If `CARGO_TARGET_DIR` is set, all builds there with the same compiler,
-/// flags and sources share it. Otherwise it stays in `OUT_DIR`, and is compiled once more for each
-/// profile, for lints, and whenever a feature of a build tool changes.
+/// Where the library is kept. With `CLEW_SHARE_ROCKSDB`, which `.cargo/config.toml` sets, all builds in a
+/// target directory with the same compiler, flags and sources share it. Otherwise it stays in `OUT_DIR`, and
+/// is compiled once more for each profile, for lints, and whenever a feature of a build tool changes.
 fn library_directory(
     out: &Path,
     build: &cc::Build,
@@ -103,9 +103,9 @@ fn library_directory(
     let version = Command::new(compiler.path()).arg("--version").output()?;
     let mut hasher = DefaultHasher::new();
     (compiler.path(), compiler.args(), version.stdout, units).hash(&mut hasher);
-    // The variable may be relative to where cargo was started, and `--target-dir` overrides it.
-    let target = variable("CARGO_TARGET_DIR").ok();
-    let target = target.and_then(|target| out.ancestors().find(|path| path.ends_with(&target)));
+    // `out` is below TARGET/PROFILE/build.
+    let target = out.ancestors().skip_while(|path| !path.ends_with("build")).nth(2);
+    let target = target.filter(|_| variable("CLEW_SHARE_ROCKSDB").is_ok_and(|it| !it.is_empty()));
     Ok(target.unwrap_or(out).join(format!("rocksdb-{:016x}", hasher.finish())))
 }
 

@@ -9,7 +9,6 @@
 //! are lost, repeated and reordered, and the bucket fails. Then everything *heals*. Within a
 //! limited time, every acknowledged span must be found exactly once, the bucket must match the
 //! catalog, and logs must have been purged. docs/design/simulation.md lists what is checked.
-#![cfg(feature = "simulation")]
 
 mod actors;
 mod added_shards;

@@ -247,6 +247,7 @@ mod long {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[ignore = "takes long: make test-long"]
     async fn every_injected_bug_is_detected() {
         let sent = TestScenario { tenants: 2, ..TestScenario::new(Protocol::Http) }
             .with_large_waves(2)

@@ -139,7 +139,8 @@ fn run_demo_with_server(mut args: DemoArgs) -> ExitCode {
 
 fn serve(server: impl Future<Output = Result<(), serve::ServeError>>) -> ExitCode {
     allocator::set_up();
-    #[cfg(feature = "failpoints")]
+    // Lets a test end the process at named steps, as with FAILPOINTS=flush::uploaded=return.
+    #[cfg(development_build)]
     let _failpoints = fail::FailScenario::setup();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .thread_stack_size(THREAD_STACK_BYTES)

@@ -20,7 +20,7 @@ pub(crate) fn clock() -> Clock {
     Clock::system()
 }
 
-#[cfg_attr(not(feature = "failpoints"), allow(dead_code, reason = "only a failpoint makes one"))]
+#[allow(dead_code, reason = "only a failpoint makes one, and a release has none")]
 struct SkewedTime {
     inner: Clock,
     ahead: i64,

@@ -22,32 +22,33 @@ LONG_RUST = MAKEFLAGS= .ci/rust-tests $(DEV_BUILD) --
 
 long-rust: test-build
 	$(LONG_RUST) --skip promises:: --skip injected_bugs::
+	$(LONG_RUST) --ignored long:: --skip promises:: --skip injected_bugs::
 long-sim: test-build
-	$(LONG_RUST) promises::
+	$(LONG_RUST) --include-ignored promises::
 long-bugs-1: test-build
-	$(LONG_RUST) injected_bugs::long::first_half
+	$(LONG_RUST) --ignored injected_bugs::long::first_half
 long-bugs-2: test-build
-	$(LONG_RUST) injected_bugs::long::second_half
+	$(LONG_RUST) --ignored injected_bugs::long::second_half
 long-seeds: sim
 long-msrv: msrv
 
-# The files of the directory $(1) whose names begin with test_ and one of the words $(2).
-test_files = $(sort $(wildcard $(patsubst %,$(1)/test_%*.py,$(2))))
+# The tests in the folders $(2) of the suite $(1).
+test_files = $(sort $(wildcard $(patsubst %,$(1)/%/test_*.py,$(2))))
 
-LONG_cluster := $(call test_files,$(E2E),added_shards chaos clocks cluster crash fleet loadtest production tls)
-LONG_storage := $(call test_files,$(E2E),bucket catalog checkpoints compaction damage evidence log_ released restore sampling)
-LONG_shop := $(call test_files,$(E2E),agent diagnose_shop incident_shop shop)
-LONG_diagnose := $(filter-out $(LONG_shop),$(call test_files,$(E2E),diagnose error incident watcher))
+LONG_cluster := $(call test_files,$(E2E),cluster)
+LONG_storage := $(call test_files,$(E2E),logs sampling storage)
+LONG_shop := $(call test_files,$(E2E),shop)
+LONG_diagnose := $(call test_files,$(E2E),diagnose incidents)
 LONG_ui := $(call test_files,$(E2E),ui)
-LONG_queries := $(call test_files,$(E2E),drilldown explore export metrics random sorted traceql)
-LONG_features := $(filter-out $(foreach part,cluster storage shop diagnose ui queries,$(LONG_$(part))),$(wildcard $(E2E)/test_*.py))
+LONG_queries := $(call test_files,$(E2E),metrics search)
+LONG_features := $(filter-out $(foreach part,cluster storage shop diagnose ui queries,$(LONG_$(part))),$(call test_files,$(E2E),*))
 
 $(addprefix long-,cluster storage diagnose shop ui queries features): long-%: test-build $(E2E_TOOLS) shop-programs
 	$(E2E_PYTEST) $(LONG_$*) $(ARGS)
 
-LONG_chart := $(call test_files,$(DEPLOY),chart move offline roles)
-LONG_helm := $(call test_files,$(DEPLOY),install migrations restarts rollbacks upgrades)
-LONG_monitoring := $(filter-out $(LONG_chart) $(LONG_helm),$(wildcard $(DEPLOY)/test_*.py))
+LONG_chart := $(call test_files,$(DEPLOY),chart tooling)
+LONG_helm := $(call test_files,$(DEPLOY),helm)
+LONG_monitoring := $(filter-out $(LONG_chart) $(LONG_helm),$(call test_files,$(DEPLOY),*))
 
 $(addprefix long-,chart helm monitoring): long-%: test-build deploy-tools
 	$(DEPLOY_PYTEST) $(LONG_$*) $(ARGS)

@@ -1,5 +1,5 @@
 //! What Prometheus 3 has added or changed. All other functions are compared with a running
-//! Prometheus 2, in `services/clew/tests/deploy/test_promql.py`.
+//! Prometheus 2, in `services/clew/tests/deploy/monitoring/test_promql.py`.
 
 use clew_promql::{
     EvalGrid, PromqlError, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader,

@@ -82,11 +82,13 @@ mod long {
 
     /// The halves are separate parts of `make test-long`.
     #[test]
+    #[ignore = "takes long: make test-long"]
     fn first_half_is_detected() {
         assert_all_detected(&INJECTED_BUGS[..INJECTED_BUGS.len() / 2]);
     }
 
     #[test]
+    #[ignore = "takes long: make test-long"]
     fn second_half_is_detected() {
         assert_all_detected(&INJECTED_BUGS[INJECTED_BUGS.len() / 2..]);
     }

@@ -53,11 +53,8 @@ fn a_single_node_repeats_its_events() {
 mod long {
     use super::*;
 
-    #[cfg_attr(
-        not(tokio_unstable),
-        ignore = "tokio's RNG is seeded with --cfg tokio_unstable only"
-    )]
     #[test]
+    #[ignore = "takes long: make test-long"]
     fn a_cluster_is_deterministic() {
         let [first, second] = run_twice(ClusterLayout::for_seed(3));
         assert!(first.events > 1_000, "{first:?}");
@@ -66,11 +63,13 @@ mod long {
 
     /// This seed has an SLO and a restore, too.
     #[test]
+    #[ignore = "takes long: make test-long"]
     fn promises_hold_with_separate_roles() {
         promises_hold(105, ClusterLayout::Separate);
     }
 
     #[test]
+    #[ignore = "takes long: make test-long"]
     fn promises_hold_with_combined_roles() {
         promises_hold(103, ClusterLayout::Combined);
     }

@@ -1,7 +1,7 @@
 """Measures how fast a collector without batching sends its backlog to 48 shards, beside senders on a timer.
 
     make build python collector
-    PYTHONPATH=services/clew/tests/e2e CLEW_BINARY=path/to/clew \\
+    PYTHONPATH=services/clew/tests/support CLEW_BINARY=path/to/clew \\
         ~/.cache/clew/venv/bin/python services/clew/tests/bench/combining_cost.py [SETTING]...
 """
 

@@ -1,6 +1,6 @@
 """Measures what compaction costs and what it does to queries. Not a test: it takes minutes.
 
-    PYTHONPATH=../e2e CLEW_BINARY=… CLEW_LOADTEST=… python compaction_cost.py --spans 1000000
+    PYTHONPATH=../support CLEW_BINARY=… CLEW_LOADTEST=… python compaction_cost.py --spans 1000000
 
 One process takes and answers; another one compacts, so that its processor time is that of compaction. Sixteen
 flushes are merged by fours, twice: each span is written again as often as it can be with the usual settings (those of

@@ -17,7 +17,7 @@ from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsSer
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
 from harness import BINARY, Clew, http
-from test_log_receiver import post
+from log_records import post
 
 START = int(time.time()) // 60 * 60 - 120
 # Little work in the background, and patience with a slow process.

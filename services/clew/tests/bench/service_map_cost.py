@@ -1,6 +1,6 @@
 """Measures the CPU time of the service map of a week, over 30 days of 200 services.
 
-    PYTHONPATH=../e2e CLEW_BINARY=path/to/clew python service_map_cost.py
+    PYTHONPATH=../support CLEW_BINARY=path/to/clew python service_map_cost.py
 
 It sends backdated spans to a new server, and asks what Grafana asks: first while the spans are
 stored, then when only their rollups are left.

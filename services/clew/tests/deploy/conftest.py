@@ -1,20 +1,16 @@
-"""Fixtures of the deployment tests; servers come from the end-to-end tests beside them."""
+"""Fixtures of the deployment tests."""
 
 import os
 import pathlib
 import shutil
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+import pytest
 
-import pytest  # noqa: E402
-
-from alerting import alertmanager, pager  # noqa: E402, F401
-from api_server import ApiServer  # noqa: E402
-from harness import Clew  # noqa: E402
-from helm_release import FEWER_OBJECTS, HelmRelease  # noqa: E402
-from kube.control_plane import ControlPlane  # noqa: E402
+from alerting import alertmanager, pager  # noqa: F401
+from api_server import ApiServer
+from harness import Clew
+from helm_release import FEWER_OBJECTS, HelmRelease
+from kube.control_plane import ControlPlane
 
 # The controllers that workloads and their PVCs depend on. Without nodes and volumes, the others only use CPU time.
 CONTROLLERS = [

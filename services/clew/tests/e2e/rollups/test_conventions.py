@@ -1,0 +1,94 @@
+"""All features read the same attributes, and new rules for counting wait for their feature level."""
+
+import time
+
+import pytest
+
+from cluster import wait_until
+from feature_levels import READS, ROUNDS, get, wait_for_level
+from harness import http
+from ledger import Ledger, request, span
+
+CLIENT, PRODUCER, CONSUMER = 3, 4, 5
+
+
+class Mails:
+    """Messages that name their queue as older conventions did."""
+
+    def __init__(self, server):
+        self.server, self.end = server, int(time.time()) // 60 * 60 - 60
+
+    def _send(self, numbers, service, kind, parent):
+        spans = [span(number.to_bytes(16, "big"), bytes([kind]) * 8, parent, start=(self.end - 100 + kind) * 10**9,
+                      kind=kind, messaging__system="kafka", messaging__destination="mails") for number in numbers]
+        assert Ledger(self.server).send(request(spans, service))
+
+    def produce(self, numbers):
+        self._send(numbers, "shop", PRODUCER, b"")
+
+    def consume(self, numbers):
+        self._send(numbers, "mailer", CONSUMER, bytes([PRODUCER]) * 8)
+
+    def calls(self):
+        query = "sum by (server) (increase(traces_service_graph_request_total[4m])) > 0"
+        series = get(self.server, "/prometheus/api/v1/query", query=query, time=self.end)["data"]["result"]
+        return {each["metric"]["server"]: float(each["value"][1]) for each in series}
+
+
+@pytest.mark.parametrize("checkpoints", [False, True])
+def test_a_block_is_corrected_by_the_rules_that_it_was_counted_with(clew, checkpoints):
+    held = "metastore.feature_level_max=5"
+    server = clew(held, "metastore.shards=1", "compactor.fan_in=3", "compactor.poll_interval=200ms",
+                  f"querier.merge_rollups_above={int(checkpoints)}")
+    mails = Mails(server)
+
+    def settle():
+        rounds = server.metric(ROUNDS)
+        wait_until(lambda: not checkpoints or (server.metric(ROUNDS) > rounds + 1
+                                               and server.metric("clew_querier_unsummed_blocks") == 0), "a checkpoint")
+
+    def assert_calls(**expected):
+        reads = server.metric(READS)
+        assert mails.calls() == expected
+        assert (server.metric(READS) > reads) == checkpoints
+
+    wait_for_level(server, 5)
+    mails.produce(range(1, 21))
+    assert mails.calls() == {"kafka": 20}
+    server.flush()
+    server.stop()
+    server.settings.remove(held)
+    server.start()
+    wait_for_level(server, 6)
+    settle()
+
+    mails.consume([1, 2, 20])
+    mails.produce(range(21, 31))
+    assert_calls(kafka=17, mails=10, mailer=3)
+    server.flush()
+    settle()
+    mails.consume([3, 21])
+    assert_calls(kafka=16, mails=9, mailer=5)
+
+    server.flush()
+    wait_until(lambda: server.metric("clew_compactor_cleared_marks_total") >= 5, "a merge")
+    settle()
+    mails.consume([4, 22])
+    assert mails.calls() == {"mails": 23, "mailer": 7}
+    assert http("POST", f"{server.url}/api/deletions?traceID={5:032x}", headers=server.headers).status == 200
+    assert mails.calls() == {"mails": 22, "mailer": 7}
+
+
+def test_error_groups_read_older_names_and_their_queries_find_the_spans(server):
+    end = int(time.time()) // 60 * 60
+    failures = [{"error__class": "Declined", "error__msg": "no funds", "message_bus__destination": "payments"},
+                {"rpc__grpc__status_code": 14, "net__peer__name": "bank"}]
+    spans = [span(bytes([number]) * 16, b"\1" * 8, start=(end - 90) * 10**9, kind=CLIENT, status=2, **attributes)
+             for number, attributes in enumerate(failures, 1)]
+    assert Ledger(server).send(request(spans, "shop"))
+    window = {"start": end - 300, "end": end}
+    groups = get(server, "/api/errors", **window)["groups"]
+    assert {(group["exception_type"], group["peer"], group["message"]) for group in groups} == {
+        ("Declined", "payments", "no funds"), ("UNAVAILABLE", "bank", "")}
+    for group in groups:
+        assert len(get(server, "/api/search", q=group["query"], **window)["traces"]) == 1

@@ -1,0 +1,80 @@
+"""Merged rollups give the same responses as blocks, whatever happens after they were written."""
+
+from pathlib import Path
+
+from compaction import wait_for
+from harness import Clew, http
+from service_graph import CALLS, CLIENT, SERVER, Sender, Start, edges, increase
+
+READS = "clew_querier_merged_rollup_reads_total"
+
+
+def merged_rollups(server: Clew) -> set[Path]:
+    return set((server.data / "bucket" / "merged-rollups").glob("*/[0-9]*-*"))
+
+
+def send_call(sender: Sender, callee: str) -> bytes:
+    root = sender.span(SERVER)
+    call = sender.span(CLIENT, root)
+    sender.send("shop", [root, call])
+    sender.send(callee, [sender.span(SERVER, call)])
+    return root.trace_id
+
+
+def merged_edges(server: Clew) -> dict[tuple[str, ...], float]:
+    """Waits until the map comes from a merged rollup, and checks that it is the same all along."""
+    first = edges(server)
+
+    def is_merged() -> bool:
+        reads = server.metric(READS)
+        assert edges(server) == first
+        return server.metric(READS) > reads and server.metric("clew_querier_unmerged_rollup_periods") == 0
+
+    wait_for(is_merged, "a merged rollup is read")
+    return first
+
+
+def expected(**callees: int) -> dict[tuple[str, ...], float]:
+    direct: dict[tuple[str, ...], float] = {("shop", callee, ""): count for callee, count in callees.items()}
+    return {("user", "shop", "virtual_node"): sum(callees.values()), **direct}
+
+
+def test_late_spans_deletions_and_damage_do_not_show(clew: Start) -> None:
+    server = clew("querier.merge_rollups_above=1")
+    sender = Sender(server)
+    send_call(sender, "cart")
+    secret = send_call(sender, "secret")
+    server.flush()
+    assert merged_edges(server) == expected(cart=1, secret=1)
+    assert increase(server, CALLS, "service") == {("shop",): 4, ("cart",): 1, ("secret",): 1}
+    outdated = merged_rollups(server)
+
+    send_call(sender, "cart")
+    assert edges(server) == expected(cart=2, secret=1)
+    server.flush()
+    assert edges(server) == expected(cart=2, secret=1)
+    assert http("POST", f"{server.url}/api/deletions?traceID={secret.hex()}").status == 200
+    assert merged_edges(server) == expected(cart=2)
+    assert outdated and not outdated & merged_rollups(server)
+
+    server.stop()
+    for path in merged_rollups(server):
+        path.write_bytes(path.read_bytes()[:-1][::-1])
+    server.start()
+    assert merged_edges(server) == expected(cart=2)
+
+
+def test_nothing_is_merged_while_a_head_does_not_respond(clew: Start) -> None:
+    server = clew("querier.merge_rollups_above=0")
+    send_call(Sender(server), "cart")
+    server.flush()
+    send_call(Sender(server), "cart")
+    server.kill9()
+
+    server.settings.append("querier.merge_rollups_above=1")
+    server.log.unlink()
+    server.start(wait=False, env={"FAILPOINTS": "head::consume=pause"})
+    wait_for(lambda: "leading the shard" in server.log_text(), "the server runs")
+    wait_for(lambda: server.metric("clew_querier_rollup_merge_rounds_total") >= 2, "two rounds")
+    server.kill9()
+    assert not merged_rollups(server)

@@ -1,0 +1,67 @@
+"""Recorded faults of the real shop: alone, on a noisy host, and one after another."""
+
+import time
+from typing import Any
+
+import pytest
+
+from matrix import with_sample
+from real_shop import NODES, get, otlp_url
+
+# isort: split
+from replay import Phase, replay
+
+from shop_faults import FAULTS, MANIFEST, RATE, Json, assert_cause, is_near
+
+NOISE = [Phase("cold-start", 1), Phase("healthy", 3), Phase("noisy", 1), Phase("healthy-later", 4, {"noisy": 0.2})]
+IN_A_ROW = [
+    ("expired-sessions", "stopped-redis"), ("stopped-redis", "dropped-index"), ("missing-column", "dropped-index"),
+    ("rate-limited", "slow-provider"), ("hung-server", "backlog"), ("wrong-token", "stopped-service"),
+    ("slow-release", "small-pool"), ("held-lock", "failing-payments"),
+]
+SCENARIOS = {
+    **{name: [Phase("healthy", 7), Phase(name, 4)] for name in FAULTS},
+    **{f"noise.{name}": [*NOISE, Phase(name, 4, {"noisy": 0.2})] for name in FAULTS},
+    **{f"{first}.{second}": [Phase("healthy", 6), Phase(first, 4), Phase("healthy", 3), Phase(second, 4)]
+       for first, second in IN_A_ROW},
+    **{name: [Phase("healthy", 7), Phase(name, 4)] for name in ("healthy-later", "harmless-release", "noisy")},
+    "noise": [*NOISE, Phase("healthy", 3)],
+}
+
+
+def send(server: Any, phases: list[Phase], rate: float = RATE) -> list[tuple[int, int]]:
+    """Every run cuts the same traces into the same minutes. The last one is incomplete."""
+    end = (int(time.time()) // 60 - 2) * 60 + 25
+    return replay(otlp_url(server), server.headers["x-scope-orgid"], phases, end, rate).phases
+
+
+def assert_diagnosis(found: Json, phases: list[Phase], times: list[tuple[int, int]]) -> None:
+    faults = [(phase.recording, start) for phase, (start, _) in zip(phases, times, strict=True)
+              if phase.recording in FAULTS]
+    causes = found["causes"]
+    assert bool(causes) == bool(faults), "alarm"
+    if faults:
+        assert_cause(causes[0], *faults[-1])
+        assert "ended" not in causes[0] and causes[0]["service"] in found["verdict"], "verdict"
+    for recording, _ in faults[:-1]:
+        name = NODES[MANIFEST[recording].cause.component][2]
+        assert name in [cause["service"] for cause in causes if cause.get("ended")], "earlier fault"
+
+
+@pytest.mark.parametrize("name", with_sample(
+    SCENARIOS, "noise.dropped-index", "hung-server", "small-pool", "busy-workers", "expired-sessions.stopped-redis"))
+def test_the_first_cause_is_the_fault(server: Any, name: str) -> None:
+    times = send(server, SCENARIOS[name])
+    assert_diagnosis(get(server, "/api/diagnose", end=times[-1][1]), SCENARIOS[name], times)
+
+
+def test_a_logged_exception_names_failures_that_are_over(server: Any) -> None:
+    _, (onset, recovery), (_, end) = send(
+        server, [Phase("healthy", 5), Phase("failing-payments", 4), Phase("healthy", 4)])
+    found = get(server, "/api/diagnose", end=end)
+    (cause,) = found["causes"]
+    assert_cause(cause, "failing-payments", onset)
+    assert cause["ended"] and is_near(cause["until"], recovery)
+    assert found["verdict"].startswith("payments failed in ") and found["verdict"].endswith(" UTC")
+    assert cause["affected"]["failed"] == get(server, "/api/errors", service="payments", end=end)["total"]
+    assert cause["affected"]["failed"] < cause["affected"]["requests"]

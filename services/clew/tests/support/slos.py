@@ -1,0 +1,26 @@
+"""Sends requests to a service, and reads its SLOs."""
+
+from ledger import request, span
+
+SERVER, CLIENT = 2, 3
+OK, ERROR = 0, 2
+
+
+def requests(ledger, count, service="shop", **of_each):
+    """So many requests, each a trace of its own, with a call that does not count."""
+    spans = []
+    for _ in range(count):
+        trace, server = ledger.random.randbytes(16), ledger.random.randbytes(8)
+        spans.append(span(trace, server, name="GET /", kind=SERVER, **of_each))
+        spans.append(span(trace, ledger.random.randbytes(8), server, name="call", kind=CLIENT, status=ERROR))
+    assert ledger.send(request(spans, service=service))
+
+
+def slos(server, **headers):
+    answer = server.get("/api/slos", headers=headers)
+    assert answer.status == 200, answer
+    return {slo["name"]: slo for slo in answer.json()["slos"]}
+
+
+def stored_records(server):
+    return server.metric('clew_querier_slo_records_total{result="stored"}')
