@@ -17,9 +17,8 @@ from opentelemetry.proto.logs.v1.logs_pb2 import LogsData
 from opentelemetry.proto.trace.v1.trace_pb2 import TracesData
 from recording import ManifestEntry, save
 from replay import Batch, group_traces, scoped_logs, scoped_spans
-from shop_traffic import run_traffic
-
 from shop_faults import EXPERIMENTS
+from shop_traffic import run_traffic
 
 # SDKs export every five seconds.
 EXPORT_SECONDS = 7

@@ -11,7 +11,7 @@ from real_shop import NODES, get, otlp_url
 # isort: split
 from replay import Phase, replay
 
-from shop_faults import FAULTS, MANIFEST, RATE, Json, assert_cause, is_near
+from recorded_faults import FAULTS, MANIFEST, RATE, Json, assert_cause, is_near
 
 NOISE = [Phase("cold-start", 1), Phase("healthy", 3), Phase("noisy", 1), Phase("healthy-later", 4, {"noisy": 0.2})]
 IN_A_ROW = [

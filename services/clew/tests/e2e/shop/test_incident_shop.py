@@ -7,7 +7,7 @@ import pytest
 
 from matrix import with_sample
 from real_shop import otlp_url
-from shop_faults import FAULTS, RATE, assert_cause, is_near
+from recorded_faults import FAULTS, RATE, assert_cause, is_near
 from watched_service import list_incidents, wait_judged
 
 # isort: split

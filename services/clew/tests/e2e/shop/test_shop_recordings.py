@@ -12,7 +12,6 @@ from real_shop import BUGS, SHOP, assert_logged_exception, events_of, get, map_c
 # isort: split
 from recording import RECORDINGS, load_manifest
 from replay import Phase, replay, replay_once
-
 from shop_faults import EXPERIMENTS
 
 MANIFEST = load_manifest()
