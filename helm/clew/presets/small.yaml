@@ -5,6 +5,7 @@ single:
   persistence: {size: 50Gi}
   headBytes: 512MiB
   cacheBytes: 128MiB
+  compaction: {jobs_max: 1, cpu_share: 0.6}
 metastore:
   replicas: 3
   resources: {requests: {cpu: 100m, memory: 256Mi}, limits: {memory: 1Gi}}
@@ -20,6 +21,7 @@ distributor:
 compactor:
   replicas: 1
   resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory: 2Gi}}
+  compaction: {jobs_max: 1, cpu_share: 0.6}
 querier:
   replicas: 2
   resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory: 2Gi}}

@@ -645,7 +645,7 @@ def test_presets_are_as_the_page_on_sizing_says(preset, rate):
 
 @pytest.mark.parametrize("mode", ["single", "distributed"])
 @pytest.mark.parametrize(("preset", "indexed", "merged"),
-                         [("small", 20_000, 17_000), ("medium", 100_000, 69_000), ("large", 500_000, 265_000)])
+                         [("small", 20_000, 20_000), ("medium", 100_000, 69_000), ("large", 500_000, 265_000)])
 def test_compactors_of_a_preset_can_merge_what_the_page_on_sizing_says(mode, preset, indexed, merged):
     objects = render(cases.CASES[f"{mode}-{preset}"])
     compactor = {"jobs_max": 1, "cpu_share": 0.5, **yaml.safe_load(settings(objects)).get("compactor", {})}
