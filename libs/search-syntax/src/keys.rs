@@ -115,12 +115,14 @@ pub(crate) fn known_fields(key: &str) -> Option<Vec<FieldRef>> {
     names.iter().map(|name| parse_field(name).ok()).collect()
 }
 
-/// Replaces the keys in `by (…)` and `select(…)` with the fields that `fields_of` returns.
+/// Replaces the keys in `by (…)` and `select(…)` with the fields that `fields_of` returns. In the groups of a
+/// metrics function, these make one label.
 pub(crate) fn resolve_stage_keys(
     stages: &str,
     mut fields_of: impl FnMut(&str) -> Vec<FieldRef>,
 ) -> String {
     let (mut resolved, mut rest, mut is_in_list) = (String::new(), stages, false);
+    let mut separator = ", ";
     let is_separator = |c: char| c.is_whitespace() || "(),|\"".contains(c);
     while let Some(character) = rest.chars().next() {
         let (part, after) = match character {
@@ -137,8 +139,13 @@ pub(crate) fn resolve_stage_keys(
             && !resolved.ends_with('"');
         match is_key.then(|| fields_of(part)).filter(|fields| !fields.is_empty()) {
             Some(fields) => resolved
-                .push_str(&Vec::from_iter(fields.iter().map(FieldRef::to_string)).join(", ")),
+                .push_str(&Vec::from_iter(fields.iter().map(FieldRef::to_string)).join(separator)),
             None => resolved.push_str(part),
+        }
+        if !is_key && matches!(part, "by" | "select") {
+            let follows_function =
+                resolved[..resolved.len() - part.len()].trim_end().ends_with(')');
+            separator = if follows_function { " || " } else { ", " };
         }
         is_in_list = matches!(part, "by" | "select") || is_in_list && part != ")";
         rest = after;

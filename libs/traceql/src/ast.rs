@@ -10,6 +10,7 @@ use std::sync::Arc;
 use crate::field::{AttributeScope, FieldRef};
 use crate::pattern::RegexPattern;
 use crate::phrase::Phrase;
+use crate::series::LabelValue;
 use crate::value::{CompareOp, Static};
 
 /// A whole query.
@@ -235,6 +236,39 @@ pub struct MetricsQuery {
     pub function: MetricsFunction,
     /// The fields to group by.
     pub by: Vec<FieldRef>,
+    pub fallbacks: GroupFallbacks,
+}
+
+/// Which fields of a group stand in for the one before them, as `b` does in `by (a || b)`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct GroupFallbacks(u8);
+
+impl GroupFallbacks {
+    /// The same with the field at a position. A group has fewer fields than there are bits.
+    #[must_use]
+    pub const fn with(self, position: usize) -> GroupFallbacks {
+        if position < u8::BITS as usize { GroupFallbacks(self.0 | 1 << position) } else { self }
+    }
+
+    pub const fn contains(self, position: usize) -> bool {
+        position < u8::BITS as usize && self.0 & 1 << position != 0
+    }
+
+    pub const fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// The group in which each field has the first value of itself and its fallbacks, and these have none.
+    pub fn apply(self, group: &[LabelValue]) -> Vec<LabelValue> {
+        let mut values = group.to_vec();
+        for at in (1..values.len()).rev().filter(|at| self.contains(*at)) {
+            let fallback = std::mem::replace(&mut values[at], LabelValue(Static::Nil));
+            if values[at - 1].0.is_nil() {
+                values[at - 1] = fallback;
+            }
+        }
+        values
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]

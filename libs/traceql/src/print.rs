@@ -232,7 +232,10 @@ impl Display for MetricsQuery {
             return Ok(());
         }
         f.write_str(" by(")?;
-        write_list(f, &self.by)?;
+        for (at, field) in self.by.iter().enumerate() {
+            let separator = if self.fallbacks.contains(at) { " || " } else { ", " };
+            write!(f, "{}{field}", if at == 0 { "" } else { separator })?;
+        }
         f.write_str(")")
     }
 }

@@ -4,6 +4,7 @@ use std::hash::BuildHasher;
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 
+use clew_traceql::ast::GroupFallbacks;
 use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 use hashbrown::{DefaultHashBuilder, HashTable};
@@ -179,6 +180,7 @@ pub(crate) struct SeriesAccumulator {
     bounds: SeriesLimits,
     /// If set, other groups are ignored, and it is narrowed rather than exceeding a limit.
     partition: Option<GroupPartition>,
+    fallbacks: GroupFallbacks,
     /// The series, each with its group and the hash of that.
     groups: Vec<(u64, GroupKey, GroupSeries)>,
     /// Hashes, and positions in `groups`.
@@ -212,6 +214,7 @@ impl SeriesAccumulator {
             fold,
             bounds,
             partition: None,
+            fallbacks: GroupFallbacks::default(),
             groups: Vec::new(),
             positions: HashTable::new(),
             cells: 0,
@@ -223,6 +226,10 @@ impl SeriesAccumulator {
     /// Restricts an empty accumulator to a partition.
     pub(super) fn with_partition(self, partition: Option<GroupPartition>) -> SeriesAccumulator {
         SeriesAccumulator { partition, ..self }
+    }
+
+    pub(super) fn with_fallbacks(self, fallbacks: GroupFallbacks) -> SeriesAccumulator {
+        SeriesAccumulator { fallbacks, ..self }
     }
 
     /// The groups for which the series are complete, if not all.
@@ -272,7 +279,7 @@ impl SeriesAccumulator {
 
     /// The same without any groups.
     pub(super) fn empty_clone(&self) -> SeriesAccumulator {
-        let empty = SeriesAccumulator::new(self.fold, self.bounds);
+        let empty = SeriesAccumulator::new(self.fold, self.bounds).with_fallbacks(self.fallbacks);
         SeriesAccumulator { partition: self.partition, is_estimate: self.is_estimate, ..empty }
     }
 
@@ -304,6 +311,8 @@ impl SeriesAccumulator {
         group: &[LabelValue],
         change: impl FnOnce(&mut GroupSeries),
     ) -> Result<(), QueryError> {
+        let coalesced = (!self.fallbacks.is_empty()).then(|| self.fallbacks.apply(group));
+        let group = coalesced.as_deref().unwrap_or(group);
         self.update_hashed_group(hash_group(group), group, || Arc::from(group), change)
     }
 

@@ -132,7 +132,8 @@ impl SeriesFinalizer {
     fn new(plan: MetricsPlan, chosen: ExemplarSampler, window: u64, is_counted: bool) -> Self {
         let mut exemplars: BTreeMap<GroupKey, Vec<ExemplarCandidate>> = BTreeMap::new();
         for exemplar in chosen.into_exemplars().take(plan.exemplars()) {
-            exemplars.entry(Arc::clone(&exemplar.group)).or_default().push(exemplar);
+            let group = plan.query().fallbacks.apply(&exemplar.group);
+            exemplars.entry(group.into()).or_default().push(exemplar);
         }
         SeriesFinalizer {
             names: plan.query().by.iter().map(|field| Arc::from(field.to_string())).collect(),

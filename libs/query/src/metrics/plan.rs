@@ -496,7 +496,9 @@ impl MetricsPlan {
             MetricsFunction::AvgOverTime(_) | MetricsFunction::SumOverTime(_) => FoldOp::Sum,
             MetricsFunction::QuantileOverTime(..) => FoldOp::Sketch,
         };
-        SeriesAccumulator::new(fold, self.compiled.bounds).with_partition(self.partition)
+        SeriesAccumulator::new(fold, self.compiled.bounds)
+            .with_partition(self.partition)
+            .with_fallbacks(self.query().fallbacks)
     }
 }
 

@@ -175,6 +175,17 @@ fn a_group_has_the_attributes_that_its_key_finds() {
 }
 
 #[test]
+fn the_names_of_one_key_make_one_label() {
+    let names = ["deployment.environment.name", "deployment.environment"];
+    let stored =
+        names.map(|name| (AttributeScope::Resource, name.to_owned())).into_iter().collect();
+    let stages = |text| translate(text, &stored).unwrap().stages;
+    let [new, old] = names.map(|name| format!("resource.{name}"));
+    assert_eq!(stages("| rate() by (env, name)"), format!("| rate() by ({new} || {old}, name)"));
+    assert_eq!(stages("| select(env)"), format!("| select({new}, {old})"));
+}
+
+#[test]
 fn an_unknown_key_gets_a_suggestion() {
     let text = "userId:7 user.id=7 span.OrderId=1 colour=nil -size=2 service=crat env=prd";
     let query = parse(&translate(text, &stored()).unwrap().query).unwrap();

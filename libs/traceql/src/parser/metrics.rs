@@ -2,7 +2,9 @@
 
 use super::pipeline::{PipelineNode, operand_mismatch_error};
 use super::{ParseResult, Parser, Precedence, TreeWithHeight};
-use crate::ast::{ArithmeticOp, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, ScalarExpr};
+use crate::ast::{
+    ArithmeticOp, GroupFallbacks, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, ScalarExpr,
+};
 use crate::check;
 use crate::error::ErrorAtOffset;
 use crate::series;
@@ -111,11 +113,20 @@ impl Parser {
         pipeline: Pipeline,
         function: MetricsFunction,
     ) -> ParseResult<MetricsExpr> {
-        let mut by = Vec::new();
+        let (mut by, mut fallbacks) = (Vec::new(), GroupFallbacks::default());
         if self.eat_word("by") {
-            by = self.parse_field_list()?;
+            self.expect("(")?;
+            loop {
+                by.push(self.parse_field_ref()?);
+                if self.eat("||") {
+                    fallbacks = fallbacks.with(by.len());
+                } else if !self.eat(",") {
+                    break;
+                }
+            }
+            self.expect(")")?;
         }
-        let query = MetricsQuery { pipeline, function, by };
+        let query = MetricsQuery { pipeline, function, by, fallbacks };
         self.check(offset, || check::check_metrics_query(&query))?;
         Ok(MetricsExpr::Query(Box::new(query)))
     }

@@ -9,7 +9,17 @@ export interface Condition {
   value: string;
 }
 
-export const expressionOf = ({ field, operator, value }: Condition) => `${field} ${operator} ${value}`;
+/** A group such as `a || b` has several fields, of which the first with a value counts. */
+const fieldsOf = (group: string) =>
+  group.includes(' || ') ? nestedTokens(group).flatMap(({ text }) => (text === '||' ? [] : text)) : [group];
+
+export function expressionOf({ field, operator, value }: Condition): string {
+  const [first, ...fallbacks] = fieldsOf(field);
+  const own = `${first} ${operator} ${value}`;
+  if (fallbacks.length === 0) return own;
+  const rest = `${first} = nil && ${expressionOf({ field: fallbacks.join(' || '), operator, value })}`;
+  return value === 'nil' ? `(${rest})` : `(${own} || ${rest})`;
+}
 
 export const isSameCondition = (a: Condition, b: Condition) => expressionOf(a) === expressionOf(b);
 
@@ -23,7 +33,7 @@ export function labelCondition(field: string, label: AnyValue | undefined): Cond
 
 /** The conditions that find the spans of a series that is grouped by these fields. Labels omit missing values. */
 export function groupConditions(by: string[], labels: KeyValue[]): Condition[] {
-  const plain = (field: string) => field.replace(/^\.|["\\]/g, '');
+  const plain = (field: string) => fieldsOf(field)[0]?.replace(/^\.|["\\]/g, '');
   return by.map(field => labelCondition(field, labels.find(({ key }) => plain(key) === plain(field))?.value));
 }
 

@@ -27,7 +27,12 @@ export function metricsCalls(query: string): MetricsCall[] {
     const close = closingIndex(all, at + 1);
     const end = close >= 0 && all[close + 1]?.text === 'by' ? closingIndex(all, close + 2) : close;
     const names = (part: NestedToken[]) => part.filter(({ kind }) => kind === 'name').map(({ text }) => text);
-    const by = end > close ? names(all.slice(close + 2, end)) : [];
+    // `a || b` is one group.
+    const by: string[] = [];
+    for (const [index, { kind, text }] of all.entries()) {
+      if (index <= close + 2 || index >= end || kind !== 'name') continue;
+      by.push(all[index - 1]?.text === '||' ? `${by.pop()} || ${text}` : text);
+    }
     const [field] = names(all.slice(at + 2, close));
     return { name, field, by, start: bar.at, argumentsEnd: after(close), end: after(end), depth };
   });

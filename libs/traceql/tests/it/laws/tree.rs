@@ -1,9 +1,9 @@
 //! Syntax trees at random, in the normal form the parser keeps.
 
 use clew_traceql::ast::{
-    Aggregate, ArithmeticOp, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, PipelineStage,
-    Query, QueryBody, QueryHint, Relation, ScalarExpr, ScalarFilter, SpansetExpr, SpansetOp,
-    StructuralForm,
+    Aggregate, ArithmeticOp, GroupFallbacks, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline,
+    PipelineStage, Query, QueryBody, QueryHint, Relation, ScalarExpr, ScalarFilter, SpansetExpr,
+    SpansetOp, StructuralForm,
 };
 use clew_traceql::{
     AttributeScope, CompareOp, FieldExpr, FieldRef, Intrinsic, Phrase, RegexPattern, SpanKind,
@@ -336,9 +336,12 @@ fn metrics(
     expr: BoxedStrategy<FieldExpr>,
     pipeline: BoxedStrategy<Pipeline>,
 ) -> BoxedStrategy<MetricsExpr> {
-    let by = vec(leaves.field.clone(), 0..3);
+    let by = vec((leaves.field.clone(), any::<bool>()), 0..3);
     let query = (pipeline, function(leaves, expr), by).prop_map(|(pipeline, function, by)| {
-        MetricsExpr::Query(Box::new(MetricsQuery { pipeline, function, by }))
+        let positions = (1..by.len()).filter(|at| by[*at].1);
+        let fallbacks = positions.fold(GroupFallbacks::default(), GroupFallbacks::with);
+        let by = by.into_iter().map(|(field, _)| field).collect();
+        MetricsExpr::Query(Box::new(MetricsQuery { pipeline, function, by, fallbacks }))
     });
     let op = prop::sample::select(vec![
         ArithmeticOp::Add,

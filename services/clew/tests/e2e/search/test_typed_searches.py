@@ -76,3 +76,24 @@ def test_records_are_shown_in_order_and_with_their_values(stored: Clew) -> None:
     assert "Order 8123 was declined" in command(stored, "trace", f"{DECLINED:032x}")
     logs = stored.get(f"/api/v2/traces/{ORDERED:032x}/outline", logs="true").json()["logs"]["records"]
     assert [log["message"] for log in logs] == [f"step {step}" for step in range(12)]
+
+
+def test_an_environment_is_one_group_whichever_attribute_names_it(server: Clew) -> None:
+    old, new = "deployment.environment", "deployment.environment.name"
+    resources = [{old: "production"}, {new: "production"}, {old: "prod", new: "production"}, {old: "staging"}, {}]
+    for trace, attributes in enumerate(resources, 1):
+        resource = {"attributes": pairs({"service.name": f"service-{trace}", **attributes})}
+        spans = {"resource": resource, "scopeSpans": [{"spans": [span(trace)]}]}
+        post(server, server.otlp_http, {"resourceSpans": [spans]})
+
+    def counts(text: str) -> dict[str, float]:
+        query = server.get("/api/search/translate", q=text, **RANGE).json()["query"]
+        series = server.get("/api/metrics/query", q=query, **RANGE).json()["series"]
+        assert all([label["key"] for label in each["labels"]] == [f"resource.{new}"] for each in series), series
+        return {each["labels"][0]["value"]["stringValue"]: each["value"] for each in series}
+
+    for _ in ("head", "block"):
+        for condition in ("", "duration>1ms "):
+            assert counts(f"{condition}| count_over_time() by (env)") == {"production": 3, "staging": 1, "nil": 1}
+        assert counts("| count_over_time() by (env) | topk(1)") == {"production": 3}
+        server.flush()
