@@ -13,6 +13,7 @@ use http::StatusCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub(crate) use self::by_id::count_spans;
 pub use self::by_id::{ExpectedTrace, compare_trace, contains_span, is_absent};
 pub use self::order::SearchOrder;
 pub use self::search::{ExpectedSummaryIndex, compare_search, contains_trace};

@@ -49,6 +49,14 @@ fn decode(bytes: &Bytes) -> Result<Vec<SpanRecord>, WireError> {
     Ok(traces.into_iter().flat_map(|trace| trace.spans).collect())
 }
 
+/// The number of spans in a response of `/api/v2/traces/{id}`. The error is a message for the report.
+pub(crate) fn count_spans(status: StatusCode, body: &Bytes) -> Result<usize, String> {
+    if status != StatusCode::OK {
+        return Err(format!("HTTP {status}: {}", excerpt(body)));
+    }
+    Ok(parse(body)?.traces.iter().map(|trace| trace.spans.len()).sum())
+}
+
 /// The differences between a response of `/api/v2/traces/{id}` and the expected trace.
 pub fn compare_trace(expected: &ExpectedTrace, status: StatusCode, body: &Bytes) -> Vec<String> {
     let mut differences = ResponseDifferences::default();

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 use std::ops::Range;
+use std::time::Duration;
 
 use clew_model::{TraceId, wire};
 use clew_runtime::TaskSpawner;
@@ -20,7 +21,20 @@ const WAVES_PER_INSERT: u64 = 80;
 const LABEL: &str = "LowCardinality(String)";
 const ATTRIBUTES: &str = "Map(LowCardinality(String), String)";
 
-fn create_table_sql() -> String {
+/// The exporter's view, which keeps the period of each trace for look-ups by ID.
+const LOOKUP_STATEMENTS: [&str; 2] = [
+    "CREATE TABLE otel_traces_trace_id_ts (TraceId String CODEC(ZSTD(1)), \
+     Start DateTime CODEC(Delta, ZSTD(1)), End DateTime CODEC(Delta, ZSTD(1)), \
+     INDEX idx_trace_id TraceId TYPE bloom_filter(0.01) GRANULARITY 1) \
+     ENGINE = MergeTree PARTITION BY toDate(Start) ORDER BY (TraceId, Start)",
+    "CREATE MATERIALIZED VIEW otel_traces_trace_id_ts_mv TO otel_traces_trace_id_ts AS \
+     SELECT TraceId, min(Timestamp) AS Start, max(Timestamp) AS End FROM otel_traces \
+     WHERE TraceId != '' GROUP BY TraceId",
+];
+const TABLES: [&str; 2] = ["otel_traces", "otel_traces_trace_id_ts"];
+
+/// The statements that create the table, and one in memory with the same columns.
+fn create_statements() -> [String; 2] {
     let events = format!("Nested(Timestamp DateTime64(9), Name {LABEL}, Attributes {ATTRIBUTES})");
     let links = format!(
         "Nested(TraceId String, SpanId String, TraceState String, Attributes {ATTRIBUTES})"
@@ -53,27 +67,32 @@ fn create_table_sql() -> String {
         ("duration", "Duration", "minmax"),
     ]
     .map(|(name, values, kind)| format!("INDEX idx_{name} {values} TYPE {kind} GRANULARITY 1"));
-    format!(
-        "CREATE TABLE otel_traces (Timestamp DateTime64(9) CODEC(Delta, ZSTD(1)), {}, {}) \
+    let columns = format!("Timestamp DateTime64(9) CODEC(Delta, ZSTD(1)), {}", columns.join(", "));
+    let table = format!(
+        "CREATE TABLE otel_traces ({columns}, {}) \
          ENGINE = MergeTree PARTITION BY toDate(Timestamp) \
          ORDER BY (ServiceName, SpanName, toDateTime(Timestamp)) SETTINGS index_granularity = 8192",
-        columns.join(", "),
         indexes.join(", ")
-    )
+    );
+    [table, format!("CREATE TABLE batch ({columns}) ENGINE = Memory")]
 }
 
-/// Creates the table, inserts the data set, and merges the parts.
+/// Creates the tables, inserts the data set, and merges the parts.
 pub(super) async fn load_table(
     session: &mut ClickHouseSession,
     data_set: &DataSet,
     tasks: &TaskSpawner,
 ) -> Result<LoadCost, LoadtestError> {
     let mut cost = LoadCost::default();
-    session.execute(&create_table_sql()).await?;
+    for statement in create_statements().iter().map(String::as_str).chain(LOOKUP_STATEMENTS) {
+        session.execute(statement).await?;
+    }
+    for table in TABLES {
+        // Their threads would count as a part of the inserts.
+        session.execute(&format!("SYSTEM STOP MERGES {table}")).await?;
+    }
     let path = session.temporary_path("rows");
     let file = path.display().to_string();
-    let insert =
-        format!("INSERT INTO otel_traces FROM INFILE {} FORMAT RowBinary", quote_sql(&file));
     for batch in 0..data_set.waves().div_ceil(WAVES_PER_INSERT) {
         let waves = batch * WAVES_PER_INSERT..data_set.waves().min((batch + 1) * WAVES_PER_INSERT);
         let (data_set, path) = (data_set.clone(), path.clone());
@@ -82,15 +101,43 @@ pub(super) async fn load_table(
             path: file.clone(),
             reason: error.to_string(),
         })?;
-        cost.insert_cpu_seconds += session.execute(&insert).await?.cpu().as_secs_f64();
+        cost.insert_cpu_seconds += insert_columns(session, &file).await?.as_secs_f64();
     }
-    session.execute("OPTIMIZE TABLE otel_traces FINAL").await?;
-    let size = "SELECT sum(bytes_on_disk) FROM system.parts WHERE active AND table = 'otel_traces'";
+    for table in TABLES {
+        for statement in
+            [format!("SYSTEM START MERGES {table}"), format!("OPTIMIZE TABLE {table} FINAL")]
+        {
+            cost.merge_cpu_seconds += session.execute(&statement).await?.cpu().as_secs_f64();
+        }
+    }
+    let size = "SELECT sum(bytes_on_disk) FROM system.parts \
+                WHERE active AND startsWith(table, 'otel_traces')";
     let bytes = session.execute(size).await?.rows.concat().concat();
     cost.bytes = bytes
         .parse()
         .map_err(|_| LoadtestError::ClickHouse(format!("unexpected result of {size}")))?;
     Ok(cost)
+}
+
+/// Inserts a file of rows, and returns the CPU time of that. The exporter's driver sends columns, so
+/// the conversion to them does not count.
+async fn insert_columns(
+    session: &mut ClickHouseSession,
+    rows_file: &str,
+) -> Result<Duration, LoadtestError> {
+    let (rows, columns) = (quote_sql(rows_file), quote_sql(&format!("{rows_file}.native")));
+    for statement in [
+        format!("INSERT INTO batch FROM INFILE {rows} FORMAT RowBinary"),
+        format!(
+            "INSERT INTO FUNCTION file({columns}, Native) \
+             SETTINGS engine_file_truncate_on_insert = 1 SELECT * FROM batch"
+        ),
+        "TRUNCATE TABLE batch".to_owned(),
+    ] {
+        session.execute(&statement).await?;
+    }
+    let insert = format!("INSERT INTO otel_traces FROM INFILE {columns} FORMAT Native");
+    Ok(session.execute(&insert).await?.cpu())
 }
 
 /// The spans of `waves` in the format `RowBinary`.

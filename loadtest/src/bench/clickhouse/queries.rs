@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use clew_workload::{DataSet, WorkloadRng};
+use clew_model::TraceId;
+use clew_workload::{DataSet, TraceWave, WorkloadRng};
 
 use super::report::CpuTarget;
 use super::session::quote_sql;
@@ -54,6 +55,10 @@ pub(super) enum QueryKind {
     SearchNewest { limit: usize, reference_sql: String },
     /// A metrics query with a single step.
     Metrics,
+    /// The SQL returns the spans.
+    TraceById(TraceId),
+    /// All requests of the first screen of Traces Drilldown.
+    Drilldown,
 }
 
 /// All classes with up to `count` queries each. No search occurs twice, so a class has fewer if its
@@ -61,6 +66,9 @@ pub(super) enum QueryKind {
 pub(super) fn build_classes(data_set: &DataSet, count: usize) -> Vec<ComparedClass> {
     let mut rng = WorkloadRng::new(data_set.seed, TERMS_STREAM);
     let mut builder = ClassBuilder { count, used_terms: BTreeSet::new(), classes: Vec::new() };
+    let mut ids = REQUEST_IDS.sample_texts(data_set);
+    rng.shuffle(&mut ids);
+    builder.add_everyday_classes(data_set, &ids);
     let fields = TEXT_FIELDS.into_iter().chain(data_set.long_texts.then_some(PROMPTS));
     for field in fields {
         let terms = SearchTerms::choose(&field.sample_texts(data_set), &mut rng);
@@ -88,9 +96,7 @@ pub(super) fn build_classes(data_set: &DataSet, count: usize) -> Vec<ComparedCla
             });
         }
     }
-    let mut ids = REQUEST_IDS.sample_texts(data_set);
-    rng.shuffle(&mut ids);
-    let mut parts = ids.iter().filter_map(|id| id.get(2..9));
+    let mut parts = ids.iter().rev().filter_map(|id| id.get(2..9));
     builder.add("part of an ID, regex".to_owned(), CpuTarget::Scan, &mut parts, |part| {
         regex_search(REQUEST_IDS, part, None)
     });
@@ -119,6 +125,34 @@ struct ClassBuilder {
 }
 
 impl ClassBuilder {
+    /// What people ask most, apart from text.
+    fn add_everyday_classes(&mut self, data_set: &DataSet, request_ids: &[String]) {
+        let (topology, count) = (data_set.topology(), self.count as u64);
+        let traces = (0..count).filter_map(|at| {
+            let wave = TraceWave::new(&topology, data_set, at * data_set.waves() / count);
+            wave.traces.iter().cycle().nth(usize::try_from(at).ok()?).map(|trace| trace.id)
+        });
+        let value = |id: &String| {
+            let condition = format!("SpanAttributes['request.id'] = {}", quote_sql(id));
+            search(format!("{{ span.request.id = {} }}", quote_traceql(id)), &condition, None)
+        };
+        let drilldown = ComparedQuery {
+            traceql: "the first screen of Traces Drilldown".to_owned(),
+            sql: String::new(),
+            kind: QueryKind::Drilldown,
+        };
+        for (name, queries) in [
+            ("trace by ID", Vec::from_iter(traces.map(trace_by_id))),
+            ("unique value", request_ids.iter().take(self.count).map(value).collect()),
+            ("Drilldown's first screen", vec![drilldown; self.count]),
+            ("scan of two attributes", (0..count).map(scan).collect()),
+            ("many results", (0..count).map(many_results).collect()),
+        ] {
+            let (name, target) = (name.to_owned(), CpuTarget::Scan);
+            self.classes.push(ComparedClass { name, target, queries });
+        }
+    }
+
     /// Adds a query class whose search terms are the first of `terms` that are still unused.
     fn add<'t>(
         &mut self,
@@ -131,6 +165,44 @@ impl ClassBuilder {
         let queries = unused.take(self.count).map(to_query).collect();
         self.classes.push(ComparedClass { name, target, queries });
     }
+}
+
+/// With the exporter's table of the periods of traces, as in Grafana's data source.
+fn trace_by_id(id: TraceId) -> ComparedQuery {
+    let period = |bound: &str| {
+        format!("(SELECT {bound} FROM otel_traces_trace_id_ts WHERE TraceId = '{id}')")
+    };
+    let sql = format!(
+        "SELECT * FROM otel_traces WHERE TraceId = '{id}' AND Timestamp >= {} AND Timestamp <= {}",
+        period("min(Start)"),
+        period("max(End) + 1")
+    );
+    ComparedQuery { traceql: format!("trace {id}"), sql, kind: QueryKind::TraceById(id) }
+}
+
+/// Arithmetic on two attributes, for which neither side has an index.
+fn scan(number: u64) -> ComparedQuery {
+    let [size, code] = ["http.response.body.size", "http.response.status_code"];
+    let limit = 1_000 + number;
+    ComparedQuery {
+        traceql: format!(
+            "{{ span.{size} + span.{code} > {limit} }} \
+             | count_over_time() by (resource.service.name)"
+        ),
+        sql: format!(
+            "SELECT ServiceName, count() FROM otel_traces \
+             WHERE toInt64OrNull(SpanAttributes['{size}']) \
+             + toInt64OrNull(SpanAttributes['{code}']) > {limit} GROUP BY ServiceName"
+        ),
+        kind: QueryKind::Metrics,
+    }
+}
+
+/// A search that a large share of all traces match.
+fn many_results(number: u64) -> ComparedQuery {
+    let key = "http.request.method";
+    let traceql = format!("{{ span.{key} = \"POST\" && duration > {number}ns }}");
+    search(traceql, &format!("SpanAttributes['{key}'] = 'POST' AND Duration > {number}"), None)
 }
 
 /// A search for `term` anywhere in one attribute, in exactly this case.
@@ -247,13 +319,16 @@ mod tests {
         let long = DataSet { long_texts: true, ..DataSet::reference(256) };
         for (data_set, fields, count) in [(DataSet::reference(1024), 3, 6), (long, 4, 3)] {
             let classes = build_classes(&data_set, count);
-            assert_eq!(classes.len(), fields * 12 + 5);
+            assert_eq!(classes.len(), fields * 12 + 10);
             for class in &classes {
                 assert_eq!(class.queries.len(), count, "{}", class.name);
             }
             let mut seen = BTreeSet::new();
             let queries = classes.iter().flat_map(|class| &class.queries);
-            for query in queries.filter(|query| !matches!(query.kind, QueryKind::Metrics)) {
+            let has_fixed_text = |query: &&ComparedQuery| {
+                matches!(query.kind, QueryKind::Metrics | QueryKind::Drilldown)
+            };
+            for query in queries.filter(|query| !has_fixed_text(query)) {
                 assert!(seen.insert(&query.traceql), "{}", query.traceql);
             }
         }

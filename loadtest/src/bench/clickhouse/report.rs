@@ -22,7 +22,7 @@ const SCAN_RATIO_AIM: f64 = 0.5;
 pub(super) enum CpuTarget {
     /// Words and phrases.
     Text,
-    /// Parts of IDs, and aggregations.
+    /// All other queries.
     Scan,
 }
 
@@ -34,15 +34,18 @@ pub struct ClickHouseReport {
     pub(super) data_set: DataSet,
     pub(super) spans: u64,
     pub(super) clickhouse_load: LoadCost,
+    pub(super) clew_load: LoadCost,
     pub(super) classes: Vec<ClassComparison>,
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 pub(super) struct LoadCost {
-    /// Of inserting prepared rows, without the final merge.
+    /// For ClickHouse, of inserting prepared columns. For Clew, from OTLP until the spans are in blocks.
     pub(super) insert_cpu_seconds: f64,
-    /// The size of the merged table.
-    pub(super) bytes: u64,
+    /// For ClickHouse, of merging into one part. For Clew, of all that follows until it is idle.
+    pub(super) merge_cpu_seconds: f64,
+    /// The size of the merged tables, or of the blocks.
+    pub(super) bytes: f64,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -89,18 +92,20 @@ impl QueryFailure {
 }
 
 impl ClassComparison {
-    /// The mean of a value, if there are queries and all of them have it.
-    fn mean(&self, value: impl Fn(&QueryComparison) -> Option<f64>) -> Option<f64> {
-        let sum: f64 = self.queries.iter().map(value).sum::<Option<f64>>()?;
-        (!self.queries.is_empty()).then(|| sum / self.queries.len() as f64)
+    /// The median of a value, if there are queries and all of them have it.
+    fn median(&self, value: impl Fn(&QueryComparison) -> Option<f64>) -> Option<f64> {
+        let mut values: Vec<f64> = self.queries.iter().map(value).collect::<Option<_>>()?;
+        values.sort_by(f64::total_cmp);
+        let lower = values.get(values.len().checked_sub(1)? / 2)?;
+        Some(lower.midpoint(values[values.len() / 2]))
     }
 
     /// The columns of its line in the table, and the verdict.
     fn summarize(&self) -> ([Option<f64>; 5], &'static str) {
         let is_answered = self.failure.as_ref().is_none_or(|failure| !failure.is_refused);
-        let clickhouse = self.mean(|query| Some(query.clickhouse_ms));
-        let clew = self.mean(|query| is_answered.then_some(query.clew_ms));
-        let exact = self.mean(|query| Some(query.exact_match.as_ref()?.clew_ms));
+        let clickhouse = self.median(|query| Some(query.clickhouse_ms));
+        let clew = self.median(|query| is_answered.then_some(query.clew_ms));
+        let exact = self.median(|query| Some(query.exact_match.as_ref()?.clew_ms));
         let [ratio, exact_ratio] = [clickhouse, exact].map(|other| Some(clew? / other?));
         let at_most = |ratio: Option<f64>, max| ratio.is_some_and(|ratio| ratio <= max);
         let verdict = match (&self.failure, self.target) {
@@ -126,11 +131,14 @@ impl ClickHouseReport {
 impl fmt::Display for ClickHouseReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ClickHouseReport { spans, clickhouse_version: version, .. } = self;
-        let LoadCost { insert_cpu_seconds: cpu, bytes } = self.clickhouse_load;
-        writeln!(
-            f,
-            "ClickHouse inserted the spans in {cpu:.1} CPU seconds, and stores {bytes} bytes"
-        )?;
+        for (name, cost) in [("ClickHouse", self.clickhouse_load), ("Clew", self.clew_load)] {
+            let LoadCost { insert_cpu_seconds: insert, merge_cpu_seconds: merge, bytes } = cost;
+            writeln!(
+                f,
+                "{name} inserted the spans in {insert:.1} CPU seconds, merged them in {merge:.1}, \
+                 and stores {bytes:.0} bytes"
+            )?;
+        }
         writeln!(f, "{spans} spans; CPU ms per query of ClickHouse {version} and Clew\n")?;
         write!(f, "{:<40}{:>8}", "query", "results")?;
         for heading in ["ClickHouse", "Clew", "ratio", "exact", "ratio"] {
@@ -138,7 +146,7 @@ impl fmt::Display for ClickHouseReport {
         }
         writeln!(f)?;
         for class in &self.classes {
-            let results = class.mean(|query| Some(query.results as f64)).unwrap_or(0.0);
+            let results = class.median(|query| Some(query.results as f64)).unwrap_or(0.0);
             let (numbers, verdict) = class.summarize();
             write!(f, "{:<40}{results:>8.0}", class.class)?;
             for number in numbers {
@@ -214,6 +222,7 @@ mod tests {
             data_set: DataSet::reference(1),
             spans: 1,
             clickhouse_load: LoadCost::default(),
+            clew_load: LoadCost::default(),
             classes: vec![class(CpuTarget::Text, 1.0, None), refused],
         };
         assert!(!report.is_clean());

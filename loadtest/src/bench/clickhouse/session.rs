@@ -44,6 +44,10 @@ impl SqlResult {
     pub(super) fn cpu(&self) -> Duration {
         Duration::from_nanos(self.cpu_nanos)
     }
+
+    pub(super) fn cpu_ms(&self) -> f64 {
+        self.cpu().as_secs_f64() * 1e3
+    }
 }
 
 impl ClickHouseSession {
