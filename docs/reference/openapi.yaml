@@ -2680,7 +2680,7 @@ components:
         ended: {"type":"boolean","description":"True if it ended at `until`, before the end of the time range."}
         headline: {"type":"string","description":"This cause in at most 100 characters."}
         summary: {"type":"string","description":"This cause and its evidence in one sentence."}
-        advice: {"type":"string","description":"Where to look for the reason, such as `its connection pool`, if the evidence tells."}
+        advice: {"type":"string","description":"Where to look for the reason, such as `its exporter and the collector`, if the evidence tells."}
         callee: {"type":"string","description":"For `wait`, the service whose calls are waited for."}
         queue: {"type":"string","description":"For `queue`, its name."}
         ms_per_request: {"type":"number","format":"double","description":"The mean time that the cause adds to a request."}

@@ -179,7 +179,7 @@ pub struct CauseReport {
     /// This cause and its evidence in one sentence.
     #[serde(default)]
     pub summary: String,
-    /// Where to look for the reason, such as `its connection pool`, if the evidence tells.
+    /// Where to look for the reason, such as `its exporter and the collector`, if the evidence tells.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
     /// For `wait`, the service whose calls are waited for.

@@ -1,9 +1,10 @@
 //! The third stage: orders causes by their harm to users, and leaves out what hardly matters.
 
 use crate::detect::CauseCandidate;
+use crate::diagnosis::CauseKind;
 use crate::stats::largest;
 use crate::table::DiagnosisTable;
-use crate::thresholds::{CLEAR_GROWTH, MINOR_SHARE, NEGLIGIBLE_SHARE};
+use crate::thresholds::{CLEAR_GROWTH, MAJOR_SHARE, MINOR_SHARE, NEGLIGIBLE_SHARE};
 
 /// Maximum number of causes in a result.
 const CAUSES_MAX: usize = 6;
@@ -36,12 +37,28 @@ pub(crate) fn rank(table: &DiagnosisTable<'_>, causes: Vec<CauseCandidate>) -> V
     causes
 }
 
+/// Late messages are still handled in the end, so however many there are, they come after requests
+/// that are failing now. Incidents are ordered in the same way.
+fn put_failures_before_backlogs(table: &DiagnosisTable<'_>, causes: &mut [CauseCandidate]) {
+    let fails_requests = |cause: &CauseCandidate| {
+        cause.kind == CauseKind::Error
+            && cause.impact >= MAJOR_SHARE
+            && !table.timeline.is_over(&cause.period)
+    };
+    let Some(last) = causes.iter().rposition(fails_requests) else { return };
+    let Some(backlog) = causes[..last].iter().position(|cause| cause.backlog.is_some()) else {
+        return;
+    };
+    causes[backlog..=last].sort_by_key(|cause| !fails_requests(cause));
+}
+
 /// Orders the causes, and marks those that are overshadowed.
 pub(crate) fn rank_all(
     table: &DiagnosisTable<'_>,
     mut causes: Vec<CauseCandidate>,
 ) -> Vec<CauseCandidate> {
     causes.sort_by(|a, b| urgency(table, b).total_cmp(&urgency(table, a)));
+    put_failures_before_backlogs(table, &mut causes);
     let environment = |of: &CauseCandidate| &table.identity(of.culprit).environment;
     // A fault loads its neighbours, so there are nearly always some lesser delays beside it.
     let is_overshadowed = |cause: &CauseCandidate| {

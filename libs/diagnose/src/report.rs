@@ -1,5 +1,6 @@
 //! The last stage: gives the causes their names and figures, and puts them into words.
 
+mod abbreviation;
 mod affected;
 mod evidence;
 mod extent;

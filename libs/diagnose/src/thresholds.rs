@@ -80,6 +80,12 @@ pub(crate) const TIMEOUT_MS_MIN: f64 = 100.0;
 /// From this failure rate on, something that has not changed lately is still not healthy.
 pub(crate) const UNHEALTHY_RATE: f64 = 0.02;
 
+/// A brief rise in calls only counts if requests got slower: beyond one of these quantiles of the
+/// baseline, there are this many more of them, with this score.
+pub(crate) const SLOW_QUANTILES: [f64; 3] = [0.5, 0.9, 0.98];
+pub(crate) const SLOW_REQUESTS_MIN: f64 = 4.0;
+pub(crate) const SLOW_REQUESTS_SCORE: f64 = 3.0;
+
 // Attribution
 
 /// An amount of less than this share of another is of another order, and does not explain it.

@@ -124,7 +124,7 @@ async fn print_incidents(
     for incident in incidents.into_iter().rev() {
         let state = variant_name(incident.state);
         if known.get(&incident.id) != Some(&state) {
-            out(&format!("  {state:6} {}\n", escape(&incident.verdict)));
+            out(&format!("  {state:6} {}\n", escape(crate::incidents::headline(&incident))));
         }
         states.insert(incident.id, state);
     }

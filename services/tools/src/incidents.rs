@@ -48,6 +48,11 @@ async fn list(args: IncidentsArgs) -> Result<String, QueryCommandError> {
     fetch_report(&args.api, args.json, &query, format_list).await
 }
 
+/// Older servers only have the verdict.
+pub(crate) fn headline(incident: &IncidentReport) -> &str {
+    if incident.headline.is_empty() { &incident.verdict } else { &incident.headline }
+}
+
 fn format_list(response: &IncidentsResponse) -> String {
     let IncidentsResponse { incidents, total, routines, warning, .. } = response;
     let header = [
@@ -72,7 +77,7 @@ fn format_list(response: &IncidentsResponse) -> String {
             environment.unwrap_or("-"),
             &(variant_name(incident.severity) + incident.mute.as_ref().map_or("", |_| ",muted")),
             incident.owner.as_deref().unwrap_or("-"),
-            &incident.verdict,
+            headline(incident),
         ];
         cells.map(escape)
     };

@@ -11,8 +11,9 @@ use crate::stats::{
 };
 use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepStats, durations};
 use crate::thresholds::{
-    BRIEF_STEPS, BURSTY_DISPERSION, CLEAR_GROWTH, CLEAR_SCORE, DOUBTFUL_SCORE, GROWTH_MIN,
-    NOTICEABLE_MS, SIGNIFICANCE, TRACES_MIN, VISIBLE_GROWTH,
+    BRIEF_STEPS, BURSTY_DISPERSION, CLEAR_GROWTH, DOUBTFUL_SCORE, GROWTH_MIN, NOTICEABLE_MS,
+    SIGNIFICANCE, SLOW_QUANTILES, SLOW_REQUESTS_MIN, SLOW_REQUESTS_SCORE, TRACES_MIN,
+    VISIBLE_GROWTH,
 };
 
 /// A visit can make any number of calls. With this many trials for each expected call, the binomial
@@ -102,6 +103,7 @@ fn measure_calls(
     let call_ms =
         if before.count > 0.0 { before.mean_ms().min(now.mean_ms()) } else { now.mean_ms() };
     let (mut calls, mut affected, mut impact) = (Proportion::default(), 0.0, 0.0);
+    let mut requests_hit = 0.0_f64;
     // In a brief time, additional calls may all belong to one or two large requests.
     let mut is_felt = period.steps.len() > BRIEF_STEPS;
     for (class, counts) in classes {
@@ -116,6 +118,7 @@ fn measure_calls(
         let requests = table.class_requests(site.service, *class, &period);
         let served =
             if class.is_some() { requests[1].count } else { requests[1].count.min(now.trials) };
+        requests_hit += more.min(served);
         impact = f64::max(impact, ratio(more * call_ms, requests[0].mean_ms() * served));
         is_felt = is_felt || has_slow_requests(table, site, *class, &period);
     }
@@ -136,7 +139,7 @@ fn measure_calls(
         operation: Arc::clone(operation),
         each,
         affected,
-        requests: affected.min(visits[1].traces),
+        requests: requests_hit.min(visits[1].traces),
         added_ms: affected * call_ms,
         impact,
         harm: delay_harm(affected.min(calls.trials), affected * call_ms),
@@ -155,10 +158,10 @@ fn has_slow_requests(
         class.map(|class| &table.classes[class as usize].requests).filter(|of| !of.is_empty());
     let [before, now] =
         period.cells(cells.unwrap_or(&table.requests(site.service).cells)).map(durations);
-    [0.5, 0.9, 0.98].into_iter().filter_map(|quantile| before.quantile_ms(quantile)).any(|limit| {
+    SLOW_QUANTILES.into_iter().filter_map(|quantile| before.quantile_ms(quantile)).any(|limit| {
         let [before, now] = [before.above(limit), now.above(limit)];
-        now.excess_over(before) >= TRACES_MIN - 1.0
-            && now.score_over(before, 0.0) >= CLEAR_SCORE / 2.0
+        now.excess_over(before) >= SLOW_REQUESTS_MIN
+            && now.score_over(before, 0.0) >= SLOW_REQUESTS_SCORE
     })
 }
 

@@ -294,8 +294,7 @@ fn time_before_the_only_query_may_be_a_wait() {
     assert_eq!(cause.kind, CauseKind::OwnTime);
     assert_eq!(
         cause.sentence(),
-        "orders waits or computes longer before its call to ordersdb since 00:00 UTC: look at its \
-         connection pool, and at its own code"
+        "orders waits or computes longer before its call to ordersdb since 00:00 UTC"
     );
 }
 

@@ -2,6 +2,7 @@
 
 use clew_model::semconv::message_headline;
 
+use super::abbreviation::{abbreviate_message, abbreviate_name};
 use super::evidence::{class_name, shorten};
 use super::sentences::{format_ms, format_percent};
 use crate::diagnosis::{Cause, CauseKind, CauseUnit, RequestMetric, TrafficLoss};
@@ -69,7 +70,7 @@ impl Cause {
 
     /// Who does what, the most telling wording first.
     fn headline_subjects(&self) -> Vec<String> {
-        let name = |name: &str| shorten(name, NAME_CHARS_MAX);
+        let name = |name: &str| abbreviate_name(name, NAME_CHARS_MAX);
         let [service, caller] = self.labels().map(|label| name(&label));
         let tense =
             |present: &'static str, past: &'static str| if self.is_over { past } else { present };
@@ -165,7 +166,8 @@ impl Cause {
             (_, class) => shorten(class, NAME_CHARS_MAX),
         };
         let message = Some(message_headline(message)).filter(|text| !name.contains(text.as_str()));
-        let quoted = message.map(|text| format!("\"{}\"", shorten(&text, NAME_CHARS_MAX)));
+        let quoted =
+            message.map(|text| format!("\"{}\"", abbreviate_message(&text, NAME_CHARS_MAX)));
         let reasons = match &quoted {
             Some(quoted) if name.is_empty() => vec![quoted.clone()],
             Some(quoted) => vec![format!("{name} {quoted}"), name],
@@ -177,7 +179,7 @@ impl Cause {
         });
         let (subject, place) = match endpoint {
             Some(of) => {
-                let requests = shorten(
+                let requests = abbreviate_name(
                     if of.operation.is_empty() { &of.service } else { &of.operation },
                     NAME_CHARS_MAX,
                 );
@@ -195,6 +197,9 @@ impl Cause {
             ),
         };
         let explained = reasons.iter().map(|reason| format!("{subject}: {reason}{place}"));
-        explained.chain([format!("{subject}{place}"), format!("{calls} {fail}")]).collect()
+        // The reason says more than the share and the endpoint.
+        let terse = reasons.iter().map(|reason| format!("{calls} {fail}: {reason}"));
+        let unexplained = [format!("{subject}{place}"), format!("{calls} {fail}")];
+        explained.chain(terse).chain(unexplained).collect()
     }
 }

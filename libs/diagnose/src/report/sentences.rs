@@ -279,16 +279,13 @@ impl Cause {
     }
 
     /// Where to look for the reason, if the evidence points somewhere and has not named it already.
+    /// Time before a call points nowhere: it may go to a pool, a lock or a computation.
     pub(crate) fn advice(&self) -> Option<&'static str> {
         match self.kind {
             _ if self.found.slow_span.is_some() => None,
             CauseKind::Call if self.found.waits_for_server => Some("its workers or its event loop"),
             CauseKind::Traffic if self.loss == TrafficLoss::SpansMissing => {
                 Some("its exporter and the collector")
-            }
-            CauseKind::Wait => Some("its connection pool"),
-            CauseKind::OwnTime if !self.callee.is_empty() => {
-                Some("its connection pool, and at its own code")
             }
             _ => None,
         }

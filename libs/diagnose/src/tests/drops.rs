@@ -221,6 +221,23 @@ fn a_backlog_and_its_slow_consumer_are_both_named() {
 }
 
 #[test]
+fn failing_requests_come_before_any_number_of_late_messages() {
+    let found = diagnose_hour(|minute| {
+        let (failed, lag_ms) = if minute.minute < ONSET { (0, 0) } else { (10, 200_000) };
+        minute.shop(50, 50);
+        minute.messages(5, |_, number| lag_ms + number * lag_ms / 100);
+        let class = minute.class.clone();
+        minute.count(&request_series(class.clone()), failed, 40, true);
+        let (dimensions, operation) = (Dimensions::default(), "work".into());
+        let visits = RollupSeries::Own { dimensions, class, service: service("web"), operation };
+        minute.count(&visits, failed, 5, true);
+    });
+    let kinds = Vec::from_iter(found.causes.iter().map(|cause| cause.kind));
+    assert_eq!(kinds, [CauseKind::Error, CauseKind::Queue]);
+    assert!(found.causes[0].harm < found.causes[1].harm);
+}
+
+#[test]
 fn what_failed_requests_no_longer_reach_has_not_vanished() {
     let services = |fails: bool| {
         let found = diagnose_hour(|minute| {

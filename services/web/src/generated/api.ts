@@ -117,7 +117,7 @@ headline: string,
  */
 summary: string,
 /**
- * Where to look for the reason, such as `its connection pool`, if the evidence tells.
+ * Where to look for the reason, such as `its exporter and the collector`, if the evidence tells.
  */
 advice?: string,
 /**
