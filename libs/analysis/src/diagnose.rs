@@ -17,8 +17,7 @@ pub use clew_diagnose::DiagnosisQuery;
 use clew_diagnose::{
     Diagnosis, DiagnosisInput, Symptom, diagnose, find_suspects, note_shared_hosts,
 };
-use clew_model::{TimeRange, UnixNanos};
-use clew_rollup::{MINUTE_NANOS, Minute, ServiceSet, to_minute};
+use clew_rollup::{ServiceSet, to_minute};
 use clew_runtime::{ServiceError, memory_budget};
 use futures::FutureExt;
 
@@ -226,10 +225,4 @@ async fn judge(
     }
     let input = subtract_from_input(reader, input, examined.clone(), deadline).await?;
     Ok(run(input).await?.0)
-}
-
-/// The time range from the start of minute `from` to the start of minute `to`.
-pub(crate) fn time_range(from: Minute, to: Minute) -> TimeRange {
-    let nanos = |minute: Minute| u64::from(minute) * MINUTE_NANOS;
-    TimeRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) }
 }

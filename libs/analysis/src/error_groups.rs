@@ -28,8 +28,8 @@ use clew_rollup::{FailureSeries, MINUTE_NANOS, Minute, ServiceIdentity, ServiceS
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
+use self::filters::SamplingStratum;
 use self::filters::{group_filter, within_traces};
-use self::sample::SamplingStratum;
 use crate::reader::TenantReader;
 
 /// The default baseline is as long as the window, but at least this many minutes.

@@ -7,6 +7,7 @@ pub mod changes;
 pub mod diagnose;
 pub mod error_groups;
 mod expiry;
+mod minutes;
 mod not_found;
 pub mod operation_tree;
 pub mod owners;

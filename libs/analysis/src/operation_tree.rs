@@ -21,7 +21,7 @@ use clew_traceql::Static;
 use clew_traceql::conditions::{all_of, equals, service_equals};
 
 use crate::TenantReader;
-use crate::diagnose::time_range;
+use crate::minutes::time_range;
 use crate::services::{is_request, suggest};
 
 /// Maximum number of traces from a period. A sample of large ones ends after the second number of spans.

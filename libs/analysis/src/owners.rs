@@ -11,7 +11,7 @@ use clew_traceql::conditions::{any_of, service_equals};
 use clew_traceql::{AttributeScope, FieldRef};
 
 use crate::TenantReader;
-use crate::diagnose::time_range;
+use crate::minutes::time_range;
 use crate::span_counts::ServiceCountQuery;
 
 /// The last minutes of a range that are searched in turn. So only quiet services are searched for long.

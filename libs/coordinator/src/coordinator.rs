@@ -12,6 +12,7 @@ use clew_runtime::{Clock, Deps, Rng, ServiceError};
 use clew_storage::Bucket;
 use futures::future::BoxFuture;
 
+use crate::cache::CacheBudget;
 use crate::config::{CoordinatorConfig, QueryConfig};
 use crate::fanout::context::QueryContext;
 use crate::lease::TaskLease;
@@ -58,7 +59,7 @@ impl QueryCoordinator {
         let (context, reporter) =
             QueryContext::new(config, deps, &catalog, router, bucket.clone(), disk);
         let coordinator = QueryCoordinator {
-            rollup_store: RollupStore::new(cache_bucket, deps, &context.metrics),
+            rollup_store: RollupStore::new(cache_bucket, deps.clock.clone(), &context.caches),
             context,
             bucket,
             catalog,
@@ -71,6 +72,10 @@ impl QueryCoordinator {
     /// The background task that keeps the sums of rollups in the bucket up to date.
     pub fn rollup_cache_writer(&self) -> RollupCacheWriter<'_> {
         RollupCacheWriter::new(&self.context, &self.rollup_store, &self.catalog, &self.rng)
+    }
+
+    pub const fn caches(&self) -> &CacheBudget {
+        &self.context.caches
     }
 
     /// A lease that lasts for `duration`, and is renewed once it is `renew_after` old.

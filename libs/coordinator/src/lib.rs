@@ -24,12 +24,12 @@
 //! - `leaf_service`: serves the coordinators of other queriers.
 
 mod admin;
+mod cache;
 mod config;
 mod coordinator;
 mod cost;
 mod error;
 mod evidence;
-mod expiring_cache;
 mod fanout;
 mod freshness;
 mod leaf_service;
@@ -53,6 +53,7 @@ mod timeout;
 pub use admin::deletion::{DeletionHook, DeletionResult};
 pub use admin::series_deletion::SeriesDeletionRequest;
 pub use admin::slos::{RecountBounds, StoredRecords};
+pub use cache::{CacheBudget, CacheKind, MemoryCache};
 pub use config::{CoordinatorConfig, QueryConfig};
 pub use coordinator::QueryCoordinator;
 pub use cost::StepCost;

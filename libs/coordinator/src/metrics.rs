@@ -1,7 +1,7 @@
 //! The coordinator's own Prometheus metrics.
 
 use clew_runtime::MetricsRegistry;
-use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
+use prometheus::{IntCounter, IntCounterVec, IntGauge};
 
 pub(crate) struct CoordinatorMetrics {
     pub(crate) restarts: IntCounter,
@@ -11,7 +11,6 @@ pub(crate) struct CoordinatorMetrics {
     pub(crate) block_calls: IntCounterVec,
     pub(crate) damaged_blocks: IntCounter,
     pub(crate) cache_bytes: IntGauge,
-    pub(crate) rollup_cache_bytes: IntGaugeVec,
     pub(crate) merged_rollup_reads: IntCounter,
     pub(crate) merge_rounds: IntCounter,
     pub(crate) unmerged_periods: IntGauge,
@@ -21,6 +20,9 @@ pub(crate) struct CoordinatorMetrics {
     pub(crate) run_partitions: IntCounter,
     pub(crate) head_sum_updates: IntCounter,
     pub(crate) head_sum_reads: IntCounter,
+    pub(crate) head_sum_misses: IntCounter,
+    /// By kind of sums.
+    pub(crate) sum_failures: IntCounterVec,
     pub(crate) unsummed_blocks: IntGauge,
     pub(crate) shard_groups: IntCounter,
 }
@@ -36,7 +38,20 @@ impl CoordinatorMetrics {
         for result in ["answered", "failed", "overtaken"] {
             block_calls.with_label_values(&[result]).inc_by(0);
         }
+        let sum_failures = metrics.counters(
+            "clew_querier_rollup_sum_failures_total",
+            "Updates of checkpoints and of head sums that failed. They are tried again.",
+            &["sums"],
+        );
+        for sums in ["checkpoint", "head_sums"] {
+            sum_failures.with_label_values(&[sums]).inc_by(0);
+        }
         CoordinatorMetrics {
+            sum_failures,
+            head_sum_misses: metrics.counter(
+                "clew_querier_head_sum_misses_total",
+                "Reads of rollups that accepted head sums, but found none that were recent enough.",
+            ),
             restarts: metrics.counter(
                 "clew_querier_restarts_total",
                 "Queries that restarted because a shard was flushed while they ran.",
@@ -99,11 +114,6 @@ impl CoordinatorMetrics {
                 .counter("clew_querier_damaged_blocks_total", "Blocks that failed verification."),
             cache_bytes: metrics
                 .gauge("clew_querier_cache_bytes", "Size of the block cache in memory, in bytes."),
-            rollup_cache_bytes: metrics.gauges(
-                "clew_querier_rollup_cache_bytes",
-                "Size of the caches of summed rollups in memory, in bytes.",
-                &["cache"],
-            ),
         }
     }
 }

@@ -9,6 +9,7 @@ mod encode;
 mod merged;
 mod reader;
 mod store;
+mod tasks;
 mod writer;
 
 pub(crate) use self::checkpoints::runs::RunWriter;

@@ -19,22 +19,18 @@ use clew_catalog::{
 use clew_runtime::{Clock, Deps};
 use clew_storage::{Bucket, BucketError};
 use futures::stream::{self, StreamExt, TryStreamExt};
-use moka::sync::Cache;
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 
 pub(crate) use self::look_up::ValueCandidates;
 pub(crate) use self::tags::{SummarisedTags, TagSelection};
+use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 use crate::routing::ReadRouter;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// How long the list of the indexes of a tenant in a shard is used.
 const LISTING_AGE_MAX: Duration = Duration::from_secs(10);
-
-/// The caches of pages and of tag directories get the process's memory divided by these.
-const PAGE_CACHE_SHARE: u64 = 128;
-const DIRECTORY_CACHE_SHARE: u64 = 512;
 
 /// Numbers of shards, and of indexes in each, that one query reads concurrently.
 const SHARDS_AT_ONCE: usize = 32;
@@ -60,8 +56,8 @@ pub(crate) struct SkipIndexReader {
     router: Arc<dyn ReadRouter>,
     /// With the time at which they were listed.
     listings: Mutex<BTreeMap<IndexDirectory, (Duration, SharedListing)>>,
-    pages: Cache<(SkipIndexKey, u32), Arc<SkipIndexPage>>,
-    directories: Cache<SkipIndexKey, Arc<TagDirectory>>,
+    pages: MemoryCache<(SkipIndexKey, u32), Arc<SkipIndexPage>>,
+    directories: MemoryCache<SkipIndexKey, Arc<TagDirectory>>,
     trace_reads: IntCounterVec,
     value_reads: IntCounterVec,
 }
@@ -130,19 +126,19 @@ impl ShardBlocks {
 }
 
 impl SkipIndexReader {
-    pub(crate) fn new(bucket: Bucket, router: Arc<dyn ReadRouter>, deps: &Deps) -> SkipIndexReader {
-        let weight = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX);
-        let pages = Cache::builder().max_capacity(deps.memory / PAGE_CACHE_SHARE);
-        let directories = Cache::builder().max_capacity(deps.memory / DIRECTORY_CACHE_SHARE);
+    pub(crate) fn new(
+        bucket: Bucket,
+        router: Arc<dyn ReadRouter>,
+        deps: &Deps,
+        caches: &CacheBudget,
+    ) -> SkipIndexReader {
         SkipIndexReader {
             bucket,
             clock: deps.clock.clone(),
             router,
             listings: Mutex::default(),
-            pages: pages.weigher(move |_, it: &Arc<SkipIndexPage>| weight(it.memory_bytes())).build(),
-            directories: directories
-                .weigher(move |_, it: &Arc<TagDirectory>| weight(it.memory_bytes()))
-                .build(),
+            pages: caches.cache(CacheKind::IndexPages),
+            directories: caches.cache(CacheKind::TagDirectories),
             trace_reads: deps.metrics.counters(
                 "clew_querier_trace_index_reads_total",
                 "Pages of trace indexes that were read from the bucket, by outcome.",

@@ -229,3 +229,106 @@ fn files_are_short_and_say_what_they_are_for() {
         assert!(file.file_name().unwrap() != "mod.rs", "{shown}: use a file beside the directory");
     }
 }
+
+/// The paths in a tree such as `a::{b, c::d}`, without white space.
+fn use_paths(tree: &str) -> Vec<String> {
+    let Some((prefix, list)) = tree.split_once('{') else { return vec![tree.to_owned()] };
+    let mut depth = 0;
+    let items = list.strip_suffix('}').unwrap_or(list).split(|character| {
+        depth += i32::from(character == '{') - i32::from(character == '}');
+        character == ',' && depth == 0
+    });
+    Vec::from_iter(items)
+        .into_iter()
+        .flat_map(use_paths)
+        .map(|path| format!("{prefix}{path}"))
+        .collect()
+}
+
+type ModulePath = Vec<String>;
+
+/// What a module imports from its own crate, outside of its tests.
+fn imported_items(module: &[String], text: &str) -> Vec<ModulePath> {
+    let lines = text.lines().take(lines_without_tests(text));
+    let code = Vec::from_iter(lines.filter(|line| !line.trim_start().starts_with("//"))).join(" ");
+    let trees = code.split(" use ").skip(1).filter_map(|rest| Some(rest.split_once(';')?.0));
+    let absolute = |path: String| {
+        let mut segments = path.split("::").peekable();
+        let mut base = match *segments.peek()? {
+            "crate" => Vec::new(),
+            "self" | "super" => module.to_vec(),
+            _ => return None,
+        };
+        for segment in segments {
+            match segment {
+                "crate" | "self" => {}
+                "super" => drop(base.pop()),
+                name => base.push(name.to_owned()),
+            }
+        }
+        Some(base)
+    };
+    let paths = trees.flat_map(|tree| use_paths(&tree.replace(char::is_whitespace, "")));
+    paths.filter_map(absolute).collect()
+}
+
+/// The files of a crate that import each other in a circle. A file may
+/// import from the modules that it is a part of.
+fn files_in_circles(texts: &BTreeMap<ModulePath, String>) -> Vec<String> {
+    let imports = BTreeMap::from_iter(
+        texts.iter().map(|(module, text)| (module, imported_items(module, text))),
+    );
+    let module_of = |item: &[String]| {
+        (0..=item.len()).rev().find_map(|length| Some(texts.get_key_value(&item[..length])?.0))
+    };
+    // An item that a module only passes on counts where it is defined.
+    let origin = |item: &ModulePath| {
+        let module = module_of(item)?;
+        let passed_on = imports[module].iter().find(|of| of.last() == item.last() && *of != item);
+        passed_on.map_or(Some(module), |original| module_of(original))
+    };
+    let mut left = BTreeMap::new();
+    for (module, items) in &imports {
+        let used = items.iter().filter_map(origin).filter(|used| !module.starts_with(used));
+        left.insert(*module, BTreeSet::from_iter(used));
+    }
+    loop {
+        let (count, imported) = (left.len(), BTreeSet::from_iter(left.values().flatten().copied()));
+        left.retain(|module, _| imported.contains(module));
+        let remaining = BTreeSet::from_iter(left.keys().copied());
+        left.retain(|_, used| !used.is_disjoint(&remaining));
+        if left.len() == count {
+            return left.keys().map(|module| module.join("::")).collect();
+        }
+    }
+}
+
+#[test]
+fn a_circle_of_files_is_found() {
+    let circles = |last: &str| {
+        let files = [
+            ("", "pub use self::c::C;"),
+            ("a", "use crate::{b::B};"),
+            ("b", last),
+            ("c", "use super::a::A;"),
+        ];
+        let path = |name: &str| Vec::from_iter(name.split_terminator("::").map(str::to_owned));
+        files_in_circles(&files.map(|(name, text)| (path(name), format!("\n{text}"))).into())
+    };
+    assert_eq!(circles("use std::c::C;"), [""; 0]);
+    assert_eq!(circles("use crate::C;"), ["a", "b", "c"]);
+}
+
+#[test]
+fn the_files_of_the_read_path_form_no_circle() {
+    for name in ["analysis", "coordinator"] {
+        let (source, mut files) = (root().join("libs").join(name).join("src"), Vec::new());
+        sources(&source, &mut files);
+        let read = |file: &PathBuf| {
+            let path = file.strip_prefix(&source).unwrap().with_extension("");
+            let module = path.iter().map(|part| part.to_string_lossy().into_owned());
+            (module.filter(|part| part != "lib").collect(), std::fs::read_to_string(file).unwrap())
+        };
+        assert_eq!(files_in_circles(&files.iter().map(read).collect()), [""; 0], "in {name}");
+    }
+}

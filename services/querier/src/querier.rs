@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use axum::Router;
-use clew_coordinator::{DamageReporter, LeafService, QueryCoordinator, ReadRouter};
+use clew_analysis::usage::UsageSampleCache;
+use clew_coordinator::{CacheKind, DamageReporter, LeafService, QueryCoordinator, ReadRouter};
 use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_server::BlockServiceServer;
 use clew_proto::tempopb::streaming_querier_server::StreamingQuerierServer;
@@ -75,6 +76,11 @@ impl QuerierConfig {
             self.query_timeout.0,
             &deps.clock,
         );
+        let caches = coordinator.caches();
+        let results = ResultsCache::new(caches, CacheKind::Responses);
+        let diagnoses = ResultsCache::new(caches, CacheKind::Diagnoses);
+        let graphs = ResultsCache::new(caches, CacheKind::Graphs);
+        let usage_samples = UsageSampleCache::new(caches);
         let api = Arc::new(QuerierState {
             config: self,
             deps,
@@ -83,10 +89,10 @@ impl QuerierConfig {
             version,
             limiter,
             limits,
-            results: ResultsCache::default(),
-            diagnoses: ResultsCache::default(),
-            graphs: ResultsCache::default(),
-            usage_samples: Default::default(),
+            results,
+            diagnoses,
+            graphs,
+            usage_samples,
             ruler,
         });
         let background = BackgroundTasks { http_client, reporter, disk };

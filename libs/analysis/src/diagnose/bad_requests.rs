@@ -15,7 +15,8 @@ use clew_runtime::ServiceError;
 use clew_slo::Slo;
 use futures::FutureExt;
 
-use super::{DiagnoseRequest, run_diagnosis, time_range};
+use super::{DiagnoseRequest, run_diagnosis};
+use crate::minutes::time_range;
 use crate::reader::TenantReader;
 
 /// Maximum number of traces in a sample.

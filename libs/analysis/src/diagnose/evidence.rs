@@ -17,8 +17,9 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 
+use super::OUT_OF_TIME;
 use super::queues::QueueSample;
-use super::{OUT_OF_TIME, time_range};
+use crate::minutes::time_range;
 use crate::reader::TenantReader;
 
 /// How many traces the evidence of a cause is drawn from at most.

@@ -17,7 +17,7 @@ use clew_rollup::{
 use clew_runtime::ServiceError;
 
 use super::rollups::{BASELINE_MINUTES, BASELINE_REQUESTS_MIN, FAMILIES};
-use super::time_range;
+use crate::minutes::time_range;
 use crate::reader::TenantReader;
 
 /// Maximum number of parts that the time range is divided into.

@@ -10,7 +10,7 @@ use clew_rollup::{
 };
 use clew_runtime::ServiceError;
 
-use super::sample::SamplingStratum;
+use super::filters::SamplingStratum;
 use super::{ErrorScan, ErrorsRequest, time_range};
 
 /// How far the counts of a rollup are from numbers of spans.

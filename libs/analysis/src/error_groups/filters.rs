@@ -1,6 +1,7 @@
 //! TraceQL filters for failed spans.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use clew_diagnose::errors::MessageVariation;
 use clew_model::semconv::{
@@ -14,9 +15,24 @@ use clew_traceql::conditions::{
 use clew_traceql::{Query, Static};
 
 use super::ReportedGroup;
-use super::sample::SamplingStratum;
 
 const FAILED: &str = "status = error";
+
+/// Services whose failures are sampled at the same rate.
+#[derive(Debug, Clone)]
+pub(super) enum SamplingStratum {
+    Only(Arc<BTreeSet<String>>),
+    AllBut(Arc<BTreeSet<String>>),
+}
+
+impl SamplingStratum {
+    pub(super) fn contains(&self, service: &str) -> bool {
+        match self {
+            SamplingStratum::Only(services) => services.contains(service),
+            SamplingStratum::AllBut(services) => !services.contains(service),
+        }
+    }
+}
 
 /// A regular expression for a text in which `*` stands for anything.
 fn to_regex(pattern: &str) -> String {

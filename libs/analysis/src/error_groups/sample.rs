@@ -21,7 +21,7 @@ use clew_rollup::{
 };
 use clew_runtime::ServiceError;
 
-use super::filters::{stratum_filter, within_traces};
+use super::filters::{SamplingStratum, stratum_filter, within_traces};
 use super::{ErrorScan, time_range};
 
 /// Maximum number of traces that are read for one tenant, period and stratum.
@@ -29,22 +29,6 @@ const TRACES_MAX: usize = 20_000;
 
 /// Maximum number of services that are sampled apart from the others. A filter lists them.
 const NOISY_SERVICES_MAX: usize = 50;
-
-/// Services whose failures are sampled at the same rate.
-#[derive(Debug, Clone)]
-pub(super) enum SamplingStratum {
-    Only(Arc<BTreeSet<String>>),
-    AllBut(Arc<BTreeSet<String>>),
-}
-
-impl SamplingStratum {
-    pub(super) fn contains(&self, service: &str) -> bool {
-        match self {
-            SamplingStratum::Only(services) => services.contains(service),
-            SamplingStratum::AllBut(services) => !services.contains(service),
-        }
-    }
-}
 
 impl ErrorScan<'_> {
     /// Marks the response if failures of a period are no longer stored.

@@ -21,7 +21,7 @@ use clew_rollup::{
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 
-use super::health::{COMPARED_QUANTILE, has_many_failures};
+use super::thresholds::{COMPARED_QUANTILE, has_many_failures};
 use super::totals::{TrafficTotals, is_request, named, select, weight_of};
 use super::traffic::{PeriodTraffic, RangePart, RangeTraffic, RequestCounts};
 use crate::TenantReader;

@@ -15,12 +15,12 @@ use clew_runtime::ServiceError;
 
 use super::directory::read_counts;
 use super::drift::ServiceDrifts;
+use super::thresholds::{
+    COMPARED_QUANTILE, ERROR_RATE_MIN, FAILED_SPANS_MIN, has_many_failures, proven_error_rate,
+};
 use super::totals::TrafficTotals;
 use super::traffic::{RangePart, RangeTraffic, RequestCounts};
 use crate::TenantReader;
-
-const FAILED_SPANS_MIN: f64 = 5.0;
-const ERROR_RATE_MIN: f64 = 0.01;
 
 /// From this many services on, their median tells what is usual, and chance picks some of them.
 const LARGE_SYSTEM_SERVICES: usize = 20;
@@ -31,9 +31,7 @@ const UNUSUAL_ERROR_RATE: (f64, f64) = (5.0, 0.25);
 /// The spans of a request are slow together, so at most this many of a minute count as independent.
 const INDEPENDENT_PER_MINUTE: f64 = 5.0;
 
-/// Unlike the mean, it does not follow a single outlier.
-pub(super) const COMPARED_QUANTILE: f64 = 0.9;
-/// That quantile of fewer spans is too noisy to compare.
+/// A quantile of fewer spans is too noisy to compare.
 const COMPARED_SPANS_MIN: f64 = 50.0;
 const SLOWDOWN_FACTOR_MIN: f64 = 2.0;
 const SLOWDOWN_MS_MIN: f64 = 5.0;
@@ -207,19 +205,6 @@ impl HealthAssessment {
     pub(super) fn by_concern(&self, other: &HealthAssessment) -> Ordering {
         other.affected.total_cmp(&self.affected).then(other.requests.total_cmp(&self.requests))
     }
-}
-
-pub(super) fn has_many_failures(counts: &RequestCounts) -> bool {
-    counts.failed_spans >= FAILED_SPANS_MIN && proven_error_rate(counts) >= ERROR_RATE_MIN
-}
-
-/// The lower end of the 95 % Wilson interval: the error rate that so few spans still prove.
-fn proven_error_rate(counts: &RequestCounts) -> f64 {
-    const Z: f64 = 1.96;
-    let rate = (counts.failures / counts.requests).min(1.0);
-    let failures = rate * counts.spans;
-    let spread = Z * (failures * (1.0 - rate) + Z * Z / 4.0).sqrt();
-    (failures + Z * Z / 2.0 - spread) / (counts.spans + Z * Z)
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use clew_runtime::ServiceError;
 use super::directory::{identity_of, read_counts};
 use super::edges::TrafficGraph;
 use super::filters::PeerFilters;
-use super::health::has_many_failures;
+use super::thresholds::has_many_failures;
 use crate::TenantReader;
 use crate::span_counts::{FAILED_CALLS, ServiceCountQuery, not_found_among};
 

@@ -1,10 +1,11 @@
 //! Keeps large samples for a few minutes. Instrumentation changes with releases, not with each refresh.
 //! If a request runs out of time, the next one continues its sample.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use clew_coordinator::{CacheBudget, CacheKind, MemoryCache};
 use clew_model::TenantId;
 use clew_usage::{SamplePlan, UsageSample};
 use parking_lot::Mutex;
@@ -16,9 +17,6 @@ const AGE_MINUTES_MAX: u32 = 5;
 
 /// A smaller sample is quick to draw again, and then shows a fix at once.
 const SPANS_MIN: u64 = 50_000;
-
-/// The samples together take at most this much memory.
-const BYTES_MAX: usize = 64 << 20;
 
 /// What a sample was drawn for.
 #[derive(Clone)]
@@ -55,31 +53,49 @@ pub(super) struct CachedSample {
     pub(super) rest: Option<SamplePlan>,
 }
 
-/// The newest first.
-#[derive(Default)]
-pub struct UsageSampleCache(Mutex<VecDeque<CachedSample>>);
+pub struct UsageSampleCache {
+    /// By the number of their insertion. A sample is `None` once a request has taken it to continue it.
+    samples: MemoryCache<u64, Arc<Mutex<Option<CachedSample>>>>,
+    insertions: AtomicU64,
+}
 
 impl UsageSampleCache {
+    pub fn new(caches: &CacheBudget) -> UsageSampleCache {
+        UsageSampleCache {
+            samples: caches.cache(CacheKind::UsageSamples),
+            insertions: AtomicU64::new(0),
+        }
+    }
+
     /// An unfinished sample is removed, so that only one request continues it.
     pub(super) fn get(&self, wanted: &SampleOrigin) -> Option<CachedSample> {
-        let mut samples = self.0.lock();
-        samples.retain(|cached| !cached.origin.is_expired(wanted.time));
-        let at = samples.iter().position(|cached| cached.origin.stands_for(wanted))?;
-        let CachedSample { origin, sample, rest: None } = &samples[at] else {
-            return samples.remove(at);
+        let fits = |CachedSample { origin, .. }: &CachedSample| {
+            !origin.is_expired(wanted.time) && origin.stands_for(wanted)
         };
-        Some(CachedSample { origin: origin.clone(), sample: Arc::clone(sample), rest: None })
+        let (number, slot) = self.samples.find(|slot| slot.lock().as_ref().is_some_and(fits))?;
+        if let Some(CachedSample { origin, sample, rest: None }) = &*slot.lock() {
+            return Some(CachedSample {
+                origin: origin.clone(),
+                sample: Arc::clone(sample),
+                rest: None,
+            });
+        }
+        self.samples.remove(&number);
+        slot.lock().take()
     }
 
     pub(super) fn insert(&self, cached: CachedSample) {
         let is_of_many = cached.sample.spans() >= SPANS_MIN || cached.origin.request.is_quick;
         if is_of_many || cached.rest.is_some() {
-            let (mut samples, mut bytes) = (self.0.lock(), 0);
-            samples.push_front(cached);
-            samples.retain(|cached| {
-                bytes += cached.sample.memory_bytes();
-                bytes <= BYTES_MAX
-            });
+            let (number, bytes) =
+                (self.insertions.fetch_add(1, Ordering::Relaxed), cached.sample.memory_bytes());
+            let time_to_idle = Duration::from_secs(60) * AGE_MINUTES_MAX;
+            self.samples.insert_expiring(
+                number,
+                Arc::new(Mutex::new(Some(cached))),
+                bytes as u64,
+                time_to_idle,
+            );
         }
     }
 }
@@ -88,6 +104,7 @@ impl UsageSampleCache {
 mod tests {
     use clew_model::UnixNanos;
     use clew_rollup::{RollupOptions, ServiceScope};
+    use clew_runtime::Deps;
     use clew_usage::UsageTotals;
 
     use super::*;
@@ -111,7 +128,7 @@ mod tests {
         let origin =
             SampleOrigin { tenants: Vec::new(), request, last_deletion: 0, time: Duration::ZERO };
         let sample = Arc::new(UsageSample::new(&totals, RollupOptions::DEFAULT, UnixNanos(0)));
-        let cache = UsageSampleCache::default();
+        let cache = UsageSampleCache::new(&CacheBudget::new(&Deps::system(1), 0));
         cache.insert(CachedSample { origin: origin.clone(), sample, rest: Some(plan) });
         let CachedSample { sample, rest, .. } = cache.get(&origin).unwrap();
         assert!(cache.get(&origin).is_none());

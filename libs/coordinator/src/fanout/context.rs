@@ -12,6 +12,7 @@ use clew_storage::Bucket;
 use super::block_placer::BlockPlacer;
 use super::join_cache::JoinCache;
 use super::local_blocks::BlockExecutor;
+use crate::cache::CacheBudget;
 use crate::config::CoordinatorConfig;
 use crate::error::to_service_error;
 use crate::metrics::CoordinatorMetrics;
@@ -32,6 +33,7 @@ pub(crate) struct QueryContext {
     pub(crate) indexes: SkipIndexReader,
     pub(crate) placer: BlockPlacer,
     pub(crate) joins: JoinCache,
+    pub(crate) caches: CacheBudget,
     pub(super) reports: DamageReports,
     pub(crate) clock: Clock,
     pub(crate) reads: MemoryBudget,
@@ -62,14 +64,16 @@ impl QueryContext {
             open_cuts: OpenCuts::new(deps.rng.next_u64(), config.query_timeout.0),
             rings: GenerationRings::default(),
         };
+        let caches = CacheBudget::new(deps, config.filter_cache_bytes.0);
         let context = QueryContext {
-            indexes: SkipIndexReader::new(bucket.clone(), Arc::clone(&router), deps),
+            indexes: SkipIndexReader::new(bucket.clone(), Arc::clone(&router), deps, &caches),
             router,
             snapshots,
             shards,
-            blocks: BlockExecutor::new(bucket, disk, deps, &config),
+            blocks: BlockExecutor::new(bucket, disk, deps, &config, &caches),
             placer: BlockPlacer::new(clock.clone(), config.hedge_after.0),
-            joins: JoinCache::new(deps, &metrics),
+            joins: JoinCache::new(&caches),
+            caches,
             reports,
             clock: clock.clone(),
             reads: deps.reads.clone(),

@@ -1,33 +1,24 @@
 //! Caches trace ID filters. A look-up by ID concerns thousands of blocks. Nearly all of them can be
 //! excluded by their filter, without opening them or creating a source.
 
-use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use clew_block::TraceFilter;
 use clew_catalog::ObjectKey;
 use clew_model::TraceId;
-use moka::sync::Cache;
 
+use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 use crate::snapshot::block_ref::BlockRef;
 
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 160;
 
-/// Makes eviction deterministic for the simulation. Safe because users do not control the keys.
-type FixedState = BuildHasherDefault<DefaultHasher>;
-
-/// The filters of recently opened blocks, up to a total size. Cheap to clone.
-#[derive(Clone)]
-pub(crate) struct TraceFilterCache(Cache<(ObjectKey, u64), Arc<TraceFilter>, FixedState>);
+/// The filters of recently opened blocks, up to a total size.
+pub(crate) struct TraceFilterCache(MemoryCache<(ObjectKey, u64), Arc<TraceFilter>>);
 
 impl TraceFilterCache {
-    pub(crate) fn new(bytes_max: u64) -> TraceFilterCache {
-        let weigh = |_: &(ObjectKey, u64), filter: &Arc<TraceFilter>| {
-            u32::try_from(filter.memory_bytes().saturating_add(ENTRY_BYTES)).unwrap_or(u32::MAX)
-        };
-        let builder = Cache::builder().max_capacity(bytes_max).weigher(weigh);
-        TraceFilterCache(builder.build_with_hasher(FixedState::default()))
+    pub(crate) fn new(caches: &CacheBudget) -> TraceFilterCache {
+        TraceFilterCache(caches.cache(CacheKind::TraceFilters))
     }
 
     /// Whether the block may contain one of the traces. True if its filter is not cached.
@@ -39,13 +30,12 @@ impl TraceFilterCache {
     }
 
     pub(crate) fn contains(&self, block: &BlockRef) -> bool {
-        self.0.contains_key(&key(block))
+        self.0.contains(&key(block))
     }
 
     pub(crate) fn insert(&self, block: &BlockRef, filter: Arc<TraceFilter>) {
-        self.0.insert(key(block), filter);
-        // Otherwise, the system clock would decide when entries are evicted.
-        self.0.run_pending_tasks();
+        let bytes = filter.memory_bytes().saturating_add(ENTRY_BYTES);
+        self.0.insert(key(block), filter, bytes as u64);
     }
 }
 

@@ -9,15 +9,9 @@ use clew_model::{TenantId, TraceId};
 use clew_proto::query::v1::Cut;
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{FamilySet, RollupOptions};
-use clew_runtime::Deps;
-use moka::policy::EvictionPolicy;
 
-use crate::expiring_cache::ExpiringCache;
-use crate::metrics::CoordinatorMetrics;
+use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 use crate::snapshot::block_ref::BlockRef;
-
-/// The cache gets the process's memory divided by this.
-const MEMORY_SHARE: u64 = 64;
 
 /// Busy shards flush more often than this, and each flush makes their entries obsolete.
 const TIME_TO_IDLE: Duration = Duration::from_secs(180);
@@ -64,14 +58,11 @@ pub(crate) struct JoinedTraces {
     pub(crate) change: PartialRollup,
 }
 
-pub(crate) struct JoinCache(ExpiringCache<JoinKey, Arc<JoinedTraces>>);
+pub(crate) struct JoinCache(MemoryCache<JoinKey, Arc<JoinedTraces>>);
 
 impl JoinCache {
-    pub(crate) fn new(deps: &Deps, metrics: &CoordinatorMetrics) -> JoinCache {
-        let size = metrics.rollup_cache_bytes.with_label_values(&["joins"]);
-        // A flush or a merge leaves entries behind that were used often, and never will be again.
-        let policy = EvictionPolicy::lru();
-        JoinCache(ExpiringCache::new(deps.memory / MEMORY_SHARE, policy, deps.clock.clone(), size))
+    pub(crate) fn new(caches: &CacheBudget) -> JoinCache {
+        JoinCache(caches.cache(CacheKind::Joins))
     }
 
     pub(crate) fn get(&self, key: &JoinKey) -> Option<Arc<JoinedTraces>> {
@@ -81,6 +72,6 @@ impl JoinCache {
     pub(crate) fn insert(&self, key: JoinKey, joined: Arc<JoinedTraces>) {
         let lists = size_of_val(&*key.blocks) + size_of_val(&*joined.versions);
         let bytes = joined.change.bytes() + lists as u64;
-        self.0.insert(key, joined, bytes, TIME_TO_IDLE);
+        self.0.insert_expiring(key, joined, bytes, TIME_TO_IDLE);
     }
 }

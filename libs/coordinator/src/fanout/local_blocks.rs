@@ -14,6 +14,7 @@ use clew_storage::Bucket;
 
 use super::filter_cache::TraceFilterCache;
 use super::leaf_query::LeafQuery;
+use crate::cache::CacheBudget;
 use crate::config::CoordinatorConfig;
 use crate::error::to_service_error;
 use crate::snapshot::block_ref::BlockRef;
@@ -42,6 +43,7 @@ impl BlockExecutor {
         disk: Option<DiskCache>,
         deps: &Deps,
         config: &CoordinatorConfig,
+        caches: &CacheBudget,
     ) -> BlockExecutor {
         let query = &config.query;
         let limits = QueryLimits {
@@ -61,7 +63,7 @@ impl BlockExecutor {
             .with_disk_cache(disk)
             .with_read_memory(deps.reads.limit());
         let engine = QueryEngine::new(tasks.clone(), limits).with_clock(deps.clock.clone());
-        let filters = TraceFilterCache::new(config.filter_cache_bytes.0);
+        let filters = TraceFilterCache::new(caches);
         BlockExecutor { reader, cache, filters, engine, tasks }
     }
 

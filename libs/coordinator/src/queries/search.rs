@@ -3,7 +3,8 @@
 mod horizon;
 pub(crate) mod scan;
 mod slices;
-pub(crate) mod split_traces;
+mod split_traces;
+mod steps;
 mod time_limit;
 
 use async_trait::async_trait;
@@ -16,7 +17,7 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 use futures::future::BoxFuture;
 
-use self::scan::{PartialSearch, SearchScan};
+use self::scan::{LargeSplitTrace, PartialSearch, SearchScan};
 use self::slices::SlicedSearch;
 pub use self::time_limit::SearchTimeLimit;
 use crate::coordinator::QueryCoordinator;
@@ -26,7 +27,6 @@ use crate::fanout::resumable::ResumableScope;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SearchProgress;
-use crate::queries::search::split_traces::LargeSplitTrace;
 use crate::request::{SearchRequest, to_leaf_request};
 use crate::run::SnapshotRead;
 use crate::snapshot::block_ref::BlockRef;

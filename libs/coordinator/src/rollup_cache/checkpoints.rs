@@ -8,8 +8,10 @@
 
 pub(super) mod checkpointer;
 pub(super) mod head_sums;
+mod head_sums_writer;
 mod keys;
 mod manifest;
 mod reader;
 pub(super) mod runs;
+mod tenant;
 mod update;

@@ -19,7 +19,7 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::request::decode_range;
 
-/// Number of ranges of one stored rollup that are read concurrently.
+/// Number of ranges of one stored rollup that are read and decoded concurrently.
 const READS_AT_ONCE: usize = 4;
 
 /// Whether sums have the selected dimensions.
@@ -107,16 +107,17 @@ impl RollupReader<'_> {
             let part = Arc::new(part);
             reads.extend(ranges.into_iter().map(|range| (Arc::clone(&part), range)));
         }
-        let mut reads = stream::iter(reads)
-            .map(|(part, range)| async move { (part, self.store.chunks(stored, range).await) })
-            .buffered(READS_AT_ONCE);
-        while let Some((selection, chunks)) = reads.next().await {
-            let total = sum.clone();
-            let add = move || {
-                total.add(decode_chunks(&chunks?, &selection).map_err(damaged)?);
+        let add = |(part, range): (Arc<RollupSelection>, Range<u64>)| async move {
+            let (chunks, total) = (self.store.chunks(stored, range).await, sum.clone());
+            let decode = move || {
+                total.add(decode_chunks(&chunks?, &part).map_err(damaged)?);
                 Ok(())
             };
-            if let Err(error) = self.scope.context.compute(add).await? {
+            self.scope.context.compute(decode).await
+        };
+        let mut additions = stream::iter(reads).map(add).buffered(READS_AT_ONCE);
+        while let Some(added) = additions.next().await {
+            if let Err(error) = added? {
                 return Ok(Err(error));
             }
             reservation.lock().await.set(sum.bytes()).await?;

@@ -11,20 +11,15 @@ use clew_model::{ErrorKind, TenantId};
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_ring::hash::hash;
 use clew_rollup::{DIRECTORY_READ_BYTES, RollupDecodeError, RollupDirectory, verify_chunks};
-use clew_runtime::{Clock, Deps, ServiceError};
+use clew_runtime::{Clock, ServiceError};
 use clew_storage::{Bucket, BucketError};
 use futures::TryStreamExt;
-use moka::policy::EvictionPolicy;
 use parking_lot::Mutex;
 use prost::Message;
 
 use super::checkpoints::head_sums::HeadSumsDirectory;
 use super::merged::fingerprint::FingerprintCache;
-use crate::expiring_cache::ExpiringCache;
-use crate::metrics::CoordinatorMetrics;
-
-/// The caches of stored rollups get the process's memory divided by this, and that of manifests half as much.
-const CACHE_SHARE: u64 = 64;
+use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 
 /// How long checkpoint data stays cached after its last use. Most of it is replaced within minutes.
 const CHECKPOINT_TIME_TO_IDLE: Duration = Duration::from_secs(600);
@@ -67,9 +62,9 @@ pub(crate) struct RollupStore {
     clock: Clock,
     /// By prefix, with the time at which they were listed. An old one makes queries slower, but never wrong.
     listings: Mutex<BTreeMap<String, (Duration, Arc<ObjectListing>)>>,
-    manifests: ExpiringCache<String, Arc<RollupCheckpoint>>,
-    directories: ExpiringCache<StoredRollup, Arc<RollupDirectory>>,
-    chunks: ExpiringCache<(StoredRollup, Range<u64>), Bytes>,
+    manifests: MemoryCache<String, Arc<RollupCheckpoint>>,
+    directories: MemoryCache<StoredRollup, Arc<RollupDirectory>>,
+    chunks: MemoryCache<(StoredRollup, Range<u64>), Bytes>,
 }
 
 pub(crate) fn bucket_error(error: BucketError) -> ServiceError {
@@ -85,34 +80,16 @@ pub(super) fn merge_error(cause: impl std::fmt::Display) -> ServiceError {
 }
 
 impl RollupStore {
-    pub(crate) fn new(bucket: Bucket, deps: &Deps, metrics: &CoordinatorMetrics) -> RollupStore {
-        let cache_bytes = deps.memory / CACHE_SHARE;
-        let size = |cache: &str| metrics.rollup_cache_bytes.with_label_values(&[cache]);
+    pub(crate) fn new(bucket: Bucket, clock: Clock, caches: &CacheBudget) -> RollupStore {
         RollupStore {
             head_sums: HeadSumsDirectory::default(),
-            fingerprints: FingerprintCache::default(),
+            fingerprints: FingerprintCache::new(caches),
             bucket,
-            clock: deps.clock.clone(),
+            clock,
             listings: Mutex::default(),
-            // The latest manifest is the one to keep, however often its predecessors were used.
-            manifests: ExpiringCache::new(
-                cache_bytes / 2,
-                EvictionPolicy::lru(),
-                deps.clock.clone(),
-                size("manifests"),
-            ),
-            directories: ExpiringCache::new(
-                cache_bytes / 4,
-                EvictionPolicy::tiny_lfu(),
-                deps.clock.clone(),
-                size("directories"),
-            ),
-            chunks: ExpiringCache::new(
-                cache_bytes - cache_bytes / 4,
-                EvictionPolicy::tiny_lfu(),
-                deps.clock.clone(),
-                size("chunks"),
-            ),
+            manifests: caches.cache(CacheKind::RollupManifests),
+            directories: caches.cache(CacheKind::RollupDirectories),
+            chunks: caches.cache(CacheKind::RollupChunks),
         }
     }
 
@@ -179,7 +156,12 @@ impl RollupStore {
             return Err(merge_error("the checksum of a manifest is wrong"));
         }
         let manifest = Arc::new(RollupCheckpoint::decode(bytes).map_err(merge_error)?);
-        self.manifests.insert(key, Arc::clone(&manifest), 2 * size, CHECKPOINT_TIME_TO_IDLE);
+        self.manifests.insert_expiring(
+            key,
+            Arc::clone(&manifest),
+            2 * size,
+            CHECKPOINT_TIME_TO_IDLE,
+        );
         Ok(manifest)
     }
 
@@ -198,7 +180,12 @@ impl RollupStore {
         }
         let directory = Arc::new(RollupDirectory::parse(&start).map_err(damaged)?);
         let bytes = directory.bytes() as u64;
-        self.directories.insert(cache_key, Arc::clone(&directory), bytes, stored.time_to_idle());
+        self.directories.insert_expiring(
+            cache_key,
+            Arc::clone(&directory),
+            bytes,
+            stored.time_to_idle(),
+        );
         Ok(directory)
     }
 
@@ -217,7 +204,12 @@ impl RollupStore {
             return Err(ServiceError::new(ErrorKind::Internal, DAMAGED, "it ends too early"));
         }
         verify_chunks(&chunks).map_err(damaged)?;
-        self.chunks.insert(cache_key, chunks.clone(), chunks.len() as u64, stored.time_to_idle());
+        self.chunks.insert_expiring(
+            cache_key,
+            chunks.clone(),
+            chunks.len() as u64,
+            stored.time_to_idle(),
+        );
         Ok(chunks)
     }
 

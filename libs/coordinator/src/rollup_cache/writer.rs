@@ -9,13 +9,10 @@ use std::time::Duration;
 use clew_catalog::CatalogView;
 use clew_metastore_client::{MetastoreClient, ViewScope};
 use clew_proto::query::v1::HeadSumsRequest;
-use clew_runtime::{Rng, ServiceError, StopToken};
-use futures::future::BoxFuture;
+use clew_runtime::{Rng, ServiceError};
 use tokio::sync::Mutex;
 use tonic::Code;
 
-use super::checkpoints::checkpointer::RollupCheckpointer;
-use super::merged::merger::RollupMerger;
 use super::store::{RollupStore, merge_error};
 use crate::fanout::block_placer::BlockClient;
 use crate::fanout::context::QueryContext;
@@ -42,20 +39,6 @@ impl<'a> RollupCacheWriter<'a> {
         rng: &'a Rng,
     ) -> RollupCacheWriter<'a> {
         RollupCacheWriter { context, store, catalog, rng, cluster_view: Mutex::default() }
-    }
-
-    /// Merging a day takes long, so checkpoints do not wait for it.
-    pub async fn run(&self, stop: StopToken) {
-        futures::join!(self.run_merges(stop.clone()), self.run_checkpoints(stop));
-    }
-
-    fn run_merges(&self, stop: StopToken) -> BoxFuture<'_, ()> {
-        Box::pin(RollupMerger::new(self).run(stop))
-    }
-
-    /// The part of [`RollupCacheWriter::run`] that writes checkpoints.
-    pub fn run_checkpoints(&self, stop: StopToken) -> BoxFuture<'_, ()> {
-        Box::pin(RollupCheckpointer::new(self).run(stop))
     }
 
     /// The catalog of all tenants, or `None` if it is not up to this querier to sum their rollups.

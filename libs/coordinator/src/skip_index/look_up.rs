@@ -172,7 +172,7 @@ impl SkipIndexReader {
         let parse = |bytes: bytes::Bytes| SkipIndexPage::parse(layout, number, &bytes);
         let range = layout.page_range(number, index.size(part));
         let page = Arc::new(self.read((index.key, part), range, parse).await?);
-        self.pages.insert((index.key, number), Arc::clone(&page));
+        self.pages.insert((index.key, number), Arc::clone(&page), page.memory_bytes() as u64);
         Ok(page)
     }
 }

@@ -125,7 +125,7 @@ impl SkipIndexReader {
                 }
             };
         let directory = Arc::new(directory);
-        self.directories.insert(index.key, Arc::clone(&directory));
+        self.directories.insert(index.key, Arc::clone(&directory), directory.memory_bytes() as u64);
         Ok(directory)
     }
 }

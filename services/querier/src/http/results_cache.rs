@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_api::params::DEFAULT_LOOKBACK;
-use clew_coordinator::{MAX_AGE_LIMIT, PartialResult, ReadFreshness};
+use clew_coordinator::{
+    CacheBudget, CacheKind, MAX_AGE_LIMIT, MemoryCache, PartialResult, ReadFreshness,
+};
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_rollup::MINUTE_NANOS;
 use clew_runtime::Clock;
@@ -19,12 +21,11 @@ use super::error::ApiError;
 use super::freshness::MAX_AGE_PARAMETER;
 use super::query_string::QueryParams;
 
-/// Limits on the responses that are kept for later requests.
-const RETAINED_MAX: usize = 1_000;
-const RETAINED_BYTES_MAX: usize = 32 << 20;
+/// A response counts with at least this size, which limits their number.
+const ENTRY_BYTES_MIN: usize = 32 << 10;
 
 /// What makes requests equal, for routes that widen their time range to whole minutes.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ResultKey {
     route: &'static str,
     tenants: Vec<TenantId>,
@@ -70,7 +71,7 @@ impl ResultKey {
 }
 
 /// A result that is cheap to clone.
-pub(crate) trait CacheableResult: Clone {
+pub(crate) trait CacheableResult: Clone + Send + 'static {
     /// Its size in memory.
     fn bytes(&self) -> usize;
 }
@@ -91,26 +92,17 @@ pub(crate) struct CachedResult<T> {
 /// The latest response to a request, and up to when it is complete. It is locked while a query runs.
 type ResultSlot<T> = tokio::sync::Mutex<Option<(PartialResult<T>, Duration)>>;
 
-/// Keeps a slot alive after its requests have ended.
-struct RetainedSlot<T> {
-    slot: Arc<ResultSlot<T>>,
-    bytes: usize,
-    expires_at: Duration,
-}
-
 pub(crate) struct ResultsCache<T> {
     slots: Mutex<BTreeMap<ResultKey, Weak<ResultSlot<T>>>>,
-    /// The newest first.
-    retained: Mutex<Vec<RetainedSlot<T>>>,
-}
-
-impl<T> Default for ResultsCache<T> {
-    fn default() -> ResultsCache<T> {
-        ResultsCache { slots: Mutex::default(), retained: Mutex::default() }
-    }
+    /// Keeps slots alive after their requests have ended.
+    retained: MemoryCache<ResultKey, Arc<ResultSlot<T>>>,
 }
 
 impl<T: CacheableResult> ResultsCache<T> {
+    pub(crate) fn new(caches: &CacheBudget, kind: CacheKind) -> ResultsCache<T> {
+        ResultsCache { slots: Mutex::default(), retained: caches.cache(kind) }
+    }
+
     /// A response that is fresh enough for the request. If there is none, `query` makes it, and it
     /// is kept for later requests if this one accepts some age. Failures are not shared.
     pub(crate) async fn get_or_run(
@@ -121,8 +113,7 @@ impl<T: CacheableResult> ResultsCache<T> {
         query: impl Future<Output = Result<PartialResult<T>, ApiError>>,
     ) -> Result<CachedResult<T>, ApiError> {
         let (arrived_at, max_age) = (freshness.began_at(), freshness.max_age());
-        self.retained.lock().retain(|retained| retained.expires_at > arrived_at);
-        let (key_bytes, slot) = (key.bytes(), self.slot(key));
+        let slot = self.retained.get(&key).unwrap_or_else(|| self.slot(key.clone()));
         let mut latest = slot.lock().await;
         let now = clock.monotonic();
         if let Some((body, complete_at)) = &*latest
@@ -138,20 +129,11 @@ impl<T: CacheableResult> ResultsCache<T> {
         let complete_at = Some(freshness.complete_at()).filter(|at| *at < arrived_at);
         *latest = Some((body.clone(), complete_at.unwrap_or(now)));
 
-        let mut retained = self.retained.lock();
-        retained.retain(|other| !Arc::ptr_eq(&other.slot, &slot));
-        let bytes = key_bytes + body.value.bytes();
-        if max_age.is_some() && !body.missing.is_temporary() && bytes <= RETAINED_BYTES_MAX {
-            retained.insert(
-                0,
-                RetainedSlot { slot: Arc::clone(&slot), bytes, expires_at: now + MAX_AGE_LIMIT },
-            );
-            retained.truncate(RETAINED_MAX);
-            let mut total = 0;
-            retained.retain(|each| {
-                total += each.bytes;
-                total <= RETAINED_BYTES_MAX
-            });
+        if max_age.is_some() && !body.missing.is_temporary() {
+            let bytes = ENTRY_BYTES_MIN.max(key.bytes() + body.value.bytes()) as u64;
+            self.retained.insert_expiring(key, Arc::clone(&slot), bytes, MAX_AGE_LIMIT);
+        } else {
+            self.retained.remove(&key);
         }
         Ok(CachedResult { body, age: None })
     }
@@ -168,9 +150,16 @@ impl<T: CacheableResult> ResultsCache<T> {
 #[cfg(test)]
 mod tests {
     use clew_coordinator::MissingSources;
+    use clew_runtime::Deps;
     use clew_runtime::clock::ManualTime;
 
     use super::*;
+
+    fn new_cache() -> (ResultsCache<Bytes>, ManualTime) {
+        let time = ManualTime::default();
+        let deps = Deps { clock: time.clock(), ..Deps::system(1) };
+        (ResultsCache::new(&CacheBudget::new(&deps, 0), CacheKind::Responses), time)
+    }
 
     /// Whether a request gets the response to another. Its own would have so many bytes.
     async fn is_shared(
@@ -197,23 +186,22 @@ mod tests {
 
     #[tokio::test]
     async fn waiting_requests_share_the_next_query_but_not_the_running_one() {
-        let (cache, time) = (ResultsCache::default(), ManualTime::default());
+        let (cache, time) = new_cache();
         let requests = (0..4).map(|_| is_shared(&cache, &time, "a", None, 1));
         assert_eq!(futures::future::join_all(requests).await, [false, false, true, true]);
-        assert!(cache.retained.lock().is_empty());
+        assert!(cache.retained.find(|_| true).is_none());
     }
 
     #[tokio::test]
     async fn responses_are_kept_for_a_limited_time_and_size() {
-        let (cache, time) = (ResultsCache::default(), ManualTime::default());
-        let request =
-            |route| is_shared(&cache, &time, route, Some(MAX_AGE_LIMIT), RETAINED_BYTES_MAX / 2);
+        let (cache, time) = new_cache();
+        let request = |route| is_shared(&cache, &time, route, Some(MAX_AGE_LIMIT), 16 << 20);
         for (route, expected) in
-            [("a", false), ("b", false), ("a", true), ("c", false), ("a", false)]
+            [("a", false), ("b", false), ("a", true), ("c", false), ("a", true), ("b", false)]
         {
             assert_eq!(request(route).await, expected, "{route}");
         }
         time.advance(MAX_AGE_LIMIT);
-        assert!(!request("a").await);
+        assert!(!request("b").await);
     }
 }

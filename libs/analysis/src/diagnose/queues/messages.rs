@@ -14,7 +14,7 @@ use clew_rollup::{Minute, ServiceIdentity, to_minute};
 use clew_runtime::ServiceError;
 use clew_traceql::conditions::{all_of, any_of, equals, peer_fields, service_equals};
 
-use crate::diagnose::time_range;
+use crate::minutes::time_range;
 use crate::reader::TenantReader;
 
 /// Maximum number of edges in one search.

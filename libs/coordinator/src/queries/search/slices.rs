@@ -116,6 +116,17 @@ impl SlicedSearch<'_> {
         growing_periods(range, blocks.map(|(_, block)| block.max_time).collect(), context.horizon())
     }
 
+    /// A period begins with slices as short as those of a search for all that is left. On its own, it may be
+    /// small enough for one slice, which would read hours more than the first match needs.
+    fn divide(&self, period: TimeRange) -> SliceOutcome {
+        let whole = self.sources.current();
+        let slices =
+            whole.with_range(TimeRange { start: whole.range.start, ..period }).time_slices();
+        let within = slices.into_iter().take_while(|slice| slice.end >= period.start);
+        let clip = |slice: TimeRange| TimeRange { start: slice.start.max(period.start), ..slice };
+        SliceOutcome::Divided(within.map(clip).collect())
+    }
+
     async fn search_slice(
         &self,
         SearchSlice { range, is_located }: SearchSlice,
@@ -128,10 +139,8 @@ impl SlicedSearch<'_> {
         };
         let part = match location {
             None => scope.evaluate(scan, &scan.skipped, missing).await?,
-            Some(MatchLocation::Anywhere) => return Ok(SliceOutcome::Divided(scope.time_slices())),
-            Some(MatchLocation::Period(period)) => {
-                return Ok(SliceOutcome::Divided(scope.with_range(period).time_slices()));
-            }
+            Some(MatchLocation::Anywhere) => return Ok(self.divide(range)),
+            Some(MatchLocation::Period(period)) => return Ok(self.divide(period)),
             Some(MatchLocation::Sources(sources)) => {
                 let NarrowedSources { snapshot, inspected } = &*sources;
                 let mut part =

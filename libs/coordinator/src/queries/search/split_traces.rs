@@ -7,7 +7,7 @@ use clew_proto::query::v1::Inspected;
 use clew_query::{merge_search, multiply_weights, response_bytes};
 use clew_runtime::memory_budget::MemoryReservation;
 
-use super::scan::SearchScan;
+use super::scan::{LargeSplitTrace, SearchScan};
 use crate::cost::StepCost;
 use crate::error::ReadResult;
 use crate::fanout::resumable::ResumableScope;
@@ -17,15 +17,6 @@ use crate::split::fetch::FetchedFragments;
 
 /// Split traces with at least this many spans are reported as [`LargeSplitTrace`]s.
 const LARGE_TRACE_SPANS: usize = 1_000;
-
-/// A split trace that is expensive to evaluate. Every search within the trace horizon does that, so
-/// callers that search many adjacent ranges skip it where they can.
-#[derive(Debug, Clone, Copy)]
-pub struct LargeSplitTrace {
-    pub id: TraceId,
-    /// From the start of its first span to the start of its last one.
-    pub starts: TimeRange,
-}
 
 impl LargeSplitTrace {
     /// `None` if the trace is not large.

@@ -1,42 +1,34 @@
-//! Decides when the checkpoint of each tenant is updated, tells compaction how far flushes are summed,
-//! and deletes what no checkpoint needs.
+//! Runs the updates of the checkpoints and head sums of all tenants side by side, tells compaction how far
+//! flushes are summed, and deletes what no checkpoint needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_catalog::{FeatureLevel, Lease, ObjectKey};
-use clew_model::{TenantId, TimeRange, UnixNanos};
-use clew_proto::query::v1::RollupCheckpoint;
+use clew_catalog::{CatalogView, FeatureLevel, Lease, ObjectKey};
+use clew_model::TenantId;
 use clew_rollup::Minute;
 use clew_runtime::{ServiceError, StopToken};
-use futures::future::{Either, select};
-use prost::Message;
+use futures::future::{BoxFuture, Either, select};
+use futures::stream::{FuturesUnordered, StreamExt};
+use tokio::sync::Semaphore;
 
-use super::head_sums::HeadSumsWriter;
-use super::keys::{ManifestId, manifests_prefix, run_key};
-use super::runs::RunHistory;
-use super::update::CheckpointUpdate;
+use super::head_sums_writer::HeadSumsWriter;
+use super::keys::{run_key, tenant_prefix};
+use super::tenant::TenantCheckpoints;
 use crate::fanout::context::QueryContext;
-use crate::fanout::scope::QueryScope;
 use crate::lease::TaskLease;
 use crate::rollup_cache::RollupCacheWriter;
-use crate::rollup_cache::merged::period::time_range;
-use crate::rollup_cache::store::{RollupStore, merge_error};
+use crate::rollup_cache::store::merge_error;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The pause between two rounds.
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Flushes are summed at this second of each minute. The watcher of incidents reads the minute ten
-/// seconds later, and then has little left to decode and join.
-const UPDATE_SECOND: u64 = 5;
-
-/// They are also summed when there are this many, or when no further one has come for up to this
-/// long. Fewer at a time would repeat the same series in more runs.
-const UNSUMMED_BLOCKS_MAX: usize = 8;
-const QUIET_MAX: Duration = Duration::from_secs(15);
+/// So many updates of checkpoints run at a time, and as many of head sums. A tenant has one of each, so a
+/// large one leaves the other slots to the rest. These take their turns in the order in which they came.
+const UPDATES_AT_ONCE: usize = 4;
 
 /// If this querier dies, merges wait for so long.
 const LEASE_TIME: Duration = Duration::from_secs(30);
@@ -48,36 +40,80 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 /// After this many failures in a row, merges no longer wait for a tenant.
 const AWAITED_FAILURES_MAX: u32 = 3;
 
-/// The pause after a failure doubles up to this many times.
-const BACKOFF_DOUBLINGS_MAX: u32 = 7;
-
 pub(crate) struct RollupCheckpointer<'a> {
     writer: &'a RollupCacheWriter<'a>,
-    tenants: BTreeMap<TenantId, TenantCheckpoints>,
+    tenants: BTreeMap<TenantId, SummedTenant>,
+    updates: RunningUpdates<'a>,
+    checkpoint_slots: Arc<Semaphore>,
+    head_sum_slots: Arc<Semaphore>,
     /// Its progress tells compaction how far flushes are summed.
     lease: TaskLease,
     /// The watermarks when the progress last included all flushes.
     reported: Vec<u64>,
+    /// The start of the round that is counted next, once every tenant has been checked since then.
+    uncounted_round: Option<Duration>,
     swept_at: Duration,
     /// What the last sweep found unused.
     unused: BTreeSet<String>,
 }
 
-/// The state of the checkpoints of one tenant.
+/// Times are on the monotonic clock.
 #[derive(Default)]
-struct TenantCheckpoints {
-    latest: Option<(ManifestId, Arc<RollupCheckpoint>)>,
-    /// That of the latest manifest in the bucket, once it was listed.
-    sequence: Option<u64>,
-    /// The revision of the catalog up to which flushes are summed.
-    revision: u64,
-    /// Number of blocks that wait, and when that last changed.
-    unsummed: (usize, Duration),
-    updated_at: Duration,
-    history: RunHistory,
+struct SummedTenant {
+    /// As of the last update that has ended.
+    checkpoints: TenantCheckpoints,
+    /// The start of the last round whose flushes were checked.
+    checked_at: Duration,
+    /// The starts of the rounds whose updates are waiting or running.
+    checkpoint_since: Option<Duration>,
+    head_sums_since: Option<Duration>,
+    /// Whether the running update of the checkpoint builds on runs that are gone.
+    has_lost_runs: bool,
+    /// An update takes it along.
     head_sums: HeadSumsWriter,
-    failures: u32,
-    retry_at: Duration,
+}
+
+impl SummedTenant {
+    /// Gives up the checkpoint, so that everything is summed again.
+    fn restart(&mut self) {
+        (self.checkpoints.latest, self.checkpoints.revision) = (None, 0);
+        self.has_lost_runs = self.checkpoint_since.is_some();
+    }
+
+    fn updating_since(&self) -> Option<Duration> {
+        self.checkpoint_since.into_iter().chain(self.head_sums_since).min()
+    }
+}
+
+enum FinishedUpdate {
+    Checkpoint(TenantId, TenantCheckpoints),
+    HeadSums(TenantId, HeadSumsWriter),
+}
+
+#[derive(Default)]
+struct RunningUpdates<'a> {
+    running: FuturesUnordered<BoxFuture<'a, FinishedUpdate>>,
+    finished: Vec<FinishedUpdate>,
+}
+
+impl RunningUpdates<'_> {
+    /// Lets the updates go on until `other` completes.
+    async fn run_during<T>(&mut self, other: impl Future<Output = T>) -> T {
+        let mut other = pin!(other);
+        loop {
+            match select(other.as_mut(), self.running.next()).await {
+                Either::Left((output, _)) => return output,
+                Either::Right((Some(finished), _)) => self.finished.push(finished),
+                Either::Right((None, other)) => return other.await,
+            }
+        }
+    }
+
+    async fn run_all(&mut self) {
+        while let Some(finished) = self.running.next().await {
+            self.finished.push(finished);
+        }
+    }
 }
 
 impl<'a> RollupCheckpointer<'a> {
@@ -85,6 +121,9 @@ impl<'a> RollupCheckpointer<'a> {
         RollupCheckpointer {
             writer,
             tenants: BTreeMap::new(),
+            updates: RunningUpdates::default(),
+            checkpoint_slots: Arc::new(Semaphore::new(UPDATES_AT_ONCE)),
+            head_sum_slots: Arc::new(Semaphore::new(UPDATES_AT_ONCE)),
             lease: TaskLease::new(
                 writer.context,
                 writer.catalog,
@@ -93,33 +132,35 @@ impl<'a> RollupCheckpointer<'a> {
                 RENEWAL_INTERVAL,
             ),
             reported: Vec::new(),
+            uncounted_round: None,
             swept_at: writer.context.clock.monotonic(),
             unused: BTreeSet::new(),
         }
     }
 
     pub(crate) async fn run(mut self, stop: StopToken) {
-        let QueryContext { clock, metrics, .. } = self.writer.context;
-        while stop.run_until_stopped(clock.sleep(ROUND_INTERVAL)).await.is_some() {
-            match stop.run_until_stopped(Box::pin(self.round())).await {
-                Some(Ok(())) => {
-                    let unsummed: usize =
-                        self.tenants.values().map(|tenant| tenant.unsummed.0).sum();
-                    metrics.unsummed_blocks.set(i64::try_from(unsummed).unwrap_or(i64::MAX));
-                    metrics.checkpoint_rounds.inc();
+        let clock = &self.writer.context.clock;
+        let rounds = async {
+            loop {
+                self.updates.run_during(clock.sleep(ROUND_INTERVAL)).await;
+                if let Err(error) = Box::pin(self.round()).await {
+                    // Other tasks report a metastore or a bucket that is down.
+                    tracing::debug!(problem = %error, "cannot plan sums of rollups");
                 }
-                Some(Err(error)) => tracing::debug!(problem = %error, "cannot sum rollups"),
-                None => return,
             }
-        }
+        };
+        let _: Option<()> = stop.run_until_stopped(Box::pin(rounds)).await;
     }
 
     async fn round(&mut self) -> Result<(), ServiceError> {
-        let context = self.writer.context;
+        let (writer, context) = (self.writer, self.writer.context);
+        let began = context.clock.monotonic();
         let is_supported = context.router.feature_level() >= FeatureLevel::ROLLUP_CHECKPOINTS;
-        let Some(view) = self.writer.view_for_sums().await?.filter(|_| is_supported) else {
-            *self = RollupCheckpointer::new(self.writer);
-            self.writer.store.head_sums.set_tenants(std::iter::empty());
+        let view = self.updates.run_during(Box::pin(writer.view_for_sums())).await?;
+        let Some(view) = view.filter(|_| is_supported) else {
+            *self = RollupCheckpointer::new(writer);
+            writer.store.head_sums.set_tenants(std::iter::empty());
+            self.count_round(began);
             return Ok(());
         };
         let snapshots = view.tenants().map(|tenant| TenantSnapshot::without_heads(&view, tenant));
@@ -127,70 +168,136 @@ impl<'a> RollupCheckpointer<'a> {
             Some((snapshot.tenant.clone(), (context.checkpoint_start(&snapshot)?, snapshot)))
         };
         let wanted: BTreeMap<_, _> = snapshots.filter_map(with_start).collect();
-        self.tenants.retain(|tenant, _| wanted.contains_key(tenant));
-        self.writer.store.head_sums.set_tenants(wanted.keys());
+        self.collect_updates();
+        self.tenants.retain(|tenant, state| {
+            wanted.contains_key(tenant) || state.updating_since().is_some()
+        });
+        writer.store.head_sums.set_tenants(wanted.keys());
         if !wanted.is_empty() {
-            renew_lease(context, &mut self.lease, 0).await?;
-            let updates = async {
-                for (tenant, (start, snapshot)) in &wanted {
-                    let scope = QueryScope::new(
-                        context,
-                        snapshot,
-                        time_range(&(*start..Minute::MAX)),
-                        true,
-                    );
-                    let state = self.tenants.entry(tenant.clone()).or_default();
-                    state.attempt(self.writer, scope, *start).await;
-                    if let Some((_, manifest)) = &state.latest
-                        && let Err(error) =
-                            state.head_sums.update(self.writer, tenant, manifest).await
-                    {
-                        tracing::debug!(%tenant, problem = %error, "cannot sum the heads");
+            self.renew_lease(0).await?;
+            for (start, snapshot) in wanted.into_values() {
+                self.start_updates(snapshot, start, began);
+            }
+            // Most updates are quick, and compaction should hear of them in the same round.
+            context.clock.timeout(ROUND_INTERVAL, self.updates.run_all()).await;
+            self.collect_updates();
+            self.report_progress(&view).await?;
+        }
+        self.sweep().await?;
+        self.count_round(began);
+        Ok(())
+    }
+
+    /// Queues those updates of a tenant that may be due, and are not running.
+    fn start_updates(&mut self, snapshot: TenantSnapshot, start: Minute, round: Duration) {
+        let (writer, tenant) = (self.writer, snapshot.tenant.clone());
+        let state = self.tenants.entry(tenant.clone()).or_default();
+        if let (None, Some((_, manifest))) = (state.head_sums_since, &state.checkpoints.latest) {
+            let directory = &writer.store.head_sums;
+            if directory.demand(&tenant, round).is_some() || directory.latest(&tenant).is_some() {
+                let (slots, manifest) = (Arc::clone(&self.head_sum_slots), Arc::clone(manifest));
+                let (tenant, mut sums) = (tenant.clone(), std::mem::take(&mut state.head_sums));
+                state.head_sums_since = Some(round);
+                self.updates.running.push(Box::pin(async move {
+                    let _slot = slots.acquire().await;
+                    sums.attempt(writer, &tenant, &manifest).await;
+                    FinishedUpdate::HeadSums(tenant, sums)
+                }));
+            }
+        }
+        if state.checkpoint_since.is_some() {
+            return;
+        }
+        if !state.checkpoints.needs_attempt(snapshot.view.revision, round) {
+            state.checked_at = round;
+            return;
+        }
+        let (slots, mut checkpoints) =
+            (Arc::clone(&self.checkpoint_slots), state.checkpoints.clone());
+        state.checkpoint_since = Some(round);
+        self.updates.running.push(Box::pin(async move {
+            let _slot = slots.acquire().await;
+            checkpoints.attempt(writer, &snapshot, start).await;
+            FinishedUpdate::Checkpoint(tenant, checkpoints)
+        }));
+    }
+
+    fn collect_updates(&mut self) {
+        for finished in self.updates.finished.drain(..) {
+            match finished {
+                FinishedUpdate::Checkpoint(tenant, checkpoints) => {
+                    let state = self.tenants.entry(tenant).or_default();
+                    state.checked_at = state.checkpoint_since.take().unwrap_or_default();
+                    state.checkpoints = checkpoints;
+                    if state.has_lost_runs {
+                        state.restart();
                     }
                 }
-            };
-            let mut updates = Box::pin(updates);
-            // They may take longer than the lease lasts.
-            loop {
-                let renewal = pin!(async {
-                    context.clock.sleep(ROUND_INTERVAL).await;
-                    renew_lease(context, &mut self.lease, 0).await.ok();
-                });
-                if let Either::Left(_) = select(&mut updates, renewal).await {
-                    break;
-                }
-            }
-            drop(updates);
-            let awaited =
-                self.tenants.values().filter(|tenant| tenant.failures < AWAITED_FAILURES_MAX);
-            let summed = awaited.map(|tenant| tenant.revision).min().unwrap_or(view.revision);
-            // A renewal is a revision itself, so progress is only news if it includes a flush.
-            let flushed = Vec::from_iter(view.shards.values().map(|shard| shard.watermark.index));
-            if flushed != self.reported {
-                renew_lease(context, &mut self.lease, summed).await?;
-                if summed == view.revision {
-                    self.reported = flushed;
+                FinishedUpdate::HeadSums(tenant, sums) => {
+                    let state = self.tenants.entry(tenant).or_default();
+                    (state.head_sums, state.head_sums_since) = (sums, None);
                 }
             }
         }
-        self.sweep().await
+    }
+
+    /// So two further rounds in the metrics mean that every tenant was checked since.
+    fn count_round(&mut self, began: Duration) {
+        let QueryContext { metrics, .. } = self.writer.context;
+        let unsummed: usize = self.tenants.values().map(|of| of.checkpoints.unsummed.0).sum();
+        metrics.unsummed_blocks.set(i64::try_from(unsummed).unwrap_or(i64::MAX));
+        let since = *self.uncounted_round.get_or_insert(began);
+        if self.tenants.values().all(|state| state.checked_at >= since) {
+            metrics.checkpoint_rounds.inc();
+            self.uncounted_round = None;
+        }
+    }
+
+    async fn report_progress(&mut self, view: &CatalogView) -> Result<(), ServiceError> {
+        let all = self.tenants.values().map(|state| &state.checkpoints);
+        let awaited = all.filter(|tenant| tenant.failures < AWAITED_FAILURES_MAX);
+        let summed = awaited.map(|tenant| tenant.revision).min().unwrap_or(view.revision);
+        // A renewal is a revision itself, so progress is only news if it includes a flush.
+        let flushed = Vec::from_iter(view.shards.values().map(|shard| shard.watermark.index));
+        if flushed != self.reported {
+            self.renew_lease(summed).await?;
+            if summed == view.revision {
+                self.reported = flushed;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if another querier has the lease.
+    async fn renew_lease(&mut self, progress: u64) -> Result<(), ServiceError> {
+        let renewal =
+            self.writer.context.clock.timeout(RENEWAL_INTERVAL, self.lease.hold(progress));
+        let held = self.updates.run_during(Box::pin(renewal)).await.transpose()?;
+        held.flatten().map(drop).ok_or_else(|| merge_error("the lease is not available"))
     }
 
     async fn sweep(&mut self) -> Result<(), ServiceError> {
-        let (store, now) = (self.writer.store, self.writer.context.clock.monotonic());
-        if now < self.swept_at + SWEEP_INTERVAL {
+        let (store, clock) = (self.writer.store, &self.writer.context.clock);
+        if clock.monotonic() < self.swept_at + SWEEP_INTERVAL {
             return Ok(());
         }
-        self.swept_at = now;
+        let last_sweep = std::mem::replace(&mut self.swept_at, clock.monotonic());
+        // The listing has the objects of all updates that were collected before it.
         let prefix = ObjectKey::ROLLUP_CHECKPOINTS_PREFIX.trim_end_matches('/');
-        let mut unused = BTreeSet::from_iter(store.list(prefix).await?.into_keys());
+        let listing = self.updates.run_during(Box::pin(store.list(prefix))).await?;
+        let mut unused = BTreeSet::from_iter(listing.into_keys());
         for (tenant, state) in &mut self.tenants {
-            let Some((id, manifest)) = &state.latest else { continue };
+            // What an update has written is in no manifest until it ends.
+            if state.updating_since().is_some_and(|since| since <= last_sweep) {
+                let own = tenant_prefix(tenant);
+                self.unused.retain(|key| !key.starts_with(&own));
+            }
+            let Some((id, manifest)) = &state.checkpoints.latest else { continue };
             let mut keys =
                 manifest.runs.iter().map(|run| run_key(tenant, run)).chain([id.key(tenant)]);
             if !keys.all(|key| unused.remove(&key)) {
                 self.writer.context.metrics.checkpoint_restarts.inc();
-                (state.latest, state.revision) = (None, 0);
+                state.restart();
             }
             let head_sums = store.head_sums.latest(tenant);
             for run in head_sums.iter().flat_map(|(sums, _)| &sums.runs) {
@@ -198,132 +305,9 @@ impl<'a> RollupCheckpointer<'a> {
             }
         }
         for key in unused.intersection(&self.unused) {
-            store.delete(key).await?;
+            self.updates.run_during(Box::pin(store.delete(key))).await?;
         }
         self.unused = unused;
         Ok(())
-    }
-}
-
-/// Fails if another querier has the lease.
-async fn renew_lease(
-    context: &QueryContext,
-    lease: &mut TaskLease,
-    progress: u64,
-) -> Result<(), ServiceError> {
-    let held = context.clock.timeout(RENEWAL_INTERVAL, lease.hold(progress)).await.transpose()?;
-    held.flatten().map(drop).ok_or_else(|| merge_error("the lease is not available"))
-}
-
-impl TenantCheckpoints {
-    async fn attempt(
-        &mut self,
-        writer: &RollupCacheWriter<'_>,
-        scope: QueryScope<'_>,
-        start: Minute,
-    ) {
-        let (clock, tenant) = (&scope.context.clock, &scope.snapshot.tenant);
-        let is_current = self.revision == scope.snapshot.view.revision && self.unsummed.0 == 0;
-        if is_current || clock.monotonic() < self.retry_at {
-            return;
-        }
-        match Box::pin(self.update(writer, scope, start)).await {
-            Ok(()) => self.failures = 0,
-            Err(error) => {
-                tracing::warn!(%tenant, problem = %error, "cannot sum rollups");
-                self.retry_at = clock.monotonic()
-                    + ROUND_INTERVAL * (1 << self.failures.min(BACKOFF_DOUBLINGS_MAX));
-                self.failures += 1;
-            }
-        }
-    }
-
-    /// Continues from the latest manifest in the bucket, and returns its sequence number.
-    async fn load(&mut self, store: &RollupStore, tenant: &TenantId) -> Result<u64, ServiceError> {
-        if self.sequence.is_none()
-            && let Some(&id) =
-                ManifestId::from_listing(&store.list(&manifests_prefix(tenant)).await?).first()
-        {
-            self.latest = id.read(store, tenant).await.ok().map(|manifest| (id, manifest));
-            self.sequence = Some(id.sequence);
-        }
-        Ok(*self.sequence.get_or_insert(0))
-    }
-
-    async fn update(
-        &mut self,
-        writer: &RollupCacheWriter<'_>,
-        scope: QueryScope<'_>,
-        start: Minute,
-    ) -> Result<(), ServiceError> {
-        let QueryScope { context, snapshot, .. } = scope;
-        let (options, now) = (&context.rollup_options(), context.clock.monotonic());
-        let (sequence, manifest) = (
-            self.load(writer.store, &snapshot.tenant).await?.saturating_add(1),
-            scope.new_manifest(options),
-        );
-        let previous = match &self.latest {
-            Some((_, latest)) => scope.match_checkpoint(Arc::clone(latest), options).await?,
-            None => None,
-        };
-        let count = |of: &TenantSnapshot, range| of.select_blocks(range, |_| true).len();
-        let unsummed = previous.as_ref().map_or(manifest.blocks.len(), |of| {
-            of.sources.with_summed(false).blocks_with_spans_or_logs(TimeRange::ALL).len()
-        });
-        if unsummed != self.unsummed.0 {
-            self.unsummed = (unsummed, now);
-        }
-        match previous.as_ref().filter(|previous| previous.from <= start) {
-            Some(previous) if previous.manifest.blocks == manifest.blocks => {
-                self.revision = manifest.revision;
-                return Ok(());
-            }
-            Some(_) if !self.is_due(now, context.clock.now_unix()) => return Ok(()),
-            _ if previous.is_none() && self.latest.take().is_some() => {
-                context.metrics.checkpoint_restarts.inc()
-            }
-            _ => {}
-        }
-        let update = CheckpointUpdate { writer, scope, start, manifest, history: &self.history };
-        let manifest = Box::pin(update.run(previous.as_ref())).await?;
-        self.sequence = Some(sequence);
-        let bytes = manifest.encode_to_vec();
-        let id = ManifestId::new(sequence, &bytes);
-        writer.store.put(&id.key(&snapshot.tenant), bytes).await?;
-        let earlier = start..manifest.from_minute;
-        self.unsummed.0 =
-            if earlier.is_empty() { 0 } else { count(snapshot, time_range(&earlier)) };
-        (self.revision, self.updated_at) = (manifest.revision, now);
-        self.latest = Some((id, Arc::new(manifest)));
-        Ok(())
-    }
-
-    fn is_due(&self, now: Duration, now_unix: UnixNanos) -> bool {
-        let (blocks, changed_at) = self.unsummed;
-        let pace = changed_at
-            .saturating_sub(self.updated_at)
-            .checked_div(u32::try_from(blocks).unwrap_or(u32::MAX));
-        let is_quiet = pace.is_none_or(|pace| now >= changed_at + QUIET_MAX.min(2 * pace));
-        let scheduled =
-            now_unix.as_seconds().saturating_sub(UPDATE_SECOND) / 60 * 60 + UPDATE_SECOND;
-        let is_scheduled =
-            now > self.updated_at + now_unix.since(UnixNanos::from_seconds(scheduled));
-        is_quiet || blocks >= UNSUMMED_BLOCKS_MAX || is_scheduled
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn steady_flushes_are_summed_once_a_minute() {
-        let is_due = |updated_at, now| {
-            let [updated_at, now] = [updated_at, now].map(Duration::from_secs);
-            let state = TenantCheckpoints { updated_at, unsummed: (1, now), ..Default::default() };
-            state.is_due(now, UnixNanos::from_seconds(6_000 + now.as_secs()))
-        };
-        assert_eq!([64, 65, 90].map(|now| is_due(40, now)), [false, true, true]);
-        assert_eq!([67, 124, 125].map(|now| is_due(65, now)), [false, false, true]);
     }
 }

@@ -10,23 +10,14 @@ use std::time::Duration;
 
 use clew_catalog::FeatureLevel;
 use clew_model::{TenantId, TimeRange, inject_bug};
-use clew_proto::query::v1::{Cut, HeadSums, HeadSumsRequest, HeadSumsResponse, RollupCheckpoint};
-use clew_rollup::{FamilySet, Minute, SeriesFamily};
-use clew_runtime::ServiceError;
+use clew_proto::query::v1::{HeadSums, HeadSumsRequest, HeadSumsResponse};
+use clew_rollup::{FamilySet, SeriesFamily};
 use parking_lot::Mutex;
 
-use super::manifest::MatchedCheckpoint;
-use super::runs::{RunHistory, RunInput, RunSpec, RunWriter};
 use crate::fanout::block_placer::BlockClient;
 use crate::fanout::context::QueryContext;
 use crate::fanout::scope::QueryScope;
 use crate::freshness::{DatedSums, MAX_AGE_LIMIT, ReadFreshness};
-use crate::partial::missing::MissingSources;
-use crate::request::encode_range;
-use crate::rollup_cache::encode::require_complete;
-use crate::rollup_cache::merged::period::time_range;
-use crate::rollup_cache::store::merge_error;
-use crate::rollup_cache::{RollupCacheWriter, RollupReader};
 use crate::routing::PeerQuerier;
 use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
@@ -37,12 +28,6 @@ const DEMANDED_AGE_MIN: Duration = Duration::from_secs(15);
 
 /// Head sums are kept up to date for this long after a request, so that a refresh finds them.
 const DEMAND_DURATION: Duration = Duration::from_secs(90);
-
-/// An update is planned to end this long before the sums get too old.
-const UPDATE_MARGIN: Duration = Duration::from_secs(4);
-
-/// The pause after an update is at least this many times as long as the update.
-const PAUSE_FACTOR: u32 = 2;
 
 /// What requests have asked of one family.
 #[derive(Debug, Clone, Copy)]
@@ -66,7 +51,7 @@ pub(crate) struct HeadSumsDirectory {
     tenants: Mutex<BTreeMap<String, TenantHeadSums>>,
 }
 
-fn has_families(sums: &HeadSums, families: FamilySet) -> bool {
+pub(super) fn has_families(sums: &HeadSums, families: FamilySet) -> bool {
     families.bits() & !sums.families == 0
 }
 
@@ -111,14 +96,14 @@ impl HeadSumsDirectory {
         self.tenants.lock().get(tenant.as_str())?.latest.clone()
     }
 
-    fn publish(&self, tenant: &TenantId, sums: Option<DatedSums>) {
+    pub(super) fn publish(&self, tenant: &TenantId, sums: Option<DatedSums>) {
         if let Some(tenant) = self.tenants.lock().get_mut(tenant.as_str()) {
             tenant.latest = sums;
         }
     }
 
     /// The families that requests need, and the lowest age that they accept.
-    fn demand(&self, tenant: &TenantId, now: Duration) -> Option<(FamilySet, Duration)> {
+    pub(super) fn demand(&self, tenant: &TenantId, now: Duration) -> Option<(FamilySet, Duration)> {
         let mut tenants = self.tenants.lock();
         let demands = &mut tenants.get_mut(tenant.as_str())?.demands;
         demands.retain(|_, demand| demand.until > now);
@@ -141,9 +126,14 @@ impl HeadSumsDirectory {
         }
         let mut snapshot = context.snapshots.take(tenant, ShardSelection::BlocksOnly).await.ok()?;
         context.checkpoint_start(&snapshot)?;
-        let (sums, complete_at) = match freshness.sums(tenant) {
-            Some(known) if has_families(&known.0, families) => known,
-            _ => self.fetch(context, tenant, families, max_age).await?,
+        let misses = u64::from(max_age >= DEMANDED_AGE_MIN);
+        let found = match freshness.sums(tenant) {
+            Some(known) if has_families(&known.0, families) => Some(known),
+            _ => self.fetch(context, tenant, families, max_age).await,
+        };
+        let Some((sums, complete_at)) = found else {
+            context.metrics.head_sum_misses.inc_by(misses);
+            return None;
         };
         let scope = QueryScope::new(context, &snapshot, TimeRange::ALL, false);
         let is_recent = complete_at + max_age >= freshness.began_at();
@@ -155,6 +145,7 @@ impl HeadSumsDirectory {
             || !has_families(&sums, families)
             || sums.fingerprint != scope.fingerprint(&context.rollup_options())
         {
+            context.metrics.head_sum_misses.inc_by(misses);
             return None;
         }
         freshness.set_sums(tenant, (Arc::clone(&sums), complete_at));
@@ -186,97 +177,6 @@ impl HeadSumsDirectory {
         };
         let complete_at = asked_at.checked_sub(Duration::from_millis(response.age_millis))?;
         Some((Arc::new(response.sums?), complete_at))
-    }
-}
-
-/// Keeps the head sums of one tenant up to date.
-#[derive(Default)]
-pub(super) struct HeadSumsWriter {
-    /// What the latest sums were made from.
-    inputs: Option<(Arc<RollupCheckpoint>, Vec<Cut>)>,
-    /// The size of their last run, and how long it took to write it.
-    bytes: u64,
-    duration: Duration,
-    paused_until: Duration,
-    history: RunHistory,
-}
-
-impl HeadSumsWriter {
-    /// Sums what `manifest` lacks, if requests would soon find the latest sums too old.
-    pub(super) async fn update(
-        &mut self,
-        writer: &RollupCacheWriter<'_>,
-        tenant: &TenantId,
-        manifest: &Arc<RollupCheckpoint>,
-    ) -> Result<(), ServiceError> {
-        let (context, directory) = (writer.context, &writer.store.head_sums);
-        let began = context.clock.monotonic();
-        let Some((families, max_age)) = directory.demand(tenant, began) else {
-            directory.publish(tenant, None);
-            return Ok(());
-        };
-        let latest = directory.latest(tenant).filter(|(sums, _)| has_families(sums, families));
-        let lead = self.duration + UPDATE_MARGIN;
-        if latest.as_ref().is_some_and(|(_, at)| began + lead < *at + max_age) {
-            return Ok(());
-        }
-        let snapshot = context.snapshots.take(tenant, ShardSelection::All).await?;
-        let missing = &snapshot.missing;
-        inject_bug!("bug::head_sums_without_shard", let missing = &MissingSources::default());
-        require_complete(Ok(()), missing)?;
-        let inputs = Some((Arc::clone(manifest), snapshot.cuts.clone()));
-        if let Some((sums, _)) = latest.filter(|_| inputs == self.inputs) {
-            directory.publish(tenant, Some((sums, began)));
-            return Ok(());
-        }
-        if began < self.paused_until {
-            return Ok(());
-        }
-        let range = time_range(&(manifest.from_minute..Minute::MAX));
-        let scope = QueryScope::new(context, &snapshot, range, false);
-        let matched =
-            scope.match_checkpoint(Arc::clone(manifest), &context.rollup_options()).await?;
-        let matched = matched.ok_or_else(|| merge_error("the checkpoint is out of date"))?;
-        let sums = Box::pin(self.write(writer, scope, &matched, families)).await;
-        let ended = context.clock.monotonic();
-        self.duration = ended.saturating_sub(began);
-        self.paused_until = ended + self.duration * PAUSE_FACTOR;
-        directory.publish(tenant, Some((Arc::new(sums?), began)));
-        self.inputs = inputs;
-        context.metrics.head_sum_updates.inc();
-        Ok(())
-    }
-
-    async fn write(
-        &mut self,
-        writer: &RollupCacheWriter<'_>,
-        scope: QueryScope<'_>,
-        matched: &MatchedCheckpoint,
-        families: FamilySet,
-    ) -> Result<HeadSums, ServiceError> {
-        let mut missing = MissingSources::default();
-        let heads = scope.snapshot.with_sources(Vec::new(), |_| true);
-        let read = async {
-            let strays = scope.continued_strays(matched, &mut missing).await?;
-            let of_spans = scope.with_snapshot(&heads).copy_period(&mut missing).await?;
-            let of_logs = scope.with_snapshot(&heads.logs()).copy_period(&mut missing).await?;
-            Ok((strays, of_spans.into_iter().chain(of_logs).reduce(TimeRange::covering)))
-        };
-        let (strays, head_period) = require_complete(read.await, &missing)?;
-        let reader =
-            RollupReader { store: writer.store, scope: scope.with_snapshot(&matched.sources) };
-        let (input, minutes) = (RunInput::Sources(&strays), matched.from..Minute::MAX);
-        let spec = RunSpec { input, minutes, families, level: 0, bytes: self.bytes };
-        let runs = RunWriter { reader, rng: writer.rng }.write(spec, &self.history).await?;
-        self.bytes = runs.iter().map(|run| run.added_bytes).sum();
-        Ok(HeadSums {
-            fingerprint: matched.manifest.fingerprint,
-            revision: matched.manifest.revision,
-            families: families.bits(),
-            from_minute: matched.from,
-            runs: [matched.manifest.runs.as_slice(), &runs].concat(),
-            head_period: head_period.map(encode_range),
-        })
     }
 }
 

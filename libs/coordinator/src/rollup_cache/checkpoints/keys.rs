@@ -23,6 +23,10 @@ fn directory(tenant: &TenantId, name: &str) -> String {
     format!("{}{:016x}/{name}", ObjectKey::ROLLUP_CHECKPOINTS_PREFIX, tenant_hash(tenant))
 }
 
+pub(super) fn tenant_prefix(tenant: &TenantId) -> String {
+    directory(tenant, "")
+}
+
 pub(super) fn manifests_prefix(tenant: &TenantId) -> String {
     directory(tenant, "manifests")
 }

@@ -8,15 +8,15 @@ use clew_catalog::{CatalogView, ObjectMeta, TenantBlock};
 use clew_model::{TenantId, TimeRange, UnixNanos, inject_bug};
 use clew_ring::hash::hash;
 use clew_rollup::{RollupOptions, to_minute};
-use moka::policy::EvictionPolicy;
-use moka::sync::Cache;
 
 use super::period::{PERIOD_LENGTHS, RollupPeriod, time_range};
+use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
-/// Each entry keeps a view of the catalog in memory, which shares most objects with later ones.
-const CACHED_TENANTS_MAX: u64 = 64;
+/// Each entry keeps a view of the catalog in memory, which shares most objects with later ones. This is
+/// an estimate of the rest.
+const ENTRY_BYTES: u64 = 256 << 10;
 
 /// What the rollup of a period is computed from.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -48,16 +48,13 @@ struct KnownInputs {
 }
 
 /// Remembers the inputs of periods, so that a query only hashes the blocks of those that have changed.
-pub(crate) struct FingerprintCache(Cache<TenantId, Arc<KnownInputs>>);
-
-impl Default for FingerprintCache {
-    fn default() -> FingerprintCache {
-        let cache = Cache::builder().max_capacity(CACHED_TENANTS_MAX);
-        FingerprintCache(cache.eviction_policy(EvictionPolicy::lru()).build())
-    }
-}
+pub(crate) struct FingerprintCache(MemoryCache<TenantId, Arc<KnownInputs>>);
 
 impl FingerprintCache {
+    pub(crate) fn new(caches: &CacheBudget) -> FingerprintCache {
+        FingerprintCache(caches.cache(CacheKind::RollupFingerprints))
+    }
+
     /// The inputs of some periods. Blocks up to `horizon` nanoseconds away count, because they may
     /// have other fragments of the traces in a period.
     pub(crate) fn inputs(
@@ -93,7 +90,7 @@ impl FingerprintCache {
         let inputs = inputs.collect();
         let known =
             KnownInputs { view: Arc::clone(view), newer: newer.clone(), context, periods: known };
-        self.0.insert(tenant.clone(), Arc::new(known));
+        self.0.insert(tenant.clone(), Arc::new(known), ENTRY_BYTES);
         inputs
     }
 }
