@@ -7,6 +7,7 @@
 //! - `directory` knows which services there are, and `suggestion` which one a wrong name may mean.
 //! - `edges` connects the nodes. `queues` and `not_found` add what only spans know.
 //! - `graph` judges nodes and edges, and `excerpt` chooses those that a map draws.
+//! - `tail_sampling` notices figures that a sampler has distorted.
 //! - `list`, `graph_response` and `history` make the responses.
 
 mod directory;
@@ -22,6 +23,8 @@ mod list;
 mod not_found;
 mod queues;
 mod suggestion;
+mod tail_sampling;
+mod thresholds;
 mod totals;
 mod traffic;
 
@@ -35,3 +38,4 @@ pub use graph_response::ServiceGraph;
 pub use history::{ServiceHistoryRequest, service_history};
 pub use list::{CallSummary, ServiceHealthRequest, list_calls, service_health};
 pub use suggestion::suggest;
+pub use tail_sampling::tail_sampling_warning;

@@ -28,6 +28,11 @@ impl PartialNotice {
         }
     }
 
+    /// What a complete response says about its figures.
+    pub fn warning(&self) -> Option<&str> {
+        self.message.as_deref().filter(|_| self.status.is_none())
+    }
+
     /// What is missing, unless the response is complete.
     pub fn missing(&self) -> Option<&str> {
         self.status.map(|_| self.message.as_deref().unwrap_or_default())

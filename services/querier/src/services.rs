@@ -6,13 +6,13 @@ use std::sync::Arc;
 use clew_analysis::TenantReader;
 use clew_analysis::services::{
     ExcerptRequest, ServiceGraph, ServiceGraphRequest, ServiceHealthRequest, ServiceHistoryRequest,
-    list_scopes, service_graph, service_health, service_history,
+    list_scopes, service_graph, service_health, service_history, tail_sampling_warning,
 };
 use clew_api::params::{DEFAULT_LOOKBACK, ParamError, TimeRangeParams};
 use clew_api::parse_variant;
 use clew_api::services::{
     HISTORY_NAMES_MAX, HISTORY_STEPS, NodeKind, ScopesQuery, ServiceGraphQuery, ServiceHealthQuery,
-    ServiceHistoryQuery,
+    ServiceHealthResponse, ServiceHistoryQuery,
 };
 use clew_coordinator::request::metrics::check_range;
 use clew_coordinator::{PartialResult, ReadFreshness};
@@ -51,8 +51,13 @@ impl QueryHandler for ServiceHealthQuery {
             scope: resolve_scope(&self.scope)?,
         };
         let minutes = request.minutes.clone();
-        let mut health =
-            service_health(TenantReader::new(&api.coordinator, tenants), request).await?;
+        let reader = TenantReader::new(&api.coordinator, tenants);
+        let mut health = service_health(reader, request).await?;
+        let ServiceHealthResponse { services, estimated, partial, .. } = &mut health.value;
+        let has_failures = services.iter().any(|of| of.summary.traffic.failures > 0.0);
+        if has_failures && !*estimated && partial.message.is_none() {
+            partial.message = tail_sampling_warning(reader, minutes.clone()).await;
+        }
         add_owners(api, tenants, minutes, self.owner.as_deref(), &mut health.value).await?;
         Ok(health)
     }

@@ -1,6 +1,7 @@
 //! `GET /api/usage`: who sends how much, and whose instrumentation is broken.
 
 use clew_analysis::TenantReader;
+use clew_analysis::services::tail_sampling_warning;
 use clew_analysis::usage::{RuleWriter, UsageRequest, report_usage};
 use clew_api::usage::{USAGE_LIMIT, UsageQuery};
 use clew_model::TenantId;
@@ -43,6 +44,10 @@ impl QueryHandler for UsageQuery {
             retention: api.config.compactor.retention,
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
-        Ok(report_usage(reader, &request, &api.usage_samples).await?)
+        let mut usage = report_usage(reader, &request, &api.usage_samples).await?;
+        if usage.value.partial.message.is_none() {
+            usage.value.partial.message = tail_sampling_warning(reader, request.minutes).await;
+        }
+        Ok(usage)
     }
 }

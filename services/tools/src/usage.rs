@@ -59,6 +59,7 @@ fn format_report(found: &UsageResponse, args: &UsageArgs) -> String {
         lines.push(format!("Health checks and polling are {percent:.1}% of the requests."));
     }
     lines.extend(found.suggestion.clone());
+    lines.extend(found.partial.warning().map(str::to_owned));
     if !found.services.is_empty() {
         lines.push("BYTES are uncompressed OTLP, and ~ marks estimates. CHANGE compares with the previous period.".to_owned());
         lines.extend(format_tables(found));

@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use clew_analysis::TenantReader;
-use clew_analysis::services::list_services;
+use clew_analysis::services::{list_services, tail_sampling_warning};
 use clew_api::params::TimeRangeParams;
 use clew_api::slos::{
     SloFilters, SloHealth, SloReport, SloSource, SloWindow, SlosQuery, SlosResponse,
@@ -42,12 +42,17 @@ impl QueryHandler for SlosQuery {
 
     async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<SlosResponse> {
         let scope = resolve_scope(&self.scope)?;
-        let statuses = api.ruler.slo_statuses(tenants).await?;
+        let mut statuses = api.ruler.slo_statuses(tenants).await?;
+        let reader = TenantReader::new(&api.coordinator, tenants);
+        let last_hour = || resolve_minutes(TimeRangeParams::default(), api, tenants);
         let mut services = BTreeSet::new();
         if scope != ServiceScope::ALL && !statuses.slos.is_empty() {
-            let minutes = resolve_minutes(TimeRangeParams::default(), api, tenants)?;
-            services =
-                list_services(TenantReader::new(&api.coordinator, tenants), minutes).await?.value;
+            services = list_services(reader, last_hour()?).await?.value;
+        }
+        let is_complete = statuses.missing.message().is_none();
+        if let Some(minutes) = last_hour().ok().filter(|_| is_complete && !statuses.slos.is_empty())
+        {
+            statuses.warnings.extend(tail_sampling_warning(reader, minutes).await);
         }
         let value = SlosResponse {
             slos: statuses

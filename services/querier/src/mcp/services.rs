@@ -66,6 +66,7 @@ pub(super) async fn report_health(call: &ToolCall) -> Result<ToolReport, ApiErro
             .with_notes(note)
             .with_notes(found.suggestion)
             .with_notes(found.estimated.then_some(ESTIMATE_NOTE))
+            .with_notes(found.partial.warning())
             .with_notes(["Rates and means are rounded. p99_ms is accurate to 1 %."]);
     Ok(add_slos(call, report).await)
 }
