@@ -1,7 +1,7 @@
 import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { IncidentReport, ServiceHealth } from '../src/generated/api.ts';
+import type { IncidentReport } from '../src/generated/api.ts';
 import { causeSource } from '../src/home/causes.ts';
 import { closestName } from '../src/shell/tenants.ts';
 
@@ -16,23 +16,18 @@ test('a mistyped tenant is matched with a similar one', () => {
   ]);
 });
 
-test('only in a large system does an incident in the range stand in for the diagnosis', () => {
+test('only in a large system do the incidents of the range stand in for the diagnosis', () => {
   const at = (minute: number) => new Date(minute * 60_000).toISOString();
   const range = { from: 60 * 60_000, to: 120 * 60_000 };
   const causes = [{ service: 'cart' }];
   const source = (onset: number, end: number | undefined, services: number | undefined, warning = '') => {
     const incidents = [{ onset: at(onset), end: end && at(end), causes } as IncidentReport];
-    const health = services ? { value: { services: new Array<ServiceHealth>(services) } } : {};
-    return causeSource(
-      range,
-      { value: { incidents, warning }, loading: false },
-      { ...health, loading: false },
-    );
+    return causeSource(range, { value: { incidents, warning }, loading: false }, services);
   };
   assert.deepEqual([source(90, 100, 1000), source(10, undefined, 1000)], [causes, causes]);
   assert.equal(source(90, 100, 20), 'diagnosis');
   assert.equal(source(90, 100, undefined), 'pending');
   assert.equal(source(90, 100, 1000, 'the watcher is behind'), 'diagnosis');
-  assert.deepEqual([source(10, 50, 1000), source(130, undefined, undefined)], ['diagnosis', 'diagnosis']);
-  assert.equal(causeSource(range, { error: new Error(), loading: false }, { loading: true }), 'diagnosis');
+  assert.deepEqual([source(10, 50, 1000), source(130, undefined, 1000)], [[], []]);
+  assert.equal(causeSource(range, { error: new Error(), loading: false }, undefined), 'diagnosis');
 });

@@ -55,19 +55,23 @@ function CauseTile({ cause, isSelected }: { cause: CauseReport; isSelected: bool
 
 interface CauseDetailsProps {
   cause: CauseReport;
-  /** The summary of the only cause would repeat the verdict. */
-  isOnly: boolean;
+  /** Its summary would repeat the headline. */
+  isInHeadline: boolean;
+  /** A tile has its change already. */
+  hasTile: boolean;
   /** The time range and scope of links, unless they are the viewer's. */
   within?: Query;
 }
 
-export function CauseDetails({ cause, isOnly, within = {} }: CauseDetailsProps) {
+export function CauseDetails({ cause, isInHeadline, hasTile, within = {} }: CauseDetailsProps) {
   const { summary, series, affected, query, release, kind, service } = cause;
   const { bad, normal } = examplesOf(cause);
+  // The lag of a queue is both the change of the cause and its impact.
+  const isOwnFigure = kind === 'queue';
   return (
     <section class="card cause-details" aria-label="Evidence">
       <header>
-        <h3>{summary && !isOnly ? sentence(summary) : 'Evidence'}</h3>
+        <h3>{summary && !isInHeadline ? sentence(summary) : 'Evidence'}</h3>
         <div class="toolbar">
           {query && (
             <a class="button small" href={href('search', { ...within, q: query })}>
@@ -98,13 +102,18 @@ export function CauseDetails({ cause, isOnly, within = {} }: CauseDetailsProps) 
         <div>
           {affected && (
             <p class="cause-change">
-              <b>{formatChange(affected)}</b> <span class="faint">{impactLabel(affected)}</span>
+              {!(isOwnFigure && hasTile) && <b>{formatChange(affected)} </b>}
+              <span class="faint">{impactLabel(affected)}</span>
             </p>
           )}
           <FigureChart series={series} release={release} end={cause.ended ? cause.until : undefined} />
         </div>
       )}
-      <Evidence cause={cause} within={within} />
+      <Evidence
+        cause={cause}
+        within={within}
+        showsChange={!hasTile && !(isOwnFigure && series && affected)}
+      />
     </section>
   );
 }

@@ -10,7 +10,14 @@ import { formatOwnChange, formatShare } from './diagnosis.ts';
 /** The API lists the strongest first; later ones mostly follow from those. */
 const VALUES_MAX = 3;
 
-export function Evidence({ cause, within }: { cause: CauseReport; within: Query }) {
+interface EvidenceProps {
+  cause: CauseReport;
+  within: Query;
+  /** Unless the page has it already. */
+  showsChange: boolean;
+}
+
+export function Evidence({ cause, within, showsChange }: EvidenceProps) {
   const { service, operation, caller, callee, queue, release, affected, only } = cause;
   const failure = [...new Set([cause.exception, cause.status, cause.message])].filter(Boolean).join(': ');
   const addedMs = cause.exclusive_ms_per_request;
@@ -34,7 +41,7 @@ export function Evidence({ cause, within }: { cause: CauseReport; within: Query 
           <ServiceName name={callee} scope={environmentOf(cause)} />
         </Fact>
       )}
-      <Fact label="Baseline → now">{formatOwnChange(cause)}</Fact>
+      {showsChange && <Fact label="Baseline → now">{formatOwnChange(cause)}</Fact>}
       {cause.since && (
         <Fact label={cause.ended ? 'Began' : 'Since'}>
           <Since time={cause.since} />

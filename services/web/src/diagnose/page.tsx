@@ -77,7 +77,7 @@ function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; sel
         <p class="notice">The cause that the link names is not among the causes of this time range.</p>
       )}
       <Card class="diagnose-verdict">
-        <Verdict diagnosis={diagnosis}>
+        <Verdict diagnosis={diagnosis} showsEvidence>
           {!selected && !diagnosis.suggestion && (
             <>
               {short(changed.requests)} requests were compared with the time before. If you know when the
@@ -89,7 +89,9 @@ function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; sel
         <CauseTiles causes={causes} selected={selected} />
         {diagnosis.breakdown && <Breakdown {...diagnosis.breakdown} />}
       </Card>
-      {selected && <CauseDetails cause={selected} isOnly={causes.length === 1} />}
+      {selected && (
+        <CauseDetails cause={selected} isInHeadline={selected === causes[0]} hasTile={causes.length > 1} />
+      )}
       {selected && <Examples key={causeKey(selected)} cause={selected} />}
       {!selected && series && (
         <Card title="All requests" hint={figureLabel(series.figure)}>

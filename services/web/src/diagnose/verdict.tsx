@@ -14,12 +14,15 @@ function toneOfDiagnosis({ causes, changed, status, silent_since }: DiagnoseResp
 
 export function Verdict({
   diagnosis,
+  showsEvidence = false,
   children,
 }: {
   diagnosis: DiagnoseResponse;
+  /** Whether the page has the evidence for the causes, which the long verdict would only repeat. */
+  showsEvidence?: boolean;
   children?: ComponentChildren;
 }) {
-  const details = verdictDetails(diagnosis);
+  const details = showsEvidence && diagnosis.causes.length > 0 ? '' : verdictDetails(diagnosis);
   return (
     <div class={`verdict tone-${toneOfDiagnosis(diagnosis)}`}>
       <span class="verdict-icon">

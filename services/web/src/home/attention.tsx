@@ -74,11 +74,13 @@ export function DiagnosisCard({
   );
 }
 
-/** Stands in for the diagnosis if incidents already have the main causes. */
-export function DiagnosisOffer() {
+/** Stands in for the diagnosis if the watcher has looked for the main causes. */
+export function DiagnosisOffer({ hasIncidents }: { hasIncidents: boolean }) {
   return (
     <p class="faint">
-      <a href={href('diagnose')}>Diagnose this time range</a> to find smaller causes besides these incidents.
+      {!hasIncidents && 'No incident has a cause in this time range. '}
+      <a href={href('diagnose')}>Diagnose this time range</a> to find smaller causes
+      {hasIncidents && ' besides these incidents'}.
     </p>
   );
 }

@@ -1,23 +1,25 @@
-// Where Home takes its causes from. In a large system, a diagnosis costs more than the rest of the page, and
-// would mostly repeat an incident that the watcher has already explained.
-import type { CauseReport, IncidentsResponse, ServiceHealthResponse } from '../generated/api.ts';
+// Where Home and the map take their causes from. In a large system, a diagnosis costs more than the rest of
+// the page, and would judge minutes again that the watcher has judged already.
+import type { CauseReport, IncidentsResponse } from '../generated/api.ts';
 import type { Loaded } from '../load.ts';
 import type { Span } from '../time.ts';
 
 const LARGE_SYSTEM_SERVICES = 200;
 
-/** The causes of the incidents in a range, or whether a diagnosis has to find them, or it is too early to tell. */
+/**
+ * The causes of the incidents in a range, or whether a diagnosis has to find them, or it is too early to
+ * tell. `services` is their number, once it is known.
+ */
 export function causeSource(
   { from, to }: Span,
   incidents: Loaded<Pick<IncidentsResponse, 'incidents' | 'warning'>>,
-  health: Loaded<Pick<ServiceHealthResponse, 'services'>>,
+  services: number | undefined,
 ): CauseReport[] | 'diagnosis' | 'pending' {
-  if (!incidents.value) return incidents.error ? 'diagnosis' : 'pending';
-  const causes = incidents.value.incidents
+  // With a warning, the watcher may have missed something.
+  if (incidents.error || incidents.value?.warning) return 'diagnosis';
+  if (services !== undefined && services < LARGE_SYSTEM_SERVICES) return 'diagnosis';
+  if (!incidents.value || services === undefined) return 'pending';
+  return incidents.value.incidents
     .filter(({ onset, end }) => Date.parse(onset) < to && (!end || Date.parse(end) > from))
     .flatMap(incident => incident.causes);
-  // With a warning, the watcher may have missed something.
-  if (causes.length === 0 || incidents.value.warning || health.error) return 'diagnosis';
-  if (!health.value) return 'pending';
-  return health.value.services.length >= LARGE_SYSTEM_SERVICES ? causes : 'diagnosis';
 }

@@ -29,7 +29,7 @@ export function HomePage() {
   const isEmpty =
     health.value?.services.length === 0 && !health.value.status && !environment.value && !namespace.value;
   const incidents = useLoad(range, signal => loadRecentIncidents(range, signal));
-  const source = causeSource(range, incidents, health);
+  const source = causeSource(range, incidents, health.error ? 0 : health.value?.services.length);
   const needsDiagnosis = source === 'diagnosis' && !isEmpty;
   const diagnosis = useLoad(needsDiagnosis ? range : undefined, signal => diagnoseQuickly(range, signal));
   const incidentCauses = Array.isArray(source) ? source : undefined;
@@ -71,7 +71,7 @@ export function HomePage() {
       <Editor value="" onSubmit={search} />
       <RecentIncidents load={incidents} />
       {incidentCauses ? (
-        <DiagnosisOffer />
+        <DiagnosisOffer hasIncidents={incidentCauses.length > 0} />
       ) : (
         <DiagnosisCard load={diagnosis} incidents={incidents.value?.incidents ?? []} />
       )}

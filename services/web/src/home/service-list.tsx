@@ -10,7 +10,7 @@ import { change, place } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
 import type { History } from '../service/history.ts';
 import { Badge, Card, ServiceName, Skeleton } from '../shell/components.tsx';
-import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
+import { Empty, EstimateNotice, Failure, Lacking, Warning } from '../shell/notices.tsx';
 import { formatRate, percent, type Span } from '../time.ts';
 import { OwnerFilter } from './owner-filter.tsx';
 import { loadSparklines } from './services.ts';
@@ -94,6 +94,7 @@ export function ServiceList({ range, load: { value: found, error }, causes }: Pr
     >
       {error && <Failure error={error} />}
       <Lacking of={found} />
+      <Warning of={found} />
       <EstimateNotice when={found?.estimated} />
       {!services && !error && <Skeleton lines={6} />}
       {services && rows.length === 0 && (

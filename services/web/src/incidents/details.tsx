@@ -92,7 +92,8 @@ function Report({ incident, markdown }: { incident: IncidentReport; markdown: st
       {cause && (
         <CauseDetails
           cause={cause}
-          isOnly={causes.length === 1}
+          isInHeadline={causes.length === 1}
+          hasTile={causes.length > 1}
           within={{ ...scope, from: onset, to: end ?? 'now' }}
         />
       )}

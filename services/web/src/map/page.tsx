@@ -1,8 +1,10 @@
 // The map: who calls whom, how often, how long it takes and how much of it fails.
 
-import { useMemo, useRef } from 'preact/hooks';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { diagnoseQuickly } from '../diagnose/diagnosis.ts';
 import type { CauseReport, ServiceGraphQuery } from '../generated/api.ts';
+import { causeSource } from '../home/causes.ts';
+import { loadRecentIncidents } from '../incidents/recent.tsx';
 import { useLoad, useRange } from '../load.ts';
 import { change, go, href, place } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
@@ -39,13 +41,20 @@ import { UnhealthyNodes } from './unhealthy.tsx';
 const MapCanvas = lazy(async () => (await import('./canvas.tsx')).MapCanvas);
 
 const EXPANSIONS_MAX = 40;
+const CAUSES_MAX = 40;
 
 export function MapPage() {
   const range = useRange();
+  const incidents = useLoad(range, signal => loadRecentIncidents(range, signal));
+  const [services, setServices] = useState<number>();
+  const source = useMemo(() => causeSource(range, incidents, services), [range, incidents, services]);
   // The map does not wait for the diagnosis.
-  const diagnosis = useLoad(range, signal => diagnoseQuickly(range, signal));
-  const causes = diagnosis.value?.causes;
+  const diagnosis = useLoad(source === 'diagnosis' ? range : undefined, signal =>
+    diagnoseQuickly(range, signal),
+  );
+  const causes = Array.isArray(source) ? source : diagnosis.value?.causes;
   const { value: graph, error, loading } = useExcerpt(range, causes ?? []);
+  useEffect(() => setServices(graph && countNodes(graph, ['service'])), [graph]);
   const diagnosed = useMemo(
     () => (graph && causes?.length ? withCauses(graph, causes) : graph),
     [graph, causes],
@@ -97,7 +106,10 @@ function useExcerpt(range: Span, causes: CauseReport[]) {
   const [focus, selected] = [query.get('service'), query.get('node')];
   const wanted: ServiceGraphQuery = {
     overview: true,
-    include: causes.filter(({ ended }) => !ended).map(({ service }) => service),
+    include: causes
+      .filter(({ ended }) => !ended)
+      .map(({ service }) => service)
+      .slice(0, CAUSES_MAX),
     expand: [...(focus ? [focus, focus] : []), ...parseExpanded(query.get('expanded')).map(nameOf)],
     ...(selected && { select: nameOf(selected) }),
   };

@@ -105,6 +105,12 @@ export function Lacking({ of }: { of: Incomplete | undefined }) {
   return parts.length > 0 ? <PartialNotice message={parts.join('; ')} /> : null;
 }
 
+/** What a complete answer says about its figures. */
+export function Warning({ of }: { of: Incomplete | undefined }) {
+  if (!of?.message || of.status === 'PARTIAL') return null;
+  return <output class="notice">{of.message}</output>;
+}
+
 function PartialNotice({ message }: { message: string }) {
   const { ref, isRepeated } = useRepetition<HTMLOutputElement>(message);
   return (

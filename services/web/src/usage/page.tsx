@@ -10,7 +10,7 @@ import { change, href, place, scopeKey } from '../route.ts';
 import { scopeOf, serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
 import { Card, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
-import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { Empty, Failure, Lacking, Warning } from '../shell/notices.tsx';
 import { bytes, short } from '../time.ts';
 import { Findings } from './findings.tsx';
 import { Stored } from './stored.tsx';
@@ -57,6 +57,7 @@ export function UsagePage() {
       </PageHeader>
       {error && <Failure error={error} />}
       <Lacking of={found} />
+      <Warning of={found} />
       {loading && !found && (
         <Card>
           <Skeleton lines={6} />
