@@ -38,13 +38,15 @@ struct CandidatePair<'a> {
 type ConsequenceRule = fn(&CandidatePair<'_>) -> Option<ConsequenceKind>;
 
 /// What one rule has removed explains nothing in the next, so two changes never cancel each other.
-const RULES: [ConsequenceRule; 10] = [
+const RULES: [ConsequenceRule; 12] = [
     lost_traffic,
     circuit_breaker,
     retries,
     repeated_failures,
     time_to_fail,
     timeouts,
+    delayed_retries,
+    awaited_task,
     saturation,
     time_to_call,
     missing_requests,
@@ -106,6 +108,21 @@ impl CandidatePair<'_> {
         self.depends_on(self.effect.site.service, self.cause.site.observer())
     }
 
+    /// Whether most of the effect is in classes of requests that pass the site of the cause. Where
+    /// sums have no classes, this is assumed.
+    fn shares_requests(&self) -> bool {
+        let CandidatePair { table, cause, effect, .. } = *self;
+        let classes = BTreeSet::from_iter(table.cells(cause.site).map(|cell| cell.class));
+        let added = if effect.kind == CauseKind::Error { added_failures } else { added_ms };
+        let (mut shared, mut all) = (0.0, 0.0);
+        for (class, cells) in table.cells_by_class(effect.site) {
+            let amount = added(effect.period.totals(&cells)).max(0.0);
+            shared += if class.is_none() || classes.contains(&class) { amount } else { 0.0 };
+            all += amount;
+        }
+        classes.contains(&None) || shared >= (1.0 - MAJOR_SHARE) * all
+    }
+
     fn kinds(&self) -> (CauseKind, CauseKind) {
         (self.cause.kind, self.effect.kind)
     }
@@ -161,7 +178,8 @@ fn circuit_breaker(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let follows = (cause.kind == CauseKind::Error
         || cause.is_slowdown() && cause.delay_ms() >= TIMEOUT_MS_MIN)
         && pair.cause_began_first()
-        && table.services[effect.site.service].calls.iter().any(is_cut_off);
+        && table.services[effect.site.service].calls.iter().any(is_cut_off)
+        && pair.shares_requests();
     follows.then_some(ConsequenceKind::Symptom)
 }
 
@@ -195,7 +213,8 @@ fn repeated_failures(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let follows = pair.kinds() == (CauseKind::MoreCalls, CauseKind::Error)
         && pair.depends_on(pair.cause.culprit, pair.effect.culprit)
         && pair.cause_began_first()
-        && pair.effect.affected <= REPEATED_FAILURES_MAX * pair.cause.affected;
+        && pair.effect.affected <= REPEATED_FAILURES_MAX * pair.cause.affected
+        && pair.shares_requests();
     follows.then_some(ConsequenceKind::SideEffect)
 }
 
@@ -244,6 +263,32 @@ fn timeouts(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     } else {
         ConsequenceKind::Symptom
     })
+}
+
+/// A consumer that retries a failed call sends itself a message, which is meant to wait.
+fn delayed_retries(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
+    let CandidatePair { table, cause, effect, .. } = *pair;
+    let (consumer, source) = (effect.culprit, effect.site.caller?);
+    let follows = cause.kind == CauseKind::Error
+        && effect.backlog.is_some()
+        && cause.site.observer() == consumer
+        && table.services[consumer].calls.contains_key(&source)
+        && accounts_for(cause.affected, effect.affected);
+    follows.then_some(ConsequenceKind::Symptom)
+}
+
+/// A request that waits for the result of a task has no span for that, so it seems to be slow itself.
+fn awaited_task(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
+    let CandidatePair { table, cause, effect, .. } = *pair;
+    let follows = effect.kind == CauseKind::OwnTime
+        && cause.is_slowdown()
+        && cause.culprit != effect.culprit
+        && pair.is_below_effect()
+        && table.cells(cause.site).any(|cell| cell.class.is_some())
+        && cause.added_ms >= MAJOR_SHARE * effect.added_ms
+        && !table.awaited([effect.site.service]).contains(&cause.site.observer())
+        && pair.shares_requests();
+    follows.then_some(ConsequenceKind::Symptom)
 }
 
 /// While its workers or connections wait for something slow, all requests to a service queue up.

@@ -374,9 +374,13 @@ impl SlowdownSearch<'_> {
         };
         let most = largest(&parts, |part| part.typical_added_ms())?;
         let kind = if self.site.is_call { CauseKind::Call } else { CauseKind::OwnTime };
+        // Of all affected classes, because a sentence names only the operation.
+        let named = parts.iter().filter(|part| part.stratum.operation == most.stratum.operation);
+        let mean_ms =
+            |side: usize| SeriesTotals::sum(named.clone().map(|of| &of.totals[side])).mean_ms();
         let candidate = CauseCandidate {
             operation: Arc::clone(most.stratum.operation),
-            each: (most.totals[0].mean_ms(), most.totals[1].mean_ms()),
+            each: (mean_ms(0), mean_ms(1)),
             slow_tail: (most.share < MINOR_SHARE && most.growth >= DRASTIC_GROWTH).then(|| {
                 let [_, all] = change.period.totals(self.table.cells(self.site));
                 SlowTail { share: ratio(affected, all.count), ms: most.typical_ms }

@@ -118,7 +118,7 @@ pub fn observe(
     options: &RollupOptions,
 ) -> Vec<SpanObservation> {
     let tree = SpanTree::new(trace, options).with_addresses(&cause.addresses, &cause.service);
-    if tree.request.kind.is_background() && !cause.is_background {
+    if crate::is_background(&tree.request) && !cause.is_background {
         return Vec::new();
     }
     let observer = TraceObserver { cause, tree: &tree };

@@ -41,7 +41,10 @@ fn detail_key(series: &RollupSeries) -> (SeriesFamily, Option<&ServiceIdentity>)
 
 /// Whether these requests are health checks or polling.
 pub fn is_background(class: &RequestClass) -> bool {
+    // Counting rules do not see through a route that is a regular expression, such as `^health/$`.
+    let is_pattern = class.operation.ends_with('$');
     class.kind.is_background()
+        || (is_pattern && is_health_check(&class.operation.replace('^', "/").replace('$', "")))
         || (class.kind == RequestKind::Unclassified && is_health_check(&class.operation))
 }
 
