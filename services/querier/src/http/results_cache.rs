@@ -92,8 +92,12 @@ pub(crate) struct CachedResult<T> {
 /// The latest response to a request, and up to when it is complete. It is locked while a query runs.
 type ResultSlot<T> = tokio::sync::Mutex<Option<(PartialResult<T>, Duration)>>;
 
+/// A slot, for as long as requests use it. The cache drops what it has evicted at some later time, so
+/// the references to the slot itself do not tell that.
+struct SlotInUse<T>(Arc<ResultSlot<T>>);
+
 pub(crate) struct ResultsCache<T> {
-    slots: Mutex<BTreeMap<ResultKey, Weak<ResultSlot<T>>>>,
+    slots: Mutex<BTreeMap<ResultKey, Weak<SlotInUse<T>>>>,
     /// Keeps slots alive after their requests have ended.
     retained: MemoryCache<ResultKey, Arc<ResultSlot<T>>>,
 }
@@ -113,8 +117,8 @@ impl<T: CacheableResult> ResultsCache<T> {
         query: impl Future<Output = Result<PartialResult<T>, ApiError>>,
     ) -> Result<CachedResult<T>, ApiError> {
         let (arrived_at, max_age) = (freshness.began_at(), freshness.max_age());
-        let slot = self.retained.get(&key).unwrap_or_else(|| self.slot(key.clone()));
-        let mut latest = slot.lock().await;
+        let slot = self.slot(key.clone());
+        let mut latest = slot.0.lock().await;
         let now = clock.monotonic();
         if let Some((body, complete_at)) = &*latest
             && *complete_at + max_age.unwrap_or_default() > arrived_at
@@ -131,17 +135,19 @@ impl<T: CacheableResult> ResultsCache<T> {
 
         if max_age.is_some() && !body.missing.is_temporary() {
             let bytes = ENTRY_BYTES_MIN.max(key.bytes() + body.value.bytes()) as u64;
-            self.retained.insert_expiring(key, Arc::clone(&slot), bytes, MAX_AGE_LIMIT);
+            self.retained.insert_expiring(key, Arc::clone(&slot.0), bytes, MAX_AGE_LIMIT);
         } else {
             self.retained.remove(&key);
         }
         Ok(CachedResult { body, age: None })
     }
 
-    fn slot(&self, key: ResultKey) -> Arc<ResultSlot<T>> {
+    fn slot(&self, key: ResultKey) -> Arc<SlotInUse<T>> {
+        let retained = self.retained.get(&key);
         let mut slots = self.slots.lock();
         slots.retain(|_, slot| slot.strong_count() > 0);
-        let slot = slots.get(&key).and_then(Weak::upgrade).unwrap_or_default();
+        let slot = slots.get(&key).and_then(Weak::upgrade);
+        let slot = slot.unwrap_or_else(|| Arc::new(SlotInUse(retained.unwrap_or_default())));
         slots.insert(key, Arc::downgrade(&slot));
         slot
     }
