@@ -108,15 +108,16 @@ impl CandidatePair<'_> {
         self.depends_on(self.effect.site.service, self.cause.site.observer())
     }
 
-    /// Whether most of the effect is in classes of requests that pass the site of the cause. Where
-    /// sums have no classes, this is assumed.
-    fn shares_requests(&self) -> bool {
-        let CandidatePair { table, cause, effect, .. } = *self;
-        let classes = BTreeSet::from_iter(table.cells(cause.site).map(|cell| cell.class));
+    /// Whether the effect, in its operation, is mostly in classes of requests that also pass `site`.
+    /// Where sums have no classes, this is assumed.
+    fn shares_requests(&self, site: FaultSite) -> bool {
+        let CandidatePair { table, effect, .. } = *self;
+        let classes = BTreeSet::from_iter(table.cells(site).map(|cell| cell.class));
         let added = if effect.kind == CauseKind::Error { added_failures } else { added_ms };
+        let cells = table.sites.get(&effect.site).and_then(|of| of.get(&effect.operation));
         let (mut shared, mut all) = (0.0, 0.0);
-        for (class, cells) in table.cells_by_class(effect.site) {
-            let amount = added(effect.period.totals(&cells)).max(0.0);
+        for cells in cells.into_iter().flat_map(|of| of.chunk_by(|a, b| a.class == b.class)) {
+            let (class, amount) = (cells[0].class, added(effect.period.totals(cells)).max(0.0));
             shared += if class.is_none() || classes.contains(&class) { amount } else { 0.0 };
             all += amount;
         }
@@ -174,12 +175,12 @@ fn circuit_breaker(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
         now.failures().rate() >= MAJOR_SHARE
             && missing >= MAJOR_SHARE * effect.affected
             && table.downstream([*server]).contains(&cause.culprit)
+            && pair.shares_requests(FaultSite::calls(effect.site.service, *server))
     };
     let follows = (cause.kind == CauseKind::Error
         || cause.is_slowdown() && cause.delay_ms() >= TIMEOUT_MS_MIN)
         && pair.cause_began_first()
-        && table.services[effect.site.service].calls.iter().any(is_cut_off)
-        && pair.shares_requests();
+        && table.services[effect.site.service].calls.iter().any(is_cut_off);
     follows.then_some(ConsequenceKind::Symptom)
 }
 
@@ -214,7 +215,7 @@ fn repeated_failures(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
         && pair.depends_on(pair.cause.culprit, pair.effect.culprit)
         && pair.cause_began_first()
         && pair.effect.affected <= REPEATED_FAILURES_MAX * pair.cause.affected
-        && pair.shares_requests();
+        && pair.shares_requests(pair.cause.site);
     follows.then_some(ConsequenceKind::SideEffect)
 }
 
@@ -280,14 +281,16 @@ fn delayed_retries(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
 /// A request that waits for the result of a task has no span for that, so it seems to be slow itself.
 fn awaited_task(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
+    let leads_to_cause = |(to, calls): (&usize, &CallCells<'_>)| {
+        calls.is_messaging && table.downstream([*to]).contains(&cause.site.observer())
+    };
     let follows = effect.kind == CauseKind::OwnTime
         && cause.is_slowdown()
-        && cause.culprit != effect.culprit
-        && pair.is_below_effect()
-        && table.cells(cause.site).any(|cell| cell.class.is_some())
+        && cause.site.observer() != effect.culprit
         && cause.added_ms >= MAJOR_SHARE * effect.added_ms
-        && !table.awaited([effect.site.service]).contains(&cause.site.observer())
-        && pair.shares_requests();
+        && table.cells(cause.site).any(|cell| cell.class.is_some())
+        && table.services[effect.culprit].calls.iter().any(leads_to_cause)
+        && pair.shares_requests(cause.site);
     follows.then_some(ConsequenceKind::Symptom)
 }
 
