@@ -34,7 +34,7 @@ await run({
 
     assert.match(await copy('Copy as Markdown'), /^# 50 % of POST.*orders fails.*about 150.*## Timeline/s);
     assert.equal(await copy('Copy link'), `${address}/#/incidents/${data.id}`);
-    await page.getByRole('link', { name: 'checkout-team' }).waitFor();
+    await page.getByRole('link', { name: 'checkout-team', exact: true }).waitFor();
     await page.getByRole('button', { name: 'Mute', exact: true }).click();
     await page.getByLabel('Why').fill('known <b>bug</b>');
     await page.getByRole('button', { name: 'Mute this incident', exact: true }).click();
@@ -46,7 +46,7 @@ await run({
     await card('Timeline').getByText('Accepted as the new normal').waitFor();
 
     await here(page, '#/service/orders?from=now-2h');
-    await page.getByRole('link', { name: 'checkout-team' }).waitFor();
+    await page.getByRole('link', { name: 'checkout-team', exact: true }).waitFor();
     await card('Incidents').getByText(/^50% of POST/).waitFor();
     await page.getByRole('button', { name: 'Mute', exact: true }).click();
     await page.getByRole('button', { name: 'Mute this service', exact: true }).click();
