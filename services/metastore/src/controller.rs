@@ -114,6 +114,9 @@ impl Metastore {
         for command in commands {
             log_plan(&topology, &alive, &command);
             let encoded = Bytes::from(command.encode(inner.deps.clock.now_unix()));
+            if let CatalogCommand::ForgetNode(ForgetNode { node }) = &command {
+                inner.heartbeats.forget(node);
+            }
             let (_, outcome) = inner.apply(encoded, true).await?;
             tracing::debug!(?outcome, "applied a plan");
         }

@@ -18,6 +18,8 @@ pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeats {
     seen: Mutex<BTreeMap<NodeId, LastHeartbeat>>,
+    /// Since when each node has been in the topology, as far as this leader knows.
+    registered: Mutex<BTreeMap<NodeId, Duration>>,
     /// Notified by the first heartbeat of a node.
     pub(crate) new_node: Notify,
 }
@@ -47,6 +49,13 @@ impl Heartbeats {
     /// Forgets everything: another member may have led meanwhile.
     pub(crate) fn clear(&self) {
         self.seen.lock().clear();
+        self.registered.lock().clear();
+    }
+
+    /// For a node that was removed. If it registers again, its earlier silence does not count.
+    pub(crate) fn forget(&self, node: &NodeId) {
+        self.seen.lock().remove(node);
+        self.registered.lock().remove(node);
     }
 
     pub(crate) fn all(&self) -> BTreeMap<NodeId, LastHeartbeat> {
@@ -65,7 +74,8 @@ impl Heartbeats {
         others.map(|(node, seen)| (node.clone(), clock(seen))).collect()
     }
 
-    /// The nodes with a heartbeat within `silence`. Those without any count from `began`.
+    /// The nodes with a heartbeat within `silence`. Silence counts from `began` at the earliest, and from
+    /// a node's registration, because its heartbeats are refused before that.
     pub(crate) fn alive(
         &self,
         topology: &Topology,
@@ -73,11 +83,53 @@ impl Heartbeats {
         began: Duration,
         silence: Duration,
     ) -> BTreeSet<NodeId> {
-        let seen = self.seen.lock();
+        let (seen, mut registered) = (self.seen.lock(), self.registered.lock());
+        let first_listed = if registered.is_empty() { began } else { now };
+        let with_time =
+            |node: &NodeId| (node.clone(), registered.get(node).copied().unwrap_or(first_listed));
+        let current = topology.nodes.iter().map(|info| with_time(&info.node)).collect();
+        *registered = current;
         let is_alive = |node: &NodeId| {
-            let last = seen.get(node).map_or(began, |seen| seen.at);
+            let last = seen.get(node).map_or(Duration::ZERO, |seen| seen.at).max(registered[node]);
             now.saturating_sub(last) <= silence
         };
         topology.nodes.iter().map(|info| info.node.clone()).filter(is_alive).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_catalog::{NodeInfo, NodeState, RoleSet};
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_registers_has_time_for_its_first_heartbeat() {
+        let heartbeats = Heartbeats::default();
+        let node = |name: &&str| NodeInfo {
+            node: NodeId::parse(name).unwrap(),
+            addr: String::new(),
+            zone: String::new(),
+            capacity: 1,
+            roles: RoleSet::default(),
+            first_seen: UnixNanos(0),
+            last_seen: UnixNanos(0),
+            state: NodeState::Active,
+            replica: None,
+        };
+        let alive = |names: &[&str], second| {
+            let topology =
+                Topology { nodes: names.iter().map(node).collect(), ..Topology::default() };
+            let [now, silence] = [second, 10].map(Duration::from_secs);
+            let alive = heartbeats.alive(&topology, now, Duration::ZERO, silence);
+            Vec::from_iter(alive.iter().map(NodeId::to_string)).join(" ")
+        };
+        assert_eq!(alive(&["old"], 1), "old");
+        assert_eq!(
+            [100, 110, 111].map(|second| alive(&["old", "new"], second)),
+            ["new", "new", ""]
+        );
+        heartbeats.forget(&NodeId::parse("new").unwrap());
+        assert_eq!(alive(&["old", "new"], 112), "new");
     }
 }
