@@ -19,8 +19,8 @@ use crate::fanout::join_cache::{JoinKey, JoinedTraces, TraceVersion};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 
-/// Number of shards whose traces are joined concurrently.
-const SHARDS_AT_ONCE: usize = 8;
+/// Number of shards whose traces are joined concurrently. Each such batch takes two round trips to a cold bucket.
+const SHARDS_AT_ONCE: usize = 16;
 
 /// The plan whose result is cached. Most queries share one, but operations alone need fewer sources,
 /// and failures need decoded traces.

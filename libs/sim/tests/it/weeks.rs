@@ -114,12 +114,14 @@ impl TestQuerier {
             http_client: None,
         };
         let query_timeout = HumanDuration::seconds(86_400);
-        let config = QuerierConfig {
+        let mut config = QuerierConfig {
             query_timeout,
             split_set_max: cluster.split_set_max,
             merge_rollups_above: ByteSize(1),
             ..QuerierConfig::default()
         };
+        // Only a search for an attribute may exceed this, and the spans have nothing but their names.
+        config.query.search_range_max = HumanDuration::seconds(15 * 86_400);
         let (querier, began) = (config.build(deps.clone(), parts).unwrap(), Instant::now());
         querier.preload_catalog().await.unwrap();
         println!("start of a querier: {:?}", began.elapsed());
