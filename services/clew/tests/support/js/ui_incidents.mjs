@@ -60,10 +60,10 @@ await run({
     await here(page, `#/incidents/${'0'.repeat(16)}`);
     await page.getByText('No such incident').waitFor();
 
-    // With one cause, the diagnose page says the verdict once.
+    // With one cause, the diagnose page says the headline once.
     await here(page, '#/diagnose?service=search');
     await card('Evidence').waitFor();
-    assert.equal(await page.getByText('search itself was slower').count(), 1);
+    assert.equal(await page.getByText(/search was \d+ ms slower/).count(), 1);
     assert.equal(await page.evaluate(() => globalThis.harmed), undefined);
   },
 });
