@@ -37,8 +37,8 @@ pub(crate) fn rank(table: &DiagnosisTable<'_>, causes: Vec<CauseCandidate>) -> V
     causes
 }
 
-/// Late messages are still handled in the end, so however many there are, they come after requests
-/// that are failing now. Incidents are ordered in the same way.
+/// Ranks ongoing failures of requests above backlogs of any size, because late messages are still
+/// processed eventually.
 fn put_failures_before_backlogs(table: &DiagnosisTable<'_>, causes: &mut [CauseCandidate]) {
     let fails_requests = |cause: &CauseCandidate| {
         cause.kind == CauseKind::Error

@@ -18,7 +18,7 @@ pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeats {
     seen: Mutex<BTreeMap<NodeId, LastHeartbeat>>,
-    /// Since when each node has been in the topology, as far as this leader knows.
+    /// When this leader first saw each node in the topology.
     registered: Mutex<BTreeMap<NodeId, Duration>>,
     /// Notified by the first heartbeat of a node.
     pub(crate) new_node: Notify,

@@ -45,7 +45,7 @@ impl CacheKind {
         }
     }
 
-    /// Where new entries make old ones obsolete, it does not matter how often these were used.
+    /// Caches whose entries soon become obsolete use LRU, because past popularity says nothing there.
     fn eviction_policy(self) -> EvictionPolicy {
         match self {
             CacheKind::TraceFilters

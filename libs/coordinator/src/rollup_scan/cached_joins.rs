@@ -19,7 +19,7 @@ use crate::fanout::join_cache::{JoinKey, JoinedTraces, TraceVersion};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 
-/// Number of shards whose traces are joined concurrently. Each such batch takes two round trips to a cold bucket.
+/// Number of shards whose traces are joined concurrently. With fewer, a cold query of many shards is slow.
 const SHARDS_AT_ONCE: usize = 16;
 
 /// The plan whose result is cached. Most queries share one, but operations alone need fewer sources,

@@ -7,7 +7,7 @@ const ELLIPSIS: &str = "...";
 /// A part of a message gives a reason if it begins with so many plain words, or has no others.
 const REASON_WORDS: usize = 3;
 
-/// Routes differ at their end, so a long one loses its first segments. Other names lose their end.
+/// Shortens a route from the front, because its last segments identify it, and other names from the end.
 pub(super) fn abbreviate_name(name: &str, chars_max: usize) -> String {
     let name = shorten(&as_template(name), usize::MAX);
     let (method, path) = match name.split_once(' ') {

@@ -40,9 +40,9 @@ pub struct ClickHouseReport {
 
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 pub(super) struct LoadCost {
-    /// For ClickHouse, of inserting prepared columns. For Clew, from OTLP until the spans are in blocks.
+    /// ClickHouse inserts prepared columns. Clew receives OTLP and flushes it to blocks.
     pub(super) insert_cpu_seconds: f64,
-    /// For ClickHouse, of merging into one part. For Clew, of all that follows until it is idle.
+    /// ClickHouse merges each table into one part. Clew runs its background work until it is idle.
     pub(super) merge_cpu_seconds: f64,
     /// The size of the merged tables, or of the blocks.
     pub(super) bytes: f64,

@@ -92,8 +92,8 @@ pub(crate) struct CachedResult<T> {
 /// The latest response to a request, and up to when it is complete. It is locked while a query runs.
 type ResultSlot<T> = tokio::sync::Mutex<Option<(PartialResult<T>, Duration)>>;
 
-/// A slot, for as long as requests use it. The cache drops what it has evicted at some later time, so
-/// the references to the slot itself do not tell that.
+/// A handle that only running requests hold. The cache frees evicted entries lazily, so a slot's own
+/// reference count does not show whether it is in use.
 struct SlotInUse<T>(Arc<ResultSlot<T>>);
 
 pub(crate) struct ResultsCache<T> {

@@ -116,8 +116,8 @@ impl SlicedSearch<'_> {
         growing_periods(range, blocks.map(|(_, block)| block.max_time).collect(), context.horizon())
     }
 
-    /// A period begins with slices as short as those of a search for all that is left. On its own, it may be
-    /// small enough for one slice, which would read hours more than the first match needs.
+    /// Slices a period as if the search covered all the remaining range, so the first slices are short.
+    /// Sliced by itself, the period might be a single slice of several hours, all of which would be read.
     fn divide(&self, period: TimeRange) -> SliceOutcome {
         let whole = self.sources.current();
         let slices =

@@ -35,7 +35,7 @@ const LOGGED_FAILURES: u32 = 3;
 pub(super) struct HeadSumsWriter {
     /// What the latest sums were made from.
     inputs: Option<(Arc<RollupCheckpoint>, Vec<Cut>)>,
-    /// The size of their last run, and how long it took to write it.
+    /// The size of the run that the last update wrote, and how long that update took.
     bytes: u64,
     duration: Duration,
     paused_until: Duration,

@@ -27,7 +27,7 @@ const UPDATE_SECOND: u64 = 5;
 const UNSUMMED_BLOCKS_MAX: usize = 8;
 const QUIET_MAX: Duration = Duration::from_secs(15);
 
-/// The pause after a failure, and how often it doubles with further ones.
+/// Exponential backoff after failures: the first pause, and the maximum number of doublings.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 const BACKOFF_DOUBLINGS_MAX: u32 = 7;
 
