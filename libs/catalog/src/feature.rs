@@ -15,7 +15,7 @@
 //! | 5 | the current format of rollups, and merged rollups; sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased; phrases and wildcards in TraceQL; the text index; partitions of groups in metrics; sorted searches; trace indexes |
 //! | 6 | block format 3; blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2; [`crate::PutIncident`] |
 //! | 7 | sampling counts a trace with parts in several blocks as a whole; deletions that keep the texts of incidents; the counting rules V3; [`crate::SetMute`] |
-//! | 8 | blocks say whether their spans without a parent ID are roots; metrics queries find split traces by the spans that count; routines among a tenant's incidents; recurring mute rules |
+//! | 8 | blocks say whether their spans without a parent ID are roots; metrics queries find split traces by the spans that count; routines among a tenant's incidents; recurring mute rules; the counting rules V4 |
 
 use clew_model::semconv::CountingRules;
 
@@ -91,10 +91,14 @@ impl FeatureLevel {
     pub const ROUTINES: FeatureLevel = FeatureLevel(8);
     /// Compactors write value indexes, and delete them with their blocks.
     pub const VALUE_INDEX: FeatureLevel = FeatureLevel(8);
+    /// Every node knows version 4 of the counting rules, and reads the rejections in rollups.
+    pub const COUNTING_RULES_V4: FeatureLevel = FeatureLevel(8);
 
     /// The latest rules by which all nodes of a cluster at this level can count spans.
     pub fn counting_rules(self) -> CountingRules {
-        if self >= FeatureLevel::COUNTING_RULES_V3 {
+        if self >= FeatureLevel::COUNTING_RULES_V4 {
+            CountingRules::V4
+        } else if self >= FeatureLevel::COUNTING_RULES_V3 {
             CountingRules::V3
         } else if self >= FeatureLevel::COUNTING_RULES_V2 {
             CountingRules::V2

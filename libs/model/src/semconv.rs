@@ -9,6 +9,7 @@ mod address;
 mod error;
 mod peer;
 mod purpose;
+mod rejection;
 mod resource;
 mod rules;
 
@@ -27,8 +28,9 @@ pub use peer::{
 pub use purpose::{
     CALL_STEP_NAMES, CONNECT_WORDS, MESSAGING_OPERATIONS, MYSQL_CONNECT_NAME, MYSQL_DRIVER_SCOPE,
     MYSQL_QUERY_PREFIX, QUERY_PART_NAMES, SpanPurpose, is_connect_name, is_health_check,
-    is_http_method, names_endpoint,
+    is_health_check_pattern, is_http_method, names_endpoint,
 };
+pub use rejection::{HTTP_REJECTIONS, RPC_REJECTIONS, is_rejection_type};
 pub use resource::{
     ENVIRONMENT_ATTRIBUTES, HOST_ATTRIBUTES, ResourceAttributes, SERVICE_NAME, SERVICE_NAMESPACE,
     SERVICE_VERSION, VERSION_ATTRIBUTES, VersionAttribute, version,

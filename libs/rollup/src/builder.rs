@@ -7,6 +7,7 @@ mod calls;
 mod counter;
 pub(crate) mod dimension_cache;
 pub(crate) mod failures;
+pub(crate) mod idle;
 mod messages;
 mod names;
 mod origins;
@@ -14,6 +15,7 @@ mod requests;
 pub(crate) mod roles;
 mod trace;
 mod walker;
+mod weights;
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -22,7 +24,7 @@ use std::sync::Arc;
 use clew_model::log_buckets::integer_bucket;
 use clew_model::semconv::CountingRules;
 
-use self::counter::{CellCounter, SeriesEvent};
+use self::counter::{CellCounter, EventOutcome, SeriesEvent};
 use self::dimension_cache::DimensionCache;
 use self::names::NameCategory;
 use self::walker::{RequestClassId, TraceWalker};
@@ -297,7 +299,7 @@ impl RollupBuilder {
         service: ServiceId,
         series: InternedSeries,
         nanos: u64,
-        failed: bool,
+        outcome: impl Into<EventOutcome>,
         bytes: u64,
     ) {
         let Some(step) = self.selected_minute(time, service) else { return };
@@ -308,7 +310,17 @@ impl RollupBuilder {
             }
         });
         let (cell, trace, minute) = ((step, series), self.trace, to_minute(time));
-        self.cells.add(SeriesEvent { cell, trace, minute, nanos, bytes, failed, bucket });
+        let (outcome, is_classified) = (outcome.into(), self.trace_rules >= CountingRules::V4);
+        self.cells.add(SeriesEvent {
+            cell,
+            trace,
+            minute,
+            nanos,
+            bytes,
+            outcome,
+            is_classified,
+            bucket,
+        });
     }
 
     /// Calls `count` with the times at which an event counts.
@@ -350,13 +362,14 @@ impl RollupBuilder {
         if !self.is_selected(SeriesFamily::Calls) {
             return;
         }
-        let (dimensions, failed) = (self.call_dimensions(served), call.failed() || served.failed());
+        let dimensions = self.call_dimensions(served);
+        let outcome = EventOutcome::of_call(call, served);
         self.for_each_timing(call.start, call.nanos.max(served.nanos), |builder, time, timing| {
             for (side, nanos) in [(CallSide::Client, call.nanos), (CallSide::Server, served.nanos)]
             {
                 let series =
                     InternedSeries::Call { client, server, connection, side, dimensions, timing };
-                builder.count(time, client, series, nanos, failed, 0);
+                builder.count(time, client, series, nanos, outcome, 0);
             }
         });
     }

@@ -139,18 +139,29 @@ pub enum RequestKind {
     #[default]
     User,
     HealthCheck,
-    /// A client span without a parent, which sends no message and reaches no service; or a
+    /// A client span without a parent, which sends no message and reaches no other service; or a
     /// reconnect.
     Polling,
+    /// An internal span without a parent, below which nothing is called or served. From V4 on.
+    Internal,
+    /// A call that succeeded after more than a minute, as a watch, a stream or a long poll does.
+    /// From V4 on.
+    LongRunning,
     /// Counted by rules that did not tell.
     Unclassified,
 }
 
 impl RequestKind {
     /// In the order of their numbers in storage and messages.
-    pub(crate) const CLASSIFIED: [RequestKind; 3] =
-        [RequestKind::User, RequestKind::HealthCheck, RequestKind::Polling];
+    pub(crate) const CLASSIFIED: [RequestKind; 5] = [
+        RequestKind::User,
+        RequestKind::HealthCheck,
+        RequestKind::Polling,
+        RequestKind::Internal,
+        RequestKind::LongRunning,
+    ];
 
+    /// Whether nobody ever waits for it. For the other kinds, one trace cannot tell.
     pub const fn is_background(self) -> bool {
         matches!(self, RequestKind::HealthCheck | RequestKind::Polling)
     }

@@ -47,6 +47,7 @@ pub use buckets::effective_threshold;
 pub use builder::attributes::{AttributeColumns, RollupField, RollupResource};
 pub use builder::dimension_cache::InternedValue;
 pub use builder::failures::FailureOrigin;
+pub use builder::idle::IdlePeriods;
 pub use builder::roles::TraceRoles;
 pub use builder::{RollupBuilder, truncate_text};
 pub use cardinality::{CardinalityLimits, ServiceOverflow};

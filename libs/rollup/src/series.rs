@@ -8,6 +8,7 @@ use crate::dimensions::Dimensions;
 use crate::failures::FailureSeries;
 use crate::families::SeriesFamily;
 use crate::identity::{RequestClass, ServiceIdentity};
+use crate::stats::SeriesStats;
 use crate::usage::UsageItem;
 
 /// Names are truncated to this many bytes, as in indexes.
@@ -81,11 +82,13 @@ pub enum CallSide {
     Waited,
     /// The calls between these ends that `Sent` or `Consumed` has, without durations.
     ViaQueue,
+    /// The messages whose producer [waited](crate::IdlePeriods) for their consumer, with that time.
+    Awaited,
 }
 
 impl CallSide {
     /// In the order of their numbers in storage and messages.
-    pub(crate) const ALL: [CallSide; 7] = [
+    pub(crate) const ALL: [CallSide; 8] = [
         CallSide::Client,
         CallSide::Server,
         CallSide::Queue,
@@ -93,6 +96,7 @@ impl CallSide {
         CallSide::Consumed,
         CallSide::Waited,
         CallSide::ViaQueue,
+        CallSide::Awaited,
     ];
 
     /// Whether it repeats messages that other sides have.
@@ -218,6 +222,19 @@ pub enum RollupSeries {
 }
 
 impl RollupSeries {
+    /// Whether the [rejected](SeriesStats::rejected) among its stats are among the errors, too.
+    pub const fn counts_rejections_as_errors(&self) -> bool {
+        matches!(self, RollupSeries::Call { .. } | RollupSeries::Gap { .. })
+    }
+
+    /// The errors in its stats that are no rejections.
+    pub const fn failures(&self, stats: &SeriesStats) -> u64 {
+        match self.counts_rejections_as_errors() {
+            true => stats.errors.saturating_sub(stats.rejected),
+            false => stats.errors,
+        }
+    }
+
     /// How many events each one stands for because its sender samples, or `None` if that is
     /// unknown.
     pub fn weight(&self) -> Option<f64> {

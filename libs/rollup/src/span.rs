@@ -39,6 +39,8 @@ pub struct SpanTraits {
     pub library: u32,
     /// The route of a server span.
     pub route: Option<StringId>,
+    /// Whether it has the status code of a rejection. From V4 on.
+    pub is_rejected: bool,
 }
 
 /// The properties of a span that rollups depend on.

@@ -7,6 +7,13 @@ use crate::histogram::DurationHistogram;
 pub struct SeriesStats {
     pub count: u64,
     pub errors: u64,
+    /// How many got a [rejection](clew_model::semconv::HTTP_REJECTIONS), such as a 404. For calls and
+    /// gaps, these are among the errors, because clients mark them as such. For requests and visits,
+    /// they are not. Operations have none.
+    pub rejected: u64,
+    /// How many were counted by rules that know rejections. Only for visits. It tells a rise in
+    /// rejections from an upgrade.
+    pub classified: u64,
     /// Size of the spans encoded as OTLP. Only for operations and usage. In older blocks, this is
     /// based on the mean of many spans.
     pub bytes: u64,
@@ -58,6 +65,8 @@ impl SeriesStats {
         self.exemplars.merge(&other.exemplars);
         self.count = self.count.saturating_add(other.count);
         self.errors = self.errors.saturating_add(other.errors);
+        self.rejected = self.rejected.saturating_add(other.rejected);
+        self.classified = self.classified.saturating_add(other.classified);
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.repeated = self.repeated.saturating_add(other.repeated);
         self.nanos = self.nanos.saturating_add(other.nanos);
@@ -78,8 +87,11 @@ impl SeriesStats {
         };
         let [errors, bytes, repeated, nanos] =
             [part.errors, part.bytes, part.repeated, part.nanos].map(share);
+        let [rejected, classified] = [part.rejected, part.classified].map(share);
         for stats in [&mut *self, part] {
             stats.count = stats.count.saturating_sub(common);
+            stats.rejected = stats.rejected.saturating_sub(rejected).min(stats.count);
+            stats.classified = stats.classified.saturating_sub(classified).min(stats.count);
             stats.bytes = stats.bytes.saturating_sub(bytes);
             stats.repeated = stats.repeated.saturating_sub(repeated);
         }

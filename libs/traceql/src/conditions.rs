@@ -1,7 +1,9 @@
 //! Writes conditions of span filters as text, with the attribute names of
 //! [`clew_model::semconv`]. Every result can be an operand of `&&`.
 
-use clew_model::semconv::{CountingRules, ENVIRONMENT_ATTRIBUTES, PeerRole};
+use clew_model::semconv::{
+    CountingRules, ENVIRONMENT_ATTRIBUTES, HTTP_REJECTIONS, PeerRole, RPC_REJECTIONS,
+};
 
 use crate::value::Static;
 
@@ -72,6 +74,21 @@ pub fn environment_equals(name: &str) -> String {
 pub fn peer_fields(roles: &[PeerRole], rules: CountingRules) -> Vec<String> {
     let names = roles.iter().flat_map(|role| role.attributes(rules));
     names.map(|name| format!("span.{name}")).collect()
+}
+
+/// A span has the status code of a rejection, as a number or as a string.
+pub fn is_rejected() -> String {
+    let has_code = |role, numbers: &[u16], names: &[&str]| {
+        let texts = numbers.iter().map(u16::to_string).chain(names.iter().map(|&name| name.into()));
+        let pattern = Static::string(&format!("(?i){}", Vec::from_iter(texts).join("|")));
+        Vec::from_iter(peer_fields(&[role], CountingRules::LATEST).iter().flat_map(|field| {
+            let as_numbers = numbers.iter().map(move |number| format!("{field} = {number}"));
+            as_numbers.chain([format!("{field} =~ {pattern}")])
+        }))
+    };
+    let http = has_code(PeerRole::HttpStatus, &HTTP_REJECTIONS, &[]);
+    let (numbers, names) = (RPC_REJECTIONS.map(|of| of.0), RPC_REJECTIONS.map(|of| of.1));
+    any_of([http, has_code(PeerRole::RpcStatus, &numbers, &names)].concat())
 }
 
 /// The port of a URL, if it has one, for [`url_has_host`].

@@ -102,6 +102,10 @@ impl SeriesName<'_> {
             let field = format!("span.{}", attribute.name);
             match attribute.role {
                 PeerRole::Url => conditions.push(url_has_host(&field, self.text, ANY_PORT)),
+                PeerRole::RpcMethod => {
+                    let pattern = format!("/*{}{}/(?s:.*)", escape_regex(self.text), self.rest);
+                    conditions.push(matches(&field, &pattern));
+                }
                 role if role.is_name() => conditions.push(self.is_value_of(&field)),
                 _ => {}
             }

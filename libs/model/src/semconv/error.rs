@@ -18,7 +18,7 @@ pub use self::description::{ErrorDescription, ErrorSource, StoredErrorType};
 pub use self::evidence::{LogRecordDigest, SpanErrorDigest, TraceFailure};
 pub use self::fingerprint::ErrorFingerprint;
 pub use self::template::{message_headline, message_template, truncate_name};
-use super::{AttributeList, to_text};
+use super::{AttributeList, CountingRules, to_text};
 use crate::logs;
 use crate::otlp::{AnyValueView, EventView, SpanView};
 
@@ -35,10 +35,14 @@ const ERROR_ATTRIBUTES: &[(&str, ErrorRole)] = &[
     ("error.stack", Stacktrace),
     ("rpc.grpc.status_code", GrpcCode),
     ("rpc.response.status_code", StatusCode),
+    (RPC_STATUS_CODE, StatusCode),
     ("db.response.status_code", StatusCode),
     ("http.response.status_code", HttpCode),
     ("http.status_code", HttpCode),
 ];
+
+/// It is read from the rules [`V4`](CountingRules::V4) on.
+const RPC_STATUS_CODE: &str = "rpc.status_code";
 
 /// The fields of OpenTracing's error log, and the body of a log record. On a span, these names may
 /// mean anything.
@@ -158,6 +162,7 @@ pub struct SpanError<'a> {
     event_has_exception: bool,
     span: AttributeList<'a>,
     status_message: &'a str,
+    rules: CountingRules,
 }
 
 impl AttributeList<'_> {
@@ -272,6 +277,7 @@ impl<'a> SpanError<'a> {
         role.fields().filter_map(move |field| {
             let stored = match field {
                 ErrorField::Event(name) => self.event.get(name)?,
+                ErrorField::Span(RPC_STATUS_CODE) if self.rules < CountingRules::V4 => return None,
                 ErrorField::Span(name) => self.span.get(name)?,
                 ErrorField::StatusMessage => AnyValueView::String(self.status_message),
             };
@@ -286,7 +292,7 @@ impl<'a> SpanError<'a> {
 }
 
 /// Some senders write every number as a double, or as a string in quotes of its own.
-fn code_text(value: AnyValueView<'_>) -> Option<Cow<'_, str>> {
+pub(super) fn code_text(value: AnyValueView<'_>) -> Option<Cow<'_, str>> {
     match value {
         AnyValueView::Double(number) if number.fract() == 0.0 => Some(number.to_string().into()),
         AnyValueView::String(text) => {

@@ -4,19 +4,20 @@
 use std::borrow::Cow;
 
 use PeerRole::{
-    Address, BatchSize, ConnectionString, Database, DatabaseSystem, MessagingOperation,
-    MessagingSystem, Path, Port, Queue, QueueTemplate, Route, RpcService, Service, SocketAddress,
-    SocketPort, Statement, TemporaryFlag, Url,
+    Address, BatchSize, ConnectionString, Database, DatabaseSystem, HttpStatus, MessagingOperation,
+    MessagingSystem, Path, Port, Queue, QueueTemplate, Route, RpcMethod, RpcService, RpcStatus,
+    Service, SocketAddress, SocketPort, Statement, TemporaryFlag, Url,
 };
 
-use super::CountingRules::{self, V0, V1, V2, V3};
+use super::CountingRules::{self, V0, V1, V2, V3, V4};
 use super::address::{
     LOCAL_HOSTS, authority, indexed_prefix, jdbc_database, join_authority, split_authority,
 };
 use super::purpose::{is_catch_all, is_health_check};
+use super::rejection::{is_http_rejection, is_rpc_rejection};
 use crate::otlp::{AnyValueView, SpanView};
 
-/// The span attributes that say where a call goes. Within a role, earlier ones have priority. A
+/// The span attributes that say where a call goes, and how it was answered. Within a role, earlier ones have priority. A
 /// role comes after those that [make it unnecessary](PeerRole::is_needed). A new line names rules
 /// that are not released yet.
 pub const PEER_ATTRIBUTES: &[PeerAttribute] = &[
@@ -58,6 +59,14 @@ pub const PEER_ATTRIBUTES: &[PeerAttribute] = &[
     attribute("url.path", Path, V2),
     attribute("http.target", Path, V2),
     attribute("db.connection_string", ConnectionString, V3),
+    attribute("server.service.name", Service, V4),
+    attribute("messaging.system.name", MessagingSystem, V4),
+    attribute("rpc.method", RpcMethod, V4),
+    attribute("http.response.status_code", HttpStatus, V4),
+    attribute("http.status_code", HttpStatus, V4),
+    attribute("rpc.status_code", RpcStatus, V4),
+    attribute("rpc.response.status_code", RpcStatus, V4),
+    attribute("rpc.grpc.status_code", RpcStatus, V4),
 ];
 
 /// The system whose consumers append their queue to the destination `exchange:key`.
@@ -65,6 +74,9 @@ pub const RABBITMQ: &str = "rabbitmq";
 
 /// Stands for the paths of all health checks.
 const HEALTH_CHECK_PATH: &str = "/health";
+
+/// Stands for the status codes of all rejections.
+const REJECTED: &str = "rejected";
 
 /// The name of all temporary queues, as in the semantic conventions.
 pub const TEMPORARY_QUEUE: &str = "(temporary)";
@@ -109,13 +121,21 @@ pub enum PeerRole {
     Path,
     /// Only the database in a URL of JDBC counts. A driver that is still connecting tells no more.
     ConnectionString,
+    /// Only the service in a qualified name such as `shop.Cart/Get` counts.
+    RpcMethod,
+    /// These two only count if they are a [rejection](super::HTTP_REJECTIONS).
+    HttpStatus,
+    RpcStatus,
 }
 
 impl PeerRole {
     /// The roles that name a queue, the most specific first.
     pub const QUEUE_NAMES: [PeerRole; 3] = [QueueTemplate, Queue, MessagingSystem];
 
-    const COUNT: usize = ConnectionString as usize + 1;
+    /// The roles that tell whether a request was rejected. Both clients and servers have them.
+    pub const STATUS_CODES: [PeerRole; 2] = [HttpStatus, RpcStatus];
+
+    const COUNT: usize = RpcStatus as usize + 1;
 
     /// The names of the attributes that have this role under some rules, by priority.
     pub fn attributes(self, rules: CountingRules) -> impl Iterator<Item = &'static str> + Clone {
@@ -186,6 +206,13 @@ impl PeerAttribute {
             (TemporaryFlag, _) => return None,
             (Port | SocketPort | BatchSize, AnyValueView::Int(number)) => {
                 return Some(number.to_string().into());
+            }
+            (HttpStatus, code) => is_http_rejection(code).then_some(REJECTED)?,
+            (RpcStatus, code) => is_rpc_rejection(code).then_some(REJECTED)?,
+            (RpcMethod, AnyValueView::String(method)) => {
+                let (service, _) =
+                    indexed_prefix(method).trim_start_matches('/').split_once('/')?;
+                service
             }
             (Statement, AnyValueView::String("")) => "",
             (Statement, _) => return None,
@@ -327,7 +354,8 @@ impl PeerNaming {
             (PeerKind::Queue, Some(name))
         } else {
             let host = self.host(&value, PeerKind::Host);
-            (PeerKind::Host, host.or_else(|| first(RpcService).map(PeerName::Attribute)))
+            let service = || first(RpcService).or_else(|| first(RpcMethod));
+            (PeerKind::Host, host.or_else(|| service().map(PeerName::Attribute)))
         };
         Some((kind, first(Service).map(PeerName::Attribute).or(name)?))
     }

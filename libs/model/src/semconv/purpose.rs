@@ -156,3 +156,11 @@ pub fn is_health_check(name_or_path: &str) -> bool {
         _ => is_one_of(last, PROBE_NAMES),
     }
 }
+
+/// The same for a route that is a regular expression, such as Django's `^healthcheck/$`. It is part of
+/// the rules from [`V4`](super::CountingRules::V4) on.
+pub fn is_health_check_pattern(name_or_route: &str) -> bool {
+    name_or_route
+        .strip_suffix('$')
+        .is_some_and(|pattern| is_health_check(&pattern.trim_end_matches('?').replace('^', "/")))
+}

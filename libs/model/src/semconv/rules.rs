@@ -3,7 +3,7 @@
 /// A version of the rules that turn spans into the series of rollups.
 ///
 /// Traces are subtracted from stored rollups by counting them again, so a released version never
-/// changes. V0 to V3 are released: a new rule needs a V4, unless it can be applied
+/// changes. V0 to V3 are released: a new rule belongs to V4, unless it can be applied
 /// when sums are read. The feature level of a cluster decides which version it writes. The numbers
 /// are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,11 +18,19 @@ pub enum CountingRules {
     /// A span that names its own service as its peer is no call, and neither are the steps that
     /// MySQL's driver reports. Fingerprints have the frames of more languages, and fewer of libraries.
     V3 = 3,
+    /// Counts rejections, and knows more requests that no user waits for. A request may wait for a
+    /// task, and a call has the weight of its client. Reads the names of semantic conventions 1.45.
+    V4 = 4,
 }
 
 impl CountingRules {
-    pub const ALL: [CountingRules; 4] =
-        [CountingRules::V0, CountingRules::V1, CountingRules::V2, CountingRules::V3];
+    pub const ALL: [CountingRules; 5] = [
+        CountingRules::V0,
+        CountingRules::V1,
+        CountingRules::V2,
+        CountingRules::V3,
+        CountingRules::V4,
+    ];
     pub const LATEST: CountingRules = CountingRules::ALL[CountingRules::ALL.len() - 1];
 
     pub const fn number(self) -> u8 {

@@ -41,7 +41,10 @@ fn every_peer_attribute_counts_from_its_rules_on() {
                 (format!("db.system=redis net.peer.ip=::1 {name}=1"), "redis:1")
             }
             PeerRole::ConnectionString => (format!("db.system=mysql {name}=jdbc:mysql://h/x"), "x"),
+            PeerRole::RpcMethod => (format!("{name}=x/Get"), "x"),
             PeerRole::MessagingOperation
+            | PeerRole::HttpStatus
+            | PeerRole::RpcStatus
             | PeerRole::BatchSize
             | PeerRole::Statement
             | PeerRole::Route

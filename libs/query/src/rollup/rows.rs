@@ -5,7 +5,7 @@ use std::sync::Arc;
 use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
 use clew_model::TraceId;
 use clew_model::otlp::view::status;
-use clew_model::semconv::SERVICE_NAME;
+use clew_model::semconv::{PeerRole, SERVICE_NAME};
 use clew_rollup::{
     AttributeColumns, FamilySet, Rollup, RollupBuilder, RollupField, RollupParent, RollupResource,
     RollupSelection, RollupSpan, SeriesFamily, ServiceSet, SpanTraits, StringId, TEXT_BYTES_MAX,
@@ -329,6 +329,7 @@ impl RollupColumns {
         for field in builder.fields() {
             let group = field
                 .role()
+                .filter(|role| !PeerRole::STATUS_CODES.contains(role))
                 .map(|role| (role.is_fallback() || role.is_of_server()).then_some(role));
             if group.is_some() && row_sets.iter().all(|(known, _)| *known != group) {
                 let spans = self.rows.iter().zip(&self.kinds).enumerate();

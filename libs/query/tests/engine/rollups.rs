@@ -2,6 +2,7 @@
 //! over heads and blocks, and some are sent twice.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,9 +16,9 @@ use clew_query::{
     TableSource, count_span_trees,
 };
 use clew_rollup::{
-    CallSide, ConnectionType, FamilySet, MINUTE_NANOS, RequestClass, RequestKind, Rollup,
-    RollupOptions, RollupSelection, RollupSeries, SeriesDetail, SeriesFamily, ServiceIdentity,
-    ServiceSet, USER_SERVICE, to_minute,
+    CallSide, ConnectionType, FamilySet, IdlePeriods, MINUTE_NANOS, RequestClass, RequestKind,
+    Rollup, RollupOptions, RollupSelection, RollupSeries, SeriesDetail, SeriesFamily,
+    ServiceIdentity, ServiceSet, USER_SERVICE, to_minute,
 };
 use clew_runtime::Deps;
 use clew_storage::Bucket;
@@ -43,6 +44,7 @@ fn spread(mut layout: Layout) -> Layout {
 /// Evaluates a trace as slowly and simply as possible.
 struct Plain<'a>(&'a TraceModel);
 
+const INTERNAL: u8 = 1;
 const SERVER: u8 = 2;
 const CLIENT: u8 = 3;
 const PRODUCER: u8 = 4;
@@ -110,20 +112,49 @@ impl Plain<'_> {
         }
     }
 
+    fn request_kind(&self, root: &SpanModel) -> RequestKind {
+        // Each span below the root, with the spans above it.
+        let below = self.0.spans.iter().filter_map(|span| Some((span, self.above(span)?)));
+        let below = below.filter(|(_, above)| above.last().is_some_and(|top| top.id == root.id));
+        let work =
+            below.clone().filter(|(span, _)| [SERVER, PRODUCER, CONSUMER].contains(&span.kind));
+        let mut first_work = work.filter(|(_, above)| above.iter().all(|of| of.kind != SERVER));
+        match root.kind {
+            CLIENT
+                if first_work.all(|(of, _)| of.kind == SERVER && service(of) == service(root)) =>
+            {
+                RequestKind::Polling
+            }
+            CLIENT | SERVER if root.duration > 60 * SECOND && !failed(root) => {
+                RequestKind::LongRunning
+            }
+            INTERNAL if below.clone().all(|(span, _)| span.kind <= INTERNAL) => {
+                RequestKind::Internal
+            }
+            _ => RequestKind::User,
+        }
+    }
+
+    /// The producers of a visit whose consumers it waited for, with these and that time.
+    fn awaited(&self, entry: &SpanModel) -> Vec<(&SpanModel, &SpanModel, Range<u64>)> {
+        let period = |span: &SpanModel| span.start..span.start + span.duration;
+        let (mut waits, mut idle) = (self.waits(entry), IdlePeriods::default());
+        waits.sort_by_key(|span| (span.start, span.duration));
+        idle.reset(period(entry), waits.iter().copied().map(period));
+        let mut awaited = Vec::new();
+        for call in waits.into_iter().filter(|span| calls(span) && self.visit(span) == entry.id) {
+            for task in self.served(call).into_iter().filter(|task| Self::is_message(call, task)) {
+                let wait = idle.wait_for(period(call).end, &period(task));
+                awaited.extend(wait.map(|wait| (call, task, wait)));
+            }
+        }
+        awaited
+    }
+
     fn class(&self, span: &SpanModel) -> RequestClass {
-        let has_work = |root: &SpanModel| {
-            self.0.spans.iter().any(|span| {
-                let top = self.above(span).and_then(|above| Some(above.last()?.id));
-                top == Some(root.id) && [SERVER, PRODUCER, CONSUMER].contains(&span.kind)
-            })
-        };
         let class = |root: &SpanModel| RequestClass {
             service: service(root),
-            kind: if root.kind == CLIENT && !has_work(root) {
-                RequestKind::Polling
-            } else {
-                RequestKind::User
-            },
+            kind: self.request_kind(root),
             operation: Arc::from(root.name.as_str()),
         };
         let top = *self.above(span).unwrap().last().unwrap_or(&span);
@@ -198,10 +229,20 @@ impl Plain<'_> {
                 }
             }
             if self.is_entry(span) {
-                let waits = self.waits(span);
+                let (waits, awaited) = (self.waits(span), self.awaited(span));
+                for (call, task, wait) in &awaited {
+                    let series = call_series(
+                        service(call),
+                        task,
+                        ConnectionType::Messaging,
+                        CallSide::Awaited,
+                    );
+                    count(call.start, series, wait.end - wait.start, failed(task));
+                }
                 let is_own = |second: &u64| {
                     let at = span.start + second * SECOND;
                     !waits.iter().any(|wait| wait.start <= at && at < wait.start + wait.duration)
+                        && !awaited.iter().any(|(.., wait)| wait.contains(&at))
                 };
                 let own = (0..span.duration / SECOND).filter(is_own).count() as u64 * SECOND;
                 let fault = failed(span) && !self.is_callee_failed(span);

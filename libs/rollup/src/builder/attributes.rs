@@ -16,7 +16,7 @@ use clew_traceql::{AttributeScope, Static};
 
 use super::RollupBuilder;
 use super::dimension_cache::{DimensionCache, InternedValue};
-use crate::dimensions::{self, DEFAULT_DIMENSIONS, encode_value, put_entry, put_weight};
+use crate::dimensions::{DEFAULT_DIMENSIONS, encode_value, put_entry, put_weight};
 use crate::families::SeriesFamily;
 use crate::ids::without_ids;
 use crate::selection::service_hash;
@@ -222,6 +222,9 @@ impl RollupBuilder {
             (column, Some(Static::Int(number))) => {
                 self.intern_text(&PEER_ATTRIBUTES[column].text(AnyValueView::Int(*number))?)
             }
+            (column, Some(Static::Float(number))) => {
+                self.intern_text(&PEER_ATTRIBUTES[column].text(AnyValueView::Double(*number))?)
+            }
             (column, Some(Static::Bool(truth))) => {
                 self.intern_text(&PEER_ATTRIBUTES[column].text(AnyValueView::Bool(*truth))?)
             }
@@ -295,6 +298,10 @@ impl RollupBuilder {
     #[inline]
     fn set_traits(&self, span: &mut RollupSpan, attributes: &AttributeColumns, number: usize) {
         let (rules, traits) = (self.options.rules, &mut span.traits);
+        traits.is_rejected = matches!(span.kind, SERVER | CLIENT)
+            && PeerRole::STATUS_CODES
+                .iter()
+                .any(|of| attributes.first(*of, rules, number).is_some());
         match span.peer.map(|peer| peer.connection) {
             Some(ConnectionType::Database) => {
                 traits.library = attributes.libraries.get(number).copied().unwrap_or(0);
@@ -388,36 +395,5 @@ impl RollupBuilder {
             put_weight(&mut entries, weight);
         }
         self.intern_whole(&entries)
-    }
-
-    #[inline]
-    pub(super) fn operation_dimensions(&mut self, span: &RollupSpan) -> StringId {
-        span.dimensions.or(self.dimensions.empty).unwrap_or_else(|| {
-            let empty = self.intern_whole("");
-            *self.dimensions.empty.insert(empty)
-        })
-    }
-
-    #[inline]
-    pub(super) fn call_dimensions(&mut self, span: &RollupSpan) -> StringId {
-        let all = self.operation_dimensions(span);
-        if self.trace_rules >= CountingRules::V2 {
-            return all;
-        }
-        StringId(self.dimensions.unweighted.get(all.0, || {
-            let unweighted = dimensions::retain(&self.texts[all.0], |_| true, false);
-            self.texts.intern(unweighted.into())
-        }))
-    }
-
-    /// The dimensions of requests, visits and gaps.
-    #[inline]
-    pub(super) fn weight_dimension(&mut self, span: &RollupSpan) -> StringId {
-        let dimensions = span.dimensions.filter(|_| self.trace_rules >= CountingRules::V2);
-        let all = self.operation_dimensions(&RollupSpan { dimensions, ..*span });
-        StringId(self.dimensions.weights.get(all.0, || {
-            let weight = dimensions::retain(&self.texts[all.0], |_| false, true);
-            self.texts.intern(weight.into())
-        }))
     }
 }

@@ -9,12 +9,46 @@ use super::InternedSeries;
 use crate::families::SeriesFamily;
 use crate::interner::Interner;
 use crate::minute::Minute;
+use crate::span::{RollupSpan, SERVER};
 use crate::stats::SeriesStats;
 
 const BATCH_EVENTS: usize = 128;
 
 /// The first minute of a step, and a series.
 pub(super) type CellKey = (Minute, InternedSeries);
+
+/// How an event ended. See [`SeriesStats::rejected`].
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct EventOutcome {
+    pub(super) failed: bool,
+    pub(super) rejected: bool,
+}
+
+impl From<bool> for EventOutcome {
+    #[inline]
+    fn from(failed: bool) -> EventOutcome {
+        EventOutcome { failed, rejected: false }
+    }
+}
+
+impl EventOutcome {
+    /// A failure that the span reports counts as one, whatever its status code.
+    #[inline]
+    pub(super) const fn of_request(span: &RollupSpan) -> EventOutcome {
+        EventOutcome { failed: span.failed(), rejected: span.traits.is_rejected && !span.failed() }
+    }
+
+    /// A call of which only one side has a span has that as both.
+    #[inline]
+    pub(super) const fn of_call(call: &RollupSpan, served: &RollupSpan) -> EventOutcome {
+        let server_failed = served.kind == SERVER && served.failed();
+        let has_code = call.traits.is_rejected || served.traits.is_rejected;
+        EventOutcome {
+            failed: call.failed() || served.failed(),
+            rejected: call.failed() && has_code && !server_failed,
+        }
+    }
+}
 
 /// A span, call, request, visit, gap or failure.
 #[derive(Debug, Clone, Copy)]
@@ -26,7 +60,9 @@ pub(super) struct SeriesEvent {
     pub(super) minute: Minute,
     pub(super) nanos: u64,
     pub(super) bytes: u64,
-    pub(super) failed: bool,
+    pub(super) outcome: EventOutcome,
+    /// Whether the rules of its trace know rejections.
+    pub(super) is_classified: bool,
     /// `None` if its family is counted without histograms.
     pub(super) bucket: Option<u16>,
 }
@@ -83,7 +119,12 @@ impl CellCounter {
         }
         cells.resize_with(keys.all().len(), CountedCell::default);
         for (number, event) in numbers.iter().zip(&*batch) {
-            cells[*number as usize].stats.add_to_totals(event.nanos, event.failed, event.bytes);
+            let stats = &mut cells[*number as usize].stats;
+            stats.add_to_totals(event.nanos, event.outcome.failed, event.bytes);
+            if event.is_classified {
+                stats.rejected += u64::from(event.outcome.rejected);
+                stats.classified += u64::from(event.cell.1.family() == SeriesFamily::OwnTimes);
+            }
         }
         for (number, event) in numbers.iter().zip(&*batch) {
             let cell = &mut cells[*number as usize];

@@ -3,6 +3,7 @@
 
 use clew_model::semconv::CountingRules;
 
+use super::walker::TraceWalker;
 use super::{InternedSeries, RollupBuilder};
 use crate::families::SeriesFamily;
 use crate::series::{CallSide, ConnectionType, SeriesTiming};
@@ -38,6 +39,34 @@ impl RollupBuilder {
             let wait =
                 RollupSpan { nanos: consumer.start.saturating_sub(producer.end()), ..*consumer };
             self.count_message((queue, consumer.service), CallSide::Waited, &wait);
+        }
+    }
+
+    /// Adds the [tasks that visits waited for](super::idle) to their waits.
+    pub(super) fn count_awaited_tasks(&mut self, spans: &[RollupSpan], walk: &mut TraceWalker) {
+        let TraceWalker { deliveries, waits, visits, idle, .. } = walk;
+        if deliveries.is_empty() {
+            return;
+        }
+        deliveries.sort_unstable();
+        waits.sort_unstable();
+        let calls = waits.len();
+        for of_visit in deliveries.chunk_by(|a, b| a.0 == b.0) {
+            let visit = of_visit[0].0;
+            let entry = &spans[visits[visit as usize].entry];
+            let first = waits[..calls].partition_point(|wait| wait.0 < visit);
+            let own = waits[first..calls].iter().take_while(|wait| wait.0 == visit);
+            idle.reset(entry.start..entry.end(), own.map(|(_, start, end)| *start..*end));
+            for (producer, consumer) in of_visit.iter().map(|of| (&spans[of.1], &spans[of.2])) {
+                let Some(wait) = idle.wait_for(producer.end(), &(consumer.start..consumer.end()))
+                else {
+                    continue;
+                };
+                waits.push((visit, wait.start, wait.end));
+                let task =
+                    RollupSpan { start: producer.start, nanos: wait.end - wait.start, ..*consumer };
+                self.count_message((producer.service, consumer.service), CallSide::Awaited, &task);
+            }
         }
     }
 

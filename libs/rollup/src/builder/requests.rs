@@ -1,12 +1,12 @@
 //! Names the requests of a trace.
 
-use clew_model::semconv::{CountingRules, SpanPurpose};
+use clew_model::semconv::{CountingRules, SpanPurpose, is_health_check_pattern};
 
 use super::RollupBuilder;
 use super::names::NameCategory;
 use super::walker::RequestClassId;
 use crate::identity::RequestKind;
-use crate::series::ConnectionType;
+use crate::series::{ConnectionType, LONG_SPAN_NANOS};
 use crate::span::{
     CLIENT, CONSUMER, INTERNAL, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId, StringId,
     ancestors,
@@ -17,6 +17,10 @@ use crate::span::{
 struct RootDescendants {
     /// Whether a service handles a request, or sends or consumes a message.
     has_work: bool,
+    /// Whether there is a client span. Only known for an internal root.
+    has_calls: bool,
+    /// Whether the root calls its own service, and only that. `None` without work.
+    calls_itself: Option<bool>,
     /// The number of server spans above the first one with a route, and its position.
     first_route: Option<(usize, usize)>,
 }
@@ -30,7 +34,7 @@ impl RollupBuilder {
         roots: &mut Vec<(usize, RequestClassId)>,
     ) -> RequestClassId {
         roots.clear();
-        let mut descendants = None;
+        let (mut descendants, is_v4) = (None, self.trace_rules >= CountingRules::V4);
         for (at, root) in
             spans.iter().enumerate().filter(|(_, span)| span.parent == RollupParent::Root)
         {
@@ -44,15 +48,23 @@ impl RollupBuilder {
                         root.traits.purpose,
                         SpanPurpose::Receive | SpanPurpose::Auxiliary
                     );
-                let is_polling = root.kind == CLIENT && !below.has_work && !sends;
-                let kind = if is_polling { RequestKind::Polling } else { RequestKind::User };
+                let is_alone = !below.has_work || is_v4 && below.calls_itself == Some(true);
+                let is_polling = root.kind == CLIENT && is_alone && !sends;
+                let kind = if is_polling { RequestKind::Polling } else { self.kind_of(root) };
                 self.class_named_by(routed.map_or(root, |(_, at)| &spans[at]), kind)
             } else if root.kind == INTERNAL
                 && self.name_category(root.name) == NameCategory::Connect
             {
                 self.class_named_by(root, RequestKind::Polling)
+            } else if root.kind == INTERNAL && is_v4 {
+                let below = descendants.get_or_insert_with(|| self.find_descendants(spans))[at];
+                let is_alone = !below.has_work && !below.has_calls;
+                self.class_named_by(
+                    root,
+                    if is_alone { RequestKind::Internal } else { RequestKind::User },
+                )
             } else {
-                self.class_named_by(root, RequestKind::User)
+                self.class_named_by(root, self.kind_of(root))
             };
             roots.push((at, class));
         }
@@ -72,6 +84,25 @@ impl RollupBuilder {
         )
     }
 
+    /// The kind of a request that does real work. One that hangs until it fails stays a user's.
+    fn kind_of(&self, root: &RollupSpan) -> RequestKind {
+        let is_long_running = self.trace_rules >= CountingRules::V4
+            && matches!(root.kind, SERVER | CLIENT)
+            && root.nanos > LONG_SPAN_NANOS
+            && !root.failed();
+        if is_long_running { RequestKind::LongRunning } else { RequestKind::User }
+    }
+
+    fn is_health_check(&mut self, span: &RollupSpan) -> bool {
+        let mut names = span.traits.route.into_iter().chain([span.name]);
+        span.traits.purpose == SpanPurpose::HealthCheck
+            || names.any(|name| {
+                self.name_category(name) == NameCategory::HealthCheck
+                    || self.trace_rules >= CountingRules::V4
+                        && is_health_check_pattern(self.resolve_text(name))
+            })
+    }
+
     /// Breaks ties by names, because their numbers differ between builders.
     fn sort_key(&self, service: ServiceId, operation: StringId) -> [&str; 3] {
         let (name, qualifier) = self.service_names(service);
@@ -87,20 +118,16 @@ impl RollupBuilder {
     }
 
     /// By the position of the root.
-    fn find_descendants(&self, spans: &[RollupSpan]) -> Vec<RootDescendants> {
+    fn find_descendants(&mut self, spans: &[RollupSpan]) -> Vec<RootDescendants> {
         let mut found = vec![RootDescendants::default(); spans.len()];
-        // Clocks differ between hosts, so the depth decides first.
-        let rank = |(depth, at): &(usize, usize)| {
-            let RollupSpan { start, service, name, traits, .. } = spans[*at];
-            (
-                *depth,
-                start,
-                self.sort_key(service, name),
-                traits.route.map(|route| self.resolve_text(route)),
-            )
-        };
+        let is_v4 = self.trace_rules >= CountingRules::V4;
+        // Calls are most of the spans, and only matter below an internal root.
+        let needs_calls =
+            spans.iter().any(|of| of.kind == INTERNAL && of.parent == RollupParent::Root);
         for (at, span) in spans.iter().enumerate() {
-            if !matches!(span.kind, SERVER | PRODUCER | CONSUMER) {
+            if !(matches!(span.kind, SERVER | PRODUCER | CONSUMER)
+                || span.kind == CLIENT && needs_calls)
+            {
                 continue;
             }
             let (mut top, mut depth, mut is_awaited) = (at, 0, true);
@@ -109,9 +136,25 @@ impl RollupBuilder {
                 is_awaited &= !matches!(spans[above].kind, PRODUCER | CONSUMER);
                 top = above;
             }
-            let RootDescendants { has_work, first_route } = &mut found[top];
+            if span.kind == CLIENT {
+                found[top].has_calls = true;
+                continue;
+            }
+            let RootDescendants { has_work, first_route, calls_itself, .. } = &mut found[top];
             *has_work = true;
-            if is_awaited && span.traits.route.is_some() {
+            if depth == 0 {
+                let is_own = span.kind == SERVER && span.service == spans[top].service;
+                *calls_itself = Some(is_own && calls_itself.unwrap_or(true));
+            }
+            // A probe often has a path, but no route.
+            let is_probe = is_v4 && span.kind == SERVER && depth == 0 && self.is_health_check(span);
+            // Clocks differ between hosts, so the depth decides first.
+            let rank = |(depth, at): &(usize, usize)| {
+                let RollupSpan { start, service, name, traits, .. } = spans[*at];
+                let route = traits.route.map(|route| self.resolve_text(route));
+                (*depth, start, self.sort_key(service, name), route, traits.purpose as u8)
+            };
+            if is_awaited && (span.traits.route.is_some() || is_probe) {
                 *first_route = first_route.iter().copied().chain([(depth, at)]).min_by_key(rank);
             }
         }
@@ -120,9 +163,7 @@ impl RollupBuilder {
 
     fn class_named_by(&mut self, span: &RollupSpan, kind: RequestKind) -> RequestClassId {
         let (of_name, route) = (self.name_category(span.name), span.traits.route);
-        let is_health_check = span.traits.purpose == SpanPurpose::HealthCheck
-            || of_name == NameCategory::HealthCheck
-            || route.is_some_and(|route| self.name_category(route) == NameCategory::HealthCheck);
+        let is_health_check = self.is_health_check(span);
         let operation = match route.filter(|_| of_name == NameCategory::HttpMethod) {
             Some(route) => self.operation(&format!(
                 "{} {}",

@@ -54,6 +54,11 @@ impl TraceRoles {
         self.trace.spans.get(at).is_some_and(RollupSpan::is_call)
     }
 
+    /// Whether a span has the status code of a rejection.
+    pub fn is_rejected(&self, at: usize) -> bool {
+        self.trace.spans.get(at).is_some_and(|span| span.traits.is_rejected)
+    }
+
     /// Whether a span gets a connection. If it fails, it may be a call as well.
     pub fn is_connect(&self, at: usize) -> bool {
         self.trace.connects.binary_search(&at).is_ok()

@@ -6,6 +6,7 @@
 
 use clew_model::semconv::{CountingRules, SpanPurpose};
 
+use super::counter::EventOutcome;
 use super::walker::{
     ASTRAY, CALL_BELOW, CONSUMER_BELOW, CallerState, DISTINCT_CALL_BELOW, MESSAGE_BELOW, ON_PATH,
     RequestClassId, SpanVisit, TraceWalker, UNSEEN,
@@ -13,7 +14,7 @@ use super::walker::{
 use super::{InternedSeries, RollupBuilder};
 use crate::families::{FamilySet, SeriesFamily};
 use crate::series::{CallSide, ConnectionType, USER_SERVICE};
-use crate::span::{CONSUMER, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId};
+use crate::span::{CONSUMER, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId, ancestors};
 
 impl RollupBuilder {
     /// Counts a whole trace. The spans may be in any order, but there must be no duplicates.
@@ -44,6 +45,7 @@ impl RollupBuilder {
         let spans = &normalized.spans;
         RollupBuilder::find_visits(spans, orphans, &mut walk);
         self.count_calls(spans, &mut walk);
+        self.count_awaited_tasks(spans, &mut walk);
         self.count_gaps(spans, &walk);
         self.count_own_times(spans, &mut walk);
         self.walk = TraceWalker { normalized, ..walk };
@@ -108,6 +110,7 @@ impl RollupBuilder {
     /// Counts requests and calls, and records how long visits waited.
     fn count_calls(&mut self, spans: &[RollupSpan], walk: &mut TraceWalker) {
         walk.waits.clear();
+        walk.deliveries.clear();
         for (at, span) in spans.iter().enumerate() {
             let Some(visit) = walk.visit(at) else { continue };
             let is_entry = walk.visits[visit as usize].entry == at;
@@ -118,7 +121,8 @@ impl RollupBuilder {
                         let series =
                             InternedSeries::Request { class, weight: self.weight_dimension(span) };
                         let (service, ..) = self.classes[class.0];
-                        self.count(span.start, service, series, span.nanos, span.failed(), 0);
+                        let outcome = EventOutcome::of_request(span);
+                        self.count(span.start, service, series, span.nanos, outcome, 0);
                     }
                     if span.kind == SERVER && self.trace_rules >= CountingRules::V1 {
                         let name = self.intern_text(USER_SERVICE);
@@ -149,6 +153,7 @@ impl RollupBuilder {
             if span.is_call() {
                 walk.waits.push((visit, span.start, span.end()));
                 walk.visits[visit as usize].call_failed |= span.failed();
+                walk.visits[visit as usize].call_rejected |= span.traits.is_rejected;
             }
         }
     }
@@ -164,6 +169,7 @@ impl RollupBuilder {
         let (client, served) = (&spans[caller], &spans[server]);
         let is_message = served.kind == CONSUMER || client.kind == PRODUCER;
         let visit = walk.visit_of[caller];
+        let served = &if is_message { *served } else { self.weigh_as_call(client, served) };
         // If only the server's span reports a call, it also counts for the client's side.
         let call = if client.is_call() { client } else { served };
         if client.is_call() {
@@ -177,6 +183,9 @@ impl RollupBuilder {
         }
         if !is_message {
             walk.visits[visit as usize].call_failed |= served.failed();
+            walk.visits[visit as usize].call_rejected |= served.traits.is_rejected;
+        } else if client.is_call() && self.trace_rules >= CountingRules::V4 {
+            walk.deliveries.push((visit, caller, server));
         }
         walk.mark_ancestors(spans, caller, CALL_BELOW | DISTINCT_CALL_BELOW);
         let connection =
@@ -215,14 +224,23 @@ impl RollupBuilder {
             if let RollupParent::Span(caller) = span.parent
                 && entry == at
                 && let Some(client) = spans.get(caller as usize).filter(|client| client.is_call())
-                && let Some(visit) = walk.visit(caller as usize)
+                && let Some(of_client) = walk.visit(caller as usize)
             {
                 let CallerState { servers, served, .. } = walk.callers[caller as usize];
                 // If a call has several servers, they share the remaining time.
                 let gap = client.nanos.saturating_sub(served) / u64::from(servers.max(1));
-                let failed = client.failed() && !span.failed();
-                let class = walk.visits[visit as usize].class;
-                self.count_gap(client, class, span.service, span, gap, failed);
+                // A rejection counts where it began, and not in each proxy that passes it on.
+                let is_passed_on = self.trace_rules >= CountingRules::V4
+                    && span.traits.is_rejected
+                    && walk.visits[visit as usize].call_rejected;
+                let outcome = match span.failed() || is_passed_on {
+                    true => EventOutcome::default(),
+                    false => EventOutcome::of_call(client, span),
+                };
+                let class = walk.visits[of_client as usize].class;
+                let served =
+                    if span.kind == CONSUMER { *span } else { self.weigh_as_call(client, span) };
+                self.count_gap(client, class, span.service, &served, gap, outcome);
             }
             let CallerState { servers, below, in_database_call, .. } = walk.callers[at];
             if let Some(queue) =
@@ -265,7 +283,8 @@ impl RollupBuilder {
                 }
                 if stands_for_call {
                     let class = walk.visits[visit as usize].class;
-                    self.count_gap(span, class, server, span, span.nanos, span.failed());
+                    let outcome = EventOutcome::of_call(span, span);
+                    self.count_gap(span, class, server, span, span.nanos, outcome);
                 }
             }
         }
@@ -278,13 +297,13 @@ impl RollupBuilder {
         server: ServiceId,
         served: &RollupSpan,
         nanos: u64,
-        failed: bool,
+        outcome: EventOutcome,
     ) {
         if self.is_selected(SeriesFamily::Gaps) {
             let (operation, weight) = (served.name, self.weight_dimension(served));
             let series =
                 InternedSeries::Gap { class, client: client.service, server, operation, weight };
-            self.count(client.start, client.service, series, nanos, failed, 0);
+            self.count(client.start, client.service, series, nanos, outcome, 0);
         }
     }
 
@@ -314,13 +333,23 @@ impl RollupBuilder {
                 operation: entry.name,
                 weight: self.weight_dimension(entry),
             };
-            let failed = entry.failed() && !visit.call_failed;
+            // If the client marks a rejection as a failure, it counts in the gap.
+            let client_failed = || {
+                ancestors(spans, visit.entry)
+                    .next()
+                    .is_some_and(|at| spans[at].is_call() && spans[at].failed())
+            };
+            let EventOutcome { failed, rejected } = EventOutcome::of_request(entry);
+            let outcome = EventOutcome {
+                failed: failed && !visit.call_failed,
+                rejected: rejected && !visit.call_rejected && !client_failed(),
+            };
             self.count(
                 entry.start,
                 entry.service,
                 series,
                 entry.nanos.saturating_sub(waited),
-                failed,
+                outcome,
                 0,
             );
         }
@@ -329,7 +358,7 @@ impl RollupBuilder {
 
 /// Adds a visit, and returns its number.
 fn begin_visit(visits: &mut Vec<SpanVisit>, entry: usize, class: RequestClassId) -> u32 {
-    visits.push(SpanVisit { entry, class, call_failed: false });
+    visits.push(SpanVisit { entry, class, call_failed: false, call_rejected: false });
     u32::try_from(visits.len() - 1).unwrap_or(ASTRAY)
 }
 

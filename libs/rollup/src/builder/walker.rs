@@ -1,6 +1,7 @@
 //! What is known about the spans of a trace while it is counted.
 
 use super::calls::NormalizedTrace;
+use super::idle::IdlePeriods;
 use crate::span::{RollupParent, RollupSpan};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -16,6 +17,9 @@ pub(crate) struct TraceWalker {
     pub(super) callers: Vec<CallerState>,
     /// When visits waited for calls: the number of the visit, start and end.
     pub(super) waits: Vec<(u32, u64, u64)>,
+    /// The messages that visits sent: the number of the visit, the producer and the consumer.
+    pub(super) deliveries: Vec<(u32, usize, usize)>,
+    pub(super) idle: IdlePeriods,
     pub(super) path: Vec<usize>,
     /// The positions of the roots in ascending order, with the classes of their requests.
     pub(super) roots: Vec<(usize, RequestClassId)>,
@@ -34,6 +38,8 @@ pub(super) struct SpanVisit {
     pub(super) entry: usize,
     pub(super) class: RequestClassId,
     pub(super) call_failed: bool,
+    /// Whether a server rejected one of its calls.
+    pub(super) call_rejected: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]

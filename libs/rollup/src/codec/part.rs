@@ -32,6 +32,8 @@ const PART_CELLS: usize = 2048;
 /// Flags that are added to the number of the family.
 const PLAIN_SUMS: u8 = 0x80;
 const DISTANCES: u8 = 0x40;
+/// Only the rules from V4 on count these, so earlier releases are never sent such a part.
+const REJECTIONS: u8 = 0x20;
 
 #[derive(Clone, Copy)]
 pub(super) struct PartEncoding {
@@ -89,6 +91,11 @@ struct StatsColumns {
     errors: Vec<u8>,
     /// The bytes of operations, the [repeated](SeriesStats::repeated) visits and gaps, or exemplars.
     more: Vec<u8>,
+    rejected: Vec<u8>,
+    /// The visits that are not [classified](SeriesStats::classified).
+    unclassified: Vec<u8>,
+    /// Whether the last two columns are written.
+    has_rejections: bool,
     /// The sum of durations, or its difference from the estimate of the histogram.
     nanos: Vec<u8>,
     /// The first bucket of each histogram plus one, or 0 if it equals the previous one. That is the
@@ -132,8 +139,10 @@ impl StatsColumns {
         if self.cells == 0 {
             return;
         }
+        let flag = |flag: u8, is_set: bool| if is_set { flag } else { 0 };
+        let flags = flag(PLAIN_SUMS, has_plain_sums) | flag(REJECTIONS, self.has_rejections);
         let columns = self.in_order();
-        out.push(family.number() | DISTANCES | if has_plain_sums { PLAIN_SUMS } else { 0 });
+        out.push(family.number() | DISTANCES | flags);
         put_varint(out, u64::from(step));
         put_varint(out, columns.iter().map(|column| column.len() as u64).sum());
         // The first column says how many values the others have.
@@ -153,6 +162,13 @@ impl StatsColumns {
             }
             SeriesFamily::Failures => stats.exemplars.put(&mut self.more),
             _ => {}
+        }
+        if encoding.format == RollupFormat::Current {
+            self.has_rejections |= stats.rejected > 0 || stats.classified > 0;
+            put_varint(&mut self.rejected, stats.rejected);
+            if encoding.family == SeriesFamily::OwnTimes {
+                put_varint(&mut self.unclassified, total.saturating_sub(stats.classified));
+            }
         }
         let estimate = match encoding.format {
             _ if encoding.has_plain_sums => 0,
@@ -174,7 +190,11 @@ impl StatsColumns {
         }
     }
 
-    fn in_order(self) -> [Vec<u8>; 9] {
+    fn in_order(mut self) -> [Vec<u8>; 9] {
+        if self.has_rejections {
+            self.more.append(&mut self.rejected);
+            self.more.append(&mut self.unclassified);
+        }
         let StatsColumns { minutes, series, counts, errors, more, nanos, lowest, widths, .. } =
             self;
         let histograms = self.histograms.finish();
@@ -201,7 +221,7 @@ impl<'a> RollupPart<'a> {
         let (kind, step) = (input.u8()?, input.varint()?);
         let (length, first) = (input.count(1)?, input.count(1)?);
         let (minutes, stats) = input.take(length)?.split_at_checked(first).ok_or(SHORT)?;
-        let family = kind & !(PLAIN_SUMS | DISTANCES);
+        let family = kind & !(PLAIN_SUMS | DISTANCES | REJECTIONS);
         Ok(RollupPart { family, step, kind, format, minutes, stats })
     }
 
@@ -309,6 +329,8 @@ struct UnpackedPart<'a> {
     bytes: Vec<u64>,
     repeated: Vec<u64>,
     exemplars: Vec<FailureExemplars>,
+    rejected: Vec<u64>,
+    unclassified: Vec<u64>,
     nanos: Vec<u64>,
     /// `None` if neither they nor their estimates are needed.
     histograms: Option<HistogramReader<'a>>,
@@ -326,6 +348,8 @@ impl<'a> UnpackedPart<'a> {
     ) -> Result<UnpackedPart<'a>, RollupDecodeError> {
         let (mut input, has_plain_sums) = (reader(part.stats), part.kind & PLAIN_SUMS != 0);
         let has_repeated = matches!(family, SeriesFamily::OwnTimes | SeriesFamily::Gaps);
+        let has_rejections = part.kind & REJECTIONS != 0;
+        let has_classified = has_rejections && family == SeriesFamily::OwnTimes;
         let wants_histograms = selection.histograms.contains(family);
         Ok(UnpackedPart {
             series: read_column(&mut input, count)?,
@@ -336,6 +360,8 @@ impl<'a> UnpackedPart<'a> {
             exemplars: (0..if family == SeriesFamily::Failures { count } else { 0 })
                 .map(|_| FailureExemplars::read(&mut input))
                 .collect::<Result<_, _>>()?,
+            rejected: read_column(&mut input, if has_rejections { count } else { 0 })?,
+            unclassified: read_column(&mut input, if has_classified { count } else { 0 })?,
             nanos: read_column(&mut input, count)?,
             histograms: (wants_histograms || !has_plain_sums)
                 .then(|| HistogramReader::new(input, count, part.kind & DISTANCES != 0))
@@ -360,6 +386,8 @@ impl<'a> UnpackedPart<'a> {
         (stats.count, stats.errors) = (count, self.errors[at]);
         stats.bytes = self.bytes.get(at).copied().unwrap_or(0);
         stats.repeated = self.repeated.get(at).copied().unwrap_or(0);
+        stats.rejected = self.rejected.get(at).copied().unwrap_or(0);
+        stats.classified = self.unclassified.get(at).map_or(0, |rest| count.saturating_sub(*rest));
         if let Some(exemplars) = self.exemplars.get_mut(at) {
             stats.exemplars = std::mem::take(exemplars);
         }

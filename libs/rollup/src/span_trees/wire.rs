@@ -21,6 +21,7 @@ use crate::span::{RollupParent, RollupSpan, ServiceId, SpanTraits, StringId, Uni
 const PREFIX: u8 = 0;
 
 /// Flags that are added to the number of a span's purpose.
+const IS_REJECTED: u8 = 0x10;
 const MAY_BE_PART: u8 = 0x20;
 const HAS_LIBRARY: u8 = 0x40;
 const HAS_ROUTE: u8 = 0x80;
@@ -142,11 +143,13 @@ impl SpanTrees {
         if self.rules >= CountingRules::V2 {
             let flags = input.u8()?;
             may_be_part = flags & MAY_BE_PART != 0;
-            let purpose = usize::from(flags & !(MAY_BE_PART | HAS_LIBRARY | HAS_ROUTE));
+            let purpose =
+                usize::from(flags & !(IS_REJECTED | MAY_BE_PART | HAS_LIBRARY | HAS_ROUTE));
             span.traits = SpanTraits {
                 purpose: *SpanPurpose::ALL.get(purpose).ok_or(OUT_OF_RANGE)?,
                 library: if flags & HAS_LIBRARY == 0 { 0 } else { input.u32()? },
                 route: if flags & HAS_ROUTE == 0 { None } else { Some(self.read_text(input)?) },
+                is_rejected: flags & IS_REJECTED != 0,
             };
         }
         Ok(LinkedSpan { span, id, parent_id, may_be_part })
@@ -154,10 +157,11 @@ impl SpanTrees {
 }
 
 fn put_traits(out: &mut Vec<u8>, linked: &LinkedSpan) {
-    let SpanTraits { purpose, library, route } = linked.span.traits;
+    let SpanTraits { purpose, library, route, is_rejected } = linked.span.traits;
     let flag = |flag: u8, is_set: bool| if is_set { flag } else { 0 };
     out.push(
         purpose as u8
+            | flag(IS_REJECTED, is_rejected)
             | flag(MAY_BE_PART, linked.may_be_part)
             | flag(HAS_LIBRARY, library != 0)
             | flag(HAS_ROUTE, route.is_some()),

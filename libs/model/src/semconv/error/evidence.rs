@@ -98,7 +98,7 @@ impl SpanErrorDigest {
         span: &SpanView<'_>,
         rules: CountingRules,
     ) -> (SpanErrorDigest, ErrorDescription) {
-        let error = SpanError::read_events(span, |severity| severity.is_none());
+        let error = SpanError { rules, ..SpanError::read_events(span, |level| level.is_none()) };
         let description = error.describe_by(rules);
         let is_call = matches!(span.kind, kind::CLIENT | kind::PRODUCER);
         let is_internal = !is_call && !matches!(span.kind, kind::SERVER | kind::CONSUMER);

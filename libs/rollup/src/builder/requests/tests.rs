@@ -7,9 +7,11 @@ use clew_model::otlp::writer::{SpanWriter, encode_resource};
 use clew_model::trace::{ResourceRecord, SpanRecord};
 
 use super::*;
+use crate::span::ERROR;
 use crate::{
     FamilySet, LinkedSpan, MINUTE_NANOS, Rollup, RollupDirectory, RollupOptions, RollupSelection,
-    RollupSeries, RollupWriter, SeriesFamily, ServiceIdentity, ServiceScope, SpanTrees, TraceRoles,
+    RollupSeries, RollupWriter, SeriesFamily, SeriesStats, ServiceIdentity, ServiceScope,
+    SpanTrees, TraceRoles,
 };
 
 /// Service, name, kind, and an attribute as `key=value`.
@@ -83,7 +85,7 @@ fn request(rows: &[Row]) -> String {
     let roles = TraceRoles::read(with_parents(&records(rows, 0)), &RollupOptions::DEFAULT);
     let (class, dimensions) = (roles.request(), Default::default());
     assert!(
-        count(rows, 0, CountingRules::V2)
+        count(rows, 0, CountingRules::LATEST)
             .series()
             .contains(&RollupSeries::Request { class: class.clone(), dimensions })
     );
@@ -117,6 +119,95 @@ fn health_checks_and_polling_are_no_requests_of_users() {
     assert_eq!(request(&[("mail", "BRPOP", CLIENT, "db.system=redis")]), "Polling mail BRPOP");
     assert_eq!(request(&[("web", "tcp.connect", INTERNAL, "")]), "Polling web tcp.connect");
     assert_eq!(request(&[call, web]), "User web GET /cart");
+}
+
+#[test]
+fn a_programs_own_work_is_no_request_of_users() {
+    let [_, call, web, _] = PROXIED;
+    let probe = ("web", "GET", SERVER, "url.path=/readyz");
+    assert_eq!(request(&[call, probe]), "HealthCheck web GET");
+    assert_eq!(
+        request(&[("web", "GET ^healthcheck/$", SERVER, "")]),
+        "HealthCheck web GET ^healthcheck/$"
+    );
+    assert_eq!(
+        request(&[("web", "GET ^a/(?P<id>.+)/ready$", SERVER, "")]),
+        "User web GET ^a/(?P<id>.+)/ready$"
+    );
+    assert_eq!(request(&[("web", "GET", CLIENT, ""), web]), "Polling web GET /cart");
+    let step = ("web", "refresh", INTERNAL, "");
+    assert_eq!(request(&[step, step]), "Internal web refresh");
+    assert_eq!(request(&[step, ("web", "SELECT", CLIENT, "db.name=a")]), "User web refresh");
+}
+
+/// The spans of some rows after a change, counted by the latest rules.
+fn count_changed(rows: &[Row], change: impl Fn(&mut RollupBuilder, &mut [RollupSpan])) -> Rollup {
+    let mut builder = RollupBuilder::new(RollupSelection::STORED);
+    let mut spans = builder.read_records(&with_parents(&records(rows, 0)));
+    change(&mut builder, &mut spans);
+    builder.add_trace(&spans);
+    let rollup = builder.take();
+    assert_eq!(Rollup::decode(&rollup.encode(), &RollupSelection::STORED).unwrap(), rollup);
+    rollup
+}
+
+fn sum(rollup: &Rollup, family: SeriesFamily, amount: fn(&SeriesStats) -> u64) -> u64 {
+    rollup.family_cells(family).map(|(.., stats)| amount(stats)).sum()
+}
+
+#[test]
+fn a_rejection_counts_once_where_it_began() {
+    use SeriesFamily::{Gaps, OwnTimes, Requests};
+    let code = "http.response.status_code=429";
+    let rows =
+        [("edge", SERVER), ("edge", CLIENT), ("proxy", SERVER), ("proxy", CLIENT), ("web", SERVER)]
+            .map(|(service, kind)| (service, "GET", kind, code));
+    let rejected =
+        |rollup: &Rollup| [Requests, OwnTimes, Gaps].map(|of| sum(rollup, of, |of| of.rejected));
+    assert_eq!(rejected(&count(&rows, 0, CountingRules::V3)), [0, 0, 0]);
+    assert_eq!(rejected(&count(&rows, 0, CountingRules::V4)), [1, 1, 0]);
+    let marked =
+        count_changed(&rows, |_, spans| [1, 3].into_iter().for_each(|at| spans[at].status = ERROR));
+    assert_eq!((rejected(&marked), sum(&marked, Gaps, |of| of.errors)), ([1, 0, 1], 1));
+    let failed = count_changed(&rows[4..], |_, spans| spans[0].status = ERROR);
+    assert_eq!((rejected(&failed), sum(&failed, OwnTimes, |of| of.errors)), ([0, 0, 0], 1));
+}
+
+#[test]
+fn a_request_of_minutes_is_long_running_unless_it_fails() {
+    for (status, kind) in [(0, RequestKind::LongRunning), (ERROR, RequestKind::User)] {
+        let rollup = count_changed(&PROXIED[2..3], |_, spans| {
+            (spans[0].nanos, spans[0].status) = (10 * MINUTE_NANOS, status)
+        });
+        let has_kind = |of: &RollupSeries| matches!(of, RollupSeries::Request { class, .. } if class.kind == kind);
+        assert!(rollup.series().iter().any(has_kind), "{rollup:?}");
+    }
+}
+
+#[test]
+fn the_wait_for_a_task_is_not_the_own_time_of_its_producer() {
+    let queue = "messaging.destination.name=tasks";
+    let rows = [PROXIED[2], ("web", "send", PRODUCER, queue), ("worker", "run", CONSUMER, queue)];
+    let own_nanos = |task_nanos| {
+        let rollup =
+            count_changed(&rows, |_, spans| (spans[1].nanos, spans[2].nanos) = (5, task_nanos));
+        sum(&rollup, SeriesFamily::OwnTimes, |of| of.nanos) - task_nanos
+    };
+    assert_eq!([own_nanos(75), own_nanos(10)], [20, 95]);
+}
+
+#[test]
+fn a_call_has_the_weight_of_its_client() {
+    for weights in [[10.0, 10.0, 50.0], [50.0, 50.0, 10.0]] {
+        let rollup = count_changed(&PROXIED[..3], |builder, spans| {
+            for (span, weight) in spans.iter_mut().zip(weights) {
+                span.dimensions = Some(builder.dimensions_for_weight(weight));
+            }
+        });
+        let is_edge =
+            |of: &&RollupSeries| matches!(of.family(), SeriesFamily::Calls | SeriesFamily::Gaps);
+        assert!(rollup.series().iter().filter(is_edge).all(|of| of.weight() == Some(weights[1])));
+    }
 }
 
 #[test]

@@ -152,12 +152,12 @@ fn servers_without_spans_are_known_by_their_clients() {
 }
 
 #[test]
-fn nobody_waits_for_messages_to_be_handled() {
+fn nobody_waits_for_a_consumer_that_outlasts_the_request() {
     let found = count(
         &[
             ("shop", "buy", kind::SERVER, None, 0, 100),
             ("shop", "send", kind::PRODUCER, Some(0), 10, 20),
-            ("mail", "receive", kind::CONSUMER, Some(1), 15, 95),
+            ("mail", "receive", kind::CONSUMER, Some(1), 35, 115),
         ],
         |_, spans| spans[2].status = ERROR,
     );
