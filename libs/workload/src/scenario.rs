@@ -11,6 +11,7 @@ mod fault;
 mod rollup;
 mod system;
 mod traffic;
+mod untidy;
 mod weeks;
 
 use std::ops::Range;
@@ -20,6 +21,7 @@ pub use self::fault::{FaultEffect, FaultTarget, ScenarioFault};
 pub use self::rollup::count_traffic;
 pub use self::system::{NodeKind, RandomSystem, SystemNode};
 pub use self::traffic::{FaultImpact, SkeletonSpan};
+pub use self::untidy::{BackgroundWork, TraceSampler, UntidyScenario};
 pub use self::weeks::{PageExpectation, RandomWeeks, WeekEvent};
 use crate::WorkloadRng;
 

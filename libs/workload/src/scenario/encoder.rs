@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::{kind, status};
 use clew_model::otlp::writer::{SpanWriter, encode_resource};
 use clew_model::trace::{ResourceRecord, ScopeRecord, SpanRecord};
@@ -54,13 +55,13 @@ impl<'a> ScenarioEncoder<'a> {
     fn write_span(&self, span: &SkeletonSpan, writer: &mut SpanWriter) {
         let target = &self.scenario.system.nodes[span.target.0];
         let start = self.start_unix_nanos + span.start;
-        writer.name(&target.operations[span.target.1].name).kind(span.kind);
+        writer.name(span.name.unwrap_or(&target.operations[span.target.1].name)).kind(span.kind);
         writer.times(start, start + span.nanos);
         match (span.kind, target.kind) {
             (kind::SERVER, _) if span.parent.is_none() => {
                 writer.attribute("customer.id", &*self.customer(span))
             }
-            (kind::SERVER, _) => writer,
+            (kind::SERVER | kind::INTERNAL, _) => writer,
             (kind::PRODUCER | kind::CONSUMER, _) => writer.attributes([
                 ("messaging.system", "kafka"),
                 ("messaging.destination.name", "events"),
@@ -72,7 +73,18 @@ impl<'a> ScenarioEncoder<'a> {
             }
             _ => writer.attribute("server.address", &*target.name),
         };
-        if span.is_error {
+        if span.is_rejected {
+            let code = AnyValueView::Int(if span.is_hit { 429 } else { 404 });
+            writer.attribute("http.response.status_code", code);
+        }
+        if span.weight > 1 {
+            // The threshold of OpenTelemetry: the share of traces that is dropped, in 56 bits.
+            let threshold = (1 << 56) - (1_u64 << 56) / u64::from(span.weight);
+            writer.trace_state(format!("ot=th:{threshold:014x}"));
+        }
+        if span.is_error && span.is_rejected {
+            writer.status(status::ERROR, "");
+        } else if span.is_error {
             let exception = if span.is_hit { "InjectedFault" } else { "RequestFailed" };
             // As a logger that writes to spans does.
             writer.event(start, "failed", [("level", "error")]);

@@ -14,6 +14,8 @@ pub enum FaultEffect {
     FailsAtOnce,
     /// Fails after its work and this many milliseconds.
     FailsAfterMs(f64),
+    /// Answers at once with 429, which only the client's span marks as a failure.
+    Rejects,
     /// The connection is refused, so there is no server span.
     Absent,
     /// Works, but sends no spans.
@@ -27,6 +29,7 @@ impl FaultEffect {
             FaultEffect::Hangs => "hanging",
             FaultEffect::FailsAtOnce => "failing at once",
             FaultEffect::FailsAfterMs(_) => "failing late",
+            FaultEffect::Rejects => "rejecting",
             FaultEffect::Absent => "absent",
             FaultEffect::WithoutTelemetry => "without telemetry",
         }

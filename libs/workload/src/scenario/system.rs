@@ -103,6 +103,8 @@ pub(super) struct OutgoingCall {
     pub(super) is_optional: bool,
     /// Whether it goes through a queue, so that the caller does not wait.
     pub(super) is_message: bool,
+    /// Whether the caller waits for the consumer of its message after all, without a span for that.
+    pub(super) is_awaited: bool,
 }
 
 /// Nodes that only call those before them. Users call the last.
@@ -221,6 +223,7 @@ impl OutgoingCall {
             has_circuit_breaker: false,
             is_optional: false,
             is_message: false,
+            is_awaited: false,
         }
     }
 }

@@ -29,7 +29,13 @@ pub struct SkeletonSpan {
     pub start: u64,
     pub nanos: u64,
     pub is_error: bool,
+    /// Whether it has the status code of a rejection.
+    pub is_rejected: bool,
     pub is_sent: bool,
+    /// How many spans it stands for.
+    pub weight: u8,
+    /// Its name, unless that is the one of its operation.
+    pub name: Option<&'static str>,
     /// Whether a fault has acted on this very span.
     pub is_hit: bool,
     /// The replica of its node.
@@ -196,7 +202,10 @@ impl SimulatedRequest<'_> {
             start,
             nanos,
             is_error,
+            is_rejected: false,
             is_sent,
+            weight: 1,
+            name: None,
             is_hit,
             replica,
             customer,
@@ -228,13 +237,17 @@ impl SimulatedRequest<'_> {
         let mut is_error = self.rng.unit() < node.error_rate;
         let mut ms = match effect {
             Some(FaultEffect::Absent) => return CallOutcome { ms: 0.1, is_error: true },
-            Some(FaultEffect::FailsAtOnce) => 0.1 * own_ms,
+            Some(FaultEffect::FailsAtOnce | FaultEffect::Rejects) => 0.1 * own_ms,
             Some(FaultEffect::SlowerByMs(ms) | FaultEffect::FailsAfterMs(ms)) => own_ms + ms,
             Some(FaultEffect::Hangs) => own_ms + HANG_MS,
             Some(FaultEffect::WithoutTelemetry) | None => own_ms,
         };
         let fails_late = matches!(effect, Some(FaultEffect::FailsAfterMs(_)));
-        is_error |= effect == Some(FaultEffect::FailsAtOnce);
+        let rejects = effect == Some(FaultEffect::Rejects);
+        is_error |= rejects || effect == Some(FaultEffect::FailsAtOnce);
+        if let Some(call) = parent.filter(|_| rejects && kind == kind::SERVER) {
+            self.spans[call].is_rejected = true;
+        }
         if !node.kind.is_traced() {
             return CallOutcome { ms, is_error: is_error || fails_late };
         }
@@ -253,7 +266,11 @@ impl SimulatedRequest<'_> {
                 is_error |= outcome.is_error && !call.is_optional;
             }
         }
-        self.close(span, CallOutcome { ms, is_error: is_error || fails_late })
+        let outcome = self.close(span, CallOutcome { ms, is_error: is_error || fails_late });
+        if rejects && kind == kind::SERVER {
+            (self.spans[span].is_error, self.spans[span].is_rejected) = (false, true);
+        }
+        outcome
     }
 
     /// All repetitions of a call, each with its retries.
@@ -303,8 +320,12 @@ impl SimulatedRequest<'_> {
         if call.is_message {
             let span = self.open(caller, target, Some(parent), kind::PRODUCER, at_ms);
             let waited_ms = 2.0 + 20.0 * self.rng.unit();
-            self.visit(target, replica, Some(span), kind::CONSUMER, at_ms + waited_ms);
-            return self.close(span, CallOutcome { ms: network_ms, is_error: false });
+            let task = self.visit(target, replica, Some(span), kind::CONSUMER, at_ms + waited_ms);
+            let sent = self.close(span, CallOutcome { ms: network_ms, is_error: false });
+            return CallOutcome {
+                ms: if call.is_awaited { waited_ms + task.ms } else { sent.ms },
+                ..sent
+            };
         }
         let span = self.open(caller, target, Some(parent), kind::CLIENT, at_ms);
         let on_link = self.effect(call.node, replica, true);
@@ -321,12 +342,14 @@ impl SimulatedRequest<'_> {
             served.is_error || ms > call.timeout_ms || on_link == Some(FaultEffect::FailsAtOnce);
         let outcome = self.close(span, CallOutcome { ms: ms.min(call.timeout_ms), is_error });
         let not_found_rate = self.scenario.system.nodes[call.node].not_found_rate;
-        self.spans[span].is_error |= self.rng.unit() < not_found_rate;
+        if self.rng.unit() < not_found_rate && !is_error {
+            (self.spans[span].is_error, self.spans[span].is_rejected) = (true, true);
+        }
         outcome
     }
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "it saturates")]
-fn to_nanos(ms: f64) -> u64 {
+pub(super) fn to_nanos(ms: f64) -> u64 {
     (ms * 1e6) as u64
 }
