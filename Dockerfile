@@ -8,7 +8,7 @@ ENV CARGO_TARGET_DIR=/target
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/target \
-    .ci/system build && packaging/build release /programs && \
+    .ci/system build && packaging/build release-lto /programs && \
     deploy/image/rootfs /rootfs /programs/clew /programs/clew-loadtest
 
 FROM scratch

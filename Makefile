@@ -80,7 +80,7 @@ install: release ## Build an optimised binary, and copy it to PREFIX/bin (~/.loc
 	mkdir -p $(PREFIX)/bin
 	install -m 755 $(CARGO_TARGET_DIR)/release/clew $(PREFIX)/bin/clew
 
-PACKAGE_PROFILE ?= release
+PACKAGE_PROFILE ?= release-lto
 
 .PHONY: package
 package: test-system ### Build a Debian package, a tarball and an image in dist/

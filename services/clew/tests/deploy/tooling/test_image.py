@@ -30,7 +30,7 @@ def test_hadolint_has_nothing_to_say():
 
 def test_the_image_is_built_as_packages_are_and_runs_without_rights():
     text = read("Dockerfile")
-    assert "packaging/build release /programs" in text and "packaging/build" in read("Makefile")
+    assert "packaging/build release-lto /programs" in text and "packaging/build" in read("Makefile")
     last = text[text.rindex("\nFROM "):]
     assert last.startswith("\nFROM scratch")
     assert re.search(r"^USER 65532:65532$", last, re.MULTILINE)
