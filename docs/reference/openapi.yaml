@@ -2660,10 +2660,10 @@ components:
         - {"type":"string","const":"call","description":"Calls take longer outside of the called service: in the network, in queues, or while waiting for a connection."}
         - {"type":"string","const":"more_calls","description":"The service is called more often per visit of its caller."}
         - {"type":"string","const":"mix","description":"A larger share of the requests is of an expensive kind."}
-        - {"type":"string","const":"error","description":"Failures start here."}
+        - {"type":"string","const":"error","description":"Failures start here, or far more requests are rejected than usual."}
         - {"type":"string","const":"queue","description":"Messages wait in `queue` for the service, which consumes them."}
         - {"type":"string","const":"wait","description":"The service waits before its calls to `callee`, as with an exhausted pool."}
-        - {"type":"string","const":"traffic","description":"The service gets fewer requests, or has vanished."}
+        - {"type":"string","const":"traffic","description":"The service or one of its endpoints gets fewer requests, or has vanished."}
       description: "How a cause made requests slower, or fail."
     CauseReport:
       type: "object"
@@ -2687,6 +2687,8 @@ components:
         exclusive_ms_per_request: {"type":"number","format":"double","description":"The part of `ms_per_request` that belongs to no other cause."}
         requests_hit: {"type":"integer","format":"int64","minimum":0,"description":"An estimate of the requests that were slower, failed, late or missing because of it."}
         spans_missing: {"type":"boolean","description":"For `traffic`, true if the calls to the service still succeed, and only its spans are missing."}
+        rejected: {"type":"boolean","description":"For `error`, true if the service rejects requests: with 401, 403, 404, 429 or the same in gRPC."}
+        endpoint: {"type":"string","description":"Set if the `from_` and `to_` figures are only those of the requests to this endpoint."}
         share: {"type":"number","format":"double","description":"The share of the total change."}
         exclusive_share: {"type":"number","format":"double","description":"The part of `share` that belongs to no other cause. Those of one `about` add up to at most 1."}
         affected: {"$ref":"#/components/schemas/CauseImpact"}
@@ -3021,7 +3023,7 @@ components:
         examples: {"type":"array","items":{"$ref":"#/components/schemas/SpanReference"},"description":"The newest failures from up to three traces."}
         query: {"type":"string","description":"TraceQL that finds the failed spans."}
         peer: {"type":"string","description":"The server without spans that the failed call went to."}
-        ordinary: {"type":"boolean","description":"True for occasional 404s that only the client takes for failures. They are never new or rising."}
+        ordinary: {"type":"boolean","description":"True for occasional rejections, such as 404s, that only the client takes for failures, and that are neither new nor rising."}
         mute: {"description":"The rule that mutes it.","$ref":"#/components/schemas/MuteReport"}
       required: ["id","service","operation","exception_type","message","example_message","frames","unavailable","count","baseline_count","sampled","new","trend","series","first_seen","last_seen","versions","entry_points","examples","query"]
       description: "Failures that began in the same operation, with the same exception, frames and message."
@@ -3779,6 +3781,7 @@ components:
     RequestMetric:
       oneOf:
         - {"type":"string","enum":["p50","p90","p99","mean","error_rate"]}
+        - {"type":"string","const":"rejected_rate","description":"The share of requests that got 401, 403, 404, 429 or the same in gRPC, and did not fail."}
         - {"type":"string","const":"lag","description":"How long messages wait for their consumer."}
         - {"type":"string","const":"per_minute","description":"The number of requests per minute."}
       description: "A number that describes requests."
@@ -3944,7 +3947,7 @@ components:
         failures: {"type":"number","format":"double"}
         mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
         percentiles: {"description":"Only with `details`.","$ref":"#/components/schemas/LatencyPercentiles"}
-        health: {"$ref":"#/components/schemas/Health","description":"`failing` or `healthy`. Occasional 404s count as failures, but leave it healthy."}
+        health: {"$ref":"#/components/schemas/Health","description":"`failing` or `healthy`. The usual share of rejections, such as 404s, counts as failures, but leaves it healthy."}
         messaging: {"type":"boolean","description":"Whether all of the calls are messages."}
         filter: {"type":"string","description":"The TraceQL condition for the calls: for the server's spans, where there are any."}
       required: ["from","to","requests","failures","mean_ms","health","messaging","filter"]

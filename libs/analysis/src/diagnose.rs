@@ -14,9 +14,7 @@ use std::time::Duration;
 
 use clew_coordinator::{MissingSources, PartialResult};
 pub use clew_diagnose::DiagnosisQuery;
-use clew_diagnose::{
-    Diagnosis, DiagnosisInput, Symptom, diagnose, find_suspects, note_shared_hosts,
-};
+use clew_diagnose::{Diagnosis, DiagnosisInput, diagnose, find_suspects, note_shared_hosts};
 use clew_rollup::{ServiceSet, to_minute};
 use clew_runtime::{ServiceError, memory_budget};
 use futures::FutureExt;
@@ -28,7 +26,6 @@ use self::rollups::{RollupParts, RollupReader};
 pub use self::watch::{read_history, read_sums, sample_lags};
 use crate::changes::releases_near;
 use crate::expiry::StoredRange;
-use crate::not_found::subtract_from_input;
 use crate::reader::TenantReader;
 use crate::services::suggest;
 
@@ -198,31 +195,6 @@ async fn find_causes(
         missing.merge(read.missing);
     }
     input.lags.clone_from(&queues.lags);
-    Ok((judge(reader, input, query, &suspects.services, deadline).boxed().await?, queues))
-}
-
-/// Ordinary 404s are counted in spans, so a large system only has that done if it seems to fail.
-async fn judge(
-    reader: TenantReader<'_>,
-    mut input: DiagnosisInput,
-    query: &DiagnosisQuery,
-    examined: &ServiceSet,
-    deadline: Duration,
-) -> Result<Diagnosis, ServiceError> {
-    let run = |input: DiagnosisInput| {
-        let (query, examined) = (query.clone(), examined.clone());
-        reader.compute(move || {
-            let diagnosis = diagnose(&input, &query, &examined);
-            (diagnosis, input)
-        })
-    };
-    if *examined != ServiceSet::All {
-        let diagnosis;
-        (diagnosis, input) = run(input).await?;
-        if diagnosis.causes.iter().all(|cause| cause.kind.symptom() != Symptom::Errors) {
-            return Ok(diagnosis);
-        }
-    }
-    let input = subtract_from_input(reader, input, examined.clone(), deadline).await?;
-    Ok(run(input).await?.0)
+    let query = query.clone();
+    Ok((reader.compute(move || diagnose(&input, &query, &suspects.services)).await?, queues))
 }

@@ -106,7 +106,7 @@ pub struct ReportedGroup {
     pub trend: ErrorTrend,
     /// Whether its counts are estimates.
     pub is_sampled: bool,
-    /// Whether its failures are ordinary 404s.
+    /// Whether its failures are the usual rejections, such as 404s.
     pub is_ordinary: bool,
     /// The service that usually answers at the address of its peer.
     pub server: Option<ServiceIdentity>,
@@ -222,7 +222,7 @@ pub async fn group_errors(
     Box::pin(scan.read_examples(&mut groups)).await?;
     Box::pin(scan.resolve_peers(&mut groups)).await?;
     Box::pin(scan.name_by_logs(&mut groups, &timeline)).await?;
-    Box::pin(scan.mark_ordinary(&mut groups, resolution)).await?;
+    Box::pin(scan.mark_ordinary(&mut groups)).await?;
     rank(&mut groups);
     hidden += request.cut(&mut groups);
     let ErrorScan { sampled, is_weighted, mut missing, expired, reservation, .. } = scan;

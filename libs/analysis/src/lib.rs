@@ -8,7 +8,6 @@ pub mod diagnose;
 pub mod error_groups;
 mod expiry;
 mod minutes;
-mod not_found;
 pub mod operation_tree;
 pub mod owners;
 mod reader;

@@ -62,11 +62,10 @@ pub async fn find_owners(
             let query = ServiceCountQuery {
                 condition: &format!("{has_owner} && {is_named}"),
                 minutes: start..end,
-                by: Some(&field),
-                ..ServiceCountQuery::default()
+                by: &field,
             };
             let mut counts = Vec::from_iter(query.run(reader, reader.limits()).await?);
-            counts.sort_by(|a, b| b.1.iter().sum::<f64>().total_cmp(&a.1.iter().sum()));
+            counts.sort_by(|a, b| b.1.total_cmp(&a.1));
             for ((service, owner), _) in counts {
                 if !owner.is_empty() && services.remove(&service) {
                     owners.insert(service, owner);

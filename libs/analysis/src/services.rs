@@ -5,7 +5,7 @@
 //! - `totals` reads the traffic of services and calls from rollups.
 //! - `filters` has the TraceQL conditions for the spans that were counted.
 //! - `directory` knows which services there are, and `suggestion` which one a wrong name may mean.
-//! - `edges` connects the nodes. `queues` and `not_found` add what only spans know.
+//! - `edges` connects the nodes. `queues` adds what only spans know.
 //! - `graph` judges nodes and edges, and `excerpt` chooses those that a map draws.
 //! - `tail_sampling` notices figures that a sampler has distorted.
 //! - `list`, `graph_response` and `history` make the responses.
@@ -20,7 +20,6 @@ mod graph_response;
 mod health;
 mod history;
 mod list;
-mod not_found;
 mod queues;
 mod suggestion;
 mod tail_sampling;
@@ -29,7 +28,7 @@ mod totals;
 mod traffic;
 
 pub(crate) use self::drift::{DriftFinder, ServiceDrift, ServiceDrifts};
-pub(crate) use self::filters::in_any_service;
+pub(crate) use self::thresholds::ORDINARY_REJECTED_SHARE_MAX;
 pub(crate) use self::totals::is_request;
 pub use directory::{list_scopes, list_services};
 pub use excerpt::ExcerptRequest;

@@ -200,6 +200,12 @@ pub struct CauseReport {
     /// For `traffic`, true if the calls to the service still succeed, and only its spans are missing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spans_missing: Option<bool>,
+    /// For `error`, true if the service rejects requests: with 401, 403, 404, 429 or the same in gRPC.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rejected: Option<bool>,
+    /// Set if the `from_` and `to_` figures are only those of the requests to this endpoint.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
     /// The share of the total change.
     pub share: f64,
     /// The part of `share` that belongs to no other cause. Those of one `about` add up to at most
@@ -289,13 +295,13 @@ pub enum CauseKind {
     MoreCalls,
     /// A larger share of the requests is of an expensive kind.
     Mix,
-    /// Failures start here.
+    /// Failures start here, or far more requests are rejected than usual.
     Error,
     /// Messages wait in `queue` for the service, which consumes them.
     Queue,
     /// The service waits before its calls to `callee`, as with an exhausted pool.
     Wait,
-    /// The service gets fewer requests, or has vanished.
+    /// The service or one of its endpoints gets fewer requests, or has vanished.
     Traffic,
 }
 
@@ -340,6 +346,8 @@ pub enum RequestMetric {
     P99,
     Mean,
     ErrorRate,
+    /// The share of requests that got 401, 403, 404, 429 or the same in gRPC, and did not fail.
+    RejectedRate,
     /// How long messages wait for their consumer.
     Lag,
     /// The number of requests per minute.
@@ -349,7 +357,7 @@ pub enum RequestMetric {
 impl RequestMetric {
     pub const fn unit(self) -> CauseUnit {
         match self {
-            RequestMetric::ErrorRate => CauseUnit::Rate,
+            RequestMetric::ErrorRate | RequestMetric::RejectedRate => CauseUnit::Rate,
             RequestMetric::PerMinute => CauseUnit::PerMinute,
             _ => CauseUnit::Ms,
         }

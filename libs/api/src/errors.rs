@@ -118,7 +118,8 @@ pub struct ErrorGroupSummary {
     /// The server without spans that the failed call went to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
-    /// True for occasional 404s that only the client takes for failures. They are never new or rising.
+    /// True for occasional rejections, such as 404s, that only the client takes for failures, and that are
+    /// neither new nor rising.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ordinary: Option<bool>,
     /// The rule that mutes it.

@@ -282,7 +282,8 @@ pub struct ServiceEdge {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, ts(optional))]
     pub percentiles: Option<LatencyPercentiles>,
-    /// `failing` or `healthy`. Occasional 404s count as failures, but leave it healthy.
+    /// `failing` or `healthy`. The usual share of rejections, such as 404s, counts as failures, but leaves it
+    /// healthy.
     pub health: Health,
     /// Whether all of the calls are messages.
     pub messaging: bool,

@@ -81,6 +81,7 @@ impl fmt::Display for CauseImpact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let figure = match self.figure {
             RequestMetric::ErrorRate => "failures".to_owned(),
+            RequestMetric::RejectedRate => "rejections".to_owned(),
             RequestMetric::PerMinute => "requests a minute".to_owned(),
             other => variant_name(other),
         };

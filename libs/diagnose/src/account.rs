@@ -9,7 +9,10 @@ use std::collections::BTreeMap;
 use crate::diagnosis::Symptom;
 use crate::stats::{FaultPeriod, length, ratio};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepStats, added_ms};
-use crate::thresholds::{BRIEF_STEPS, CLEAR_SCORE, MINOR_SHARE};
+use crate::thresholds::{BRIEF_STEPS, CLEAR_SCORE};
+
+/// The whole lacks a time if it has gained less than this share of it.
+const LACKING_SHARE_MAX: f64 = 0.25;
 
 /// Requests whose change is accounted for.
 #[derive(Debug, Clone)]
@@ -63,7 +66,10 @@ impl ChangeLedger {
         symptom: Symptom,
         period: &FaultPeriod,
     ) -> ChangeLedger {
-        let amount = |of: SeriesTotals| if symptom == Symptom::Errors { of.errors } else { of.ms };
+        let amount = |of: SeriesTotals| match symptom {
+            Symptom::Errors => of.unsuccessful().errors,
+            _ => of.ms,
+        };
         // What is more than before, for the same number of `base`.
         let added = |[before, now]: [SeriesTotals; 2], base: [SeriesTotals; 2]| {
             amount(now) - ratio(base[1].count, base[0].count) * amount(before)
@@ -119,5 +125,5 @@ pub(crate) fn lacks_time(by_step: &[SeriesTotals], period: &FaultPeriod, part_ms
         * now.count
         * (1.0 + now.count / before.count);
     let grown = added_ms([before, now]);
-    grown < MINOR_SHARE * part_ms && (part_ms - grown).powi(2) > 2.0 * CLEAR_SCORE * variance
+    grown < LACKING_SHARE_MAX * part_ms && (part_ms - grown).powi(2) > 2.0 * CLEAR_SCORE * variance
 }

@@ -7,10 +7,12 @@ mod drops;
 
 use crate::detect::CauseCandidate;
 use crate::detect::traffic::SystemActivity;
-use crate::diagnosis::{CauseKind, Symptom};
+use crate::diagnosis::{CauseKind, Symptom, TrafficLoss};
 use crate::stats::FaultPeriod;
 use crate::table::{CallCells, DiagnosisTable, added_failures};
-use crate::thresholds::GROWTH_MIN;
+
+/// Two estimates of the same number may differ by this factor, apart from chance.
+const ESTIMATE_BIAS_MAX: f64 = 1.25;
 
 /// Only so many changes, the most harmful, are compared with each other.
 const CANDIDATES_MAX: usize = 200;
@@ -26,7 +28,9 @@ pub(crate) fn attribute(
     let needs_all = table.query.is_about(Symptom::Traffic);
     candidates.retain_mut(|candidate| {
         !artifacts::is_artifact(table, candidate)
-            && (candidate.kind != CauseKind::Traffic || drops::locate(table, &activity, candidate))
+            && (candidate.kind != CauseKind::Traffic
+                || candidate.loss == TrafficLoss::IdleEndpoint
+                || drops::locate(table, &activity, candidate))
             && (needs_all || is_wanted(candidate))
     });
     candidates.sort_by(|a, b| b.harm.total_cmp(&a.harm));
@@ -41,7 +45,7 @@ pub(crate) fn attribute(
 /// Whether `count` events can account for `affected` ones. Both are estimates, so this allows for a
 /// bias and for two standard deviations.
 fn accounts_for(count: f64, affected: f64) -> bool {
-    count >= 1.0 && affected <= GROWTH_MIN * count + 2.0 * count.sqrt()
+    count >= 1.0 && affected <= ESTIMATE_BIAS_MAX * count + 2.0 * count.sqrt()
 }
 
 /// Number of additional failures among the calls that a service makes.

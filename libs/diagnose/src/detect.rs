@@ -15,13 +15,18 @@ use self::backlog::QueueBacklog;
 use crate::diagnosis::{CauseKind, CauseUnit, SlowTail, TrafficLoss};
 use crate::input::DiagnosisInput;
 use crate::stats::{FaultPeriod, Proportion, ratio};
-use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
-use crate::thresholds::{CLEAR_GROWTH, HALF_FAILURE_MS, STEPS_ENOUGH, TRACES_ENOUGH, TRACES_MIN};
+use crate::table::{DiagnosisTable, FaultSite, Outcome, SeriesTotals};
+use crate::thresholds::{HALF_FAILURE_MS, STEPS_ENOUGH, TRACES_ENOUGH, TRACES_MIN};
+
+/// Below this factor, the samples per trace have only varied by chance.
+const REPETITION_GROWTH_MIN: f64 = 1.5;
 
 /// A significant change for the worse. It may still turn out to follow from another.
 #[derive(Debug, Clone)]
 pub(crate) struct CauseCandidate {
     pub(crate) kind: CauseKind,
+    /// Only matters for [`CauseKind::Error`].
+    pub(crate) outcome: Outcome,
     pub(crate) site: FaultSite,
     /// The service to blame. It is the site's service until attribution changes it.
     pub(crate) culprit: usize,
@@ -43,14 +48,15 @@ pub(crate) struct CauseCandidate {
     pub(crate) impact: f64,
     /// The number of failed requests that would be as bad.
     pub(crate) harm: f64,
-    /// Whether it is a delay that only shows in a percentile of an endpoint.
+    /// Whether it is a delay that only shows in a percentile of an endpoint, or the rejection of
+    /// additional requests.
     pub(crate) is_faint: bool,
     /// Whether it is a delay beside a far worse one.
     pub(crate) is_overshadowed: bool,
     /// What the callers of a service saw while it lost traffic.
     pub(crate) loss: TrafficLoss,
-    /// The queue in which messages wait, if it is known.
-    pub(crate) queue: Option<usize>,
+    /// The queues in which messages wait, as far as they are known. The fullest comes first.
+    pub(crate) queues: Vec<usize>,
     pub(crate) backlog: Option<QueueBacklog>,
 }
 
@@ -58,6 +64,7 @@ impl CauseCandidate {
     fn new(kind: CauseKind, unit: CauseUnit, site: FaultSite, period: FaultPeriod) -> Self {
         CauseCandidate {
             kind,
+            outcome: Outcome::Failed,
             site,
             culprit: site.service,
             operation: Arc::default(),
@@ -73,7 +80,7 @@ impl CauseCandidate {
             added_ms: 0.0,
             impact: 0.0,
             harm: 0.0,
-            queue: None,
+            queues: Vec::new(),
             backlog: None,
         }
     }
@@ -145,7 +152,7 @@ fn shows_correlation(totals: &[SeriesTotals], period: &FaultPeriod) -> bool {
 /// and the dispersion of the baseline does not show it.
 fn repetition_growth(totals: &[SeriesTotals], period: &FaultPeriod) -> f64 {
     let [before, now] = period.sum_steps(totals).map(|totals| totals.per_trace());
-    if now > CLEAR_GROWTH * before { now / before } else { 1.0 }
+    if now > REPETITION_GROWTH_MIN * before { now / before } else { 1.0 }
 }
 
 /// Estimates how many traces the hits during a fault belong to, if a trace has no more than

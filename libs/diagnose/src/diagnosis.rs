@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 pub use clew_api::diagnose::{CauseKind, CauseUnit, RequestMetric, Symptom};
-use clew_rollup::{Minute, ServiceIdentity};
+use clew_rollup::{Minute, RequestClass, RequestKind, ServiceIdentity};
 use serde::{Deserialize, Serialize};
 
 use crate::evidence::SpanEvidence;
@@ -132,6 +132,14 @@ pub struct CauseExtent {
     pub harm: HarmLevel,
 }
 
+impl CauseExtent {
+    /// Keeps a share of its requests.
+    pub(crate) fn limit_to(&mut self, share: f64) {
+        self.requests *= share;
+        self.request_share *= share;
+    }
+}
+
 /// A few visits or calls that take far longer than the others. Their mean would hide that.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct SlowTail {
@@ -152,6 +160,23 @@ pub enum TrafficLoss {
     Refused,
     /// Their calls succeeded, or its own calls still arrive. So only its telemetry is lost.
     SpansMissing,
+    /// Only one endpoint has lost its users. It is the operation of the cause.
+    IdleEndpoint,
+}
+
+/// The requests that a figure is limited to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EndpointName {
+    pub service: Arc<str>,
+    /// `*` may stand for IDs.
+    pub operation: Arc<str>,
+}
+
+impl EndpointName {
+    pub(crate) fn names(&self, class: &RequestClass) -> bool {
+        self.service == class.service.name
+            && *self.operation == *clew_rollup::without_ids(&class.operation)
+    }
 }
 
 /// Where the added time or failures of all requests are.
@@ -177,11 +202,13 @@ pub struct Cause {
     pub(crate) addresses: Vec<Arc<str>>,
     /// Whether it is about calls that the service makes, which do not say where they go.
     pub(crate) is_server_unknown: bool,
-    /// Whether it was found in health checks or polling, because there is nothing else.
-    pub(crate) is_background: bool,
+    /// The kinds of background requests that count for it, because there is nothing else.
+    pub(crate) background_kinds: &'static [RequestKind],
     /// Whether the service sends spans itself. Databases do not.
     pub is_traced: bool,
     pub kind: CauseKind,
+    /// Whether the requests of a [`CauseKind::Error`] are rejected, as with a 429.
+    pub is_rejection: bool,
     /// The operation of the service that is affected most.
     pub operation: Arc<str>,
     /// The caller, if the calls are the problem, or the producer of a queue. Otherwise empty.
@@ -190,6 +217,8 @@ pub struct Cause {
     pub callee: Arc<str>,
     /// The name of the queue. Only for [`CauseKind::Queue`].
     pub queue: Arc<str>,
+    /// Further queues of a consumer that has stopped.
+    pub(crate) other_queues: Vec<Arc<str>>,
     /// The minutes in which this cause lasted. The first is its onset.
     pub minutes: Range<Minute>,
     /// Minutes without it, from which normal traces are taken.
@@ -210,8 +239,13 @@ pub struct Cause {
     pub affected: Option<AffectedRequests>,
     /// The figure of the affected requests over time.
     pub series: Option<RequestMetricSeries>,
-    /// The value before and during the fault, for the worst component.
+    /// The value before and during the fault. For a delay, it is the mean over all visits or calls of
+    /// the operation. For more calls, it is over all visits of the caller.
     pub each: (f64, f64),
+    /// Set if `each`, the evidence and the query are limited to the requests to one endpoint.
+    pub endpoint: Option<EndpointName>,
+    /// Whether the other operations of its site are so much less affected that a sentence must name its own.
+    pub(crate) is_diluted: bool,
     /// The unit of `each`.
     pub unit: CauseUnit,
     pub(crate) slow_tail: Option<SlowTail>,
@@ -219,7 +253,8 @@ pub struct Cause {
     pub(crate) site_share: f64,
     /// The requests per minute before and during a delay, if they have clearly grown.
     pub(crate) load: Option<(f64, f64)>,
-    /// Whether it is a delay that only shows in a percentile of an endpoint.
+    /// Whether it is a delay that only shows in a percentile of an endpoint, or the rejection of
+    /// additional requests.
     pub is_faint: bool,
     /// Whether it is a delay beside a far worse one, which may have caused it. Only a watcher gets these.
     pub is_overshadowed: bool,
@@ -241,7 +276,11 @@ impl Cause {
             shows_namespaces: false,
             addresses: Vec::new(),
             is_server_unknown: false,
-            is_background: false,
+            background_kinds: &[],
+            is_rejection: false,
+            endpoint: None,
+            is_diluted: false,
+            other_queues: Vec::new(),
             is_traced: true,
             kind,
             operation: Arc::default(),

@@ -102,6 +102,8 @@ pub fn cause_report(cause: &Cause) -> CauseReport {
         summary: cause.sentence(),
         requests_hit: Some(cause.requests_hit()),
         spans_missing: (cause.loss == TrafficLoss::SpansMissing).then_some(true),
+        rejected: cause.is_rejection.then_some(true),
+        endpoint: cause.endpoint.as_ref().map(|of| of.operation.to_string()),
         advice: cause.advice().map(str::to_owned),
         callee: (cause.kind == CauseKind::Wait).then(|| cause.callee.to_string()),
         queue: (cause.kind == CauseKind::Queue).then(|| cause.queue.to_string()),

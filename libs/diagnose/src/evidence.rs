@@ -30,7 +30,7 @@ pub use self::observation::{SpanObservation, observe};
 pub use self::query::{candidate_query, suspect_query};
 pub use self::sample::EvidenceSample;
 use self::sample::SampleGroups;
-use crate::diagnosis::{Cause, CauseKind, CauseUnit};
+use crate::diagnosis::{Cause, CauseKind, CauseUnit, EndpointName};
 
 /// An attribute value that affected requests have, but others do not.
 #[derive(Debug, Clone, PartialEq)]
@@ -65,6 +65,8 @@ pub struct SpanEvidence {
     pub exception: String,
     /// Its message in a typical failure.
     pub message: String,
+    /// The endpoints of the sampled requests that have this exception.
+    pub failed_endpoints: Vec<EndpointName>,
     /// The type and the message of the innermost exception that it wraps.
     pub root_cause: Option<(String, String)>,
     /// The top frame of the application in its stack trace, with file and line.
@@ -119,6 +121,12 @@ pub fn add_evidence(cause: &mut Cause, sample: &EvidenceSample) {
     let finding = contrast::find_attributes(cause.sampled_kind(), sample, &groups);
     // From here on, only those count that the finding explains. The rest are outliers.
     groups.affected.retain(|observation| finding.covers(observation));
+    if cause.kind == CauseKind::MoreCalls && !finding.conditions.is_empty() {
+        // Sums cannot tell a few requests with many more calls from many with a few more.
+        let comparable = groups.comparable(&sample.now);
+        let covered = comparable.iter().filter(|observation| finding.covers(observation)).count();
+        cause.extent.limit_to(sample::share(covered.max(1), comparable.len()));
+    }
     cause.found.host = hosts::common_host(&groups.affected);
     exceptions::describe_hangs(cause, &groups.affected);
     statements::name_statement(cause, &mut groups);

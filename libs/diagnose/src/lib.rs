@@ -14,7 +14,6 @@ pub mod encode;
 pub mod errors;
 mod evidence;
 mod input;
-pub mod not_found;
 pub mod operation_tree;
 mod rank;
 mod report;
@@ -28,7 +27,7 @@ mod watch;
 use clew_rollup::ServiceSet;
 pub use detect::backlog::{LagHistory, QueueBacklog, QueueEdge};
 pub use diagnosis::{
-    AffectedRequests, Cause, CauseExtent, CauseKind, CauseUnit, Diagnosis, HarmLevel,
+    AffectedRequests, Cause, CauseExtent, CauseKind, CauseUnit, Diagnosis, EndpointName, HarmLevel,
     RequestChange, RequestMetric, RequestMetricSeries, RequestOverview, Symptom, TrafficLoss,
 };
 pub use evidence::{
@@ -40,7 +39,7 @@ pub use report::headline_of;
 pub use segments::{COARSE_STEPS_MAX, TimeSegment};
 pub use stats::is_significant_rise;
 pub use suspects::{DiagnosisSuspects, LastingFailure, VagueChange, find_suspects};
-pub use table::builder::is_background;
+pub use table::requests::is_background;
 pub use thresholds::HALF_FAILURE_MS;
 pub use watch::{VisitsByMinute, count_visits, find_linked_queues, screen};
 
@@ -54,7 +53,11 @@ pub fn diagnose(
     examined: &ServiceSet,
 ) -> Diagnosis {
     let table = &DiagnosisTable::new(input, query);
-    let candidates = detect::detect(table, input, |site| table.is_observed_by(site, examined));
+    let mut candidates = detect::detect(table, input, |site| table.is_observed_by(site, examined));
+    // A watcher leaves these out: it cannot tell from history whether an endpoint is usually idle.
+    if input.now.is_some() && !table.timeline.window().steps.is_empty() {
+        candidates.extend(detect::traffic::find_idle_endpoints(table, &candidates));
+    }
     let causes = rank::rank(table, attribute::attribute(table, candidates));
     report::report(table, input, &causes)
 }

@@ -4,7 +4,21 @@ use crate::detect::CauseCandidate;
 use crate::diagnosis::CauseKind;
 use crate::stats::largest;
 use crate::table::DiagnosisTable;
-use crate::thresholds::{CLEAR_GROWTH, MAJOR_SHARE, MINOR_SHARE, NEGLIGIBLE_SHARE};
+
+/// A cause that is over counts with at most this share of its harm.
+const PAST_HARM_WEIGHT: f64 = 0.02;
+
+/// A cause makes requests fail if this share of its failures reaches users.
+const FAILING_REQUESTS_SHARE_MIN: f64 = 0.4;
+
+/// A delay is plain to see if it makes an endpoint slower by this factor.
+const PLAIN_GROWTH: f64 = 1.5;
+
+/// Such a delay is left out if it does less than this share of the worst one's harm.
+const PLAIN_DELAY_SHARE_MIN: f64 = 0.02;
+
+/// Any other delay is left out below this share.
+const DELAY_SHARE_MIN: f64 = 0.25;
 
 /// Maximum number of causes in a result.
 const CAUSES_MAX: usize = 6;
@@ -18,7 +32,7 @@ pub(crate) fn urgency(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> f64
         return per_minute;
     }
     let within = timeline.count_minutes(steps.start.max(timeline.window_start)..steps.end);
-    NEGLIGIBLE_SHARE * per_minute * within / timeline.count_minutes(timeline.window().steps)
+    PAST_HARM_WEIGHT * per_minute * within / timeline.count_minutes(timeline.window().steps)
 }
 
 /// The causes that are reported: the most urgent, and those of the query's culprits.
@@ -42,7 +56,7 @@ pub(crate) fn rank(table: &DiagnosisTable<'_>, causes: Vec<CauseCandidate>) -> V
 fn put_failures_before_backlogs(table: &DiagnosisTable<'_>, causes: &mut [CauseCandidate]) {
     let fails_requests = |cause: &CauseCandidate| {
         cause.kind == CauseKind::Error
-            && cause.impact >= MAJOR_SHARE
+            && cause.impact >= FAILING_REQUESTS_SHARE_MIN
             && !table.timeline.is_over(&cause.period)
     };
     let Some(last) = causes.iter().rposition(fails_requests) else { return };
@@ -67,7 +81,11 @@ pub(crate) fn rank_all(
                 && environment(of) == environment(cause)
                 && of.period.overlaps(&cause.period)
         });
-        let share = if 1.0 + cause.impact >= CLEAR_GROWTH { NEGLIGIBLE_SHARE } else { MINOR_SHARE };
+        let share = if 1.0 + cause.impact >= PLAIN_GROWTH {
+            PLAIN_DELAY_SHARE_MIN
+        } else {
+            DELAY_SHARE_MIN
+        };
         largest(rivals, |of| urgency(table, of)).is_some_and(|worst| {
             cause.delays_requests() && urgency(table, cause) < share * urgency(table, worst)
         })

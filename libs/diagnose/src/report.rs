@@ -5,6 +5,7 @@ mod affected;
 mod evidence;
 mod extent;
 mod headline;
+mod measurement;
 mod sentences;
 mod verdict;
 
@@ -15,6 +16,7 @@ use clew_rollup::{Minute, OVERFLOW_NAME};
 
 use self::affected::RequestGroup;
 pub use self::headline::headline_of;
+use self::measurement::{Measurement, measure};
 use crate::account::{AccountedRequests, ChangeLedger};
 use crate::detect::CauseCandidate;
 use crate::detect::failures::lasting_failures;
@@ -28,11 +30,28 @@ use crate::evidence::SpanEvidence;
 use crate::input::DiagnosisInput;
 use crate::segments::COARSE_BASELINE_STEPS;
 use crate::stats::{FaultPeriod, largest, median, poisson_deviance, ratio, score_needed, to_count};
-use crate::table::{DiagnosisTable, SelectedRequests, SeriesTotals, added_ms, durations};
+use crate::table::{DiagnosisTable, Outcome, SelectedRequests, SeriesTotals, added_ms, durations};
 use crate::thresholds::{
-    BRIEF_STEPS, CLEAR_GROWTH, CLEAR_SCORE, DRASTIC_TRACES_MIN, MAJOR_SHARE, MINOR_SHARE,
-    NEGLIGIBLE_SHARE, SIGNIFICANCE, STEPS_ENOUGH, VISIBLE_GROWTH,
+    BRIEF_STEPS, CLEAR_SCORE, DRASTIC_TRACES_MIN, SIGNIFICANCE, STEPS_ENOUGH, VISIBLE_GROWTH,
 };
+
+/// A service with a smaller share is left out of a breakdown.
+const BREAKDOWN_SHARE_MIN: f64 = 0.02;
+
+/// The traffic of a slow site is mentioned if it has grown by this factor.
+const LOAD_GROWTH_MIN: f64 = 1.5;
+
+/// Slow calls hang if this share of them has no span of the server.
+const UNANSWERED_SHARE_MIN: f64 = 0.4;
+
+/// Without a cause, the verdict is about failures if their rate has grown by this factor.
+const FAILURE_GROWTH_MIN: f64 = 1.5;
+
+/// A site that was never healthy is mentioned from this failure rate on.
+const ALWAYS_FAILING_RATE_MIN: f64 = 0.25;
+
+/// Its failures are those of the requests if each number is at least this share of the other.
+const FELT_SHARE_MIN: f64 = 0.25;
 
 /// Normal traces come from at most this many steps before a fault.
 const NORMAL_STEPS_MAX: usize = 30;
@@ -112,7 +131,7 @@ fn break_down(
     period: &FaultPeriod,
 ) -> ChangeBreakdown {
     let mut shares = ChangeLedger::new(table, requests, about, period).by_service();
-    shares.retain(|(_, share)| *share >= NEGLIGIBLE_SHARE);
+    shares.retain(|(_, share)| *share >= BREAKDOWN_SHARE_MIN);
     shares.truncate(BREAKDOWN_SERVICES_MAX);
     // Other services may have got faster.
     let placed: f64 = shares.iter().map(|(_, share)| share).sum();
@@ -132,7 +151,7 @@ fn grown_load(table: &DiagnosisTable<'_>, delay: &CauseCandidate) -> Option<(f64
     let before = median(delay.period.baseline().map(rate));
     let now = median(delay.period.steps.clone().map(rate));
     let is_grown =
-        now >= CLEAR_GROWTH * before && poisson_deviance(now, before) >= 2.0 * CLEAR_SCORE;
+        now >= LOAD_GROWTH_MIN * before && poisson_deviance(now, before) >= 2.0 * CLEAR_SCORE;
     (before > 0.0 && is_grown).then_some((before, now))
 }
 
@@ -143,7 +162,7 @@ fn is_unanswered(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> bool {
         let [before, now] = cause.period.totals(&calls.unanswered);
         table.is_traced(cause.site.service)
             && before.count < cause.period.totals(&calls.answered)[0].count
-            && now.count >= MAJOR_SHARE * cause.affected
+            && now.count >= UNANSWERED_SHARE_MIN * cause.affected
     })
 }
 
@@ -153,13 +172,15 @@ pub(crate) fn describe(
     candidate: &CauseCandidate,
     all: &[CauseCandidate],
 ) -> Cause {
-    let CauseCandidate { kind, site, culprit, ref period, each, unit, queue, .. } = *candidate;
+    let CauseCandidate { kind, site, culprit, ref period, unit, ref queues, .. } = *candidate;
+    let Measurement { each, endpoint, is_diluted } = measure(table, candidate);
     let (timeline, identity) = (&table.timeline, table.identity(culprit));
     let name = |service: Option<usize>| {
         service.map(|at| Arc::clone(&table.identity(at).name)).unwrap_or_default()
     };
-    let caller =
-        site.caller.filter(|at| (*at != culprit || site.service == culprit) && Some(*at) != queue);
+    let caller = site
+        .caller
+        .filter(|at| (*at != culprit || site.service == culprit) && !queues.contains(at));
     let is_ambiguous = |at: &usize| {
         let namesakes =
             table.services.iter().filter(|of| of.identity.name == table.identity(*at).name);
@@ -194,14 +215,16 @@ pub(crate) fn describe(
             .collect(),
         is_traced: table.is_traced(culprit),
         is_server_unknown: site.is_call && site.caller.is_none(),
-        is_background: !table.has_users,
+        background_kinds: table.filter.background_kinds(table.identity(site.observer())),
+        is_rejection: candidate.outcome == Outcome::Rejected,
         operation: if *candidate.operation == *OVERFLOW_NAME {
             Arc::default()
         } else {
             Arc::clone(&candidate.operation)
         },
         caller: name(caller),
-        queue: name(queue),
+        queue: name(queues.first().copied()),
+        other_queues: queues.iter().skip(1).map(|at| name(Some(*at))).collect(),
         minutes: timeline.minutes_of(&period.steps),
         normal_minutes: normal_minutes(table, period),
         is_over: timeline.is_over(period),
@@ -213,6 +236,8 @@ pub(crate) fn describe(
         affected,
         series,
         each,
+        endpoint,
+        is_diluted,
         unit,
         slow_tail: candidate.slow_tail,
         site_share: ratio(candidate.affected, period.totals(table.cells(site))[1].count).min(1.0),
@@ -279,7 +304,8 @@ fn unexplained_change(
         timeline.search(score_needed(1, SIGNIFICANCE)).run(&failures, |_| 1.0).pop().filter(
             |risen| {
                 let [before, now] = risen.period.split(&failures);
-                query.about != Some(Symptom::Latency) && now.rate() >= CLEAR_GROWTH * before.rate()
+                query.about != Some(Symptom::Latency)
+                    && now.rate() >= FAILURE_GROWTH_MIN * before.rate()
             },
         );
     if let Some(risen) = risen {
@@ -341,10 +367,10 @@ fn always_failing(table: &DiagnosisTable<'_>, environment: &str) -> Option<(Arc<
         .filter(|site| *table.identity(site.service).environment == *environment);
     let failing = sites.filter_map(|site| Some((site, lasting_failures(table, site)?)));
     let (site, failures) =
-        largest(failing.filter(|(_, of)| of.rate() >= MINOR_SHARE), |(_, of)| of.hits)?;
+        largest(failing.filter(|(_, of)| of.rate() >= ALWAYS_FAILING_RATE_MIN), |(_, of)| of.hits)?;
     let [_, requests] = table.timeline.window().sum_steps(&table.requests(site.service).by_step);
-    let is_felt = failures.hits >= MINOR_SHARE * requests.errors
-        && requests.errors >= MINOR_SHARE * failures.hits;
+    let is_felt = failures.hits >= FELT_SHARE_MIN * requests.errors
+        && requests.errors >= FELT_SHARE_MIN * failures.hits;
     (is_felt && table.query.is_about(Symptom::Errors))
         .then(|| (Arc::clone(&table.identity(site.service).name), failures.rate()))
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use clew_rollup::{Minute, ServiceIdentity, ServiceSet};
 
 use crate::detect::backlog::{QueueEdge, find_queue_edges};
-use crate::detect::failures::{doubtful_score, lasting_failures};
+use crate::detect::failures::{doubtful_score, lasting_failures, lasting_totals};
 use crate::detect::{CauseCandidate, detect};
 use crate::diagnosis::Symptom;
 use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
@@ -16,7 +16,10 @@ use crate::rank::urgency;
 use crate::segments::TimeSegment;
 use crate::stats::{Proportion, largest, top};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
-use crate::thresholds::{DOUBTFUL_SCORE, MINOR_SHARE, TRACES_MIN};
+use crate::thresholds::{DOUBTFUL_SCORE, TRACES_MIN};
+
+/// An earlier step was healthy if it has less than this share of the present failure rate.
+const HEALTHY_RATE_SHARE_MAX: f64 = 0.25;
 
 /// Up to this many visits and calls, the details of all services are read.
 const SMALL_SYSTEM_SAMPLES: f64 = 500_000.0;
@@ -116,9 +119,9 @@ impl LastingFailure {
         let table = DiagnosisTable::new(&input, &query);
         let caller = self.caller.as_ref().and_then(|caller| table.find(caller));
         let site = FaultSite { service: table.find(&self.service)?, caller, is_call: self.is_call };
-        let (steps, rate) = (table.site_totals(site), self.failures.rate());
+        let (steps, rate) = (lasting_totals(&table, site), self.failures.rate());
         let healthy = steps.iter().rposition(|of| {
-            rate * of.samples >= TRACES_MIN && of.failures().rate() < MINOR_SHARE * rate
+            rate * of.samples >= TRACES_MIN && of.failures().rate() < HEALTHY_RATE_SHARE_MAX * rate
         });
         let first = steps.iter().position(|of| of.count > 0.0)?;
         let is_short = table.timeline.steps[first].start > totals.first()?.segment.minutes.start;
@@ -174,12 +177,15 @@ pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> Diagnosi
 impl DiagnosisSuspects {
     fn add_failing_sites(&mut self, table: &DiagnosisTable<'_>) {
         let identity = |service: usize| table.identity(service).clone();
-        let failures = |site: &FaultSite| SeriesTotals::of(table.cells(*site)).failed_samples;
+        let failures =
+            |site: &FaultSite| SeriesTotals::of(table.cells(*site)).unsuccessful().failed_samples;
         let failing =
             Vec::from_iter(table.selected_sites().filter(|site| failures(site) >= TRACES_MIN));
         let doubtful = failing
             .iter()
-            .filter(|site| failures(site) <= DOUBTFUL_FAILURES_MAX)
+            .filter(|site| {
+                SeriesTotals::of(table.cells(**site)).failed_samples <= DOUBTFUL_FAILURES_MAX
+            })
             .filter_map(|site| Some((site.observer(), doubtful_score(table, *site)?)));
         self.doubtful = BTreeSet::from_iter(top(doubtful, FAILING_SITES_MAX))
             .into_iter()

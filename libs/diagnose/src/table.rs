@@ -1,6 +1,7 @@
 //! Rollups rearranged for comparing periods. All stages of a diagnosis read this one table.
 
-pub(crate) mod builder;
+mod builder;
+pub(crate) mod requests;
 mod timeline;
 mod totals;
 
@@ -9,10 +10,15 @@ use std::sync::Arc;
 
 use clew_rollup::{Minute, ServiceIdentity, ServiceSet};
 
+use self::requests::RequestFilter;
 pub(crate) use self::timeline::DiagnosisTimeline;
-pub(crate) use self::totals::{SeriesTotals, StepStats, added_failures, added_ms, durations};
+pub(crate) use self::totals::{
+    Outcome, SeriesTotals, StepStats, added_failures, added_ms, durations, sample_weight,
+    test_weight,
+};
 use crate::input::DiagnosisQuery;
 use crate::stats::FaultPeriod;
+use crate::thresholds::AWAITED_MESSAGES_SHARE_MIN;
 
 /// Where requests spend time and fail: in a service, or on the way to it. Whole spans are not
 /// compared, because a slow service makes all its callers slow.
@@ -52,12 +58,22 @@ pub(crate) struct CallCells<'a> {
     pub(crate) served: Vec<StepStats<'a>>,
     /// The time that messages waited.
     pub(crate) lags: Vec<StepStats<'a>>,
+    /// The time for which producers waited for their consumers.
+    pub(crate) awaited: Vec<StepStats<'a>>,
     pub(crate) is_messaging: bool,
 }
 
 impl<'a> CallCells<'a> {
     pub(crate) fn sent(&self) -> impl Iterator<Item = &StepStats<'a>> {
         self.answered.iter().chain(&self.unanswered)
+    }
+
+    /// Whether the caller waits for the server. By chance, a few messages always look as if it did.
+    fn is_awaited(&self) -> bool {
+        let [awaited, all] = [&self.awaited, &self.served].map(|of| SeriesTotals::of(of).count);
+        !self.is_messaging
+            || !self.answered.is_empty()
+            || awaited > AWAITED_MESSAGES_SHARE_MIN * all
     }
 
     /// Messages, at the time at which they were consumed.
@@ -93,7 +109,7 @@ pub(crate) struct SelectedRequests<'a> {
 }
 
 /// Services and classes go by their positions. They are sorted, so that results do not depend on
-/// the order of series. Health checks and polling are left out.
+/// the order of series. Requests that no user waits for are left out.
 #[derive(Debug)]
 pub(crate) struct DiagnosisTable<'a> {
     pub(crate) query: &'a DiagnosisQuery,
@@ -106,8 +122,7 @@ pub(crate) struct DiagnosisTable<'a> {
     /// The last minute that was counted by the rules from before an upgrade.
     pub(crate) upgrade: Option<Minute>,
     pub(crate) has_weights: bool,
-    /// If nothing else runs, or a filter asks for just that, background work is what matters.
-    pub(crate) has_users: bool,
+    pub(crate) filter: RequestFilter<'a>,
 }
 
 impl<'a> DiagnosisTable<'a> {
@@ -232,9 +247,9 @@ impl<'a> DiagnosisTable<'a> {
         self.reach(services, |_| true)
     }
 
-    /// Some services, and all that they wait for. No producer waits for a consumer.
+    /// Some services, and all that they wait for.
     pub(crate) fn awaited(&self, services: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
-        self.reach(services, |calls| !calls.is_messaging || !calls.answered.is_empty())
+        self.reach(services, CallCells::is_awaited)
     }
 
     fn reach(

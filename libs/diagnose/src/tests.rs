@@ -13,6 +13,7 @@ mod drops;
 mod incidents;
 mod lookalikes;
 mod recorder;
+mod requests;
 mod traffic;
 
 const FIRST: Minute = 1_000;
@@ -283,11 +284,10 @@ fn requests_that_queue_up_before_a_waiting_service_are_no_cause() {
 }
 
 #[test]
-fn repeated_calls_take_time_to_make_and_sometimes_fail() {
+fn repeated_calls_take_time_to_make() {
     let found = diagnose_case(|shop| {
         if shop.is_in_fault() {
             (shop.gaps[1].3, *shop.own_ms_mut("cart")) = (20, 500);
-            shop.errors = vec![("stock", 30)];
         }
     });
     assert_first_cause(&found, CauseKind::MoreCalls, "stock", "cart");

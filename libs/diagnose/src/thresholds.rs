@@ -1,12 +1,12 @@
-//! Every number that decides whether something is a cause, and in which place. Limits on the size
-//! of reads and responses are next to what they limit.
+//! The numbers that say what is significant, large or harmful. One that only tunes a single rule is next
+//! to that rule, and is named after its decision.
 
 // Significance
 
 /// The probability that chance alone makes any series of one detector significant.
 pub(crate) const SIGNIFICANCE: f64 = 0.001;
 
-/// The same for a [drastic](DRASTIC_GROWTH) slowdown in a few minutes of data. A rank test
+/// The same for a drastic slowdown in a few minutes of data. A rank test
 /// ignores the size of a change, so a dozen samples never reach the usual significance level.
 pub(crate) const DRASTIC_SIGNIFICANCE: f64 = 0.5;
 
@@ -55,15 +55,6 @@ pub(crate) const STRATUM_SAMPLES_MIN: f64 = 60.0;
 /// Users notice if the time of their requests, or its p50 or p99, grows by this factor.
 pub(crate) const VISIBLE_GROWTH: f64 = 1.1;
 
-/// With enough requests, every difference is significant. A value must also grow by this factor.
-pub(crate) const GROWTH_MIN: f64 = 1.25;
-
-/// From this factor on, growth is plain to see in a chart.
-pub(crate) const CLEAR_GROWTH: f64 = 1.5;
-
-/// A busy host makes everything two or three times as slow, but not this much.
-pub(crate) const DRASTIC_GROWTH: f64 = 4.0;
-
 /// Added to both durations of a ratio, because a scheduler alone multiplies shorter ones.
 pub(crate) const JITTER_MS: f64 = 0.5;
 
@@ -86,22 +77,28 @@ pub(crate) const SLOW_QUANTILES: [f64; 3] = [0.5, 0.9, 0.98];
 pub(crate) const SLOW_REQUESTS_MIN: f64 = 4.0;
 pub(crate) const SLOW_REQUESTS_SCORE: f64 = 3.0;
 
+/// Some requests are always rejected, and crawlers come and go. Their share must grow by this much.
+pub(crate) const REJECTED_RISE_MIN: f64 = 0.02;
+
+/// If more calls than this share have always been rejected, they are judged like failures.
+pub(crate) const USUAL_REJECTED_SHARE_MAX: f64 = 0.5;
+
+// Requests
+
+/// Requests that take minutes are streams if there were some in this first fraction of the steps.
+/// Otherwise, they hang.
+pub(crate) const STREAMS_FIRST_SEEN_DIVISOR: usize = 4;
+
+/// A producer waits for its consumer if more than this share of its messages look so.
+pub(crate) const AWAITED_MESSAGES_SHARE_MIN: f64 = 0.25;
+
 // Attribution
-
-/// An amount of less than this share of another is of another order, and does not explain it.
-pub(crate) const MINOR_SHARE: f64 = 0.25;
-
-/// This share of an amount explains it. It is less than half because both are estimates.
-pub(crate) const MAJOR_SHARE: f64 = 0.4;
 
 /// A delay can make other requests queue up if it occupies this many workers (Little's law).
 pub(crate) const OCCUPIED_WORKERS_MIN: f64 = 0.1;
 
 /// Retries that make this many times as many calls are a load of their own.
 pub(crate) const STORM_GROWTH: f64 = 3.0;
-
-/// Up to this share of additional calls may fail without a fault of their own.
-pub(crate) const REPEATED_FAILURES_MAX: f64 = 0.05;
 
 // Harm, in failed requests
 
@@ -114,9 +111,6 @@ pub(crate) const HALF_FAILURE_LAG_MS: f64 = 10_000.0;
 /// The weight of what users may not have noticed: a failure that a caller handled, or a request
 /// that never came.
 pub(crate) const INDIRECT_HARM: f64 = 0.25;
-
-/// Harm of less than this share of another's is negligible beside it.
-pub(crate) const NEGLIGIBLE_SHARE: f64 = 0.02;
 
 // Traffic
 
@@ -132,6 +126,22 @@ pub(crate) const SILENT_SHARE: f64 = 0.05;
 
 /// All traffic has stopped after this many silent minutes, in which this many visits were expected.
 pub(crate) const SILENCE_MIN: (u32, f64) = (3, 30.0);
+
+/// Endpoints vary more than whole services. One has lost its users if at most this share is left, for
+/// at least this many whole minutes.
+pub(crate) const ENDPOINT_REMAINING_MAX: f64 = 0.1;
+pub(crate) const ENDPOINT_IDLE_MINUTES_MIN: f64 = 2.0;
+
+/// Requests have only moved if another endpoint has gained this share of them.
+pub(crate) const MOVED_REQUESTS_SHARE: f64 = 0.5;
+
+// Figures
+
+/// A figure is that of one endpoint, or of one operation, if it has this share of the whole change.
+pub(crate) const NARROW_FIGURE_SHARE: f64 = 0.8;
+
+/// A sentence names the part that its figure is about if the figure of the whole is smaller by this factor.
+pub(crate) const DILUTION_MIN: f64 = 1.25;
 
 // Queues
 

@@ -13,9 +13,15 @@ use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 use crate::rank::rank_all;
 use crate::report::describe;
 use crate::stats::{ratio, to_f64};
-use crate::table::builder::is_background;
-use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
-use crate::thresholds::{CLEAR_GROWTH, GROWTH_MIN, JITTER_MS, TRACES_MIN};
+use crate::table::requests::is_background;
+use crate::table::{DiagnosisTable, FaultSite, Outcome, SeriesTotals};
+use crate::thresholds::{JITTER_MS, TRACES_MIN};
+
+/// A site is searched at once if its mean has grown by this factor.
+const MEAN_GROWTH_MIN: f64 = 1.25;
+
+/// The same for its traffic, its failures and its rejections.
+const COUNT_GROWTH_MIN: f64 = 1.5;
 
 /// Up to this many sites, all are searched every minute.
 const SMALL_SYSTEM_SITES: usize = 1_000;
@@ -90,7 +96,7 @@ pub fn count_visits(sums: &Rollup) -> BTreeMap<Arc<str>, VisitsByMinute> {
     by_environment.into_iter().map(choose).collect()
 }
 
-/// Whether the latest steps have a higher mean, more failures or more traffic. This needs no
+/// Whether the latest steps have a higher mean, more failures, more rejections or more traffic. This needs no
 /// histograms, which are most of the work.
 fn has_changed(table: &DiagnosisTable<'_>, site: FaultSite) -> bool {
     let first = table.timeline.len().saturating_sub(LATEST_STEPS);
@@ -99,10 +105,13 @@ fn has_changed(table: &DiagnosisTable<'_>, site: FaultSite) -> bool {
     let [before, now] = totals;
     let usual_count = before.count * ratio(LATEST_STEPS as f64, first as f64);
     now.samples >= TRACES_MIN
-        && (now.mean_ms() >= GROWTH_MIN * before.mean_ms() + JITTER_MS
-            || now.count >= CLEAR_GROWTH * usual_count
-            || now.failed_samples >= TRACES_MIN
-                && now.failures().rate() >= CLEAR_GROWTH * before.failures().rate())
+        && (now.mean_ms() >= MEAN_GROWTH_MIN * before.mean_ms() + JITTER_MS
+            || now.count >= COUNT_GROWTH_MIN * usual_count
+            || [Outcome::Failed, Outcome::Rejected].into_iter().any(|outcome| {
+                let [before, now] = totals.map(|of| of.only(outcome));
+                now.failed_samples >= TRACES_MIN
+                    && now.failures().rate() >= COUNT_GROWTH_MIN * before.failures().rate()
+            }))
 }
 
 fn find_causes(

@@ -21,6 +21,8 @@ pub(crate) enum FigureKind {
     OwnTime,
     CallTime,
     Failures,
+    /// Only the counting rules V4 have these, so every node that meets one can read it.
+    Rejections,
     /// Per visit of the caller.
     Calls,
     Lag,
@@ -70,6 +72,7 @@ impl FaultFigure {
     pub(crate) fn of(cause: &Cause) -> FaultFigure {
         let kind = match (cause.kind, cause.unit) {
             (_, CauseUnit::PerMinute) => FigureKind::Visits,
+            (CauseKind::Error, _) if cause.is_rejection => FigureKind::Rejections,
             (CauseKind::Error, _) => FigureKind::Failures,
             (CauseKind::Queue, _) => FigureKind::Lag,
             (CauseKind::MoreCalls, _) => FigureKind::Calls,
@@ -99,6 +102,11 @@ impl FaultFigure {
         matches!(self.kind, FigureKind::Visits | FigureKind::AllVisits)
     }
 
+    /// Whether it is a share of failed or rejected visits or calls.
+    pub(crate) const fn is_rate(&self) -> bool {
+        matches!(self.kind, FigureKind::Failures | FigureKind::Rejections)
+    }
+
     /// The sums that it is computed from.
     pub(crate) fn selection(&self, TimeSegment { minutes, step }: TimeSegment) -> RollupSelection {
         let named = |names: &[&String]| {
@@ -109,9 +117,10 @@ impl FaultFigure {
         let ends = named(&[&self.service, &self.caller]);
         let (families, services, servers): (&[_], _, _) = match self.kind {
             FigureKind::Lag => (&[Calls], ServiceSet::All, named(&[&self.service])),
-            // The calls tell which failures may be ordinary 404s.
-            FigureKind::Failures => (&[OwnTimes, Gaps, Calls], ends, ServiceSet::All),
-            FigureKind::CallTime | FigureKind::Calls => (&[OwnTimes, Gaps], ends, ServiceSet::All),
+            FigureKind::Failures
+            | FigureKind::Rejections
+            | FigureKind::CallTime
+            | FigureKind::Calls => (&[OwnTimes, Gaps], ends, ServiceSet::All),
             _ => (&[OwnTimes], ends, ServiceSet::All),
         };
         let selection = RollupSelection {
@@ -147,17 +156,18 @@ impl FaultFigure {
             (FigureKind::OwnTime, RollupSeries::Own { service, .. }) => {
                 (is_own(service), SeriesRole::Both)
             }
-            (FigureKind::Failures, RollupSeries::Own { service, .. }) => {
+            (FigureKind::Failures | FigureKind::Rejections, RollupSeries::Own { service, .. }) => {
                 (!has_caller && is_own(service), SeriesRole::Both)
             }
-            (FigureKind::Failures, RollupSeries::Gap { client, server, .. }) if !has_caller => {
-                (is_own(client) && server.name.is_empty(), SeriesRole::Amount)
-            }
+            (
+                FigureKind::Failures | FigureKind::Rejections,
+                RollupSeries::Gap { client, server, .. },
+            ) if !has_caller => (is_own(client) && server.name.is_empty(), SeriesRole::Amount),
             (FigureKind::CallTime, RollupSeries::Gap { client, .. }) if !has_caller => {
                 (is_own(client), SeriesRole::Both)
             }
             (
-                FigureKind::Failures | FigureKind::CallTime,
+                FigureKind::Failures | FigureKind::Rejections | FigureKind::CallTime,
                 RollupSeries::Gap { client, server, .. },
             ) => (is_caller(client) && is_own(server), SeriesRole::Both),
             (FigureKind::Calls, RollupSeries::Gap { client, server, .. }) => {
@@ -174,11 +184,12 @@ impl FaultFigure {
         is_wanted.then_some(role)
     }
 
-    fn amount_of(&self, stats: &SeriesStats) -> f64 {
+    fn amount_of(&self, series: &RollupSeries, stats: &SeriesStats) -> f64 {
         match self.kind {
             FigureKind::Visits | FigureKind::AllVisits | FigureKind::Calls => stats.count as f64,
             FigureKind::OwnTime | FigureKind::CallTime | FigureKind::Lag => stats.nanos as f64,
-            FigureKind::Failures => stats.errors as f64,
+            FigureKind::Failures => series.failures(stats) as f64,
+            FigureKind::Rejections => stats.rejected as f64,
         }
     }
 
@@ -194,13 +205,15 @@ impl FaultFigure {
         let roles = Vec::from_iter(sums.series().iter().map(|series| {
             // A silence is judged by the spans that arrive, whatever they stand for.
             let weight = series.weight().filter(|_| !self.service.is_empty()).unwrap_or(1.0);
-            Some((self.role_of(series)?, weight))
+            Some((series, self.role_of(series)?, weight))
         }));
         for (minute, cells) in sums.indexed().filter(|(minute, _)| (first..end).contains(minute)) {
             let sum = &mut steps[((minute - first) / step) as usize];
-            for ((role, weight), stats) in cells.filter_map(|(at, of)| Some((roles[at]?, of))) {
+            for ((series, role, weight), stats) in
+                cells.filter_map(|(at, of)| Some((roles[at]?, of)))
+            {
                 if matches!(role, SeriesRole::Amount | SeriesRole::Both) {
-                    sum.amount += weight * self.amount_of(stats);
+                    sum.amount += weight * self.amount_of(series, stats);
                 }
                 if matches!(role, SeriesRole::Count | SeriesRole::Both) {
                     sum.count += weight * stats.count as f64;

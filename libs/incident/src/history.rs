@@ -160,7 +160,7 @@ impl FigureChange {
         let minutes = near[positions.start].0.minutes.start..near[positions.end - 1].0.minutes.end;
         let step = near[positions.start].0.minutes.len().min(SHORT_STEP_MINUTES as usize);
         let samples = match self.figure.kind {
-            FigureKind::Failures => run.map(|step| step.amount).sum(),
+            FigureKind::Failures | FigureKind::Rejections => run.map(|step| step.amount).sum(),
             _ if self.figure.is_traffic() => SAMPLES_MIN,
             _ => run.map(|step| step.count).sum(),
         };

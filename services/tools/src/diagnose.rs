@@ -125,6 +125,7 @@ pub(crate) fn to_sentence(verdict: &str, causes: &[CauseReport]) -> String {
 
 fn kind_label(cause: &CauseReport) -> &'static str {
     match cause.kind {
+        CauseKind::Error if cause.rejected == Some(true) => "requests are rejected",
         CauseKind::Error if cause.ended == Some(true) => "failed",
         CauseKind::Traffic if cause.spans_missing == Some(true) => "spans missing",
         CauseKind::Call if cause.waits_for_server == Some(true) => "requests wait for it",
@@ -198,6 +199,7 @@ fn format_share(cause: &CauseReport) -> Option<String> {
     let whole = match (cause.kind, cause.about) {
         // Requests do not wait for queues.
         (CauseKind::Queue, _) => return None,
+        (CauseKind::Error, _) if cause.rejected == Some(true) => "new failures and rejections",
         (CauseKind::Error, _) => "new failures",
         (_, Some(Symptom::Traffic)) => "missing requests",
         _ => "added time",

@@ -10,12 +10,10 @@ use futures::FutureExt;
 
 use super::queues::{QueueSample, find_late_edges};
 use super::rollups::{FAMILIES, select};
-use crate::not_found::subtract_from_sums;
 use crate::reader::TenantReader;
 
 /// The totals of each minute or, with `names`, its details. Unlike those of a diagnosis, they have
-/// the lags of messages, which would otherwise be read again with each new minute. Ordinary 404s
-/// are no failures in them.
+/// the lags of messages, which would otherwise be read again with each new minute.
 pub async fn read_sums(
     reader: TenantReader<'_>,
     minutes: Range<Minute>,
@@ -30,8 +28,7 @@ pub async fn read_sums(
         rollup.remove_call_histograms();
         rollup
     };
-    let value = subtract_from_sums(reader, reader.compute(reduce).await?, 1).boxed().await?;
-    Ok(PartialResult { value, missing })
+    Ok(PartialResult { value: reader.compute(reduce).await?, missing })
 }
 
 /// Sums of earlier hours or days. Where spans have expired, the steps are whole hours.
@@ -44,8 +41,7 @@ pub async fn read_history(
     let segment = TimeSegment { step, minutes: stored.minutes };
     let selection = RollupSelection { minutes: segment.minutes.clone(), step, ..selection };
     let PartialResult { value, missing } = reader.rollups(&selection).await?;
-    let rollup = subtract_from_sums(reader, value.rollup, step).boxed().await?;
-    Ok(PartialResult { value: SegmentRollup { segment, rollup }, missing })
+    Ok(PartialResult { value: SegmentRollup { segment, rollup: value.rollup }, missing })
 }
 
 /// Samples the lags of those linked queues that have a late message in the `recent` minutes.

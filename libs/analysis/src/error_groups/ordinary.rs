@@ -1,35 +1,60 @@
-//! Marks the groups of ordinary 404s, which the service graph and diagnoses do not take for failures.
+//! Marks the groups of a client's usual rejections, which the service graph and diagnoses do not take
+//! for failures either.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use clew_diagnose::errors::ErrorTrend;
+use clew_model::semconv::is_rejection_type;
+use clew_rollup::{FamilySet, RollupSelection, RollupSeries, SeriesFamily, ServiceSet};
 use clew_runtime::ServiceError;
 
 use super::{ErrorScan, ReportedGroup};
-use crate::not_found::clients_with_ordinary_404s;
+use crate::services::ORDINARY_REJECTED_SHARE_MAX;
 
-fn is_not_found(reported: &ReportedGroup) -> bool {
+fn may_be_ordinary(reported: &ReportedGroup) -> bool {
     let error_type = reported.error().and_then(|error| error.error_type.as_deref());
-    matches!(error_type, Some("HTTP 404" | "404"))
+    error_type.is_some_and(is_rejection_type)
+        && matches!(reported.trend, ErrorTrend::Steady | ErrorTrend::Falling)
 }
 
 impl ErrorScan<'_> {
     pub(super) async fn mark_ordinary(
         &self,
         groups: &mut [ReportedGroup],
-        resolution: u32,
     ) -> Result<(), ServiceError> {
-        let clients = groups.iter().filter(|of| is_not_found(of)).map(|of| &of.group.site.service);
-        let clients = Vec::from_iter(BTreeSet::from_iter(clients).into_iter().cloned());
+        let candidates = groups.iter().filter(|of| may_be_ordinary(of));
+        let clients =
+            BTreeSet::from_iter(candidates.map(|of| Arc::clone(&of.group.site.service.name)));
         if clients.is_empty() || self.is_late() {
             return Ok(());
         }
-        let window = self.request.window.clone();
-        let ordinary = clients_with_ordinary_404s(self.reader, clients, window, resolution).await?;
-        for reported in groups.iter_mut().filter(|of| is_not_found(of)) {
-            if ordinary.contains(&reported.group.site.service) {
-                (reported.is_ordinary, reported.trend) = (true, ErrorTrend::Steady);
+        let selection = RollupSelection {
+            minutes: self.request.window.clone(),
+            step: RollupSelection::WHOLE_RANGE,
+            families: FamilySet::from_slice(&[SeriesFamily::Gaps]),
+            histograms: FamilySet::NONE,
+            names: false,
+            services: ServiceSet::Named(Vec::from_iter(clients)),
+            ..RollupSelection::ALL
+        };
+        let sums = self.reader.rollups(&selection).await?.value;
+        let mut edges = BTreeMap::<_, (f64, f64)>::new();
+        for (series, stats) in sums.rollup.minutes().flat_map(|(_, cells)| cells) {
+            if let RollupSeries::Gap { client, server, .. } = series {
+                let (rejected, calls) = edges.entry((client, server)).or_default();
+                *rejected += stats.rejected as f64;
+                *calls += stats.count as f64;
             }
+        }
+        // Whether the rejections of a client are occasional on each of its edges that has any.
+        let mut is_occasional = BTreeMap::new();
+        for ((client, _), (rejected, calls)) in edges.into_iter().filter(|(_, of)| of.0 > 0.0) {
+            *is_occasional.entry(client).or_insert(true) &=
+                rejected <= ORDINARY_REJECTED_SHARE_MAX * calls;
+        }
+        for reported in groups.iter_mut().filter(|of| may_be_ordinary(of)) {
+            reported.is_ordinary = is_occasional.get(&reported.group.site.service) == Some(&true);
         }
         Ok(())
     }

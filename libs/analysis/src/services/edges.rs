@@ -8,7 +8,7 @@ use clew_rollup::{ConnectionType, ServiceScope, USER_SERVICE};
 use super::directory::{EdgeEnds, ServiceDirectory, identity_of, is_in_scope, node_id};
 use super::queues::QueueTraffic;
 use super::totals::TrafficTotals;
-use super::traffic::{PeriodTraffic, RangeTraffic, RequestCounts};
+use super::traffic::{PeriodTraffic, RangeTraffic, RejectionTrend, RequestCounts};
 
 /// Which nodes a graph has, with all their edges in the scope.
 #[derive(Debug, Clone, Copy)]
@@ -44,8 +44,6 @@ pub(super) struct NodeTraffic {
     pub(super) unanswered: RequestCounts,
     /// The calls that rollups have, if it is a peer.
     pub(super) at_clients: RangeTraffic,
-    /// The ordinary 404s among the failed calls, if it is a host.
-    pub(super) not_found: f64,
 }
 
 #[derive(Debug, Default)]
@@ -55,8 +53,7 @@ pub(super) struct EdgeTraffic {
     pub(super) has_requests: bool,
     /// Whether some calls have no span of the server.
     pub(super) has_unanswered: bool,
-    /// The ordinary 404s among its failures, if they decide its health.
-    pub(super) not_found: f64,
+    pub(super) rejections: RejectionTrend,
 }
 
 /// The selected nodes, and their edges.
@@ -122,6 +119,7 @@ impl TrafficGraph {
             if through_queues.is_empty() && from != to {
                 let edge = edges.entry((from, to)).or_default();
                 edge.traffic.merge(&direct);
+                edge.rejections.add(&traffic.at_client.rejections());
                 edge.has_requests |= !is_message;
                 edge.has_unanswered |= is_virtual;
             }

@@ -6,8 +6,8 @@
 use clew_api::services::{NodeKind, ServiceNodeId, TrafficUnit};
 use clew_model::semconv::PeerRole::{
     self, Address, ConnectionString, Database, DatabaseSystem, MessagingOperation, MessagingSystem,
-    Port, Queue, QueueTemplate, RpcService, Service, SocketAddress, SocketPort, Statement,
-    TemporaryFlag, Url,
+    Port, Queue, QueueTemplate, RpcMethod, RpcService, Service, SocketAddress, SocketPort,
+    Statement, TemporaryFlag, Url,
 };
 use clew_model::semconv::{
     CONNECT_WORDS, CountingRules, LOCAL_HOSTS, MESSAGING_OPERATIONS, MYSQL_DRIVER_SCOPE,
@@ -69,7 +69,7 @@ pub(super) fn in_service(name: &str) -> String {
 }
 
 /// Narrows a query to some services, to save work. `None` if they are too many to list, or none.
-pub(crate) fn in_any_service<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> Option<String> {
+pub(super) fn in_any_service<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> Option<String> {
     (1..=SERVICES_LISTED_MAX).contains(&names.len()).then(|| any_of(names.map(in_service)))
 }
 
@@ -216,14 +216,17 @@ impl PeerFilters {
         }
         let (host, port) = split_authority(name);
         let is_local = LOCAL_HOSTS.contains(&host);
-        let of_url =
-            self.first_matches(&[Url], Some(self.first_is(&[RpcService], name, None)), |field| {
-                match port {
-                    _ if !is_local => url_has_host(field, name, ANY_PORT),
-                    Some(port) => url_has_host(field, host, &format!(":{}", escape_regex(port))),
-                    None => url_has_host(field, host, ""),
-                }
-            });
+        let method = format!("/*{}/(?s:.*)", escape_regex(name));
+        let of_method = self.fields(&[RpcMethod]).first().map(|field| matches(field, &method));
+        let of_url = self.first_matches(
+            &[Url],
+            Some(self.first_is(&[RpcService], name, of_method)),
+            |field| match port {
+                _ if !is_local => url_has_host(field, name, ANY_PORT),
+                Some(port) => url_has_host(field, host, &format!(":{}", escape_regex(port))),
+                None => url_has_host(field, host, ""),
+            },
+        );
         self.first_matches(&[Address], Some(of_url), |field| match is_local {
             true => all_of([equals(field, host), self.has_port(&[Port], port)]),
             false => is_named(field, name),

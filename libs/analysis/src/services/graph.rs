@@ -21,16 +21,15 @@ use super::filters::PeerFilters;
 use super::graph_response::{ENTRY_BYTES, GraphEdge, ServiceGraph};
 use super::health::HealthCriteria;
 use super::list::{assess, assess_operations};
-use super::not_found::NotFoundCounter;
 use super::queues::{MessageCounter, QueueTraffic, add_linked_waits};
 use super::suggestion::suggest;
+use super::thresholds::without_usual_rejections;
 use super::totals::{TrafficTotals, elapsed_seconds, named, select};
 use super::traffic::{PeriodTraffic, RangeTraffic};
 use crate::TenantReader;
 
 /// Reading spans must not hold back for long what rollups have.
 const SPAN_READ_TIMEOUT: Duration = Duration::from_secs(10);
-const NOT_FOUND_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
 pub struct ServiceGraphRequest {
@@ -94,13 +93,7 @@ pub async fn service_graph(
         let graph = TrafficGraph::new(&totals, &directory, from_spans, request.selector());
         GraphReport { request, totals, directory, criteria, filters, graph }
     };
-    let mut report = reader.compute(connect).await?;
-    let counter = NotFoundCounter { reader, limits, minutes: minutes.clone() };
-    let marked = clock.timeout(NOT_FOUND_TIMEOUT, Box::pin(counter.mark(&mut report.graph))).await;
-    if let Some(why) = failure_of(marked) {
-        report.totals.missing.add("cut", "which failures are ordinary 404s".to_owned(), why);
-    }
-    let mut response = reader.compute(move || report.into_graph(seconds)).await?;
+    let mut response = reader.compute(move || connect().into_graph(seconds)).await?;
     if response.value.nodes.is_empty() {
         response.value.suggestion = suggest(reader, minutes, name.as_deref(), &scope).await?;
     }
@@ -246,8 +239,9 @@ impl GraphReport {
                 (None, NodeKind::Queue) => (TrafficUnit::MessagesConsumed, node.outgoing.clone()),
             };
             // A service that hangs has no failed spans of its own.
-            let mut judged = traffic.counts.without_failures(node.not_found);
+            let mut judged = traffic.counts;
             judged.add(&node.unanswered);
+            let judged = without_usual_rejections(&judged, &node.at_clients.rejections());
             let latency = own.map_or(&node.at_clients, |(_, traffic)| traffic);
             let waits = totals.waits.get(&identity_of(id)).filter(|_| id.kind == NodeKind::Service);
             let service = own.map(|_| identity_of(id));
@@ -312,7 +306,7 @@ impl GraphReport {
         let failing = listed.iter().filter(|node| node.health == Health::Failing);
         let failing = BTreeSet::from_iter(failing.map(|node| &node.id));
         let mut assessed = Vec::from_iter(graph.edges.iter().map(|(ends, edge)| {
-            let judged = edge.traffic.counts.without_failures(edge.not_found);
+            let judged = without_usual_rejections(&edge.traffic.counts, &edge.rejections);
             let mut assessment = criteria.assess(&judged, None, None, None);
             if failing.contains(&ends.1) {
                 assessment.add_failing_server(&judged);

@@ -183,6 +183,7 @@ impl MessageCounter<'_> {
                 RequestCounts {
                     requests,
                     failures,
+                    rejected: 0.0,
                     nanos: 0.0,
                     spans: requests,
                     failed_spans: failures,

@@ -1,12 +1,34 @@
-//! What the health of services, their drift and the search for ordinary 404s all go by.
+//! What the health of services and their drift both go by.
 
-use super::traffic::RequestCounts;
+use clew_diagnose::is_significant_rise;
+
+use super::traffic::{RejectionTrend, RequestCounts};
 
 pub(super) const FAILED_SPANS_MIN: f64 = 5.0;
 pub(super) const ERROR_RATE_MIN: f64 = 0.01;
 
 /// Unlike the mean, it does not follow a single outlier.
 pub(super) const COMPARED_QUANTILE: f64 = 0.9;
+
+/// With a larger share of rejections, a route has probably vanished, or a credential has expired.
+pub(crate) const ORDINARY_REJECTED_SHARE_MAX: f64 = 0.5;
+
+/// A share of rejections that grows by this factor within a range is not the usual one.
+const REJECTION_GROWTH_MIN: f64 = 2.0;
+
+/// Some calls as their health is judged. Rejections only count if they are most of them, or have risen.
+pub(super) fn without_usual_rejections(
+    calls: &RequestCounts,
+    trend: &RejectionTrend,
+) -> RequestCounts {
+    let RejectionTrend([before, now]) = *trend;
+    let has_risen = now.0 * before.1 >= REJECTION_GROWTH_MIN * before.0 * now.1
+        && is_significant_rise(before, now, 1);
+    match has_risen || calls.rejected > ORDINARY_REJECTED_SHARE_MAX * calls.requests {
+        true => *calls,
+        false => calls.without_failures(calls.rejected),
+    }
+}
 
 pub(super) fn has_many_failures(counts: &RequestCounts) -> bool {
     counts.failed_spans >= FAILED_SPANS_MIN && proven_error_rate(counts) >= ERROR_RATE_MIN

@@ -270,7 +270,7 @@ impl TrafficTotals {
                         call.consumed.get_or_insert_default().part_mut(part).add(stats, weight)
                     }
                     CallSide::ViaQueue => call.via_queue.add(&counts),
-                    CallSide::Waited => {}
+                    CallSide::Waited | CallSide::Awaited => {}
                 }
                 if (*side, *connection) == (CallSide::Server, ConnectionType::Messaging) {
                     self.consumed.push(ConsumedMessages { series: series.clone(), part, counts });

@@ -48,6 +48,8 @@ pub(super) struct RequestCounts {
     /// With the senders' sampling weights, like `failures` and `nanos`.
     pub(super) requests: f64,
     pub(super) failures: f64,
+    /// The failures of calls that are only rejections.
+    pub(super) rejected: f64,
     pub(super) nanos: f64,
     /// Without weights, since only spans that arrived are evidence.
     pub(super) spans: f64,
@@ -60,6 +62,7 @@ impl RequestCounts {
         RequestCounts {
             requests: spans * weight,
             failures: failed_spans * weight,
+            rejected: stats.rejected as f64 * weight,
             nanos: stats.nanos as f64 * weight,
             spans,
             failed_spans,
@@ -69,6 +72,7 @@ impl RequestCounts {
     pub(super) fn add(&mut self, other: &RequestCounts) {
         self.requests += other.requests;
         self.failures += other.failures;
+        self.rejected += other.rejected;
         self.nanos += other.nanos;
         self.spans += other.spans;
         self.failed_spans += other.failed_spans;
@@ -80,6 +84,7 @@ impl RequestCounts {
         RequestCounts {
             requests,
             failures: (self.failures - part.failures).clamp(0.0, requests),
+            rejected: (self.rejected - part.rejected).max(0.0),
             nanos: self.nanos * (requests / self.requests.max(f64::MIN_POSITIVE)),
             spans: self.spans - part.spans,
             failed_spans: self.failed_spans - part.failed_spans,
@@ -188,6 +193,19 @@ impl PeriodTraffic {
     }
 }
 
+/// The rejected calls and all calls in the first half of a range, and in its last quarter. They have
+/// no weights.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct RejectionTrend(pub(super) [(f64, f64); 2]);
+
+impl RejectionTrend {
+    pub(super) fn add(&mut self, other: &RejectionTrend) {
+        for (own, other) in self.0.iter_mut().zip(other.0) {
+            *own = (own.0 + other.0, own.1 + other.1);
+        }
+    }
+}
+
 /// The requests of each part of a range.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RangeTraffic([PeriodTraffic; 3]);
@@ -209,6 +227,13 @@ impl RangeTraffic {
         let mut sum = RequestCounts::default();
         self.0.iter().for_each(|part| sum.add(&part.counts));
         sum
+    }
+
+    pub(super) fn rejections(&self) -> RejectionTrend {
+        RejectionTrend([RangePart::FirstHalf, RangePart::LastQuarter].map(|part| {
+            let RequestCounts { rejected, requests, spans, .. } = self.part(part).counts;
+            (spans * rejected / requests.max(1.0), spans)
+        }))
     }
 
     pub(super) fn whole(&self) -> PeriodTraffic {

@@ -7,11 +7,32 @@ use crate::account::lacks_time;
 use crate::detect::CauseCandidate;
 use crate::diagnosis::CauseKind;
 use crate::stats::{FaultPeriod, ratio};
-use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, added_failures, added_ms};
-use crate::thresholds::{
-    BRIEF_STEPS, CLEAR_GROWTH, DRASTIC_GROWTH, GROWTH_MIN, MAJOR_SHARE, MINOR_SHARE,
-    SHORT_WINDOW_STEPS,
-};
+use crate::table::{DiagnosisTable, FaultSite, Outcome, SeriesTotals, added_failures, added_ms};
+use crate::thresholds::{BRIEF_STEPS, SHORT_WINDOW_STEPS};
+
+/// A baseline was idle if it has less than this share of the present traffic.
+const IDLE_SHARE_MAX: f64 = 0.25;
+
+/// Calls had a dip if they were fewer by this factor just before they rose.
+const DIP_DEPTH_MIN: f64 = 1.5;
+
+/// They are only back if they exceed their first level by no more than this factor.
+const RESTORED_GROWTH_MAX: f64 = 1.25;
+
+/// Lost spans of servers explain slow calls if they are this share of them.
+const LOST_ANSWERS_SHARE_MIN: f64 = 0.4;
+
+/// Whole calls have not changed if they have less than this share of the added time.
+const WHOLE_TIME_SHARE_MAX: f64 = 0.4;
+
+/// Nor do they fail more often than for this share of the slow ones.
+const WHOLE_FAILURES_SHARE_MAX: f64 = 0.25;
+
+/// A call without an answer hangs if its delay is this many times a usual call.
+const HANG_GROWTH_MIN: f64 = 4.0;
+
+/// The calls to a service show its whole visits unless these are more by this factor.
+const UNSEEN_VISITS_FACTOR_MAX: f64 = 1.25;
 
 pub(super) fn is_artifact(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool {
     is_recounted(table, candidate)
@@ -45,7 +66,8 @@ fn is_recounted(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool 
     let old_steps =
         (period.steps.start..table.timeline.len()).filter(|step| !is_new(*step)).count();
     let is_a_count =
-        matches!(candidate.kind, CauseKind::MoreCalls | CauseKind::Mix | CauseKind::Traffic);
+        matches!(candidate.kind, CauseKind::MoreCalls | CauseKind::Mix | CauseKind::Traffic)
+            || candidate.outcome == Outcome::Rejected;
     is_renamed || (is_a_count && old_steps <= SHORT_WINDOW_STEPS)
 }
 
@@ -55,7 +77,8 @@ fn was_idle(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool {
     let CauseCandidate { site, ref period, each: (from_ms, to_ms), .. } = *slow;
     let [before, now] = period.totals(table.cells(site));
     let usual_per_step = ratio(before.count, period.baseline().count() as f64);
-    to_ms <= from_ms && usual_per_step < MINOR_SHARE * ratio(now.count, period.steps.len() as f64)
+    to_ms <= from_ms
+        && usual_per_step < IDLE_SHARE_MAX * ratio(now.count, period.steps.len() as f64)
 }
 
 /// While a system starts, its proxies and gateways answer without the services behind them.
@@ -79,8 +102,8 @@ fn ends_dip(table: &DiagnosisTable<'_>, more_calls: &CauseCandidate) -> bool {
     let now = per_visit(period.steps.clone());
     // The step before the onset may have some of the additional calls.
     length >= BRIEF_STEPS
-        && CLEAR_GROWTH * per_visit(onset - 1 - BRIEF_STEPS..onset - 1) <= now
-        && GROWTH_MIN * per_visit(first..first + length) >= now
+        && DIP_DEPTH_MIN * per_visit(onset - 1 - BRIEF_STEPS..onset - 1) <= now
+        && RESTORED_GROWTH_MAX * per_visit(first..first + length) >= now
 }
 
 /// Whether a change begins as a fault ends, and is only one if that fault is taken for normal: the
@@ -102,14 +125,14 @@ fn lacks_server_spans(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool
     // Messages on the same edge are never answered, so there only the loss of answers tells.
     let visits = slow.period.totals(table.cells(FaultSite::visits(slow.site.observer())));
     let lost = ratio(answered[0].count, visits[0].count) * visits[1].count - answered[1].count;
-    let is_explained = accounts_for(lost, MAJOR_SHARE * slow.affected);
+    let is_explained = accounts_for(lost, LOST_ANSWERS_SHARE_MIN * slow.affected);
     // Only the slowest of the calls without an answer may count as affected.
     let delay_ms = ratio(slow.added_ms, slow.affected.max(lost.min(unanswered[1].count)));
     (answered[0].count > unanswered[0].count || calls.is_messaging && is_explained)
         && accounts_for(unanswered[1].count, slow.affected)
-        && (added_ms(whole) < MAJOR_SHARE * slow.added_ms
-            && added_failures(whole) < MINOR_SHARE * slow.affected
-            || delay_ms < DRASTIC_GROWTH * whole[0].mean_ms())
+        && (added_ms(whole) < WHOLE_TIME_SHARE_MAX * slow.added_ms
+            && added_failures(whole) < WHOLE_FAILURES_SHARE_MAX * slow.affected
+            || delay_ms < HANG_GROWTH_MIN * whole[0].mean_ms())
 }
 
 /// Until the consumer's span arrives, a message counts as a call to its queue, and is missing from
@@ -135,7 +158,7 @@ fn has_only_moved(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> boo
     let (service, period) = (candidate.site.observer(), &candidate.period);
     let served = table.timeline.by_step(table.served(service));
     let [_, visits] = period.totals(table.cells(FaultSite::visits(service)));
-    GROWTH_MIN * period.sum_steps(&served)[1].count >= visits.count
+    UNSEEN_VISITS_FACTOR_MAX * period.sum_steps(&served)[1].count >= visits.count
         && !table.services[service].calls.is_empty()
         && failed_calls(table, service, period) < 1.0
         && lacks_time(&served, period, candidate.added_ms)

@@ -7,14 +7,19 @@ use crate::detect::CauseCandidate;
 use crate::diagnosis::CauseKind;
 use crate::stats::largest;
 use crate::table::DiagnosisTable;
-use crate::thresholds::{GROWTH_MIN, MINOR_SHARE};
+
+/// Another call is slow in the same way if it has this share of the delay.
+const ALIKE_DELAY_SHARE_MIN: f64 = 0.25;
+
+/// The caller is blamed for slow calls if it explains more harm than their server by this factor.
+const CALLER_HARM_FACTOR_MIN: f64 = 1.25;
 
 /// Whether calls between other services got slower at the same time, by a comparable delay.
 pub(super) fn is_alike(slow: &CauseCandidate, other: &CauseCandidate) -> bool {
     other.kind == CauseKind::Call
         && other.site != slow.site
         && other.period.overlaps(&slow.period)
-        && other.each.1 - other.each.0 >= MINOR_SHARE * (slow.each.1 - slow.each.0)
+        && other.each.1 - other.each.0 >= ALIKE_DELAY_SHARE_MIN * (slow.each.1 - slow.each.0)
 }
 
 /// Covers the changes with few services, greedily by their harm.
@@ -60,8 +65,10 @@ fn take_worst(
         }
         let caller = suspect_caller(table, candidate, open).filter(|of| *of != candidate.culprit);
         // If both ends of slow calls explain nearly the same, the called service is to blame.
-        for (service, weight) in
-            caller.map(|of| (of, 1.0 / GROWTH_MIN)).into_iter().chain([(candidate.culprit, 1.0)])
+        for (service, weight) in caller
+            .map(|of| (of, 1.0 / CALLER_HARM_FACTOR_MIN))
+            .into_iter()
+            .chain([(candidate.culprit, 1.0)])
         {
             let (harm, members) = suspects.entry(service).or_default();
             *harm += weight * candidate.harm;

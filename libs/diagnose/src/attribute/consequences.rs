@@ -6,13 +6,48 @@ use super::blame::is_alike;
 use super::drops::mentions;
 use super::{accounts_for, failed_calls};
 use crate::detect::CauseCandidate;
-use crate::diagnosis::{CauseKind, CauseUnit};
+use crate::diagnosis::{CauseKind, CauseUnit, TrafficLoss};
 use crate::stats::ratio;
 use crate::table::{CallCells, DiagnosisTable, FaultSite, added_failures, added_ms};
 use crate::thresholds::{
-    BRIEF_STEPS, CLEAR_GROWTH, GROWTH_MIN, HALF_FAILURE_MS, MAJOR_SHARE, MINOR_SHARE,
-    NOTICEABLE_MS, OCCUPIED_WORKERS_MIN, REPEATED_FAILURES_MAX, STORM_GROWTH, TIMEOUT_MS_MIN,
+    BRIEF_STEPS, HALF_FAILURE_MS, NOTICEABLE_MS, OCCUPIED_WORKERS_MIN, STORM_GROWTH, TIMEOUT_MS_MIN,
 };
+
+/// Two changes meet in the same requests if this share of the effect is in their common classes.
+const SHARED_REQUESTS_MIN: f64 = 0.6;
+
+/// Failures explain missing requests if they are this share of them.
+const CUT_OFF_SHARE_MIN: f64 = 0.25;
+
+/// Whole requests are missing if they account for this share of a service's lost visits.
+const MISSING_REQUESTS_SHARE_MIN: f64 = 0.4;
+
+/// A circuit breaker opens when this share of the calls fails.
+const BREAKER_FAILURE_RATE_MIN: f64 = 0.4;
+
+/// The calls that it prevents explain failures if they are this share of them.
+const BREAKER_SHARE_MIN: f64 = 0.4;
+
+/// Fewer retries than a storm still count if they multiply both the calls and the time by this.
+const COSTLY_RETRIES_GROWTH: f64 = 1.5;
+
+/// Retries succeed if less than this share of the failures reaches users.
+const RETRIED_IMPACT_MAX: f64 = 0.25;
+
+/// Calls that hang explain the failures of their caller if they are this share of them.
+const CANCELLED_SHARE_MIN: f64 = 0.4;
+
+/// Calls may time out if their mean has grown by this factor.
+const TIMEOUT_GROWTH_MIN: f64 = 1.25;
+
+/// A delay explains that if it has this share of their number, and of their added time.
+const TIMEOUT_SHARE_MIN: f64 = 0.25;
+
+/// A delay can make others queue up if it is this share of their wait.
+const SATURATING_DELAY_SHARE_MIN: f64 = 0.25;
+
+/// Additional calls explain a delay if they take this share of its time.
+const CALL_TIME_SHARE_MIN: f64 = 0.25;
 
 const MS_PER_MINUTE: f64 = 60_000.0;
 
@@ -38,15 +73,14 @@ struct CandidatePair<'a> {
 type ConsequenceRule = fn(&CandidatePair<'_>) -> Option<ConsequenceKind>;
 
 /// What one rule has removed explains nothing in the next, so two changes never cancel each other.
-const RULES: [ConsequenceRule; 12] = [
+const RULES: [ConsequenceRule; 11] = [
+    idle_endpoint,
     lost_traffic,
     circuit_breaker,
     retries,
-    repeated_failures,
     time_to_fail,
     timeouts,
     delayed_retries,
-    awaited_task,
     saturation,
     time_to_call,
     missing_requests,
@@ -121,11 +155,32 @@ impl CandidatePair<'_> {
             shared += if class.is_none() || classes.contains(&class) { amount } else { 0.0 };
             all += amount;
         }
-        classes.contains(&None) || shared >= (1.0 - MAJOR_SHARE) * all
+        classes.contains(&None) || shared >= SHARED_REQUESTS_MIN * all
     }
 
     fn kinds(&self) -> (CauseKind, CauseKind) {
         (self.cause.kind, self.effect.kind)
+    }
+}
+
+/// Users whose requests fail or hang do not get to their next step. And an endpoint without users
+/// leaves the services idle that only it calls.
+fn idle_endpoint(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
+    let CandidatePair { cause, effect, .. } = *pair;
+    let stops_users = cause.kind == CauseKind::Error
+        && cause.affected >= CUT_OFF_SHARE_MIN * effect.affected
+        || cause.is_slowdown() && cause.delay_ms() >= HALF_FAILURE_MS;
+    match (cause.loss, effect.loss) {
+        (TrafficLoss::IdleEndpoint, TrafficLoss::NotCalled) => {
+            (effect.impact >= MISSING_REQUESTS_SHARE_MIN).then_some(ConsequenceKind::Secondary)
+        }
+        (TrafficLoss::Refused | TrafficLoss::SpansMissing, TrafficLoss::IdleEndpoint) => {
+            Some(ConsequenceKind::SideEffect)
+        }
+        (_, TrafficLoss::IdleEndpoint) if stops_users && pair.cause_began_first() => {
+            Some(ConsequenceKind::SideEffect)
+        }
+        _ => None,
     }
 }
 
@@ -145,12 +200,12 @@ fn lost_traffic(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     // Callers stop calling what hangs.
     let hangs = cause.culprit == effect.culprit && cause.delay_ms() >= HALF_FAILURE_MS;
     let is_cut_off = is_failure
-        && cause.affected >= MINOR_SHARE * effect.affected
+        && cause.affected >= CUT_OFF_SHARE_MIN * effect.affected
         && !table.is_named(effect.culprit)
         && pair.depends_on(cause.site.observer(), effect.culprit);
     // Users have not left if only one caller has stopped calling.
     let is_held_up = effect.each.1 > 0.0
-        && effect.impact >= MAJOR_SHARE
+        && effect.impact >= MISSING_REQUESTS_SHARE_MIN
         && pair.depends_on(effect.site.observer(), cause.culprit);
     (hangs || is_cut_off || is_held_up).then_some(ConsequenceKind::SideEffect)
 }
@@ -172,8 +227,8 @@ fn circuit_breaker(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let is_cut_off = |(server, calls): (&usize, &CallCells<'_>)| {
         let [before, now] = effect.period.totals(calls.sent());
         let missing = ratio(before.count, visits[0].count) * visits[1].count - now.count;
-        now.failures().rate() >= MAJOR_SHARE
-            && missing >= MAJOR_SHARE * effect.affected
+        now.unsuccessful().failures().rate() >= BREAKER_FAILURE_RATE_MIN
+            && missing >= BREAKER_SHARE_MIN * effect.affected
             && table.downstream([*server]).contains(&cause.culprit)
             && pair.shares_requests(FaultSite::calls(effect.site.service, *server))
     };
@@ -190,9 +245,9 @@ fn retries(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     let is_storm = |more: &CauseCandidate| {
         let growth = ratio(more.each.1, more.each.0);
-        let takes_time =
-            1.0 + more.impact >= CLEAR_GROWTH && more.added_ms >= NOTICEABLE_MS * more.affected;
-        (growth >= STORM_GROWTH || growth >= CLEAR_GROWTH && takes_time)
+        let takes_time = 1.0 + more.impact >= COSTLY_RETRIES_GROWTH
+            && more.added_ms >= NOTICEABLE_MS * more.affected;
+        (growth >= STORM_GROWTH || growth >= COSTLY_RETRIES_GROWTH && takes_time)
             && pair.all.iter().any(|of| (of.kind, of.culprit) == (CauseKind::Error, more.culprit))
     };
     match pair.kinds() {
@@ -203,20 +258,10 @@ fn retries(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
         (CauseKind::MoreCalls, CauseKind::Error)
             if is_storm(cause) && cause.culprit == effect.culprit =>
         {
-            (effect.impact < MINOR_SHARE).then_some(ConsequenceKind::Secondary)
+            (effect.impact < RETRIED_IMPACT_MAX).then_some(ConsequenceKind::Secondary)
         }
         _ => None,
     }
-}
-
-/// A request that makes many calls repeats their usual failures, and all that these lead to.
-fn repeated_failures(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
-    let follows = pair.kinds() == (CauseKind::MoreCalls, CauseKind::Error)
-        && pair.depends_on(pair.cause.culprit, pair.effect.culprit)
-        && pair.cause_began_first()
-        && pair.effect.affected <= REPEATED_FAILURES_MAX * pair.cause.affected
-        && pair.shares_requests(pair.cause.site);
-    follows.then_some(ConsequenceKind::SideEffect)
 }
 
 /// It takes time to fail, and to back off before a retry.
@@ -225,6 +270,7 @@ fn time_to_fail(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     if cause.kind != CauseKind::Error
         || !effect.is_slowdown()
         || !(cause.site == effect.site || pair.is_below_effect())
+        || !pair.shares_requests(cause.site)
     {
         return None;
     }
@@ -239,7 +285,8 @@ fn time_to_fail(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
 fn timeouts(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { table, cause, effect, .. } = *pair;
     let delays_requests = cause.is_slowdown() || cause.kind == CauseKind::Error;
-    let is_on_path = pair.is_below_effect() || cause.site == effect.site;
+    let is_on_path =
+        (pair.is_below_effect() || cause.site == effect.site) && pair.shares_requests(cause.site);
     if effect.kind != CauseKind::Error
         || !delays_requests
         || !is_on_path
@@ -251,14 +298,14 @@ fn timeouts(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
         // A caller may cancel a call that hangs, and not mark it as failed.
         let gives_up = cause.site.caller == Some(effect.culprit)
             && cause.delay_ms() >= HALF_FAILURE_MS
-            && cause.affected >= MAJOR_SHARE * effect.affected;
+            && cause.affected >= CANCELLED_SHARE_MIN * effect.affected;
         return gives_up.then_some(ConsequenceKind::Secondary);
     }
     let [before, now] = effect.period.totals(table.calls(effect.site)?.sent());
     let follows = before.count > 0.0
-        && now.mean_ms() >= GROWTH_MIN * before.mean_ms()
-        && cause.affected >= MINOR_SHARE * effect.affected
-        && cause.delay_ms() >= MINOR_SHARE * ratio(added_ms([before, now]), now.count);
+        && now.mean_ms() >= TIMEOUT_GROWTH_MIN * before.mean_ms()
+        && cause.affected >= TIMEOUT_SHARE_MIN * effect.affected
+        && cause.delay_ms() >= TIMEOUT_SHARE_MIN * ratio(added_ms([before, now]), now.count);
     follows.then_some(if cause.culprit == effect.culprit {
         ConsequenceKind::Secondary
     } else {
@@ -275,22 +322,6 @@ fn delayed_retries(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
         && cause.site.observer() == consumer
         && table.services[consumer].calls.contains_key(&source)
         && accounts_for(cause.affected, effect.affected);
-    follows.then_some(ConsequenceKind::Symptom)
-}
-
-/// A request that waits for the result of a task has no span for that, so it seems to be slow itself.
-fn awaited_task(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
-    let CandidatePair { table, cause, effect, .. } = *pair;
-    let leads_to_cause = |(to, calls): (&usize, &CallCells<'_>)| {
-        calls.is_messaging && table.downstream([*to]).contains(&cause.site.observer())
-    };
-    let follows = effect.kind == CauseKind::OwnTime
-        && cause.is_slowdown()
-        && cause.site.observer() != effect.culprit
-        && cause.added_ms >= MAJOR_SHARE * effect.added_ms
-        && table.cells(cause.site).any(|cell| cell.class.is_some())
-        && table.services[effect.culprit].calls.iter().any(leads_to_cause)
-        && pair.shares_requests(cause.site);
     follows.then_some(ConsequenceKind::Symptom)
 }
 
@@ -317,7 +348,7 @@ fn saturation(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let follows = !may_be_callers_fault
         && pair.cause_began_first()
         && workers(cause) >= OCCUPIED_WORKERS_MIN
-        && cause.delay_ms() >= MINOR_SHARE * effect.delay_ms()
+        && cause.delay_ms() >= SATURATING_DELAY_SHARE_MIN * effect.delay_ms()
         && (effect.is_slowdown() || workers(effect) >= OCCUPIED_WORKERS_MIN);
     follows.then_some(if effect.site.is_call {
         ConsequenceKind::Symptom
@@ -332,7 +363,7 @@ fn time_to_call(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let follows = cause.kind == CauseKind::MoreCalls
         && effect.is_slowdown()
         && [cause.site, FaultSite::visits(cause.site.observer())].contains(&effect.site)
-        && cause.added_ms >= MINOR_SHARE * effect.added_ms;
+        && cause.added_ms >= CALL_TIME_SHARE_MIN * effect.added_ms;
     follows.then_some(ConsequenceKind::Symptom)
 }
 
@@ -359,11 +390,21 @@ fn missing_requests(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     }
 }
 
-/// A backlog is what users notice of a consumer that is slow, or takes fewer messages.
+/// A backlog is what users notice of a consumer that is slow, or takes fewer messages. But if the
+/// consumer waits for a dependency, that comes first, because it is what has to be fixed.
 fn slow_consumer(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     let CandidatePair { cause, effect, .. } = *pair;
+    let holds_up = |slow: &CauseCandidate, queue: &CauseCandidate| {
+        slow.kind == CauseKind::Call
+            && slow.site.caller == Some(queue.culprit)
+            && queue.backlog.is_some()
+    };
+    if holds_up(cause, effect) {
+        return Some(ConsequenceKind::Secondary);
+    }
     cause.backlog.as_ref()?;
     match effect.unit {
+        _ if holds_up(effect, cause) => None,
         CauseUnit::PerMinute if effect.culprit == cause.culprit => Some(ConsequenceKind::Symptom),
         _ => (effect.is_slowdown() && effect.site.observer() == cause.culprit)
             .then_some(ConsequenceKind::Secondary),

@@ -1,13 +1,31 @@
 //! Decides whether a drop in a service's traffic begins there, by what its callers did meanwhile.
 
+use std::collections::BTreeMap;
+
 use crate::detect::CauseCandidate;
 use crate::detect::traffic::SystemActivity;
 use crate::diagnosis::{CauseKind, TrafficLoss};
-use crate::stats::{FaultPeriod, largest, poisson_deviance, ratio, score_needed};
-use crate::table::{DiagnosisTable, FaultSite, StepStats};
-use crate::thresholds::{
-    BRIEF_STEPS, DRASTIC_GROWTH, MAJOR_SHARE, MINOR_SHARE, REMAINING_MAX, SIGNIFICANCE, TRACES_MIN,
-};
+use crate::stats::{FaultPeriod, largest, poisson_deviance, ratio, score_needed, top};
+use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepStats};
+use crate::thresholds::{BRIEF_STEPS, REMAINING_MAX, SIGNIFICANCE, TRACES_MIN};
+
+/// Calls are new if they have multiplied by this.
+const NEW_CALLS_GROWTH: f64 = 4.0;
+
+/// A service is the main caller of another if its missing calls are this share of that one's visits.
+const MAIN_CALLER_SHARE_MIN: f64 = 0.4;
+
+/// That one is as busy as ever if it has lost less than this share of them.
+const STILL_BUSY_LOSS_MAX: f64 = 0.4;
+
+/// A service works without spans if this share of its calls succeeds without one.
+const SPANLESS_SHARE_MIN: f64 = 0.25;
+
+/// This share of the missing visits explains a drop. It is less than half because both are estimates.
+const EXPLAINED_SHARE_MIN: f64 = 0.4;
+
+/// Fewer calls without a span of their server may be late ones.
+const SPANLESS_CALLS_MIN: f64 = 10.0;
 
 /// Where the calls went that a service did not get.
 #[derive(Debug, Default)]
@@ -25,6 +43,19 @@ struct MissingCalls {
     by_caller: Vec<(usize, f64)>,
     /// Messages that were sent, but not consumed.
     by_queue: Vec<(usize, f64)>,
+}
+
+impl MissingCalls {
+    /// The queues with messages that were not consumed, the fullest first, if together they `explain`
+    /// a drop.
+    fn waiting_queues(&self, explain: impl Fn(f64) -> bool) -> Vec<usize> {
+        let mut sums = BTreeMap::<usize, f64>::new();
+        self.by_queue.iter().for_each(|(queue, count)| *sums.entry(*queue).or_default() += count);
+        let fullest = sums.values().copied().fold(0.0, f64::max);
+        sums.retain(|_, count| *count >= fullest.min(TRACES_MIN));
+        let count = if explain(sums.values().sum()) { sums.len() } else { 0 };
+        top(sums, count).collect()
+    }
 }
 
 /// Whether an address, such as `cart.shop:80`, refers to a service.
@@ -56,7 +87,7 @@ impl<'a> DropComparison<'a> {
     }
 
     fn added_errors(&self, cells: impl IntoIterator<Item = &'a StepStats<'a>>) -> f64 {
-        let [before, now] = self.period.totals(cells);
+        let [before, now] = self.period.totals(cells).map(SeriesTotals::unsuccessful);
         (now.errors - before.errors * self.scale).max(0.0)
     }
 
@@ -99,7 +130,7 @@ impl<'a> DropComparison<'a> {
             } else {
                 missing.other_failures += failed;
             }
-            let is_new = now > DRASTIC_GROWTH * usual;
+            let is_new = now > NEW_CALLS_GROWTH * usual;
             if is_new && is_other {
                 missing.redirected += now - usual;
             } else if is_new && calls.is_messaging {
@@ -124,8 +155,8 @@ impl<'a> DropComparison<'a> {
             let edges = callers.filter_map(|at| table.calls(FaultSite::calls(*at, callee)));
             let (usual_calls, all_calls) = self.counts(edges.flat_map(|of| &of.answered));
             let missing = usual - now;
-            (missing >= MAJOR_SHARE * usual_visits && missing > 0.0).then_some(
-                usual_visits - visits < MAJOR_SHARE * missing
+            (missing >= MAIN_CALLER_SHARE_MIN * usual_visits && missing > 0.0).then_some(
+                usual_visits - visits < STILL_BUSY_LOSS_MAX * missing
                     && usual_calls - all_calls > REMAINING_MAX * missing,
             )
         });
@@ -163,7 +194,7 @@ pub(super) fn locate(
     let (mut missing, (usual, now)) = (comparison.missing_calls(), comparison.visits(service));
     // A service that answers calls without spans also takes its messages without them.
     let served = comparison.counts(table.served(service)).1;
-    if missing.unmatched >= f64::max(2.0 * TRACES_MIN, MINOR_SHARE * served) {
+    if missing.unmatched >= f64::max(SPANLESS_CALLS_MIN, SPANLESS_SHARE_MIN * served) {
         missing.unmatched += missing.by_queue.drain(..).map(|(_, count)| count).sum::<f64>();
     }
     let expected = usual - missing.idle;
@@ -173,9 +204,10 @@ pub(super) fn locate(
         poisson_deviance(now, expected) / 2.0 / before.design_effect() / before.mean_weight();
     let is_own =
         now < REMAINING_MAX * expected && score >= score_needed(table.services.len(), SIGNIFICANCE);
-    let explains = |count: f64| count >= MAJOR_SHARE * (expected - now) && count > 0.0;
+    let explains = |count: f64| count >= EXPLAINED_SHARE_MIN * (expected - now) && count > 0.0;
     let caller = largest(&missing.by_caller, |of| of.1).map(|of| of.0);
-    let queue = largest(&missing.by_queue, |of| of.1).filter(|of| explains(of.1)).map(|of| of.0);
+    let queues = missing.waiting_queues(explains);
+    let queue = queues.first();
     let is_reporting = table.cells(drop.site).any(|cell| cell.step + 1 == period.steps.end);
     // Spans may merely be late, the more likely so the less the callers have noticed.
     let minutes_needed = match queue {
@@ -190,7 +222,7 @@ pub(super) fn locate(
         if table.timeline.is_over(period) { 0.0 } else { comparison.unfinished_minutes() };
     let has_lasted = activity.complete_minutes(period) >= minutes_needed as f64 + unfinished;
     drop.impact = ratio(comparison.missing_requests(), usual - now);
-    (drop.site.caller, drop.queue) = (caller, queue);
+    drop.site.caller = caller;
     drop.loss = match () {
         () if explains(missing.refused) => TrafficLoss::Refused,
         () if explains(missing.unmatched) && queue.is_none() => TrafficLoss::SpansMissing,
@@ -204,6 +236,7 @@ pub(super) fn locate(
         // These messages have been waiting for minutes.
         (drop.kind, drop.harm) = (CauseKind::Queue, drop.affected);
     }
+    drop.queues = queues;
     has_lasted && (is_own || table.is_named(service))
 }
 

@@ -16,9 +16,17 @@ use crate::stats::{
 };
 use crate::table::{CallCells, DiagnosisTable, FaultSite};
 use crate::thresholds::{
-    HALF_FAILURE_LAG_MS, LATE, LATE_SHARE_MIN, MAJOR_SHARE, RECURRENCES_MAX, SIGNIFICANCE, SKEW,
-    TRACES_MIN,
+    HALF_FAILURE_LAG_MS, LATE, LATE_SHARE_MIN, RECURRENCES_MAX, SIGNIFICANCE, SKEW, TRACES_MIN,
 };
+
+/// An earlier backlog is like this one if it has this share of its peak and of its late messages.
+const SIMILAR_BACKLOG_SHARE: f64 = 0.4;
+
+/// The median shows a lag if less than this share of the messages is on time.
+const PUNCTUAL_SHARE_MAX: f64 = 0.4;
+
+/// The share of late messages must grow by this factor.
+const LATE_GROWTH_MIN: f64 = 2.0;
 
 /// Shows the lag if only a part of the messages is late.
 const TAIL_QUANTILE: f64 = 1.0 - LATE_SHARE_MIN / 2.0;
@@ -152,7 +160,7 @@ pub(super) fn find_backlogs(
             requests: affected,
             added_ms,
             harm: added_ms / (ratio(added_ms, affected) + HALF_FAILURE_LAG_MS),
-            queue: site.caller.filter(|source| !table.is_traced(*source)),
+            queues: Vec::from_iter(site.caller.filter(|source| !table.is_traced(*source))),
             backlog: Some(backlog),
             ..CauseCandidate::new(CauseKind::Queue, CauseUnit::Ms, site, period)
         })
@@ -313,8 +321,8 @@ impl LagHistory {
         let backlogs = self.backlogs(threshold_ms);
         let test = |backlog: &LagPeriod| {
             let is_similar = |of: &&LagPeriod| {
-                of.peak_ms >= MAJOR_SHARE * backlog.peak_ms
-                    && of.late_share() >= MAJOR_SHARE * backlog.late_share()
+                of.peak_ms >= SIMILAR_BACKLOG_SHARE * backlog.peak_ms
+                    && of.late_share() >= SIMILAR_BACKLOG_SHARE * backlog.late_share()
             };
             let similar = Vec::from_iter(backlogs.iter().filter(is_similar));
             let baseline = query.baseline.clone().unwrap_or(0..backlog.minutes.start);
@@ -334,7 +342,7 @@ impl LagHistory {
                 .max(self.late_share_when_sent(&baseline, threshold_ms).min(LATE_SHARE_MIN));
             let usual = Proportion { hits: usual_share * trials, trials };
             if during.hits < TRACES_MIN
-                || during.rate() < 2.0 * usual_share
+                || during.rate() < LATE_GROWTH_MIN * usual_share
                 || during.score_over(usual, 0.0)
                     < score_needed(edges * self.lags.len(), SIGNIFICANCE)
                 || similar.len() > RECURRENCES_MAX
@@ -343,7 +351,7 @@ impl LagHistory {
                 return None;
             }
             let late_share = backlog.late_share();
-            let quantile = if 1.0 - late_share < MAJOR_SHARE { 0.5 } else { TAIL_QUANTILE };
+            let quantile = if 1.0 - late_share < PUNCTUAL_SHARE_MAX { 0.5 } else { TAIL_QUANTILE };
             let during = self.by_minute(quantile).into_iter();
             let worst = during.filter(|of| backlog.minutes.contains(&of.0)).map(|of| of.1);
             let lag_ms = (quantile_ms(&before, quantile)?, worst.fold(0.0, f64::max));

@@ -1,5 +1,6 @@
 //! Finds where failures start: visits that failed although none of their calls did, and calls that
 //! failed although the called service did not. They count even if a caller retries or ignores them.
+//! Rejections are searched in the same way, but apart from failures, so that neither hides the other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,11 +11,26 @@ use super::{CauseCandidate, best_per_period, count_traces, repetition_growth};
 use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::input::{DiagnosisInput, SegmentRollup};
 use crate::stats::{ChangePoint, FaultPeriod, Proportion, largest, ratio, score_needed, to_f64};
-use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, added_failures, added_ms};
-use crate::thresholds::{
-    CLEAR_GROWTH, DOUBTFUL_SCORE, INDIRECT_HARM, MINOR_SHARE, NOTICEABLE_RATE, SIGNIFICANCE,
-    STEPS_ENOUGH, TRACES_MIN, UNHEALTHY_RATE,
+use crate::table::{
+    DiagnosisTable, FaultSite, Outcome, SeriesTotals, added_failures, added_ms, test_weight,
 };
+use crate::thresholds::{
+    DOUBTFUL_SCORE, INDIRECT_HARM, NOTICEABLE_RATE, REJECTED_RISE_MIN, SIGNIFICANCE, STEPS_ENOUGH,
+    TRACES_MIN, UNHEALTHY_RATE, USUAL_REJECTED_SHARE_MAX,
+};
+
+/// The share of failures or rejections must grow by this factor.
+const FAILURE_GROWTH_MIN: f64 = 1.5;
+
+/// Failures began before the baseline if its first steps have this share of their present rate.
+const LASTING_SHARE_MIN: f64 = 0.25;
+
+/// Failed requests are the measure of a cause if they are this share of the requests that met it.
+const FELT_SHARE_MIN: f64 = 0.25;
+
+/// Rejections are at the expense of users if the served requests have fallen by this share of them.
+/// Otherwise, they are additional requests, such as those of a crawler.
+const DISPLACED_SHARE_MIN: f64 = 0.25;
 
 /// The failures of a site, or of a part of it, in each step.
 #[derive(Clone)]
@@ -23,11 +39,18 @@ struct FailureSeries {
     /// In multiples of `weight`.
     counts: Vec<Proportion>,
     weight: f64,
+    outcome: Outcome,
 }
 
 impl FailureSeries {
     /// `None` if there are too few failures for any change to be significant.
-    fn new(table: &DiagnosisTable<'_>, site: FaultSite, totals: Vec<SeriesTotals>) -> Option<Self> {
+    fn new(
+        table: &DiagnosisTable<'_>,
+        site: FaultSite,
+        outcome: Outcome,
+        totals: &[SeriesTotals],
+    ) -> Option<Self> {
+        let totals = Vec::from_iter(totals.iter().map(|of| of.only(outcome)));
         let all = SeriesTotals::sum(&totals[table.timeline.earliest_onset..]);
         if all.failed_samples < TRACES_MIN {
             return None;
@@ -49,9 +72,10 @@ impl FailureSeries {
             let usual = all.count / (counts.len() - first) as f64;
             counts[..first].iter_mut().for_each(|count| count.trials = usual);
         }
-        let weight = all.errors / all.failed_samples;
+        let recent = totals[table.timeline.earliest_onset..].iter();
+        let weight = test_weight(recent.map(|step| (step.errors, step.failed_samples)));
         counts.iter_mut().for_each(|count| *count = count.unweighted(weight));
-        Some(FailureSeries { totals, counts, weight })
+        Some(FailureSeries { totals, counts, weight, outcome })
     }
 
     /// Keeps the failures of one error group. Ten failures after three may be chance, but not ten
@@ -74,7 +98,8 @@ impl FailureSeries {
         let mut found = search.run(&self.counts, |period| repetition_growth(&self.totals, period));
         found.retain(|ChangePoint { period, .. }| {
             let [before, now] = period.split(&self.counts).map(|of| of.rate() + NOTICEABLE_RATE);
-            now >= CLEAR_GROWTH * before
+            now >= FAILURE_GROWTH_MIN * before
+                && (self.outcome == Outcome::Failed || now - before >= REJECTED_RISE_MIN)
                 && count_traces(&self.counts, &self.totals, period, f64::INFINITY) >= TRACES_MIN
         });
         found
@@ -115,49 +140,65 @@ pub(super) fn find_failures(
 ) -> Vec<CauseCandidate> {
     // Series that cannot become significant need no correction (Tarone).
     let operations = table.selected_sites().flat_map(|site| table.operations(site));
-    let tried =
-        operations.filter(|(_, cells)| SeriesTotals::of(*cells).failed_samples >= TRACES_MIN);
+    let tried = operations.map(|(_, cells)| SeriesTotals::of(cells));
+    let tried = tried.flat_map(|of| [of.failed_samples, of.rejected_samples]);
     let groups = error_groups(table, input);
-    let score_min = score_needed(tried.count() + groups.len(), SIGNIFICANCE);
+    let score_min = score_needed(
+        tried.filter(|count| *count >= TRACES_MIN).count() + groups.len(),
+        SIGNIFICANCE,
+    );
     let mut found = Vec::new();
-    let has_failures = |site: &&FaultSite| table.cells(**site).any(|cell| cell.stats.errors > 0);
-    for &site in sites.iter().filter(has_failures) {
-        let Some(whole) = FailureSeries::new(table, site, table.site_totals(site)) else {
-            continue;
-        };
-        let mut changes = whole.search(table, score_min);
-        for (_, cells) in table.operations(site).filter(|(name, _)| ***name != *OVERFLOW_NAME) {
-            let part = FailureSeries::new(table, site, table.timeline.by_step(cells));
-            changes.extend(part.iter().flat_map(|part| part.search(table, score_min)));
-        }
-        for (service, failures) in &groups {
-            if changes.is_empty() && *service == site.observer() {
-                // Groups are only read where all failures together have risen, too.
-                changes = whole.of_group(failures).search(table, score_min - DOUBTFUL_SCORE);
+    let has_any = |site: &&FaultSite| {
+        table.cells(**site).any(|cell| cell.stats.errors > 0 || cell.stats.rejected > 0)
+    };
+    for &site in sites.iter().filter(has_any) {
+        let totals = table.site_totals(site);
+        for outcome in [Outcome::Failed, Outcome::Rejected] {
+            let Some(whole) = FailureSeries::new(table, site, outcome, &totals) else { continue };
+            let mut changes = whole.search(table, score_min);
+            for (_, cells) in table.operations(site).filter(|(name, _)| ***name != *OVERFLOW_NAME) {
+                let part = FailureSeries::new(table, site, outcome, &table.timeline.by_step(cells));
+                changes.extend(part.iter().flat_map(|part| part.search(table, score_min)));
             }
+            for (service, failures) in groups.iter().filter(|_| outcome == Outcome::Failed) {
+                if changes.is_empty() && *service == site.observer() {
+                    // Groups are only read where all failures together have risen, too.
+                    changes = whole.of_group(failures).search(table, score_min - DOUBTFUL_SCORE);
+                }
+            }
+            let rate =
+                |of: ChangePoint| Some((of.score, measure(table, site, outcome, of.period)?));
+            found.extend(best_per_period(changes.into_iter().filter_map(rate).collect()));
         }
-        let rated =
-            changes.into_iter().filter_map(|of| Some((of.score, measure(table, site, of.period)?)));
-        found.extend(best_per_period(rated.collect()));
     }
     found
 }
 
 /// The score of a rise in failures that their number alone may not prove.
 pub(crate) fn doubtful_score(table: &DiagnosisTable<'_>, site: FaultSite) -> Option<f64> {
-    let changes =
-        FailureSeries::new(table, site, table.site_totals(site))?.search(table, DOUBTFUL_SCORE);
+    let changes = FailureSeries::new(table, site, Outcome::Failed, &table.site_totals(site))?
+        .search(table, DOUBTFUL_SCORE);
     let best = largest(changes, |change| change.score)?.score;
     (best < score_needed(table.sites.len(), SIGNIFICANCE)).then_some(best)
 }
 
+/// The totals of a site in each step, for faults without an onset. Calls that are mostly rejected have
+/// no usual share of rejections, and count as failed.
+pub(crate) fn lasting_totals(table: &DiagnosisTable<'_>, site: FaultSite) -> Vec<SeriesTotals> {
+    let judge = |of: SeriesTotals| match of.rejected > USUAL_REJECTED_SHARE_MAX * of.count {
+        true if site.is_call => of.unsuccessful(),
+        _ => of,
+    };
+    table.site_totals(site).into_iter().map(judge).collect()
+}
+
 /// The failures in the window, if there are many, and already were when the baseline began.
 pub(crate) fn lasting_failures(table: &DiagnosisTable<'_>, site: FaultSite) -> Option<Proportion> {
-    let (totals, timeline) = (table.site_totals(site), &table.timeline);
+    let (totals, timeline) = (lasting_totals(table, site), &table.timeline);
     let now = SeriesTotals::sum(&totals[timeline.window_start..]);
     let first = SeriesTotals::sum(totals[timeline.baseline_start..].iter().take(STEPS_ENOUGH));
     let rate = now.failures().rate();
-    let is_lasting = first.failures().rate() >= MINOR_SHARE * rate;
+    let is_lasting = first.failures().rate() >= LASTING_SHARE_MIN * rate;
     (is_lasting && rate >= UNHEALTHY_RATE && now.failed_samples >= TRACES_MIN)
         .then(|| now.failures())
 }
@@ -165,15 +206,25 @@ pub(crate) fn lasting_failures(table: &DiagnosisTable<'_>, site: FaultSite) -> O
 fn measure(
     table: &DiagnosisTable<'_>,
     site: FaultSite,
+    outcome: Outcome,
     period: FaultPeriod,
 ) -> Option<CauseCandidate> {
-    let (timeline, whole) = (&table.timeline, period.totals(table.cells(site)));
+    let only = |totals: [SeriesTotals; 2]| totals.map(|of| of.only(outcome));
+    let (timeline, whole) = (&table.timeline, only(period.totals(table.cells(site))));
     let scale = ratio(
         timeline.count_minutes(period.steps.clone()),
         timeline.count_minutes(period.baseline()),
     );
     let operations = Vec::from_iter(table.operations(site).map(|(operation, cells)| {
-        match period.totals(cells) {
+        match only(period.totals(cells)) {
+            // Requests for what does not exist come from crawlers, however many they are.
+            [before, _]
+                if outcome == Outcome::Rejected
+                    && !site.is_call
+                    && before.errors >= before.count =>
+            {
+                (operation, 0.0, whole)
+            }
             // These always fail, so it is their number that grew.
             [before, now] if before.errors >= before.count => {
                 (operation, (now.errors - scale * before.errors).max(0.0), whole)
@@ -182,23 +233,35 @@ fn measure(
         }
     }));
     let affected: f64 = operations.iter().map(|(_, added, _)| added).sum();
-    let (operation, _, totals) = largest(operations, |of| of.1).filter(|_| affected > 0.0)?;
+    let least = if outcome == Outcome::Rejected { TRACES_MIN } else { 0.0 };
+    let (operation, _, totals) = largest(operations, |of| of.1).filter(|_| affected > least)?;
     let visited = whole[1].traces_with(affected);
-    let reaching_users = table.cells_by_class(site).into_iter().map(|(class, cells)| {
-        let failed = table.class_requests(site.service, class, &period)[1].errors;
-        period.totals(&cells)[1].errors.min(failed)
-    });
-    let felt = reaching_users.sum::<f64>().min(affected).min(whole[1].traces);
+    // Those that may be the reason for a failed request and, second, for a failed or rejected one.
+    let mut reaching_users = [0.0; 2];
+    for (class, cells) in table.cells_by_class(site) {
+        let ([_, own], [_, requests]) =
+            (only(period.totals(&cells)), table.class_requests(site.service, class, &period));
+        let passed_on = if outcome == Outcome::Rejected { requests.rejected } else { 0.0 };
+        reaching_users[0] += own.errors.min(requests.errors);
+        reaching_users[1] += own.errors.min(requests.errors + passed_on);
+    }
+    let [failed, felt] = reaching_users.map(|count| count.min(affected).min(whole[1].traces));
     let requests = visited.max(felt);
+    let [usual, served] = whole.map(|of| of.count - of.errors);
+    let is_extra_traffic = outcome == Outcome::Rejected
+        && failed < FELT_SHARE_MIN * visited
+        && scale * usual - served < DISPLACED_SHARE_MIN * affected;
     Some(CauseCandidate {
         operation: Arc::clone(operation),
         each: totals.map(|of| of.failures().rate()).into(),
         affected,
         // Retries make several failures of one, so those of the requests are the better count.
-        requests: if felt >= MINOR_SHARE * visited { felt } else { visited },
+        requests: if felt >= FELT_SHARE_MIN * visited { felt } else { visited },
         added_ms: added_ms(whole),
         impact: ratio(felt, requests),
-        harm: felt + INDIRECT_HARM * (requests - felt),
+        harm: failed + INDIRECT_HARM * (requests - failed),
+        is_faint: is_extra_traffic,
+        outcome,
         ..CauseCandidate::new(CauseKind::Error, CauseUnit::Rate, site, period)
     })
 }

@@ -4,7 +4,7 @@
 use super::tail_counts::{TailCounts, typical_ms};
 use crate::account::AccountedRequests;
 use crate::stats::{FaultPeriod, ratio, score_needed};
-use crate::table::{DiagnosisTable, SeriesTotals};
+use crate::table::{DiagnosisTable, sample_weight};
 use crate::thresholds::{SIGNIFICANCE, TRACES_MIN, VISIBLE_GROWTH};
 
 /// Maximum number of slowdowns of endpoints that are accounted for.
@@ -31,9 +31,9 @@ pub(crate) fn find_request_slowdowns<'a>(
     for requests in groups {
         let cells = requests.cells.iter().filter(|cell| cell.step >= timeline.baseline_start);
         let (cells, first) = (Vec::from_iter(cells.copied()), found.len());
-        let counts =
-            TailCounts::new(&cells, timeline.len(), SeriesTotals::of(&cells).mean_weight());
-        let mut changes = counts.search(&search, cells.iter(), &timeline.by_step(&cells), &counts);
+        let totals = timeline.by_step(&cells);
+        let counts = TailCounts::new(&cells, timeline.len(), sample_weight(&totals));
+        let mut changes = counts.search(&search, cells.iter(), &totals, &counts);
         changes.sort_by(|a, b| b.score.total_cmp(&a.score));
         for change in changes {
             let is_known = |of: &RequestSlowdown<'_>| of.period.overlaps(&change.period);

@@ -13,12 +13,55 @@ use super::{CauseCandidate, best_per_period, delay_harm};
 use crate::account::{AccountedRequests, ChangeLedger};
 use crate::diagnosis::{CauseKind, CauseUnit, SlowTail, Symptom};
 use crate::stats::{FaultPeriod, largest, ratio, score_needed};
-use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepStats, added_ms, durations};
-use crate::thresholds::{
-    BRIEF_STEPS, CLEAR_GROWTH, DRASTIC_GROWTH, DRASTIC_SIGNIFICANCE, DRASTIC_TRACES_MIN,
-    GROWTH_MIN, JITTER_MS, MAJOR_SHARE, MINOR_SHARE, NOTICEABLE_MS, SIGNIFICANCE, STEPS_ENOUGH,
-    STRATUM_SAMPLES_MIN, TRACES_MIN, VISIBLE_GROWTH,
+use crate::table::{
+    DiagnosisTable, FaultSite, SeriesTotals, StepStats, added_ms, durations, sample_weight,
 };
+use crate::thresholds::{
+    BRIEF_STEPS, DRASTIC_SIGNIFICANCE, DRASTIC_TRACES_MIN, JITTER_MS, NOTICEABLE_MS, SIGNIFICANCE,
+    STEPS_ENOUGH, STRATUM_SAMPLES_MIN, TRACES_MIN, VISIBLE_GROWTH,
+};
+
+/// A site is named for a slow endpoint if it has this share of the added time.
+const ACCOUNTED_SHARE_MIN: f64 = 0.4;
+
+/// A faint delay counts if all others together add less than this share of its time.
+const FAINT_RIVALS_SHARE_MAX: f64 = 0.25;
+
+/// Another endpoint suffers as much if it has this share of the delay.
+const OTHER_ENDPOINT_DELAY_SHARE: f64 = 0.4;
+
+/// Quick samples have stayed away if there are fewer samples by this factor.
+const THINNING_MIN: f64 = 1.25;
+
+/// The slow ones must then also be more in number, by this share of their apparent rise.
+const THINNED_SLOW_SHARE_MIN: f64 = 0.25;
+
+/// With enough requests, every difference is significant. A sample must also grow by this factor.
+const SAMPLE_GROWTH_MIN: f64 = 1.25;
+
+/// This share of the samples that rank higher must have grown by that much.
+const GROWN_SHARE_MIN: f64 = 0.25;
+
+/// A busy host makes everything two or three times as slow, but not this much.
+const DRASTIC_GROWTH: f64 = 4.0;
+
+/// A drastic delay affects this share of the samples.
+const DRASTIC_SHARE_MIN: f64 = 0.4;
+
+/// After a step or two of baseline, a single bad step must make its endpoint slower by this factor.
+const SINGLE_STEP_GROWTH_MIN: f64 = 1.5;
+
+/// A drastic growth in less than this share of the samples is reported as a tail, and not as a mean.
+const SLOW_TAIL_SHARE_MAX: f64 = 0.25;
+
+/// The added time is at least this share of what the typical affected samples add.
+const ADDED_TIME_SHARE_MIN: f64 = 0.4;
+
+/// Fewer slow samples are outliers.
+const AFFECTED_SAMPLES_MIN: f64 = 2.0;
+
+/// A drastic delay adds at least this many milliseconds.
+const DRASTIC_DELAY_MS_MIN: f64 = 20.0;
 
 /// Maximum number of change points of a site that are measured: of those that last, and of the rest.
 const MEASURED_MAX: usize = 8;
@@ -88,14 +131,19 @@ pub(super) fn find_slowdowns(
         false => score_min,
     };
     let search = |site: FaultSite, strata| {
-        let weight = SeriesTotals::of(table.cells(site)).mean_weight();
+        let weight = match table.has_weights {
+            true => sample_weight(&table.timeline.by_step(table.cells(site))),
+            false => 1.0,
+        };
         SlowdownSearch { table, site, strata, weight, score_min, drastic_score_min }
     };
     let rated = sites.iter().flat_map(|site| search(*site, stratify(table, *site)).run());
     let mut found = select(rated.collect());
     for slow in find_request_slowdowns(table, AccountedRequests::by_endpoint(table)) {
         let ledger = ChangeLedger::new(table, &slow.requests, Symptom::Latency, &slow.period);
-        for (site, _) in ledger.sites.into_iter().take_while(|(_, share)| *share >= MAJOR_SHARE) {
+        for (site, _) in
+            ledger.sites.into_iter().take_while(|(_, share)| *share >= ACCOUNTED_SHARE_MIN)
+        {
             let is_known =
                 |of: &CauseCandidate| of.site == site && of.period.overlaps(&slow.period);
             if sites.contains(&site) && !found.iter().any(is_known) {
@@ -123,7 +171,7 @@ fn select(rated: Vec<RatedSlowdown>) -> Vec<CauseCandidate> {
         let others = all
             .iter()
             .filter(|of| of.culprit != faint.culprit && of.period.overlaps(&faint.period));
-        others.map(|of| of.added_ms).sum::<f64>() < MINOR_SHARE * faint.added_ms
+        others.map(|of| of.added_ms).sum::<f64>() < FAINT_RIVALS_SHARE_MAX * faint.added_ms
     };
     let mut found = views(&|(_, _, size)| *size == DelaySize::Plain);
     let is_new = |faint: &CauseCandidate| {
@@ -237,7 +285,7 @@ impl SlowdownSearch<'_> {
         // Other endpoints only count if they suffer as much.
         let delay_ms = largest(&parts, |part| part.typical_added_ms())?.delay_ms;
         let others = self.strata.iter().filter(|of| !is_of_requests(of)).filter_map(measure);
-        parts.extend(others.filter(|part| part.delay_ms >= MAJOR_SHARE * delay_ms));
+        parts.extend(others.filter(|part| part.delay_ms >= OTHER_ENDPOINT_DELAY_SHARE * delay_ms));
         let (period, score) = (slow.period.clone(), slow.score.max(self.score_min));
         let (_, candidate, size) =
             self.rate(TailChange { level: 0, period, score, traces: slow.count }, parts)?;
@@ -306,8 +354,8 @@ impl SlowdownSearch<'_> {
         let requests = self.table.class_requests(self.site.service, stratum.class, period);
         // The share of slow samples also rises if quick ones stay away.
         let scale = ratio(requests[1].count, requests[0].count);
-        if GROWTH_MIN * now.trials < scale * before.trials
-            && now.hits - scale * before.hits < MINOR_SHARE * share * now.trials
+        if THINNING_MIN * now.trials < scale * before.trials
+            && now.hits - scale * before.hits < THINNED_SLOW_SHARE_MIN * share * now.trials
         {
             return None;
         }
@@ -333,10 +381,10 @@ impl SlowdownSearch<'_> {
         mut parts: Vec<StratumSlowdown<'_>>,
     ) -> Option<RatedSlowdown> {
         let shifted: f64 = parts.iter().map(StratumSlowdown::affected).sum();
-        parts.retain(|part| part.growth >= GROWTH_MIN);
+        parts.retain(|part| part.growth >= SAMPLE_GROWTH_MIN);
         let sum = |amount: fn(&StratumSlowdown<'_>) -> f64| parts.iter().map(amount).sum::<f64>();
         let (affected, delayed_ms) = (sum(|of| of.affected()), sum(|of| of.typical_added_ms()));
-        if affected < f64::max((DRASTIC_TRACES_MIN - 1.0) * self.weight, MINOR_SHARE * shifted) {
+        if affected < f64::max(AFFECTED_SAMPLES_MIN * self.weight, GROWN_SHARE_MIN * shifted) {
             return None;
         }
         let log_growth = sum(|of| of.affected() * of.growth.ln()) / affected;
@@ -355,13 +403,14 @@ impl SlowdownSearch<'_> {
         let impacts = classes.values().map(|of| of.added_ms * ratio(of.added_ms, of.usual_ms));
         let impact = impacts.sum::<f64>() / delayed_ms;
         let is_drastic = log_growth >= DRASTIC_GROWTH.ln()
-            && affected >= MAJOR_SHARE * sum(|of| of.totals[1].count)
-            && delayed_ms / affected >= 2.0 * NOTICEABLE_MS;
+            && affected >= DRASTIC_SHARE_MIN * sum(|of| of.totals[1].count)
+            && delayed_ms / affected >= DRASTIC_DELAY_MS_MIN;
         let is_certain = change.score >= self.score_min && change.traces >= TRACES_MIN;
         // Single bad minutes are common, and a step or two have not shown how bad they get.
         let is_unknown = change.period.baseline().count() <= BRIEF_STEPS;
         let may_be_outlier = change.period.steps.len() == 1
-            && (change.traces < TRACES_MIN || (is_unknown && 1.0 + impact < CLEAR_GROWTH));
+            && (change.traces < TRACES_MIN
+                || (is_unknown && 1.0 + impact < SINGLE_STEP_GROWTH_MIN));
         if may_be_outlier || !(is_drastic || is_certain) {
             return None;
         }
@@ -381,15 +430,17 @@ impl SlowdownSearch<'_> {
         let candidate = CauseCandidate {
             operation: Arc::clone(most.stratum.operation),
             each: (mean_ms(0), mean_ms(1)),
-            slow_tail: (most.share < MINOR_SHARE && most.growth >= DRASTIC_GROWTH).then(|| {
-                let [_, all] = change.period.totals(self.table.cells(self.site));
-                SlowTail { share: ratio(affected, all.count), ms: most.typical_ms }
-            }),
+            slow_tail: (most.share < SLOW_TAIL_SHARE_MAX && most.growth >= DRASTIC_GROWTH).then(
+                || {
+                    let [_, all] = change.period.totals(self.table.cells(self.site));
+                    SlowTail { share: ratio(affected, all.count), ms: most.typical_ms }
+                },
+            ),
             affected,
             requests,
             is_faint: size == DelaySize::Faint,
             // Outliers in the baseline may cancel out the growth of the mean.
-            added_ms: sum(|of| added_ms(of.totals)).max(MAJOR_SHARE * delayed_ms),
+            added_ms: sum(|of| added_ms(of.totals)).max(ADDED_TIME_SHARE_MIN * delayed_ms),
             impact,
             harm: delay_harm(requests, delayed_ms),
             ..CauseCandidate::new(kind, CauseUnit::Ms, self.site, change.period)

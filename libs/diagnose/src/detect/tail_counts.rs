@@ -8,7 +8,10 @@ use crate::stats::{
     ChangePoint, ChangePointSearch, FaultPeriod, Proportion, dispersion, to_count, to_f64,
 };
 use crate::table::{SeriesTotals, StepStats, durations};
-use crate::thresholds::{DRASTIC_TRACES_MIN, GROWTH_MIN, JITTER_MS};
+use crate::thresholds::{DRASTIC_TRACES_MIN, JITTER_MS};
+
+/// Above this dispersion, the samples of a trace are taken to be slow together.
+const INDEPENDENT_DISPERSION_MAX: f64 = 1.25;
 
 const SLOWEST_HALF: usize = 2;
 
@@ -121,7 +124,8 @@ impl TailCounts {
                 let common = self.dispersion(SLOWEST_EIGHTH, period);
                 // If the samples of a trace are slow together, they are worth no more than one. The
                 // whole site shows that best, and one large trace cannot fill its slowest half.
-                let is_correlated = common.max(site.dispersion(SLOWEST_HALF, period)) > GROWTH_MIN
+                let is_correlated = common.max(site.dispersion(SLOWEST_HALF, period))
+                    > INDEPENDENT_DISPERSION_MAX
                     || !shows_correlation(totals, period);
                 let together =
                     if is_correlated { period.sum_steps(totals)[1].design_effect() } else { 1.0 };

@@ -4,16 +4,19 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_rollup::Minute;
+use clew_rollup::{Minute, OVERFLOW_NAME};
 
 use super::CauseCandidate;
-use crate::diagnosis::{CauseKind, CauseUnit};
+use crate::diagnosis::{CauseKind, CauseUnit, TrafficLoss};
 use crate::stats::{FaultPeriod, largest, length, median, poisson_deviance, ratio, score_needed};
-use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
+use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, sample_weight};
 use crate::thresholds::{
-    INDIRECT_HARM, MINOR_SHARE, REMAINING_MAX, SIGNIFICANCE, SILENCE_MIN, SILENT_SHARE,
-    TRAFFIC_BASELINE_STEPS,
+    ENDPOINT_IDLE_MINUTES_MIN, ENDPOINT_REMAINING_MAX, INDIRECT_HARM, MOVED_REQUESTS_SHARE,
+    REMAINING_MAX, SIGNIFICANCE, SILENCE_MIN, SILENT_SHARE, TRAFFIC_BASELINE_STEPS,
 };
+
+/// A drop is a usual pause if another time came within this share of its depth.
+const USUAL_PAUSE_SHARE: f64 = 0.25;
 
 /// A step in which the system as a whole had traffic.
 #[derive(Debug, Clone)]
@@ -80,6 +83,19 @@ impl SystemActivity {
         ratio(now, before)
     }
 
+    /// The last drop in some totals that has at least this score.
+    fn last_drop(
+        &self,
+        table: &DiagnosisTable<'_>,
+        totals: &[SeriesTotals],
+        score_min: f64,
+    ) -> Option<TrafficDrop> {
+        let counts = self.steps.iter().map(|of| totals[of.step].traces).collect();
+        let weight = sample_weight(totals);
+        let drops = TrafficHistory { steps: &self.steps, counts, weight }.find_drops(table);
+        drops.into_iter().rfind(|drop| drop.score >= score_min)
+    }
+
     pub(crate) fn complete_minutes(&self, period: &FaultPeriod) -> f64 {
         let steps =
             self.steps.iter().filter(|of| of.is_complete && period.steps.contains(&of.step));
@@ -94,6 +110,19 @@ struct TrafficDrop {
     rates: (f64, f64),
     missing: f64,
     score: f64,
+}
+
+impl TrafficDrop {
+    fn into_candidate(self, site: FaultSite, operation: &Arc<str>) -> CauseCandidate {
+        CauseCandidate {
+            operation: Arc::clone(operation),
+            each: self.rates,
+            affected: self.missing,
+            requests: self.missing,
+            harm: INDIRECT_HARM * self.missing,
+            ..CauseCandidate::new(CauseKind::Traffic, CauseUnit::PerMinute, site, self.period)
+        }
+    }
 }
 
 /// The number of traces that visit one service in each active step. If a loop of calls is fixed,
@@ -178,7 +207,7 @@ impl TrafficHistory<'_> {
             (0..=history.end - span).chain(part.end + 1..self.counts.len().saturating_sub(span));
         let mut others = starts.map(|start| self.rate(&(start..start + span)));
         if now >= REMAINING_MAX * usual
-            || others.any(|rate| rate - now <= MINOR_SHARE * (usual - now))
+            || others.any(|rate| rate - now <= USUAL_PAUSE_SHARE * (usual - now))
         {
             return None;
         }
@@ -203,24 +232,49 @@ pub(super) fn find_drops(table: &DiagnosisTable<'_>) -> Vec<CauseCandidate> {
     let sites = Vec::from_iter(table.selected_sites().filter(|site| !site.is_call));
     let needed = score_needed(sites.len() * activity.steps.len(), SIGNIFICANCE);
     let find = |site: FaultSite| {
-        let totals = table.timeline.by_step(table.cells(site));
-        let counts = activity.steps.iter().map(|of| totals[of.step].traces).collect();
-        let weight = SeriesTotals::sum(&totals).mean_weight();
-        let drops = TrafficHistory { steps: &activity.steps, counts, weight }.find_drops(table);
-        let drop = drops.into_iter().rfind(|drop| drop.score >= needed)?;
+        let drop = activity.last_drop(table, &table.timeline.by_step(table.cells(site)), needed)?;
         let scale = activity.scale(&drop.period);
         let (operation, _) = largest(table.operations(site), |(_, cells)| {
             let [before, now] = drop.period.totals(*cells);
             scale * before.count - now.count
         })?;
-        Some(CauseCandidate {
-            operation: Arc::clone(operation),
-            each: drop.rates,
-            affected: drop.missing,
-            requests: drop.missing,
-            harm: INDIRECT_HARM * drop.missing,
-            ..CauseCandidate::new(CauseKind::Traffic, CauseUnit::PerMinute, site, drop.period)
-        })
+        Some(drop.into_candidate(site, operation))
     };
     sites.into_iter().filter_map(find).collect()
+}
+
+/// The endpoints that have lost their users, although their service has other work. `known` has the
+/// drops of whole services.
+pub(crate) fn find_idle_endpoints(
+    table: &DiagnosisTable<'_>,
+    known: &[CauseCandidate],
+) -> Vec<CauseCandidate> {
+    let activity = SystemActivity::new(table);
+    let needed = score_needed(table.classes.len() * activity.steps.len(), SIGNIFICANCE);
+    let find = |endpoint: &EntryEndpoint<'_>| {
+        let drop =
+            activity.last_drop(table, &table.timeline.by_step(&endpoint.requests), needed)?;
+        let is_known = |of: &CauseCandidate| {
+            of.kind == CauseKind::Traffic
+                && of.culprit == endpoint.service
+                && of.period.overlaps(&drop.period)
+        };
+        // A release may rename an endpoint, and one that fails early may have no route.
+        let has_taken_over = |other: &EntryEndpoint<'_>| {
+            let [before, now] = drop.period.totals(&other.requests);
+            let usual = activity.scale(&drop.period) * before.count;
+            now.count - usual >= MOVED_REQUESTS_SHARE * drop.missing.max(usual)
+        };
+        let is_idle = drop.rates.1 <= ENDPOINT_REMAINING_MAX * drop.rates.0
+            && activity.complete_minutes(&drop.period) >= ENDPOINT_IDLE_MINUTES_MIN
+            && !known.iter().any(is_known)
+            && !table.classes.iter().any(has_taken_over);
+        is_idle.then(|| CauseCandidate {
+            loss: TrafficLoss::IdleEndpoint,
+            impact: 1.0,
+            ..drop.into_candidate(FaultSite::visits(endpoint.service), &endpoint.operation)
+        })
+    };
+    let named = table.classes.iter().filter(|of| !matches!(&*of.operation, "" | OVERFLOW_NAME));
+    named.filter(|of| table.is_entry(of.service)).filter_map(find).collect()
 }

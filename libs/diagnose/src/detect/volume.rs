@@ -9,12 +9,25 @@ use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::stats::{
     FaultPeriod, Proportion, dispersion, largest, poisson_deviance, ratio, score_needed,
 };
-use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepStats, durations};
-use crate::thresholds::{
-    BRIEF_STEPS, BURSTY_DISPERSION, CLEAR_GROWTH, DOUBTFUL_SCORE, GROWTH_MIN, NOTICEABLE_MS,
-    SIGNIFICANCE, SLOW_QUANTILES, SLOW_REQUESTS_MIN, SLOW_REQUESTS_SCORE, TRACES_MIN,
-    VISIBLE_GROWTH,
+use crate::table::{
+    DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepStats, durations, sample_weight,
 };
+use crate::thresholds::{
+    BRIEF_STEPS, BURSTY_DISPERSION, DOUBTFUL_SCORE, NOTICEABLE_MS, SIGNIFICANCE, SLOW_QUANTILES,
+    SLOW_REQUESTS_MIN, SLOW_REQUESTS_SCORE, TRACES_MIN, VISIBLE_GROWTH,
+};
+
+/// Up to this dispersion in a long baseline, calls count as independent.
+const INDEPENDENT_DISPERSION_MAX: f64 = 1.25;
+
+/// The calls per visit must grow by this factor.
+const CALL_GROWTH_MIN: f64 = 1.25;
+
+/// Both the rate of an expensive endpoint and its share of the requests must grow by this factor.
+const MIX_GROWTH_MIN: f64 = 1.5;
+
+/// Fewer visits do not tell how many calls are usual.
+const BASELINE_VISITS_MIN: f64 = 10.0;
 
 /// A visit can make any number of calls. With this many trials for each expected call, the binomial
 /// test becomes a Poisson test.
@@ -36,7 +49,7 @@ pub(super) fn find_more_calls(
         let visits =
             visits.entry(caller).or_insert_with(|| table.cells_by_class(FaultSite::visits(caller)));
         let (classes, totals) = (pair_classes(table, site, visits), table.site_totals(site));
-        let weight = SeriesTotals::sum(&totals).mean_weight();
+        let weight = sample_weight(&totals);
         let counts_of = |classes: &[CallsPerVisit]| {
             let mut counts = vec![Proportion::default(); totals.len()];
             for (_, own) in classes {
@@ -51,7 +64,7 @@ pub(super) fn find_more_calls(
         let whole = counts_of(&classes);
         // One visit may make many calls and another none, unless a long baseline shows otherwise.
         let bursts = |period: &FaultPeriod| match dispersion(&whole, period) {
-            ..=GROWTH_MIN if shows_correlation(&totals, period) => 1.0,
+            ..=INDEPENDENT_DISPERSION_MAX if shows_correlation(&totals, period) => 1.0,
             seen => period.sum_steps(&totals)[1].design_effect().max(seen),
         };
         let mut changes = search.run(&whole, bursts);
@@ -109,7 +122,7 @@ fn measure_calls(
     for (class, counts) in classes {
         let [before, now] = period.split(counts);
         let more = now.excess_over(before).max(0.0);
-        if before.trials < 2.0 * TRACES_MIN
+        if before.trials < BASELINE_VISITS_MIN
             || poisson_deviance(now.hits, now.hits - more) < 2.0 * DOUBTFUL_SCORE
         {
             continue;
@@ -126,7 +139,7 @@ fn measure_calls(
     if !is_felt
         || affected < TRACES_MIN
         || 1.0 + impact < VISIBLE_GROWTH
-        || each.1 < GROWTH_MIN * each.0
+        || each.1 < CALL_GROWTH_MIN * each.0
     {
         return None;
     }
@@ -176,8 +189,8 @@ pub(super) fn find_mix_shifts(table: &DiagnosisTable<'_>) -> Vec<CauseCandidate>
     let mut found = Vec::new();
     for class in table.classes.iter().filter(is_selected) {
         let all = &table.requests(class.service).by_step;
-        let weight = SeriesTotals::of(&class.requests).mean_weight();
-        let mut counts = shares(&table.timeline.by_step(&class.requests), all);
+        let own = table.timeline.by_step(&class.requests);
+        let (weight, mut counts) = (sample_weight(&own), shares(&own, all));
         counts.iter_mut().for_each(|count| *count = count.unweighted(weight));
         let changes = search.run(&counts, |_| BURSTY_DISPERSION).into_iter();
         found.extend(changes.filter_map(|change| measure_mix(table, class, change.period)));
@@ -198,9 +211,9 @@ fn measure_mix(
     let impact = ratio(affected * delay_ms, all[0].mean_ms() * all[1].count);
     // Its share also grows if other requests stay away.
     let is_more = own[1].count * table.timeline.count_minutes(period.baseline())
-        >= CLEAR_GROWTH * own[0].count * table.timeline.count_minutes(period.steps.clone());
+        >= MIX_GROWTH_MIN * own[0].count * table.timeline.count_minutes(period.steps.clone());
     let matters = 1.0 + impact >= VISIBLE_GROWTH && delay_ms * impact >= NOTICEABLE_MS;
-    (is_more && matters && each.1 >= CLEAR_GROWTH * each.0).then(|| CauseCandidate {
+    (is_more && matters && each.1 >= MIX_GROWTH_MIN * each.0).then(|| CauseCandidate {
         operation: Arc::clone(&class.operation),
         each,
         affected,

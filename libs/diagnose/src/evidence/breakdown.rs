@@ -25,6 +25,9 @@ const ADDED_SHARE_MIN: f64 = 0.6;
 /// A gap has grown like another if it has grown by at least this fraction of the other's growth.
 const SIMILAR_GROWTH: f64 = 0.25;
 
+/// A busy host makes all gaps two or three times as long. Those of a wait grow by more than this factor.
+const WAIT_GROWTH_MIN: f64 = 3.0;
+
 /// Minimum number of requests in each group.
 const REQUESTS_MIN: usize = 3;
 
@@ -94,8 +97,11 @@ pub(super) fn own_time_slices(tree: &SpanTree<'_>, entry: usize) -> (u64, Vec<Ti
     let period = tree.spans[entry].period;
     // Each gap has its start, its end, and the call that ends it.
     let (mut gaps, mut until) = (Vec::new(), period.start);
-    for wait in tree.waits(entry) {
-        let call = tree.spans[wait].period;
+    let range = |at: usize| (at, tree.spans[at].period.start..tree.spans[at].period.end);
+    let mut waits =
+        Vec::from_iter(tree.waits(entry).into_iter().map(range).chain(tree.awaited_tasks(entry)));
+    waits.sort_by_key(|(_, wait)| wait.start);
+    for (wait, call) in waits {
         if (gaps.is_empty() || call.start >= until) && call.start < period.end {
             gaps.push((until, call.start.max(until), Some(wait)));
         }
@@ -189,6 +195,8 @@ pub(super) fn transit_slices(tree: &SpanTree<'_>, call: usize) -> (u64, Vec<Time
 struct PlaceGrowth {
     per_visit: f64,
     per_occurrence: f64,
+    /// How long an occurrence usually takes.
+    usual: f64,
     /// Whether most of it is because the spans or gaps got longer, and not because there are more.
     is_longer: bool,
 }
@@ -207,9 +215,10 @@ fn growth_by_place<'a>(
     let visits = [affected, normal].map(|group| to_f64(group.len() as u64));
     let growth = |[now, before]: [(f64, f64); 2]| {
         let per_visit = now.0 / visits[0] - before.0 / visits[1];
-        let per_occurrence = now.0 / now.1.max(1.0) - before.0 / before.1.max(1.0);
+        let usual = before.0 / before.1.max(1.0);
+        let per_occurrence = now.0 / now.1.max(1.0) - usual;
         let is_longer = per_occurrence * now.1 / visits[0] >= per_visit / 2.0;
-        PlaceGrowth { per_visit, per_occurrence, is_longer }
+        PlaceGrowth { per_visit, per_occurrence, usual, is_longer }
     };
     sums.into_iter().map(|(place, sums)| (place, growth(sums))).collect()
 }
@@ -266,7 +275,8 @@ pub(super) fn locate_added_time(groups: &SampleGroups<'_>) -> Option<AddedTime> 
     let mut others = growth.iter().filter(|(place, _)| !own.contains(place));
     let is_everywhere = others.any(|(_, gap)| has_grown(gap) && gap.per_visit >= needed / 50.0);
     let added: f64 = gaps().map(|gap| gap.per_visit).sum();
-    if callee.is_empty() || is_everywhere || added < needed || !gaps().all(has_grown) {
+    let is_slight = most.usual + most.per_occurrence <= WAIT_GROWTH_MIN * most.usual;
+    if callee.is_empty() || is_everywhere || is_slight || added < needed || !gaps().all(has_grown) {
         return None;
     }
     if growth.contains_key(&own[1]) {

@@ -1,6 +1,6 @@
 //! Describes failures: the exception that grew, timeouts and retries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_model::SpanId;
@@ -8,14 +8,23 @@ use clew_model::semconv::{
     CountingRules, ErrorDescription, ErrorField, ErrorValue, LogRecordDigest, SpanError,
     SpanErrorDigest, is_connect_name, message_template,
 };
-use clew_rollup::truncate_text;
+use clew_rollup::{RollupBuilder, truncate_text};
 
 use super::observation::SpanObservation;
 use super::sample::{EvidenceSample, SampleGroups, percentile, share, worst_per_request};
 use super::tree::SpanTree;
-use crate::diagnosis::{Cause, CauseKind};
+use crate::diagnosis::{Cause, CauseKind, EndpointName};
 use crate::stats::{NANOS_PER_MS, to_f64};
-use crate::thresholds::{MAJOR_SHARE, NEGLIGIBLE_SHARE, TIMEOUT_MS_MIN};
+use crate::thresholds::TIMEOUT_MS_MIN;
+
+/// A server does not answer if it has no span for this share of the failed calls.
+const UNANSWERED_SHARE_MIN: f64 = 0.4;
+
+/// A message tells the reason if this share of the failed requests logs it.
+const LOGGED_SHARE_MIN: f64 = 0.4;
+
+/// No more than this share of the other requests may log it.
+const NORMALLY_LOGGED_SHARE_MAX: f64 = 0.02;
 
 const TIMEOUT_WORDS: [&str; 4] = ["timeout", "timed out", "timedout", "deadline"];
 
@@ -57,6 +66,8 @@ pub(super) struct SpanFailure {
     pub(super) exception: Arc<str>,
     /// The attribute of the failed span itself that has the exception.
     pub(super) exception_field: Option<ErrorField>,
+    /// The TraceQL condition for its status code.
+    pub(super) code_condition: Option<String>,
     /// The span that recorded the exception.
     pub(super) span_id: SpanId,
     message: Arc<str>,
@@ -89,7 +100,11 @@ impl SpanFailure {
             Ok(400..600) => ErrorValue { text: format!("HTTP {}", code.text).into(), ..code },
             _ => code,
         });
+        let code_condition = code.as_ref().and_then(|code| {
+            Some(format!("{} = {}", code.field, RollupBuilder::scalar(code.stored)?))
+        });
         let mut failure = SpanFailure {
+            code_condition,
             code: text(code),
             exception_field: exception.as_ref().map(|of| of.field).filter(|_| thrower == at),
             root_cause: thrown.root_cause().map(|(class, message)| {
@@ -203,6 +218,11 @@ pub(super) fn describe_failures<'a>(
     let described = Vec::from_iter(requests.iter().filter_map(|each| each.failure.as_ref()));
     let Some(typical) = described.first() else { return };
     let found = &mut cause.found;
+    let endpoints = requests.iter().map(|of| (&of.stratum.root_service, &of.stratum.root_name));
+    found.failed_endpoints =
+        Vec::from_iter(BTreeSet::from_iter(endpoints).into_iter().map(|(service, operation)| {
+            EndpointName { service: Arc::clone(service), operation: Arc::clone(operation) }
+        }));
     found.exception = typical.exception.to_string();
     found.message = typical.message.to_string();
     // A wrapper often repeats the message of what it wraps.
@@ -221,8 +241,9 @@ pub(super) fn describe_failures<'a>(
         requests.iter().filter(|of| of.edge.as_ref().is_some_and(|edge| !edge.has_server_span));
     // A status of HTTP is an answer, if only from a proxy.
     found.is_unanswered = cause.is_traced
+        && !cause.is_rejection
         && !found.code.starts_with("HTTP")
-        && share(unanswered.count(), requests.len()) >= MAJOR_SHARE;
+        && share(unanswered.count(), requests.len()) >= UNANSWERED_SHARE_MIN;
     found.timeout_ms = timeout_nanos(&described).map(|nanos| nanos / 1e6);
     found.retried = cause.kind == CauseKind::MoreCalls
         || (repeated(&failures) >= REPEATED_SHARES.0
@@ -247,7 +268,8 @@ fn telling_message(failed: &[&SpanObservation], normal: &[&SpanObservation]) -> 
     };
     let mut records = failed.iter().flat_map(|each| &each.logs).take(RECORDS_MAX.0);
     let telling = records.find(|of| {
-        frequency(of, failed) >= MAJOR_SHARE && frequency(of, normal) <= NEGLIGIBLE_SHARE
+        frequency(of, failed) >= LOGGED_SHARE_MIN
+            && frequency(of, normal) <= NORMALLY_LOGGED_SHARE_MAX
     })?;
     Some(truncate_text(&telling.message).to_owned())
 }

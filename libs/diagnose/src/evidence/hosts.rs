@@ -9,7 +9,9 @@ use super::AttributeOwner;
 use super::observation::SpanObservation;
 use super::sample::share;
 use crate::diagnosis::{Cause, CauseKind};
-use crate::thresholds::MINOR_SHARE;
+
+/// Spans have a common host if less than this share of them ran on others.
+const ELSEWHERE_SHARE_MAX: f64 = 0.25;
 
 /// The host of nearly all of some observations.
 pub(super) fn common_host(affected: &[&SpanObservation]) -> Option<Arc<str>> {
@@ -17,7 +19,8 @@ pub(super) fn common_host(affected: &[&SpanObservation]) -> Option<Arc<str>> {
     let hosts = values
         .filter(|of| of.owner == AttributeOwner::Span && HOST_ATTRIBUTES.contains(&&*of.name));
     let mut common = hosts.filter(|host| {
-        share(affected.iter().filter(|each| !each.has(host)).count(), affected.len()) < MINOR_SHARE
+        share(affected.iter().filter(|each| !each.has(host)).count(), affected.len())
+            < ELSEWHERE_SHARE_MAX
     });
     common.next().map(|host| Arc::clone(&host.text))
 }

@@ -118,7 +118,10 @@ pub fn observe(
     options: &RollupOptions,
 ) -> Vec<SpanObservation> {
     let tree = SpanTree::new(trace, options).with_addresses(&cause.addresses, &cause.service);
-    if crate::is_background(&tree.request) && !cause.is_background {
+    let request = &tree.request;
+    if crate::is_background(request) && !cause.background_kinds.contains(&request.kind)
+        || cause.endpoint.as_ref().is_some_and(|endpoint| !endpoint.names(request))
+    {
         return Vec::new();
     }
     let observer = TraceObserver { cause, tree: &tree };
@@ -312,7 +315,15 @@ impl TraceObserver<'_> {
             observation.logs =
                 logged_records(tree, at).into_iter().map(|(_, record)| record).collect();
         }
-        if !span.failed() {
+        let is_rejected = match is_call {
+            true => {
+                span.failed() && tree.servers(at).chain([at]).any(|at| tree.spans[at].is_rejected)
+            }
+            false => !span.failed() && span.is_rejected,
+        };
+        let is_affected =
+            if self.cause.is_rejection { is_rejected } else { span.failed() && !is_rejected };
+        if !is_affected {
             return Some(());
         }
         let below = if is_call { tree.servers(at).collect() } else { tree.waits(at) };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clew_rollup::{OVERFLOW_NAME, RequestClass, ServiceIdentity, id_pattern};
-use clew_traceql::conditions::{any_of, equals, service_equals};
+use clew_traceql::conditions::{any_of, equals, is_rejected, service_equals};
 use clew_traceql::{AttributeScope, Static};
 
 use super::AttributeOwner;
@@ -83,6 +83,16 @@ impl SpanQuery {
     /// The spans that a cause is about. The calls that were `seen` show what rollups do not: whether
     /// a server sends spans, and in which direction calls are slow.
     fn for_cause(cause: &Cause, seen: &[&SpanObservation]) -> SpanQuery {
+        SpanQuery::for_site(cause, seen).within_endpoint(cause)
+    }
+
+    fn within_endpoint(mut self, cause: &Cause) -> SpanQuery {
+        let endpoint = cause.endpoint.iter();
+        self.others.extend(endpoint.map(|of| root_conditions(cause, &of.service, &of.operation)));
+        self
+    }
+
+    fn for_site(cause: &Cause, seen: &[&SpanObservation]) -> SpanQuery {
         let seen = seen.iter().find_map(|observation| observation.edge.as_ref());
         let edge = CallEdge {
             caller: cause.caller.clone(),
@@ -122,8 +132,10 @@ impl SpanQuery {
     }
 
     /// Keeps the spans that look affected: they failed, or their duration or number reaches `least`.
-    fn restrict(&mut self, kind: CauseKind, least: Option<u64>) {
-        match (kind, least) {
+    fn restrict(&mut self, cause: &Cause, least: Option<u64>) {
+        match (cause.sampled_kind(), least) {
+            // The caller adds the status code.
+            (CauseKind::Error, _) if cause.is_rejection && !is_about_calls(cause) => {}
             (CauseKind::Error, _) => self.span.push(FAILED.to_owned()),
             (CauseKind::MoreCalls, Some(least)) => self.count_min = least,
             (CauseKind::OwnTime | CauseKind::Wait | CauseKind::Call, Some(least)) => {
@@ -165,7 +177,11 @@ fn searchable_percentile(observations: &[&SpanObservation], percent: usize) -> O
 /// Finds traces with the visits or calls that a cause is about, whether they are affected or not.
 pub fn candidate_query(cause: &Cause) -> String {
     match cause.sampled_kind() {
-        CauseKind::MoreCalls => to_spanset(&operation_conditions(cause, &cause.caller, "")),
+        CauseKind::MoreCalls => {
+            SpanQuery::for_spans(operation_conditions(cause, &cause.caller, ""))
+                .within_endpoint(cause)
+                .render()
+        }
         CauseKind::Mix => to_spanset(&root_conditions(cause, &cause.service, "")),
         _ => SpanQuery::for_cause(cause, &[]).render(),
     }
@@ -192,7 +208,8 @@ pub fn suspect_query(cause: &Cause, sample: &EvidenceSample) -> Option<String> {
     seen.extend(sample.now.iter().filter(|_| cause.kind != CauseKind::Error));
     let mut query = SpanQuery::for_cause(cause, &seen);
     let usual = searchable_percentile(&baseline, SUSPECT_PERCENTILE);
-    query.restrict(cause.sampled_kind(), usual.map(|usual| usual.saturating_add(1)));
+    query.restrict(cause, usual.map(|usual| usual.saturating_add(1)));
+    query.span.extend((cause.is_rejection && !is_about_calls(cause)).then(is_rejected));
     Some(query.render())
 }
 
@@ -203,12 +220,12 @@ pub(super) fn affected_query(
     finding: &AttributeFinding<'_>,
 ) -> String {
     let mut query = SpanQuery::for_cause(cause, &groups.affected);
-    query.restrict(
-        cause.sampled_kind(),
-        searchable_percentile(&groups.affected, AFFECTED_PERCENTILE),
-    );
+    query.restrict(cause, searchable_percentile(&groups.affected, AFFECTED_PERCENTILE));
     let failure = groups.affected.first().and_then(|first| first.failure.as_ref());
-    if let Some(failure) = failure.filter(|_| cause.sampled_kind() == CauseKind::Error)
+    if cause.is_rejection {
+        let code = failure.and_then(|failure| failure.code_condition.clone());
+        query.span.extend(code.or_else(|| (!is_about_calls(cause)).then(is_rejected)));
+    } else if let Some(failure) = failure.filter(|_| cause.sampled_kind() == CauseKind::Error)
         && let Some(field) = &failure.exception_field
         // A type of this length may have been cut.
         && failure.exception.len() < clew_rollup::TEXT_BYTES_MAX - 3

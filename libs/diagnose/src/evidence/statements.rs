@@ -12,7 +12,9 @@ use super::sample::SampleGroups;
 use super::tree::SpanTree;
 use crate::diagnosis::Cause;
 use crate::stats::largest;
-use crate::thresholds::MAJOR_SHARE;
+
+/// A statement is named if it has this share of what the affected calls added.
+const STATEMENT_SHARE_MIN: f64 = 0.4;
 
 const STATEMENT_CHARS_MAX: usize = 1_000;
 
@@ -35,7 +37,7 @@ pub(super) fn name_statement(cause: &mut Cause, groups: &mut SampleGroups<'_>) {
     }
     let sum = |calls: &Vec<&SpanObservation>| calls.iter().map(|call| call.value).sum::<f64>();
     if let Some(calls) = largest(by_pattern.into_values(), sum)
-        && sum(&calls) >= MAJOR_SHARE * sum(&groups.affected)
+        && sum(&calls) >= STATEMENT_SHARE_MIN * sum(&groups.affected)
     {
         cause.found.statement = calls[0].statement.as_deref().unwrap_or_default().to_owned();
         groups.affected = calls;

@@ -1,6 +1,7 @@
 //! A decoded trace, divided into visits and calls by the rules of rollups.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::otlp::SpanView;
@@ -8,7 +9,9 @@ use clew_model::otlp::view::{kind, status};
 use clew_model::semconv::ResourceAttributes;
 use clew_model::trace::SpanRecord;
 use clew_model::{SpanId, TimeInterval, Trace, TraceId};
-use clew_rollup::{RequestClass, RollupOptions, ServiceIdentity, TraceRoles, truncate_text};
+use clew_rollup::{
+    IdlePeriods, RequestClass, RollupOptions, ServiceIdentity, TraceRoles, truncate_text,
+};
 
 use super::SpanLocation;
 
@@ -23,7 +26,11 @@ pub(crate) struct SpanNode<'a> {
     pub(crate) identity: ServiceIdentity,
     /// Whether it gets a connection.
     pub(crate) is_connect: bool,
+    /// Whether it has the status code of a rejection.
+    pub(crate) is_rejected: bool,
     is_call: bool,
+    /// For a consumer, the time in which the visit of its producer waited for it.
+    pub(crate) awaited: Option<Range<u64>>,
     pub(crate) period: TimeInterval,
     pub(crate) parent: Option<usize>,
     pub(crate) children: Vec<usize>,
@@ -84,6 +91,8 @@ impl<'a> SpanTree<'a> {
                 service,
                 identity,
                 is_connect: false,
+                is_rejected: false,
+                awaited: None,
                 is_call: matches!(view.kind, kind::CLIENT | kind::PRODUCER),
                 period: view.period(),
                 parent: None,
@@ -105,11 +114,45 @@ impl<'a> SpanTree<'a> {
             TraceRoles::read(tree.spans.iter().map(|span| (span.record, span.parent)), options);
         for (at, span) in tree.spans.iter_mut().enumerate() {
             (span.is_call, span.is_connect) = (roles.is_call(at), roles.is_connect(at));
+            span.is_rejected = roles.is_rejected(at);
             if let Some((_, peer)) = roles.peer(at) {
                 span.peer = Arc::clone(peer);
             }
         }
+        tree.find_awaited_tasks();
         SpanTree { request: roles.request().clone(), ..tree }
+    }
+
+    fn find_awaited_tasks(&mut self) {
+        let mut idle = IdlePeriods::default();
+        for entry in 0..self.spans.len() {
+            let messages = Vec::from_iter(self.messages(entry));
+            if messages.is_empty() {
+                continue;
+            }
+            let range = |at: usize| self.spans[at].period.start..self.spans[at].period.end;
+            idle.reset(range(entry), self.waits(entry).into_iter().map(range));
+            for (producer, consumer) in messages {
+                let TimeInterval { start, end } = self.spans[consumer].period;
+                self.spans[consumer].awaited =
+                    idle.wait_for(self.spans[producer].period.end, &(start..end));
+            }
+        }
+    }
+
+    /// The producers among the spans of a visit, each with one of its consumers.
+    fn messages(&self, entry: usize) -> impl Iterator<Item = (usize, usize)> {
+        let calls = self.visits[entry].iter().copied().filter(|at| self.spans[*at].is_call());
+        let served = calls.flat_map(|call| self.servers(call).map(move |server| (call, server)));
+        served.filter(|(call, server)| {
+            self.spans[*call].view.kind == kind::PRODUCER
+                || self.spans[*server].view.kind == kind::CONSUMER
+        })
+    }
+
+    /// The consumers that a visit waited for, each with that time.
+    pub(crate) fn awaited_tasks(&self, entry: usize) -> impl Iterator<Item = (usize, Range<u64>)> {
+        self.messages(entry).filter_map(|(_, at)| Some((at, self.spans[at].awaited.clone()?)))
     }
 
     /// Gives the calls to some addresses the name of the service that usually answers there.

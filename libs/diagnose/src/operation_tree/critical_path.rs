@@ -4,10 +4,13 @@ use std::cmp::Reverse;
 
 use clew_model::otlp::view::kind;
 
-use crate::evidence::tree::SpanTree;
+use crate::evidence::tree::{SpanNode, SpanTree};
 
 /// A span that begins within this time after a sibling has ended was waiting for that.
 const HANDOVER_NANOS: u64 = 2_000_000;
+
+/// A span is waited for by one of this many ancestors.
+const MOVED_LEVELS_MAX: usize = 64;
 
 /// For each span of a trace, the nanoseconds for which a `request` waited for that span itself. They
 /// add up to the duration of the request.
@@ -17,17 +20,11 @@ const HANDOVER_NANOS: u64 = 2_000_000;
 pub(super) fn critical_nanos(tree: &SpanTree<'_>, request: usize) -> Vec<u64> {
     let mut critical = vec![0; tree.spans.len()];
     let period = tree.spans[request].period;
+    let mut awaited = awaited_spans(tree, request);
     // Each span with the part of it that is on the path, by its own clock.
     let mut pending = vec![(request, period.start, period.start + period.nanos())];
     while let Some((at, start, mut until)) = pending.pop() {
-        let awaited = tree.spans[at]
-            .children
-            .iter()
-            .filter(|of| tree.spans[**of].view.kind != kind::CONSUMER);
-        let mut children = Vec::from_iter(awaited.map(|child| {
-            let start = aligned_start(tree, at, *child);
-            (start.saturating_add(tree.spans[*child].period.nanos()), start, *child)
-        }));
+        let mut children = std::mem::take(&mut awaited[at]);
         children.sort_unstable_by_key(|child| Reverse(*child));
         for (number, &(child_end, child_start, child)) in children.iter().enumerate() {
             let (from, to) = (child_start.max(start), child_end.min(until));
@@ -39,13 +36,39 @@ pub(super) fn critical_nanos(tree: &SpanTree<'_>, request: usize) -> Vec<u64> {
                 continue;
             }
             critical[at] += until - to;
-            let own_start = tree.spans[child].period.start;
+            let SpanNode { period, awaited, .. } = &tree.spans[child];
+            let own_start = awaited.as_ref().map_or(period.start, |wait| wait.start);
             pending.push((child, own_start + (from - child_start), own_start + (to - child_start)));
             until = from;
         }
         critical[at] += until - start;
     }
     critical
+}
+
+/// For each span, those that it may have waited for: their ends and starts by its clock, and their
+/// positions. A handler that outlives the span of its middleware, and a task that outlives the span of
+/// its producer, are waited for further up in the same visit.
+fn awaited_spans(tree: &SpanTree<'_>, request: usize) -> Vec<Vec<(u64, u64, usize)>> {
+    let mut awaited = vec![Vec::new(); tree.spans.len()];
+    for (at, span) in tree.spans.iter().enumerate() {
+        let Some(parent) = span.parent.filter(|_| at != request) else { continue };
+        let (start, end) = match &span.awaited {
+            Some(wait) => (wait.start, wait.end),
+            None if span.view.kind == kind::CONSUMER => continue,
+            None => {
+                let start = aligned_start(tree, parent, at);
+                (start, start.saturating_add(span.period.nanos()))
+            }
+        };
+        let may_move =
+            span.awaited.is_some() || !tree.is_entry(at) && !tree.spans[parent].is_call();
+        let above = tree.ancestors(at).take(if may_move { MOVED_LEVELS_MAX } else { 0 });
+        let mut above = above.take_while(|of| tree.spans[*of].entry == tree.spans[parent].entry);
+        let waiting = above.find(|of| *of == request || tree.spans[*of].period.end >= end);
+        awaited[waiting.unwrap_or(parent)].push((end, start, at));
+    }
+    awaited
 }
 
 /// The start of a span by the clock of its parent. A server that lies outside of a call although it

@@ -100,3 +100,23 @@ fn spans_beyond_the_limits_count_for_their_parents() {
     assert_eq!((nodes.len(), tree.is_truncated), (DEPTH_MAX + 1, true));
     assert_eq!(nodes[DEPTH_MAX].figures.critical_share, 1.0);
 }
+
+#[test]
+fn a_request_waits_for_its_task_and_for_a_handler_that_outlives_its_middleware() {
+    let rows = [
+        ("web", "buy", kind::SERVER, None, 0..300),
+        ("web", "middleware", kind::INTERNAL, Some(0), 1..3),
+        ("web", "handler", kind::INTERNAL, Some(1), 2..299),
+        ("web", "query", kind::CLIENT, Some(2), 5..95),
+        ("web", "send", kind::PRODUCER, Some(2), 96..98),
+        ("worker", "task", kind::CONSUMER, Some(4), 100..290),
+        ("worker", "insert", kind::CLIENT, Some(5), 110..260),
+    ];
+    let mut tree = new_tree("web", "buy");
+    add(&mut tree, &trace(&rows), false);
+    let nodes = tree.to_nodes();
+    let found =
+        BTreeMap::from_iter(nodes.iter().map(|of| (&*of.operation, of.figures.critical_ms)));
+    assert_eq!([found["query"], found["task"], found["insert"]], [90.0, 40.0, 150.0]);
+    assert_eq!(nodes[0].figures.subtree_share, 1.0);
+}

@@ -7,14 +7,26 @@ use clew_rollup::{Minute, OVERFLOW_NAME};
 
 use crate::detect::CauseCandidate;
 use crate::diagnosis::{
-    AffectedRequests, CauseKind, CauseUnit, RequestMetric, RequestMetricSeries,
+    AffectedRequests, CauseKind, CauseUnit, RequestMetric, RequestMetricSeries, TrafficLoss,
 };
 use crate::stats::{FaultPeriod, largest, ratio, to_count};
-use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepStats, durations};
-use crate::thresholds::{
-    CLEAR_GROWTH, DRASTIC_TRACES_MIN, HALF_FAILURE_MS, INDIRECT_HARM, NEGLIGIBLE_SHARE, TRACES_MIN,
-    VISIBLE_GROWTH,
+use crate::table::{
+    DiagnosisTable, EntryEndpoint, FaultSite, Outcome, SeriesTotals, StepStats, added_failures,
+    durations,
 };
+use crate::thresholds::{DRASTIC_TRACES_MIN, HALF_FAILURE_MS, INDIRECT_HARM, VISIBLE_GROWTH};
+
+/// From this factor on, growth is plain to see in a chart.
+const CLEAR_GROWTH: f64 = 1.5;
+
+/// Rejections make requests fail if this share of the unsuccessful ones failed.
+const FAILED_SHARE_MIN: f64 = 0.4;
+
+/// Requests notice a cause if they have gained this share of what it added.
+const NOTICED_SHARE_MIN: f64 = 0.02;
+
+/// The harm to an endpoint with fewer requests is not rated.
+const ENDPOINT_REQUESTS_MIN: f64 = 10.0;
 
 /// Maximum number of values in a series.
 const POINTS_MAX: u32 = 120;
@@ -108,6 +120,9 @@ impl<'a> RequestGroup<'a> {
             RequestMetric::P99 => durations(cells).quantile_ms(0.99),
             RequestMetric::Mean => (totals.count > 0.0).then(|| totals.mean_ms()),
             RequestMetric::ErrorRate => (totals.count > 0.0).then(|| totals.failures().rate()),
+            RequestMetric::RejectedRate => {
+                (totals.count > 0.0).then(|| totals.rejected / totals.count)
+            }
             RequestMetric::PerMinute => (minutes > 0.0).then(|| totals.count / minutes),
         }
     }
@@ -116,7 +131,7 @@ impl<'a> RequestGroup<'a> {
         // What did not exist did not fail.
         let before = self
             .value(figure, period.baseline())
-            .or((figure == RequestMetric::ErrorRate).then_some(0.0))?;
+            .or((figure.unit() == CauseUnit::Rate).then_some(0.0))?;
         let now = self.value(figure, period.steps.clone())?;
         (now > before * VISIBLE_GROWTH).then_some((figure, (before, now)))
     }
@@ -124,7 +139,10 @@ impl<'a> RequestGroup<'a> {
     /// The figure that shows a cause best, if any has moved.
     fn moved_figure(&self, cause: &CauseCandidate) -> Option<FigureChange> {
         if cause.kind == CauseKind::Error {
-            return self.growth(RequestMetric::ErrorRate, &cause.period);
+            let is_passed_on = is_passed_on(cause, self.totals(&cause.period));
+            let figure =
+                if is_passed_on { RequestMetric::RejectedRate } else { RequestMetric::ErrorRate };
+            return self.growth(figure, &cause.period);
         }
         let [before, now] = self.totals(&cause.period);
         let known = DURATION_FIGURES
@@ -139,6 +157,12 @@ impl<'a> RequestGroup<'a> {
             .find(|grown| factor(grown) >= CLEAR_GROWTH)
             .or_else(|| largest(grown, factor))
     }
+}
+
+/// Whether some requests are rejected because of a cause, rather than fail.
+fn is_passed_on(cause: &CauseCandidate, requests: [SeriesTotals; 2]) -> bool {
+    let failed = added_failures(requests.map(|of| of.only(Outcome::Failed)));
+    cause.outcome == Outcome::Rejected && failed < FAILED_SHARE_MIN * added_failures(requests)
 }
 
 /// Computes each value from the minutes of its step, so that percentiles are never averaged.
@@ -185,6 +209,14 @@ pub(super) fn find_affected(
         };
         Some((affected, series))
     };
+    if cause.loss == TrafficLoss::IdleEndpoint {
+        let is_own = |of: &&EntryEndpoint<'_>| {
+            of.service == cause.culprit && of.operation == cause.operation
+        };
+        let requests = RequestGroup::new(table, &table.classes.iter().find(is_own)?.requests);
+        let change = Some((RequestMetric::PerMinute, cause.each));
+        return describe(cause.culprit, &cause.operation, requests, change);
+    }
     if cause.unit == CauseUnit::PerMinute {
         let visits = RequestGroup::new(table, table.cells(FaultSite::visits(cause.culprit)));
         return describe(cause.culprit, "", visits, Some((RequestMetric::PerMinute, cause.each)));
@@ -242,8 +274,13 @@ pub(super) fn endpoint_harm(table: &DiagnosisTable<'_>, cause: &CauseCandidate) 
         _ => amount / (cause.delay_ms() + HALF_FAILURE_MS),
     };
     let per_request = |(endpoint, amount): (&EntryEndpoint<'_>, f64)| {
-        let [_, requests] = cause.period.totals(&endpoint.requests);
-        if requests.samples >= 2.0 * TRACES_MIN { harm_of(amount) / requests.count } else { 0.0 }
+        let totals @ [_, requests] = cause.period.totals(&endpoint.requests);
+        let weight = if is_passed_on(cause, totals) { INDIRECT_HARM } else { 1.0 };
+        if requests.samples >= ENDPOINT_REQUESTS_MIN {
+            weight * harm_of(amount) / requests.count
+        } else {
+            0.0
+        }
     };
     match cause.kind {
         CauseKind::Queue => 0.0,
@@ -257,7 +294,17 @@ fn harmed_endpoints<'a>(
     table: &'a DiagnosisTable<'a>,
     cause: &CauseCandidate,
 ) -> Vec<(&'a EntryEndpoint<'a>, f64)> {
-    let amount = |of: SeriesTotals| if cause.kind == CauseKind::Error { of.errors } else { of.ms };
+    let amount = |of: SeriesTotals| match (cause.kind, cause.outcome) {
+        (CauseKind::Error, Outcome::Failed) => of.errors,
+        (CauseKind::Error, Outcome::Rejected) => of.unsuccessful().errors,
+        _ => of.ms,
+    };
+    // If callers sample more than this site, most of its spans lack the root that names their class.
+    let has_root = |cell: &&StepStats<'_>| {
+        cell.class.is_none_or(|class| !table.classes[class as usize].requests.is_empty())
+    };
+    let [_, all] = cause.period.totals(table.cells(cause.site));
+    let [_, rooted] = cause.period.totals(table.cells(cause.site).filter(has_root));
     let harmed = table.cells_by_class(cause.site).into_iter().filter_map(|(class, cells)| {
         let endpoint = &table.classes[class? as usize];
         let requests = cause.period.totals(&endpoint.requests);
@@ -266,8 +313,8 @@ fn harmed_endpoints<'a>(
             .map(|[before, now]| amount(now) - scale * amount(before));
         // The requests may suffer from another cause as well, or not notice this one. Concurrent
         // calls add less to a request than their sum, but not next to nothing.
-        (scale > 0.0 && part > 0.0 && whole >= NEGLIGIBLE_SHARE * part)
-            .then(|| (endpoint, whole.min(part)))
+        (scale > 0.0 && part > 0.0 && whole >= NOTICED_SHARE_MIN * part)
+            .then(|| (endpoint, whole.min(part * ratio(all.count, rooted.count))))
     });
     let mut harmed = Vec::from_iter(harmed);
     harmed.sort_by(|a, b| a.1.total_cmp(&b.1));

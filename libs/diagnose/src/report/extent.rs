@@ -10,7 +10,13 @@ use crate::detect::CauseCandidate;
 use crate::diagnosis::{CauseExtent, CauseKind, CauseUnit, HarmLevel};
 use crate::stats::{median, ratio};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, added_failures};
-use crate::thresholds::{CLEAR_GROWTH, MINOR_SHARE, NOTICEABLE_MS, TRACES_MIN};
+use crate::thresholds::{NOTICEABLE_MS, TRACES_MIN};
+
+/// An operation is affected if its failure rate or its mean has grown by this factor.
+const OPERATION_GROWTH_MIN: f64 = 1.5;
+
+/// A step is bad if it has this share of the fault's average effect.
+const BAD_STEP_SHARE_MIN: f64 = 0.25;
 
 /// The median of so many steps is the present state of a fault. One outlier does not move it.
 const LATEST_STEPS: usize = 3;
@@ -45,19 +51,20 @@ pub(super) fn measure_extent(table: &DiagnosisTable<'_>, cause: &CauseCandidate)
 }
 
 fn affected_operations(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> Vec<Arc<str>> {
+    let only = |totals: [SeriesTotals; 2]| totals.map(|of| of.only(cause.outcome));
     let is_affected = |totals @ [before, now]: [SeriesTotals; 2]| match cause.unit {
         CauseUnit::Rate => {
             added_failures(totals) >= TRACES_MIN * now.mean_weight()
-                && now.failures().rate() >= CLEAR_GROWTH * before.failures().rate()
+                && now.failures().rate() >= OPERATION_GROWTH_MIN * before.failures().rate()
         }
         CauseUnit::Ms => {
             before.samples.min(now.samples) >= TRACES_MIN
-                && now.mean_ms() >= CLEAR_GROWTH * before.mean_ms() + NOTICEABLE_MS
+                && now.mean_ms() >= OPERATION_GROWTH_MIN * before.mean_ms() + NOTICEABLE_MS
         }
         _ => false,
     };
     let named = table.operations(cause.site).filter(|(name, _)| ***name != *OVERFLOW_NAME);
-    let affected = named.filter(|(_, cells)| is_affected(cause.period.totals(*cells)));
+    let affected = named.filter(|(_, cells)| is_affected(only(cause.period.totals(*cells))));
     affected.map(|(name, _)| Arc::clone(name)).collect()
 }
 
@@ -86,6 +93,7 @@ fn bad_steps(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> Vec<(usize, 
         Some(cells) => timeline.by_step(cells),
         None => table.site_totals(cause.site),
     };
+    let own = Vec::from_iter(own.into_iter().map(|of| of.only(cause.outcome)));
     let base = match cause.unit {
         CauseUnit::Ms => own.clone(),
         // Failed calls may have a name of their own, under which all fail.
@@ -100,7 +108,7 @@ fn bad_steps(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> Vec<(usize, 
     let [before, now] =
         [0, 1].map(|side| value(period.sum_steps(&own)[side], period.sum_steps(&base)[side]));
     // Outliers in the baseline may hide a fault from the mean.
-    let limit = if now > before { before + MINOR_SHARE * (now - before) } else { 0.0 };
+    let limit = if now > before { before + BAD_STEP_SHARE_MIN * (now - before) } else { 0.0 };
     let strength = |value: f64| if now > before { (value - before) / (now - before) } else { 1.0 };
     let values = steps.map(|at| (at, value(own[at], base[at])));
     values.filter(|(_, value)| *value > limit).map(|(at, value)| (at, strength(value))).collect()

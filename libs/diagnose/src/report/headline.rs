@@ -5,9 +5,14 @@ use clew_model::semconv::message_headline;
 use super::abbreviation::{abbreviate_message, abbreviate_name};
 use super::evidence::{class_name, shorten};
 use super::sentences::{format_ms, format_percent};
-use crate::diagnosis::{Cause, CauseKind, CauseUnit, RequestMetric, TrafficLoss};
+use crate::diagnosis::{
+    AffectedRequests, Cause, CauseKind, CauseUnit, EndpointName, RequestMetric, TrafficLoss,
+};
 use crate::evidence::AttributeOwner;
-use crate::thresholds::DRASTIC_GROWTH;
+use crate::thresholds::JITTER_MS;
+
+/// The failure rate of an endpoint is only quoted if it has grown by this factor.
+const ENDPOINT_FAILURE_GROWTH_MIN: f64 = 4.0;
 
 /// Maximum number of characters in a headline.
 const HEADLINE_CHARS_MAX: usize = 100;
@@ -46,6 +51,9 @@ impl Cause {
     /// The release, the load or the value that goes with it.
     fn headline_detail(&self) -> String {
         let since = if self.is_over { "after" } else { "since" };
+        // The figure of a delay is a mean over all requests, also those without the value.
+        let mostly =
+            if self.unit == CauseUnit::Ms && self.slow_tail.is_none() { ", mostly" } else { "" };
         let own = self.found.only.first().filter(|only| {
             only.on != AttributeOwner::Trace
                 && !self.found.combination
@@ -59,13 +67,25 @@ impl Cause {
             }
             (Some(release), ..) => format!(" {since} release {}", release.version),
             (_, Some((host, _)), ..) => format!(", like others on host {host}"),
-            (.., Some(only), _) if only.noun().is_some() => format!(" on {}", only.phrase()),
+            (.., Some(only), _) if only.noun().is_some() => {
+                format!("{mostly} on {}", only.phrase())
+            }
             (.., Some((before, now))) => format!(" under {:.1} times the traffic", now / before),
             (.., Some(only), _) if self.found.statement.is_empty() => {
-                format!(" for {}", only.phrase())
+                format!("{mostly} for {}", only.phrase())
             }
             _ => String::new(),
         }
+    }
+
+    /// Says which visits or calls the figure of a delay is about, unless it holds for all of them.
+    pub(super) fn measured_part(&self, name: impl Fn(&str) -> String) -> String {
+        let endpoint = self.endpoint.as_ref().map(|of| &of.operation);
+        let operation = Some(&self.operation).filter(|own| {
+            self.is_diluted && !own.is_empty() && !self.is_server_unknown && Some(*own) != endpoint
+        });
+        let operation = operation.map(|operation| format!(" in {}", name(operation)));
+        operation.into_iter().chain(endpoint.map(|of| format!(" for {}", name(of)))).collect()
     }
 
     /// Who does what, the most telling wording first.
@@ -82,6 +102,8 @@ impl Cause {
             "" => format!("requests to {service}"),
             caller => format!("calls from {caller} to {service}"),
         };
+        let endpoint = self.endpoint.as_ref().map(|of| name(&of.operation));
+        let part = self.measured_part(name);
         let wording = match (self.kind, self.slow_tail) {
             (CauseKind::Error, _) => return self.failure_subjects(&service, &calls),
             (CauseKind::Call, _) if self.found.is_unanswered => {
@@ -89,7 +111,7 @@ impl Cause {
             }
             (CauseKind::Wait, _) => {
                 format!(
-                    "{service} {} {added} longer before its calls to {}",
+                    "{service} {} {added} longer before its calls to {}{part}",
                     tense("waits", "waited"),
                     name(&self.callee)
                 )
@@ -97,17 +119,22 @@ impl Cause {
             (CauseKind::OwnTime | CauseKind::Call, Some(tail)) => {
                 format!("{} of the {calls} {take} {slow}", format_percent(tail.share))
             }
-            (CauseKind::OwnTime, _) => format!("{service} {is} {added} slower"),
+            // Outliers in the baseline may cancel out the growth of the mean.
+            (CauseKind::OwnTime | CauseKind::Call, None) if now - before < JITTER_MS => {
+                format!("some {calls} {take} longer")
+            }
+            (CauseKind::OwnTime, _) => format!("{service} {is} {added} slower{part}"),
             (CauseKind::Call, _) if self.found.waits_for_server => {
                 format!(
-                    "requests {} {added} longer for {service} to start",
+                    "requests {} {added} longer for {service} to start{part}",
                     tense("wait", "waited")
                 )
             }
-            (CauseKind::Call, _) => format!("{calls} {take} {added} longer"),
+            (CauseKind::Call, _) => format!("{calls} {take} {added} longer{part}"),
             (CauseKind::MoreCalls, _) => {
+                let request = endpoint.unwrap_or_else(|| "request".to_owned());
                 format!(
-                    "{caller} {} {service} {now:.1} times per request, up from {before:.1}",
+                    "{caller} {} {service} {now:.1} times per {request}, up from {before:.1}",
                     tense("calls", "called")
                 )
             }
@@ -116,8 +143,12 @@ impl Cause {
                 format!("{} {is} {to} of the requests, up from {from}", name(&self.operation))
             }
             (CauseKind::Queue, _) => {
-                let queue =
-                    if self.queue.is_empty() { "its queue".to_owned() } else { name(&self.queue) };
+                let queue = match &self.other_queues[..] {
+                    _ if self.queue.is_empty() => "its queue".to_owned(),
+                    [] => name(&self.queue),
+                    [other] => format!("{} and {}", name(&self.queue), name(other)),
+                    others => format!("{} queues", 1 + others.len()),
+                };
                 match self.unit {
                     CauseUnit::Ms => format!("{service} {is} {} behind on {queue}", format_ms(now)),
                     _ if now == 0.0 => {
@@ -132,6 +163,14 @@ impl Cause {
                         "{service} {}, but its spans {} missing",
                         tense("works", "worked"),
                         tense("are", "were")
+                    )
+                }
+                TrafficLoss::IdleEndpoint => {
+                    let few = if now > 0.0 { "almost no" } else { "no" };
+                    format!(
+                        "{service} {} {few} requests to {}",
+                        tense("gets", "got"),
+                        name(&self.operation)
                     )
                 }
                 _ if now > 0.0 => {
@@ -151,7 +190,13 @@ impl Cause {
     }
 
     fn failure_subjects(&self, service: &str, calls: &str) -> Vec<String> {
-        let (found, fail) = (&self.found, if self.is_over { "failed" } else { "fail" });
+        let verb = |is_rejected: bool| match (is_rejected, self.is_over) {
+            (true, true) => "were rejected",
+            (true, false) => "are rejected",
+            (false, true) => "failed",
+            (false, false) => "fail",
+        };
+        let (found, fail) = (&self.found, verb(self.is_rejection));
         let (exception, message) = match &found.root_cause {
             Some((class, message)) => (class, message),
             None if found.message.is_empty() => (&found.exception, &found.status),
@@ -173,9 +218,15 @@ impl Cause {
             Some(quoted) => vec![format!("{name} {quoted}"), name],
             None => Vec::from_iter(Some(name).filter(|name| !name.is_empty())),
         };
-        // An endpoint's usual failures are not those of this cause.
-        let endpoint = self.extent.endpoints.first().filter(|of| {
-            of.figure == RequestMetric::ErrorRate && of.now >= DRASTIC_GROWTH * of.before
+        // An endpoint's usual failures are not those of this cause, and neither are those with
+        // another reason.
+        let has_reason = |of: &AffectedRequests| {
+            let is_same =
+                |seen: &EndpointName| seen.service == of.service && seen.operation == of.operation;
+            found.failed_endpoints.is_empty() || found.failed_endpoints.iter().any(is_same)
+        };
+        let endpoint = self.extent.endpoints.iter().find(|of| has_reason(of)).filter(|of| {
+            of.figure.unit() == CauseUnit::Rate && of.now >= ENDPOINT_FAILURE_GROWTH_MIN * of.before
         });
         let (subject, place) = match endpoint {
             Some(of) => {
@@ -189,6 +240,7 @@ impl Cause {
                 } else {
                     format!(" in {service}")
                 };
+                let fail = verb(of.figure == RequestMetric::RejectedRate);
                 (format!("{} of {requests} requests {fail}", format_percent(of.now)), place)
             }
             None => (

@@ -7,7 +7,9 @@ use clew_rollup::Minute;
 
 use crate::diagnosis::{Cause, CauseKind, CauseUnit, SlowTail, TrafficLoss};
 use crate::evidence::AttributeOwner;
-use crate::thresholds::MAJOR_SHARE;
+
+/// A service is said not to answer if this share of the calls gets no answer.
+const SILENT_SHARE_MIN: f64 = 0.6;
 
 /// The number of characters of a message or a statement: in a verdict, and in a summary.
 const QUOTE_CHARS_MAX: (usize, usize) = (70, 200);
@@ -155,7 +157,9 @@ impl Cause {
             }
             None => match (self.kind, self.unit) {
                 (CauseKind::Queue, CauseUnit::Ms) => format!("lag {} at worst", self.change()),
-                (_, CauseUnit::Ms) => format!("mean {}", self.change()),
+                (_, CauseUnit::Ms) => {
+                    format!("mean {}{}", self.change(), self.measured_part(str::to_owned))
+                }
                 _ => self.change(),
             },
         };
@@ -201,8 +205,9 @@ impl Cause {
             }
             CauseKind::Call => format!("calls from {caller} to {service} {take} longer on the way"),
             CauseKind::MoreCalls => {
+                let request = self.endpoint.as_ref().map_or("request", |of| &of.operation);
                 format!(
-                    "{caller} {} {service} more often for each request ({change})",
+                    "{caller} {} {service} more often for each {request} ({change})",
                     tense("calls", "called")
                 )
             }
@@ -211,8 +216,14 @@ impl Cause {
                 tense("makes", "made")
             ),
             CauseKind::Queue => {
-                let queue =
-                    if queue.is_empty() { "a queue".to_owned() } else { format!("queue {queue}") };
+                let queue = match &self.other_queues[..] {
+                    _ if queue.is_empty() => "a queue".to_owned(),
+                    [] => format!("queue {queue}"),
+                    [other] => format!("queues {queue} and {other}"),
+                    [second, others @ ..] => {
+                        format!("queues {queue}, {second} and {} more", others.len())
+                    }
+                };
                 let state = match self.unit {
                     CauseUnit::PerMinute if self.each.1 == 0.0 => {
                         tense(", which has stopped consuming", ", which had stopped consuming")
@@ -228,6 +239,12 @@ impl Cause {
                 let (are, succeed) = (tense("are", "were"), tense("succeed", "succeeded"));
                 format!(
                     "spans of {service} {are} missing ({change}), although calls to it {succeed}"
+                )
+            }
+            CauseKind::Traffic if self.loss == TrafficLoss::IdleEndpoint => {
+                format!(
+                    "{operation} of {service} {} its users ({change})",
+                    tense("has lost", "lost")
                 )
             }
             CauseKind::Traffic if self.each.1 == 0.0 => {
@@ -252,7 +269,7 @@ impl Cause {
             CauseKind::Error if self.is_server_unknown => {
                 format!("the {operation} calls of {service} {fail}{failure}")
             }
-            CauseKind::Error if found.is_unanswered && self.site_share < 1.0 - MAJOR_SHARE => {
+            CauseKind::Error if found.is_unanswered && self.site_share < SILENT_SHARE_MIN => {
                 let (get, share) = (tense("get", "got"), format_percent(self.site_share));
                 format!(
                     "{share} of the calls from {caller} to {service} {get} no answer, and {fail}{failure}"
@@ -266,6 +283,10 @@ impl Cause {
             }
             CauseKind::Error if !caller.is_empty() => {
                 format!("calls to {service} from {caller} {fail}{failure}")
+            }
+            CauseKind::Error if self.is_rejection => {
+                let requests = if operation.is_empty() { "requests" } else { operation };
+                format!("{service} {} {requests}{failure} ({change})", tense("rejects", "rejected"))
             }
             CauseKind::Error if operation.is_empty() => format!("{service} {fails}{failure}"),
             CauseKind::Error => format!("{service} {fails} in {operation}{failure}"),

@@ -3,12 +3,28 @@
 use super::headline::{fit, headline_of};
 use super::sentences::{format_ms, format_percent, format_time};
 use crate::diagnosis::{Cause, Diagnosis, RequestChange, Symptom};
-use crate::thresholds::{
-    GROWTH_MIN, MAJOR_SHARE, NEGLIGIBLE_SHARE, NOTICEABLE_MS, NOTICEABLE_RATE, VISIBLE_GROWTH,
-};
+use crate::thresholds::{NOTICEABLE_MS, NOTICEABLE_RATE, VISIBLE_GROWTH};
+
+/// A cause explains another symptom if it has this share of it.
+const OTHER_SYMPTOM_SHARE_MIN: f64 = 0.4;
+
+/// An earlier fault, or the cause of another symptom, is named from this share of the first one's harm on.
+const TELLING_HARM_SHARE_MIN: f64 = 0.02;
+
+/// Any other second cause is named from this share on.
+const SECOND_HARM_SHARE_MIN: f64 = 0.4;
+
+/// A change that may be chance is only mentioned from this factor on.
+const DOUBTFUL_GROWTH_MIN: f64 = 1.25;
+
+/// A smaller share that cannot be placed is not mentioned.
+const UNPLACED_SHARE_MIN: f64 = 0.1;
 
 /// A second cause is only named if the verdict stays within this many characters.
 const VERDICT_CHARS_MAX: usize = 240;
+
+/// The verdict mentions a service without a cause if it has more than this share of the change.
+const UNEXPLAINED_SHARE_MIN: f64 = 0.5;
 
 impl Diagnosis {
     /// The result in at most 100 characters, without a full stop.
@@ -75,8 +91,12 @@ impl Diagnosis {
             // So may one that explains most of another symptom.
             let is_other_symptom = is_slow_and_failing
                 && other.service != first.service
-                && other.exclusive_share >= MAJOR_SHARE;
-            let share = if is_earlier || is_other_symptom { NEGLIGIBLE_SHARE } else { MAJOR_SHARE };
+                && other.exclusive_share >= OTHER_SYMPTOM_SHARE_MIN;
+            let share = if is_earlier || is_other_symptom {
+                TELLING_HARM_SHARE_MIN
+            } else {
+                SECOND_HARM_SHARE_MIN
+            };
             other.harm >= share * first.harm
                 && other.environment == first.environment
                 && (other.namespace == first.namespace || is_peer)
@@ -87,7 +107,33 @@ impl Diagnosis {
         let both = others.iter().find(is_worth_naming).map(|second| {
             format!("{verdict}; {}{}", second.statement(String::new()), second.period_clause(today))
         });
-        both.filter(|both| both.chars().count() <= VERDICT_CHARS_MAX).unwrap_or(verdict)
+        let both = both.filter(|both| both.chars().count() <= VERDICT_CHARS_MAX);
+        both.unwrap_or(verdict) + &self.unexplained_clause()
+    }
+
+    /// Says so if most of the change is in a service that no cause is about.
+    fn unexplained_clause(&self) -> String {
+        let largest = self.changed.breakdown.as_ref().and_then(|of| of.services.first());
+        let Some((service, share)) = largest.filter(|(_, share)| *share > UNEXPLAINED_SHARE_MIN)
+        else {
+            return String::new();
+        };
+        let is_about = |of: &Cause| [&of.service, &of.caller, &of.callee].contains(&service);
+        let is_same_symptom =
+            self.causes.first().is_some_and(|of| of.about() == self.changed.about);
+        if !is_same_symptom || self.causes.iter().any(is_about) {
+            return String::new();
+        }
+        let ((what, verb), share) = (self.change_words(), format_percent(*share));
+        format!("; but {share} of {what} {verb} in {service}, which may only follow from it")
+    }
+
+    /// What has changed, and the verb that places it.
+    const fn change_words(&self) -> (&'static str, &'static str) {
+        match self.changed.about {
+            Symptom::Errors => ("the added failures", "began"),
+            _ => ("the added time", if self.changed.is_over { "was" } else { "is" }),
+        }
     }
 
     fn verdict_without_cause(&self) -> String {
@@ -139,7 +185,7 @@ impl Diagnosis {
             return format!("nothing got worse: {figure} stayed at {to}");
         }
         let change = format!("{figure} went from {from} to {to}{}", self.change_period());
-        let growth = if self.changed.is_significant { VISIBLE_GROWTH } else { GROWTH_MIN };
+        let growth = if self.changed.is_significant { VISIBLE_GROWTH } else { DOUBTFUL_GROWTH_MIN };
         if now <= f64::max(before * growth, before + noticeable) && !self.has_first_failures() {
             return format!("nothing got worse: {change}");
         }
@@ -167,10 +213,7 @@ impl Diagnosis {
 
     /// Where most of the change is, and how much of it cannot be placed.
     fn place_change(&self) -> String {
-        let (what, verb) = match self.changed.about {
-            Symptom::Errors => ("the added failures", "began"),
-            _ => ("the added time", if self.changed.is_over { "was" } else { "is" }),
-        };
+        let (what, verb) = self.change_words();
         let breakdown = self.changed.breakdown.clone().unwrap_or_default();
         let mut services = breakdown.services.iter().take(2);
         let Some((first, share)) = services.next() else {
@@ -180,7 +223,7 @@ impl Diagnosis {
         text.extend(
             services.map(|(name, share)| format!(", {} in {name}", format_percent(*share))),
         );
-        if breakdown.unplaced >= VISIBLE_GROWTH - 1.0 {
+        if breakdown.unplaced >= UNPLACED_SHARE_MIN {
             text += &format!(", and {} cannot be placed", format_percent(breakdown.unplaced));
         }
         text

@@ -12,8 +12,11 @@ use clew_rollup::Minute;
 use super::episodes::{find_episodes, has_recovered};
 use super::{Proportion, largest};
 use crate::thresholds::{
-    BURSTY_DISPERSION, DOUBTFUL_SCORE, MINOR_SHARE, PRIOR_STEPS, SHORT_WINDOW_STEPS, STEPS_ENOUGH,
+    BURSTY_DISPERSION, DOUBTFUL_SCORE, PRIOR_STEPS, SHORT_WINDOW_STEPS, STEPS_ENOUGH,
 };
+
+/// Without its worst step, a change keeps at least this share of its score.
+const TRIMMED_SCORE_SHARE_MIN: f64 = 0.25;
 
 /// The steps of a fault. All earlier ones are its baseline, unless they are excluded.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -131,7 +134,7 @@ impl ChangePointSearch<'_> {
         let score = match (is_trimmed, dispersion >= BURSTY_DISPERSION) {
             (true, _) => trimmed,
             // The next burst may be larger than any so far.
-            (false, true) => trimmed.max(MINOR_SHARE * whole),
+            (false, true) => trimmed.max(TRIMMED_SCORE_SHARE_MIN * whole),
             (false, false) => whole,
         };
         // A dispersion from few steps is itself uncertain, as in Student's t-test.

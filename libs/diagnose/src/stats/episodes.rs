@@ -4,9 +4,10 @@
 use std::ops::Range;
 
 use super::{Proportion, median};
-use crate::thresholds::{
-    BRIEF_STEPS, CLEAR_SCORE, DOUBTFUL_SCORE, MINOR_SHARE, RECURRENCES_MAX, TRACES_MIN,
-};
+use crate::thresholds::{BRIEF_STEPS, CLEAR_SCORE, DOUBTFUL_SCORE, RECURRENCES_MAX, TRACES_MIN};
+
+/// An episode is over if less than this share of its rise is left.
+const RECOVERED_SHARE_MAX: f64 = 0.25;
 
 /// The median of the chi-squared distribution with one degree of freedom.
 const CHI_SQUARED_MEDIAN: f64 = 0.455;
@@ -24,7 +25,7 @@ pub(super) struct OutlierEpisodes {
 
 /// Whether a rate has clearly gone most of the way back. A step with little data cannot show that.
 pub(super) fn has_recovered([before, during]: [Proportion; 2], after: Proportion) -> bool {
-    after.rate() - before.rate() < MINOR_SHARE * (during.rate() - before.rate())
+    after.rate() - before.rate() < RECOVERED_SHARE_MAX * (during.rate() - before.rate())
         && during.score_over(after, 0.0) >= CLEAR_SCORE
 }
 

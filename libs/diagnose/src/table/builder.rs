@@ -3,25 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_model::semconv::is_health_check;
 use clew_rollup::{
     CallSide, ConnectionType, Interner, OVERFLOW_NAME, RequestClass, RequestKind, RollupSeries,
     SeriesFamily, ServiceIdentity, without_ids,
 };
 
+use super::requests::RequestFilter;
 use super::{
     DiagnosisTable, DiagnosisTimeline, EntryEndpoint, FaultSite, SelectedRequests, ServiceNode,
     StepStats,
 };
 use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 
-const fn class_of(series: &RollupSeries) -> Option<&RequestClass> {
-    match series {
-        RollupSeries::Request { class, .. }
-        | RollupSeries::Own { class, .. }
-        | RollupSeries::Gap { class, .. } => Some(class),
-        _ => None,
-    }
+fn class_of(series: &RollupSeries) -> Option<&RequestClass> {
+    super::requests::class_of(series).map(|(class, _)| class)
 }
 
 /// The service by which the details of a series are read, and the other end of a call.
@@ -39,15 +34,6 @@ fn detail_key(series: &RollupSeries) -> (SeriesFamily, Option<&ServiceIdentity>)
     (series.family(), services_of(series)[0])
 }
 
-/// Whether these requests are health checks or polling.
-pub fn is_background(class: &RequestClass) -> bool {
-    // Counting rules do not see through a route that is a regular expression, such as `^health/$`.
-    let is_pattern = class.operation.ends_with('$');
-    class.kind.is_background()
-        || (is_pattern && is_health_check(&class.operation.replace('^', "/").replace('$', "")))
-        || (class.kind == RequestKind::Unclassified && is_health_check(&class.operation))
-}
-
 fn series_in(parts: &[SegmentRollup]) -> impl Iterator<Item = &RollupSeries> {
     parts.iter().flat_map(|part| part.rollup.series())
 }
@@ -63,22 +49,22 @@ struct TableOrdinals<'a> {
 impl<'a> DiagnosisTable<'a> {
     pub(crate) fn new(input: &'a DiagnosisInput, query: &'a DiagnosisQuery) -> DiagnosisTable<'a> {
         let DiagnosisInput { totals, details, history, .. } = input;
-        let has_users = series_in(totals).filter_map(class_of).any(|class| !is_background(class));
+        let timeline = DiagnosisTimeline::new(input, query);
+        let filter = RequestFilter::new(totals, &timeline);
         let mut table = DiagnosisTable {
             query,
-            timeline: DiagnosisTimeline::new(input, query),
+            timeline,
             services: Vec::new(),
             classes: Vec::new(),
             sites: BTreeMap::new(),
             environments: BTreeMap::new(),
-            upgrade: find_upgrade(input),
+            upgrade: find_upgrade_to_v2(input).max(find_upgrade_to_v4(input)),
             has_weights: false,
-            has_users,
+            filter: RequestFilter::default(),
         };
         let mut ordinals =
             table.add_names([totals, details, history].into_iter().flat_map(|of| series_in(of)));
-        let counts =
-            |series: &RollupSeries| !(has_users && class_of(series).is_some_and(is_background));
+        let counts = |series: &RollupSeries| filter.counts(series);
         let detailed = BTreeSet::from_iter(series_in(details).map(detail_key));
         for part in totals {
             table.add_part(part, &mut ordinals, |of| {
@@ -89,6 +75,7 @@ impl<'a> DiagnosisTable<'a> {
         for cells in table.sites.values_mut().flat_map(BTreeMap::values_mut) {
             cells.sort_by_key(|cell| cell.class);
         }
+        table.filter = filter;
         table.select_services();
         table.select_requests();
         table
@@ -141,7 +128,13 @@ impl<'a> DiagnosisTable<'a> {
                 continue;
             };
             for (series, stats) in cells {
-                by_series[series].push(StepStats { class: None, step, weight: 1.0, stats });
+                by_series[series].push(StepStats {
+                    class: None,
+                    step,
+                    weight: 1.0,
+                    is_call: false,
+                    stats,
+                });
             }
         }
         for (series, mut cells) in rollup.series().iter().zip(by_series) {
@@ -155,7 +148,8 @@ impl<'a> DiagnosisTable<'a> {
             let ends = services_of(series).map(|end| Some(ordinals.services.intern(end?) as usize));
             let weight = series.weight().unwrap_or(1.0);
             self.has_weights |= weight != 1.0;
-            cells.iter_mut().for_each(|cell| (cell.class, cell.weight) = (class, weight));
+            let is_call = series.counts_rejections_as_errors();
+            cells.iter_mut().for_each(|cell| *cell = StepStats { class, weight, is_call, ..*cell });
             match self.list_of(series, endpoint, ends) {
                 Some(list) if list.is_empty() => *list = cells,
                 Some(list) => list.append(&mut cells),
@@ -177,7 +171,8 @@ impl<'a> DiagnosisTable<'a> {
             }
             RollupSeries::Call {
                 connection,
-                side: side @ (CallSide::Client | CallSide::Server | CallSide::Queue),
+                side:
+                    side @ (CallSide::Client | CallSide::Server | CallSide::Queue | CallSide::Awaited),
                 ..
             } => {
                 self.services[other?].callers.insert(own?);
@@ -187,6 +182,7 @@ impl<'a> DiagnosisTable<'a> {
                     (CallSide::Client, ConnectionType::Direct) => &mut calls.answered,
                     (CallSide::Client, _) => &mut calls.unanswered,
                     (CallSide::Server, _) => &mut calls.served,
+                    (CallSide::Awaited, _) => &mut calls.awaited,
                     _ => &mut calls.lags,
                 });
             }
@@ -242,7 +238,7 @@ impl<'a> DiagnosisTable<'a> {
 }
 
 /// The last minute with requests that have no kind, if others have one.
-fn find_upgrade(input: &DiagnosisInput) -> Option<clew_rollup::Minute> {
+fn find_upgrade_to_v2(input: &DiagnosisInput) -> Option<clew_rollup::Minute> {
     let is_old =
         |series: &RollupSeries| class_of(series).map(|of| of.kind == RequestKind::Unclassified);
     series_in(&input.totals).find(|series| is_old(series) == Some(false))?;
@@ -253,4 +249,22 @@ fn find_upgrade(input: &DiagnosisInput) -> Option<clew_rollup::Minute> {
         segment.step_at(minute).last()
     });
     last.max()
+}
+
+/// The last minute with visits that were counted without their rejections, if others were not.
+fn find_upgrade_to_v4(input: &DiagnosisInput) -> Option<clew_rollup::Minute> {
+    let (mut last, mut has_classified) = (None, false);
+    for SegmentRollup { segment, rollup } in input.totals.iter().chain(&input.history) {
+        let is_visit =
+            Vec::from_iter(rollup.series().iter().map(|of| of.family() == SeriesFamily::OwnTimes));
+        for (minute, cells) in rollup.indexed() {
+            for (_, stats) in cells.filter(|(at, _)| is_visit[*at]) {
+                has_classified |= stats.classified > 0;
+                if stats.classified < stats.count {
+                    last = last.max(segment.step_at(minute).last());
+                }
+            }
+        }
+    }
+    last.filter(|_| has_classified)
 }

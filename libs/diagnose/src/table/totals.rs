@@ -3,6 +3,7 @@
 use clew_rollup::SeriesStats;
 
 use crate::stats::{FaultPeriod, NANOS_PER_MS, Proportion, WeightedDurations, ratio, to_f64};
+use crate::thresholds::TRACES_MIN;
 
 /// The stats of a series in one step.
 #[derive(Debug, Clone, Copy)]
@@ -11,13 +12,25 @@ pub(crate) struct StepStats<'a> {
     pub(crate) class: Option<u32>,
     pub(crate) step: usize,
     pub(crate) weight: f64,
+    /// Whether its rejections are among its errors.
+    pub(crate) is_call: bool,
     pub(crate) stats: &'a SeriesStats,
+}
+
+/// How a visit or a call may go wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Failed,
+    /// With 401, 403, 404, 429 or the same in gRPC.
+    Rejected,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct SeriesTotals {
     pub(crate) count: f64,
+    /// Without the rejected ones.
     pub(crate) errors: f64,
+    pub(crate) rejected: f64,
     /// A large trace can have hundreds of slow visits, which count as one here.
     pub(crate) traces: f64,
     pub(crate) ms: f64,
@@ -25,16 +38,20 @@ pub(crate) struct SeriesTotals {
     pub(crate) samples: f64,
     /// `errors` without weights.
     pub(crate) failed_samples: f64,
+    pub(crate) rejected_samples: f64,
 }
 
 impl SeriesTotals {
-    pub(crate) fn add(&mut self, &StepStats { weight, stats, .. }: &StepStats<'_>) {
+    pub(crate) fn add(&mut self, &StepStats { weight, stats, is_call, .. }: &StepStats<'_>) {
+        let errors = to_f64(stats.errors.saturating_sub(if is_call { stats.rejected } else { 0 }));
         self.count += weight * to_f64(stats.count);
-        self.errors += weight * to_f64(stats.errors);
+        self.errors += weight * errors;
+        self.rejected += weight * to_f64(stats.rejected);
         self.traces += weight * to_f64(stats.count.saturating_sub(stats.repeated));
         self.ms += weight * to_f64(stats.nanos) / NANOS_PER_MS;
         self.samples += to_f64(stats.count);
-        self.failed_samples += to_f64(stats.errors);
+        self.failed_samples += errors;
+        self.rejected_samples += to_f64(stats.rejected);
     }
 
     pub(crate) fn of<'a>(cells: impl IntoIterator<Item = &'a StepStats<'a>>) -> SeriesTotals {
@@ -51,7 +68,27 @@ impl SeriesTotals {
             ms: sum.ms + more.ms,
             samples: sum.samples + more.samples,
             failed_samples: sum.failed_samples + more.failed_samples,
+            rejected: sum.rejected + more.rejected,
+            rejected_samples: sum.rejected_samples + more.rejected_samples,
         })
+    }
+
+    /// The same totals, in which only this outcome is an error.
+    pub(crate) fn only(self, outcome: Outcome) -> SeriesTotals {
+        let (errors, failed_samples) = match outcome {
+            Outcome::Failed => (self.errors, self.failed_samples),
+            Outcome::Rejected => (self.rejected, self.rejected_samples),
+        };
+        SeriesTotals { errors, failed_samples, rejected: 0.0, rejected_samples: 0.0, ..self }
+    }
+
+    /// The same totals, in which both outcomes are errors.
+    pub(crate) fn unsuccessful(self) -> SeriesTotals {
+        SeriesTotals {
+            errors: self.errors + self.rejected,
+            failed_samples: self.failed_samples + self.rejected_samples,
+            ..self.only(Outcome::Failed)
+        }
     }
 
     pub(crate) fn mean_ms(&self) -> f64 {
@@ -82,6 +119,25 @@ impl SeriesTotals {
     pub(crate) fn design_effect(&self) -> f64 {
         2.0 * self.per_trace() - 1.0
     }
+}
+
+/// The weight by which counts become numbers of samples in a test. It is the highest of any time, or
+/// else the few samples after a change of the sampling rate would seem to be many.
+pub(crate) fn test_weight(steps: impl DoubleEndedIterator<Item = (f64, f64)>) -> f64 {
+    let (mut highest, mut run) = (None::<f64>, (0.0, 0.0));
+    for (weighted, samples) in steps.rev() {
+        run = (run.0 + weighted, run.1 + samples);
+        // One rare sample may have a very high weight.
+        if run.1 >= TRACES_MIN {
+            (highest, run) = (Some(highest.unwrap_or(0.0).max(run.0 / run.1)), (0.0, 0.0));
+        }
+    }
+    highest.unwrap_or_else(|| ratio(run.0, run.1)).max(1.0)
+}
+
+/// The [`test_weight`] of all samples in some steps.
+pub(crate) fn sample_weight(steps: &[SeriesTotals]) -> f64 {
+    test_weight(steps.iter().map(|step| (step.count, step.samples)))
 }
 
 pub(crate) fn durations<'a>(
@@ -118,9 +174,13 @@ impl FaultPeriod {
     }
 }
 
-/// The failures beyond the earlier rate.
-pub(crate) fn added_failures([before, now]: [SeriesTotals; 2]) -> f64 {
-    now.failures().excess_over(before.failures()).max(0.0)
+/// The failures and the rejections beyond their earlier rates.
+pub(crate) fn added_failures(totals: [SeriesTotals; 2]) -> f64 {
+    let added = |outcome| {
+        let [before, now] = totals.map(|of| of.only(outcome).failures());
+        now.excess_over(before).max(0.0)
+    };
+    added(Outcome::Failed) + added(Outcome::Rejected)
 }
 
 /// The time beyond the earlier mean.

@@ -1,7 +1,5 @@
 //! Changes that look like a fault of their own, but are none.
 
-use std::collections::BTreeSet;
-
 use clew_rollup::OVERFLOW_NAME;
 
 use super::recorder::{ONSET, WINDOW, causes_from, diagnose_hour, sentences};
@@ -142,34 +140,6 @@ fn a_few_requests_that_repeat_a_failure_are_no_outage() {
         found.causes.len()
     };
     assert_eq!([causes(0), causes(138)], [1, 0]);
-}
-
-#[test]
-fn a_health_check_is_known_by_the_regular_expression_of_its_route() {
-    let is_check = |route| crate::is_background(&endpoint("web", route));
-    assert!(is_check("GET ^healthcheck/$") && is_check("GET ^ready$"));
-    assert!(!is_check("GET ^orders/(?P<id>[0-9]+)/ready$") && !is_check("GET ^$"));
-}
-
-#[test]
-fn a_request_that_waits_for_a_slow_task_is_not_slow_itself() {
-    let services = |slow_class: &str| {
-        let found = diagnose_hour(|minute| {
-            let added = if minute.minute < ONSET { 0 } else { 900 };
-            for class in ["buy", "browse"] {
-                let own_ms = if class == slow_class { 5 + added } else { 5 };
-                minute.class = endpoint("web", class);
-                minute.count(&request_series(minute.class.clone()), 30, 20 + own_ms, false);
-                minute.visits("web", 30, own_ms);
-            }
-            minute.class = endpoint("web", "buy");
-            minute.edge(["web", "worker"], ConnectionType::Messaging, 30, false);
-            minute.visits("worker", 30, 5 + added);
-        });
-        BTreeSet::from_iter(found.causes.into_iter().map(|of| of.service.to_string()))
-    };
-    assert_eq!(Vec::from_iter(services("buy")), ["worker"]);
-    assert_eq!(Vec::from_iter(services("browse")), ["web", "worker"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod evidence;
+mod figures;
 mod sentences;
 
 use std::collections::BTreeMap;
@@ -12,8 +13,8 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clew_diagnose::{
-    COARSE_STEPS_MAX, Diagnosis, DiagnosisInput, DiagnosisQuery, SegmentRollup, TimeSegment,
-    TrafficLoss, diagnose, find_suspects,
+    COARSE_STEPS_MAX, CauseKind, Diagnosis, DiagnosisInput, DiagnosisQuery, SegmentRollup,
+    TimeSegment, TrafficLoss, diagnose, find_suspects,
 };
 use clew_model::otlp::view::kind;
 use clew_rollup::SeriesFamily::{self, Calls, Gaps, OwnTimes, Requests};
@@ -22,7 +23,9 @@ use clew_rollup::{
     RollupSelection, RollupSpan, ServiceSet, SpanTraits, UninstrumentedPeer,
 };
 use clew_workload::WorkloadRng;
-use clew_workload::scenario::{FaultEffect, FaultImpact, Scenario};
+use clew_workload::scenario::{
+    BackgroundWork, FaultEffect, FaultImpact, Scenario, TraceSampler, UntidyScenario,
+};
 
 /// The minute at which every scenario begins.
 const START: Minute = 30_000_000;
@@ -31,6 +34,7 @@ const START: Minute = 30_000_000;
 const COARSE_BASELINE_MINUTES: u32 = 30;
 
 const HEALTHY: &str = "healthy";
+const IDLE_ENDPOINT: &str = "idle endpoint";
 
 fn count_traffic(scenario: &Scenario) -> (Rollup, FaultImpact) {
     clew_workload::scenario::count_traffic(scenario, START, |_| None)
@@ -38,7 +42,13 @@ fn count_traffic(scenario: &Scenario) -> (Rollup, FaultImpact) {
 
 fn select(families: &[SeriesFamily], services: ServiceSet) -> RollupSelection {
     let families = FamilySet::from_slice(families);
-    RollupSelection { families, histograms: families, services, ..RollupSelection::ALL }
+    RollupSelection {
+        families,
+        histograms: families,
+        services,
+        weights: true,
+        ..RollupSelection::ALL
+    }
 }
 
 /// How the totals are read.
@@ -114,15 +124,16 @@ fn diagnose_window(window: &Range<Minute>, all: &Rollup, plan: StepPlan) -> Diag
 
 /// The kind of a scenario, and a description if its diagnosis is wrong. `None` if users would not
 /// have noticed its faults.
-fn judge(seed: u64, plan: StepPlan) -> Option<(&'static str, Option<String>)> {
-    let scenario = Scenario::generate(seed);
-    let (rollup, impact) = count_traffic(&scenario);
+fn judge(case: &UntidyScenario, plan: StepPlan) -> Option<(&'static str, Option<String>)> {
+    let UntidyScenario { scenario, background, sampler, idle_endpoint } = case;
+    let (seed, (rollup, impact)) = (scenario.seed, case.count(START));
     let mut faults = scenario.faults.iter().filter(|of| of.effect != FaultEffect::WithoutTelemetry);
     let kind = match &scenario.faults[..] {
-        [] => HEALTHY,
+        [] if idle_endpoint.is_none() => HEALTHY,
         // Lost telemetry may be reported, as what it is.
         [fault] if fault.effect == FaultEffect::WithoutTelemetry => fault.effect.name(),
         _ if !impact.is_noticeable() => return None,
+        [] => IDLE_ENDPOINT,
         [fault] => fault.effect.name(),
         _ => "two faults",
     };
@@ -132,6 +143,9 @@ fn judge(seed: u64, plan: StepPlan) -> Option<(&'static str, Option<String>)> {
     let is_right = match diagnosis.causes.first() {
         first if kind == FaultEffect::WithoutTelemetry.name() => {
             first.is_none_or(|cause| cause.loss == TrafficLoss::SpansMissing)
+        }
+        Some(cause) if kind == IDLE_ENDPOINT => {
+            cause.kind == CauseKind::Traffic && system.nodes.last().unwrap().name == *cause.service
         }
         Some(cause) => faults.any(|fault| system.nodes[fault.node].name == *cause.service),
         None => kind == HEALTHY,
@@ -145,7 +159,7 @@ fn judge(seed: u64, plan: StepPlan) -> Option<(&'static str, Option<String>)> {
             format!("{link}{name} {:.0?} {:.2?} {minutes:.1?}{course}", of.effect, of.target)
         });
         format!(
-            "seed {seed}: {:.0}/s, noise {}, {:?}, {:?}, {impact:.2?}\n    {}",
+            "seed {seed}: {:.0}/s, noise {}, {:?}, {:?}, {idle_endpoint:.0?}, {impact:.2?}, {background:?}, {sampler:?}\n    {}",
             system.requests_per_second,
             system.host_noise,
             scenario.window,
@@ -165,7 +179,10 @@ impl ScenarioScore {
         let next = AtomicUsize::new(0);
         let work = || {
             let own = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-            Vec::from_iter(own.map_while(|at| seeds.get(at)).filter_map(|seed| judge(*seed, plan)))
+            Vec::from_iter(
+                own.map_while(|at| seeds.get(at))
+                    .filter_map(|seed| judge(&UntidyScenario::generate(*seed), plan)),
+            )
         };
         let mut score = ScenarioScore::default();
         std::thread::scope(|scope| {
@@ -184,6 +201,16 @@ impl ScenarioScore {
         let harmless = [HEALTHY, FaultEffect::WithoutTelemetry.name()];
         let kinds = self.0.iter().filter(|(kind, _)| !harmless.contains(kind));
         kinds.fold((0, 0), |sum, (_, (cases, misses))| (sum.0 + cases, sum.1 + misses.len()))
+    }
+
+    /// The floors that the guide promises.
+    fn meets_floors(&self) -> bool {
+        let (cases, misses) = self.faults();
+        let percent_max = |kind: &str| if kind == HEALTHY { 1 } else { 25 };
+        let is_good = |(kind, (cases, misses)): (&&str, &(usize, Vec<String>))| {
+            100 * misses.len() <= percent_max(kind) * cases
+        };
+        10 * misses <= cases && self.0.iter().all(is_good)
     }
 
     fn report(&self) -> String {
@@ -222,10 +249,43 @@ fn the_long_steps_of_a_large_system_find_them_too() {
     assert!(score.0[HEALTHY].1.is_empty(), "{}", score.report());
 }
 
+const fn tidy(scenario: Scenario) -> UntidyScenario {
+    UntidyScenario { scenario, background: Vec::new(), sampler: None, idle_endpoint: None }
+}
+
+#[test]
+fn background_work_does_not_change_the_first_cause() {
+    let quiet = (0..).map(Scenario::generate).filter(|of| of.system.requests_per_second < 3.0);
+    let mut causes = 0;
+    for scenario in quiet.take(12) {
+        let first_cause = |background: &[BackgroundWork]| {
+            let case = UntidyScenario { background: background.to_vec(), ..tidy(scenario.clone()) };
+            let diagnosis =
+                diagnose_window(&scenario.window, &case.count(START).0, StepPlan::ByMinute);
+            diagnosis.causes.into_iter().next().map(|cause| (cause.kind, cause.service))
+        };
+        let expected = first_cause(&[]);
+        assert_eq!(first_cause(&BackgroundWork::ALL), expected, "seed {}", scenario.seed);
+        causes += usize::from(expected.is_some());
+    }
+    assert!(causes >= 5, "{causes}");
+}
+
+#[test]
+fn a_new_sampling_rate_is_no_cause() {
+    for case in [22, 312].map(UntidyScenario::generate) {
+        assert!(matches!(case.sampler, Some(TraceSampler::HeadFromWindow(_))));
+        assert_eq!(judge(&case, StepPlan::ByMinute), Some((HEALTHY, None)));
+    }
+}
+
 #[test]
 fn the_calls_that_return_after_an_outage_are_no_cause() {
     for seed in [134, 450] {
-        assert_eq!(judge(seed, StepPlan::ByMinute), Some(("failing at once", None)));
+        assert_eq!(
+            judge(&tidy(Scenario::generate(seed)), StepPlan::ByMinute),
+            Some(("failing at once", None))
+        );
     }
 }
 
@@ -299,8 +359,11 @@ fn score() {
     let seeds = number("FIRST_SEED")..number("FIRST_SEED") + number("SEEDS");
     let threads = std::thread::available_parallelism().unwrap().get();
     if std::env::var_os("COARSE").is_none() {
-        let score = ScenarioScore::measure(&Vec::from_iter(seeds), threads, StepPlan::ByMinute);
-        return println!("{}", score.report());
+        let score =
+            ScenarioScore::measure(&Vec::from_iter(seeds.clone()), threads, StepPlan::ByMinute);
+        println!("{}", score.report());
+        // Fewer seeds have too few cases of each kind.
+        return assert!(seeds.count() < 1_000 || score.meets_floors());
     }
     let seeds = with_long_baseline(seeds);
     for plan in [StepPlan::ByMinute, StepPlan::Coarse] {

@@ -82,7 +82,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
             figure.kind = FigureKind::AllVisits;
         }
         // What was not called did not fail.
-        let before = before(&figure).or((figure.kind == FigureKind::Failures).then_some(0.0))?;
+        let before = before(&figure).or(figure.is_rate().then_some(0.0))?;
         self.measure(cause, figure, before)
     }
 

@@ -81,7 +81,9 @@ export function impactLabel({ figure, service, operation }: CauseImpact): string
 export const formatOwnChange = ({ change }: CauseReport) => change.replace('->', '→').replaceAll(' %', '%');
 
 export function figureLabel(figure: string): string {
-  return { error_rate: 'error rate', per_minute: 'requests' }[figure] ?? figure;
+  return (
+    { error_rate: 'error rate', rejected_rate: 'rejected share', per_minute: 'requests' }[figure] ?? figure
+  );
 }
 
 export function formatFigure(value: number | null | undefined, unit: CauseUnit): string {

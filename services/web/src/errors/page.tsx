@@ -137,7 +137,9 @@ export function GroupSummary(props: { group: ErrorGroupSummary; found: ErrorsRes
         <span class="row">
           <b class="cut">{titleOf(group)}</b>
           {group.ordinary ? (
-            <Badge title="Occasional 404s, which only the client takes for failures">ordinary</Badge>
+            <Badge title="Occasional rejections such as 404s, which only the client takes for failures">
+              ordinary
+            </Badge>
           ) : (
             <Badge tone={group.mute ? 'neutral' : TREND_TONES[trend]}>{trend}</Badge>
           )}

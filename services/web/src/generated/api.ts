@@ -145,6 +145,14 @@ requests_hit?: number,
  */
 spans_missing?: boolean,
 /**
+ * For `error`, true if the service rejects requests: with 401, 403, 404, 429 or the same in gRPC.
+ */
+rejected?: boolean,
+/**
+ * Set if the `from_` and `to_` figures are only those of the requests to this endpoint.
+ */
+endpoint?: string,
+/**
  * The share of the total change.
  */
 share: number,
@@ -712,7 +720,8 @@ query: string,
  */
 peer?: string,
 /**
- * True for occasional 404s that only the client takes for failures. They are never new or rising.
+ * True for occasional rejections, such as 404s, that only the client takes for failures, and that are
+ * neither new nor rising.
  */
 ordinary?: boolean,
 /**
@@ -1893,7 +1902,7 @@ mean_ms: number | null, };
 /**
  * A number that describes requests.
  */
-export type RequestMetric = "p50" | "p90" | "p99" | "mean" | "error_rate" | "lag" | "per_minute";
+export type RequestMetric = "p50" | "p90" | "p99" | "mean" | "error_rate" | "rejected_rate" | "lag" | "per_minute";
 
 /**
  * The requests that were read from one period.
@@ -2155,7 +2164,8 @@ export type ServiceEdge = { from: ServiceNodeId, to: ServiceNodeId,
  */
 percentiles?: LatencyPercentiles,
 /**
- * `failing` or `healthy`. Occasional 404s count as failures, but leave it healthy.
+ * `failing` or `healthy`. The usual share of rejections, such as 404s, counts as failures, but leaves it
+ * healthy.
  */
 health: Health,
 /**

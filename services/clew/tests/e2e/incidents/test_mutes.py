@@ -81,7 +81,7 @@ def send_proxied(server: Any, start: int, minutes: range, not_found: range, refu
 
 def test_ordinary_404s_are_no_failures_anywhere_and_hide_no_outage(server: Any) -> None:
     start = (int(time.time()) // 60 - 60) * 60
-    send_proxied(server, start, range(5, 40), not_found=range(25, 60), refused=range(0))
+    send_proxied(server, start, range(5, 40), not_found=range(60), refused=range(0))
     wait_judged(server)
     assert list_incidents(server) == []
     window = {"start": start + 25 * 60, "end": start + 40 * 60}
@@ -90,7 +90,7 @@ def test_ordinary_404s_are_no_failures_anywhere_and_hide_no_outage(server: Any) 
     assert (group["ordinary"], group["new"], group["count"]) == (True, False, 15 * 12)
     assert {edge["health"] for edge in server.get("/api/service-graph", **window).json()["edges"]} == {"healthy"}
 
-    send_proxied(server, start, range(40, 58), not_found=range(25, 60), refused=range(44, 50))
+    send_proxied(server, start, range(40, 58), not_found=range(60), refused=range(44, 50))
     wait_judged(server)
     [outage] = wait_for_states(server, "ended")
     assert outage["duration_seconds"] == 6 * 60
@@ -108,3 +108,14 @@ def test_a_tenant_that_falls_silent_opens_an_incident(server: Any) -> None:
     [incident] = wait_until(lambda: list_incidents(server), "the incident", timeout=400)
     assert (incident["silent_environments"], incident["onset"]) == (["production"], service.time(65))
     assert incident["severity"] == "page" and "collectors" in incident["verdict"]
+
+
+def test_a_rise_in_404s_is_a_finding(server: Any) -> None:
+    start = (int(time.time()) // 60 - 60) * 60
+    send_proxied(server, start, range(5, 40), not_found=range(30, 60), refused=range(0))
+    window = {"start": start + 5 * 60, "end": start + 40 * 60}
+    [cause] = server.get("/api/diagnose", **window).json()["causes"]
+    assert (cause["kind"], cause["service"], cause["rejected"], cause["to_rate"]) == ("error", "backend", True, 0.2)
+    assert cause["headline"] == "20 % of the calls from proxy to backend are rejected: HTTP 404"
+    assert len(server.get("/api/search", q=cause["query"], limit=500, **window).json()["traces"]) == 10 * 12
+    assert {edge["health"] for edge in server.get("/api/service-graph", **window).json()["edges"]} == {"failing"}

@@ -10,7 +10,7 @@ SERVER, CLIENT, ERROR = 2, 3, 2
 
 def test_only_occasional_404s_leave_an_edge_healthy(server: Clew) -> None:
     # Of 50 calls: the status, how many have it, and whether the server sends spans.
-    peers = {"catalog": (404, 10, True), "broken": (500, 10, True), "strict": (429, 10, True),
+    peers = {"catalog": (404, 10, True), "broken": (500, 10, True), "strict": (429, 30, True), "vault": (403, 10, True),
              "moved": (404, 50, True), "s3.example": (404, 10, False), "bank.example": (503, 10, False)}
     ledger, start = Ledger(server), time.time_ns() - 120 * 10**9
     for peer, (status, count, is_traced) in peers.items():
@@ -26,6 +26,6 @@ def test_only_occasional_404s_leave_an_edge_healthy(server: Clew) -> None:
         assert not is_traced or ledger.send(request(answers, peer, deployment__environment="prod"))
     graph = server.get("/api/service-graph").json()
     assert {edge["to"]["name"]: (edge["failures"], edge["health"]) for edge in graph["edges"]} == {
-        peer: (count, "healthy" if peer in ("catalog", "s3.example") else "failing")
+        peer: (count, "healthy" if peer in ("catalog", "vault", "s3.example") else "failing")
         for peer, (_, count, _) in peers.items()}
     assert {node["name"] for node in graph["nodes"] if node["health"] == "failing"} == {"broken", "bank.example"}

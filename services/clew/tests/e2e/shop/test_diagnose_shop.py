@@ -1,6 +1,7 @@
 """Recorded faults of the real shop: alone, on a noisy host, and one after another."""
 
 import time
+from datetime import datetime
 from typing import Any
 
 import pytest
@@ -48,11 +49,26 @@ def assert_diagnosis(found: Json, phases: list[Phase], times: list[tuple[int, in
         assert name in [cause["service"] for cause in causes if cause.get("ended")], "earlier fault"
 
 
+def assert_query_selects(server: Any, cause: Json) -> None:
+    """The query of a cause finds its example, and about as many requests as it is said to hit."""
+    if cause["kind"] in ("traffic", "queue"):
+        return
+    start, end = (int(datetime.fromisoformat(cause[key]).timestamp()) for key in ("since", "until"))
+    traces = get(server, "/api/search", q=cause["query"], start=start, end=end, limit=2_000)["traces"]
+    assert cause["examples"]["bad"]["trace_id"].lstrip("0") in {trace["traceID"].lstrip("0") for trace in traces}
+    # A delay also hits other operations than the one that the query names, and some only slightly.
+    fewest = 0.6 if cause["kind"] in ("error", "more_calls") else 0.2
+    assert fewest <= len(traces) / cause["requests_hit"] <= 1.6, "requests hit"
+
+
 @pytest.mark.parametrize("name", with_sample(
     SCENARIOS, "noise.dropped-index", "hung-server", "small-pool", "busy-workers", "expired-sessions.stopped-redis"))
 def test_the_first_cause_is_the_fault(server: Any, name: str) -> None:
     times = send(server, SCENARIOS[name])
-    assert_diagnosis(get(server, "/api/diagnose", end=times[-1][1]), SCENARIOS[name], times)
+    found = get(server, "/api/diagnose", end=times[-1][1])
+    assert_diagnosis(found, SCENARIOS[name], times)
+    for cause in found["causes"]:
+        assert_query_selects(server, cause)
 
 
 def test_a_logged_exception_names_failures_that_are_over(server: Any) -> None:
