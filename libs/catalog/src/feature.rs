@@ -93,6 +93,8 @@ impl FeatureLevel {
     pub const VALUE_INDEX: FeatureLevel = FeatureLevel(8);
     /// Every node knows version 4 of the counting rules, and reads the rejections in rollups.
     pub const COUNTING_RULES_V4: FeatureLevel = FeatureLevel(8);
+    /// Heads can count just the traces that have changed since an earlier cut.
+    pub const INCREMENTAL_HEAD_SUMS: FeatureLevel = FeatureLevel(8);
 
     /// The latest rules by which all nodes of a cluster at this level can count spans.
     pub fn counting_rules(self) -> CountingRules {

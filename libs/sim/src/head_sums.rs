@@ -10,7 +10,7 @@ use crate::actors::ClientActors;
 use crate::actors::writer::FLUSHED;
 use crate::cluster::SimCluster;
 use crate::counts::{CountQuery, DASHBOARD_MAX_AGE};
-use crate::ledger::{GroupIndex, SPANS_PER_TRACE};
+use crate::ledger::{GroupIndex, SPANS_PER_TRACE, TraceIndex};
 
 const TENANT: usize = 50;
 
@@ -26,6 +26,9 @@ const RESTARTED: Duration = Duration::from_secs(8);
 /// A dashboard gets head sums after a few refreshes.
 const REFRESHES: usize = 4;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Enough for several updates and flushes.
+const INCREMENT_STEPS: usize = 10;
 
 pub(crate) const fn has_head_sums(seed: u64) -> bool {
     seed % 4 == 2
@@ -46,10 +49,30 @@ impl ClientActors {
         }
         cluster.clock.sleep(FLUSHED).await;
         self.refresh_dashboard(group).await;
+        self.check_increments(group).await;
         self.delete_traces(TENANT, few).await;
         self.refresh_dashboard(group).await;
         self.check_without_ingesters(group, cluster).await;
         self.check_retries_without_bucket(group, cluster).await;
+    }
+
+    /// Traces continue between the updates of head sums, in the same head and across its flushes.
+    async fn check_increments(&self, group: GroupIndex) {
+        let traces = self.new_traces(TENANT, TRACES);
+        for step in 0..INCREMENT_STEPS {
+            // Each trace gets its spans in turn, and then a retry.
+            let with_span = |(at, trace): (usize, &TraceIndex)| {
+                let position = step.checked_sub(at % INCREMENT_STEPS / 2)?;
+                (position <= SPANS_PER_TRACE).then_some((*trace, position % SPANS_PER_TRACE))
+            };
+            let spans = Vec::from_iter(traces.iter().enumerate().filter_map(with_span));
+            if !spans.is_empty() {
+                self.send_span_refs(TENANT, spans).await;
+            }
+            self.client.clock.sleep(2 * REFRESH_INTERVAL).await;
+        }
+        self.client.clock.sleep(DASHBOARD_MAX_AGE).await;
+        self.refresh_dashboard(group).await;
     }
 
     /// Retries are in heads, and their first copies in cached sums whose blocks cannot be read.

@@ -195,7 +195,10 @@ impl ShardService for ShardServer {
         self.handle_call("cut", async {
             let tenant = parse_tenant(&message.tenant)?;
             let shard = self.shard(message.shard)?;
-            let upto = shard.cut(message.incarnation).await?;
+            let upto = match message.upto {
+                Some(upto) => upto,
+                None => shard.cut(message.incarnation).await?,
+            };
             let cut = Cut {
                 shard: message.shard,
                 incarnation: message.incarnation,
@@ -204,7 +207,11 @@ impl ShardService for ShardServer {
                 stretch: shard.head_epoch(),
                 ..Cut::default()
             };
-            let answer = match shard.open_cut(&tenant, &cut, message.lease).await? {
+            let sources = match message.upto {
+                Some(_) => shard.head_sources(&tenant, &cut).await?,
+                None => shard.open_cut(&tenant, &cut, message.lease).await?,
+            };
+            let answer = match sources {
                 HeadSources::Tables(tables) => {
                     let sources = shard.sources(&tables, &cut, None);
                     let mut split_ids = require_complete(self.0.engine.split_ids(&sources).await)?;

@@ -3,6 +3,7 @@
 
 mod attributes;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::semconv::ResourceAttributes;
@@ -79,6 +80,7 @@ struct ReceivedSums {
 /// The rows of a table that count, and their services.
 struct MeasuredRows<'a> {
     table: &'a SpanTable,
+    first_row: u32,
     rows: &'a [SpanTableRow],
     envelopes: &'a [(u32, u32)],
     services: Vec<ServiceIdentity>,
@@ -88,17 +90,20 @@ struct MeasuredRows<'a> {
 
 impl<'a> MeasuredRows<'a> {
     /// `None` if there are none.
-    fn new(table: &'a SpanTable, rows_max: u32) -> Option<MeasuredRows<'a>> {
-        let ReceivedRowSizes { first_row, envelopes, .. } = &table.received;
-        let rows = table.rows.get(*first_row as usize..rows_max.min(table.row_count()) as usize);
+    fn new(table: &'a SpanTable, wanted: &Range<u32>) -> Option<MeasuredRows<'a>> {
+        let first_row = table.received.first_row.max(wanted.start);
+        let rows = table.rows.get(first_row as usize..wanted.end.min(table.row_count()) as usize);
         let rows = rows.filter(|rows| !rows.is_empty())?;
-        let envelopes = &envelopes[..envelopes.partition_point(|(row, _)| *row < rows_max)];
+        let envelopes = &table.received.envelopes;
+        let position = |end: u32| envelopes.partition_point(|(row, _)| *row < end);
+        let envelopes = &envelopes[position(first_row)..position(wanted.end)];
         let mut services = Interner::default();
         let service_of = Vec::from_iter(table.resources.entries().iter().map(|entry| {
             let resource = ResourceAttributes::read(&entry.record.bytes);
             services.intern(ServiceIdentity::from_resource(&resource)) as usize
         }));
-        Some(MeasuredRows { table, rows, envelopes, services: services.into_all(), service_of })
+        let services = services.into_all();
+        Some(MeasuredRows { table, first_row, rows, envelopes, services, service_of })
     }
 
     const fn are_logs(&self) -> bool {
@@ -115,8 +120,9 @@ impl<'a> MeasuredRows<'a> {
         // The rows of a service rarely change their minute, so most need no hashing.
         let mut latest: Vec<Option<(Minute, usize)>> = vec![None; self.services.len()];
         let mut envelopes = self.envelopes;
-        let mut records = self.table.received.records.iter();
-        for (row, number) in self.rows.iter().zip(self.table.received.first_row..) {
+        let skipped = self.first_row - self.table.received.first_row;
+        let mut records = self.table.received.records.iter().skip(skipped as usize);
+        for (row, number) in self.rows.iter().zip(self.first_row..) {
             let key @ (service, minute) = self.service_and_minute(row);
             let at = match latest[service] {
                 Some((known, at)) if known == minute => at,
@@ -145,11 +151,11 @@ impl<'a> MeasuredRows<'a> {
 }
 
 impl SpanTable {
-    /// The selected usage of the rows below `rows_max`, as far as their batches had
+    /// The selected usage of some rows, as far as their batches had
     /// [received sizes](super::SpanBatch::set_received_sizes).
-    pub fn usage(&self, rows_max: u32, selection: &RollupSelection) -> Rollup {
+    pub fn usage(&self, wanted: Range<u32>, selection: &RollupSelection) -> Rollup {
         let mut usage = Rollup::default();
-        let Some(rows) = MeasuredRows::new(self, rows_max) else { return usage };
+        let Some(rows) = MeasuredRows::new(self, &wanted) else { return usage };
         let mut add = |minute, service: &ServiceIdentity, item, key, count, bytes| {
             if let Some(minute) = selection.aligned_minute(minute) {
                 let series = RollupSeries::Usage { service: service.clone(), item, key };
@@ -168,7 +174,9 @@ impl SpanTable {
                 add(minute, &rows.services[at], UsageItem::Itemized, Arc::default(), count, total);
             }
         }
-        for (row, usage) in self.received.filtered_logs.iter().filter(|(row, _)| *row < rows_max) {
+        for (row, usage) in
+            self.received.filtered_logs.iter().filter(|(row, _)| wanted.contains(row))
+        {
             let minute = to_minute(self.rows[*row as usize].period.start);
             let FilteredLogUsage { service, records, bytes } = usage;
             add(minute, service, UsageItem::FilteredLogs, Arc::default(), *records, *bytes);

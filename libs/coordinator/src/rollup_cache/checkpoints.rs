@@ -8,6 +8,7 @@
 
 pub(super) mod checkpointer;
 pub(super) mod head_sums;
+mod head_sums_runs;
 mod head_sums_writer;
 mod keys;
 mod manifest;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_model::{TimeRange, TraceId, UnixNanos, inject_bug};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1::{Cut, Inspected};
 use clew_query::{PartialRollup, RollupPlan, SplitSet};
 use clew_rollup::{FamilySet, RollupSelection, SeriesFamily};
@@ -14,8 +14,9 @@ use clew_runtime::memory_budget;
 use futures::stream::{self, StreamExt};
 
 use super::split_traces::SplitTraceCounter;
+use super::trace_versions::differing;
 use crate::error::{ReadError, ReadResult};
-use crate::fanout::join_cache::{JoinKey, JoinedTraces, TraceVersion};
+use crate::fanout::join_cache::{JoinKey, JoinedTraces};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 
@@ -30,12 +31,6 @@ fn with_all_details(plan: &RollupPlan) -> RollupPlan {
         _ => FamilySet::OF_TRACES.without(SeriesFamily::Failures),
     };
     plan.with_selection(RollupSelection { families, ..RollupSelection::STORED }).with_split([])
-}
-
-/// The traces that have another version in `others`, or none.
-fn differing(versions: &[TraceVersion], others: &[TraceVersion]) -> SplitSet {
-    let differs = |version: &&TraceVersion| others.binary_search(version).is_err();
-    versions.iter().filter(differs).map(|(id, _)| *id).collect()
 }
 
 impl SplitTraceCounter<'_> {
@@ -142,9 +137,7 @@ impl SplitTraceCounter<'_> {
         let new = differing(&versions, known.as_ref().map_or(&[], |(_, known)| &known.versions));
         let (mut change, mut reservation) = self.join(&new, missing).await?;
         if let Some((outdated, known)) = known {
-            let blocks = snapshot.blocks_with_spans_or_logs(TimeRange::ALL);
-            let mut earlier = snapshot.with_sources(blocks, |_| false);
-            earlier.cuts = vec![known.cut];
+            let earlier = snapshot.with_cuts(vec![known.cut]);
             let earlier = SplitTraceCounter { scope: self.scope.with_snapshot(&earlier), ..self };
             let (mut undone, _reservation) = earlier.join(&outdated, missing).await?;
             reservation.grow(known.change.bytes()).await?;
@@ -168,25 +161,5 @@ impl SplitTraceCounter<'_> {
         let joined = Arc::new(JoinedTraces { cut, versions, change });
         context.joins.insert(key, Arc::clone(&joined));
         Ok(Some((joined, inspected)))
-    }
-
-    async fn versions(
-        self,
-        ids: &SplitSet,
-        missing: &mut MissingSources,
-    ) -> ReadResult<Vec<TraceVersion>> {
-        let mut versions = Vec::from_iter(ids.ids().iter().map(|id| (*id, 0)));
-        inject_bug!("bug::joined_for_ever", return Ok(versions));
-        let spans = self.scope.snapshot.with_sources(Vec::new(), |_| true);
-        let logs = self.plan.counts_failures().then(|| spans.logs());
-        for head in [spans].iter().chain(&logs) {
-            for extent in self.scope.with_snapshot(head).extents(&[], ids.ids(), missing).await? {
-                let id = TraceId::from_wire(&extent.trace_id);
-                if let Some(at) = id.and_then(|id| ids.ids().binary_search(&id).ok()) {
-                    versions[at].1 += u64::from(extent.spans_max);
-                }
-            }
-        }
-        Ok(versions)
     }
 }

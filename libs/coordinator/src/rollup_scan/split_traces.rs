@@ -29,9 +29,9 @@ pub(super) struct SplitTraceCounter<'a> {
 }
 
 impl SplitTraceCounter<'_> {
-    /// The rollup of the whole traces, and the retraction of what summed blocks have of them.
+    /// The rollup of the whole traces, and the retraction of what summed sources have of them.
     ///
-    /// If one of those blocks cannot be read, the traces stay as they were summed up to its last
+    /// If a summed block cannot be read, the traces stay as they were summed up to its last
     /// minute. Their newer spans in these minutes may be retries, and a partial count may be too
     /// low, but not too high.
     pub(super) async fn join(
@@ -40,10 +40,9 @@ impl SplitTraceCounter<'_> {
         missing: &mut MissingSources,
     ) -> ReadResult<(PartialRollup, MemoryReservation)> {
         let (mut whole, mut reservation) = self.count(split, missing).await?;
-        let retracts = self.scope.snapshot.has_summed_blocks();
-        inject_bug!("bug::checkpoint_without_retractions", let retracts = false);
-        if retracts {
-            let summed = self.scope.snapshot.with_summed(true);
+        let summed = self.scope.snapshot.summed_sources();
+        inject_bug!("bug::checkpoint_without_retractions", let summed = None);
+        if let Some(summed) = summed {
             let counter = SplitTraceCounter { scope: self.scope.with_snapshot(&summed), ..self };
             let mut unread = MissingSources::default();
             let (retracted, _reservation) = counter.count(split, &mut unread).await?;

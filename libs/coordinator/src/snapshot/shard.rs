@@ -6,7 +6,8 @@ use std::sync::Arc;
 use clew_catalog::{Incarnation, ObjectMeta, ShardId, ShardView};
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_proto::query::v1::Cut;
-use clew_proto::shard::v1::{Behind, CutLease, CutRequest, cut_response};
+use clew_proto::shard::v1::cut_response::{self, Taken};
+use clew_proto::shard::v1::{Behind, CutLease, CutRequest};
 use clew_query::decode_ids;
 use clew_runtime::ServiceError;
 
@@ -50,44 +51,14 @@ impl ShardClients {
             incarnation: view.incarnation.0,
             watermark: view.watermark.index,
             lease: Some(lease),
+            upto: None,
         };
         for _ in 0..BEHIND_MAX {
-            let call = |client: ShardClient| {
-                let request = request.clone();
-                async move { client.cut(request).await }
-            };
-            let answer = match self.call_with_deadline(view.shard, call).await {
-                Ok(answer) => answer,
-                // The log of the shard was recreated since the view was taken.
-                Err(error) if error.kind == ErrorKind::Conflict => {
-                    return Err(ShardSnapshotError::TooOld);
+            match self.request_cut(&request).await? {
+                cut_response::Answer::Taken(taken) => {
+                    return ShardSnapshot::new(&request, &taken, objects);
                 }
-                Err(error) => return Err(ShardSnapshotError::Unavailable(error)),
-            };
-            match answer.answer {
-                Some(cut_response::Answer::Taken(taken)) => {
-                    let split_ids = decode_ids(&taken.split_ids).map_err(|error| {
-                        ShardSnapshotError::Unavailable(decode_error(&error.to_string()))
-                    })?;
-                    if taken.upto < request.watermark {
-                        return Err(ShardSnapshotError::Unavailable(decode_error(
-                            "a cut that ends before it begins",
-                        )));
-                    }
-                    let CutRequest { shard, incarnation, watermark, .. } = request;
-                    let taken_by = taken.stretch;
-                    let cut = Cut {
-                        shard,
-                        incarnation,
-                        watermark,
-                        upto: taken.upto,
-                        stretch: taken_by,
-                        has_logs: taken.has_logs,
-                        reads_logs: false,
-                    };
-                    return Ok(ShardSnapshot { cut, objects, split_ids });
-                }
-                Some(cut_response::Answer::Behind(behind)) => {
+                cut_response::Answer::Behind(behind) => {
                     let from = request.watermark;
                     let Some(more) = covering_objects(view.shard, view.incarnation, from, &behind)
                     else {
@@ -96,13 +67,58 @@ impl ShardClients {
                     objects.extend(more);
                     request.watermark = behind.watermark;
                 }
-                Some(cut_response::Answer::TooOld(_)) => return Err(ShardSnapshotError::TooOld),
-                None => {
-                    return Err(ShardSnapshotError::Unavailable(decode_error("an empty response")));
-                }
+                cut_response::Answer::TooOld(_) => return Err(ShardSnapshotError::TooOld),
             }
         }
         Err(ShardSnapshotError::TooOld)
+    }
+
+    /// The same cut from an earlier watermark. `None` unless the leader still has the flushed entries.
+    pub(crate) async fn cut_from(
+        &self,
+        tenant: &TenantId,
+        Cut { shard, incarnation, upto, .. }: Cut,
+        watermark: u64,
+    ) -> Option<ShardSnapshot> {
+        let (tenant, upto) = (tenant.to_string(), Some(upto));
+        let request = CutRequest { tenant, shard, incarnation, watermark, lease: None, upto };
+        let cut_response::Answer::Taken(taken) = self.request_cut(&request).await.ok()? else {
+            return None;
+        };
+        ShardSnapshot::new(&request, &taken, Vec::new()).ok()
+    }
+
+    async fn request_cut(
+        &self,
+        request: &CutRequest,
+    ) -> Result<cut_response::Answer, ShardSnapshotError> {
+        let call = |client: ShardClient| {
+            let request = request.clone();
+            async move { client.cut(request).await }
+        };
+        match self.call_with_deadline(ShardId(request.shard), call).await {
+            Ok(response) => response.answer.ok_or_else(|| invalid_response("an empty response")),
+            // The log of the shard was recreated since the view was taken.
+            Err(error) if error.kind == ErrorKind::Conflict => Err(ShardSnapshotError::TooOld),
+            Err(error) => Err(ShardSnapshotError::Unavailable(error)),
+        }
+    }
+}
+
+impl ShardSnapshot {
+    fn new(
+        &CutRequest { shard, incarnation, watermark, .. }: &CutRequest,
+        taken: &Taken,
+        objects: Vec<Arc<ObjectMeta>>,
+    ) -> Result<ShardSnapshot, ShardSnapshotError> {
+        let &Taken { upto, stretch, has_logs, .. } = taken;
+        let split_ids =
+            decode_ids(&taken.split_ids).map_err(|error| invalid_response(&error.to_string()))?;
+        if upto < watermark {
+            return Err(invalid_response("a cut that ends before it begins"));
+        }
+        let cut = Cut { shard, incarnation, watermark, upto, stretch, has_logs, ..Cut::default() };
+        Ok(ShardSnapshot { cut, objects, split_ids })
     }
 }
 
@@ -128,12 +144,9 @@ fn covering_objects(
     (border == behind.watermark && border > from).then_some(objects)
 }
 
-fn decode_error(what: &str) -> ServiceError {
-    ServiceError::new(
-        ErrorKind::Internal,
-        "shard_answer",
-        format!("invalid response from the shard: {what}"),
-    )
+fn invalid_response(what: &str) -> ShardSnapshotError {
+    let message = format!("invalid response from the shard: {what}");
+    ShardSnapshotError::Unavailable(ServiceError::new(ErrorKind::Internal, "shard_answer", message))
 }
 
 #[cfg(test)]

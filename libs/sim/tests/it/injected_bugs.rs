@@ -24,6 +24,7 @@ fn cheapest_options(name: &str) -> &'static str {
         | "checkpoint_without_retractions"
         | "incomplete_retraction"
         | "joined_for_ever"
+        | "changes_without_retractions"
         | "head_sums_of_deleted"
         | "traces_stay_home"
         | "replay_skips_traces"

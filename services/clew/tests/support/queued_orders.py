@@ -43,11 +43,11 @@ class QueuedOrders:
         series = self.get(server, f"/api/metrics/{path}", q=query, **{"step": "60s", **parameters})["series"]
         return sorted(json.dumps({**each, "exemplars": None}, sort_keys=True) for each in series)
 
-    def rollups(self, server: Clew) -> list[Any]:
+    def rollups(self, server: Clew, **parameters: Any) -> list[Any]:
         """Operations and calls, minute by minute and as a whole."""
         names = ["spanmetrics_calls_total", "spanmetrics_latency_sum", "service_graph_request_total",
                  "service_graph_request_failed_total"]
         step = max(60, self.spacing * 4)
         return [self.get(server, "/prometheus/api/v1/query_range", query=f"increase(traces_{name}[{step}s])",
-                         step=step)["data"]["result"] for name in names] + [
-            self.traceql(server, "{} | quantile_over_time(duration, .9) by (name)", "query")]
+                         step=step, **parameters)["data"]["result"] for name in names] + [
+            self.traceql(server, "{} | quantile_over_time(duration, .9) by (name)", "query", **parameters)]

@@ -70,7 +70,7 @@ struct SummedTenant {
     /// Whether the running update of the checkpoint builds on runs that are gone.
     has_lost_runs: bool,
     /// An update takes it along.
-    head_sums: HeadSumsWriter,
+    head_sums: Box<HeadSumsWriter>,
 }
 
 impl SummedTenant {
@@ -87,7 +87,7 @@ impl SummedTenant {
 
 enum FinishedUpdate {
     Checkpoint(TenantId, TenantCheckpoints),
-    HeadSums(TenantId, HeadSumsWriter),
+    HeadSums(TenantId, Box<HeadSumsWriter>),
 }
 
 #[derive(Default)]
@@ -192,9 +192,13 @@ impl<'a> RollupCheckpointer<'a> {
     fn start_updates(&mut self, snapshot: TenantSnapshot, start: Minute, round: Duration) {
         let (writer, tenant) = (self.writer, snapshot.tenant.clone());
         let state = self.tenants.entry(tenant.clone()).or_default();
-        if let (None, Some((_, manifest))) = (state.head_sums_since, &state.checkpoints.latest) {
-            let directory = &writer.store.head_sums;
-            if directory.demand(&tenant, round).is_some() || directory.latest(&tenant).is_some() {
+        let directory = &writer.store.head_sums;
+        let has_head_sums =
+            directory.demand(&tenant, round).is_some() || directory.latest(&tenant).is_some();
+        match state.checkpoints.latest.as_ref().filter(|_| has_head_sums) {
+            None => state.head_sums.close_cuts(),
+            Some(_) if state.head_sums_since.is_some() => {}
+            Some((_, manifest)) => {
                 let (slots, manifest) = (Arc::clone(&self.head_sum_slots), Arc::clone(manifest));
                 let (tenant, mut sums) = (tenant.clone(), std::mem::take(&mut state.head_sums));
                 state.head_sums_since = Some(round);
@@ -284,7 +288,15 @@ impl<'a> RollupCheckpointer<'a> {
         let last_sweep = std::mem::replace(&mut self.swept_at, clock.monotonic());
         // The listing has the objects of all updates that were collected before it.
         let prefix = ObjectKey::ROLLUP_CHECKPOINTS_PREFIX.trim_end_matches('/');
+        let published = Vec::from_iter(self.tenants.keys().map(|of| store.head_sums.latest(of)));
         let listing = self.updates.run_during(Box::pin(store.list(prefix))).await?;
+        for (tenant, sums) in self.tenants.keys().zip(published) {
+            // Increments would build on a lost run for ever.
+            let mut runs = sums.iter().flat_map(|(sums, _)| &sums.runs);
+            if !runs.all(|run| listing.contains_key(&run_key(tenant, run))) {
+                store.head_sums.publish(tenant, None);
+            }
+        }
         let mut unused = BTreeSet::from_iter(listing.into_keys());
         for (tenant, state) in &mut self.tenants {
             // What an update has written is in no manifest until it ends.

@@ -1,4 +1,4 @@
-//! Head sums: the runs of a checkpoint, and one more for everything that it lacks. A request that
+//! Head sums: the runs of a checkpoint, and further runs for everything that it lacks. A request that
 //! accepts some age reads these, and no head.
 //!
 //! They are only kept up to date while requests ask for them, and only in the families that these
