@@ -15,6 +15,7 @@ pub mod errors;
 mod evidence;
 mod input;
 pub mod operation_tree;
+mod parallel;
 mod rank;
 mod report;
 mod segments;

@@ -312,7 +312,7 @@ fn unexplained_change(
         return (Symptom::Errors, risen.period, true);
     }
     let slower = accounted.filter(|_| query.is_about(Symptom::Latency));
-    if let Some(slow) = find_request_slowdowns(table, Vec::from_iter(slower)).into_iter().next() {
+    if let Some(slow) = find_request_slowdowns(table, slower.as_slice()).into_iter().next() {
         return (Symptom::Latency, slow.period, true);
     }
     let mut period = timeline.window();

@@ -177,7 +177,8 @@ impl Rollup {
             (Gaps, &[8]),
             (Failures, &[8]),
         ] {
-            if census.dimensions[family as usize] <= limits.dimensions_per_service {
+            let limit = limits.dimensions_per_service;
+            if census.dimensions[family as usize] <= limit || !is_crowded(family, limit) {
                 continue;
             }
             // The results of the first step need room in the second.

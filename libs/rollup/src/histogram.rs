@@ -69,6 +69,15 @@ impl DurationHistogram {
         ))
     }
 
+    /// Like [`Self::count_only`], but usually without an allocation.
+    #[inline]
+    pub(crate) fn set_count_only(&mut self, count: u64) {
+        match &mut *self.counted {
+            [only] if count > 0 && self.unsorted.is_empty() => *only = PackedBucket::new(0, count),
+            _ => *self = DurationHistogram::count_only(count),
+        }
+    }
+
     /// Adds a duration.
     pub fn count(&mut self, nanos: u64) {
         self.count_bucket(duration_bucket(nanos));

@@ -9,11 +9,13 @@ use clew_rollup::{Minute, Rollup, RollupSelection, ServiceSet, to_minute};
 use clew_runtime::{ServiceError, memory_budget};
 use futures::FutureExt;
 use futures::future::try_join_all;
+use futures::stream::{self, StreamExt};
 
 use super::rollups::{RollupParts, RollupReader, STEPS_MAX, select_totals};
 
-/// Maximum number of steps in one read.
-const READ_STEPS_MAX: u32 = 9;
+/// Maximum number of steps in one read, and of reads at a time.
+const READ_STEPS_MAX: u32 = 6;
+const READS_AT_ONCE: usize = 2;
 
 /// Totals with up to this many cells are read in short steps.
 const FINE_CELLS_MAX: usize = 400_000;
@@ -55,14 +57,13 @@ impl RollupReader<'_> {
             segments.iter().flat_map(|of| of.clone().with_hours_before(self.hourly_until))
         {
             let (mut sum, mut reservation) = (Rollup::default(), memory_budget::new_reservation());
-            for piece in segment.pieces(READ_STEPS_MAX) {
-                let read = self.read(RollupParts::default(), &[piece], &[select_totals()]).await?;
-                let RollupParts { parts, peers, reservations, missing, .. } = read;
+            let pieces = segment.pieces(READ_STEPS_MAX).into_iter();
+            let reads = Vec::from_iter(pieces.map(|piece| self.read_piece(piece).boxed()));
+            let mut reads = stream::iter(reads).buffered(READS_AT_ONCE);
+            while let Some(read) = reads.next().await {
+                let RollupParts { parts, peers, reservations, missing, .. } = read?;
                 let add = move || {
-                    for SegmentRollup { mut rollup, .. } in parts {
-                        rollup.coarsen();
-                        sum.merge(rollup);
-                    }
+                    parts.into_iter().for_each(|part| sum.merge(part.rollup));
                     totals.peers.merge(peers);
                     drop(reservations);
                     (sum.bytes(), sum, totals)
@@ -76,6 +77,15 @@ impl RollupReader<'_> {
             totals.reservations.push(reservation);
         }
         Ok(totals)
+    }
+
+    async fn read_piece(self, piece: TimeSegment) -> Result<RollupParts, ServiceError> {
+        let mut read = self.read(RollupParts::default(), &[piece], &[select_totals()]).await?;
+        let coarsen = move || {
+            read.parts.iter_mut().for_each(|part| part.rollup.coarsen());
+            read
+        };
+        self.reader.compute(coarsen).await
     }
 
     fn coarse_segments(self, window: &Range<Minute>, steps_max: u32) -> Vec<TimeSegment> {

@@ -114,25 +114,33 @@ async fn read_rollups(
     request: &ServiceGraphRequest,
 ) -> Result<(TrafficTotals, ServiceDirectory, HealthCriteria), ServiceError> {
     let (selector, name) = (request.selector(), request.name.as_deref());
-    let all = read_counts(reader, request.minutes.clone(), &[Operations, Requests]).await?;
-    let (directory, mut criteria) =
-        (ServiceDirectory::new(&all), HealthCriteria::read(reader, &all).await?);
-    if selector.allows(NodeKind::Service) {
-        let finder =
-            DriftFinder { reader, minutes: &request.minutes, service: name, scope: &request.scope };
-        criteria.drifts = finder.find_among(Some(&all)).await;
-    }
-    let mut totals = TrafficTotals::new(request.minutes.clone(), &request.scope);
-    totals.has_earlier_rules = all.has_earlier_rules;
+    let read_criteria = async {
+        let all = read_counts(reader, request.minutes.clone(), &[Operations, Requests]).await?;
+        let mut criteria = HealthCriteria::read(reader, &all).await?;
+        if selector.allows(NodeKind::Service) {
+            let (minutes, scope) = (&request.minutes, &request.scope);
+            let finder = DriftFinder { reader, minutes, service: name, scope };
+            criteria.drifts = finder.find_among(Some(&all)).await;
+        }
+        Ok((all, criteria))
+    };
+    let read_totals = async {
+        let totals = TrafficTotals::new(request.minutes.clone(), &request.scope);
+        if name.is_none() || selector.allows(NodeKind::Service) {
+            let own = select(&[Operations, Calls], name);
+            totals.read(reader, RollupSelection { names: request.has_details, ..own }).await
+        } else if selector.allows(NodeKind::Queue) {
+            totals.read(reader, select(&[Calls], name)).await
+        } else {
+            Ok(totals)
+        }
+    };
+    let ((all, criteria), mut totals) =
+        futures::try_join!(Box::pin(read_criteria), Box::pin(read_totals))?;
+    let directory = ServiceDirectory::new(&all);
+    totals.has_earlier_rules |= all.has_earlier_rules;
     totals.health_checks = all.health_checks;
-    totals.missing = all.missing;
-    if name.is_none() || selector.allows(NodeKind::Service) {
-        let own =
-            RollupSelection { names: request.has_details, ..select(&[Operations, Calls], name) };
-        totals = totals.read(reader, own).await?;
-    } else if selector.allows(NodeKind::Queue) {
-        totals = totals.read(reader, select(&[Calls], name)).await?;
-    }
+    totals.missing.merge(all.missing);
     let Some(name) = name else { return Ok((totals, directory, criteria)) };
     totals = totals.read_calls_to(reader, name, FamilySet::ALL).await?;
     let to_peer = totals.calls.keys().filter(|call| {

@@ -10,6 +10,7 @@ use clew_rollup::{OVERFLOW_NAME, RollupSeries};
 use super::{CauseCandidate, best_per_period, count_traces, repetition_growth};
 use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::input::{DiagnosisInput, SegmentRollup};
+use crate::parallel::{SITES_PER_TASK, search_all};
 use crate::stats::{ChangePoint, FaultPeriod, Proportion, largest, ratio, score_needed, to_f64};
 use crate::table::{
     DiagnosisTable, FaultSite, Outcome, SeriesTotals, added_failures, added_ms, test_weight,
@@ -147,11 +148,11 @@ pub(super) fn find_failures(
         tried.filter(|count| *count >= TRACES_MIN).count() + groups.len(),
         SIGNIFICANCE,
     );
-    let mut found = Vec::new();
-    let has_any = |site: &&FaultSite| {
-        table.cells(**site).any(|cell| cell.stats.errors > 0 || cell.stats.rejected > 0)
-    };
-    for &site in sites.iter().filter(has_any) {
+    search_all(sites, SITES_PER_TASK, |&site| {
+        let mut found = Vec::new();
+        if !table.cells(site).any(|cell| cell.stats.errors > 0 || cell.stats.rejected > 0) {
+            return found;
+        }
         let totals = table.site_totals(site);
         for outcome in [Outcome::Failed, Outcome::Rejected] {
             let Some(whole) = FailureSeries::new(table, site, outcome, &totals) else { continue };
@@ -170,8 +171,8 @@ pub(super) fn find_failures(
                 |of: ChangePoint| Some((of.score, measure(table, site, outcome, of.period)?));
             found.extend(best_per_period(changes.into_iter().filter_map(rate).collect()));
         }
-    }
-    found
+        found
+    })
 }
 
 /// The score of a rise in failures that their number alone may not prove.

@@ -3,6 +3,7 @@
 
 use super::tail_counts::{TailCounts, typical_ms};
 use crate::account::AccountedRequests;
+use crate::parallel::{REQUEST_GROUPS_PER_TASK, search_all};
 use crate::stats::{FaultPeriod, ratio, score_needed};
 use crate::table::{DiagnosisTable, sample_weight};
 use crate::thresholds::{SIGNIFICANCE, TRACES_MIN, VISIBLE_GROWTH};
@@ -22,15 +23,14 @@ pub(crate) struct RequestSlowdown<'a> {
 /// The significant ones, the clearest first. Those of the same requests do not overlap.
 pub(crate) fn find_request_slowdowns<'a>(
     table: &DiagnosisTable<'_>,
-    groups: Vec<AccountedRequests<'a>>,
+    groups: &[AccountedRequests<'a>],
 ) -> Vec<RequestSlowdown<'a>> {
     let timeline = &table.timeline;
     // The sites are searched for the same faults, and share the error rate.
     let search = timeline.search(score_needed(groups.len() + table.sites.len(), SIGNIFICANCE));
-    let mut found = Vec::new();
-    for requests in groups {
+    let mut found = search_all(groups, REQUEST_GROUPS_PER_TASK, |requests| {
         let cells = requests.cells.iter().filter(|cell| cell.step >= timeline.baseline_start);
-        let (cells, first) = (Vec::from_iter(cells.copied()), found.len());
+        let (cells, mut found) = (Vec::from_iter(cells.copied()), Vec::new());
         let totals = timeline.by_step(&cells);
         let counts = TailCounts::new(&cells, timeline.len(), sample_weight(&totals));
         let mut changes = counts.search(&search, cells.iter(), &totals, &counts);
@@ -38,7 +38,7 @@ pub(crate) fn find_request_slowdowns<'a>(
         for change in changes {
             let is_known = |of: &RequestSlowdown<'_>| of.period.overlaps(&change.period);
             let Some(level) = counts.level(change.level) else { continue };
-            if found[first..].iter().any(is_known) {
+            if found.iter().any(is_known) {
                 continue;
             }
             let [before, now] = change.period.split(level);
@@ -49,7 +49,8 @@ pub(crate) fn find_request_slowdowns<'a>(
                 found.push(RequestSlowdown { requests, period, score, count });
             }
         }
-    }
+        found
+    });
     found.sort_by(|a, b| b.score.total_cmp(&a.score));
     found.truncate(SLOWDOWNS_MAX);
     found

@@ -12,6 +12,7 @@ use super::tail_counts::{TailChange, TailCounts, typical_ms};
 use super::{CauseCandidate, best_per_period, delay_harm};
 use crate::account::{AccountedRequests, ChangeLedger};
 use crate::diagnosis::{CauseKind, CauseUnit, SlowTail, Symptom};
+use crate::parallel::{SITES_PER_TASK, search_all};
 use crate::stats::{FaultPeriod, largest, ratio, score_needed};
 use crate::table::{
     DiagnosisTable, FaultSite, SeriesTotals, StepStats, added_ms, durations, sample_weight,
@@ -137,9 +138,9 @@ pub(super) fn find_slowdowns(
         };
         SlowdownSearch { table, site, strata, weight, score_min, drastic_score_min }
     };
-    let rated = sites.iter().flat_map(|site| search(*site, stratify(table, *site)).run());
-    let mut found = select(rated.collect());
-    for slow in find_request_slowdowns(table, AccountedRequests::by_endpoint(table)) {
+    let rate = |site: &FaultSite| search(*site, stratify(table, *site)).run();
+    let mut found = select(search_all(sites, SITES_PER_TASK, rate));
+    for slow in find_request_slowdowns(table, &AccountedRequests::by_endpoint(table)) {
         let ledger = ChangeLedger::new(table, &slow.requests, Symptom::Latency, &slow.period);
         for (site, _) in
             ledger.sites.into_iter().take_while(|(_, share)| *share >= ACCOUNTED_SHARE_MIN)

@@ -1,11 +1,12 @@
 //! Detects requests that got slower although no operation did: because services are called more
 //! often, or because the mix shifted to expensive requests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{CauseCandidate, best_per_period, delay_harm, shows_correlation};
 use crate::diagnosis::{CauseKind, CauseUnit};
+use crate::parallel::{SITES_PER_TASK, search_all};
 use crate::stats::{
     FaultPeriod, Proportion, dispersion, largest, poisson_deviance, ratio, score_needed,
 };
@@ -43,11 +44,11 @@ pub(super) fn find_more_calls(
     sites: &[FaultSite],
 ) -> Vec<CauseCandidate> {
     let search = table.timeline.search(score_needed(table.sites.len(), SIGNIFICANCE));
-    let (mut found, mut visits) = (Vec::new(), BTreeMap::new());
-    for &site in sites {
-        let Some(caller) = site.caller else { continue };
-        let visits =
-            visits.entry(caller).or_insert_with(|| table.cells_by_class(FaultSite::visits(caller)));
+    let callers = BTreeSet::from_iter(sites.iter().filter_map(|site| site.caller));
+    let visits_of = |caller: usize| (caller, table.cells_by_class(FaultSite::visits(caller)));
+    let visits = BTreeMap::from_iter(callers.into_iter().map(visits_of));
+    search_all(sites, SITES_PER_TASK, |&site| {
+        let Some(visits) = site.caller.map(|caller| &visits[&caller]) else { return Vec::new() };
         let (classes, totals) = (pair_classes(table, site, visits), table.site_totals(site));
         let weight = sample_weight(&totals);
         let counts_of = |classes: &[CallsPerVisit]| {
@@ -76,9 +77,8 @@ pub(super) fn find_more_calls(
         let rated = changes
             .into_iter()
             .filter_map(|of| Some((of.score, measure_calls(table, site, &classes, of.period)?)));
-        found.extend(best_per_period(rated.collect()));
-    }
-    found
+        best_per_period(rated.collect())
+    })
 }
 
 fn pair_classes(

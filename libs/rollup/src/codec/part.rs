@@ -270,11 +270,18 @@ impl<'a> RollupPart<'a> {
                     continue;
                 };
                 if selection.step <= 1 && !numbering.joins_series {
-                    columns.read(at, cells.push(series, SeriesStats::default()))?;
-                } else {
-                    let mut stats = SeriesStats::default();
-                    columns.read(at, &mut stats)?;
-                    cells.add(series, stats);
+                    let stats = cells.push(series, SeriesStats::default());
+                    columns.read(at, stats)?;
+                    if !columns.wants_histograms {
+                        stats.durations.set_count_only(stats.count);
+                    }
+                    continue;
+                }
+                let mut stats = SeriesStats::default();
+                columns.read(at, &mut stats)?;
+                match columns.wants_histograms {
+                    true => cells.add(series, stats),
+                    false => cells.stats_mut(series).merge_counts(&stats),
                 }
             }
         }
@@ -401,9 +408,6 @@ impl<'a> UnpackedPart<'a> {
             if !self.has_plain_sums {
                 stats.nanos = stats.nanos.wrapping_add(estimate);
             }
-        }
-        if !self.wants_histograms {
-            stats.durations = DurationHistogram::count_only(count);
         }
         Ok(())
     }

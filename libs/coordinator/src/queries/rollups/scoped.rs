@@ -30,6 +30,10 @@ fn select_counts(family: SeriesFamily, minutes: Range<Minute>) -> RollupSelectio
     }
 }
 
+fn has_edges(selection: &RollupSelection) -> bool {
+    selection.families.contains(Calls) || selection.families.contains(Gaps)
+}
+
 /// Earlier rules have the environment only as a dimension.
 fn with_environment_dimensions(mut selection: RollupSelection) -> RollupSelection {
     if selection.families.contains(Operations) || selection.families.contains(Calls) {
@@ -63,8 +67,13 @@ impl QueryCoordinator {
                 is_complete &= value.rollup.fill_environments_from_operations(operations);
             }
             value.peers.resolve(&mut value.rollup);
-            value.rollup.retain_scope(&scope);
-            value.rollup.project(&selection);
+            if is_narrowed {
+                value.rollup.retain_scope(&scope);
+            }
+            // Only of these was more read than is selected.
+            if has_edges(&selection) || selection.families.contains(Operations) {
+                value.rollup.project(&selection);
+            }
             (value, is_complete)
         };
         let (mut value, is_complete) = self.compute(finish).await?;
@@ -90,9 +99,8 @@ impl QueryCoordinator {
             services,
             ..select_counts(Peers, start.saturating_sub(PEER_LOOKBACK)..end)
         };
-        let has_edges = selection.families.contains(Calls) || selection.families.contains(Gaps);
         let value = match &selection.servers {
-            _ if !has_edges => self.read_counted(tenants, &wider, &mut missing).await?,
+            _ if !has_edges(selection) => self.read_counted(tenants, &wider, &mut missing).await?,
             // Unanswered calls to these are stored under their addresses.
             ServiceSet::Named(names) => {
                 let known = self

@@ -9,6 +9,8 @@ use clew_query::{RollupPlan, RollupSum};
 use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupOptions, RollupSelection, SeriesFamily};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
+use futures::FutureExt;
+use futures::stream::{self, StreamExt};
 use tokio::sync::Mutex;
 
 use super::key::{MergedRollupKey, parse_listing, tenant_prefix};
@@ -37,6 +39,9 @@ pub(crate) fn merged_totals(options: &RollupOptions) -> FamilySet {
     }
 }
 
+/// Number of merged rollups that one query decodes concurrently.
+const SLICES_AT_ONCE: usize = 3;
+
 const LISTING_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// A part of a selection, and the merged rollup that has it.
@@ -57,30 +62,41 @@ impl RollupReader<'_> {
         let selection = plan.selection();
         let slices = self.current_slices(plan).await;
         let (mut remaining, mut next) = (Vec::new(), selection.minutes.start);
-        for slice in self.slices_without_head_spans(plan, &slices).await {
-            let part = RollupSelection { minutes: slice.minutes.clone(), ..selection.clone() };
-            // A sum of its own, so that nothing counts twice if the read fails halfway.
-            let (of_slice, slice_reservation) =
-                (RollupSum::new(selection), Mutex::new(memory_budget::new_reservation()));
-            match self
-                .read_stored_rollup(&slice.stored, &part, &of_slice, &slice_reservation)
-                .await?
-            {
-                Ok(()) => {
-                    let total = sum.clone();
-                    self.scope.context.compute(move || total.add(of_slice.take())).await?;
-                    drop(slice_reservation);
-                    reservation.set(sum.bytes()).await?;
-                    self.scope.context.metrics.merged_rollup_reads.inc();
-                    remaining.push(next..slice.minutes.start);
-                    next = slice.minutes.end;
-                }
-                Err(error) => self.give_up(slice.key, &error).await,
-            }
+        let usable = self.slices_without_head_spans(plan, &slices).await.into_iter();
+        let reads = usable.map(|slice| self.add_slice(slice, selection, sum).boxed());
+        let mut reads = stream::iter(Vec::from_iter(reads)).buffered(SLICES_AT_ONCE);
+        while let Some(added) = reads.next().await {
+            let Some(minutes) = added? else { continue };
+            reservation.set(sum.bytes()).await?;
+            remaining.push(next..minutes.start);
+            next = minutes.end;
         }
         remaining.push(next..selection.minutes.end);
         remaining.retain(|minutes| !minutes.is_empty());
         Ok(remaining)
+    }
+
+    /// Returns the minutes of the slice, unless it could not be read.
+    async fn add_slice(
+        self,
+        slice: &MergedRollupSlice,
+        selection: &RollupSelection,
+        sum: &RollupSum,
+    ) -> Result<Option<Range<Minute>>, ServiceError> {
+        let part = RollupSelection { minutes: slice.minutes.clone(), ..selection.clone() };
+        // A sum of its own, so that nothing counts twice if the read fails halfway.
+        let (of_slice, reservation) =
+            (RollupSum::new(selection), Mutex::new(memory_budget::new_reservation()));
+        if let Err(error) =
+            self.read_stored_rollup(&slice.stored, &part, &of_slice, &reservation).await?
+        {
+            self.give_up(slice.key, &error).await;
+            return Ok(None);
+        }
+        let total = sum.clone();
+        self.scope.context.compute(move || total.add(of_slice.take())).await?;
+        self.scope.context.metrics.merged_rollup_reads.inc();
+        Ok(Some(part.minutes))
     }
 
     /// Deletes a merged rollup that cannot be read, if it is damaged.
