@@ -1,7 +1,7 @@
 # Up to 20,000 spans/s.
 shards: 4
 single:
-  resources: {requests: {cpu: "1", memory: 2Gi}, limits: {memory: 3Gi}}
+  resources: {requests: {cpu: "1", memory: 2Gi}, limits: {memory: 5Gi}}
   persistence: {size: 50Gi}
   headBytes: 512MiB
   cacheBytes: 128MiB

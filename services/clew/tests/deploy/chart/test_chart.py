@@ -12,6 +12,7 @@ import pytest
 import yaml
 
 import cases
+import preset_memory
 from chart import BUCKET, CHART, ROOT, helm, merged, named, of_kind, pod_specs, refusal, render, settings
 from harness import THOROUGH, run_clew
 from matrix import with_sample
@@ -641,6 +642,14 @@ def test_presets_are_as_the_page_on_sizing_says(preset, rate):
         limit, heads = (float(text.rstrip("GMiB")) * units[text.lstrip("0123456789")]
                         for text in (made[role]["resources"]["limits"]["memory"], made[role]["headBytes"]))
         assert limit >= 3 * heads, role
+
+
+@pytest.mark.parametrize("preset", ["small", "medium", "large"])
+@pytest.mark.parametrize("component", ["single", *preset_memory.ROLES])
+def test_the_memory_limits_of_a_preset_cover_its_settings(preset, component):
+    values = preset_memory.load(preset)[component]
+    roles = preset_memory.ROLES if component == "single" else (component,)
+    assert preset_memory.memory_bound(values, roles) <= preset_memory.memory_limit(values)
 
 
 @pytest.mark.parametrize("mode", ["single", "distributed"])
