@@ -1,5 +1,5 @@
 """Grafana's own editor grammar as a second opinion on what TraceQL is. Where the two differ, the
-reason is listed here and in docs/reference/traceql.md."""
+reason is listed here."""
 
 import json
 import re
