@@ -215,6 +215,15 @@ impl LocalServer {
         Ok(String::from_utf8_lossy(&response.body).into_owned())
     }
 
+    /// The size of all objects in its bucket, which has to be the default one on its disk.
+    pub(crate) fn bucket_bytes(&self) -> Result<u64, LoadtestError> {
+        let bucket = self.directory.path().join("data/bucket");
+        directory_bytes(&bucket).map_err(|error| LoadtestError::File {
+            path: bucket.display().to_string(),
+            reason: error.to_string(),
+        })
+    }
+
     /// Kills the process and waits for it to exit.
     pub(crate) async fn kill(&mut self) {
         // It may have exited already. Its files are removed with the directory.
@@ -261,6 +270,16 @@ pub(crate) fn pinned_command(program: &Path, core: Option<usize>) -> Command {
     let mut command = Command::new("taskset");
     command.arg("-c").arg(core.to_string()).arg(program);
     command
+}
+
+fn directory_bytes(directory: &Path) -> std::io::Result<u64> {
+    let mut bytes = 0;
+    for entry in std::fs::read_dir(directory)? {
+        let entry = entry?;
+        let metadata = entry.metadata()?;
+        bytes += if metadata.is_dir() { directory_bytes(&entry.path())? } else { metadata.len() };
+    }
+    Ok(bytes)
 }
 
 fn log_path(directory: &Path) -> PathBuf {

@@ -13,6 +13,7 @@ mod terms;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clew_runtime::Deps;
 
@@ -22,7 +23,6 @@ pub use self::report::ClickHouseReport;
 use self::report::LoadCost;
 use self::runner::ComparisonRunner;
 use self::session::ClickHouseSession;
-use super::scrape::ScrapedMetrics;
 use super::{BenchOptions, BenchRun, build_data_set};
 use crate::error::LoadtestError;
 use crate::measure::RunStats;
@@ -32,6 +32,9 @@ use crate::target::SecondsRange;
 /// How far the time range of queries reaches beyond the starts of traces, in seconds. No trace
 /// lasts that long.
 const RANGE_MARGIN_SECONDS: u64 = 300;
+
+/// A server looks idle until its compactor has found the new blocks. It looks every five seconds.
+const COMPACTOR_DELAY: Duration = Duration::from_secs(12);
 
 /// Sends the workload to a new server, loads it into ClickHouse, and queries both. `python` is an
 /// interpreter that has the package `chdb`.
@@ -58,11 +61,12 @@ pub async fn run_clickhouse(
     }
     server.flush().await?;
     let flushed = server.process().usage()?.cpu;
+    deps.clock.sleep(COMPACTOR_DELAY).await;
     bench.wait_until_idle(&server).await?;
     let clew_load = LoadCost {
         insert_cpu_seconds: flushed.saturating_sub(started).as_secs_f64(),
         merge_cpu_seconds: server.process().usage()?.cpu.saturating_sub(flushed).as_secs_f64(),
-        bytes: ScrapedMetrics::read(&server).await?.object_bytes,
+        bytes: server.bucket_bytes()? as f64,
     };
     progress("loading ClickHouse");
     let clickhouse_load = otel_traces::load_table(&mut session, &data_set, &deps.tasks).await?;

@@ -44,7 +44,7 @@ pub(super) struct LoadCost {
     pub(super) insert_cpu_seconds: f64,
     /// ClickHouse merges each table into one part. Clew runs its background work until it is idle.
     pub(super) merge_cpu_seconds: f64,
-    /// The size of the merged tables, or of the blocks.
+    /// The size of the merged tables, or of all objects in the bucket.
     pub(super) bytes: f64,
 }
 
