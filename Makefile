@@ -201,12 +201,13 @@ screenshots: build python browser ### Take the README's screenshots from the dat
 	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/support/screenshots.py
 
 .PHONY: generate
-generate: test-system build ### Write the generated files: API types and schemas; version, schema and README of the chart, alerts, dashboards, configuration page
+generate: test-system build ### Write the generated files: API types and schemas; version, schema and README of the chart, alerts, dashboards, configuration page, figures of the manual
 	@.ci/python $(DEPLOY_VENV) services/clew/tests/support/deploy/requirements.txt
 	$(DEPLOY_VENV)/bin/python packaging/metadata.py
 	CLEW_GENERATE=1 cargo test --locked --quiet -p clew-api generate::
 	CLEW_UPDATE_GOLDEN=1 cargo test $(DEV_BUILD) --quiet --bin clew the_golden_file_has_every_route
 	$(DEPLOY_VENV)/bin/python docs/reference.py $(CLEW)
+	$(DEPLOY_VENV)/bin/python services/clew/tests/bench/report_pages.py
 	$(DEPLOY_VENV)/bin/python helm/generate.py
 	$(DEPLOY_VENV)/bin/python helm/monitoring/rules.py
 	$(DEPLOY_VENV)/bin/python helm/monitoring/dashboards.py

@@ -26,10 +26,22 @@ MINUTES ?= 10
 soak: bench-build ## Load a server, kill it in between, and check everything (MINUTES=10)
 	$(BENCH_PROGRAMS)/clew-loadtest soak --duration $(MINUTES)m $(ARGS)
 
-# The programs of the next eight targets. Naming both skips the build.
+# The programs of the next nine targets. Naming both skips the build.
 SERVER ?= $(BENCH_PROGRAMS)/clew
 LOADTEST ?= $(BENCH_PROGRAMS)/clew-loadtest
 PRODUCTION_BUILD = $(if $(filter file,$(origin SERVER) $(origin LOADTEST)),bench-build)
+
+# Runs a script of services/clew/tests/bench.
+BENCH_PYTHON = $(PYTHON)
+BENCH_SCRIPT = PYTHONPATH=services/clew/tests/support CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(BENCH_PYTHON) services/clew/tests/bench
+
+.PHONY: bench-report
+bench-report: BENCH_PYTHON = $(DEPLOY_VENV)/bin/python
+bench-report: $(PRODUCTION_BUILD) browser ## Measure the figures of the manual, and write them into it (PARTS="clickhouse live")
+	@test $(BENCH_PROFILE) = release || { echo "The manual has the figures of the profile release." >&2; exit 1; }
+	.ci/python $(DEPLOY_VENV) services/clew/tests/support/deploy/requirements.txt
+	.ci/python $(CLICKHOUSE_VENV) loadtest/clickhouse/requirements.txt
+	CLICKHOUSE_PYTHON=$(CLICKHOUSE_VENV)/bin/python $(BENCH_SCRIPT)/report.py $(PARTS)
 
 .PHONY: soak-production
 soak-production: MINUTES = 20
@@ -45,25 +57,25 @@ bench-production: $(PRODUCTION_BUILD) ## Compare the cost of dashboards and SLOs
 
 .PHONY: bench-cost
 bench-cost: $(PRODUCTION_BUILD) python ## Measure what a span of production traffic costs (ARGS="--nodes 3 --live")
-	PYTHONPATH=services/clew/tests/support CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/span_cost.py $(ARGS)
+	$(BENCH_SCRIPT)/span_cost.py $(ARGS)
 
 .PHONY: bench-scale-out
 bench-scale-out: $(PRODUCTION_BUILD) ## Compare the cost of ingest and queries with one shard and with eight (ARGS="--shards 1 4")
 	loadtest/scale_out.py $(SERVER) $(LOADTEST) $(ARGS)
 
 .PHONY: bench-pages
-bench-pages: $(PRODUCTION_BUILD) python browser ## Compare the CPU time of each page with that of ingest (ARGS="--hours 24 --rate 200")
-	PYTHONPATH=services/clew/tests/support CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/page_cost.py $(ARGS)
+bench-pages: $(PRODUCTION_BUILD) python browser ## Store hours of traffic, and measure its bytes and the first view of each page (ARGS="--hours 24 --rate 200")
+	$(BENCH_SCRIPT)/page_cost.py $(ARGS)
 
 .PHONY: bench-hours
 bench-hours: MINUTES = 90
 bench-hours: $(PRODUCTION_BUILD) python ## Draw memory, CPU time, requests and query times of three nodes and S3 under load (MINUTES=90 ARGS="--rate 2000")
-	PYTHONPATH=services/clew/tests/support CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(PYTHON) services/clew/tests/bench/long_run.py \
+	$(BENCH_SCRIPT)/long_run.py \
 	  --minio ".ci/conda minio:minio-server=2025.01" --minutes $(MINUTES) $(ARGS)
 
 .PHONY: bench-watch
 bench-watch: $(PRODUCTION_BUILD) python ## Compare the CPU time of watching for incidents with that of ingest (ARGS="--rate 2500")
-	PYTHONPATH=services/clew/tests/support CLEW_BINARY=$(SERVER) CLEW_LOADTEST=$(LOADTEST) $(VENV)/bin/python services/clew/tests/bench/watch_cost.py $(ARGS)
+	$(BENCH_SCRIPT)/watch_cost.py $(ARGS)
 
 .PHONY: incident-drill
 incident-drill: SERVICES = 1000

@@ -24,7 +24,7 @@ from pathlib import Path
 
 TRAFFIC_SECONDS = 300
 FAULT_SECONDS = 120
-REFRESHES = 3
+REFRESHES = 4
 MAX_AGE_SECONDS = 15
 
 # The spans per second of a shard at which flushes have their default size.
@@ -104,7 +104,7 @@ class Cluster:
             with urllib.request.urlopen(url, timeout=300) as response:
                 response.read()
                 if missing := response.headers["X-Clew-Partial"]:
-                    print(f"incomplete: {query[0]}: {missing}")
+                    raise SystemExit(f"incomplete: {query[0]}: {missing}")
 
         return sum(self.measure(fetch))
 
@@ -174,7 +174,7 @@ def dashboard(start: int) -> dict[str, Query]:
     }
 
 
-def measure_cluster(arguments: argparse.Namespace, shards: int) -> dict[str, str]:
+def measure_cluster(arguments: argparse.Namespace, shards: int) -> dict[str, float]:
     """One column of the report."""
     column = {}
     with tempfile.TemporaryDirectory(prefix="clew-scale-out-") as name, \
@@ -182,11 +182,10 @@ def measure_cluster(arguments: argparse.Namespace, shards: int) -> dict[str, str
         cluster.wait_for_rest()
         start, rate = (int(time.time()) - 3 * TRAFFIC_SECONDS) // 60 * 60, arguments.rate * shards
         used = cluster.measure(lambda: ingest(cluster, arguments.loadtest, Path(name, "ledger.json"), start, rate))
-        for role in "distributor", "ingester", "querier":
+        for role in "distributor", "ingester", "querier", "compactor":
             own = [seconds for node, seconds in zip(cluster.nodes, used, strict=True) if node.role == role]
-            per_million = sum(own) / (rate * TRAFFIC_SECONDS) * 1e6
-            column[f"{role}s: CPU s per million spans"] = f"{per_million:.1f}"
-            column[f"{role}s: the busiest against the mean"] = f"{max(own) / statistics.mean(own):.2f}"
+            column[f"{role}s: CPU s per million spans"] = sum(own) / (rate * TRAFFIC_SECONDS) * 1e6
+            column[f"{role}s: the busiest against the mean"] = max(own) / statistics.mean(own)
         for label, max_age in ("fresh", {}), ("max_age", {"max_age": f"{MAX_AGE_SECONDS}s"}):
             costs: dict[str, list[float]] = {}
             for _ in range(REFRESHES):
@@ -196,7 +195,8 @@ def measure_cluster(arguments: argparse.Namespace, shards: int) -> dict[str, str
                 for title, query in dashboard(start).items():
                     costs.setdefault(title, []).append(cluster.query_cost(query, max_age))
             # The first refresh fills the caches.
-            column |= {f"{title}, {label}: CPU ms": f"{min(each[1:]) * 1_000:,.0f}" for title, each in costs.items()}
+            column |= {f"{title}, {label}: CPU ms": statistics.median(each[1:]) * 1_000
+                       for title, each in costs.items()}
     return column
 
 
@@ -207,11 +207,15 @@ def main() -> None:
     parser.add_argument("--shards", type=int, nargs="+", default=[1, 8], help="the sizes to compare")
     parser.add_argument("--rate", type=int, default=FULL_RATE,
                         help="spans per second and shard; flushes shrink with it")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write the figures to this file")
     arguments = parser.parse_args()
     columns = [measure_cluster(arguments, shards) for shards in arguments.shards]
     print("| shards |", " | ".join(map(str, arguments.shards)), "|\n|---|" + "---|" * len(columns))
     for row in columns[0]:
-        print(f"| {row} |", " | ".join(column[row] for column in columns), "|")
+        digits = 0 if row.endswith("ms") else 2
+        print(f"| {row} |", " | ".join(f"{column[row]:,.{digits}f}" for column in columns), "|")
+    if arguments.json:
+        arguments.json.write_text(json.dumps(dict(zip(arguments.shards, columns, strict=True))))
 
 
 if __name__ == "__main__":

@@ -1,6 +1,10 @@
 """Counts the instructions of ingest and queries, without logs and with a record per span (docs/design/logs.md).
 
 The counts are those of the whole process. Waiting costs instructions too, so use an idle machine.
+
+    make python
+    PYTHONPATH=services/clew/tests/support CLEW_BINARY=path/to/clew \\
+        ~/.cache/clew/venv/bin/python services/clew/tests/bench/log_cost.py
 """
 
 import argparse

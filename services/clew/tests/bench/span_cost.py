@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 import dataclasses
+import json
 import os
 import re
 import signal
@@ -11,8 +12,10 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import real_shop
+from bucket_contents import bytes_by_kind, list_objects, puts_by_kind
 from cluster import Cluster, wait_rounds, wait_until
 from cost_chart import draw_chart
 from harness import BINARY, Clew
@@ -20,6 +23,8 @@ from watch_cost import cpu_seconds
 
 SHOP_RECORDINGS = ("healthy", "healthy-later", "noisy", "n-plus-one", "failing-payments", "backlog")
 REST_TIMEOUT = 3_600
+# A node that uses less than this share of a core for some seconds has no background work left.
+IDLE_CORES, IDLE_SECONDS = 0.1, 2
 # The gauges of unfinished sums, and the counters of the rounds that update them.
 BACKLOGS = {
     "clew_querier_unsummed_blocks": "clew_querier_rollup_checkpoint_rounds_total",
@@ -35,20 +40,33 @@ class RunCost:
     cpu_by_phase: dict[str, float]
     flushed_by_section: dict[str, float]
     block_bytes: float
-    merged_rollup_bytes: int
-    checkpoint_bytes: int
+    merged_spans: float
+    bucket_bytes: dict[str, float]
     replicated_bytes: float
     peak_bytes: int
+    puts: dict[str, float]
+    # Of the reads during ingest: the median and the highest, in milliseconds.
+    latencies: dict[str, dict[str, float]] = dataclasses.field(default_factory=dict)
 
     def figures(self, spans: float) -> dict[str, float]:
+        stored = self.bucket_bytes
+        merged_rollup_bytes = stored["merged rollups of hours"] + stored["merged rollups of days"]
         return {
             "CPU seconds per million spans": sum(self.cpu_by_phase.values()) / spans * 1e6,
+            "share of spans that were merged": self.merged_spans / spans,
             "bytes per span in blocks": self.block_bytes / spans,
-            "bytes per span in merged rollups": self.merged_rollup_bytes / spans,
-            "bytes per span in checkpoints": self.checkpoint_bytes / spans,
+            "bytes per span in skip indexes": (stored["value indexes"] + stored["trace indexes"]) / spans,
+            "bytes per span in merged rollups": merged_rollup_bytes / spans,
+            "bytes per span in checkpoints": stored["checkpoints and head sums"] / spans,
             "bytes per span between replicas": self.replicated_bytes / spans,
             "peak memory of a node, MB": self.peak_bytes / 1e6,
             "spans per second": spans / self.seconds,
+        }
+
+    def breakdowns(self) -> dict[str, dict[str, float]]:
+        return {
+            "CPU seconds per million spans": {name: cpu / self.spans * 1e6 for name, cpu in self.cpu_by_phase.items()},
+            "Bytes per span in a flush": {name: size / self.spans for name, size in self.flushed_by_section.items()},
         }
 
 
@@ -93,8 +111,21 @@ def peak_bytes(node: Clew) -> int:
     return int(Path(f"/proc/{node.process.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) * 1024
 
 
-def directory_bytes(node: Clew, directory: str) -> int:
-    return sum(path.stat().st_size for path in node.dir.glob(f"**/{directory}/**/*") if path.is_file())
+def bucket_of(nodes: list[Clew]) -> Path:
+    """The nodes of a `Cluster` share a folder beside the data of the first."""
+    return (nodes[0].data if len(nodes) == 1 else nodes[0].dir) / "bucket"
+
+
+def live_block_bytes(nodes: list[Clew]) -> float:
+    """The bucket also has the inputs of merges, until their grace period is over."""
+    merged = total(nodes, "clew_compactor_output_bytes_total") - total(nodes, "clew_compactor_input_bytes_total")
+    return total(nodes, "clew_ingester_flushed_section_bytes_total") + merged
+
+
+def is_idle(nodes: list[Clew]) -> bool:
+    before = list(map(cpu_seconds, nodes))
+    time.sleep(IDLE_SECONDS)
+    return all(cpu_seconds(node) - used < IDLE_CORES * IDLE_SECONDS for node, used in zip(nodes, before, strict=True))
 
 
 def is_at_rest(nodes: list[Clew]) -> bool:
@@ -104,45 +135,63 @@ def is_at_rest(nodes: list[Clew]) -> bool:
     wait_rounds(nodes, "lease", 2)
     wait_until(lambda: all(total(nodes, counter) > before for counter, before in rounds.items() if before), "rounds")
     is_busy = any(total(nodes, gauge) for gauge in ("clew_compactor_jobs_running", *BACKLOGS))
-    return not is_busy and total(nodes, "clew_compactor_jobs_total") == jobs
+    # No gauge shows that an index is being written.
+    return not is_busy and total(nodes, "clew_compactor_jobs_total") == jobs and is_idle(nodes)
 
 
-def cost_at_rest(nodes: list[Clew], started: float) -> RunCost:
+def wait_for_rest(nodes: list[Clew]) -> None:
+    wait_until(lambda: is_at_rest(nodes), "the end of merges, indexes and sums", REST_TIMEOUT)
+
+
+def count_puts(nodes: list[Clew]) -> float:
+    return by_label(nodes, "clew_storage_requests_total").get("put", 0)
+
+
+def cost_at_rest(nodes: list[Clew], started: float, puts: dict[str, float]) -> RunCost:
     for node in nodes:
         node.flush()
     seconds = time.monotonic() - started
-    wait_until(lambda: is_at_rest(nodes), "the end of merges and sums", REST_TIMEOUT)
+    wait_for_rest(nodes)
     phases = by_label(nodes, "clew_cpu_seconds_total")
     phases["sums, merges, rest"] = sum(map(cpu_seconds, nodes)) - sum(phases.values())
-    sections = by_label(nodes, "clew_ingester_flushed_section_bytes_total")
-    merged = total(nodes, "clew_compactor_output_bytes_total") - total(nodes, "clew_compactor_input_bytes_total")
-    checkpoints = directory_bytes(nodes[0], "merged-rollups/checkpoints")
     return RunCost(
         spans=total(nodes, "clew_ingester_flushed_spans_total"), seconds=seconds, cpu_by_phase=phases,
-        flushed_by_section=sections, block_bytes=sum(sections.values()) + merged,
-        merged_rollup_bytes=directory_bytes(nodes[0], "merged-rollups") - checkpoints, checkpoint_bytes=checkpoints,
-        replicated_bytes=total(nodes, "clew_raft_sent_bytes_total"), peak_bytes=max(map(peak_bytes, nodes)))
+        flushed_by_section=by_label(nodes, "clew_ingester_flushed_section_bytes_total"),
+        block_bytes=live_block_bytes(nodes), merged_spans=total(nodes, "clew_compactor_spans_total"),
+        bucket_bytes=bytes_by_kind(bucket_of(nodes)), replicated_bytes=total(nodes, "clew_raft_sent_bytes_total"),
+        peak_bytes=max(map(peak_bytes, nodes)), puts=puts)
+
+
+def read_latencies(report: dict[str, Any]) -> dict[str, dict[str, float]]:
+    """From the report of the load test."""
+    summaries = {"ack": report["sending"]["ack"], **report["reads"], **report["dashboard"]["latencies"]}
+    return {name: {"median": each["p50_ms"], "highest": each["max_ms"]} for name, each in summaries.items()}
 
 
 def measure_production(binary: str, options: argparse.Namespace) -> RunCost:
     with start_nodes(binary, options) as nodes:
-        ledger, started = nodes[0].dir / "ledger.json", time.monotonic()
+        ledger, report = nodes[0].dir / "ledger.json", nodes[0].dir / "report.json"
+        initial_keys, initial_puts, started = set(list_objects(bucket_of(nodes))), count_puts(nodes), time.monotonic()
         pace = [f"--duration={options.seconds}s"] if options.live else [f"--spread={options.seconds}s", "--reads=0"]
         sender = subprocess.Popen([
             os.environ["CLEW_LOADTEST"], "run", "--profile=production", f"--rate={options.rate}", *pace, "--quiet",
-            "--timeout=2m", "--retry-for=10m", "--settle=3s", f"--ledger={ledger}",
+            "--timeout=2m", "--retry-for=10m", "--settle=3s", f"--ledger={ledger}", f"--json={report}",
             f"--otlp-url=http://{nodes[0].otlp_grpc}", f"--query-url={nodes[0].url}"])
         try:
+            keys: set[str] = set()
             while not ledger.exists():
                 assert sender.poll() is None, "the load test failed"
-                time.sleep(0.1)
+                time.sleep(0.5)
+                keys.update(list_objects(bucket_of(nodes)))
             # Its final check must not count as a cost of spans.
             sender.send_signal(signal.SIGSTOP)
-            cost = cost_at_rest(nodes, started)
+            cost = cost_at_rest(nodes, started, puts_by_kind(keys - initial_keys, count_puts(nodes) - initial_puts))
             # Earlier releases lack routes that the check needs.
             if binary == BINARY:
                 sender.send_signal(signal.SIGCONT)
                 assert sender.wait() == 0, "the load test failed"
+                if options.live:
+                    cost.latencies = read_latencies(json.loads(report.read_text()))
             return cost
         finally:
             sender.kill()
@@ -170,6 +219,8 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a setting of the servers")
     parser.add_argument("--baseline", metavar="PROGRAM", help="an earlier release, which runs at the same time")
     parser.add_argument("--chart", type=Path, metavar="FILE", help="draw the costs as SVG")
+    parser.add_argument("--no-shop", action="store_true", help="leave out the recordings of the real shop")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write the figures of this build to this file")
     return parser.parse_args()
 
 
@@ -180,20 +231,21 @@ def main() -> None:
         costs = list(pool.map(lambda binary: measure_production(binary, options), binaries))
     # A baseline may store retries twice.
     own, columns = costs[0], [cost.figures(costs[0].spans) for cost in costs]
-    for binary, column in zip(binaries, columns, strict=True):
-        column["bytes per span of the real shop"] = shop_bytes_per_span(binary, options)
+    if not options.no_shop:
+        for binary, column in zip(binaries, columns, strict=True):
+            column["bytes per span of the real shop"] = shop_bytes_per_span(binary, options)
     print(f"\n{own.spans:,.0f} spans" + (": this build, the baseline, and their ratio" if options.baseline else ""))
     for name, value in columns[0].items():
         base = columns[-1][name]
         print(f"{name:<36}{value:>10.1f}" + (f"{base:>10.1f}{value / base:>8.2f}" if options.baseline and base else ""))
-    panels = {
-        "CPU seconds per million spans": {name: cpu / own.spans * 1e6 for name, cpu in own.cpu_by_phase.items()},
-        "Bytes per span in a flush": {name: size / own.spans for name, size in own.flushed_by_section.items()},
-    }
+    panels = own.breakdowns()
     for title, parts in panels.items():
         print(f"{title}: " + ", ".join(f"{name} {value:.1f}" for name, value in parts.items() if value >= 0.05))
     if options.chart:
         options.chart.write_text(draw_chart(panels))
+    if options.json:
+        live = {"latencies": own.latencies, "PUTs": own.puts, "seconds": options.seconds} if options.live else {}
+        options.json.write_text(json.dumps({"spans": own.spans, **columns[0], "breakdowns": panels, **live}))
 
 
 if __name__ == "__main__":

@@ -17,6 +17,8 @@ class PageRequest:
     path: str
     status: int
     partial: str
+    # From the opening of the page until the response.
+    seconds: float
 
 
 def send_hours(server: Clew, hours: int, rate: int, *options: str) -> int:

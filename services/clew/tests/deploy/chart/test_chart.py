@@ -629,7 +629,7 @@ def test_a_release_may_be_called_like_a_number(release):
 
 @pytest.mark.parametrize(("preset", "rate"), [("small", 20_000), ("medium", 100_000), ("large", 500_000)])
 def test_presets_are_as_the_page_on_sizing_says(preset, rate):
-    """About half of the CPU is free, shards suit the rate, and there is memory for three times the heads."""
+    """Half of the CPU is free even on an older processor, shards suit the rate, and memory is three times the heads."""
     made = yaml.safe_load((CHART / "presets" / f"{preset}.yaml").read_text())
     for role, seconds_per_span in {"distributor": 5e-6, "ingester": 47e-6, "querier": 12e-6}.items():
         cpu = made[role]["resources"]["requests"]["cpu"]
@@ -655,11 +655,11 @@ def test_the_memory_limits_of_a_preset_cover_its_settings(preset, component):
 @pytest.mark.parametrize("mode", ["single", "distributed"])
 @pytest.mark.parametrize(("preset", "indexed", "merged"),
                          [("small", 20_000, 20_000), ("medium", 100_000, 69_000), ("large", 500_000, 265_000)])
-def test_compactors_of_a_preset_can_merge_what_the_page_on_sizing_says(mode, preset, indexed, merged):
+def test_compactors_of_a_preset_can_index_all_spans_and_merge_most(mode, preset, indexed, merged):
     objects = render(cases.CASES[f"{mode}-{preset}"])
     compactor = {"jobs_max": 1, "cpu_share": 0.5, **yaml.safe_load(settings(objects)).get("compactor", {})}
     pods = 1 if mode == "single" else named(objects, "Deployment", "clew-compactor")["spec"]["replicas"]
-    # docs/operations/sizing.md has these CPU seconds per million spans.
+    # CPU seconds per million spans, on an older processor.
     assert pods * compactor["jobs_max"] * compactor["cpu_share"] >= (indexed * 2.7 + merged * 25) / 1e6
 
 

@@ -7,18 +7,20 @@ await run({
     const recorded = {};
     for (const path of data.pages) {
       const responses = [];
-      const record = response => responses.push(response);
       await page.goto('about:blank');
+      const opened = performance.now();
+      const record = response => responses.push({ response, seconds: (performance.now() - opened) / 1000 });
       page.on('response', record);
       await here(page, `#/${path}?${data.window}`);
       await settle(page);
       page.off('response', record);
       recorded[path] = responses
-        .filter(response => response.url().includes('/api/'))
-        .map(response => ({
+        .filter(({ response }) => response.url().includes('/api/'))
+        .map(({ response, seconds }) => ({
           path: response.url().slice(address.length),
           status: response.status(),
           partial: response.headers()['x-clew-partial'] ?? '',
+          seconds,
         }));
     }
     return recorded;

@@ -1,0 +1,117 @@
+"""The figures of docs/operations/sizing.md, which are calculated from measured ones."""
+
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+import yaml
+
+from report_format import number, table
+from report_performance import CPU, Figures, retained_bytes
+
+ROLES = ("distributor", "ingester", "querier", "compactor")
+
+# The plan for a million spans per second.
+PLAN_SHARDS, PLAN_DAYS = 96, 14
+PLAN_NODES = {"distributor": (12, 1), "ingester": (24, 4), "querier": (8, 3), "compactor": (8, 2)}
+FLUSH_SPANS, FLUSH_SECONDS = 400_000, 90
+OTLP_BYTES, COMPRESSED_OTLP_BYTES = 605, 110
+
+# Typical list prices, in dollars.
+CORE_HOUR, GB_MONTH, MILLION_PUTS, GB_BETWEEN_ZONES = 0.04, 0.023, 5, 0.02
+
+# A run of a checkpoint has one object for each querier, up to this many.
+PARTITIONS_MAX = 16
+
+
+@dataclass
+class SpanCost:
+    """CPU time is in seconds per million spans, which is also the busy cores per million spans per second."""
+
+    cpu: dict[str, float]
+    merge_cpu: float
+    retained_bytes: float
+    # What each replica receives.
+    log_bytes: float
+    sum_puts_per_minute: float
+
+    @staticmethod
+    def of(parts: Figures) -> "SpanCost":
+        small, live = parts["small-flushes"], parts["live"]
+        return SpanCost(
+            cpu={role: parts["shards"]["8"][f"{role}s: CPU s per million spans"] for role in ROLES},
+            merge_cpu=(small[CPU] - parts["one-node"][CPU]) / small["share of spans that were merged"],
+            retained_bytes=sum(retained_bytes(parts).values()),
+            log_bytes=parts["three-nodes"]["bytes per span between replicas"] / 2,
+            sum_puts_per_minute=live["PUTs"]["checkpoints and head sums"] / live["seconds"] * 60)
+
+
+def requested_cores(component: Figures) -> float:
+    cpu = str(component["resources"]["requests"]["cpu"])
+    return int(cpu[:-1]) / 1_000 if cpu.endswith("m") else float(cpu)
+
+
+def preset_row(path: Path, cost: SpanCost) -> list[str | float]:
+    text = path.read_text()
+    values, planned = yaml.safe_load(text), re.match(r"# Up to ([\d,]+) spans/s", text)
+    assert planned, f"{path} does not begin with its rate"
+    millions = int(planned[1].replace(",", "")) / 1e6
+    busy = {role: cost.cpu[role] * millions for role in ROLES}
+    compactors, compaction = values["compactor"]["replicas"], values["compactor"]["compaction"]
+    merging_cores = compactors * compaction["jobs_max"] * compaction["cpu_share"] - busy["compactor"]
+
+    def load(role: str, cores: float, replicas: int) -> str:
+        return f"{number(cores)} of {number(replicas * requested_cores(values[role]))}"
+
+    return [path.stem, planned[1], *(load(role, busy[role], values[role]["replicas"]) for role in ROLES[:3]),
+            f"{min(1, merging_cores / cost.merge_cpu / millions):.0%}".replace("%", " %"),
+            load("single", sum(busy.values()), 1)]
+
+
+def plan_puts_per_day(cost: SpanCost) -> float:
+    """Each flush is followed by a value index at most. Sums have a partition for each querier."""
+    flushes = 86_400 * max(1e6 / FLUSH_SPANS, PLAN_SHARDS / FLUSH_SECONDS)
+    return 2 * flushes + 1_440 * cost.sum_puts_per_minute * min(PLAN_NODES["querier"][0], PARTITIONS_MAX)
+
+
+def plan_figures(cost: SpanCost, shards: Figures) -> dict[str, str]:
+    terabytes = cost.retained_bytes * 86_400 * PLAN_DAYS / 1e6
+    nodes = [[f"{role}s", f"{count} x {cores}", cost.cpu[role]] for role, (count, cores) in PLAN_NODES.items()]
+    all_cores = sum(count * cores for count, cores in PLAN_NODES.values())
+
+    def refresh_seconds(query: str) -> float:
+        one, eight = (shards[count][f"{query}, max_age: CPU ms"] / 1_000 for count in ("1", "8"))
+        return eight + max(0, eight - one) / 7 * (PLAN_SHARDS - 8)
+
+    def between_zones(bytes_per_span: float) -> float:
+        return bytes_per_span / 1_000 * GB_BETWEEN_ZONES
+
+    queries = ["service map", "traces over 2 s, newest 20", "p99 by service", "error groups", "diagnose"]
+    return {
+        "plan-nodes": table(["role", "nodes x cores", "busy cores"], nodes),
+        "plan-terabytes": number(terabytes),
+        "plan-puts": number(plan_puts_per_day(cost)),
+        "plan-traffic": number(3 * cost.log_bytes),
+        "plan-queries": table(["query", "CPU seconds"], [[query, refresh_seconds(query)] for query in queries]),
+        # Two of three spans go to a distributor and then to a leader in another zone. Both followers are in others.
+        "plan-prices": table(["", "$ per million spans"], [
+            [f"{all_cores} cores", all_cores * CORE_HOUR / 3_600],
+            ["storage for two weeks", cost.retained_bytes / 1_000 * GB_MONTH * PLAN_DAYS / 30],
+            ["PUTs", plan_puts_per_day(cost) / 86_400 * MILLION_PUTS / 1e6],
+            ["traffic between zones, among Clew's nodes", between_zones(cost.log_bytes * (2 + 2 / 3))],
+            ["traffic between zones, from collectors that compress", between_zones(COMPRESSED_OTLP_BYTES * 2 / 3)],
+            ["the same if they do not compress", between_zones(OTLP_BYTES * 2 / 3)],
+        ]),
+    }
+
+
+def sizing_figures(parts: Figures, presets: Path) -> dict[str, str]:
+    cost = SpanCost.of(parts)
+    return plan_figures(cost, parts["shards"]) | {f"{role}-cpu": number(cost.cpu[role]) for role in ROLES} | {
+        "merge-cpu": number(cost.merge_cpu),
+        "log-bytes": number(cost.log_bytes),
+        "sum-puts": number(cost.sum_puts_per_minute),
+        "presets": table(
+            ["preset", "planned spans/s", "distributors", "ingesters", "queriers", "compactors can merge", "`single`"],
+            [preset_row(presets / f"{name}.yaml", cost) for name in ("small", "medium", "large")]),
+    }
