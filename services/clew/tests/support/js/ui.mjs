@@ -17,7 +17,7 @@ const scenarios = {
     assert.ok(command.includes(`:${data.port}/`), command);
     execFileSync('bash', ['-c', command]);
     await page.getByRole('link', { name: 'checkout' }).first().click();
-    await page.getByRole('link', { name: 'POST /cart', exact: true }).click();
+    await page.getByRole('region', { name: 'Operations' }).getByRole('link', { name: 'POST /cart', exact: true }).click();
     await page.locator('.results').getByText('POST /cart').first().waitFor();
   },
 
