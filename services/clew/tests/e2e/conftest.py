@@ -5,7 +5,7 @@ import uuid
 import pytest
 
 import browser
-from harness import Clew
+from harness import starter
 
 
 def pytest_configure(config):
@@ -18,24 +18,6 @@ def pytest_collection_modifyitems(items):
     for item in items:
         if "clew_of_module" in item.fixturenames:
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
-
-
-def starter():
-    """Yields a function that starts servers; closes them and checks what they logged."""
-    started = []
-
-    def start(*settings, env=None, roles=(), wait=True, run=True, **place):
-        server = Clew(settings, env, roles, **place)
-        started.append(server)
-        return server.start(wait=wait) if run else server
-
-    try:
-        yield start
-        alarms = [line for server in started for line in server.alarms()]
-        assert not alarms, "the server logged errors:\n" + "\n".join(alarms)
-    finally:
-        for server in started:
-            server.close()
 
 
 @pytest.fixture

@@ -21,9 +21,8 @@ import sys
 import time
 
 from cluster import Cluster, ClusterLedger, Load, wait_until
-from conftest import starter
 from faulty_store import FaultyStore
-from harness import run_clew
+from harness import run_clew, starter
 from stores import moto, s3_settings
 from verdicts import VerdictChecker, is_down, is_healthy, lacks, runbooks
 

@@ -313,3 +313,21 @@ class Clew:
             if head == name or head.startswith(name + "{"):
                 total += float(value)
         return total
+
+
+def starter():
+    """Yields a function that starts servers; closes them and checks what they logged."""
+    started = []
+
+    def start(*settings, env=None, roles=(), wait=True, run=True, **place):
+        server = Clew(settings, env, roles, **place)
+        started.append(server)
+        return server.start(wait=wait) if run else server
+
+    try:
+        yield start
+        alarms = [line for server in started for line in server.alarms()]
+        assert not alarms, "the server logged errors:\n" + "\n".join(alarms)
+    finally:
+        for server in started:
+            server.close()

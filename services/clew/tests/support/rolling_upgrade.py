@@ -8,8 +8,7 @@ import argparse
 import time
 
 from cluster import Cluster, ClusterLedger, Load, wait_until
-from conftest import starter
-from harness import BINARY
+from harness import BINARY, starter
 
 SETTINGS = ["metastore.shards=6", "ingester.flush.spans_max=2000", "ingester.flush.age_max=5s",
             "compactor.poll_interval=500ms", "compactor.fan_in=4", "compactor.settle=0s",

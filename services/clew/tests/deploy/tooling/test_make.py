@@ -62,6 +62,16 @@ def test_nothing_imports_the_module_of_a_test():
     assert files and not [path for path in files if re.search(r"(?m)^\s*(from|import) \S*\btest_", path.read_text())]
 
 
+def test_the_scripts_of_targets_find_their_modules():
+    """CI runs none of these targets."""
+    makefiles = (ROOT / "Makefile").read_text() + (ROOT / "loadtest/bench.mk").read_text()
+    scripts = set(re.findall(r"services/clew/tests/support/\w+\.py", makefiles))
+    assert len(scripts) >= 3
+    for script in map(ROOT.joinpath, scripts):
+        done = subprocess.run([sys.executable, "-c", f"import {script.stem}"], cwd=script.parent, capture_output=True)
+        assert done.returncode == 0, done.stderr
+
+
 def test_the_long_tests_go_on_after_a_failure_and_report_each_part(tmp_path):
     (tmp_path / ".ci").symlink_to(ROOT / ".ci")
     touch(tmp_path / "Makefile", f"include {ROOT}/Makefile {ROOT}/services/clew/tests/long.mk\n"
