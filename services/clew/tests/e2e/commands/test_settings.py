@@ -363,7 +363,11 @@ def test_status_and_metrics(server):
 
 @pytest.mark.own_server
 def test_idle_memory_is_small(server):
-    assert server.metric("process_resident_memory_bytes") < 100e6
+    # The resident pages of the program's file are left out, because the page cache decides how many there are.
+    with open(f"/proc/{server.process.pid}/status") as status:
+        allocated = int(status.read().partition("RssAnon:")[2].split()[0]) * 1024
+    assert allocated < 30e6
+    assert server.metric("process_resident_memory_bytes") > allocated
 
 
 # --- roles in processes of their own -------------------------------------------------------------
