@@ -33,17 +33,20 @@ class SpanCost:
     retained_bytes: float
     # What each replica receives.
     log_bytes: float
+    index_puts_per_flush: float
     sum_puts_per_minute: float
 
     @staticmethod
     def of(parts: Figures) -> "SpanCost":
         small, live = parts["small-flushes"], parts["live"]
+        puts = live["PUTs"]
         return SpanCost(
             cpu={role: parts["shards"]["8"][f"{role}s: CPU s per million spans"] for role in ROLES},
             merge_cpu=(small[CPU] - parts["one-node"][CPU]) / small["share of spans that were merged"],
             retained_bytes=sum(retained_bytes(parts).values()),
             log_bytes=parts["three-nodes"]["bytes per span between replicas"] / 2,
-            sum_puts_per_minute=live["PUTs"]["checkpoints and head sums"] / live["seconds"] * 60)
+            index_puts_per_flush=(puts["value indexes"] + puts["trace indexes"]) / puts["blocks"],
+            sum_puts_per_minute=puts["checkpoints and head sums"] / live["seconds"] * 60)
 
 
 def requested_cores(component: Figures) -> float:
@@ -69,9 +72,10 @@ def preset_row(path: Path, cost: SpanCost) -> list[str | float]:
 
 
 def plan_puts_per_day(cost: SpanCost) -> float:
-    """Each flush is followed by a value index at most. Sums have a partition for each querier."""
+    """Sums have a partition for each querier."""
     flushes = 86_400 * max(1e6 / FLUSH_SPANS, PLAN_SHARDS / FLUSH_SECONDS)
-    return 2 * flushes + 1_440 * cost.sum_puts_per_minute * min(PLAN_NODES["querier"][0], PARTITIONS_MAX)
+    sums = 1_440 * cost.sum_puts_per_minute * min(PLAN_NODES["querier"][0], PARTITIONS_MAX)
+    return flushes * (1 + cost.index_puts_per_flush) + sums
 
 
 def plan_figures(cost: SpanCost, shards: Figures) -> dict[str, str]:
@@ -110,6 +114,7 @@ def sizing_figures(parts: Figures, presets: Path) -> dict[str, str]:
     return plan_figures(cost, parts["shards"]) | {f"{role}-cpu": number(cost.cpu[role]) for role in ROLES} | {
         "merge-cpu": number(cost.merge_cpu),
         "log-bytes": number(cost.log_bytes),
+        "index-puts": number(cost.index_puts_per_flush),
         "sum-puts": number(cost.sum_puts_per_minute),
         "presets": table(
             ["preset", "planned spans/s", "distributors", "ingesters", "queriers", "compactors can merge", "`single`"],

@@ -19,14 +19,14 @@ use crate::rollup_cache::merged::period::time_range;
 use crate::rollup_cache::{RollupCacheWriter, RollupReader};
 use crate::snapshot::tenant::TenantSnapshot;
 
-/// So many increments are merged into one run.
+/// The number of increments that are merged into one run.
 const INCREMENTS_MAX: usize = 8;
 
-/// Once increments have this many times the bytes of the full run, all are replaced. So a full update costs
-/// less than the increments before it, and queries read little more than they would after one.
+/// A full update replaces the increments once they are this many times as large as the last full run. That
+/// bounds what a query reads, and keeps full updates rare.
 const INCREMENT_BYTES_FACTOR: u64 = 3;
 
-/// Increments with fewer bytes hardly slow a query down, however small the full run is.
+/// Below this total size, increments never trigger a full update, because they are cheap to read.
 const SMALL_INCREMENTS_BYTES: u64 = 256 << 10;
 
 /// What the latest sums were made from.
