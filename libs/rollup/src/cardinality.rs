@@ -275,13 +275,19 @@ impl Rollup {
         let members = || {
             let keys = self.keys.all().iter().zip(self.keys.families());
             let keys = keys.filter(|(_, own)| **own == family);
-            keys.filter_map(|(key, _)| Some((limit_group(key, family, scope)?, key)))
+            let mut previous = None;
+            // Series are mostly sorted, so this removes most repetitions of a value.
+            keys.filter_map(|(key, _)| Some((limit_group(key, family, scope)?, value(key))))
+                .filter(move |member| previous.replace(*member) != Some(*member))
         };
-        // Counting series is much cheaper than finding distinct values, and nearly always enough.
-        let mut series = vec![0usize; self.keys.names().len()];
-        members().for_each(|(group, _)| series[group as usize] += 1);
-        for (group, key) in members().filter(|(group, _)| series[*group as usize] > limit) {
-            groups.entry(group).or_default().insert(value(key));
+        // Counting these is much cheaper than finding distinct values, and nearly always enough.
+        let mut counts = vec![0usize; self.keys.names().len()];
+        members().for_each(|(group, _)| counts[group as usize] += 1);
+        if counts.iter().all(|count| *count <= limit) {
+            return groups;
+        }
+        for (group, value) in members().filter(|(group, _)| counts[*group as usize] > limit) {
+            groups.entry(group).or_default().insert(value);
         }
         groups.retain(|_, values| values.len() > limit);
         groups

@@ -13,19 +13,14 @@ mod legacy;
 mod names;
 mod part;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use self::input::{RollupDecodeError, reader};
 use self::layout::SeriesLayout;
 use self::names::{put_series, read_series};
 use self::part::{PartEncoding, RollupPart, SeriesRenumbering, put_parts};
 use crate::families::SeriesFamily;
 use crate::interner::Interner;
-use crate::keys::SeriesKeys;
 use crate::minute::Minute;
 use crate::options::RollupFormat;
-use crate::projection::Projection;
 use crate::rollup::Rollup;
 use crate::selection::RollupSelection;
 use crate::stats::SeriesStats;
@@ -93,6 +88,19 @@ impl Rollup {
     /// # Errors
     /// If the bytes are damaged.
     pub fn decode(bytes: &[u8], selection: &RollupSelection) -> Result<Rollup, RollupDecodeError> {
+        let mut rollup = Rollup::default();
+        rollup.add_encoded(bytes, selection)?;
+        rollup.forget_unused();
+        Ok(rollup)
+    }
+
+    /// Like [`Rollup::decode`], but into this rollup. It may then have series without stats, and is
+    /// useless after an error.
+    pub(crate) fn add_encoded(
+        &mut self,
+        bytes: &[u8],
+        selection: &RollupSelection,
+    ) -> Result<(), RollupDecodeError> {
         let mut input = reader(bytes);
         let (format, layout) = match input.u8()? {
             LEGACY_VERSION => (RollupFormat::Legacy, SeriesLayout::Rows),
@@ -101,6 +109,12 @@ impl Rollup {
             _ => return Err(RollupDecodeError("unknown version")),
         };
         let without_ids = input.u8()? != 0;
+        if without_ids {
+            self.replace_ids();
+        } else if self.without_ids {
+            self.merge(Rollup::decode(bytes, selection)?);
+            return Ok(());
+        }
         let (names, mut keys) = read_series(&mut input, format, layout)?;
         if without_ids && format == RollupFormat::Legacy {
             keys.iter_mut().for_each(|key| key.mark_pattern(&names));
@@ -109,10 +123,7 @@ impl Rollup {
         while input.remaining() > 0 {
             parts.push(RollupPart::take(&mut input, format)?);
         }
-        let mut names: Interner<Arc<str>> = Interner::from_distinct(names);
-        let mut projection = Projection::new(selection);
-        let numbering = SeriesRenumbering::new(&keys, |key| projection.apply(key, &mut names));
-        let mut minutes = BTreeMap::new();
+        let numbering = SeriesRenumbering::new(names, &keys, selection, &mut self.keys);
         for family in selection.families.iter() {
             let of_family = parts.iter().filter(|part| part.family == family.number());
             // The longest steps that fit or, if minutes were dropped, the shortest that are left.
@@ -122,13 +133,10 @@ impl Rollup {
             };
             let best = of_family.clone().map(rank).max();
             for part in of_family.filter(|part| Some(rank(part)) == best) {
-                part.read(family, selection, &numbering, &mut minutes)?;
+                part.read(family, selection, &numbering, &mut self.minutes)?;
             }
         }
-        let keys = SeriesKeys::from_interners(names, numbering.into_keys());
-        let mut rollup = Rollup { keys, minutes, without_ids };
-        rollup.forget_unused();
-        Ok(rollup)
+        Ok(())
     }
 }
 

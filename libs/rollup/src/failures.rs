@@ -9,8 +9,14 @@ use clew_model::semconv::{
 use clew_model::{SpanId, Trace, TraceId};
 
 use crate::builder::truncate_text;
+use crate::codec::RollupCell;
 use crate::dimensions::Dimensions;
+use crate::families::SeriesFamily;
 use crate::identity::{RequestClass, ServiceIdentity};
+use crate::keys::{SeriesShape, ServiceCache};
+use crate::minute::Minute;
+use crate::rollup::Rollup;
+use crate::stats::SeriesStats;
 
 /// Failures that began in the same operation, with the same error.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -27,6 +33,36 @@ pub struct FailureSeries {
     pub version: Arc<str>,
     /// Only the sampling weight.
     pub dimensions: Dimensions,
+}
+
+/// A series with up to this many failures is rare.
+const RARE_FAILURES_MAX: u64 = 3;
+
+impl Rollup {
+    /// Visits the cells of failures series by series, the rare series last. The sum of those that have
+    /// lost their service has no series.
+    ///
+    /// Most series have a single cell, so this is far quicker than keeping all of them with their names.
+    pub fn visit_failures(
+        &self,
+        mut visit: impl FnMut(Option<&FailureSeries>, Minute, &SeriesStats),
+    ) {
+        let mut cells = Vec::from_iter(self.family_cells(SeriesFamily::Failures));
+        cells.sort_by_key(|(_, series, _)| *series);
+        let is_frequent = |cells: &&[RollupCell<'_>]| {
+            cells.iter().map(|(.., stats)| stats.count).fold(0, u64::saturating_add)
+                > RARE_FAILURES_MAX
+        };
+        let (frequent, rare): (Vec<_>, Vec<_>) =
+            cells.chunk_by(|a, b| a.1 == b.1).partition(is_frequent);
+        let mut services = ServiceCache::default();
+        for cells in frequent.into_iter().chain(rare) {
+            let key = &self.keys.all()[cells[0].1 as usize];
+            let series = matches!(key.shape, SeriesShape::Failure(_))
+                .then(|| key.failure_series(self.keys.names(), &mut services));
+            cells.iter().for_each(|(minute, _, stats)| visit(series.as_ref(), *minute, stats));
+        }
+    }
 }
 
 /// A fingerprint and a version as one name of a series.
@@ -97,5 +133,28 @@ impl TraceErrors {
         let (events, rules) = (holder.events().map_while(Result::ok), self.rules);
         let records = events.filter_map(|event| LogRecordDigest::read(&event, rules));
         self.records.extend(records.map(|record| (span, record)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::RollupSeries;
+
+    #[test]
+    fn the_cells_of_a_series_are_visited_together_and_rare_series_last() {
+        let mut rollup = Rollup::default();
+        for (minute, operation, count) in
+            [(1, "rare", 2), (1, "burst", 2), (2, "once", 1), (3, "burst", 2)]
+        {
+            let series = FailureSeries { operation: operation.into(), ..FailureSeries::default() };
+            rollup.stats_mut(minute, &RollupSeries::Failure(Box::new(series))).count = count;
+        }
+        rollup.stats_mut(1, &RollupSeries::Other(SeriesFamily::Failures)).count = 1;
+        let mut visited = Vec::new();
+        rollup.visit_failures(|series, minute, _| {
+            visited.push(format!("{} {minute}", series.map_or("sum", |of| &of.operation)));
+        });
+        assert_eq!(visited, ["burst 1", "burst 3", "rare 1", "once 2", "sum 1"]);
     }
 }

@@ -5,6 +5,7 @@
 //! are kept as a plain list, which is a quarter of the size and is added by appending it.
 
 use std::borrow::Cow;
+use std::ops::Deref;
 
 use smallvec::SmallVec;
 
@@ -28,12 +29,37 @@ const WIDE_BUCKETS: usize = 4096 / JOINED_BUCKETS as usize;
 /// The buckets of single durations, in any order.
 type UnsortedBuckets = SmallVec<[u16; INLINE]>;
 
+/// Buckets that are not empty, in ascending order. Where histograms are not selected, every cell has
+/// a single one, so that needs no allocation.
+#[derive(Debug, Clone)]
+enum CountedBuckets {
+    One(PackedBucket),
+    Many(Box<[PackedBucket]>),
+}
+
+impl Default for CountedBuckets {
+    fn default() -> CountedBuckets {
+        CountedBuckets::Many(Box::default())
+    }
+}
+
+impl Deref for CountedBuckets {
+    type Target = [PackedBucket];
+
+    #[inline]
+    fn deref(&self) -> &[PackedBucket] {
+        match self {
+            CountedBuckets::One(bin) => std::slice::from_ref(bin),
+            CountedBuckets::Many(bins) => bins,
+        }
+    }
+}
+
 /// The sum of both lists.
 #[derive(Debug, Clone, Default)]
 pub struct DurationHistogram {
     unsorted: UnsortedBuckets,
-    /// Buckets that are not empty, in ascending order.
-    counted: Box<[PackedBucket]>,
+    counted: CountedBuckets,
 }
 
 impl PartialEq for DurationHistogram {
@@ -59,23 +85,18 @@ impl DurationHistogram {
     /// The buckets must be valid and in ascending order, and none may be empty.
     #[inline]
     pub(crate) fn from_bins(bins: impl Into<Box<[PackedBucket]>>) -> DurationHistogram {
-        DurationHistogram { unsorted: UnsortedBuckets::new(), counted: bins.into() }
+        let counted = CountedBuckets::Many(bins.into());
+        DurationHistogram { unsorted: UnsortedBuckets::new(), counted }
     }
 
     /// This many durations in the lowest bucket, for a histogram that is not wanted.
-    pub(crate) fn count_only(count: u64) -> DurationHistogram {
-        DurationHistogram::from_bins(Vec::from_iter(
-            (count > 0).then_some(PackedBucket::new(0, count)),
-        ))
-    }
-
-    /// Like [`Self::count_only`], but usually without an allocation.
     #[inline]
-    pub(crate) fn set_count_only(&mut self, count: u64) {
-        match &mut *self.counted {
-            [only] if count > 0 && self.unsorted.is_empty() => *only = PackedBucket::new(0, count),
-            _ => *self = DurationHistogram::count_only(count),
-        }
+    pub(crate) fn count_only(count: u64) -> DurationHistogram {
+        let counted = match count {
+            0 => CountedBuckets::default(),
+            _ => CountedBuckets::One(PackedBucket::new(0, count)),
+        };
+        DurationHistogram { unsorted: UnsortedBuckets::new(), counted }
     }
 
     /// Adds a duration.
@@ -96,12 +117,14 @@ impl DurationHistogram {
 
     pub fn merge(&mut self, other: &DurationHistogram) {
         self.unsorted.extend_from_slice(&other.unsorted);
-        match (&mut *self.counted, &*other.counted) {
+        match (&*self.counted, &*other.counted) {
             (_, []) => {}
+            ([], _) => self.counted = other.counted.clone(),
             ([own], [more]) if own.bucket() == more.bucket() => {
-                *own = PackedBucket::new(own.bucket(), own.count() + more.count());
+                let sum = PackedBucket::new(own.bucket(), own.count() + more.count());
+                self.counted = CountedBuckets::One(sum);
             }
-            (own, more) => self.counted = merge_bins(own, more).into(),
+            (own, more) => self.counted = CountedBuckets::Many(merge_bins(own, more).into()),
         }
         self.count_if_crowded();
     }
@@ -174,7 +197,7 @@ impl DurationHistogram {
     /// Moves durations to other buckets. `renumber` must keep their order.
     pub(crate) fn renumber(&mut self, renumber: impl Fn(u16) -> u16) {
         self.unsorted.iter_mut().for_each(|bucket| *bucket = renumber(*bucket));
-        let mut bins = std::mem::take(&mut self.counted).into_vec();
+        let mut bins = self.counted.to_vec();
         bins.iter_mut()
             .for_each(|bin| *bin = PackedBucket::new(renumber(bin.bucket()), bin.count()));
         bins.dedup_by(|next, bin| {
@@ -184,7 +207,7 @@ impl DurationHistogram {
             }
             is_same
         });
-        self.counted = bins.into();
+        self.counted = CountedBuckets::Many(bins.into());
     }
 
     /// Visits numbers of buckets with counts, in any order. A bucket may occur repeatedly.
@@ -241,7 +264,11 @@ impl DurationHistogram {
     #[inline]
     pub fn bytes(&self) -> usize {
         let unsorted = if self.unsorted.spilled() { self.unsorted.capacity() } else { 0 };
-        unsorted * size_of::<u16>() + size_of_val(&*self.counted)
+        let counted = match &self.counted {
+            CountedBuckets::One(_) => 0,
+            CountedBuckets::Many(bins) => size_of_val(&**bins),
+        };
+        unsorted * size_of::<u16>() + counted
     }
 
     /// The lowest and highest duration and the count of each bucket that is not empty, in ascending

@@ -356,7 +356,7 @@ impl SeriesKey {
                 RollupSeries::Peer { client: service(0), server: service(2), address: name(4) }
             }
             SeriesShape::Failure(_) => {
-                RollupSeries::Failure(Box::new(self.failure_series(names, services)))
+                RollupSeries::Failure(Box::new(self.failure_series(names.all(), services)))
             }
             SeriesShape::Usage(item) => {
                 RollupSeries::Usage { service: service(0), item, key: name(2) }
@@ -374,7 +374,7 @@ impl SeriesKey {
 
     pub(crate) fn failure_series(
         &self,
-        names: &SeriesNames,
+        names: &[Arc<str>],
         services: &mut ServiceCache,
     ) -> FailureSeries {
         let [
@@ -388,19 +388,20 @@ impl SeriesKey {
             entry_qualifier,
             weight,
         ] = self.names;
-        let (fingerprint, version) = split_error_name(&names[error]);
+        let name = |number: u32| Arc::clone(&names[number as usize]);
+        let (fingerprint, version) = split_error_name(&names[error as usize]);
         FailureSeries {
             class: RequestClass {
-                service: services.get(names.all(), entry, entry_qualifier),
-                operation: Arc::clone(&names[entry_name]),
+                service: services.get(names, entry, entry_qualifier),
+                operation: name(entry_name),
                 kind: self.shape.request_kind().unwrap_or_default(),
             },
-            service: services.get(names.all(), service, qualifier),
-            operation: Arc::clone(&names[operation]),
-            peer: Arc::clone(&names[peer]),
+            service: services.get(names, service, qualifier),
+            operation: name(operation),
+            peer: name(peer),
             fingerprint,
-            version: version.into(),
-            dimensions: Dimensions(Arc::clone(&names[weight])),
+            version: if version.is_empty() { Arc::default() } else { version.into() },
+            dimensions: Dimensions(name(weight)),
         }
     }
 }

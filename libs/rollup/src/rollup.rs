@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
-use crate::cells::SeriesCells;
+use crate::cells::{PositionTable, SeriesCells};
 use crate::families::SeriesFamily;
 use crate::histogram::{DurationHistogram, HistogramCoarsener};
 use crate::identity::{ServiceScope, split_qualifier};
@@ -13,7 +13,7 @@ use crate::interner::Interner;
 use crate::keys::{SeriesKey, SeriesKeys, SeriesNames, SeriesShape};
 use crate::minute::Minute;
 use crate::projection::{NameCache, Projection};
-use crate::selection::RollupSelection;
+use crate::selection::{RollupSelection, ServiceSet};
 use crate::series::{CallSide, RollupSeries};
 use crate::stats::SeriesStats;
 
@@ -45,7 +45,7 @@ impl Rollup {
         if other.is_empty() {
             return;
         }
-        let numbers = self.keys.import_all(&other.keys);
+        let (numbers, mut scratch) = (self.keys.import_all(&other.keys), PositionTable::default());
         for (minute, mut cells) in other.minutes {
             cells.renumber(&numbers);
             match self.minutes.entry(minute) {
@@ -56,7 +56,7 @@ impl Rollup {
                     if cells.len() > known.len() {
                         std::mem::swap(known, &mut cells);
                     }
-                    known.merge(cells);
+                    known.merge(cells, &mut scratch);
                 }
             }
         }
@@ -202,12 +202,27 @@ impl Rollup {
 
     /// Drops the histograms of calls, except those of the time that messages waited.
     pub fn remove_call_histograms(&mut self) {
-        let keys = self.keys.all();
+        let is_dropped = Vec::from_iter(self.keys.all().iter().map(
+            |key| matches!(key.shape, SeriesShape::Call { side, .. } if side != CallSide::Queue),
+        ));
+        self.remove_histograms(&is_dropped);
+    }
+
+    /// Drops the histograms of visits and gaps, except those of some services.
+    pub fn retain_site_histograms(&mut self, services: &ServiceSet) {
+        let (names, mut contained) = (self.keys.names(), NameCache::default());
+        let is_dropped = Vec::from_iter(self.keys.all().iter().map(|key| {
+            let is_kept = |name| contained.get(name, || services.contains(&names[name as usize]));
+            matches!(key.shape, SeriesShape::Own(_) | SeriesShape::Gap(_))
+                && !key.service().is_some_and(is_kept)
+        }));
+        self.remove_histograms(&is_dropped);
+    }
+
+    fn remove_histograms(&mut self, is_dropped: &[bool]) {
         for cells in self.minutes.values_mut() {
             for (series, stats) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
-                if let SeriesShape::Call { side, .. } = keys[series as usize].shape
-                    && side != CallSide::Queue
-                {
+                if is_dropped[series as usize] {
                     stats.durations = DurationHistogram::count_only(stats.count);
                 }
             }

@@ -57,7 +57,7 @@ impl SeriesStats {
     /// Like [`SeriesStats::merge`], but puts all durations into the lowest bucket.
     pub(crate) fn merge_counts(&mut self, other: &SeriesStats) {
         self.merge_totals(other);
-        self.durations.set_count_only(self.count);
+        self.durations = DurationHistogram::count_only(self.count);
     }
 
     #[inline]

@@ -80,7 +80,7 @@ impl RollupBuilder {
     }
 
     pub fn failure_series(&self, origin: &FailureOrigin) -> FailureSeries {
-        origin.key.failure_series(&self.texts, &mut ServiceCache::default())
+        origin.key.failure_series(self.texts.all(), &mut ServiceCache::default())
     }
 
     /// The number of the visit to which a span of the last trace belongs.

@@ -3,6 +3,7 @@
 //! they do not compress any further.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use clew_model::wire::put_varint;
 
@@ -19,9 +20,10 @@ use crate::exemplars::FailureExemplars;
 use crate::families::SeriesFamily;
 use crate::histogram::DurationHistogram;
 use crate::interner::Interner;
-use crate::keys::SeriesKey;
+use crate::keys::{SeriesKey, SeriesKeys};
 use crate::minute::Minute;
 use crate::options::RollupFormat;
+use crate::projection::Projection;
 use crate::selection::RollupSelection;
 use crate::stats::SeriesStats;
 
@@ -269,20 +271,7 @@ impl<'a> RollupPart<'a> {
                     columns.skip(at)?;
                     continue;
                 };
-                if selection.step <= 1 && !numbering.joins_series {
-                    let stats = cells.push(series, SeriesStats::default());
-                    columns.read(at, stats)?;
-                    if !columns.wants_histograms {
-                        stats.durations.set_count_only(stats.count);
-                    }
-                    continue;
-                }
-                let mut stats = SeriesStats::default();
-                columns.read(at, &mut stats)?;
-                match columns.wants_histograms {
-                    true => cells.add(series, stats),
-                    false => cells.stats_mut(series).merge_counts(&stats),
-                }
+                columns.add(at, cells.stats_mut(series))?;
             }
         }
         Ok(())
@@ -293,22 +282,24 @@ impl<'a> RollupPart<'a> {
 pub(super) struct SeriesRenumbering {
     /// The family of each encoded series, and its number if it is selected.
     numbers: Vec<(SeriesFamily, Option<u32>)>,
-    keys: Interner<SeriesKey>,
-    /// Whether several encoded series have the same number.
-    joins_series: bool,
 }
 
 impl SeriesRenumbering {
+    /// Adds the selected ones of the `encoded` series, which refer to `names`, to `keys`.
     pub(super) fn new(
+        names: Vec<Arc<str>>,
         encoded: &[SeriesKey],
-        mut project: impl FnMut(SeriesKey) -> Option<SeriesKey>,
+        selection: &RollupSelection,
+        keys: &mut SeriesKeys,
     ) -> SeriesRenumbering {
-        let mut keys = Interner::default();
-        let number =
-            |key: &SeriesKey| (key.shape.family(), project(*key).map(|key| keys.intern(key)));
-        let numbers: Vec<_> = encoded.iter().map(number).collect();
-        let selected = numbers.iter().filter(|(_, number)| number.is_some()).count();
-        SeriesRenumbering { numbers, joins_series: keys.all().len() < selected, keys }
+        let (mut names, mut projection) =
+            (Interner::from_distinct(names), Projection::new(selection));
+        let selected = Vec::from_iter(encoded.iter().map(|key| projection.apply(*key, &mut names)));
+        let mut numbers = keys.import(names.all(), selected.iter().flatten().copied()).into_iter();
+        let number = |(key, selected): (&SeriesKey, Option<SeriesKey>)| {
+            (key.shape.family(), selected.and_then(|_| numbers.next()))
+        };
+        SeriesRenumbering { numbers: encoded.iter().zip(selected).map(number).collect() }
     }
 
     #[inline]
@@ -321,10 +312,6 @@ impl SeriesRenumbering {
             Some((encoded, number)) if *encoded == family => Ok(*number),
             _ => Err(RollupDecodeError("a series is missing")),
         }
-    }
-
-    pub(super) fn into_keys(self) -> Interner<SeriesKey> {
-        self.keys
     }
 }
 
@@ -382,6 +369,24 @@ impl<'a> UnpackedPart<'a> {
     fn skip(&mut self, at: usize) -> Result<(), RollupDecodeError> {
         if let Some(histograms) = &mut self.histograms {
             histograms.read(at, self.counts[at], &mut DurationHistogram::default())?;
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn add(&mut self, at: usize, sum: &mut SeriesStats) -> Result<(), RollupDecodeError> {
+        if sum.count == 0 {
+            self.read(at, sum)?;
+            if !self.wants_histograms {
+                sum.durations = DurationHistogram::count_only(sum.count);
+            }
+            return Ok(());
+        }
+        let mut stats = SeriesStats::default();
+        self.read(at, &mut stats)?;
+        match self.wants_histograms {
+            true => sum.merge(&stats),
+            false => sum.merge_counts(&stats),
         }
         Ok(())
     }

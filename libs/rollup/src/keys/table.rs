@@ -147,6 +147,12 @@ impl SeriesKeys {
         let replaced =
             Vec::from_iter(unchanged.chain([first]).chain(each.map(|(_, (_, new))| new)));
         self.clear_caches();
+        let mut pairs = self.keys.all().iter().zip(&replaced);
+        // If series are only removed, none can become equal.
+        if pairs.all(|(old, new)| new.is_none_or(|new| new == *old)) {
+            self.keys = Interner::default();
+            return Some(replaced.into_iter().map(|key| Some(self.keys.add(key?))).collect());
+        }
         self.keys = Interner::default();
         self.keys.reserve_total(replaced.iter().flatten().count());
         Some(replaced.into_iter().map(|key| Some(self.keys.intern(key?))).collect())

@@ -91,7 +91,8 @@ pub fn decode_chunks(
         let mut body = next_chunk(&mut input)?;
         let length = (body.u32()? as usize).min(CONTENT_BYTES_MAX);
         let content = decompressor.decompress(body.rest(), length).map_err(|_| UNREADABLE)?;
-        sum.merge(Rollup::decode(&content, selection)?);
+        sum.add_encoded(&content, selection)?;
     }
+    sum.forget_unused();
     Ok(sum)
 }
