@@ -167,7 +167,8 @@ async fn find_causes(
         Err(error) if memory_budget::is_too_large(&error) => {}
         divided => divided?,
     }
-    let RollupParts { parts, mut reservations, missing: unread, .. } = totals;
+    let RollupParts { parts, mut reservations, missing: unread, .. } =
+        rollups.shrink_totals(totals, &suspects).await?;
     missing.merge(unread);
     let segments = Vec::from_iter(
         parts.iter().filter(|of| !of.rollup.is_empty()).map(|of| of.segment.clone()),

@@ -80,14 +80,18 @@ impl ChangeLedger {
             return ChangeLedger::default();
         }
         let added_at = |site: FaultSite| {
-            let classes = table.cells_by_class(site).into_iter();
-            let classes =
-                classes.filter(|(class, _)| requests.class.is_none_or(|of| *class == Some(of)));
-            let amounts = classes.map(|(class, cells)| match (class, period.totals(&cells)) {
-                (Some(_), own) => added(own, table.class_requests(site.service, class, period)),
-                // Other requests share these samples, so their number says nothing.
-                (None, own) => added(own, own),
-            });
+            let mut classes = BTreeMap::<_, Vec<_>>::new();
+            let is_wanted =
+                |cell: &&StepStats<'_>| requests.class.is_none_or(|of| cell.class == Some(of));
+            for cell in table.cells(site).filter(is_wanted) {
+                classes.entry(cell.class).or_default().push(cell);
+            }
+            let amounts =
+                classes.into_iter().map(|(class, cells)| match (class, period.totals(cells)) {
+                    (Some(_), own) => added(own, table.class_requests(site.service, class, period)),
+                    // Other requests share these samples, so their number says nothing.
+                    (None, own) => added(own, own),
+                });
             amounts.sum::<f64>()
         };
         let awaited = table.awaited(requests.entries.iter().copied());

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use self::backlog::QueueBacklog;
 use crate::diagnosis::{CauseKind, CauseUnit, SlowTail, TrafficLoss};
 use crate::input::DiagnosisInput;
+use crate::parallel::search_each;
 use crate::stats::{FaultPeriod, Proportion, ratio};
 use crate::table::{DiagnosisTable, FaultSite, Outcome, SeriesTotals};
 use crate::thresholds::{HALF_FAILURE_MS, STEPS_ENOUGH, TRACES_ENOUGH, TRACES_MIN};
@@ -110,18 +111,19 @@ pub(crate) fn detect(
         return Vec::new();
     }
     // In a large system, most sites are too rarely used to show anything.
-    let sites = Vec::from_iter(table.selected_sites().filter(|site| {
-        is_examined(*site) && SeriesTotals::of(table.cells(*site)).samples >= TRACES_MIN
+    let sites = &Vec::from_iter(table.selected_sites().filter(|site| {
+        is_examined(*site) && table.has_samples(std::iter::once(*site), TRACES_MIN)
     }));
-    let mut found = failures::find_failures(table, &sites, input);
-    found.extend(slowdown::find_slowdowns(table, &sites));
-    found.extend(volume::find_more_calls(table, &sites));
-    found.extend(volume::find_mix_shifts(table));
-    if input.now.is_some() {
-        found.extend(traffic::find_drops(table));
-        found.extend(backlog::find_backlogs(table, input));
-    }
-    found
+    let has_all_traffic = input.now.is_some();
+    let detectors: [&(dyn Fn() -> Vec<CauseCandidate> + Sync); 6] = [
+        &|| failures::find_failures(table, sites, input),
+        &|| slowdown::find_slowdowns(table, sites),
+        &|| volume::find_more_calls(table, sites),
+        &|| volume::find_mix_shifts(table),
+        &|| if has_all_traffic { traffic::find_drops(table) } else { Vec::new() },
+        &|| if has_all_traffic { backlog::find_backlogs(table, input) } else { Vec::new() },
+    ];
+    search_each(&detectors, table.is_large, |detector| detector())
 }
 
 /// The harm if so many requests take `added_ms` longer in all.

@@ -28,6 +28,7 @@ use crate::diagnosis::{
 };
 use crate::evidence::SpanEvidence;
 use crate::input::DiagnosisInput;
+use crate::parallel::join;
 use crate::segments::COARSE_BASELINE_STEPS;
 use crate::stats::{FaultPeriod, largest, median, poisson_deviance, ratio, score_needed, to_count};
 use crate::table::{DiagnosisTable, Outcome, SelectedRequests, SeriesTotals, added_ms, durations};
@@ -83,11 +84,6 @@ pub(crate) fn report(
         Some(lead) => (lead.kind.symptom(), lead.period.clone(), true),
         None => unexplained_change(table, requests, accounted.clone()),
     };
-    let mut changed =
-        RequestChange { is_significant, ..request_change(table, requests, about, &period) };
-    if changed.now.zip(changed.before).is_some_and(|(now, before)| now > VISIBLE_GROWTH * before) {
-        changed.breakdown = accounted.map(|of| break_down(table, &of, about, &period));
-    }
     let figure = match query.quantile {
         _ if query.about == Some(Symptom::Traffic) && input.now.is_some() => {
             RequestMetric::PerMinute
@@ -97,6 +93,21 @@ pub(crate) fn report(
         ..0.95 => RequestMetric::P90,
         _ => RequestMetric::P99,
     };
+    let measure_change = || {
+        let mut changed =
+            RequestChange { is_significant, ..request_change(table, requests, about, &period) };
+        if changed
+            .now
+            .zip(changed.before)
+            .is_some_and(|(now, before)| now > VISIBLE_GROWTH * before)
+        {
+            changed.breakdown = accounted.map(|of| break_down(table, &of, about, &period));
+        }
+        changed
+    };
+    let draw =
+        || causes.is_empty().then(|| RequestGroup::new(table, &requests.cells).overview(figure));
+    let (changed, series) = join(table.is_large, measure_change, draw);
     let silence = input
         .now
         .and_then(|now| SystemActivity::new(table).silence_before(query.window.end.min(now)));
@@ -105,10 +116,7 @@ pub(crate) fn report(
         window: query.window.clone(),
         about: query.about,
         environment: environment.filter(|of| has_several && !of.is_empty()).cloned(),
-        series: causes
-            .is_empty()
-            .then(|| RequestGroup::new(table, &requests.cells).overview(figure))
-            .flatten(),
+        series: series.flatten(),
         // The minutes between a given baseline and the window have not been read.
         silence: silence.filter(|of| query.baseline.is_none() || of.start > query.window.start),
         always_failing: environment

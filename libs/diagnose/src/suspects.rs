@@ -12,6 +12,7 @@ use crate::detect::failures::{doubtful_score, lasting_failures, lasting_totals};
 use crate::detect::{CauseCandidate, detect};
 use crate::diagnosis::Symptom;
 use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
+use crate::parallel::join;
 use crate::rank::urgency;
 use crate::segments::TimeSegment;
 use crate::stats::{Proportion, largest, top};
@@ -21,7 +22,7 @@ use crate::thresholds::{DOUBTFUL_SCORE, TRACES_MIN};
 /// An earlier step was healthy if it has less than this share of the present failure rate.
 const HEALTHY_RATE_SHARE_MAX: f64 = 0.25;
 
-/// Up to this many visits and calls, the details of all services are read.
+/// Below this many visits and calls, the details of all services are read.
 const SMALL_SYSTEM_SAMPLES: f64 = 500_000.0;
 
 /// Maximum number of services whose details are read otherwise, and of queues whose lags are.
@@ -138,21 +139,25 @@ pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> Diagnosi
     if table.timeline.window().steps.is_empty() {
         return DiagnosisSuspects { services: ServiceSet::Named(Vec::new()), ..suspects };
     }
-    let samples = SeriesTotals::of(table.sites.keys().flat_map(|site| table.cells(*site))).samples;
-    let is_large = samples > SMALL_SYSTEM_SAMPLES;
-    if query.is_about(Symptom::Latency) {
-        suspects.queues = find_queue_edges(table, if is_large { SUSPECTS_MAX } else { usize::MAX });
-    }
-    // The minutes between a given baseline and the window are none of the query's business.
-    if query.is_about(Symptom::Errors) && query.baseline.is_none() {
-        suspects.add_failing_sites(table);
-    }
+    let is_large = table.has_samples(table.sites.keys().copied(), SMALL_SYSTEM_SAMPLES);
+    let find_changes = || match is_large || input.is_coarse {
+        true => detect(table, input, |_| true),
+        false => Vec::new(),
+    };
+    let (found, ()) = join(table.is_large, find_changes, || {
+        if query.is_about(Symptom::Latency) {
+            suspects.queues =
+                find_queue_edges(table, if is_large { SUSPECTS_MAX } else { usize::MAX });
+        }
+        // The minutes between a given baseline and the window are none of the query's business.
+        if query.is_about(Symptom::Errors) && query.baseline.is_none() {
+            suspects.add_failing_sites(table);
+        }
+    });
     let nested = suspects.queues.iter().filter(|edge| !edge.is_linked);
     let mut clients = BTreeSet::from_iter(nested.map(|edge| Arc::clone(&edge.source.name)));
     clients.extend(table.entry_calls().map(|site| name(site.observer())));
     suspects.clients = Vec::from_iter(clients);
-    let found =
-        if is_large || input.is_coarse { detect(table, input, |_| true) } else { Vec::new() };
     if input.is_coarse {
         let rated = found.iter().map(|candidate| (candidate, urgency(table, candidate)));
         let most_urgent = top(rated, VAGUE_CHANGES_MAX);
@@ -177,21 +182,18 @@ pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> Diagnosi
 impl DiagnosisSuspects {
     fn add_failing_sites(&mut self, table: &DiagnosisTable<'_>) {
         let identity = |service: usize| table.identity(service).clone();
-        let failures =
-            |site: &FaultSite| SeriesTotals::of(table.cells(*site)).unsuccessful().failed_samples;
+        let totals = table.selected_sites().map(|site| (site, SeriesTotals::of(table.cells(site))));
         let failing =
-            Vec::from_iter(table.selected_sites().filter(|site| failures(site) >= TRACES_MIN));
+            Vec::from_iter(totals.filter(|(_, of)| of.unsuccessful().failed_samples >= TRACES_MIN));
         let doubtful = failing
             .iter()
-            .filter(|site| {
-                SeriesTotals::of(table.cells(**site)).failed_samples <= DOUBTFUL_FAILURES_MAX
-            })
-            .filter_map(|site| Some((site.observer(), doubtful_score(table, *site)?)));
+            .filter(|(_, totals)| totals.failed_samples <= DOUBTFUL_FAILURES_MAX)
+            .filter_map(|(site, _)| Some((site.observer(), doubtful_score(table, *site)?)));
         self.doubtful = BTreeSet::from_iter(top(doubtful, FAILING_SITES_MAX))
             .into_iter()
             .map(|at| identity(at).name)
             .collect();
-        let lasting = failing.into_iter().filter_map(|site| {
+        let lasting = failing.into_iter().filter_map(|(site, _)| {
             let failures = lasting_failures(table, site)?;
             let (service, caller) = (identity(site.service), site.caller.map(identity));
             Some((

@@ -17,7 +17,7 @@ pub(crate) use self::totals::{
     test_weight,
 };
 use crate::input::DiagnosisQuery;
-use crate::stats::FaultPeriod;
+use crate::stats::{FaultPeriod, to_f64};
 use crate::thresholds::AWAITED_MESSAGES_SHARE_MIN;
 
 /// Where requests spend time and fail: in a service, or on the way to it. Whole spans are not
@@ -122,6 +122,8 @@ pub(crate) struct DiagnosisTable<'a> {
     /// The last minute that was counted by the rules from before an upgrade.
     pub(crate) upgrade: Option<Minute>,
     pub(crate) has_weights: bool,
+    /// Whether it is worth searching on several threads.
+    pub(crate) is_large: bool,
     pub(crate) filter: RequestFilter<'a>,
 }
 
@@ -189,6 +191,15 @@ impl<'a> DiagnosisTable<'a> {
 
     pub(crate) fn cells(&self, site: FaultSite) -> impl Iterator<Item = &StepStats<'a>> + Clone {
         self.operations(site).flat_map(|(_, cells)| cells)
+    }
+
+    /// Whether some sites together have at least so many samples.
+    pub(crate) fn has_samples(&self, sites: impl Iterator<Item = FaultSite>, count: f64) -> bool {
+        let mut sum = 0.0;
+        sites.flat_map(|site| self.cells(site)).any(|cell| {
+            sum += to_f64(cell.stats.count);
+            sum >= count
+        })
     }
 
     /// The totals of a site in each step.

@@ -53,14 +53,16 @@ impl RollupReader<'_> {
     /// Reads a few steps at a time, so that only these are in memory with their whole histograms.
     async fn read_coarsely(self, segments: &[TimeSegment]) -> Result<RollupParts, ServiceError> {
         let mut totals = RollupParts { is_coarse: true, ..RollupParts::default() };
-        for segment in
-            segments.iter().flat_map(|of| of.clone().with_hours_before(self.hourly_until))
-        {
+        let segments = Vec::from_iter(
+            segments.iter().flat_map(|of| of.clone().with_hours_before(self.hourly_until)),
+        );
+        let pieces = segments.iter().flat_map(|segment| segment.pieces(READ_STEPS_MAX));
+        let reads = Vec::from_iter(pieces.map(|piece| self.read_piece(piece).boxed()));
+        let mut reads = stream::iter(reads).buffered(READS_AT_ONCE);
+        for segment in segments {
             let (mut sum, mut reservation) = (Rollup::default(), memory_budget::new_reservation());
-            let pieces = segment.pieces(READ_STEPS_MAX).into_iter();
-            let reads = Vec::from_iter(pieces.map(|piece| self.read_piece(piece).boxed()));
-            let mut reads = stream::iter(reads).buffered(READS_AT_ONCE);
-            while let Some(read) = reads.next().await {
+            let mut of_segment = reads.by_ref().take(segment.pieces(READ_STEPS_MAX).len());
+            while let Some(read) = of_segment.next().await {
                 let RollupParts { parts, peers, reservations, missing, .. } = read?;
                 let add = move || {
                     parts.into_iter().for_each(|part| sum.merge(part.rollup));

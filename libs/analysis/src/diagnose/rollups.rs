@@ -220,6 +220,28 @@ impl<'a> RollupReader<'a> {
         Ok(totals)
     }
 
+    /// Makes room for the details. From here on, durations only matter at the sites of the suspects.
+    pub(super) async fn shrink_totals(
+        self,
+        mut totals: RollupParts,
+        suspects: &DiagnosisSuspects,
+    ) -> Result<RollupParts, ServiceError> {
+        let services = suspects.services.clone();
+        if services == ServiceSet::All {
+            return Ok(totals);
+        }
+        let shrink = move || {
+            totals.parts.iter_mut().for_each(|part| part.rollup.retain_site_histograms(&services));
+            (totals.parts.iter().map(|part| part.rollup.bytes() as u64).sum(), totals)
+        };
+        let (bytes, mut totals) = self.reader.compute(shrink).await?;
+        let mut reservation = memory_budget::new_reservation();
+        totals.reservations.clear();
+        reservation.set(bytes).await?;
+        totals.reservations.push(reservation);
+        Ok(totals)
+    }
+
     pub(super) async fn read_details(
         self,
         segments: &[TimeSegment],

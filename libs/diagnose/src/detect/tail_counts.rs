@@ -38,18 +38,13 @@ impl TailCounts {
         let histograms = cells.iter().map(|cell| &cell.stats.durations);
         let (first, last) = DurationHistogram::bucket_extent(histograms).unwrap_or_default();
         let mut sums = vec![0f64; usize::from(last - first) + 1];
-        // Most series use few of the buckets between their extremes.
-        let mut used = Vec::new();
         for StepStats { stats, weight, .. } in cells {
             stats.durations.for_each(|bucket, count| {
-                let at = usize::from(bucket - first);
-                if sums[at] == 0.0 {
-                    used.push(at);
-                }
-                sums[at] += weight * to_f64(count);
+                sums[usize::from(bucket - first)] += weight * to_f64(count);
             });
         }
-        used.sort_unstable();
+        // Most series use few of the buckets between their extremes.
+        let used = Vec::from_iter((0..sums.len()).filter(|at| sums[*at] > 0.0));
         let total: f64 = used.iter().map(|at| sums[*at]).sum();
         let (mut above, mut levels) = (0.0, vec![0; sums.len()]);
         for &at in used.iter().rev() {

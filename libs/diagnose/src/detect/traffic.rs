@@ -8,6 +8,7 @@ use clew_rollup::{Minute, OVERFLOW_NAME};
 
 use super::CauseCandidate;
 use crate::diagnosis::{CauseKind, CauseUnit, TrafficLoss};
+use crate::parallel::{SITES_PER_TASK, search_all};
 use crate::stats::{FaultPeriod, largest, length, median, poisson_deviance, ratio, score_needed};
 use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, sample_weight};
 use crate::thresholds::{
@@ -276,5 +277,6 @@ pub(crate) fn find_idle_endpoints(
         })
     };
     let named = table.classes.iter().filter(|of| !matches!(&*of.operation, "" | OVERFLOW_NAME));
-    named.filter(|of| table.is_entry(of.service)).filter_map(find).collect()
+    let entries = Vec::from_iter(named.filter(|of| table.is_entry(of.service)));
+    search_all(&entries, SITES_PER_TASK, |endpoint| Vec::from_iter(find(endpoint)))
 }

@@ -113,6 +113,11 @@ impl ErrorTimeline {
         }
         let stats = &group.stats;
         let total = stats.count() + stats.baseline_count;
+        let evidence_min = EVIDENCE_MIN + 2.0 * self.multiplicity().ln();
+        // Most groups are too rare to prove a change, even if all their failures were in one minute.
+        if 2.0 * stats.observed as f64 * (self.total_minutes() as f64).ln() < evidence_min {
+            return ErrorTrend::Steady;
+        }
         // Weights add to the counts, but not to the evidence.
         let scale = stats.observed as f64 / total;
         let mut splits = vec![(self.baseline_minutes, stats.baseline_count)];
@@ -126,7 +131,7 @@ impl ErrorTimeline {
             true => self.quiet_minutes_min().min(self.baseline_minutes.max(1)),
             false => self.quiet_minutes_min(),
         };
-        let mut best = (EVIDENCE_MIN + 2.0 * self.multiplicity().ln(), ErrorTrend::Steady);
+        let mut best = (evidence_min, ErrorTrend::Steady);
         for (minutes_before, before) in splits {
             let (minutes_after, after) = (self.total_minutes() - minutes_before, total - before);
             if minutes_before == 0 || minutes_after == 0 {

@@ -1,19 +1,22 @@
 //! Sorts the cells of rollups into a table.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use clew_rollup::{
-    CallSide, ConnectionType, Interner, OVERFLOW_NAME, RequestClass, RequestKind, RollupSeries,
-    SeriesFamily, ServiceIdentity, without_ids,
+    CallSide, ConnectionType, OVERFLOW_NAME, RequestClass, RequestKind, RollupSeries, SeriesFamily,
+    ServiceIdentity, without_ids,
 };
+use hashbrown::{HashMap, HashSet};
 
 use super::requests::RequestFilter;
 use super::{
-    DiagnosisTable, DiagnosisTimeline, EntryEndpoint, FaultSite, SelectedRequests, ServiceNode,
-    StepStats,
+    DiagnosisTable, DiagnosisTimeline, EntryEndpoint, FaultSite, OperationCells, SelectedRequests,
+    ServiceNode, StepStats,
 };
 use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
+use crate::parallel::{LARGE_ROLLUP_CELLS, SERIES_PER_TASK, join, search_each};
 
 fn class_of(series: &RollupSeries) -> Option<&RequestClass> {
     super::requests::class_of(series).map(|(class, _)| class)
@@ -38,19 +41,72 @@ fn series_in(parts: &[SegmentRollup]) -> impl Iterator<Item = &RollupSeries> {
     parts.iter().flat_map(|part| part.rollup.series())
 }
 
+/// The services and the classes of requests in one rollup.
+#[derive(Default)]
+struct RollupNames<'a> {
+    services: HashSet<&'a ServiceIdentity>,
+    classes: HashSet<&'a RequestClass>,
+}
+
+impl<'a> RollupNames<'a> {
+    fn of(part: &'a SegmentRollup) -> RollupNames<'a> {
+        let mut names = RollupNames::default();
+        for series in part.rollup.series() {
+            names.classes.extend(class_of(series));
+            names.services.extend(services_of(series).into_iter().flatten());
+        }
+        names
+    }
+}
+
 /// The positions in a table. Most names occur in many series, and are only looked at once.
 struct TableOrdinals<'a> {
-    services: Interner<&'a ServiceIdentity>,
-    classes: Interner<&'a RequestClass>,
-    /// For each of `classes`. Those that differ only in IDs are one endpoint.
-    endpoints: Vec<u32>,
+    services: HashMap<&'a ServiceIdentity, usize>,
+    /// Classes that differ only in IDs are one endpoint.
+    endpoints: HashMap<&'a RequestClass, u32>,
+}
+
+/// Some series of a rollup, by their positions. One thread collects their cells.
+struct SeriesBatch<'a> {
+    part: &'a SegmentRollup,
+    series: Range<usize>,
+    is_of_totals: bool,
+}
+
+/// The cells of a series, with the ordinals of its endpoint and its services.
+struct PlacedSeries<'a> {
+    series: &'a RollupSeries,
+    endpoint: Option<u32>,
+    ends: [Option<usize>; 2],
+    cells: Vec<StepStats<'a>>,
+}
+
+fn batches(parts: &[SegmentRollup], is_of_totals: bool) -> impl Iterator<Item = SeriesBatch<'_>> {
+    parts.iter().flat_map(move |part| {
+        let count = part.rollup.series().len();
+        (0..count).step_by(SERIES_PER_TASK).map(move |first| SeriesBatch {
+            part,
+            series: first..count.min(first + SERIES_PER_TASK),
+            is_of_totals,
+        })
+    })
 }
 
 impl<'a> DiagnosisTable<'a> {
     pub(crate) fn new(input: &'a DiagnosisInput, query: &'a DiagnosisQuery) -> DiagnosisTable<'a> {
         let DiagnosisInput { totals, details, history, .. } = input;
         let timeline = DiagnosisTimeline::new(input, query);
-        let filter = RequestFilter::new(totals, &timeline);
+        let parts = Vec::from_iter([totals, details, history].into_iter().flatten());
+        let is_large = parts.iter().any(|part| part.rollup.cell_count() >= LARGE_ROLLUP_CELLS);
+        let names = search_each(&parts, is_large, |part| vec![RollupNames::of(part)]);
+        let (filter, (upgrade, detailed)) = join(
+            is_large,
+            || RequestFilter::new(totals, &timeline),
+            || {
+                let upgrade = find_upgrade_to_v2(input).max(find_upgrade_to_v4(input));
+                (upgrade, HashSet::<_>::from_iter(series_in(details).map(detail_key)))
+            },
+        );
         let mut table = DiagnosisTable {
             query,
             timeline,
@@ -58,52 +114,45 @@ impl<'a> DiagnosisTable<'a> {
             classes: Vec::new(),
             sites: BTreeMap::new(),
             environments: BTreeMap::new(),
-            upgrade: find_upgrade_to_v2(input).max(find_upgrade_to_v4(input)),
+            upgrade,
             has_weights: false,
+            is_large,
             filter: RequestFilter::default(),
         };
-        let mut ordinals =
-            table.add_names([totals, details, history].into_iter().flat_map(|of| series_in(of)));
-        let counts = |series: &RollupSeries| filter.counts(series);
-        let detailed = BTreeSet::from_iter(series_in(details).map(detail_key));
-        for part in totals {
-            table.add_part(part, &mut ordinals, |of| {
-                counts(of) && !detailed.contains(&detail_key(of))
-            });
-        }
-        details.iter().chain(history).for_each(|part| table.add_part(part, &mut ordinals, counts));
-        for cells in table.sites.values_mut().flat_map(BTreeMap::values_mut) {
-            cells.sort_by_key(|cell| cell.class);
-        }
+        let ordinals = table.add_names(&names);
+        let all = Vec::from_iter(
+            batches(totals, true).chain(batches(details, false)).chain(batches(history, false)),
+        );
+        let placed = search_each(&all, is_large, |batch| {
+            table.collect_cells(batch, &ordinals, |series| {
+                filter.counts(series)
+                    && !(batch.is_of_totals && detailed.contains(&detail_key(series)))
+            })
+        });
+        table.has_weights = placed.iter().any(|of| of.cells[0].weight != 1.0);
+        let (calls, others): (Vec<_>, Vec<_>) =
+            placed.into_iter().partition(|of| of.series.family() == SeriesFamily::Calls);
+        let DiagnosisTable { services, sites, classes, .. } = &mut table;
+        join(is_large, || add_calls(services, calls), || add_sites(sites, classes, others));
         table.filter = filter;
         table.select_services();
         table.select_requests();
         table
     }
 
-    fn add_names(&mut self, all: impl Iterator<Item = &'a RollupSeries>) -> TableOrdinals<'a> {
-        let mut seen = Interner::<&ServiceIdentity>::default();
-        let mut classes = Interner::<&RequestClass>::default();
-        for series in all {
-            if let Some(class) = class_of(series) {
-                classes.intern(class);
-            }
-            for service in services_of(series).into_iter().flatten() {
-                seen.intern(service);
-            }
-        }
-        let entries = classes.all().iter().map(|class| &class.service);
-        let mut services = Interner::default();
-        for identity in BTreeSet::from_iter(entries.chain(seen.into_all())) {
-            services.intern(identity);
+    fn add_names(&mut self, names: &[RollupNames<'a>]) -> TableOrdinals<'a> {
+        let classes = HashSet::<_>::from_iter(names.iter().flat_map(|of| &of.classes).copied());
+        let classes = Vec::from_iter(classes);
+        let seen = HashSet::<_>::from_iter(names.iter().flat_map(|of| &of.services).copied());
+        let entries = classes.iter().map(|class| &class.service);
+        let mut services = HashMap::new();
+        for identity in BTreeSet::from_iter(entries.chain(seen)) {
+            services.insert(identity, self.services.len());
             self.services
                 .push(ServiceNode { identity: identity.clone(), ..ServiceNode::default() });
         }
-        let keys = Vec::from_iter(classes.all().iter().map(|class| {
-            (
-                services.intern(&class.service) as usize,
-                Arc::<str>::from(without_ids(&class.operation)),
-            )
+        let keys = Vec::from_iter(classes.iter().map(|class| {
+            (services[&class.service], Arc::<str>::from(without_ids(&class.operation)))
         }));
         let sorted = BTreeMap::from_iter(BTreeSet::from_iter(&keys).into_iter().zip(0..));
         self.classes.extend(sorted.keys().map(|(service, operation)| EntryEndpoint {
@@ -111,89 +160,55 @@ impl<'a> DiagnosisTable<'a> {
             operation: Arc::clone(operation),
             requests: Vec::new(),
         }));
-        TableOrdinals { services, classes, endpoints: keys.iter().map(|key| sorted[key]).collect() }
+        let endpoints = classes.into_iter().zip(keys.iter().map(|key| sorted[key]));
+        TableOrdinals { services, endpoints: endpoints.collect() }
     }
 
-    fn add_part(
-        &mut self,
-        SegmentRollup { segment, rollup }: &'a SegmentRollup,
-        ordinals: &mut TableOrdinals<'a>,
+    /// The wanted series of a batch that have cells.
+    fn collect_cells(
+        &self,
+        batch: &SeriesBatch<'a>,
+        ordinals: &TableOrdinals<'a>,
         is_wanted: impl Fn(&'a RollupSeries) -> bool,
-    ) {
-        let mut lengths = vec![0; rollup.series().len()];
-        rollup.indexed().flat_map(|(_, cells)| cells).for_each(|(series, _)| lengths[series] += 1);
-        let mut by_series = Vec::from_iter(lengths.into_iter().map(Vec::with_capacity));
-        for (minute, cells) in rollup.indexed() {
-            let Some(step) = self.timeline.position(segment.step_at(minute).start) else {
-                continue;
-            };
-            for (series, stats) in cells {
-                by_series[series].push(StepStats {
-                    class: None,
+    ) -> Vec<PlacedSeries<'a>> {
+        let (SegmentRollup { segment, rollup }, first) = (batch.part, batch.series.start);
+        let cells = || {
+            let steps = rollup.indexed().filter_map(|(minute, cells)| {
+                Some((self.timeline.position(segment.step_at(minute).start)?, cells))
+            });
+            steps.flat_map(|(step, cells)| {
+                let own = cells.filter(|(at, _)| batch.series.contains(at));
+                own.map(move |(at, stats)| (at - first, step, stats))
+            })
+        };
+        let mut lengths = vec![0; batch.series.len()];
+        cells().for_each(|(at, ..)| lengths[at] += 1);
+        let place = |(series, length): (&'a RollupSeries, usize)| {
+            if length == 0 || !is_wanted(series) {
+                return None;
+            }
+            let endpoint = class_of(series).map(|class| ordinals.endpoints[class]);
+            let class =
+                endpoint.filter(|at| *self.classes[*at as usize].operation != *OVERFLOW_NAME);
+            let ends = services_of(series).map(|end| Some(ordinals.services[end?]));
+            let placed = PlacedSeries { series, endpoint, ends, cells: Vec::with_capacity(length) };
+            Some((placed, class, series.weight().unwrap_or(1.0)))
+        };
+        let mut by_series =
+            Vec::from_iter(rollup.series()[batch.series.clone()].iter().zip(lengths).map(place));
+        cells().for_each(|(at, step, stats)| {
+            if let Some((placed, class, weight)) = &mut by_series[at] {
+                let is_call = placed.series.counts_rejections_as_errors();
+                placed.cells.push(StepStats {
+                    class: *class,
                     step,
-                    weight: 1.0,
-                    is_call: false,
+                    weight: *weight,
+                    is_call,
                     stats,
                 });
             }
-        }
-        for (series, mut cells) in rollup.series().iter().zip(by_series) {
-            if cells.is_empty() || !is_wanted(series) {
-                continue;
-            }
-            let endpoint =
-                class_of(series).map(|of| ordinals.endpoints[ordinals.classes.intern(of) as usize]);
-            let class =
-                endpoint.filter(|at| *self.classes[*at as usize].operation != *OVERFLOW_NAME);
-            let ends = services_of(series).map(|end| Some(ordinals.services.intern(end?) as usize));
-            let weight = series.weight().unwrap_or(1.0);
-            self.has_weights |= weight != 1.0;
-            let is_call = series.counts_rejections_as_errors();
-            cells.iter_mut().for_each(|cell| *cell = StepStats { class, weight, is_call, ..*cell });
-            match self.list_of(series, endpoint, ends) {
-                Some(list) if list.is_empty() => *list = cells,
-                Some(list) => list.append(&mut cells),
-                None => {}
-            }
-        }
-    }
-
-    /// Where the cells of a series belong.
-    fn list_of(
-        &mut self,
-        series: &RollupSeries,
-        endpoint: Option<u32>,
-        [own, other]: [Option<usize>; 2],
-    ) -> Option<&mut Vec<StepStats<'a>>> {
-        let (site, operation) = match series {
-            RollupSeries::Request { .. } => {
-                return Some(&mut self.classes[endpoint? as usize].requests);
-            }
-            RollupSeries::Call {
-                connection,
-                side:
-                    side @ (CallSide::Client | CallSide::Server | CallSide::Queue | CallSide::Awaited),
-                ..
-            } => {
-                self.services[other?].callers.insert(own?);
-                let calls = self.services[own?].calls.entry(other?).or_default();
-                calls.is_messaging |= *connection == ConnectionType::Messaging;
-                return Some(match (side, connection) {
-                    (CallSide::Client, ConnectionType::Direct) => &mut calls.answered,
-                    (CallSide::Client, _) => &mut calls.unanswered,
-                    (CallSide::Server, _) => &mut calls.served,
-                    (CallSide::Awaited, _) => &mut calls.awaited,
-                    _ => &mut calls.lags,
-                });
-            }
-            RollupSeries::Own { operation, .. } => (FaultSite::visits(own?), operation),
-            RollupSeries::Gap { server, operation, .. } if server.name.is_empty() => {
-                (FaultSite { is_call: true, ..FaultSite::visits(own?) }, operation)
-            }
-            RollupSeries::Gap { operation, .. } => (FaultSite::calls(own?, other?), operation),
-            _ => return None,
-        };
-        Some(self.sites.entry(site).or_default().entry(without_ids(operation).into()).or_default())
+        });
+        by_series.into_iter().flatten().map(|(placed, ..)| placed).collect()
     }
 
     fn select_services(&mut self) {
@@ -234,6 +249,73 @@ impl<'a> DiagnosisTable<'a> {
             )
         });
         self.environments = environments.collect();
+    }
+}
+
+fn append<'a>(list: &mut Vec<StepStats<'a>>, mut cells: Vec<StepStats<'a>>) {
+    match list.is_empty() {
+        true => *list = cells,
+        false => list.append(&mut cells),
+    }
+}
+
+fn add_calls<'a>(services: &mut [ServiceNode<'a>], placed: Vec<PlacedSeries<'a>>) {
+    for PlacedSeries { series, ends, cells, .. } in placed {
+        let (RollupSeries::Call { connection, side, .. }, [Some(client), Some(server)]) =
+            (series, ends)
+        else {
+            continue;
+        };
+        if !matches!(
+            side,
+            CallSide::Client | CallSide::Server | CallSide::Queue | CallSide::Awaited
+        ) {
+            continue;
+        }
+        services[server].callers.insert(client);
+        let calls = services[client].calls.entry(server).or_default();
+        calls.is_messaging |= *connection == ConnectionType::Messaging;
+        let list = match (side, connection) {
+            (CallSide::Client, ConnectionType::Direct) => &mut calls.answered,
+            (CallSide::Client, _) => &mut calls.unanswered,
+            (CallSide::Server, _) => &mut calls.served,
+            (CallSide::Awaited, _) => &mut calls.awaited,
+            _ => &mut calls.lags,
+        };
+        append(list, cells);
+    }
+}
+
+/// Adds visits, gaps and requests.
+fn add_sites<'a>(
+    sites: &mut BTreeMap<FaultSite, OperationCells<'a>>,
+    classes: &mut [EntryEndpoint<'a>],
+    placed: Vec<PlacedSeries<'a>>,
+) {
+    for PlacedSeries { series, endpoint, ends, cells } in placed {
+        let (site, operation) = match (series, endpoint, ends) {
+            (RollupSeries::Request { .. }, Some(endpoint), _) => {
+                append(&mut classes[endpoint as usize].requests, cells);
+                continue;
+            }
+            (RollupSeries::Own { operation, .. }, _, [Some(own), _]) => {
+                (FaultSite::visits(own), operation)
+            }
+            (RollupSeries::Gap { server, operation, .. }, _, [Some(own), _])
+                if server.name.is_empty() =>
+            {
+                (FaultSite { is_call: true, ..FaultSite::visits(own) }, operation)
+            }
+            (RollupSeries::Gap { operation, .. }, _, [Some(own), Some(other)]) => {
+                (FaultSite::calls(own, other), operation)
+            }
+            _ => continue,
+        };
+        let operations = sites.entry(site).or_default();
+        append(operations.entry(without_ids(operation).into()).or_default(), cells);
+    }
+    for cells in sites.values_mut().flat_map(BTreeMap::values_mut) {
+        cells.sort_by_key(|cell| cell.class);
     }
 }
 

@@ -165,7 +165,13 @@ impl FaultPeriod {
         &self,
         cells: impl IntoIterator<Item = &'a StepStats<'a>>,
     ) -> [SeriesTotals; 2] {
-        self.cells(cells).map(SeriesTotals::of)
+        let mut sides = [SeriesTotals::default(); 2];
+        for cell in cells {
+            if let Some(side) = self.side(cell.step) {
+                sides[side].add(cell);
+            }
+        }
+        sides
     }
 
     pub(crate) fn sum_steps(&self, by_step: &[SeriesTotals]) -> [SeriesTotals; 2] {
