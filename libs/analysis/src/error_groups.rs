@@ -298,7 +298,8 @@ fn judge_groups(
 }
 
 fn mark_namesakes(groups: &mut [ReportedGroup], scope: &ServiceScope) {
-    let services = BTreeSet::from_iter(groups.iter().map(|of| &of.group.site.service));
+    let of_services = groups.chunk_by(|a, b| a.group.site.service == b.group.site.service);
+    let services = BTreeSet::from_iter(of_services.map(|of| &of[0].group.site.service));
     let pairs = services.iter().zip(services.iter().skip(1)).filter(|(a, b)| a.name == b.name);
     let repeated = BTreeSet::from_iter(pairs.map(|(service, _)| Arc::clone(&service.name)));
     for reported in groups {

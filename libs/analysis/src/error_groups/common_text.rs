@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use clew_diagnose::errors::{
-    CommonTemplate, ErrorTimeline, ErrorTrend, MessageVariation, WORD_VARIANTS_MIN,
+    CommonTemplate, ErrorSite, ErrorTimeline, ErrorTrend, MessageVariation, WORD_VARIANTS_MIN,
     find_common_templates,
 };
 use clew_model::semconv::ErrorFingerprint;
 use clew_runtime::ServiceError;
+use hashbrown::HashMap;
 
 use super::{ErrorScan, ReportedGroup};
 
@@ -21,21 +22,13 @@ impl ErrorScan<'_> {
         groups: &mut Vec<ReportedGroup>,
         timeline: &ErrorTimeline,
     ) -> Result<(), ServiceError> {
-        let class_of =
-            |of: &ReportedGroup| Some((of.group.site.clone(), of.group.key?.without_message()));
-        // The number of groups, and of their messages.
-        let mut sizes = BTreeMap::<_, (usize, usize)>::new();
-        for (class, of) in groups.iter().filter_map(|of| Some((class_of(of)?, of))) {
-            let (size, variants) = sizes.entry(class).or_default();
-            (*size, *variants) = (*size + 1, *variants + of.group.fingerprints.len());
-        }
         let mut unread = GROUPS_MAX;
-        for (class, (size, variants)) in sizes {
-            if !(2..=unread).contains(&size) || variants < WORD_VARIANTS_MIN || self.is_late() {
+        for (class, size) in varied_classes(groups) {
+            if size > unread || self.is_late() {
                 continue;
             }
             unread -= size;
-            let is_member = |of: &mut ReportedGroup| class_of(of).as_ref() == Some(&class);
+            let is_member = |of: &mut ReportedGroup| class_of(of) == Some((class.1, &class.0));
             let mut members = Vec::from_iter(groups.extract_if(.., is_member));
             self.verify_examples(&mut members, 0).await?;
             let templates = Vec::from_iter(
@@ -50,6 +43,21 @@ impl ErrorScan<'_> {
         }
         Ok(())
     }
+}
+
+fn class_of(reported: &ReportedGroup) -> Option<(ErrorFingerprint, &ErrorSite)> {
+    Some((reported.group.key?.without_message(), &reported.group.site))
+}
+
+/// The errors of a site that differ only in their many messages, each with the number of its groups.
+fn varied_classes(groups: &[ReportedGroup]) -> BTreeMap<(ErrorSite, ErrorFingerprint), usize> {
+    let mut sizes = HashMap::<_, (usize, usize)>::with_capacity(groups.len());
+    for (class, of) in groups.iter().filter_map(|of| Some((class_of(of)?, of))) {
+        let (size, variants) = sizes.entry(class).or_default();
+        (*size, *variants) = (*size + 1, *variants + of.group.fingerprints.len());
+    }
+    sizes.retain(|_, (size, variants)| *size > 1 && *variants >= WORD_VARIANTS_MIN);
+    sizes.into_iter().map(|((class, site), (size, _))| ((site.clone(), class), size)).collect()
 }
 
 fn join(

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use clew_diagnose::errors::{ErrorGrouper, ErrorPeriod, FailureCount};
 use clew_rollup::{
-    FailureSeries, FamilySet, Minute, OVERFLOW_NAME, Rollup, RollupSelection, RollupSeries,
-    SeriesFamily, ServiceIdentity, ServiceSet, truncate_text,
+    FailureSeries, FamilySet, Minute, OVERFLOW_NAME, Rollup, RollupSelection, SeriesFamily,
+    ServiceIdentity, ServiceSet, truncate_text,
 };
 use clew_runtime::ServiceError;
 
@@ -132,25 +132,24 @@ fn add_rollup(
         ..FailureSeries::default()
     };
     let mut precision = CountPrecision::default();
-    for (minute, cells) in rollup.minutes() {
-        for (any, stats) in cells {
-            let series = if let RollupSeries::Failure(series) = any { series } else { &nameless };
-            if !request.selects(series) {
-                precision.is_uncertain |= series.fingerprint.is_none();
-                continue;
-            }
-            let weight = any.weight();
-            precision.is_uncertain |= weight.is_none();
-            precision.is_weighted |= weight.is_some_and(|weight| weight > 1.0);
-            let failures = FailureCount {
-                series,
-                minute: minute.max(start),
-                spans: stats.count,
-                weight: weight.unwrap_or(1.0),
-                exemplars: stats.exemplars.as_slice(),
-            };
-            grouper.add(period, failures);
+    // If there are too many fingerprints, the grouper sums up those that come last: rare ones.
+    rollup.visit_failures(|named, minute, stats| {
+        let series = named.unwrap_or(&nameless);
+        if !request.selects(series) {
+            precision.is_uncertain |= series.fingerprint.is_none();
+            return;
         }
-    }
+        let weight = named.and_then(|series| series.dimensions.weight());
+        precision.is_uncertain |= weight.is_none();
+        precision.is_weighted |= weight.is_some_and(|weight| weight > 1.0);
+        let failures = FailureCount {
+            series,
+            minute: minute.max(start),
+            spans: stats.count,
+            weight: weight.unwrap_or(1.0),
+            exemplars: stats.exemplars.as_slice(),
+        };
+        grouper.add(period, failures);
+    });
     precision
 }

@@ -225,6 +225,10 @@ impl TrafficTotals {
         match series {
             RollupSeries::Operation { service, name, kind, .. } => {
                 let spans = self.services.entry(service.clone()).or_default();
+                // Most spans are no requests, and do not count in a service that has any.
+                if !is_request(*kind) && spans.judged().0 == TrafficUnit::Requests {
+                    return;
+                }
                 spans.of_kind(*kind).part_mut(part).add(stats, weight);
                 if selection.names {
                     let operation =

@@ -181,6 +181,9 @@ impl PeriodTraffic {
     }
 
     pub(super) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
+        if let [(_, only)] = self.durations.as_slice() {
+            return Some(only.quantile(quantile)? as f64 / NANOS_PER_MILLI);
+        }
         let mut durations = Vec::from_iter(self.buckets());
         durations.sort_by_key(|(nanos, _)| *nanos);
         let rank = quantile * durations.iter().map(|(_, count)| count).sum::<f64>();
