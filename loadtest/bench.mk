@@ -67,6 +67,10 @@ bench-scale-out: $(PRODUCTION_BUILD) ## Compare the cost of ingest and queries w
 bench-pages: $(PRODUCTION_BUILD) python browser ## Store hours of traffic, and measure its bytes and the first view of each page (ARGS="--hours 24 --rate 200")
 	$(BENCH_SCRIPT)/page_cost.py $(ARGS)
 
+.PHONY: bench-refresh
+bench-refresh: $(PRODUCTION_BUILD) python browser ## Measure the refreshes of Home and the map during ingest (ARGS="--rate 500")
+	$(BENCH_SCRIPT)/refresh_cost.py $(ARGS)
+
 .PHONY: bench-hours
 bench-hours: MINUTES = 90
 bench-hours: $(PRODUCTION_BUILD) python ## Draw memory, CPU time, requests and query times of three nodes and S3 under load (MINUTES=90 ARGS="--rate 2000")

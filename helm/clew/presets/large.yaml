@@ -1,7 +1,7 @@
 # Up to 500,000 spans/s. One process takes that only on a machine with 24 cores for itself.
 shards: 48
 single:
-  resources: {requests: {cpu: "12", memory: 24Gi}, limits: {memory: 44Gi}}
+  resources: {requests: {cpu: "12", memory: 24Gi}, limits: {memory: 46Gi}}
   persistence: {size: 1Ti}
   headBytes: 8GiB
   cacheBytes: 4GiB

@@ -1,7 +1,7 @@
 # Up to 100,000 spans/s.
 shards: 12
 single:
-  resources: {requests: {cpu: "4", memory: 6Gi}, limits: {memory: 12Gi}}
+  resources: {requests: {cpu: "4", memory: 6Gi}, limits: {memory: 13Gi}}
   persistence: {size: 200Gi}
   headBytes: 2GiB
   cacheBytes: 1GiB

@@ -19,6 +19,7 @@ pub enum CacheKind {
     RollupManifests,
     RollupDirectories,
     RollupChunks,
+    RollupSubtotals,
     RollupFingerprints,
     Joins,
     Responses,
@@ -36,6 +37,7 @@ impl CacheKind {
             CacheKind::RollupManifests => "manifests",
             CacheKind::RollupDirectories => "directories",
             CacheKind::RollupChunks => "chunks",
+            CacheKind::RollupSubtotals => "subtotals",
             CacheKind::RollupFingerprints => "fingerprints",
             CacheKind::Joins => "joins",
             CacheKind::Responses => "responses",
@@ -52,7 +54,9 @@ impl CacheKind {
             | CacheKind::IndexPages
             | CacheKind::TagDirectories
             | CacheKind::RollupDirectories
-            | CacheKind::RollupChunks => EvictionPolicy::tiny_lfu(),
+            | CacheKind::RollupChunks
+            // A page reads its subtotals in turn. If they do not all fit, LRU would keep none.
+            | CacheKind::RollupSubtotals => EvictionPolicy::tiny_lfu(),
             _ => EvictionPolicy::lru(),
         }
     }
@@ -107,6 +111,7 @@ impl CacheBudget {
     pub const fn bytes(&self, kind: CacheKind) -> u64 {
         match kind {
             CacheKind::TraceFilters => self.filter_bytes,
+            CacheKind::RollupSubtotals => self.memory / 32,
             CacheKind::Joins => self.memory / 64,
             CacheKind::RollupChunks => self.memory / 256 * 3,
             CacheKind::IndexPages | CacheKind::RollupManifests => self.memory / 128,

@@ -13,6 +13,8 @@ mod head_sums_writer;
 mod keys;
 mod manifest;
 mod reader;
+mod run_reader;
 pub(super) mod runs;
+pub(super) mod subtotals;
 mod tenant;
 mod update;

@@ -41,10 +41,10 @@ impl RollupReader<'_> {
     ) -> ReadResult<(PartialRollup, MemoryReservation)> {
         let QueryScope { context, snapshot, last, .. } = self.scope;
         snapshot.report_known_missing(plan.range(), missing);
-        let (sum, mut reservation) =
-            (RollupSum::new(plan.selection()), memory_budget::new_reservation());
-        let mut cost = StepCost::new("read rollups", 0);
-        let mut pending = self.add_merged_rollups(plan, &sum, &mut reservation).await?;
+        let reservation = Mutex::new(memory_budget::new_reservation());
+        let (sum, mut pending) = self.sum_merged_rollups(plan, &reservation).await?;
+        let (mut reservation, mut cost) =
+            (reservation.into_inner(), StepCost::new("read rollups", 0));
         while let Some(minutes) = pending.pop() {
             let (start, plan) = (minutes.start, plan.with_minutes(minutes));
             let scope = QueryScope::new(context, snapshot, plan.range(), last);

@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use prost::Message;
 
 use super::checkpoints::head_sums::HeadSumsDirectory;
+use super::checkpoints::subtotals::SubtotalCache;
 use super::merged::fingerprint::FingerprintCache;
 use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 
@@ -58,6 +59,7 @@ pub(super) type ObjectListing = BTreeMap<String, u64>;
 pub(crate) struct RollupStore {
     pub(crate) head_sums: HeadSumsDirectory,
     pub(super) fingerprints: FingerprintCache,
+    pub(super) subtotals: SubtotalCache,
     bucket: Bucket,
     clock: Clock,
     /// By prefix, with the time at which they were listed. An old one makes queries slower, but never wrong.
@@ -84,6 +86,7 @@ impl RollupStore {
         RollupStore {
             head_sums: HeadSumsDirectory::default(),
             fingerprints: FingerprintCache::new(caches),
+            subtotals: SubtotalCache::new(caches),
             bucket,
             clock,
             listings: Mutex::default(),

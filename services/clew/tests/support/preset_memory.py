@@ -35,5 +35,5 @@ def memory_bound(component: dict[str, Any], roles: tuple[str, ...]) -> int:
     if "compactor" in roles:
         bound += component["compaction"]["jobs_max"] * 768 * MIB * 5 // 4
     if "querier" in roles:
-        bound += limit // 4 + to_bytes(component["cacheBytes"]) + 128 * MIB + limit // 12 + 176 * MIB
+        bound += limit // 4 + to_bytes(component["cacheBytes"]) + 128 * MIB + limit // 9 + 176 * MIB
     return bound

@@ -1,5 +1,7 @@
 //! Traces that continue after a checkpoint count once, and are only joined again if they change.
 
+use std::time::Duration;
+
 use clew_model::TraceId;
 use clew_querier::QuerierConfig;
 use clew_runtime::units::ByteSize;
@@ -13,6 +15,16 @@ fn metric(traffic: &Traffic, name: &str) -> u64 {
     metrics.lines().find_map(value).unwrap()
 }
 
+async fn sum_flushes(traffic: &Traffic) {
+    let rounds = || metric(traffic, "clew_querier_rollup_checkpoint_rounds_total");
+    let (cluster, before) = (&traffic.cluster, rounds());
+    let is_summed = || rounds() > before && metric(traffic, "clew_querier_unsummed_blocks") == 0;
+    tokio::select! {
+        () = cluster.querier.sum_rollups(cluster.stop.clone()) => {}
+        () = advance_until(cluster, is_summed) => {}
+    }
+}
+
 /// Twenty requests whose calls are in a checkpoint, while the servers' spans are in the head. Returns
 /// the roots.
 async fn continued_traces() -> (Traffic, Vec<SpanDraft>) {
@@ -22,16 +34,8 @@ async fn continued_traces() -> (Traffic, Vec<SpanDraft>) {
     let call = |root| traffic.add(traffic.child(root, "shop").client());
     let calls = Vec::from_iter(roots.iter().map(call));
     traffic.flush().await;
-    let cluster = &traffic.cluster;
-    cluster.share_blocks("first", &[]);
-    let is_summed = || {
-        metric(&traffic, "clew_querier_rollup_checkpoint_rounds_total") > 0
-            && metric(&traffic, "clew_querier_unsummed_blocks") == 0
-    };
-    tokio::select! {
-        () = cluster.querier.sum_rollups(cluster.stop.clone()) => {}
-        () = advance_until(cluster, is_summed) => {}
-    }
+    traffic.cluster.share_blocks("first", &[]);
+    sum_flushes(&traffic).await;
     traffic.append(&Vec::from_iter(calls.iter().map(|call| traffic.child(call, "api"))));
     (traffic, roots)
 }
@@ -85,4 +89,31 @@ async fn a_failure_moves_to_its_origin_when_that_arrives() {
     assert_eq!(groups().await, ["shop 1"]);
     traffic.add(traffic.child(&call, "api").failed());
     assert_eq!(groups().await, ["api 1"]);
+}
+
+/// More than it takes for their runs to be merged.
+const LATE_FLUSHES: u64 = 10;
+
+#[tokio::test]
+async fn a_refresh_adds_late_spans_to_the_sums_that_it_has_cached() {
+    let (traffic, _) = continued_traces().await;
+    let requests = async || {
+        // Neither the last response nor head sums are recent enough.
+        traffic.cluster.time.advance(Duration::from_secs(16));
+        let health = traffic.get_hour("/api/service-health", &[("max_age", &"15s")]).await;
+        let late = items(&health["services"]).iter().find(|service| service["name"] == "late");
+        late.map(|service| row(service, "requests"))
+    };
+    assert_eq!(requests().await, None);
+    for flush in 1..=LATE_FLUSHES {
+        // In the middle of the range, and at its end.
+        [10, 59].into_iter().for_each(|minute| drop(traffic.add(traffic.root("late", minute))));
+        traffic.flush().await;
+        // With a span in the head, queries cannot use merged rollups instead.
+        traffic.append(&[traffic.root("shop", 30)]);
+        sum_flushes(&traffic).await;
+        assert_eq!(requests().await, Some((2 * flush).to_string()));
+    }
+    let hits = r#"clew_querier_memory_cache_requests_total{cache="subtotals",result="hit"}"#;
+    assert!(metric(&traffic, hits) >= LATE_FLUSHES);
 }

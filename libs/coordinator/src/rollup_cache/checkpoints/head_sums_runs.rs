@@ -9,7 +9,7 @@ use clew_rollup::{FamilySet, Minute};
 use clew_runtime::ServiceError;
 
 use super::manifest::MatchedCheckpoint;
-use super::runs::{RunHistory, RunInput, RunSpec, RunWriter, is_same_run};
+use super::runs::{HEAD_SUMS_LEVEL, RunHistory, RunInput, RunSpec, RunWriter, is_same_run};
 use crate::fanout::context::QueryContext;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
@@ -134,7 +134,13 @@ impl HeadSumsRuns {
         let mut increments = [self.increments.as_slice(), &added].concat();
         if increments.chunk_by(is_same_run).count() >= INCREMENTS_MAX {
             let (input, bytes) = (RunInput::Runs(&increments), total_bytes(&increments));
-            let spec = RunSpec { input, minutes: from..Minute::MAX, families, level: 0, bytes };
+            let spec = RunSpec {
+                input,
+                minutes: from..Minute::MAX,
+                families,
+                level: HEAD_SUMS_LEVEL,
+                bytes,
+            };
             let reader = RollupReader { store: writer.store, scope };
             increments =
                 RunWriter { reader, rng: writer.rng }.write(spec, &self.full.history).await?;
@@ -166,7 +172,7 @@ impl RunSeries {
         let reader =
             RollupReader { store: writer.store, scope: scope.with_snapshot(&matched.sources) };
         let (input, minutes) = (RunInput::Sources(&strays), matched.from..Minute::MAX);
-        let spec = RunSpec { input, minutes, families, level: 0, bytes: self.bytes };
+        let spec = RunSpec { input, minutes, families, level: HEAD_SUMS_LEVEL, bytes: self.bytes };
         let runs = RunWriter { reader, rng: writer.rng }.write(spec, &self.history).await?;
         self.bytes = total_bytes(&runs);
         Ok(runs)

@@ -1,34 +1,26 @@
 //! Reads rollups from the sums of a checkpoint, and adds what has arrived since.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::{TimeRange, UnixNanos};
-use clew_proto::query::v1::rollup_checkpoint::Run;
-use clew_query::{PartialRollup, RollupPlan, RollupSum, SplitSet, decode_ids};
-use clew_rollup::{Minute, RollupSelection};
-use clew_runtime::{ServiceError, memory_budget};
-use futures::stream::{self, StreamExt};
-use tokio::sync::Mutex;
+use clew_query::{PartialRollup, RollupPlan, SplitSet, decode_ids};
+use clew_rollup::Minute;
+use clew_runtime::memory_budget;
 
-use super::keys::{ManifestId, manifests_prefix, run_rollups};
+use super::keys::{ManifestId, manifests_prefix};
 use super::manifest::MatchedCheckpoint;
-use super::runs::run_services;
 use crate::error::{ReadError, ReadResult, is_request_error, to_service_error};
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::RollupReader;
 use crate::rollup_cache::reader::has_dimensions;
-use crate::rollup_cache::store::{DAMAGED, ObjectListing, merge_error};
+use crate::rollup_cache::store::ObjectListing;
 
 const LISTING_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// The latest manifest may be newer than the snapshot of a query, so it tries this many.
 const MANIFESTS_TRIED: usize = 2;
-
-/// The chunks of one run that are in flight take up to this much memory.
-const RUN_READ_BYTES: u64 = 4 << 20;
 
 /// Number of stray traces that are looked up in one step.
 const STRAYS_AT_ONCE: usize = 32_768;
@@ -46,8 +38,8 @@ impl RollupReader<'_> {
             if !has_dimensions(plan) || minutes.end <= sums.from_minute {
                 return Ok(None);
             }
-            let summed =
-                self.read_runs(&sums.runs, starting_at(sums.from_minute).selection()).await;
+            let plan = starting_at(sums.from_minute);
+            let summed = self.read_runs_with_subtotal(&sums.runs, plan.selection()).await;
             if summed.as_ref().is_err_and(|error| !is_request_error(error)) {
                 return Err(ReadError::Restart);
             }
@@ -56,7 +48,7 @@ impl RollupReader<'_> {
             let Some(matched) = self.find_checkpoint(plan).await else { return Ok(None) };
             let plan = &starting_at(matched.from);
             let parts = futures::join!(
-                self.read_runs(&matched.manifest.runs, plan.selection()),
+                self.read_runs_with_subtotal(&matched.manifest.runs, plan.selection()),
                 self.scope.read_unsummed(&matched, plan, missing)
             );
             (matched.from, parts)
@@ -111,48 +103,6 @@ impl RollupReader<'_> {
             }
         }
         None
-    }
-
-    /// What some runs add and retract. Deletes a run that is damaged, so that it is summed again.
-    pub(super) async fn read_runs(
-        self,
-        runs: &[Run],
-        selection: &RollupSelection,
-    ) -> Result<PartialRollup, ServiceError> {
-        let sums = [(); 2]
-            .map(|()| (RollupSum::new(selection), Mutex::new(memory_budget::new_reservation())));
-        let (context, mut reads) = (self.scope.context, Vec::new());
-        for run in runs {
-            let Some(selection) = select_from_run(run, selection).map(Arc::new) else { continue };
-            for (stored, (sum, reservation)) in
-                run_rollups(&self.scope.snapshot.tenant, run).into_iter().zip(&sums)
-            {
-                let selection = Arc::clone(&selection);
-                reads.extend((!stored.bytes.is_empty()).then_some(async move {
-                    (self.read_stored_rollup(&stored, &selection, sum, reservation).await, stored)
-                }));
-            }
-        }
-        let at_once =
-            usize::try_from(context.reads.query_limit() / 4 / RUN_READ_BYTES).unwrap_or(usize::MAX);
-        let mut reads = stream::iter(reads).buffer_unordered(at_once.max(1));
-        while let Some((read, stored)) = reads.next().await {
-            let Err(error) = read? else { continue };
-            if error.reason == DAMAGED {
-                tracing::warn!(key = %stored.object, problem = %error, "deleting a damaged sum of rollups");
-                self.store.delete(&stored.object).await.ok();
-            }
-            // Whatever the bucket says, the blocks may still have the answer.
-            return Err(merge_error(error));
-        }
-        let [added, retracted] = sums.each_ref().map(|(sum, _)| sum.clone());
-        context
-            .compute(move || PartialRollup {
-                rollup: added.take(),
-                retracted: retracted.take(),
-                ..PartialRollup::default()
-            })
-            .await
     }
 }
 
@@ -209,15 +159,4 @@ impl QueryScope<'_> {
         }
         Ok(found.into_iter().collect())
     }
-}
-
-/// What to read of a run for a selection, if anything.
-fn select_from_run(run: &Run, selection: &RollupSelection) -> Option<RollupSelection> {
-    let (start, end) = (selection.minutes.start.max(run.valid_from_minute), selection.minutes.end);
-    // Without bounds, the run may answer from its longest steps.
-    let first = if start <= run.from_minute { 0 } else { start };
-    let minutes = first..if run.until_minute <= end { Minute::MAX } else { end };
-    (start.max(run.from_minute) < end.min(run.until_minute)
-        && run_services(run).overlaps(&selection.services))
-    .then(|| RollupSelection { minutes, ..selection.clone() })
 }

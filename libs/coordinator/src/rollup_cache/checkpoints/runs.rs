@@ -29,6 +29,9 @@ const PARTITIONS_MAX: u64 = 16;
 /// The expected size of a partition is at most the memory of a query divided by this.
 const OBJECT_MEMORY_DIVISOR: u64 = 3;
 
+/// The level of the runs that head sums have besides those of a checkpoint. They last for minutes at most.
+pub(super) const HEAD_SUMS_LEVEL: u32 = u32::MAX - 1;
+
 /// What goes into a run.
 #[derive(Clone, Copy)]
 pub(super) enum RunInput<'a> {
@@ -187,8 +190,10 @@ impl RunWriter<'_> {
             let sum = scope.with_range(plan.range()).roll_up(&plan, split, &mut missing).await;
             require_complete(sum, &missing)
         };
-        let steps: &[u32] =
-            if run.level == 0 { &[1] } else { &[1, SHORT_STEP_MINUTES, HOUR_MINUTES] };
+        let steps: &[u32] = match run.level {
+            0 | HEAD_SUMS_LEVEL => &[1],
+            _ => &[1, SHORT_STEP_MINUTES, HOUR_MINUTES],
+        };
         let mut blocks = match input {
             RunInput::Sources(_) => snapshot.select_blocks(plan.range(), |_| true),
             RunInput::Runs(_) => Vec::new(),

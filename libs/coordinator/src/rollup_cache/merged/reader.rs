@@ -8,7 +8,7 @@ use clew_model::semconv::CountingRules;
 use clew_query::{RollupPlan, RollupSum};
 use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupOptions, RollupSelection, SeriesFamily};
 use clew_runtime::ServiceError;
-use clew_runtime::memory_budget::{self, MemoryReservation};
+use clew_runtime::memory_budget::MemoryReservation;
 use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 use tokio::sync::Mutex;
@@ -52,51 +52,59 @@ struct MergedRollupSlice {
 }
 
 impl RollupReader<'_> {
-    /// Adds what merged rollups have of the plan to `sum`, and returns the remaining minutes.
-    pub(crate) async fn add_merged_rollups(
+    /// The sum of what merged rollups have of the plan, and the remaining minutes.
+    pub(crate) async fn sum_merged_rollups(
         self,
         plan: &RollupPlan,
-        sum: &RollupSum,
-        reservation: &mut MemoryReservation,
-    ) -> Result<Vec<Range<Minute>>, ServiceError> {
+        reservation: &Mutex<MemoryReservation>,
+    ) -> Result<(RollupSum, Vec<Range<Minute>>), ServiceError> {
         let selection = plan.selection();
         let slices = self.current_slices(plan).await;
+        let mut usable = self.slices_without_head_spans(plan, &slices).await;
+        let sum = loop {
+            let sum = RollupSum::new(selection);
+            let unreadable = self.add_slices(&usable, selection, &sum, reservation).await?;
+            if unreadable.is_empty() {
+                break sum;
+            }
+            // A read that has failed halfway has spoilt the sum.
+            usable.retain(|slice| !unreadable.contains(&slice.key));
+        };
+        self.scope.context.metrics.merged_rollup_reads.inc_by(usable.len() as u64);
         let (mut remaining, mut next) = (Vec::new(), selection.minutes.start);
-        let usable = self.slices_without_head_spans(plan, &slices).await.into_iter();
-        let reads = usable.map(|slice| self.add_slice(slice, selection, sum).boxed());
-        let mut reads = stream::iter(Vec::from_iter(reads)).buffered(SLICES_AT_ONCE);
-        while let Some(added) = reads.next().await {
-            let Some(minutes) = added? else { continue };
-            reservation.set(sum.bytes()).await?;
+        for MergedRollupSlice { minutes, .. } in usable {
             remaining.push(next..minutes.start);
             next = minutes.end;
         }
         remaining.push(next..selection.minutes.end);
         remaining.retain(|minutes| !minutes.is_empty());
-        Ok(remaining)
+        Ok((sum, remaining))
     }
 
-    /// Returns the minutes of the slice, unless it could not be read.
-    async fn add_slice(
+    /// Returns the merged rollups that could not be read.
+    async fn add_slices(
         self,
-        slice: &MergedRollupSlice,
+        slices: &[&MergedRollupSlice],
         selection: &RollupSelection,
         sum: &RollupSum,
-    ) -> Result<Option<Range<Minute>>, ServiceError> {
-        let part = RollupSelection { minutes: slice.minutes.clone(), ..selection.clone() };
-        // A sum of its own, so that nothing counts twice if the read fails halfway.
-        let (of_slice, reservation) =
-            (RollupSum::new(selection), Mutex::new(memory_budget::new_reservation()));
-        if let Err(error) =
-            self.read_stored_rollup(&slice.stored, &part, &of_slice, &reservation).await?
-        {
-            self.give_up(slice.key, &error).await;
-            return Ok(None);
+        reservation: &Mutex<MemoryReservation>,
+    ) -> Result<Vec<MergedRollupKey>, ServiceError> {
+        let reads = slices.iter().map(|slice| {
+            let part = RollupSelection { minutes: slice.minutes.clone(), ..selection.clone() };
+            async move {
+                (slice.key, self.read_stored_rollup(&slice.stored, &part, sum, reservation).await)
+            }
+            .boxed()
+        });
+        let mut reads = stream::iter(Vec::from_iter(reads)).buffer_unordered(SLICES_AT_ONCE);
+        let mut failures = Vec::new();
+        while let Some((key, read)) = reads.next().await {
+            failures.extend(read?.err().map(|error| (key, error)));
         }
-        let total = sum.clone();
-        self.scope.context.compute(move || total.add(of_slice.take())).await?;
-        self.scope.context.metrics.merged_rollup_reads.inc();
-        Ok(Some(part.minutes))
+        for (key, error) in &failures {
+            self.give_up(*key, error).await;
+        }
+        Ok(failures.into_iter().map(|(key, _)| key).collect())
     }
 
     /// Deletes a merged rollup that cannot be read, if it is damaged.
