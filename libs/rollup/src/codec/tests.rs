@@ -1,5 +1,7 @@
 //! Every rollup is decoded as it was encoded, and any other bytes are an error.
 
+use std::sync::Arc;
+
 use clew_traceql::{AttributeScope, Static};
 use proptest::prelude::*;
 
