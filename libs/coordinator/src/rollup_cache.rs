@@ -9,6 +9,7 @@ mod encode;
 mod merged;
 mod reader;
 mod store;
+mod subtotal_cache;
 mod tasks;
 mod writer;
 

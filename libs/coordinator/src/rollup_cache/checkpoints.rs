@@ -15,6 +15,6 @@ mod manifest;
 mod reader;
 mod run_reader;
 pub(super) mod runs;
-pub(super) mod subtotals;
+mod subtotals;
 mod tenant;
 mod update;

@@ -18,8 +18,8 @@ use parking_lot::Mutex;
 use prost::Message;
 
 use super::checkpoints::head_sums::HeadSumsDirectory;
-use super::checkpoints::subtotals::SubtotalCache;
 use super::merged::fingerprint::FingerprintCache;
+use super::subtotal_cache::SubtotalCache;
 use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 
 /// How long checkpoint data stays cached after its last use. Most of it is replaced within minutes.

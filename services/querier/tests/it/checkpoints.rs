@@ -108,6 +108,8 @@ async fn a_refresh_adds_late_spans_to_the_sums_that_it_has_cached() {
     for flush in 1..=LATE_FLUSHES {
         // In the middle of the range, and at its end.
         [10, 59].into_iter().for_each(|minute| drop(traffic.add(traffic.root("late", minute))));
+        // Subtotals are only kept during ingest, and the clock moves on in this test.
+        traffic.add(traffic.root("shop", 80));
         traffic.flush().await;
         // With a span in the head, queries cannot use merged rollups instead.
         traffic.append(&[traffic.root("shop", 30)]);

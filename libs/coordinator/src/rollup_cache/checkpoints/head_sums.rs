@@ -27,7 +27,7 @@ use crate::timeout::with_timeout;
 pub(super) const DEMANDED_AGE_MIN: Duration = Duration::from_secs(15);
 
 /// Head sums are kept up to date for this long after a request, so that a refresh finds them.
-pub(super) const DEMAND_DURATION: Duration = Duration::from_secs(90);
+const DEMAND_DURATION: Duration = Duration::from_secs(90);
 
 /// What requests have asked of one family.
 #[derive(Debug, Clone, Copy)]

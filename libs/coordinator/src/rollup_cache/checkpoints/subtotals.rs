@@ -5,47 +5,24 @@
 //! only add further runs to it.
 
 use std::ops::Range;
-use std::sync::Arc;
 
-use clew_model::TenantId;
 use clew_proto::query::v1::rollup_checkpoint::Run;
 use clew_query::PartialRollup;
-use clew_rollup::{Minute, RollupSelection, SHORT_STEP_MINUTES};
+use clew_rollup::{Minute, RollupSelection, SHORT_STEP_MINUTES, to_minute};
 use clew_runtime::{ServiceError, memory_budget};
 
-use super::head_sums::{DEMAND_DURATION, DEMANDED_AGE_MIN};
+use super::head_sums::DEMANDED_AGE_MIN;
 use super::run_reader::select_from_runs;
 use super::runs::HEAD_SUMS_LEVEL;
-use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 use crate::freshness::ReadFreshness;
 use crate::rollup_cache::RollupReader;
+use crate::rollup_cache::subtotal_cache::CachedSubtotal;
 
 /// A subtotal of fewer minutes saves less than it costs to copy.
 const SUBTOTAL_MINUTES_MIN: usize = 10;
 
-/// The sum of some runs for one selection.
-struct CachedSubtotal {
-    runs: Vec<RunVersion>,
-    sum: PartialRollup,
-}
-
-/// The ID of a run, and the minute from which it counts in a subtotal.
-type RunVersion = (u64, Minute);
-
-pub(crate) struct SubtotalCache {
-    subtotals: MemoryCache<(TenantId, RollupSelection), Arc<CachedSubtotal>>,
-    /// A page needs several subtotals at once.
-    subtotal_bytes_max: u64,
-}
-
-impl SubtotalCache {
-    pub(crate) fn new(caches: &CacheBudget) -> SubtotalCache {
-        SubtotalCache {
-            subtotals: caches.cache(CacheKind::RollupSubtotals),
-            subtotal_bytes_max: caches.bytes(CacheKind::RollupSubtotals) / 4,
-        }
-    }
-}
+/// Without newer spans than this, a page shows the past, and is not refreshed.
+const RECENT_MINUTES: u32 = 10;
 
 /// The minutes of a range that stay the same for the next few refreshes.
 fn stable_minutes(minutes: &Range<Minute>) -> Option<Range<Minute>> {
@@ -70,8 +47,10 @@ impl RollupReader<'_> {
         runs: &[Run],
         selection: &RollupSelection,
     ) -> Result<PartialRollup, ServiceError> {
+        let now = to_minute(self.scope.context.clock.now_unix().0);
+        let is_live = runs.iter().any(|run| run.until_minute.saturating_add(RECENT_MINUTES) > now);
         let Some(stable) =
-            stable_minutes(&selection.minutes).filter(|_| is_worth_caching(selection))
+            stable_minutes(&selection.minutes).filter(|_| is_live && is_worth_caching(selection))
         else {
             return self.read_runs(runs, selection).await;
         };
@@ -104,9 +83,7 @@ impl RollupReader<'_> {
         let mut parts = select_from_runs(runs, &selection);
         let runs = Vec::from_iter(parts.iter().map(|(run, _)| version(run)));
         let key = (self.scope.snapshot.tenant.clone(), selection.clone());
-        let is_current =
-            |known: &Arc<CachedSubtotal>| known.runs.iter().all(|run| runs.contains(run));
-        let known = cache.subtotals.get(&key).filter(is_current);
+        let known = cache.get(&key, &runs);
         if let Some(known) = &known {
             parts.retain(|(run, _)| !known.runs.contains(&version(run)));
         }
@@ -123,7 +100,7 @@ impl RollupReader<'_> {
         };
         let (update, sum) = context.compute(add).await?;
         if let Some((subtotal, bytes)) = update {
-            cache.subtotals.insert_expiring(key, Arc::new(subtotal), bytes, DEMAND_DURATION);
+            cache.insert(key, subtotal, bytes);
         }
         Ok(sum)
     }
