@@ -191,7 +191,7 @@ mod tests {
 
     use super::*;
 
-    /// Sorted or not, and of lengths for both ways to merge.
+    /// Sorted and unsorted lists. Short ones are merged by lookups, and long ones with the table.
     fn lists() -> impl Strategy<Value = Vec<Vec<u32>>> {
         let list = (prop_oneof![vec(0u32..99, 0..3), vec(0u32..99, 50..80)], any::<bool>());
         let sort = |(mut list, is_sorted): (Vec<u32>, bool)| {

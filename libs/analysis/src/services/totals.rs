@@ -225,7 +225,7 @@ impl TrafficTotals {
         match series {
             RollupSeries::Operation { service, name, kind, .. } => {
                 let spans = self.services.entry(service.clone()).or_default();
-                // Most spans are no requests, and do not count in a service that has any.
+                // A service that has requests is judged by these alone, so its other spans are skipped.
                 if !is_request(*kind) && spans.judged().0 == TrafficUnit::Requests {
                     return;
                 }

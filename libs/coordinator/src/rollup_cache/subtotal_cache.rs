@@ -9,7 +9,7 @@ use clew_rollup::{Minute, RollupSelection};
 
 use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 
-/// Long enough for a few refreshes. Those after it have another range.
+/// A subtotal that has missed a few refreshes is obsolete, because the range has moved on.
 const TIME_TO_IDLE: Duration = Duration::from_secs(90);
 
 /// A page needs several subtotals at once, so each may take the cache divided by this.

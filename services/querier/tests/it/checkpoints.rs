@@ -91,7 +91,7 @@ async fn a_failure_moves_to_its_origin_when_that_arrives() {
     assert_eq!(groups().await, ["api 1"]);
 }
 
-/// More than it takes for their runs to be merged.
+/// Runs are merged eight at a time, so this many flushes should cause a merge.
 const LATE_FLUSHES: u64 = 10;
 
 #[tokio::test]

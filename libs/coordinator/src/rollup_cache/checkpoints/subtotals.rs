@@ -21,7 +21,7 @@ use crate::rollup_cache::subtotal_cache::CachedSubtotal;
 /// A subtotal of fewer minutes saves less than it costs to copy.
 const SUBTOTAL_MINUTES_MIN: usize = 10;
 
-/// Without newer spans than this, a page shows the past, and is not refreshed.
+/// Subtotals are only cached during ingest: while some run has spans from this many last minutes.
 const RECENT_MINUTES: u32 = 10;
 
 /// The minutes of a range that stay the same for the next few refreshes.
