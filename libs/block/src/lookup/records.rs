@@ -2,7 +2,7 @@
 //! record is tested, and there may be one for each of 10,000 pods.
 
 use clew_model::otlp::KeyValueView;
-use clew_model::otlp::view::resource_attributes;
+use clew_model::otlp::view::{messages, parse_short_key_value};
 use clew_model::semconv::SERVICE_NAME;
 use clew_model::wire::WireError;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Prefilter, ScopedField, ValuePredicate};
@@ -18,6 +18,9 @@ use crate::term::{code, text_term, value_terms, with_bytes};
 
 /// Above this many records, filling one bitmap is cheaper than a union per record.
 const UNITED_RECORDS_MAX: usize = 32;
+
+/// The number of `attributes` in OTLP's message `Resource`.
+const RESOURCE_ATTRIBUTES_FIELD: u32 = 1;
 
 /// Whether a record passes a test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +39,7 @@ pub(crate) fn lookup_resources(
     conditions: &[&Prefilter],
 ) -> Result<LookupResult, BlockError> {
     let mut candidates = all_records(source, RecordKind::Resource);
-    conditions.iter().for_each(|condition| retain_resources(source, condition, &mut candidates));
+    retain_by_all(source, conditions.iter().copied(), &mut candidates);
     candidate_rows(source, RecordKind::Resource, &candidates)
 }
 
@@ -69,6 +72,33 @@ fn retain(
     });
 }
 
+fn retain_by_all<'a>(
+    source: &impl IndexSource,
+    conditions: impl Iterator<Item = &'a Prefilter>,
+    candidates: &mut RecordCandidates,
+) {
+    for condition in services_first(conditions) {
+        retain_resources(source, condition, candidates);
+    }
+}
+
+/// A condition on the service needs no parsing, and leaves few resources for the others.
+fn services_first<'a>(conditions: impl Iterator<Item = &'a Prefilter>) -> Vec<&'a Prefilter> {
+    let mut conditions = Vec::from_iter(conditions);
+    conditions.sort_by_key(|condition| !is_on_service(condition));
+    conditions
+}
+
+fn is_on_service(condition: &Prefilter) -> bool {
+    match condition {
+        Prefilter::Condition(FieldCondition { field: ScopedField::Attribute(_, name), .. }) => {
+            **name == *SERVICE_NAME
+        }
+        Prefilter::And(parts) | Prefilter::Or(parts) => parts.iter().all(is_on_service),
+        _ => false,
+    }
+}
+
 fn retain_resources(
     source: &impl IndexSource,
     condition: &Prefilter,
@@ -79,9 +109,7 @@ fn retain_resources(
             field: ScopedField::Attribute(AttributeScope::Resource, name),
             test,
         }) => retain_by_attribute(source, name, test, candidates),
-        Prefilter::And(parts) => {
-            parts.iter().for_each(|part| retain_resources(source, part, candidates));
-        }
+        Prefilter::And(parts) => retain_by_all(source, parts.iter(), candidates),
         Prefilter::Or(parts) => {
             let mut best =
                 vec![RecordMatch::No; source.record_count(RecordKind::Resource) as usize];
@@ -123,10 +151,21 @@ fn retain_by_attribute(
     retain(candidates, |ordinal| {
         let message = source.record_message(RecordKind::Resource, ordinal);
         match required.iter().all(|bytes| bytes.find(message).is_some()) {
-            true => attribute_match(resource_attributes(message), name, &plan),
+            true => attribute_match(resource_attributes_with_key(message, name), name, &plan),
             false => Ok(RecordMatch::No),
         }
     });
+}
+
+/// Skips most attributes with other keys, without checking their texts.
+fn resource_attributes_with_key<'a>(
+    resource: &'a [u8],
+    key: &str,
+) -> impl Iterator<Item = Result<KeyValueView<'a>, WireError>> {
+    let is_other = |pair| parse_short_key_value(pair).is_some_and(|(own, _)| own != key.as_bytes());
+    messages(resource, RESOURCE_ATTRIBUTES_FIELD)
+        .filter(move |pair| !pair.as_ref().is_ok_and(|pair| is_other(*pair)))
+        .map(|pair| KeyValueView::parse(pair?))
 }
 
 pub(super) fn candidate_rows(
@@ -193,4 +232,27 @@ pub(super) fn term_match(plan: &ProbePlan, term_code: u8, value: &[u8]) -> Recor
 pub(super) fn text_match(plan: &ProbePlan, text: &str) -> RecordMatch {
     let (code, value) = text_term(text.as_bytes());
     with_bytes(&value, |bytes| term_match(plan, code, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn conditions_on_the_service_are_tested_first_in_whichever_order_they_were_written() {
+        let has = |name: &str| {
+            let field = ScopedField::Attribute(AttributeScope::Resource, name.into());
+            Prefilter::Condition(FieldCondition { field, test: ValuePredicate::Exists })
+        };
+        let conditions = [
+            has("deployment.environment.name"),
+            Prefilter::Or(vec![has("host.name"), has(SERVICE_NAME)]),
+            Prefilter::Or(vec![has(SERVICE_NAME), has(SERVICE_NAME)]),
+            has(SERVICE_NAME),
+        ];
+        let position =
+            |tested: &Prefilter| conditions.iter().position(|of| std::ptr::eq(of, tested));
+        let order = services_first(conditions.iter()).into_iter().filter_map(position);
+        assert_eq!(Vec::from_iter(order), [2, 3, 0, 1]);
+    }
 }
