@@ -154,6 +154,8 @@ struct ErrorScan<'a> {
     began: Duration,
     /// The strata whose traces were not all read.
     sampled: Vec<SamplingStratum>,
+    /// Whether some failures are not in rollups.
+    has_uncounted_failures: bool,
     is_weighted: bool,
     missing: MissingSources,
     /// What has expired, but is still counted.
@@ -261,6 +263,7 @@ impl<'a> ErrorScan<'a> {
             request,
             began: reader.monotonic(),
             sampled: Vec::new(),
+            has_uncounted_failures: false,
             is_weighted: false,
             missing: MissingSources::default(),
             expired: MissingSources::default(),

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_diagnose::errors::{ErrorGrouper, ErrorPeriod, FailureCount};
+use clew_diagnose::errors::{ErrorGroup, ErrorGrouper, ErrorPeriod, ErrorSite, FailureCount};
 use clew_rollup::{
     FailureSeries, FamilySet, Minute, OVERFLOW_NAME, Rollup, RollupSelection, SeriesFamily,
     ServiceIdentity, ServiceSet, truncate_text,
@@ -36,6 +36,7 @@ impl ErrorScan<'_> {
         let expired = self.reader.expired_spans(time_range(minutes), &mut self.missing).await?;
         expired.report(&mut self.expired);
         let activity = self.read_activity(minutes, resolution).await?;
+        self.has_uncounted_failures |= activity.uncounted.is_some();
         let scanned = match self.request.query {
             Some(_) => minutes.clone(),
             None => activity.uncounted.unwrap_or(minutes.end..minutes.end),
@@ -70,19 +71,12 @@ impl ErrorScan<'_> {
         if minutes.is_empty() {
             return Ok(grouper);
         }
+        let is_window = period == ErrorPeriod::Window;
         let selection = RollupSelection {
-            minutes,
-            step: if period == ErrorPeriod::Window {
-                resolution
-            } else {
-                RollupSelection::WHOLE_RANGE
-            },
-            families: FamilySet::from_slice(&[SeriesFamily::Failures]),
-            histograms: FamilySet::NONE,
+            step: if is_window { resolution } else { RollupSelection::WHOLE_RANGE },
             // Only the window is broken down by version and entry point.
-            names: period == ErrorPeriod::Window && !self.request.is_brief,
-            services,
-            ..RollupSelection::ALL
+            names: is_window && !self.request.is_brief,
+            ..select_failures(minutes, services)
         };
         let mut pending = vec![selection.in_scope(&self.request.scope)];
         while let Some((selection, read)) = self.reader.next_rollups(&mut pending).await? {
@@ -110,6 +104,35 @@ impl ErrorScan<'_> {
         Ok(grouper)
     }
 
+    /// False if rollups show that a group has no failure in some minutes, not even with another message.
+    /// This reads one service, and is far cheaper than a search.
+    pub(super) async fn may_have_failures(
+        &mut self,
+        group: &ErrorGroup,
+        minutes: &Range<Minute>,
+    ) -> Result<bool, ServiceError> {
+        if self.has_uncounted_failures || !self.sampled.is_empty() {
+            return Ok(true);
+        }
+        let services = ServiceSet::Named(vec![Arc::clone(&group.site.service.name)]);
+        let selection = select_failures(minutes.clone(), services).in_scope(&self.request.scope);
+        let read = self.reader.rollups(&selection).await?;
+        let (rollups, site, key) = (read.value, group.site.clone(), group.key);
+        let may_belong = move |series: &FailureSeries| {
+            series.fingerprint.zip(key).is_none_or(|(own, key)| {
+                own.without_message() == key.without_message() && ErrorSite::from(series) == site
+            })
+        };
+        let find = move || {
+            let mut is_found = false;
+            rollups.rollup.visit_failures(|of, _, _| is_found |= of.is_none_or(&may_belong));
+            // The closure owns the reservation of the rollup, too.
+            drop(rollups);
+            is_found
+        };
+        Ok(read.missing.message().is_some() || self.reader.compute(find).await?)
+    }
+
     fn record_precision(&mut self, precision: &CountPrecision) {
         self.is_weighted |= precision.is_weighted;
         if precision.is_uncertain {
@@ -117,6 +140,19 @@ impl ErrorScan<'_> {
             self.missing.add("cut", "the rarest failures".to_owned(), why);
             self.sampled.push(SamplingStratum::AllBut(Arc::default()));
         }
+    }
+}
+
+/// The sums of failures over some minutes.
+fn select_failures(minutes: Range<Minute>, services: ServiceSet) -> RollupSelection {
+    RollupSelection {
+        minutes,
+        step: RollupSelection::WHOLE_RANGE,
+        families: FamilySet::from_slice(&[SeriesFamily::Failures]),
+        histograms: FamilySet::NONE,
+        names: false,
+        services,
+        ..RollupSelection::ALL
     }
 }
 

@@ -91,9 +91,14 @@ impl ErrorScan<'_> {
                 let query =
                     within_traces(wide_group_filter(reported), self.request.query.as_deref());
                 let mut unread = Vec::from_iter(history.uncounted.clone());
-                if reported.is_sampled {
-                    unread.push(baseline.clone());
-                    unread.extend(timeline.quiet_range(&reported.group));
+                let quiet = [Some(baseline.clone()), timeline.quiet_range(&reported.group)];
+                for minutes in quiet.into_iter().flatten().filter(|of| !of.is_empty()) {
+                    if is_new
+                        && reported.is_sampled
+                        && self.may_have_failures(&reported.group, &minutes).await?
+                    {
+                        unread.push(minutes);
+                    }
                 }
                 for minutes in &unread {
                     is_new = is_new && !self.has_match(query.clone(), minutes).await?;

@@ -1,5 +1,7 @@
 //! Which failures form one error group.
 
+use std::sync::atomic::Ordering;
+
 use clew_model::otlp::view::kind;
 use serde_json::{Value, json};
 
@@ -165,6 +167,30 @@ async fn totals_stay_exact_when_the_rarest_groups_are_combined() {
     let found = errors(&traffic, &[("limit", &1)]).await;
     assert_eq!(row(&found, "total groups_total groups/0/count"), "1501 1002 500");
     assert_eq!(counts(&traffic, "sampled", &[("service", &"quiet")]).await, ["false 1"]);
+}
+
+#[tokio::test]
+async fn among_too_many_groups_a_new_one_is_only_searched_for_if_rollups_leave_a_doubt() {
+    let traffic = Traffic::new();
+    for at in 0..40_500 {
+        let span = traffic.root(&format!("s{}", at / 900), 59).name(format!("op{}", at % 20));
+        traffic.add(span.failed().with("error.type", format!("E{at}")));
+    }
+    for minute in 40..50 {
+        traffic.add(traffic.root("till", minute).throws("OtherError", "no paper", ""));
+        traffic.add(traffic.root("till", 59).throws("Error", "no change", ""));
+    }
+    let first_group = async || {
+        let found = errors(&traffic, &[("limit", &1), ("brief", &true)]).await;
+        let searches = traffic.cluster.shards[0].searches.swap(0, Ordering::Relaxed);
+        (row(&found["groups"][0], "message new sampled"), searches)
+    };
+    let (group, searches) = first_group().await;
+    assert_eq!(group, "no change true true");
+
+    // Another message of the same class may be a variant.
+    traffic.add(traffic.root("till", 45).throws("Error", "no coins", ""));
+    assert_eq!(first_group().await, (group, searches + 1));
 }
 
 #[tokio::test]
