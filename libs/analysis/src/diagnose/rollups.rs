@@ -234,11 +234,11 @@ impl<'a> RollupReader<'a> {
             totals.parts.iter_mut().for_each(|part| part.rollup.retain_site_histograms(&services));
             (totals.parts.iter().map(|part| part.rollup.bytes() as u64).sum(), totals)
         };
-        let (bytes, mut totals) = self.reader.compute(shrink).await?;
-        let mut reservation = memory_budget::new_reservation();
-        totals.reservations.clear();
-        reservation.set(bytes).await?;
-        totals.reservations.push(reservation);
+        let (mut needed, mut totals) = self.reader.compute(shrink).await?;
+        for reservation in &mut totals.reservations {
+            reservation.shrink(needed);
+            needed -= reservation.bytes();
+        }
         Ok(totals)
     }
 
