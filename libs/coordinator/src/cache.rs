@@ -31,8 +31,8 @@ struct CacheMetrics {
 }
 
 /// Limited by size. Values that soon become obsolete, such as sums that the next flush replaces, are also
-/// limited by how long they may go unused. Entries only expire while others are
-/// inserted, so a cache of data that does not change stays warm.
+/// limited by how long they may go unused. Entries only expire while others are inserted, or on
+/// request, so a cache of data that does not change stays warm.
 ///
 /// The simulation must be deterministic, so this uses the injected clock and a fixed hasher instead
 /// of `moka`'s own expiry and random hasher.
@@ -90,9 +90,15 @@ where
 
     pub fn insert_expiring(&self, key: K, value: V, bytes: u64, time_to_idle: Duration) {
         let (now, bytes) = (self.clock.monotonic(), u32::try_from(bytes).unwrap_or(u32::MAX));
-        self.remove_expired(now);
+        self.invalidate_expired(now);
         let entry = CacheEntry { value, bytes, time_to_idle, used_at: Mutex::new(now) };
         self.entries.insert(key, Arc::new(entry));
+        self.evict();
+    }
+
+    /// For a cache that is of no use once nothing is inserted any more.
+    pub fn remove_expired(&self) {
+        self.invalidate_expired(self.clock.monotonic());
         self.evict();
     }
 
@@ -115,7 +121,7 @@ where
         self.metrics.sizes.iter().for_each(|size| size.set(bytes));
     }
 
-    fn remove_expired(&self, now: Duration) {
+    fn invalidate_expired(&self, now: Duration) {
         let Some(mut swept_at) = self.swept_at.try_lock() else { return };
         if now < *swept_at + SWEEP_INTERVAL {
             return;
@@ -165,6 +171,16 @@ mod tests {
         cache.insert_expiring(1, (), 1, MINUTE);
         time.advance(60 * MINUTE);
         assert_eq!(cache.get(&1), Some(()));
+    }
+
+    #[test]
+    fn expired_entries_are_removed_on_request() {
+        let (cache, time) = cache();
+        cache.insert_expiring(1, (), 1, MINUTE);
+        cache.insert_expiring(2, (), 10, 3 * MINUTE);
+        time.advance(2 * MINUTE);
+        cache.remove_expired();
+        assert_eq!((cache.get(&1), cache.metrics.sizes[0].get()), (None, 10));
     }
 
     #[test]

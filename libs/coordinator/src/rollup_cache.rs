@@ -10,6 +10,7 @@ mod merged;
 mod reader;
 mod store;
 mod subtotal_cache;
+mod subtotal_range;
 mod tasks;
 mod writer;
 

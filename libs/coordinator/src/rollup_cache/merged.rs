@@ -13,3 +13,4 @@ mod key;
 pub(super) mod merger;
 pub(super) mod period;
 mod reader;
+mod subtotals;

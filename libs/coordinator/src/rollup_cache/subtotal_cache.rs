@@ -1,11 +1,13 @@
-//! The cache of subtotals of a checkpoint's runs.
+//! The cache of subtotals: what stored sums add up to in the middle of a range that is refreshed.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::TenantId;
+use clew_proto::query::v1::rollup_checkpoint::Run;
 use clew_query::PartialRollup;
-use clew_rollup::{Minute, RollupSelection};
+use clew_rollup::{Minute, RollupSelection, SHORT_STEP_MINUTES};
 
 use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 
@@ -15,19 +17,42 @@ const TIME_TO_IDLE: Duration = Duration::from_secs(90);
 /// A page needs several subtotals at once, so each may take the cache divided by this.
 const SUBTOTAL_BYTES_DIVISOR: u64 = 4;
 
-/// The ID of a run, and the minute from which it counts in a subtotal.
-pub(super) type RunVersion = (u64, Minute);
+#[derive(PartialEq)]
+pub(super) enum SubtotalInputs {
+    Runs(Vec<Run>),
+    /// The keys of their objects, each with the minutes that were read.
+    MergedRollups(Vec<(Arc<str>, Range<Minute>)>),
+}
 
-pub(super) type SubtotalKey = (TenantId, RollupSelection);
-
-/// The sum of some runs for one selection.
-pub(super) struct CachedSubtotal {
-    pub(super) runs: Vec<RunVersion>,
+pub(super) struct Subtotal {
+    pub(super) minutes: Range<Minute>,
+    pub(super) inputs: SubtotalInputs,
     pub(super) sum: PartialRollup,
+    pub(super) bytes: u64,
+}
+
+impl Subtotal {
+    /// This takes too long for an async thread.
+    pub(super) fn copy_if_it_fits(
+        sum: &PartialRollup,
+        minutes: Range<Minute>,
+        inputs: SubtotalInputs,
+        bytes_max: u64,
+    ) -> Option<Subtotal> {
+        let bytes = sum.bytes();
+        (bytes <= bytes_max).then(|| Subtotal { minutes, inputs, sum: sum.clone(), bytes })
+    }
+
+    pub(super) fn runs(&self) -> Option<&[Run]> {
+        match &self.inputs {
+            SubtotalInputs::Runs(runs) => Some(runs),
+            SubtotalInputs::MergedRollups(_) => None,
+        }
+    }
 }
 
 pub(super) struct SubtotalCache {
-    subtotals: MemoryCache<SubtotalKey, Arc<CachedSubtotal>>,
+    subtotals: MemoryCache<(TenantId, RollupSelection), Arc<Subtotal>>,
     pub(super) subtotal_bytes_max: u64,
 }
 
@@ -39,16 +64,32 @@ impl SubtotalCache {
         }
     }
 
-    /// The subtotal, unless it has a run that is not among the `current` ones.
+    /// The subtotal of a selection. Otherwise that of the same selection before its range moved on,
+    /// which is removed, because the caller will replace it.
     pub(super) fn get(
         &self,
-        key: &SubtotalKey,
-        current: &[RunVersion],
-    ) -> Option<Arc<CachedSubtotal>> {
-        self.subtotals.get(key).filter(|known| known.runs.iter().all(|run| current.contains(run)))
+        tenant: &TenantId,
+        selection: &RollupSelection,
+    ) -> Option<Arc<Subtotal>> {
+        let key = |minutes| (tenant.clone(), RollupSelection { minutes, ..selection.clone() });
+        let earlier = || earlier_ranges(&selection.minutes).map(key);
+        let exact = self.subtotals.get(&key(selection.minutes.clone()));
+        exact.or_else(|| earlier().find_map(|key| self.subtotals.remove(&key)))
     }
 
-    pub(super) fn insert(&self, key: SubtotalKey, subtotal: CachedSubtotal, bytes: u64) {
+    pub(super) fn insert(&self, tenant: &TenantId, selection: RollupSelection, subtotal: Subtotal) {
+        let (key, bytes) = ((tenant.clone(), selection), subtotal.bytes);
         self.subtotals.insert_expiring(key, Arc::new(subtotal), bytes, TIME_TO_IDLE);
     }
+
+    /// Returns the memory once nobody refreshes a page any more.
+    pub(super) fn remove_expired(&self) {
+        self.subtotals.remove_expired();
+    }
+}
+
+/// What a range was before its end, its start or both moved on by one step.
+fn earlier_ranges(&Range { start, end }: &Range<Minute>) -> impl Iterator<Item = Range<Minute>> {
+    let [earlier_start, earlier_end] = [start, end].map(|at| at.saturating_sub(SHORT_STEP_MINUTES));
+    [start..earlier_end, earlier_start..end, earlier_start..earlier_end].into_iter()
 }

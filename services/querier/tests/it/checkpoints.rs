@@ -7,7 +7,10 @@ use clew_querier::QuerierConfig;
 use clew_runtime::units::ByteSize;
 
 use crate::receiver::advance_until;
-use crate::traffic::{END, SpanDraft, Traffic, items, row, rows, text};
+use crate::traffic::{END, Parameters, START, SpanDraft, Traffic, items, row, rows, text};
+
+const SUBTOTAL_HITS: &str =
+    r#"clew_querier_memory_cache_requests_total{cache="subtotals",result="hit"}"#;
 
 fn metric(traffic: &Traffic, name: &str) -> u64 {
     let metrics = traffic.cluster.metrics.render().unwrap();
@@ -116,6 +119,31 @@ async fn a_refresh_adds_late_spans_to_the_sums_that_it_has_cached() {
         sum_flushes(&traffic).await;
         assert_eq!(requests().await, Some((2 * flush).to_string()));
     }
-    let hits = r#"clew_querier_memory_cache_requests_total{cache="subtotals",result="hit"}"#;
-    assert!(metric(&traffic, hits) >= LATE_FLUSHES);
+    assert!(metric(&traffic, SUBTOTAL_HITS) >= LATE_FLUSHES);
+    let written = metric(&traffic, "clew_querier_rollup_run_partitions_total");
+    assert!(written > 1 + LATE_FLUSHES, "no runs were merged");
+}
+
+#[tokio::test]
+async fn a_range_that_slides_counts_each_of_its_minutes_once() {
+    let (traffic, _) = continued_traces().await;
+    // Minute `m` has `m` failed requests, so each range has another sum.
+    for minute in 1..=60 {
+        (0..minute).for_each(|_| drop(traffic.add(traffic.root("till", minute).failed())));
+    }
+    traffic.add(traffic.root("shop", 80));
+    traffic.flush().await;
+    traffic.append(&[traffic.root("shop", 0), traffic.root("shop", 30)]);
+    sum_flushes(&traffic).await;
+    for first in 1..=12 {
+        let [start, end] = [first, first + 43].map(|minute| START + 60 * minute);
+        let range: Parameters<'_> = &[("start", &start), ("end", &end), ("max_age", &"15s")];
+        let expected = format!("till {}", (first..first + 43).sum::<u64>());
+        let errors = traffic.get("/api/errors", range).await;
+        assert_eq!(rows(&errors["groups"], "service count"), [&*expected], "from {first}");
+        let health = traffic.get("/api/service-health", range).await;
+        let services = rows(&health["services"], "name requests");
+        assert!(services.contains(&expected), "{expected}: {services:?}");
+    }
+    assert!(metric(&traffic, SUBTOTAL_HITS) >= 12);
 }

@@ -143,6 +143,7 @@ impl<'a> RollupCheckpointer<'a> {
         let rounds = async {
             loop {
                 self.updates.run_during(clock.sleep(ROUND_INTERVAL)).await;
+                self.writer.store.subtotals.remove_expired();
                 if let Err(error) = Box::pin(self.round()).await {
                     // Other tasks report a metastore or a bucket that is down.
                     tracing::debug!(problem = %error, "cannot plan sums of rollups");

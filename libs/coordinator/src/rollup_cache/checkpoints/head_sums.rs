@@ -24,7 +24,7 @@ use crate::snapshot::tenant::TenantSnapshot;
 use crate::timeout::with_timeout;
 
 /// A request with a lower `max_age` uses head sums that are fresh enough, but does not cause any.
-pub(super) const DEMANDED_AGE_MIN: Duration = Duration::from_secs(15);
+pub(crate) const DEMANDED_AGE_MIN: Duration = Duration::from_secs(15);
 
 /// Head sums are kept up to date for this long after a request, so that a refresh finds them.
 const DEMAND_DURATION: Duration = Duration::from_secs(90);

@@ -5,40 +5,17 @@
 //! only add further runs to it.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use clew_proto::query::v1::rollup_checkpoint::Run;
 use clew_query::PartialRollup;
-use clew_rollup::{Minute, RollupSelection, SHORT_STEP_MINUTES, to_minute};
+use clew_rollup::{Minute, RollupSelection};
 use clew_runtime::{ServiceError, memory_budget};
 
-use super::head_sums::DEMANDED_AGE_MIN;
 use super::run_reader::select_from_runs;
 use super::runs::HEAD_SUMS_LEVEL;
-use crate::freshness::ReadFreshness;
 use crate::rollup_cache::RollupReader;
-use crate::rollup_cache::subtotal_cache::CachedSubtotal;
-
-/// A subtotal of fewer minutes saves less than it costs to copy.
-const SUBTOTAL_MINUTES_MIN: usize = 10;
-
-/// Subtotals are only cached during ingest: while some run has spans from this many last minutes.
-const RECENT_MINUTES: u32 = 10;
-
-/// The minutes of a range that stay the same for the next few refreshes.
-fn stable_minutes(minutes: &Range<Minute>) -> Option<Range<Minute>> {
-    let start = minutes.start.checked_next_multiple_of(SHORT_STEP_MINUTES)?;
-    let stable = start..minutes.end - minutes.end % SHORT_STEP_MINUTES;
-    (stable.len() >= SUBTOTAL_MINUTES_MIN).then_some(stable)
-}
-
-/// Whether the running request is that of a page or a dashboard, which will ask again, and the sum is far
-/// smaller than what it is decoded from. With a histogram for each step, it is not.
-fn is_worth_caching(selection: &RollupSelection) -> bool {
-    let max_age = ReadFreshness::current().and_then(|freshness| freshness.max_age());
-    let has_histograms = selection.families.iter().any(|of| selection.histograms.contains(of));
-    max_age.is_some_and(|age| age >= DEMANDED_AGE_MIN)
-        && (!has_histograms || selection.step == RollupSelection::WHOLE_RANGE)
-}
+use crate::rollup_cache::subtotal_cache::{Subtotal, SubtotalInputs};
 
 impl RollupReader<'_> {
     /// Like [`Self::read_runs`], but uses and updates the cache.
@@ -47,11 +24,7 @@ impl RollupReader<'_> {
         runs: &[Run],
         selection: &RollupSelection,
     ) -> Result<PartialRollup, ServiceError> {
-        let now = to_minute(self.scope.context.clock.now_unix().0);
-        let is_live = runs.iter().any(|run| run.until_minute.saturating_add(RECENT_MINUTES) > now);
-        let Some(stable) =
-            stable_minutes(&selection.minutes).filter(|_| is_live && is_worth_caching(selection))
-        else {
+        let Some(stable) = self.subtotal_minutes(selection) else {
             return self.read_runs(runs, selection).await;
         };
         let with_minutes = |minutes| RollupSelection { minutes, scope: None, ..selection.clone() };
@@ -79,31 +52,59 @@ impl RollupReader<'_> {
         selection: RollupSelection,
     ) -> Result<PartialRollup, ServiceError> {
         let (cache, context) = (&self.store.subtotals, self.scope.context);
-        let version = |run: &Run| (run.id, run.valid_from_minute.max(selection.minutes.start));
-        let mut parts = select_from_runs(runs, &selection);
-        let runs = Vec::from_iter(parts.iter().map(|(run, _)| version(run)));
-        let key = (self.scope.snapshot.tenant.clone(), selection.clone());
-        let known = cache.get(&key, &runs);
+        let tenant = &self.scope.snapshot.tenant;
+        let (mut parts, minutes) = (select_from_runs(runs, &selection), selection.minutes.clone());
+        let runs = Vec::from_iter(parts.iter().map(|(run, _)| *run));
+        let known = cache.get(tenant, &selection).filter(|of| is_reusable(of, &runs, &selection));
         if let Some(known) = &known {
-            parts.retain(|(run, _)| !known.runs.contains(&version(run)));
+            let (summed, new): (Vec<Run>, Vec<Run>) = runs
+                .iter()
+                .partition(|run| known.runs().into_iter().flatten().any(|of| of.id == run.id));
+            let later =
+                RollupSelection { minutes: known.minutes.end..minutes.end, ..selection.clone() };
+            parts =
+                [select_from_runs(&new, &selection), select_from_runs(&summed, &later)].concat();
         }
-        let has_changed = !parts.is_empty();
+        let has_changed =
+            !parts.is_empty() || known.as_ref().is_some_and(|of| of.minutes != minutes);
         let added = self.read_run_parts(parts, &selection).await?;
         let mut reservation = memory_budget::new_reservation();
-        reservation.grow(added.bytes() + known.as_ref().map_or(0, |of| of.sum.bytes())).await?;
+        reservation.grow(added.bytes() + known.as_ref().map_or(0, |of| of.bytes)).await?;
         let bytes_max = cache.subtotal_bytes_max;
         let add = move || {
-            let mut sum = known.map(|known| known.sum.clone()).unwrap_or_default();
+            let mut sum = known.map(|known| sum_within(known, &minutes)).unwrap_or_default();
             sum.merge(added);
-            let bytes = has_changed.then(|| sum.bytes()).filter(|bytes| *bytes <= bytes_max);
-            (bytes.map(|bytes| (CachedSubtotal { runs, sum: sum.clone() }, bytes)), sum)
+            let inputs = SubtotalInputs::Runs(runs);
+            let copy = || Subtotal::copy_if_it_fits(&sum, minutes, inputs, bytes_max);
+            (has_changed.then(copy).flatten(), sum)
         };
         let (update, sum) = context.compute(add).await?;
-        if let Some((subtotal, bytes)) = update {
-            cache.insert(key, subtotal, bytes);
+        if let Some(subtotal) = update {
+            cache.insert(tenant, selection, subtotal);
         }
         Ok(sum)
     }
+}
+
+/// Whether all that a subtotal has of a selection is still true of the `current` runs, and can be
+/// separated from its earlier minutes.
+fn is_reusable(subtotal: &Subtotal, current: &[Run], selection: &RollupSelection) -> bool {
+    let start = selection.minutes.start;
+    let version = |run: &Run| (run.id, run.valid_from_minute.max(start));
+    let is_current = |run: &Run| current.iter().any(|other| version(other) == version(run));
+    let Some(runs) = subtotal.runs() else { return false };
+    (subtotal.minutes.start == start || selection.step == 1)
+        && runs.iter().all(|run| run.until_minute <= start || is_current(run))
+}
+
+fn sum_within(subtotal: Arc<Subtotal>, minutes: &Range<Minute>) -> PartialRollup {
+    let has_earlier_minutes = subtotal.minutes.start < minutes.start;
+    let mut sum = Arc::try_unwrap(subtotal).map_or_else(|shared| shared.sum.clone(), |own| own.sum);
+    if has_earlier_minutes {
+        sum.rollup.retain_minutes(minutes);
+        sum.retracted.retain_minutes(minutes);
+    }
+    sum
 }
 
 #[cfg(test)]
@@ -111,11 +112,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_that_slides_keeps_its_middle_for_some_minutes() {
-        let middles = Vec::from_iter((101..=105).map(|start| stable_minutes(&(start..start + 61))));
-        let usual = Some(105..160);
-        assert_eq!(middles, [usual.clone(), usual.clone(), usual, Some(105..165), Some(105..165)]);
-        assert_eq!(stable_minutes(&(101..114)), None);
-        assert_eq!(stable_minutes(&(Minute::MAX - 1..Minute::MAX)), None);
+    fn a_subtotal_is_reused_while_its_runs_count_as_they_did() {
+        let run = |id, until_minute| Run { id, until_minute, ..Run::default() };
+        let (old, recent, new) = (run(1, 105), run(2, 150), run(3, 160));
+        let subtotal = Subtotal {
+            minutes: 100..155,
+            inputs: SubtotalInputs::Runs(vec![old, recent]),
+            sum: PartialRollup::default(),
+            bytes: 0,
+        };
+        let reuses = |current: &[Run], minutes, step| {
+            let selection = RollupSelection { minutes, step, ..RollupSelection::ALL };
+            is_reusable(&subtotal, current, &selection)
+        };
+        let whole = RollupSelection::WHOLE_RANGE;
+        assert!(reuses(&[old, recent, new], 100..160, whole));
+        assert!(!reuses(&[old, new], 100..155, whole), "a run was merged");
+        let outdated = Run { valid_from_minute: 103, ..recent };
+        assert!(!reuses(&[old, outdated], 100..155, whole));
+        assert!(reuses(&[outdated], 105..160, 1), "only minutes that are dropped have changed");
+        assert!(!reuses(&[recent], 105..160, whole), "a sum cannot drop minutes");
     }
 }

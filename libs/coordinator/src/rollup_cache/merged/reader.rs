@@ -45,10 +45,11 @@ const SLICES_AT_ONCE: usize = 3;
 const LISTING_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// A part of a selection, and the merged rollup that has it.
-struct MergedRollupSlice {
-    key: MergedRollupKey,
-    stored: StoredRollup,
-    minutes: Range<Minute>,
+#[derive(Clone)]
+pub(super) struct MergedRollupSlice {
+    pub(super) key: MergedRollupKey,
+    pub(super) stored: StoredRollup,
+    pub(super) minutes: Range<Minute>,
 }
 
 impl RollupReader<'_> {
@@ -63,7 +64,9 @@ impl RollupReader<'_> {
         let mut usable = self.slices_without_head_spans(plan, &slices).await;
         let sum = loop {
             let sum = RollupSum::new(selection);
-            let unreadable = self.add_slices(&usable, selection, &sum, reservation).await?;
+            let unreadable =
+                Box::pin(self.add_slices_with_subtotal(&usable, selection, &sum, reservation))
+                    .await?;
             if unreadable.is_empty() {
                 break sum;
             }
@@ -82,9 +85,9 @@ impl RollupReader<'_> {
     }
 
     /// Returns the merged rollups that could not be read.
-    async fn add_slices(
+    pub(super) async fn add_slices(
         self,
-        slices: &[&MergedRollupSlice],
+        slices: &[MergedRollupSlice],
         selection: &RollupSelection,
         sum: &RollupSum,
         reservation: &Mutex<MemoryReservation>,
@@ -194,16 +197,16 @@ impl RollupReader<'_> {
 
     /// The slices near which the heads have no spans, in ascending order. Usually that holds for all,
     /// so they are checked together first, and then by halves.
-    async fn slices_without_head_spans<'a>(
+    async fn slices_without_head_spans(
         self,
         plan: &RollupPlan,
-        slices: &'a [MergedRollupSlice],
-    ) -> Vec<&'a MergedRollupSlice> {
+        slices: &[MergedRollupSlice],
+    ) -> Vec<MergedRollupSlice> {
         let (mut found, mut pending) = (Vec::new(), vec![slices]);
         while let Some(slices) = pending.pop() {
             let (Some(first), Some(last)) = (slices.first(), slices.last()) else { continue };
             if !self.has_head_spans(plan, first.minutes.start..last.minutes.end).await {
-                found.extend(slices);
+                found.extend_from_slice(slices);
             } else if slices.len() > 1 {
                 let (earlier, later) = slices.split_at(slices.len() / 2);
                 pending.extend([later, earlier]);

@@ -4,9 +4,12 @@ from pathlib import Path
 
 from compaction import wait_for
 from harness import Clew, http
-from service_graph import CALLS, CLIENT, SERVER, Sender, Start, edges, increase
+from service_graph import CALLS, CLIENT, SECOND, SERVER, Sender, Start, edges, increase
 
 READS = "clew_querier_merged_rollup_reads_total"
+ROUNDS = "clew_querier_rollup_merge_rounds_total"
+UNMERGED = "clew_querier_unmerged_rollup_periods"
+SUBTOTAL_HITS = 'clew_querier_memory_cache_requests_total{cache="subtotals",result="hit"}'
 
 
 def merged_rollups(server: Clew) -> set[Path]:
@@ -28,7 +31,7 @@ def merged_edges(server: Clew) -> dict[tuple[str, ...], float]:
     def is_merged() -> bool:
         reads = server.metric(READS)
         assert edges(server) == first
-        return server.metric(READS) > reads and server.metric("clew_querier_unmerged_rollup_periods") == 0
+        return server.metric(READS) > reads and server.metric(UNMERGED) == 0
 
     wait_for(is_merged, "a merged rollup is read")
     return first
@@ -64,6 +67,40 @@ def test_late_spans_deletions_and_damage_do_not_show(clew: Start) -> None:
     assert merged_edges(server) == expected(cart=2)
 
 
+def test_a_range_that_slides_reuses_the_sum_of_its_middle_until_that_changes(clew: Start) -> None:
+    server = clew("querier.merge_rollups_above=1")
+    sender = Sender(server)
+    # Subtotals are only cached while there are recent blocks.
+    send_call(sender, "cart")
+    hour = (sender.start // SECOND // 3_600 - 2) * 3_600
+    sender.start = hour * SECOND
+    # Minute `m` has `m` requests, so each range has another sum.
+    spans = [sender.span(SERVER, after=(minute * 60 + 1) * SECOND) for minute in range(60) for _ in range(minute)]
+    sender.send("till", spans)
+    server.flush()
+
+    def check(first: int, surplus: int) -> None:
+        reads, start = server.metric(READS), hour + 60 * first
+        health = server.get("/api/service-health", start=start, end=start + 43 * 60, max_age="15s").json()
+        assert [each["requests"] for each in health["services"]] == [sum(range(first, first + 43)) + surplus]
+        assert server.metric(READS) > reads
+
+    def wait_for_merges() -> None:
+        rounds = server.metric(ROUNDS)
+        wait_for(lambda: server.metric(ROUNDS) > rounds + 1 and server.metric(UNMERGED) == 0, "all hours are merged")
+
+    wait_for_merges()
+    for first in range(1, 9):
+        check(first, 0)
+    assert server.metric(SUBTOTAL_HITS) >= 8
+
+    sender.send("till", [sender.span(SERVER, after=20 * 60 * SECOND)])
+    server.flush()
+    wait_for_merges()
+    # No shared result has this range, but it has the same middle as the last one.
+    check(9, 1)
+
+
 def test_nothing_is_merged_while_a_head_does_not_respond(clew: Start) -> None:
     server = clew("querier.merge_rollups_above=0")
     send_call(Sender(server), "cart")
@@ -75,6 +112,6 @@ def test_nothing_is_merged_while_a_head_does_not_respond(clew: Start) -> None:
     server.log.unlink()
     server.start(wait=False, env={"FAILPOINTS": "head::consume=pause"})
     wait_for(lambda: "leading the shard" in server.log_text(), "the server runs")
-    wait_for(lambda: server.metric("clew_querier_rollup_merge_rounds_total") >= 2, "two rounds")
+    wait_for(lambda: server.metric(ROUNDS) >= 2, "two rounds")
     server.kill9()
     assert not merged_rollups(server)
