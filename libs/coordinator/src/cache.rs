@@ -31,8 +31,8 @@ struct CacheMetrics {
 }
 
 /// Limited by size. Values that soon become obsolete, such as sums that the next flush replaces, are also
-/// limited by how long they may go unused. Entries only expire while others are inserted, or on
-/// request, so a cache of data that does not change stays warm.
+/// limited by how long they may go unused. Expired entries are only removed by an insertion or by
+/// [`MemoryCache::remove_expired`], so an idle cache stays warm.
 ///
 /// The simulation must be deterministic, so this uses the injected clock and a fixed hasher instead
 /// of `moka`'s own expiry and random hasher.
@@ -96,7 +96,7 @@ where
         self.evict();
     }
 
-    /// For a cache that is of no use once nothing is inserted any more.
+    /// Removes expired entries without waiting for the next insertion.
     pub fn remove_expired(&self) {
         self.invalidate_expired(self.clock.monotonic());
         self.evict();

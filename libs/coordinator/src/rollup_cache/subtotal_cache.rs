@@ -24,6 +24,7 @@ pub(super) enum SubtotalInputs {
     MergedRollups(Vec<(Arc<str>, Range<Minute>)>),
 }
 
+/// The cached sum of some stored rollups over a part of a time range.
 pub(super) struct Subtotal {
     pub(super) minutes: Range<Minute>,
     pub(super) inputs: SubtotalInputs,
@@ -82,7 +83,7 @@ impl SubtotalCache {
         self.subtotals.insert_expiring(key, Arc::new(subtotal), bytes, TIME_TO_IDLE);
     }
 
-    /// Returns the memory once nobody refreshes a page any more.
+    /// Frees the subtotals of pages that are no longer refreshed.
     pub(super) fn remove_expired(&self) {
         self.subtotals.remove_expired();
     }

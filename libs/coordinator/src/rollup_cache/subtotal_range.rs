@@ -12,7 +12,7 @@ use crate::freshness::ReadFreshness;
 /// A subtotal of fewer minutes saves less than it costs to copy.
 const SUBTOTAL_MINUTES_MIN: usize = 10;
 
-/// Subtotals are only cached during ingest: while some block has spans from this many last minutes.
+/// Subtotals are only cached during ingest, that is, if some block has spans at most this old.
 const RECENT_MINUTES: u32 = 10;
 
 impl RollupReader<'_> {
@@ -32,8 +32,8 @@ fn stable_minutes(minutes: &Range<Minute>) -> Option<Range<Minute>> {
     (stable.len() >= SUBTOTAL_MINUTES_MIN).then_some(stable)
 }
 
-/// Whether the running request is that of a page or a dashboard, which will ask again, and the sum is far
-/// smaller than what it is decoded from. With a histogram for each step, it is not.
+/// Pages and dashboards set `max_age`, and will repeat their request. A sum with a histogram for each
+/// step is left out, because it is hardly smaller than its inputs.
 fn is_worth_caching(selection: &RollupSelection) -> bool {
     let max_age = ReadFreshness::current().and_then(|freshness| freshness.max_age());
     let has_histograms = selection.families.iter().any(|of| selection.histograms.contains(of));
