@@ -23,6 +23,11 @@ CORE_HOUR, GB_MONTH, MILLION_PUTS, GB_BETWEEN_ZONES = 0.04, 0.023, 5, 0.02
 # A run of a checkpoint has one object for each querier, up to this many.
 PARTITIONS_MAX = 16
 
+# A page of a value index has 64 entries of two bytes for each block, and lists the block in nine more.
+PAGE_BYTES_PER_BLOCK, PAGE_BYTES_MIN = 137, 32 << 10
+# Each is more than twice as large as all smaller ones together, and a day has up to 2,250 flushes.
+INDEXES_OF_CURRENT_DAY = 7
+
 
 @dataclass
 class SpanCost:
@@ -54,11 +59,26 @@ def requested_cores(component: Figures) -> float:
     return int(cpu[:-1]) / 1_000 if cpu.endswith("m") else float(cpu)
 
 
-def preset_row(path: Path, cost: SpanCost) -> list[str | float]:
-    text = path.read_text()
-    values, planned = yaml.safe_load(text), re.match(r"# Up to ([\d,]+) spans/s", text)
-    assert planned, f"{path} does not begin with its rate"
-    millions = int(planned[1].replace(",", "")) / 1e6
+@dataclass
+class Preset:
+    name: str
+    spans_per_second: int
+    values: Figures
+
+    @staticmethod
+    def read(path: Path) -> "Preset":
+        text = path.read_text()
+        planned = re.match(r"# Up to ([\d,]+) spans/s", text)
+        assert planned, f"{path} does not begin with its rate"
+        return Preset(path.stem, int(planned[1].replace(",", "")), yaml.safe_load(text))
+
+
+def flushes_per_day(spans_per_second: float, shards: int) -> float:
+    return 86_400 * max(spans_per_second / FLUSH_SPANS, shards / FLUSH_SECONDS)
+
+
+def preset_row(preset: Preset, cost: SpanCost) -> list[str | float]:
+    values, millions = preset.values, preset.spans_per_second / 1e6
     busy = {role: cost.cpu[role] * millions for role in ROLES}
     compactors, compaction = values["compactor"]["replicas"], values["compactor"]["compaction"]
     merging_cores = compactors * compaction["jobs_max"] * compaction["cpu_share"] - busy["compactor"]
@@ -66,16 +86,29 @@ def preset_row(path: Path, cost: SpanCost) -> list[str | float]:
     def load(role: str, cores: float, replicas: int) -> str:
         return f"{number(cores)} of {number(replicas * requested_cores(values[role]))}"
 
-    return [path.stem, planned[1], *(load(role, busy[role], values[role]["replicas"]) for role in ROLES[:3]),
+    return [preset.name, f"{preset.spans_per_second:,}",
+            *(load(role, busy[role], values[role]["replicas"]) for role in ROLES[:3]),
             f"{min(1, merging_cores / cost.merge_cpu / millions):.0%}".replace("%", " %"),
             load("single", sum(busy.values()), 1)]
 
 
+def value_search_row(preset: Preset) -> list[str | float]:
+    """In each shard, a search reads a listing, and one page of each index."""
+    shards = preset.values["shards"]
+    page_bytes = max(PAGE_BYTES_MIN, PAGE_BYTES_PER_BLOCK * flushes_per_day(preset.spans_per_second, shards) / shards)
+
+    def cost(days: int) -> str:
+        reads = shards * (1 + days + INDEXES_OF_CURRENT_DAY)
+        read_bytes = shards * ((days + 1) * page_bytes + INDEXES_OF_CURRENT_DAY * PAGE_BYTES_MIN)
+        return f"{reads:,}; {number(read_bytes / 1e6)}"
+
+    return [preset.name, str(shards), cost(1), cost(PLAN_DAYS)]
+
+
 def plan_puts_per_day(cost: SpanCost) -> float:
     """Sums have a partition for each querier."""
-    flushes = 86_400 * max(1e6 / FLUSH_SPANS, PLAN_SHARDS / FLUSH_SECONDS)
     sums = 1_440 * cost.sum_puts_per_minute * min(PLAN_NODES["querier"][0], PARTITIONS_MAX)
-    return flushes * (1 + cost.index_puts_per_flush) + sums
+    return flushes_per_day(1e6, PLAN_SHARDS) * (1 + cost.index_puts_per_flush) + sums
 
 
 def plan_figures(cost: SpanCost, shards: Figures) -> dict[str, str]:
@@ -109,8 +142,9 @@ def plan_figures(cost: SpanCost, shards: Figures) -> dict[str, str]:
     }
 
 
-def sizing_figures(parts: Figures, presets: Path) -> dict[str, str]:
+def sizing_figures(parts: Figures, presets_folder: Path) -> dict[str, str]:
     cost = SpanCost.of(parts)
+    presets = [Preset.read(presets_folder / f"{name}.yaml") for name in ("small", "medium", "large")]
     return plan_figures(cost, parts["shards"]) | {f"{role}-cpu": number(cost.cpu[role]) for role in ROLES} | {
         "merge-cpu": number(cost.merge_cpu),
         "log-bytes": number(cost.log_bytes),
@@ -118,5 +152,7 @@ def sizing_figures(parts: Figures, presets: Path) -> dict[str, str]:
         "sum-puts": number(cost.sum_puts_per_minute),
         "presets": table(
             ["preset", "planned spans/s", "distributors", "ingesters", "queriers", "compactors can merge", "`single`"],
-            [preset_row(presets / f"{name}.yaml", cost) for name in ("small", "medium", "large")]),
+            [preset_row(preset, cost) for preset in presets]),
+        "value-search": table(["preset", "shards", "a day: reads; MB", "two weeks: reads; MB"],
+                              [value_search_row(preset) for preset in presets]),
     }
