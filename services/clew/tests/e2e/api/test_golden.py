@@ -153,7 +153,9 @@ def test_queries(server):
 
 
 def test_status(server):
-    volatile = VOLATILE | {"version", "branch", "buildDate", "healthy", "uncounted_seconds", "capacity"}
+    volatile = VOLATILE | {"version", "branch", "buildDate", "uncounted_seconds", "capacity"}
+    # The metastore learns of a new replica from the next heartbeat of its node.
+    wait_until(lambda: send(server, "GET", "/status/cluster").json()["shards"][0]["healthy"], "a healthy shard")
     entries = [exchange(server, "GET", path, volatile=volatile)
                for path in ["/api/session", "/api/status/buildinfo", "/status"]]
     cluster = send(server, "GET", "/status/cluster").json()
