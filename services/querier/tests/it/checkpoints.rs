@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use clew_model::TraceId;
+use clew_catalog::{CatalogCommand, DeleteTraces, RequestId};
+use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_querier::QuerierConfig;
 use clew_runtime::units::ByteSize;
 
@@ -94,20 +95,22 @@ async fn a_failure_moves_to_its_origin_when_that_arrives() {
     assert_eq!(groups().await, ["api 1"]);
 }
 
+/// The requests of a service in the hour, as the next refresh of a page shows them.
+async fn refresh_requests(traffic: &Traffic, service: &str) -> Option<String> {
+    // Neither the last response nor head sums are recent enough.
+    traffic.cluster.time.advance(Duration::from_secs(16));
+    let health = traffic.get_hour("/api/service-health", &[("max_age", &"15s")]).await;
+    let found = items(&health["services"]).iter().find(|of| of["name"] == service);
+    found.map(|service| row(service, "requests"))
+}
+
 /// Runs are merged eight at a time, so this many flushes should cause a merge.
 const LATE_FLUSHES: u64 = 10;
 
 #[tokio::test]
 async fn a_refresh_adds_late_spans_to_the_sums_that_it_has_cached() {
     let (traffic, _) = continued_traces().await;
-    let requests = async || {
-        // Neither the last response nor head sums are recent enough.
-        traffic.cluster.time.advance(Duration::from_secs(16));
-        let health = traffic.get_hour("/api/service-health", &[("max_age", &"15s")]).await;
-        let late = items(&health["services"]).iter().find(|service| service["name"] == "late");
-        late.map(|service| row(service, "requests"))
-    };
-    assert_eq!(requests().await, None);
+    assert_eq!(refresh_requests(&traffic, "late").await, None);
     for flush in 1..=LATE_FLUSHES {
         // In the middle of the range, and at its end.
         [10, 59].into_iter().for_each(|minute| drop(traffic.add(traffic.root("late", minute))));
@@ -117,11 +120,37 @@ async fn a_refresh_adds_late_spans_to_the_sums_that_it_has_cached() {
         // With a span in the head, queries cannot use merged rollups instead.
         traffic.append(&[traffic.root("shop", 30)]);
         sum_flushes(&traffic).await;
-        assert_eq!(requests().await, Some((2 * flush).to_string()));
+        assert_eq!(refresh_requests(&traffic, "late").await, Some((2 * flush).to_string()));
     }
     assert!(metric(&traffic, SUBTOTAL_HITS) >= LATE_FLUSHES);
     let written = metric(&traffic, "clew_querier_rollup_run_partitions_total");
     assert!(written > 1 + LATE_FLUSHES, "no runs were merged");
+}
+
+#[tokio::test]
+async fn a_refresh_does_not_count_a_deleted_trace_from_the_sums_that_it_has_cached() {
+    let (traffic, _) = continued_traces().await;
+    let [deleted, _] = [20, 21].map(|minute| traffic.add(traffic.root("till", minute)));
+    traffic.add(traffic.root("shop", 80));
+    traffic.flush().await;
+    traffic.append(&[traffic.root("shop", 30)]);
+    sum_flushes(&traffic).await;
+    for _ in 0..2 {
+        assert_eq!(refresh_requests(&traffic, "till").await.as_deref(), Some("2"));
+    }
+    assert!(metric(&traffic, SUBTOTAL_HITS) > 0);
+
+    let deletion = CatalogCommand::DeleteTraces(DeleteTraces {
+        tenant: TenantId::single(),
+        ids: vec![TraceId(deleted.trace_id)],
+        query: String::new(),
+        request: RequestId([9; 16]),
+        keeps_texts: false,
+    });
+    traffic.cluster.metastore.apply_bytes(&deletion.encode(UnixNanos::from_seconds(END)));
+    assert_eq!(refresh_requests(&traffic, "till").await.as_deref(), Some("1"));
+    sum_flushes(&traffic).await;
+    assert_eq!(refresh_requests(&traffic, "till").await.as_deref(), Some("1"));
 }
 
 #[tokio::test]
