@@ -1,6 +1,6 @@
 // Data of a page: loaded when what it depends on changes, with the last answer shown meanwhile.
 import { signal, useSignal } from '@preact/signals';
-import { useEffect, useMemo } from 'preact/hooks';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { refreshed, span, written } from './route.ts';
 import type { Span } from './time.ts';
 
@@ -31,14 +31,15 @@ export function useLoad<T>(
 ): Loaded<T> {
   const state = useSignal<Loaded<T>>({ loading: key !== undefined });
   const turn = refresh && refreshed.value;
+  const startedKey = useRef(key);
   useEffect(() => {
+    startedKey.current = key;
     if (key === undefined) {
       state.value = { loading: false };
       return;
     }
     const abort = new AbortController();
-    const { error: _, ...last } = state.peek();
-    state.value = { ...last, loading: true };
+    state.value = reloading(state.peek());
     running.value++;
     const set = (next: Loaded<T>) => {
       if (!abort.signal.aborted) state.value = next;
@@ -51,7 +52,12 @@ export function useLoad<T>(
       .finally(() => running.value--);
     return () => abort.abort();
   }, [key, turn]);
-  return state.value;
+  // Effects run after the next paint. Until then, the last outcome must not pass for that of a new key.
+  return key === undefined || key === startedKey.current ? state.value : reloading(state.value);
+}
+
+function reloading<T>({ error: _, ...last }: Loaded<T>): Loaded<T> {
+  return { ...last, loading: true };
 }
 
 /**

@@ -127,8 +127,14 @@ await run({
     await move(page, () => page.getByRole('application').press('0'));
     await fitted(page);
 
-    await page.getByRole('combobox', { name: 'Find on the map' }).fill('S233');
-    await page.keyboard.press('Enter');
+    // Enter comes before the next paint, and so before the search has started.
+    await page.getByRole('combobox', { name: 'Find on the map' }).evaluate(async field => {
+      field.focus();
+      field.value = 'S233';
+      field.dispatchEvent(new Event('input'));
+      await Promise.resolve();
+      field.dispatchEvent(new KeyboardEvent('keydown', { key: 'Enter' }));
+    });
     for (const name of ['s700', ...data.odd]) await node(page, `Service ${name}`).waitFor();
     await node(page, `Service ${data.odd[0]}`).press('Enter');
     await page.getByRole('heading', { name: data.odd[0] }).waitFor();
