@@ -90,6 +90,19 @@ impl FailureSeries {
         group
     }
 
+    /// Counts at most as many failures of each operation as there are traces with that operation. A
+    /// loop in one trace hardly shows in the samples per trace of a whole site.
+    fn without_repeats(&self, operations: &[Vec<SeriesTotals>]) -> Self {
+        let mut rest = self.clone();
+        for totals in operations {
+            for (count, step) in rest.counts.iter_mut().zip(totals) {
+                let repeats = step.only(self.outcome).errors - step.traces;
+                count.hits -= repeats.max(0.0) / self.weight;
+            }
+        }
+        rest
+    }
+
     /// The changes that are large enough, and affect enough requests.
     fn search(&self, table: &DiagnosisTable<'_>, score_min: f64) -> Vec<ChangePoint> {
         let mut search = table.timeline.search(score_min);
@@ -154,11 +167,13 @@ pub(super) fn find_failures(
             return found;
         }
         let totals = table.site_totals(site);
+        let named = table.operations(site).filter(|(name, _)| ***name != *OVERFLOW_NAME);
+        let operations = Vec::from_iter(named.map(|(_, cells)| table.timeline.by_step(cells)));
         for outcome in [Outcome::Failed, Outcome::Rejected] {
             let Some(whole) = FailureSeries::new(table, site, outcome, &totals) else { continue };
-            let mut changes = whole.search(table, score_min);
-            for (_, cells) in table.operations(site).filter(|(name, _)| ***name != *OVERFLOW_NAME) {
-                let part = FailureSeries::new(table, site, outcome, &table.timeline.by_step(cells));
+            let mut changes = whole.without_repeats(&operations).search(table, score_min);
+            for totals in &operations {
+                let part = FailureSeries::new(table, site, outcome, totals);
                 changes.extend(part.iter().flat_map(|part| part.search(table, score_min)));
             }
             for (service, failures) in groups.iter().filter(|_| outcome == Outcome::Failed) {

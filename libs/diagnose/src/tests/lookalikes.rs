@@ -143,6 +143,30 @@ fn a_few_requests_that_repeat_a_failure_are_no_outage() {
 }
 
 #[test]
+fn one_request_that_repeats_a_failure_in_a_rare_operation_is_no_outage() {
+    let causes = |repeated: u64| {
+        let found = diagnose_hour(|minute| {
+            minute.shop(60, 60);
+            let [common, rare] = ["list", "get"].map(|operation| RollupSeries::Own {
+                class: minute.class.clone(),
+                service: service("audit"),
+                operation: operation.into(),
+                dimensions: Dimensions::default(),
+            });
+            minute.count(&common, 50, 5, false);
+            minute.count(&common, 1, 5, true);
+            minute.count(&rare, 2, 5, false);
+            if minute.minute == WINDOW.end - 1 {
+                minute.count(&rare, 15, 5, true);
+                minute.rollup.stats_mut(minute.minute, &rare).repeated += repeated;
+            }
+        });
+        found.causes.len()
+    };
+    assert_eq!([causes(0), causes(14)], [1, 0]);
+}
+
+#[test]
 fn retries_that_a_consumer_schedules_are_no_backlog() {
     let kinds = |sends_to_itself: bool| {
         let found = diagnose_hour(|minute| {
