@@ -38,6 +38,8 @@ pub(crate) struct CauseCandidate {
     pub(crate) each: (f64, f64),
     pub(crate) unit: CauseUnit,
     pub(crate) slow_tail: Option<SlowTail>,
+    /// How much the mean of a slowdown grew in the operation and endpoint with the most added time.
+    pub(crate) main_delay_ms: f64,
     /// Number of visits, calls or messages that are slower, failed, additional or missing.
     pub(crate) affected: f64,
     /// The number of requests that have these.
@@ -73,6 +75,7 @@ impl CauseCandidate {
             each: (0.0, 0.0),
             unit,
             slow_tail: None,
+            main_delay_ms: 0.0,
             affected: 0.0,
             requests: 0.0,
             is_faint: false,

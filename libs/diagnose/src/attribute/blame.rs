@@ -16,10 +16,12 @@ const CALLER_HARM_FACTOR_MIN: f64 = 1.25;
 
 /// Whether calls between other services got slower at the same time, by a comparable delay.
 pub(super) fn is_alike(slow: &CauseCandidate, other: &CauseCandidate) -> bool {
+    // One slow query shares the name of its operation with quick ones, which lower the mean.
+    let delay_ms = slow.main_delay_ms.max(slow.each.1 - slow.each.0);
     other.kind == CauseKind::Call
         && other.site != slow.site
         && other.period.overlaps(&slow.period)
-        && other.each.1 - other.each.0 >= ALIKE_DELAY_SHARE_MIN * (slow.each.1 - slow.each.0)
+        && other.each.1 - other.each.0 >= ALIKE_DELAY_SHARE_MIN * delay_ms
 }
 
 /// Covers the changes with few services, greedily by their harm.

@@ -431,6 +431,7 @@ impl SlowdownSearch<'_> {
         let candidate = CauseCandidate {
             operation: Arc::clone(most.stratum.operation),
             each: (mean_ms(0), mean_ms(1)),
+            main_delay_ms: most.totals[1].mean_ms() - most.totals[0].mean_ms(),
             slow_tail: (most.share < SLOW_TAIL_SHARE_MAX && most.growth >= DRASTIC_GROWTH).then(
                 || {
                     let [_, all] = change.period.totals(self.table.cells(self.site));
