@@ -16,6 +16,7 @@
 //! | 6 | block format 3; blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2; [`crate::PutIncident`] |
 //! | 7 | sampling counts a trace with parts in several blocks as a whole; deletions that keep the texts of incidents; the counting rules V3; [`crate::SetMute`] |
 //! | 8 | blocks say whether their spans without a parent ID are roots; metrics queries find split traces by the spans that count; routines among a tenant's incidents; recurring mute rules; the counting rules V4 |
+//! | 9 | the name by which senders call the single tenant |
 
 use clew_model::semconv::CountingRules;
 
@@ -95,6 +96,10 @@ impl FeatureLevel {
     pub const COUNTING_RULES_V4: FeatureLevel = FeatureLevel(8);
     /// Heads can count just the traces that have changed since an earlier cut.
     pub const INCREMENTAL_HEAD_SUMS: FeatureLevel = FeatureLevel(8);
+    /// The catalog keeps the name by which senders call the single tenant.
+    pub const TENANT_ALIAS: FeatureLevel = FeatureLevel(9);
+    /// Replicas erase deleted values from their disks, and deletions wait for that.
+    pub const ERASURE: FeatureLevel = FeatureLevel(9);
 
     /// The latest rules by which all nodes of a cluster at this level can count spans.
     pub fn counting_rules(self) -> CountingRules {
@@ -134,7 +139,7 @@ pub struct FeatureRange {
 impl FeatureRange {
     /// What this release supports.
     pub const SUPPORTED: FeatureRange =
-        FeatureRange { oldest: FeatureLevel::FIRST, newest: FeatureLevel(8) };
+        FeatureRange { oldest: FeatureLevel::FIRST, newest: FeatureLevel(9) };
 
     /// Whether a node with this range can be part of a cluster of that level.
     pub fn contains(&self, level: FeatureLevel) -> bool {

@@ -203,13 +203,13 @@ def test_a_node_that_lost_its_disk_is_filled_again(cluster):
 
 
 def test_the_feature_level_rises_by_itself_and_dead_nodes_can_be_forgotten(cluster, clew):
-    level = wait_until(lambda: (found := cluster.status()["feature_level"])["level"] == 8 and found,
-                       "level 8")
-    assert level == {"level": 8, "next": 8, "held_by": []}
-    assert all(node["feature_levels"] == {"oldest": 1, "newest": 8}
+    level = wait_until(lambda: (found := cluster.status()["feature_level"])["level"] == 9 and found,
+                       "level 9")
+    assert level == {"level": 9, "next": 9, "held_by": []}
+    assert all(node["feature_levels"] == {"oldest": 1, "newest": 9}
                for node in cluster.status()["nodes"])
     addr = cluster.nodes[0].rpc_addr
-    assert "level 8\n" in run_clew("cluster", "status", "--addr", addr).stdout
+    assert "level 9\n" in run_clew("cluster", "status", "--addr", addr).stdout
     querier = clew(f"metastore.members=[{cluster.members}]", "node.name=shortlived",
                    f"bucket.url={cluster.bucket}", roles=["querier"])
     wait_until(lambda: any(node["node"] == "shortlived" and node["alive"] for node in cluster.status()["nodes"]),
