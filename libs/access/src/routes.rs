@@ -18,6 +18,15 @@ pub enum AccessRequirement {
     Cluster(Permission),
 }
 
+impl AccessRequirement {
+    /// Whether the request deletes data, or changes rules or the cluster.
+    pub const fn is_change(self) -> bool {
+        use AccessRequirement::{Cluster, Tenant};
+        use Permission::{Delete, Mute, Operate};
+        matches!(self, Tenant(Delete | Mute | Operate) | Cluster(Operate))
+    }
+}
+
 pub const READ: AccessRequirement = AccessRequirement::Tenant(Permission::Read);
 pub const WRITE: AccessRequirement = AccessRequirement::Tenant(Permission::Write);
 pub const DELETE: AccessRequirement = AccessRequirement::Tenant(Permission::Delete);

@@ -3,7 +3,7 @@
 use http::header::{HOST, ORIGIN};
 use http::{HeaderMap, HeaderValue, Method, Uri};
 
-use crate::{AccessDenial, AccessRequirement, Permission};
+use crate::{AccessDenial, AccessRequirement};
 
 /// Refuses cross-site requests that change state, because browsers add the user's credentials to
 /// them. Reads are harmless, as the other site does not get the response.
@@ -16,11 +16,7 @@ pub fn check_site(
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<(), AccessDenial> {
-    let changes = matches!(
-        requirement,
-        AccessRequirement::Tenant(Permission::Delete | Permission::Mute | Permission::Operate)
-            | AccessRequirement::Cluster(Permission::Operate)
-    );
+    let changes = requirement.is_change();
     let Some(origin) = headers.get(ORIGIN).filter(|_| changes && method != Method::GET) else {
         return Ok(());
     };
@@ -34,6 +30,7 @@ pub fn check_site(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Permission;
 
     fn check(
         permission: Permission,

@@ -2,7 +2,7 @@
 //! finds to do. Every decision is in the catalog before anything moves, so the next leader
 //! continues from there.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 
 use crate::MetastoreError;
 use crate::backlog::CheckpointProgress;
+use crate::heartbeats::LastHeartbeat;
 use crate::member::Metastore;
 
 /// How often the leader checks for dead nodes.
@@ -111,6 +112,8 @@ impl Metastore {
         let mut commands = plan_placements(&topology, &alive);
         commands.extend(forget_stopped_nodes(&topology, &alive));
         *settled = commands.is_empty().then_some(now);
+        let heard = inner.heartbeats.all();
+        commands.retain(|command| !adds_unheard_node(command, &topology, &heard));
         for command in commands {
             log_plan(&topology, &alive, &command);
             let encoded = Bytes::from(command.encode(inner.deps.clock.now_unix()));
@@ -131,6 +134,19 @@ impl Metastore {
         let there = ingesters.filter(|node| node.replica.is_some()).count();
         there < expected && now.saturating_sub(began) < FIRST_WAIT
     }
+}
+
+/// Whether a command gives a replica to a node that this leader has never heard from. Such a node
+/// counts as alive at first, so that it keeps its replicas, but it may be gone for good.
+fn adds_unheard_node(
+    command: &CatalogCommand,
+    topology: &Topology,
+    heard: &BTreeMap<NodeId, LastHeartbeat>,
+) -> bool {
+    let CatalogCommand::PlaceShard(place) = command else { return false };
+    let added = place.to.iter().filter(|replica| !place.from.contains(replica));
+    let mut nodes = added.filter_map(|replica| topology.node_for_replica(*replica));
+    nodes.any(|info| !heard.contains_key(&info.node))
 }
 
 /// Commands that remove the dead nodes without data. On Kubernetes, each replaced pod leaves one

@@ -102,12 +102,18 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
     };
     match apply(channel, open).await? {
         OpenLogOutcome::Opened { incarnation } | OpenLogOutcome::AlreadyOpened { incarnation } => {
-            Ok(format!(
+            let mut report = format!(
                 "shard {shard} has a new log, incarnation {incarnation}; incarnation {} lost all \
                  entries after {} that were not flushed\n",
                 placement.incarnation,
                 watermark(&cluster_status, placement)
-            ))
+            );
+            // Otherwise the verdict would ask to start the nodes that were just given up. This is
+            // refused for those that run, or still have other replicas.
+            for row in &rows {
+                report.extend(forget(channel, &row.node.to_string()).await.ok());
+            }
+            Ok(report)
         }
         OpenLogOutcome::Conflict { .. } | OpenLogOutcome::UnknownShard => {
             let message = "the shard was changed at the same time: try again";

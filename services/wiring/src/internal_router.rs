@@ -16,6 +16,8 @@ use parking_lot::RwLock;
 use tonic::service::Routes;
 use tower::ServiceExt;
 
+use crate::write_gate::WriteGate;
+
 /// The response to requests other than gRPC.
 const WRONG_PORT: &str = "this port is for nodes of the cluster: by default, send OTLP to 4317 or \
                           4318, and queries to 3200\n";
@@ -23,19 +25,28 @@ const WRONG_PORT: &str = "this port is for nodes of the cluster: by default, sen
 /// Below this path, queriers answer the Zipkin queries that distributors forward.
 pub const ZIPKIN_PREFIX: &str = "/zipkin";
 
+/// The calls that store spans, or change the catalog.
+const WRITE_PATHS: [&str; 2] =
+    ["/clew.shard.v1.ShardService/Append", "/clew.metastore.v1.MetastoreService/Apply"];
+
 /// The services that exist so far. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct InternalRouter(Arc<RwLock<Router>>);
+pub(crate) struct InternalRouter {
+    services: Arc<RwLock<Router>>,
+    /// It only closes for a final flush, because a node with peers serves them to the end.
+    pub(crate) writes: WriteGate,
+}
 
 impl InternalRouter {
     /// A port without services.
     pub(crate) fn new() -> InternalRouter {
-        InternalRouter(Arc::new(RwLock::new(Router::new().fallback(not_ready_response))))
+        let services = Arc::new(RwLock::new(Router::new().fallback(not_ready_response)));
+        InternalRouter { services, writes: WriteGate::default() }
     }
 
     /// Replaces the services.
     pub(crate) fn set_services(&self, routes: Routes) {
-        *self.0.write() = routes.into_axum_router().fallback(not_ready_response);
+        *self.services.write() = routes.into_axum_router().fallback(not_ready_response);
     }
 
     /// The routes of the listener.
@@ -57,11 +68,12 @@ async fn forward(
     if !is_grpc(request.headers()) && !request.uri().path().starts_with(ZIPKIN_PREFIX) {
         return (StatusCode::NOT_FOUND, WRONG_PORT).into_response();
     }
-    let router = internal_router.0.read().clone();
-    match router.oneshot(request).await {
-        Ok(response) => response,
-        Err(never) => match never {},
+    let router = internal_router.services.read().clone();
+    let call = async |request| router.oneshot(request).await.into_response();
+    if WRITE_PATHS.contains(&request.uri().path()) {
+        return internal_router.writes.pass(request, call).await;
     }
+    call(request).await
 }
 
 async fn not_ready_response() -> impl IntoResponse {

@@ -22,6 +22,7 @@ mod stage;
 mod survey;
 pub mod telemetry;
 mod topology;
+mod write_gate;
 
 pub use config::{AccessConfig, Config, NodeConfig, Role, RpcConfig, ServerConfig};
 pub use error::StartupError;
@@ -33,3 +34,4 @@ pub use server::{Platform, Server, build};
 pub use span_metrics::{BucketBound, SpanMetricsConfig};
 pub use stage::{ShutdownStage, ShutdownStages};
 pub use survey::Surveyor;
+pub use write_gate::WriteGate;

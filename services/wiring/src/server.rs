@@ -265,8 +265,8 @@ impl Server {
     }
 
     async fn drain(&self) {
-        let ShutdownStages { otlp, logs, background, api } = &self.platform.stages;
-        otlp.end().await;
+        let ShutdownStages { writes, otlp, logs, background, api } = &self.platform.stages;
+        futures::join!(writes.close(&self.deps.clock), otlp.end());
         Box::pin(self.flush_if_alone()).await;
         // The shards' leaders are transferred first, since that needs the metastore.
         if let Some(ingester) = self.ingester() {

@@ -2,9 +2,13 @@
 
 use clew_runtime::{StopToken, TaskSpawner};
 
+use crate::write_gate::WriteGate;
+
 /// The stages of a process, in the order in which they end. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct ShutdownStages {
+    /// For the writes of all public ports. It closes together with those for spans.
+    pub writes: WriteGate,
     /// The ports that take spans close first, so that no more arrive.
     pub otlp: ShutdownStage,
     /// The ingester acknowledges the requests that it has accepted.

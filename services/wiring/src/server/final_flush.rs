@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use clew_catalog::BucketMarker;
+use clew_catalog::{BucketMarker, ShardPlacement};
 
 use super::{LOG_TARGET, Server};
 
@@ -15,22 +15,34 @@ const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Server {
     pub(super) async fn flush_if_alone(&self) {
-        let (Some(ingester), Some(metastore)) = (self.ingester(), self.metastore()) else { return };
-        let ingesters =
-            self.topology.borrow().nodes.iter().filter(|node| node.replica.is_some()).count();
-        let is_alone = self.members.len() == 1 && ingesters == 1;
-        let has_failed = self.restart.is_stopped()
-            || self.log().is_some_and(|log| log.failed().borrow().is_some());
+        let Some(ingester) = self.ingester() else { return };
+        // The list of nodes does not tell, because it also has those that this one has replaced.
+        let is_unreplicated = |shard: &ShardPlacement| {
+            shard.lead.as_ref().is_some_and(|lead| lead.voters.len() == 1)
+        };
+        let is_alone = self.topology.borrow().shards.values().any(is_unreplicated);
         let bucket = &self.platform.bucket;
-        if !is_alone || !bucket.is_remote() || !self.surveyor.is_ready() || has_failed {
+        if !is_alone || !bucket.is_remote() {
             return;
         }
+        let has_failed = self.restart.is_stopped()
+            || self.log().is_some_and(|log| log.failed().borrow().is_some());
         let flush = async {
+            if has_failed || !self.surveyor.is_ready() {
+                return Err("the node has failed, or has not finished starting".to_owned());
+            }
+            // Distributors in other processes, and commands, write through the internal port.
+            self.internal_router.writes.close(&self.deps.clock).await;
             if !bucket.responds(BucketMarker::KEY, PING_TIMEOUT).await {
                 return Err("the bucket does not respond".to_owned());
             }
             ingester.flush().await.map_err(|error| error.to_string())?;
-            metastore.back_up_if_enabled().await.map_err(|error| error.to_string())
+            match self.metastore().filter(|_| self.members.len() == 1) {
+                Some(metastore) => {
+                    metastore.back_up_if_enabled().await.map_err(|error| error.to_string())
+                }
+                None => Ok(()),
+            }
         };
         let result = self.deps.clock.timeout(FINAL_FLUSH_TIMEOUT, flush).await;
         match result.unwrap_or_else(|| Err(format!("it took over {FINAL_FLUSH_TIMEOUT:?}"))) {
