@@ -89,6 +89,26 @@ pub enum AccessDenial {
     /// A cross-site request from a browser (CSRF).
     #[error("pages of other websites may not do this")]
     OtherSite,
+    /// Access control is off, and the request names a host that a stranger may control.
+    #[error(
+        "Clew does not answer to the name {host:?}, because a foreign web page could be using it. If \
+         the name is yours, add it to access.allowed_hosts"
+    )]
+    UnknownHost {
+        /// The host in the request.
+        host: String,
+    },
+    /// Access control is off, and another machine needs more than the anonymous permissions.
+    #[error(
+        "from another machine, the permission to {action} needs the admin token. `clew token admin` \
+         prints it on the server, and the Helm chart keeps it in a Secret. Send it as \
+         `Authorization: Bearer TOKEN`, or set CLEW_TOKEN for commands",
+        action = .permission.as_str()
+    )]
+    NeedsAdminToken {
+        /// The missing permission.
+        permission: Permission,
+    },
 }
 
 impl AccessDenial {
@@ -105,6 +125,8 @@ impl AccessDenial {
             AccessDenial::MissingPermission { .. } => "right",
             AccessDenial::Tenant { .. } | AccessDenial::NoTenant { .. } => "tenant",
             AccessDenial::OtherSite => "other_site",
+            AccessDenial::UnknownHost { .. } => "host",
+            AccessDenial::NeedsAdminToken { .. } => "admin_token",
         }
     }
 
@@ -132,11 +154,13 @@ impl AccessDenial {
             | AccessDenial::OpaqueToken
             | AccessDenial::Invalid { .. }
             | AccessDenial::UnknownKey
+            | AccessDenial::NeedsAdminToken { .. }
             | AccessDenial::Expired { .. } => StatusCode::UNAUTHORIZED,
             AccessDenial::Unreachable { .. } => StatusCode::SERVICE_UNAVAILABLE,
             AccessDenial::MissingPermission { .. }
             | AccessDenial::Tenant { .. }
             | AccessDenial::NoTenant { .. }
+            | AccessDenial::UnknownHost { .. }
             | AccessDenial::OtherSite => StatusCode::FORBIDDEN,
         }
     }

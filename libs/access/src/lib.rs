@@ -7,13 +7,16 @@
 //!   provider.
 //! - [`Credentials::identify`] authenticates a request, as does [`Authenticator`] if there is an
 //!   identity provider. [`Credential::authorize`] checks the permission.
+//! - [`AnonymousAccess`] and [`AllowedHosts`] decide while access control is off.
 
+mod anonymous;
 mod authentication;
 mod claims;
 mod credentials;
 mod denial;
 mod discovery;
 mod file;
+mod host;
 mod issuer;
 mod keys;
 mod mapping;
@@ -21,11 +24,13 @@ mod routes;
 mod site;
 mod token;
 
+pub use anonymous::AnonymousAccess;
 pub use authentication::Authenticator;
 pub use credentials::{Credential, Credentials, TenantScope};
 pub use denial::AccessDenial;
 pub use discovery::{discovery_url, parse_jwks_uri};
 pub use file::{AccessFileError, CredentialEntry, Permission};
+pub use host::{AllowedHosts, is_loopback_host, requested_host};
 pub use issuer::{JwtConfig, JwtIssuer};
 pub use keys::{JwksError, SigningKeys};
 pub use routes::{

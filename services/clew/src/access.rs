@@ -9,24 +9,24 @@ mod refusal;
 mod resource_metadata;
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Version};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use clew_access::{
-    AccessDenial, AccessRequirement, Authenticator, Credential, Credentials, JwtIssuer, RouteTable,
-    SigningKeys, check_site,
+    AccessDenial, AccessRequirement, AllowedHosts, AnonymousAccess, Authenticator, Credential,
+    Credentials, JwtIssuer, RouteTable, SigningKeys, TokenHash, WRITE, check_site, requested_host,
 };
 use clew_config::ConfigError;
+use clew_net::http_server::ConnectionId;
 use clew_net::tls::ClientNames;
 use clew_runtime::{Clock, Deps, StopToken};
-use clew_wiring::{Config, Role};
+use clew_wiring::{Config, Role, WriteGate, is_exposed};
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 
@@ -43,14 +43,22 @@ const LOG_SUPPRESSION_PERIOD: Duration = Duration::from_secs(60);
 
 /// Decides who may use the public ports. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct AccessControl(Option<Arc<AccessGuard>>);
+pub(crate) struct AccessControl(Arc<AccessGuard>);
 
 struct AccessGuard {
     file: Option<AccessFile>,
     /// The identity provider, and the source of its keys.
     issuer: Option<(JwtIssuer, JwksSource)>,
     metadata: Option<ProtectedResourceMetadata>,
+    /// The rules that apply if there is neither a file nor a provider.
+    anonymous: Option<AnonymousAccess>,
+    /// `None` with TLS, where a browser already refuses a name that the certificate lacks.
+    hosts: Option<AllowedHosts>,
+    /// Whether other machines can reach a public port.
+    is_exposed: bool,
+    ui_url: String,
     routes: RouteTable,
+    writes: WriteGate,
     clock: Clock,
     refused: IntCounterVec,
     /// When each denial reason and token warning was last logged. Both come from the settings and
@@ -59,29 +67,22 @@ struct AccessGuard {
 }
 
 impl AccessControl {
-    /// Builds access control from the settings. It is off without an access file and an identity
-    /// provider.
+    /// Builds access control from the settings. Admitted writes go on through `writes`.
     ///
     /// # Errors
-    /// [`ConfigError`] if one of them cannot be used.
+    /// [`ConfigError`] if the access file, the identity provider or the admin token cannot be used.
     pub(crate) fn load(
         config: &Config,
         http_client: Arc<dyn FileFetcher>,
+        writes: WriteGate,
         deps: &Deps,
     ) -> Result<AccessControl, ConfigError> {
         let issuer = config.access.issuer(config.multitenancy_enabled)?;
-        if config.access.file.is_empty() && issuer.is_none() {
-            if let Some(addr) = unprotected_address(config) {
-                tracing::warn!(
-                    addr,
-                    "access control is off: anybody who reaches this machine can read, write and delete \
-                     traces. Create credentials with `clew token new NAME --rights read,write --file \
-                     access.yaml`, and name that file in access.file or, in the Helm chart, put it into \
-                     the Secret access.existingSecret"
-                );
-            }
-            return Ok(AccessControl(None));
-        }
+        let is_off = config.access.file.is_empty() && issuer.is_none();
+        let anonymous = is_off.then(|| load_anonymous_access(config, deps)).transpose()?;
+        let (is_exposed, ui_url) = (exposed_address(config).is_some(), &config.querier.slo.ui_url);
+        let names = config.access.allowed_hosts.iter().chain([ui_url]).map(String::as_str);
+        let hosts = (!config.server.tls.is_on()?).then(|| AllowedHosts::new(names, is_exposed));
         let refused = deps.metrics.counters(
             "clew_access_refused_total",
             "Requests refused by access control, by reason.",
@@ -101,10 +102,15 @@ impl AccessControl {
         let issuer = issuer.map(|issuer| {
             JwksSource::new(&config.access.jwt, http_client, deps).map(|source| (issuer, source))
         });
-        Ok(AccessControl(Some(Arc::new(AccessGuard {
+        Ok(AccessControl(Arc::new(AccessGuard {
             file,
             issuer: issuer.transpose()?,
             metadata: ProtectedResourceMetadata::new(config),
+            anonymous,
+            hosts,
+            is_exposed,
+            ui_url: ui_url.clone(),
+            writes,
             routes: RouteTable::new(
                 crate::status::route_access(),
                 &config.querier.http_api_prefix,
@@ -113,12 +119,12 @@ impl AccessControl {
             clock: deps.clock.clone(),
             refused,
             logged: Mutex::default(),
-        }))))
+        })))
     }
 
     /// Reloads the access file and the identity provider's keys, until `stop`.
     pub(crate) async fn watch(self, stop: StopToken) {
-        let AccessControl(Some(guard)) = self else { return };
+        let AccessControl(guard) = self;
         let file = async {
             if let Some(file) = &guard.file {
                 file.watch(&guard.clock, &stop).await;
@@ -134,24 +140,42 @@ impl AccessControl {
 
     /// Wraps the routes of a port in the authorization middleware.
     pub(crate) fn guard(&self, port: PortKind, router: Router) -> Router {
-        match &self.0 {
-            None => router,
-            Some(guard) => {
-                router.layer(from_fn_with_state((guard.clone(), port), authorize_request))
-            }
-        }
+        router.layer(from_fn_with_state((self.0.clone(), port), authorize_request))
     }
 }
 
-/// The first public port that listens on all interfaces and asks for no certificate.
-fn unprotected_address(config: &Config) -> Option<&str> {
-    let is_open =
-        |addr: &&str| addr.parse::<SocketAddr>().is_ok_and(|addr| addr.ip().is_unspecified());
+fn load_anonymous_access(config: &Config, deps: &Deps) -> Result<AnonymousAccess, ConfigError> {
+    let token = match config.create_admin_token(&deps.rng) {
+        Ok(()) => Some(config.admin_token()?),
+        // A process without data may have no disk that it can write to.
+        Err(error) => {
+            tracing::warn!("there is no admin token: {error}");
+            None
+        }
+    };
+    let permissions = config.access.anonymous.clone();
+    let needs_certificate = !config.server.tls.client_ca_file.is_empty();
+    if let Some(addr) = exposed_address(config).filter(|_| !needs_certificate) {
+        let granted = Vec::from_iter(permissions.iter().map(|permission| permission.as_str()));
+        tracing::warn!(
+            addr,
+            "access control is off: anybody who reaches this machine has the permissions [{}]. All \
+             others need the admin token in {}. To require tokens, create them with `clew token new \
+             NAME --rights read,write --file access.yaml`, and name that file in access.file or, in \
+             the Helm chart, put it into the Secret access.existingSecret",
+            granted.join(", "),
+            config.admin_token_path().display()
+        );
+    }
+    Ok(AnonymousAccess { permissions, admin_token: token.as_deref().map(TokenHash::from_token) })
+}
+
+/// The first public port that other machines can reach.
+fn exposed_address(config: &Config) -> Option<&str> {
     let otlp = [&*config.otlp_grpc_addr, &config.otlp_http_addr];
     let otlp = otlp.into_iter().filter(|_| config.runs(Role::Distributor));
     let others = enabled_ports(config).map(|port| port.addr);
-    let open = std::iter::once(&*config.http_addr).chain(otlp).chain(others).find(is_open);
-    open.filter(|_| config.server.tls.client_ca_file.is_empty())
+    std::iter::once(&*config.http_addr).chain(otlp).chain(others).find(|addr| is_exposed(addr))
 }
 
 async fn authorize_request(
@@ -164,7 +188,12 @@ async fn authorize_request(
     if let Some(response) = metadata.and_then(|metadata| metadata.respond(&head)) {
         return response;
     }
-    match guard.admit(port, &mut head).await {
+    let requirement = port.requirement(&guard.routes, &head.method, head.uri.path());
+    match guard.admit(port, requirement, &mut head).await {
+        // The permission of a route says whether it writes, so no route can go around the gate.
+        Ok(true) if requirement.is_some_and(|needs| needs == WRITE || needs.is_change()) => {
+            guard.writes.pass(Request::from_parts(head, body), |request| next.run(request)).await
+        }
         Ok(true) => next.run(Request::from_parts(head, body)).await,
         Ok(false) => (StatusCode::NOT_FOUND, "no such path\n").into_response(),
         Err(denial) => {
@@ -177,24 +206,72 @@ async fn authorize_request(
 
 impl AccessGuard {
     /// Authenticates and authorizes a request. Returns `false` if its path is not in the route
-    /// table. The credential of an admitted request is added to its extensions.
-    async fn admit(&self, port: PortKind, head: &mut Parts) -> Result<bool, AccessDenial> {
-        let requirement = port.requirement(&self.routes, &head.method, head.uri.path());
+    /// table.
+    async fn admit(
+        &self,
+        port: PortKind,
+        requirement: Option<AccessRequirement>,
+        head: &mut Parts,
+    ) -> Result<bool, AccessDenial> {
         if requirement == Some(AccessRequirement::Nothing) {
             return Ok(true);
         }
+        let who = match &self.anonymous {
+            Some(anonymous) => self.admit_anonymous(anonymous, port, requirement, head)?.into(),
+            None => match self.admit_credential(requirement, head).await? {
+                Some(who) => who,
+                None => return Ok(false),
+            },
+        };
+        if let Some(requirement) = requirement {
+            check_site(requirement, head, &self.ui_url)?;
+            audit::log_change(&who, requirement, head);
+        }
+        Ok(true)
+    }
+
+    /// Decides while access control is off. Returns who has asked, for the log.
+    fn admit_anonymous(
+        &self,
+        anonymous: &AnonymousAccess,
+        port: PortKind,
+        requirement: Option<AccessRequirement>,
+        head: &Parts,
+    ) -> Result<&'static str, AccessDenial> {
+        if anonymous.is_admin(head) || head.extensions.get::<ClientNames>().is_some() {
+            return Ok("admin");
+        }
+        // Collectors on other machines may use any name. For pages, the receivers check the origin.
+        let is_sender = requirement == Some(WRITE) && port != PortKind::Api && self.is_exposed;
+        // Browsers only speak HTTP/2 with TLS.
+        if let Some(hosts) = self.hosts.as_ref().filter(|_| head.version < Version::HTTP_2)
+            && !is_sender
+            && let Some(host) = requested_host(head).filter(|host| !hosts.allows(host))
+        {
+            return Err(AccessDenial::UnknownHost { host });
+        }
+        let peer = head.extensions.get::<ConnectionId>().map(|id| id.0.ip());
+        requirement.map_or(Ok(()), |needs| anonymous.authorize(needs, peer, head))?;
+        Ok("anonymous")
+    }
+
+    /// Decides while access control is on. Returns the name of the credential, which is added to the
+    /// extensions of the request; `None` if there is no such route.
+    async fn admit_credential(
+        &self,
+        requirement: Option<AccessRequirement>,
+        head: &mut Parts,
+    ) -> Result<Option<String>, AccessDenial> {
         let names = head.extensions.get::<ClientNames>().cloned().unwrap_or_default();
         let who = self.identify(&head.headers, &names.0).await?;
         for warning in who.warnings.iter().filter(|warning| self.should_log(warning)) {
             tracing::warn!(who = who.name, "{warning}");
         }
-        let Some(requirement) = requirement else { return Ok(false) };
-        let Parts { method, uri, headers, .. } = head;
-        who.authorize(requirement, headers)?;
-        check_site(requirement, method, uri, headers)?;
-        audit::log_change(&who, requirement, head);
+        let Some(requirement) = requirement else { return Ok(None) };
+        who.authorize(requirement, &mut head.headers)?;
+        let name = who.name.clone();
         head.extensions.insert(who);
-        Ok(true)
+        Ok(Some(name))
     }
 
     /// Authenticates a request, and refreshes the keys if its token needs an unknown one.

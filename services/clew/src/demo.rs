@@ -1,6 +1,6 @@
 //! The server that `clew demo` starts for itself.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::TcpListener;
 use std::path::Path;
 
 use clew_config::LoadedConfig;
@@ -26,7 +26,7 @@ pub(crate) async fn run_with_server(
         clew_config::load(None, [], &settings)?;
     config.data_dir = directory.path().display().to_string();
     let is_chosen = |key: &str| settings.iter().any(|setting| setting.starts_with(key));
-    keep_otlp_on_loopback(&mut config, is_chosen);
+    config.resolve_listen_host();
     for (key, addr) in [
         ("http_addr", &mut config.http_addr),
         ("otlp_grpc_addr", &mut config.otlp_grpc_addr),
@@ -57,42 +57,9 @@ pub(crate) async fn run_with_server(
     }
 }
 
-/// Whoever keeps the query API on this machine does not expect open ports for OTLP.
-fn keep_otlp_on_loopback(config: &mut Config, is_chosen: impl Fn(&str) -> bool) {
-    let is_loopback = config.http_addr.starts_with("localhost:")
-        || config.http_addr.parse().is_ok_and(|addr: SocketAddr| addr.ip().is_loopback());
-    for (key, addr) in [
-        ("otlp_grpc_addr", &mut config.otlp_grpc_addr),
-        ("otlp_http_addr", &mut config.otlp_http_addr),
-    ] {
-        if is_loopback && !is_chosen(key) {
-            *addr = addr.replace("0.0.0.0:", "127.0.0.1:");
-        }
-    }
-}
-
 /// The address, or else one with another port of the same host, on which nobody listens.
 fn free_address(preferred: &str) -> Option<String> {
     let (host, _) = preferred.rsplit_once(':')?;
     let listener = TcpListener::bind(preferred).or_else(|_| TcpListener::bind(format!("{host}:0")));
     Some(listener.ok()?.local_addr().ok()?.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn otlp_follows_the_query_api_to_loopback_unless_its_address_is_given() {
-        for (http_addr, expected) in [
-            ("127.0.0.1:80", "127.0.0.1:4317"),
-            ("[::1]:80", "127.0.0.1:4317"),
-            ("localhost:80", "127.0.0.1:4317"),
-            ("10.0.0.1:80", "0.0.0.0:4317"),
-        ] {
-            let mut config = Config { http_addr: http_addr.to_owned(), ..Config::default() };
-            keep_otlp_on_loopback(&mut config, |key| key == "otlp_http_addr");
-            assert_eq!([config.otlp_grpc_addr, config.otlp_http_addr], [expected, "0.0.0.0:4318"]);
-        }
-    }
 }

@@ -132,9 +132,11 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
     telemetry::register_process_metrics(&deps.metrics, &deps.clock);
     let node_gauges = NodeGauges::new(&config, &deps.metrics);
     let certificates = ProcessCertificates::load(&config, &deps)?;
-    let access = AccessControl::load(&config, Arc::new(HttpFileFetcher::default()), &deps)?;
     let listeners = ProcessListeners::bind(&config, &certificates).await?;
-    let stages = ShutdownStages::default();
+    clew_wiring::create_private_dir(Path::new(&config.data_dir))
+        .map_err(|source| ServeError::DataDir { path: config.data_dir.clone(), source })?;
+    let (stages, fetcher) = (ShutdownStages::default(), Arc::new(HttpFileFetcher::default()));
+    let access = AccessControl::load(&config, fetcher, stages.writes.clone(), &deps)?;
     certificates.watch(&stages.api);
     stages.api.spawn(|stop| access.clone().watch(stop));
     // While the log is replayed, health checks already report the process as alive but not ready.
@@ -198,8 +200,6 @@ fn open_platform(
     stages: ShutdownStages,
 ) -> Result<Platform, ServeError> {
     let data_dir = Path::new(&config.data_dir);
-    std::fs::create_dir_all(data_dir)
-        .map_err(|source| ServeError::DataDir { path: config.data_dir.clone(), source })?;
     register_disk_metrics(&deps.metrics, data_dir);
     let pool = ChannelPool::new(Dialer::new(&deps.clock, certificates.internal.clone()));
     let clock = deps.clock.clone();

@@ -184,7 +184,7 @@ impl Default for DistributorConfig {
             append_timeout: HumanDuration::seconds(10),
             leader_wait: HumanDuration::seconds(6),
             retry_after: HumanDuration::seconds(1),
-            cors_origins: vec!["*".to_owned()],
+            cors_origins: crate::http::cors::loopback_origins(),
             redaction: RedactionConfig::default(),
             logs: LogsConfig::default(),
         }

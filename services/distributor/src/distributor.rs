@@ -136,7 +136,7 @@ impl Distributor {
     /// OTLP over gRPC and HTTP. Both ports serve both protocols, distinguished by path and content
     /// type, because senders often confuse the ports.
     pub fn router(&self) -> AxumRouter {
-        let cors = cors::layer(&self.ingest.config.cors_origins);
+        let origins = &self.ingest.config.cors_origins;
         let mut router = AxumRouter::new();
         for signal in [Signal::Traces, Signal::Logs] {
             let over_http = post(move |ingest, request| http::export(signal, ingest, request));
@@ -144,9 +144,9 @@ impl Distributor {
             router = router
                 .route(
                     signal.path(),
-                    over_http.fallback(misdirected::refuse_method).layer(cors.clone()),
+                    cors::restrict(over_http.fallback(misdirected::refuse_method), origins),
                 )
-                .route(grpc::path(signal), over_grpc);
+                .route(grpc::path(signal), cors::restrict(over_grpc, origins));
         }
         router.fallback(misdirected::refuse).with_state(self.ingest.clone())
     }

@@ -19,6 +19,7 @@ use http::header::CONTENT_TYPE;
 use crate::content_encoding::ContentEncoding;
 use crate::context::IngestContext;
 use crate::error::PushError;
+use crate::http::cors;
 use crate::push::{BodyFormat, PushRequest};
 use crate::translate::{SpanTranslator, accept_http};
 use crate::{Distributor, DistributorHandle, grpc};
@@ -47,11 +48,13 @@ const THRIFT_UDP: SpanTranslator = SpanTranslator {
 impl Distributor {
     /// The routes of Jaeger's collector: gRPC, and Thrift over HTTP.
     pub fn jaeger_router(&self) -> Router {
+        let ingest = self.handle().ingest;
+        let origins = &ingest.config.cors_origins;
         Router::new()
-            .route(HTTP_PATH, post(post_thrift).fallback(refuse))
-            .route(GRPC_PATH, post(post_spans))
+            .route(HTTP_PATH, cors::restrict(post(post_thrift).fallback(refuse), origins))
+            .route(GRPC_PATH, cors::restrict(post(post_spans), origins))
             .fallback(refuse)
-            .with_state(self.handle().ingest)
+            .with_state(ingest)
     }
 }
 

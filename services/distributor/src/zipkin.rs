@@ -34,9 +34,8 @@ impl Distributor {
     /// The route for Zipkin's spans.
     pub fn zipkin_router(&self) -> Router {
         let ingest = self.handle().ingest;
-        let cors = cors::layer(&ingest.config.cors_origins);
         Router::new()
-            .route("/api/v2/spans", post(post_spans).layer(cors))
+            .route("/api/v2/spans", cors::restrict(post(post_spans), &ingest.config.cors_origins))
             .fallback(refuse)
             .with_state(ingest)
     }

@@ -111,7 +111,7 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
             // Otherwise the verdict would ask to start the nodes that were just given up. This is
             // refused for those that run, or still have other replicas.
             for row in &rows {
-                report.extend(forget(channel, &row.node.to_string()).await.ok());
+                report.extend(forget(channel, &row.node).await.ok());
             }
             Ok(report)
         }

@@ -51,6 +51,9 @@ pub(crate) struct MetastoreArgs {
         global = true
     )]
     server_name: Option<String>,
+    /// Also call a node that has no certificate yet
+    #[arg(long = "tls-allow-plaintext", env = "CLEW_RPC_TLS_ALLOW_PLAINTEXT", global = true)]
+    allow_plaintext: bool,
 }
 
 /// A connection to a member of the metastore.
@@ -66,12 +69,13 @@ impl MetastoreArgs {
     /// # Errors
     /// A message for users.
     pub(crate) fn connect(self, settings: MutualTlsConfig) -> Result<MetastoreConnection, String> {
-        let MetastoreArgs { addr, ca_file, cert_file, key_file, server_name } = self;
+        let MetastoreArgs { addr, ca_file, cert_file, key_file, server_name, allow_plaintext } = self;
         let tls = MutualTlsConfig {
             ca_file: ca_file.unwrap_or(settings.ca_file),
             cert_file: cert_file.unwrap_or(settings.cert_file),
             key_file: key_file.unwrap_or(settings.key_file),
             server_name: server_name.unwrap_or(settings.server_name),
+            allow_plaintext: allow_plaintext || settings.allow_plaintext,
         };
         let clock = Clock::system();
         let credentials = tls.load(&clock, &TlsMetrics::new(&MetricsRegistry::new()));

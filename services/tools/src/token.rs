@@ -11,10 +11,21 @@ use clew_wiring::access_file::{format_entry, parse_entries};
 
 use crate::cli::{self, NewTokenArgs, TokenCommand};
 
-/// Runs `clew token` and returns what to print: the new token.
+/// Runs `clew token` and returns what to print: the token.
 pub fn run(token: cli::TokenArgs) -> Result<String, String> {
-    let TokenCommand::New(new) = token.command;
-    let (token, entry) = generate_token(&new, &Rng::from_os(), Clock::system().now_unix());
+    match token.command {
+        TokenCommand::New(new) => create(&new),
+        TokenCommand::Admin(settings) => {
+            let token = settings.settings()?.admin_token().map_err(|error| {
+                format!("{error}. Give this command the --config or --data-dir of the server")
+            })?;
+            Ok(format!("{token}\n"))
+        }
+    }
+}
+
+fn create(new: &NewTokenArgs) -> Result<String, String> {
+    let (token, entry) = generate_token(new, &Rng::from_os(), Clock::system().now_unix());
     let entry = format_entry(&entry)?;
     match &new.file {
         Some(file) => {
@@ -30,11 +41,7 @@ pub fn run(token: cli::TokenArgs) -> Result<String, String> {
 }
 
 fn generate_token(new: &NewTokenArgs, rng: &Rng, now: UnixNanos) -> (ApiToken, CredentialEntry) {
-    let mut random = [0; 32];
-    for bytes in random.chunks_exact_mut(8) {
-        bytes.copy_from_slice(&rng.next_u64().to_le_bytes());
-    }
-    let token = ApiToken::from_random(random);
+    let token = clew_wiring::generate_token(rng);
     let end = |lasts: std::time::Duration| {
         let nanos = u64::try_from(lasts.as_nanos()).unwrap_or(u64::MAX);
         format_rfc3339(UnixNanos(now.0.saturating_add(nanos)))

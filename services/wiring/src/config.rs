@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use clew_access::JwtIssuer;
+use clew_access::{JwtIssuer, Permission};
 use clew_config::ConfigError;
 use clew_model::TenantId;
 use clew_model::semconv::CountingRules;
@@ -53,13 +53,16 @@ pub struct Config {
     pub roles: Vec<Role>,
     /// Directory for the data of this node.
     pub data_dir: String,
+    /// Host on which the public ports listen, unless their own setting names one. `0.0.0.0` lets
+    /// other machines send and read.
+    pub listen_host: String,
     /// Address of the query API.
     pub http_addr: String,
     /// Address for OTLP over gRPC.
     pub otlp_grpc_addr: String,
     /// Address for OTLP over HTTP.
     pub otlp_http_addr: String,
-    /// Address for the other nodes of the cluster.
+    /// Address for the other nodes of the cluster. Beyond loopback, it needs `rpc.tls`.
     pub rpc_addr: String,
     /// How long to keep serving after SIGTERM while reporting "not ready", so that load balancers
     /// stop sending requests first.
@@ -126,16 +129,39 @@ pub struct ServerConfig {
 }
 
 /// Who may use the public ports.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessConfig {
     /// YAML file with the credentials for the public ports. `clew token new` adds
-    /// entries to it. Changes take effect within seconds. Empty: anybody who can reach the ports
-    /// may use them.
+    /// entries to it. Changes take effect within seconds. Empty, and without `access.jwt`:
+    /// access control is off.
     pub file: String,
+    /// While access control is off: the permissions of other machines. This machine, and whoever has
+    /// the admin token, has all.
+    pub anonymous: Vec<Permission>,
+    /// While access control is off: the file with the admin token. Empty: Clew creates `admin-token`
+    /// in `data_dir`.
+    pub admin_token_file: String,
+    /// While access control is off: further names by which clients may call Clew, such as
+    /// `traces.example.com` or `*.example.com`. Addresses, `localhost`, names of private networks
+    /// and the host of `querier.slo.ui_url` need no entry.
+    pub allowed_hosts: Vec<String>,
     /// Serve `/metrics` and `/status` without credentials.
     pub anonymous_status: bool,
     pub jwt: clew_access::JwtConfig,
+}
+
+impl Default for AccessConfig {
+    fn default() -> Self {
+        AccessConfig {
+            file: String::new(),
+            anonymous: vec![Permission::Write, Permission::Read, Permission::Monitor],
+            admin_token_file: String::new(),
+            allowed_hosts: Vec::new(),
+            anonymous_status: false,
+            jwt: clew_access::JwtConfig::default(),
+        }
+    }
 }
 
 impl AccessConfig {
@@ -173,9 +199,10 @@ impl Default for Config {
         Config {
             roles: Role::ALL.to_vec(),
             data_dir: ".clew".to_owned(),
-            http_addr: "0.0.0.0:3200".to_owned(),
-            otlp_grpc_addr: "0.0.0.0:4317".to_owned(),
-            otlp_http_addr: "0.0.0.0:4318".to_owned(),
+            listen_host: "127.0.0.1".to_owned(),
+            http_addr: ":3200".to_owned(),
+            otlp_grpc_addr: ":4317".to_owned(),
+            otlp_http_addr: ":4318".to_owned(),
             rpc_addr: "127.0.0.1:9095".to_owned(),
             shutdown_delay: HumanDuration::seconds(0),
             multitenancy_enabled: false,
@@ -382,7 +409,14 @@ impl Config {
                 format!("other nodes cannot connect to {own}: set an address that they can reach");
             return Err(config_error("node.advertise_addr", &message));
         }
-        Ok(())
+        let has_peers = members.iter().any(|member| *member != own);
+        let uses_bucket = self.roles.iter().any(|role| *role != Role::Distributor);
+        if has_peers && uses_bucket && self.bucket.url.is_empty() {
+            let message = "empty, but metastore.members names other nodes, which could not read the \
+                           blocks on this one: set a bucket that all nodes share";
+            return Err(config_error("bucket.url", message));
+        }
+        self.check_internal_port()
     }
 
     /// A trace is sampled as a whole, so all its fragments have to be in blocks before a rule
@@ -453,7 +487,7 @@ fn is_address(member: &str) -> bool {
     is_host && port.parse::<u16>().is_ok_and(|port| port > 0)
 }
 
-fn config_error(key: &str, message: &str) -> ConfigError {
+pub(crate) fn config_error(key: &str, message: &str) -> ConfigError {
     ConfigError::Key { key: key.to_owned(), message: message.to_owned() }
 }
 

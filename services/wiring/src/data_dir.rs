@@ -2,10 +2,11 @@
 //! would separate it from its data.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clew_catalog::{BucketMarker, ClusterId};
 use clew_runtime::disk::write_synced;
+use rustix::fs::Mode;
 
 /// A copy of the bucket's marker.
 pub(crate) const MARKER_FILE: &str = "bucket-owner";
@@ -15,6 +16,28 @@ const LOCATION_FILE: &str = "bucket-location";
 
 /// The revision of a catalog elsewhere that this node has used instead of the one on its own disk.
 const REVISION_FILE: &str = "catalog-revision";
+
+/// Creates the data directory, and keeps other users of the machine out of it and of all files that
+/// this process creates. They could otherwise read the spans, whatever the ports require.
+///
+/// # Errors
+/// Those of the file system.
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
+    let others = Mode::RWXG | Mode::RWXO;
+    rustix::process::umask(others);
+    std::fs::create_dir_all(path)?;
+    let found = rustix::fs::stat(path)?;
+    let mode = Mode::from_raw_mode(found.st_mode);
+    // A volume may belong to another user, and a sticky directory such as /tmp to everybody.
+    let is_own = found.st_uid == rustix::process::geteuid().as_raw() && !mode.contains(Mode::SVTX);
+    if is_own
+        && mode.intersects(others)
+        && let Err(error) = rustix::fs::chmod(path, mode - others)
+    {
+        tracing::warn!(target: "clew::serve", %error, "other users can read {}", path.display());
+    }
+    Ok(())
+}
 
 /// The records in a data directory. One that is missing or unreadable proves nothing.
 #[derive(Clone)]

@@ -8,7 +8,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, Response, StatusCode};
+use axum::http::{HeaderMap, Response, StatusCode, Version};
 use axum::response::IntoResponse;
 use clew_model::ErrorKind;
 use clew_runtime::ServiceError;
@@ -65,7 +65,9 @@ async fn forward(
     State(internal_router): State<InternalRouter>,
     request: Request,
 ) -> Response<Body> {
-    if !is_grpc(request.headers()) && !request.uri().path().starts_with(ZIPKIN_PREFIX) {
+    let is_call = is_grpc(request.headers()) || request.uri().path().starts_with(ZIPKIN_PREFIX);
+    // Browsers only speak HTTP/2 with TLS, so this keeps web pages away from a port on loopback.
+    if !is_call || request.version() != Version::HTTP_2 {
         return (StatusCode::NOT_FOUND, WRONG_PORT).into_response();
     }
     let router = internal_router.services.read().clone();
@@ -89,6 +91,7 @@ mod tests {
     #[tokio::test]
     async fn a_service_that_has_not_started_is_unavailable() {
         let request = Request::post("/clew.raft.v1.RaftService/Call")
+            .version(Version::HTTP_2)
             .header("content-type", "application/grpc")
             .body(Body::empty())
             .unwrap();
@@ -97,10 +100,20 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn what_a_browser_can_send_is_refused() {
+        for path in ["/zipkin/api/v2/traces", "/clew.metastore.v1.MetastoreService/Apply"] {
+            let request = Request::post(path).header("content-type", "application/grpc");
+            let request = request.body(Body::empty()).unwrap();
+            let response = InternalRouter::new().router().oneshot(request).await.unwrap();
+            assert_eq!(response.status(), StatusCode::NOT_FOUND, "{path}");
+        }
+    }
+
+    #[tokio::test]
     async fn requests_other_than_grpc_are_refused() {
         for path in ["/", "/v1/traces", "/clew.raft.v1.RaftService/Call"] {
             let request = Request::post(path).header("content-type", "application/json");
-            let request = request.body(Body::empty()).unwrap();
+            let request = request.version(Version::HTTP_2).body(Body::empty()).unwrap();
             let response = InternalRouter::new().router().oneshot(request).await.unwrap();
             assert_eq!(response.status(), StatusCode::NOT_FOUND, "{path}");
         }

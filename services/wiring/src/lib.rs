@@ -5,6 +5,7 @@
 //! Log lines have targets below `clew::`, because operators filter by them.
 
 pub mod access_file;
+mod admin_token;
 mod config;
 mod data_dir;
 mod disk_check;
@@ -12,6 +13,7 @@ mod error;
 mod heartbeat;
 mod horizon;
 mod internal_router;
+mod listen;
 mod ownership;
 mod protocol_config;
 mod roles;
@@ -24,9 +26,12 @@ pub mod telemetry;
 mod topology;
 mod write_gate;
 
+pub use admin_token::generate_token;
 pub use config::{AccessConfig, Config, NodeConfig, Role, RpcConfig, ServerConfig};
+pub use data_dir::create_private_dir;
 pub use error::StartupError;
 pub use internal_router::{ZIPKIN_PREFIX, is_grpc};
+pub use listen::is_exposed;
 pub use protocol_config::{JaegerConfig, ZipkinConfig};
 pub use roles::PublicServices;
 pub use router::ClusterRouter;

@@ -35,13 +35,13 @@ impl Default for JaegerConfig {
     fn default() -> Self {
         JaegerConfig {
             enabled: false,
-            grpc_addr: "0.0.0.0:14250".to_owned(),
-            thrift_http_addr: "0.0.0.0:14268".to_owned(),
-            query_addr: "0.0.0.0:16686".to_owned(),
+            grpc_addr: ":14250".to_owned(),
+            thrift_http_addr: ":14268".to_owned(),
+            query_addr: ":16686".to_owned(),
             ui_dir: String::new(),
             udp_enabled: false,
-            thrift_compact_addr: "0.0.0.0:6831".to_owned(),
-            thrift_binary_addr: "0.0.0.0:6832".to_owned(),
+            thrift_compact_addr: ":6831".to_owned(),
+            thrift_binary_addr: ":6832".to_owned(),
             udp_tenant: String::new(),
         }
     }
@@ -99,7 +99,7 @@ pub struct ZipkinConfig {
 
 impl Default for ZipkinConfig {
     fn default() -> Self {
-        ZipkinConfig { enabled: false, addr: "0.0.0.0:9411".to_owned() }
+        ZipkinConfig { enabled: false, addr: ":9411".to_owned() }
     }
 }
 

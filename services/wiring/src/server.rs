@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
-use clew_catalog::SharedTopology;
+use clew_catalog::{ClusterId, FeatureLevel, SharedTopology};
 use clew_metastore::Metastore;
 use clew_metastore_client::is_transient;
 use clew_net::rpc::ChannelPool;
@@ -36,6 +36,9 @@ const PRELOAD_DELAY: Duration = Duration::from_millis(500);
 
 /// How often a process logs that it still has no topology.
 const TOPOLOGY_LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long startup waits for the feature level of a new cluster, which a node that is down holds back.
+const FIRST_LEVEL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The timeout of the metastore's leader transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(4);
@@ -197,6 +200,7 @@ impl Server {
             }
         };
         futures::try_join!(self.check_bucket(), is_read_back)?;
+        self.wait_for_first_level().await;
         self.preload_catalog().await;
         self.surveyor.set_ready();
         Ok(())
@@ -217,6 +221,17 @@ impl Server {
             }
             tracing::warn!(target: LOG_TARGET, "waiting for the metastore to send the topology");
         }
+    }
+
+    /// A new cluster begins at the lowest feature level. What it stored then would lack what later
+    /// levels count.
+    async fn wait_for_first_level(&self) {
+        let mut topology = self.topology.subscribe();
+        let has_risen = topology.wait_for(|topology| {
+            let intended = topology.cluster.and_then(ClusterId::initial_level);
+            topology.feature_level > FeatureLevel::FIRST || intended <= Some(FeatureLevel::FIRST)
+        });
+        self.deps.clock.timeout(FIRST_LEVEL_TIMEOUT, has_risen).await;
     }
 
     async fn preload_catalog(&self) {

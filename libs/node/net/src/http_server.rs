@@ -138,8 +138,13 @@ pub async fn serve(
         let (server, credentials) = (server.clone(), credentials.clone());
         let (stop, cut) = (stop.clone(), cut.clone());
         tasks.spawn(async move {
+            let within = server.limits.header_timeout;
+            let is_plain = match &credentials {
+                Some(tls) => stop.run_until_stopped(tls.admits_plaintext(&stream, within)).await,
+                None => None,
+            };
             // `cut` keeps a client that never finishes from blocking shutdown.
-            match credentials {
+            match credentials.filter(|_| is_plain != Some(true)) {
                 None => {
                     cut.run_until_stopped(server.serve(
                         stream,
@@ -150,7 +155,6 @@ pub async fn serve(
                     .await;
                 }
                 Some(credentials) => {
-                    let within = server.limits.header_timeout;
                     let accepted =
                         stop.run_until_stopped(Box::pin(credentials.accept(stream, peer, within)));
                     if let Some(Some(stream)) = accepted.await {

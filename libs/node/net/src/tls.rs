@@ -25,7 +25,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use self::files::{RustlsConfigs, TlsFile, TlsFileContents, TlsFiles};
-pub(crate) use self::handshake_error::FailedHandshake;
+pub(crate) use self::handshake_error::{FailedHandshake, PLAIN_TEXT};
 pub use self::names::ClientNames;
 
 /// How long the loaded files are used before a new connection checks them for changes.
@@ -33,6 +33,9 @@ const RELOAD_AFTER: Duration = Duration::from_secs(5);
 
 /// How often the files are checked without new connections, to keep the expiry metric current.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The first byte of every TLS connection (RFC 8446 section 5.1).
+const HANDSHAKE_RECORD: u8 = 22;
 
 /// The files of the internal port. All three, or none: then it speaks plain text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +50,9 @@ pub struct MutualTlsConfig {
     pub key_file: String,
     /// Name in the certificates of all nodes, whatever their addresses.
     pub server_name: String,
+    /// Let anybody who reaches the internal port use it without a certificate, and call nodes that
+    /// have none. Only set it while a running cluster gets certificates, or in a service mesh.
+    pub allow_plaintext: bool,
 }
 
 impl Default for MutualTlsConfig {
@@ -56,6 +62,7 @@ impl Default for MutualTlsConfig {
             cert_file: String::new(),
             key_file: String::new(),
             server_name: "clew".to_owned(),
+            allow_plaintext: false,
         }
     }
 }
@@ -89,7 +96,7 @@ impl MutualTlsConfig {
         clock: &Clock,
         metrics: &TlsMetrics,
     ) -> Result<Option<TlsCredentials>, ConfigError> {
-        TlsCredentials::load(self.files(), clock, metrics)
+        TlsCredentials::load(self.files(), self.allow_plaintext, clock, metrics)
     }
 }
 
@@ -135,7 +142,7 @@ impl ServerTlsConfig {
         clock: &Clock,
         metrics: &TlsMetrics,
     ) -> Result<Option<TlsCredentials>, ConfigError> {
-        TlsCredentials::load(self.files(), clock, metrics)
+        TlsCredentials::load(self.files(), false, clock, metrics)
     }
 }
 
@@ -170,6 +177,7 @@ pub struct TlsCredentials(Arc<TlsCredentialsInner>);
 
 struct TlsCredentialsInner {
     files: TlsFiles,
+    allows_plaintext: bool,
     clock: Clock,
     metrics: TlsMetrics,
     log_limiter: RateLimitedLog,
@@ -194,6 +202,7 @@ impl std::fmt::Debug for TlsCredentials {
 impl TlsCredentials {
     fn load(
         files: TlsFiles,
+        allows_plaintext: bool,
         clock: &Clock,
         metrics: &TlsMetrics,
     ) -> Result<Option<TlsCredentials>, ConfigError> {
@@ -213,6 +222,7 @@ impl TlsCredentials {
             clock: clock.clone(),
             metrics: metrics.clone(),
             files,
+            allows_plaintext,
         };
         inner.update_metrics(&inner.loaded.lock().configs);
         Ok(Some(TlsCredentials(Arc::new(inner))))
@@ -234,6 +244,21 @@ impl TlsCredentials {
             self.0.reload(&mut loaded);
         }
         loaded.configs.clone()
+    }
+
+    /// Whether the other side may also speak plain text.
+    pub(crate) fn allows_plaintext(&self) -> bool {
+        self.0.allows_plaintext
+    }
+
+    /// Whether a client may speak plain text, and does.
+    pub(crate) async fn admits_plaintext(&self, stream: &TcpStream, within: Duration) -> bool {
+        let mut first = [HANDSHAKE_RECORD];
+        if self.allows_plaintext() {
+            // If nothing arrives, the handshake reports it.
+            self.0.clock.timeout(within, stream.peek(&mut first)).await;
+        }
+        first != [HANDSHAKE_RECORD]
     }
 
     /// Performs the server handshake. Failures are counted and logged, and return `None`.

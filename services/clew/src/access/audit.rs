@@ -2,7 +2,7 @@
 
 use axum::http::Uri;
 use axum::http::request::Parts;
-use clew_access::{AccessRequirement, Credential, Permission};
+use clew_access::{AccessRequirement, Permission};
 use clew_net::http_server::ConnectionId;
 
 /// The longest request that is logged, in characters.
@@ -12,7 +12,7 @@ const REQUEST_CHARS_MAX: usize = 2_000;
 const LOGGED_PARAMETERS: [&str; 4] = ["traceID", "start", "end", "dryRun"];
 
 /// Logs an admitted request if it changes the data or the rules of a tenant.
-pub(super) fn log_change(who: &Credential, requirement: AccessRequirement, head: &Parts) {
+pub(super) fn log_change(who: &str, requirement: AccessRequirement, head: &Parts) {
     let what = match requirement {
         AccessRequirement::Tenant(Permission::Delete) => "a deletion",
         AccessRequirement::Tenant(Permission::Mute | Permission::Operate) => "a change",
@@ -21,7 +21,7 @@ pub(super) fn log_change(who: &Credential, requirement: AccessRequirement, head:
     let tenant =
         head.headers.get(clew_model::TENANT_HEADER).and_then(|tenant| tenant.to_str().ok());
     tracing::info!(
-        who = who.name,
+        who,
         peer = peer_address(head),
         tenant = tenant.unwrap_or_default(),
         method = %head.method,

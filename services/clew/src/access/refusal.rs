@@ -69,7 +69,9 @@ pub(super) async fn denial_response(
         response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(seconds));
     }
     if status == StatusCode::UNAUTHORIZED {
-        let usual = || CHALLENGES.map(HeaderValue::from_static).to_vec();
+        // The web UI asks for the admin token itself, and can say where it is.
+        let skipped = usize::from(matches!(denial, AccessDenial::NeedsAdminToken { .. }));
+        let usual = || CHALLENGES.map(HeaderValue::from_static)[skipped..].to_vec();
         for challenge in challenge.map_or_else(usual, |only| vec![only]) {
             response.headers_mut().append(WWW_AUTHENTICATE, challenge);
         }

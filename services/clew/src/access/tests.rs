@@ -111,7 +111,7 @@ fn access(file: &Path, more: impl FnOnce(&mut Config)) -> AccessControl {
     let mut config = Config { multitenancy_enabled: true, ..Config::default() };
     config.access.file = file.display().to_string();
     more(&mut config);
-    AccessControl::load(&config, Arc::new(MockProvider::default()), &Deps::system(1)).unwrap()
+    AccessControl::load(&config, Arc::new(MockProvider::default()), WriteGate::default(), &Deps::system(1)).unwrap()
 }
 
 /// The token with this number, as a header has it.
@@ -231,7 +231,7 @@ async fn a_changed_file_is_reloaded_unless_invalid() {
     std::fs::write(&file, entry(1, &[Permission::Read], "a", None)).unwrap();
     let access = access(&file, |_| ());
     let router = access.guard(PortKind::Api, Router::new().fallback(async || "reached"));
-    let guard = access.0.as_ref().unwrap();
+    let guard = access.0.as_ref();
     let both = async || {
         guard.file.as_ref().unwrap().reload();
         let [first, second] = [1, 2].map(bearer);
@@ -255,7 +255,7 @@ async fn a_file_that_cannot_be_used_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = Config::default();
     config.access.file = dir.path().join("none.yaml").display().to_string();
-    let loaded = AccessControl::load(&config, Arc::new(MockProvider::default()), &Deps::system(1));
+    let loaded = AccessControl::load(&config, Arc::new(MockProvider::default()), WriteGate::default(), &Deps::system(1));
     let error = loaded.err().unwrap().to_string();
     assert!(
         error.starts_with("config key access.file: ") && error.contains("none.yaml"),
@@ -264,19 +264,43 @@ async fn a_file_that_cannot_be_used_is_named() {
 }
 
 #[test]
-fn a_process_that_is_open_to_all_is_noticed() {
+fn a_process_that_other_machines_can_reach_is_noticed() {
     let with = |change: fn(&mut Config)| {
         let mut config = Config::default();
         change(&mut config);
-        unprotected_address(&config).map(str::to_owned)
+        config.resolve_listen_host();
+        exposed_address(&config).map(str::to_owned)
     };
-    assert_eq!(with(|_| ()), Some("0.0.0.0:3200".to_owned()));
-    let only_otlp = |config: &mut Config| config.http_addr = "127.0.0.1:3200".to_owned();
-    assert_eq!(with(only_otlp), Some("0.0.0.0:4317".to_owned()));
+    assert_eq!(with(|_| ()), None);
+    let all = |config: &mut Config| config.listen_host = "0.0.0.0".to_owned();
+    assert_eq!(with(all), Some("0.0.0.0:3200".to_owned()));
+    let only_otlp = |config: &mut Config| config.otlp_grpc_addr = "10.0.0.1:4317".to_owned();
+    assert_eq!(with(only_otlp), Some("10.0.0.1:4317".to_owned()));
     let nothing = |config: &mut Config| {
-        config.http_addr = "127.0.0.1:3200".to_owned();
+        config.otlp_grpc_addr = "0.0.0.0:4317".to_owned();
         config.roles = vec![Role::Querier];
     };
     assert_eq!(with(nothing), None);
-    assert_eq!(with(|config| config.server.tls.client_ca_file = "ca.crt".to_owned()), None);
+}
+
+/// A request without a peer address counts as one from another machine.
+#[tokio::test]
+async fn without_access_control_other_machines_need_the_admin_token_for_every_change() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = Config { data_dir: dir.path().display().to_string(), ..Config::default() };
+    let provider = Arc::new(MockProvider::default());
+    let access = AccessControl::load(&config, provider, WriteGate::default(), &Deps::system(1));
+    let (access, admin) = (access.unwrap(), format!("Bearer {}", config.admin_token().unwrap()));
+    let mut changes = 0;
+    for (port, path) in served_routes() {
+        let router = access.guard(port, Router::new().fallback(async || "reached"));
+        let is_change = requirement(port, &Method::POST, &path).is_change();
+        changes += usize::from(is_change);
+        let expected = if is_change { 401 } else { 200 };
+        for (token, expected) in [(None, expected), (Some(bearer(9)), expected), (Some(admin.clone()), 200)] {
+            let status = request_status(&router, &path, false, token.as_deref()).await;
+            assert_eq!(status, expected, "{path} with {token:?}");
+        }
+    }
+    assert!(changes > 5);
 }

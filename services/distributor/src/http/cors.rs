@@ -4,15 +4,50 @@
 //! browser then requires the exact origin and an explicit permission. This reveals nothing here,
 //! because cookies are never used.
 
-use http::header::RETRY_AFTER;
-use http::{HeaderValue, Method};
+use std::sync::Arc;
+
+use axum::extract::Request;
+use axum::middleware::{Next, from_fn};
+use axum::response::IntoResponse as _;
+use axum::routing::MethodRouter;
+use http::header::{ORIGIN, RETRY_AFTER};
+use http::{HeaderValue, Method, StatusCode};
 use tower_http::cors::{AllowCredentials, AllowHeaders, AllowOrigin, CorsLayer};
 
 /// How long a browser may remember a preflight; Chrome caps it here.
 const MAX_AGE: std::time::Duration = std::time::Duration::from_secs(7_200);
 
+const REFUSAL: &str =
+    "pages of this origin may not send spans: add the origin to distributor.cors_origins\n";
+
+/// The origins of pages that are served by the browser's own machine.
+pub(crate) fn loopback_origins() -> Vec<String> {
+    let origins = |host| [format!("http://{host}"), format!("http://{host}:*"), format!("https://{host}:*")];
+    ["localhost", "127.0.0.1", "[::1]"].into_iter().flat_map(origins).collect()
+}
+
+/// Lets only pages of these origins use a route. CORS headers alone would not do, because browsers
+/// send some content types without asking.
+pub(crate) fn restrict<S>(route: MethodRouter<S>, origins: &[String]) -> MethodRouter<S>
+where
+    S: Clone + Send + Sync + 'static,
+{
+    let patterns = Arc::<[String]>::from(origins);
+    let refuse_others = from_fn(move |request: Request, next: Next| {
+        let origin = request.headers().get(ORIGIN);
+        let is_refused = origin.is_some_and(|origin| !is_allowed(&patterns, origin));
+        async move {
+            if is_refused {
+                return (StatusCode::FORBIDDEN, REFUSAL).into_response();
+            }
+            next.run(request).await
+        }
+    });
+    route.layer(refuse_others).layer(layer(origins))
+}
+
 /// A layer that handles preflights and adds CORS headers for the allowed origins.
-pub(crate) fn layer(origins: &[String]) -> CorsLayer {
+fn layer(origins: &[String]) -> CorsLayer {
     let (patterns, trusted) = (origins.to_vec(), origins.to_vec());
     CorsLayer::new()
         .allow_origin(AllowOrigin::predicate(move |origin, _| is_allowed(&patterns, origin)))

@@ -81,6 +81,7 @@ impl ConfigArgs {
                 *setting = value;
             }
         }
+        config.resolve_listen_host();
         warnings.extend(config.resolve_trace_horizon());
         config.check()?;
         warnings.extend(config.telemetry.warning());

@@ -111,6 +111,8 @@ pub struct TokenArgs {
 pub(crate) enum TokenCommand {
     /// Create a token and print it. Only its hash is kept, so it cannot be shown again
     New(NewTokenArgs),
+    /// Print the token that lets other machines delete and change things while access control is off
+    Admin(super::ConfigArgs),
 }
 
 /// Who a token is for, and for what.

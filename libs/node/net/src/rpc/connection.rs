@@ -13,11 +13,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-use crate::tls::{FailedHandshake, TlsCredentials};
+use crate::tls::{FailedHandshake, PLAIN_TEXT, TlsCredentials};
 
 /// How an alert of TLS begins (RFC 8446 section 5.1). HTTP/2 never begins so: it would be the
 /// length of a frame of more than a megabyte.
 const ALERT: [u8; 2] = [21, 3];
+
+/// The error of a handshake with a node that has no certificate, and may be called without one.
+pub(super) const ONLY_PLAINTEXT: ErrorKind = ErrorKind::Unsupported;
 
 /// Another node's address, and the last TLS error with it.
 #[derive(Debug)]
@@ -76,6 +79,9 @@ impl NodeConnection {
             None => NodeStream::Plain(socket),
             Some(credentials) => match credentials.connect(socket).await {
                 Ok(stream) => NodeStream::Encrypted(Box::new(stream)),
+                Err(error) if credentials.allows_plaintext() && is_plaintext(&error) => {
+                    return Err(ONLY_PLAINTEXT.into());
+                }
                 Err(error) => return Err(explain_error(error, &target)),
             },
         };
@@ -115,6 +121,10 @@ impl NodeConnection {
             Poll::Pending => Poll::Pending,
         }
     }
+}
+
+fn is_plaintext(error: &Error) -> bool {
+    FailedHandshake::from_error(error).is_some_and(|failed| failed.reason == PLAIN_TEXT)
 }
 
 fn explain_error(error: Error, target: &DialTarget) -> Error {

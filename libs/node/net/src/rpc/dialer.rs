@@ -18,7 +18,7 @@ use tonic::{Status, TimeoutExpired};
 use tower::ServiceExt;
 use tower::util::BoxCloneSyncService;
 
-use super::connection::{DialTarget, NodeConnection};
+use super::connection::{DialTarget, NodeConnection, ONLY_PLAINTEXT};
 use super::{BoxError, Channel};
 use crate::tls::TlsCredentials;
 
@@ -82,8 +82,19 @@ impl Dialer {
     }
 
     async fn dial(&self, target: Arc<DialTarget>) -> io::Result<NodeConnection> {
+        match self.dial_with(self.credentials.as_ref(), target.clone()).await {
+            Err(error) if error.kind() == ONLY_PLAINTEXT => self.dial_with(None, target).await,
+            connected => connected,
+        }
+    }
+
+    async fn dial_with(
+        &self,
+        credentials: Option<&TlsCredentials>,
+        target: Arc<DialTarget>,
+    ) -> io::Result<NodeConnection> {
         let socket = open_socket(&self.clock, tokio::net::lookup_host(target.addr())).await?;
-        let handshake = NodeConnection::establish(socket, self.credentials.as_ref(), target);
+        let handshake = NodeConnection::establish(socket, credentials, target);
         with_timeout(&self.clock, HANDSHAKE_TIMEOUT, "the TLS handshake", handshake).await
     }
 }

@@ -5,6 +5,9 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
+/// The reason if the other side does not speak TLS.
+pub(crate) const PLAIN_TEXT: &str = "plain_text";
+
 /// Why a handshake failed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct FailedHandshake {
@@ -21,7 +24,7 @@ impl FailedHandshake {
         let refusal = |reason, text: String| Some(FailedHandshake { reason, text });
         match error {
             Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-                refusal("plain_text", "it does not speak TLS".to_owned())
+                refusal(PLAIN_TEXT, "it does not speak TLS".to_owned())
             }
             Error::NoCertificatesPresented => {
                 refusal("no_certificate", "it sent no certificate".to_owned())

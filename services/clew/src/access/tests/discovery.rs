@@ -24,7 +24,7 @@ fn load(issuer: &str, website: MockWebsite) -> Result<AccessControl, ConfigError
         rights: vec!["read".to_owned()],
         ..sign_on::settings()
     };
-    AccessControl::load(&config, Arc::new(website), &Deps::system(1))
+    AccessControl::load(&config, Arc::new(website), WriteGate::default(), &Deps::system(1))
 }
 
 #[tokio::test]

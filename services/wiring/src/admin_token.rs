@@ -1,0 +1,61 @@
+//! The file with the admin token, for the server and for `clew token admin`.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use clew_access::ApiToken;
+use clew_config::ConfigError;
+use clew_runtime::Rng;
+use clew_runtime::disk::write_synced;
+
+use crate::config::{Config, config_error};
+
+/// A new token.
+pub fn generate_token(rng: &Rng) -> ApiToken {
+    let mut random = [0; 32];
+    for bytes in random.chunks_exact_mut(8) {
+        bytes.copy_from_slice(&rng.next_u64().to_le_bytes());
+    }
+    ApiToken::from_random(random)
+}
+
+impl Config {
+    pub fn admin_token_path(&self) -> PathBuf {
+        match &*self.access.admin_token_file {
+            "" => Path::new(&self.data_dir).join("admin-token"),
+            given => given.into(),
+        }
+    }
+
+    /// The admin token.
+    ///
+    /// # Errors
+    /// [`ConfigError`] if its file cannot be read, or is empty.
+    pub fn admin_token(&self) -> Result<String, ConfigError> {
+        let text = std::fs::read_to_string(self.admin_token_path());
+        match text.as_deref().map(str::trim) {
+            Ok("") => Err(self.admin_token_error("is empty")),
+            Ok(token) => Ok(token.to_owned()),
+            Err(error) => Err(self.admin_token_error(&format!("cannot be read: {error}"))),
+        }
+    }
+
+    /// Creates the admin token in `data_dir`, unless it exists or the settings name a file.
+    ///
+    /// # Errors
+    /// [`ConfigError`] if it cannot be written.
+    pub fn create_admin_token(&self, rng: &Rng) -> Result<(), ConfigError> {
+        let path = self.admin_token_path();
+        let is_missing = path.metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound);
+        if !is_missing || !self.access.admin_token_file.is_empty() {
+            return Ok(());
+        }
+        let written = write_synced(&path, format!("{}\n", generate_token(rng).reveal()).as_bytes());
+        written.map_err(|error| self.admin_token_error(&format!("cannot be written: {error}")))
+    }
+
+    fn admin_token_error(&self, problem: &str) -> ConfigError {
+        let message = format!("{} {problem}", self.admin_token_path().display());
+        config_error("access.admin_token_file", &message)
+    }
+}
