@@ -89,6 +89,33 @@ pub enum AccessDenial {
     /// A cross-site request from a browser (CSRF).
     #[error("pages of other websites may not do this")]
     OtherSite,
+    /// Multitenancy is off, and the request names a second tenant.
+    #[error(
+        "multitenancy_enabled is off, so Clew cannot keep the tenant {named:?} apart from {alias:?}. \
+         Turn it on, or leave out X-Scope-OrgID. If all senders have changed the name, run `clew \
+         tenant alias NAME`"
+    )]
+    SecondTenant {
+        /// The name in the request.
+        named: String,
+        /// The name of the only tenant.
+        alias: String,
+    },
+    /// Multitenancy is off, and a request for a change names a tenant.
+    #[error(
+        "multitenancy_enabled is off, so this would apply to all data, and not only to the tenant \
+         {named:?}. If you want that, leave out the tenant (X-Scope-OrgID, --tenant or CLEW_TENANT)"
+    )]
+    ChangeNamesTenant {
+        /// The name in the request.
+        named: String,
+    },
+    /// The first name of the only tenant cannot be stored now.
+    #[error("cannot record the name of the tenant now, try again: {reason}")]
+    AliasNotStored {
+        /// The error of the metastore.
+        reason: String,
+    },
     /// Access control is off, and the request names a host that a stranger may control.
     #[error(
         "Clew does not answer to the name {host:?}, because a foreign web page could be using it. If \
@@ -125,6 +152,9 @@ impl AccessDenial {
             AccessDenial::MissingPermission { .. } => "right",
             AccessDenial::Tenant { .. } | AccessDenial::NoTenant { .. } => "tenant",
             AccessDenial::OtherSite => "other_site",
+            AccessDenial::SecondTenant { .. }
+            | AccessDenial::ChangeNamesTenant { .. }
+            | AccessDenial::AliasNotStored { .. } => "no_multitenancy",
             AccessDenial::UnknownHost { .. } => "host",
             AccessDenial::NeedsAdminToken { .. } => "admin_token",
         }
@@ -138,6 +168,7 @@ impl AccessDenial {
     pub const fn retry_after(&self) -> Option<Duration> {
         match self {
             AccessDenial::Unreachable { retry_after } => Some(*retry_after),
+            AccessDenial::AliasNotStored { .. } => Some(Duration::from_secs(1)),
             _ => None,
         }
     }
@@ -156,10 +187,12 @@ impl AccessDenial {
             | AccessDenial::UnknownKey
             | AccessDenial::NeedsAdminToken { .. }
             | AccessDenial::Expired { .. } => StatusCode::UNAUTHORIZED,
-            AccessDenial::Unreachable { .. } => StatusCode::SERVICE_UNAVAILABLE,
+            AccessDenial::Unreachable { .. } | AccessDenial::AliasNotStored { .. } => StatusCode::SERVICE_UNAVAILABLE,
             AccessDenial::MissingPermission { .. }
             | AccessDenial::Tenant { .. }
             | AccessDenial::NoTenant { .. }
+            | AccessDenial::SecondTenant { .. }
+            | AccessDenial::ChangeNamesTenant { .. }
             | AccessDenial::UnknownHost { .. }
             | AccessDenial::OtherSite => StatusCode::FORBIDDEN,
         }

@@ -341,6 +341,15 @@ pub struct SetTenantLimits {
     pub limits: TenantLimits,
 }
 
+/// Sets the name by which clients may call the single tenant of a cluster without multitenancy.
+/// The response is the name that holds afterwards.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SetTenantAlias {
+    pub alias: TenantId,
+    /// Whether it takes the place of an earlier name. Otherwise, the first one stays.
+    pub replaces: bool,
+}
+
 /// Sets an SLO of a tenant, or removes it if the document is empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetSlo {
@@ -430,6 +439,7 @@ pub enum CatalogCommand {
     LiftQuarantine(LiftQuarantine),
     AcquireLease(AcquireLease),
     SetTenantLimits(SetTenantLimits),
+    SetTenantAlias(SetTenantAlias),
     SetSlo(SetSlo),
     SetSampling(SetSampling),
     RecordSlo(RecordSlo),
@@ -465,6 +475,7 @@ impl CatalogCommand {
                 | CatalogCommand::DeleteSeries(_)
                 | CatalogCommand::RemoveTenant(_)
                 | CatalogCommand::SetTenantLimits(_)
+                | CatalogCommand::SetTenantAlias(_)
         )
     }
 
@@ -480,6 +491,7 @@ impl CatalogCommand {
             }
             CatalogCommand::AcquireLease(_) => FeatureLevel::LEASES,
             CatalogCommand::SetTenantLimits(_) => FeatureLevel::TENANT_LIMITS,
+            CatalogCommand::SetTenantAlias(_) => FeatureLevel::TENANT_ALIAS,
             CatalogCommand::SetSlo(_) => FeatureLevel::SLO_API,
             CatalogCommand::RecordSlo(_) => FeatureLevel::SLO_RECORDS,
             CatalogCommand::SetSampling(_) => FeatureLevel::SAMPLING_API,
@@ -557,6 +569,7 @@ requests! {
     LiftQuarantine => LiftQuarantineOutcome, CommandOutcome::Lift(outcome) => outcome;
     AcquireLease => LeaseOutcome, CommandOutcome::Lease(outcome) => outcome;
     SetTenantLimits => (), CommandOutcome::TenantSet => ();
+    SetTenantAlias => TenantId, CommandOutcome::TenantAlias(alias) => alias;
     SetSlo => (), CommandOutcome::TenantSet => ();
     SetMute => (), CommandOutcome::TenantSet => ();
     RecordSlo => (), CommandOutcome::TenantSet => ();

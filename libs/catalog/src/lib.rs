@@ -75,7 +75,7 @@ pub use command::{
     ForgetGaps, ForgetNode, InputFailure, IssueReplicaId, LiftQuarantine, OpenShardLog, PlaceShard,
     QuarantineBlock, RaiseFeatureLevel, RecordSlo, RegisterNode, RemoveTenant, RenewJob,
     ReportLeadership, ResumeRetention, SetNodeState, SetSampling, SetSlo, SetTenant,
-    SetTenantLimits, Unpark,
+    SetTenantAlias, SetTenantLimits, Unpark,
 };
 pub use compaction::{
     CompactionJob, DeadObject, FAILURE_COUNT_MAX, FAILURE_WEIGHT_ERROR, FAILURE_WEIGHT_TIMEOUT,

@@ -307,6 +307,8 @@ pub enum CommandOutcome {
     Evidence(EvidenceOutcome),
     /// For [`crate::PutIncident`]: whether the record was stored.
     IncidentPut(bool),
+    /// For [`crate::SetTenantAlias`].
+    TenantAlias(clew_model::TenantId),
     /// For any command: nothing changed.
     Refused(CommandError),
 }

@@ -129,6 +129,8 @@ pub struct CatalogState {
     pub(crate) leases: BTreeMap<String, Lease>,
     /// Per-tenant limit overrides.
     pub(crate) limits: BTreeMap<TenantId, TenantLimits>,
+    /// See [`Topology::tenant_alias`].
+    pub(crate) tenant_alias: Option<TenantId>,
     /// The documents of SLOs, by tenant and name.
     pub(crate) slos: BTreeMap<(TenantId, String), String>,
     /// The request counts of SLOs, by tenant and key.
@@ -218,6 +220,7 @@ impl CatalogState {
             CatalogCommand::LiftQuarantine(command) => Ok(self.lift_quarantine(command)),
             CatalogCommand::AcquireLease(command) => self.acquire_lease(command),
             CatalogCommand::SetTenantLimits(command) => self.limit_tenant(command),
+            CatalogCommand::SetTenantAlias(command) => Ok(self.set_tenant_alias(command)),
             CatalogCommand::SetSlo(command) => self.set_slo(command),
             CatalogCommand::RecordSlo(command) => self.record_slo(command),
             CatalogCommand::SetSampling(command) => self.set_sampling(command),
@@ -278,6 +281,7 @@ impl CatalogState {
             generations: self.generations.clone(),
             shards: self.shards.iter().map(placement).collect(),
             limits: self.limits.clone(),
+            tenant_alias: self.tenant_alias.clone(),
             latest_deletions: self
                 .deletions
                 .values()

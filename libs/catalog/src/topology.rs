@@ -35,6 +35,8 @@ pub struct Topology {
     pub limits: BTreeMap<TenantId, TenantLimits>,
     /// The ID of the latest deletion of each tenant that has one. Empty below feature level 7.
     pub latest_deletions: BTreeMap<TenantId, u64>,
+    /// The name by which clients call the single tenant of a cluster without multitenancy.
+    pub tenant_alias: Option<TenantId>,
 }
 
 impl Topology {

@@ -7,9 +7,10 @@ mod keys;
 mod port;
 mod refusal;
 mod resource_metadata;
+mod single_tenant;
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
@@ -23,10 +24,11 @@ use clew_access::{
     Credentials, JwtIssuer, RouteTable, SigningKeys, TokenHash, WRITE, check_site, requested_host,
 };
 use clew_config::ConfigError;
+use clew_metastore_client::MetastoreClient;
 use clew_net::http_server::ConnectionId;
 use clew_net::tls::ClientNames;
 use clew_runtime::{Clock, Deps, StopToken};
-use clew_wiring::{Config, Role, WriteGate, is_exposed};
+use clew_wiring::{Config, PublicServices, Role, WriteGate, is_exposed};
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 
@@ -35,6 +37,7 @@ use self::file::AccessFile;
 use self::keys::JwksSource;
 pub(crate) use self::port::PortKind;
 use self::resource_metadata::ProtectedResourceMetadata;
+use self::single_tenant::SingleTenantGuard;
 use crate::http_client::FileFetcher;
 use crate::protocol_ports::enabled_ports;
 
@@ -57,6 +60,8 @@ struct AccessGuard {
     /// Whether other machines can reach a public port.
     is_exposed: bool,
     ui_url: String,
+    /// Only without multitenancy. It is set before any route with data is served.
+    single_tenant: OnceLock<SingleTenantGuard>,
     routes: RouteTable,
     writes: WriteGate,
     clock: Clock,
@@ -110,6 +115,7 @@ impl AccessControl {
             hosts,
             is_exposed,
             ui_url: ui_url.clone(),
+            single_tenant: OnceLock::new(),
             writes,
             routes: RouteTable::new(
                 crate::status::route_access(),
@@ -120,6 +126,13 @@ impl AccessControl {
             refused,
             logged: Mutex::default(),
         })))
+    }
+
+    /// From now on, refuses requests that count on several tenants.
+    pub(crate) fn guard_single_tenant(&self, services: &PublicServices) {
+        let catalog = MetastoreClient::new(services.metastore.clone(), self.0.clock.clone());
+        let topology = services.topology.clone();
+        self.0.single_tenant.get_or_init(|| SingleTenantGuard { topology, catalog });
     }
 
     /// Reloads the access file and the identity provider's keys, until `stop`.
@@ -225,6 +238,9 @@ impl AccessGuard {
         };
         if let Some(requirement) = requirement {
             check_site(requirement, head, &self.ui_url)?;
+            if let Some(single_tenant) = self.single_tenant.get() {
+                single_tenant.check(requirement, &head.headers).await?;
+            }
             audit::log_change(&who, requirement, head);
         }
         Ok(true)

@@ -161,6 +161,9 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
     let serving = async {
         let started = server.start().await?;
         publish_cluster_metrics(&config, &deps, &started, &stages.background);
+        if !config.multitenancy_enabled {
+            access.guard_single_tenant(&started);
+        }
         status.set_api(started.clone());
         server.ready().await?;
         listeners.protocols.serve(&config, &started, &access, &deps, &stages);

@@ -96,6 +96,11 @@ pub enum MetastoreError {
     /// There is no backup to restore.
     #[error("{0}")]
     NoBackup(String),
+    /// A setting is for a tenant that cannot have data.
+    #[error(
+        "multitenancy_enabled is off, so all spans belong to the tenant single-tenant, and none to {0}"
+    )]
+    NoMultitenancy(clew_model::TenantId),
     /// These bytes are not a request.
     #[error("cannot decode the request: {0}")]
     BadRequest(String),
@@ -119,7 +124,7 @@ impl MetastoreError {
             MetastoreError::NoBackup(_) => ErrorKind::NotFound,
             MetastoreError::Leader(error) => error.kind,
             MetastoreError::NoLeader | MetastoreError::NotLeader => ErrorKind::Unavailable,
-            MetastoreError::BadRequest(_) | MetastoreError::Release { .. } => ErrorKind::Invalid,
+            MetastoreError::BadRequest(_) | MetastoreError::NoMultitenancy(_) | MetastoreError::Release { .. } => ErrorKind::Invalid,
         }
     }
 
@@ -134,6 +139,7 @@ impl MetastoreError {
             MetastoreError::Raft(_) => "metastore_log",
             MetastoreError::Refused(_) => "metastore_refused",
             MetastoreError::OtherCluster(_) => "other_cluster",
+            MetastoreError::NoMultitenancy(_) => "no_multitenancy",
             MetastoreError::DuplicateNodeName { .. } => "node_name_taken",
             MetastoreError::Release { .. } => OTHER_RELEASE,
             MetastoreError::RetentionPaused => "retention_paused",

@@ -47,6 +47,8 @@ pub struct MetastoreDeps {
     pub data_dir: PathBuf,
     /// Triggered when the process has to restart.
     pub restart: StopToken,
+    /// Whether there can be other tenants than the single one.
+    pub multitenancy_enabled: bool,
 }
 
 /// One member of the metastore.
@@ -72,6 +74,7 @@ pub(crate) struct MetastoreInner {
     pub(crate) bucket: Bucket,
     pub(crate) data_dir: PathBuf,
     pub(crate) restart: StopToken,
+    pub(crate) multitenancy_enabled: bool,
     pub(crate) backups: BackupScheduler,
     pub(crate) time: ClusterTime,
     pub(crate) pause_gauge: PauseGauge,
@@ -151,6 +154,7 @@ impl MetastoreConfig {
                 feature_level_max: self.feature_level_max,
                 began: Mutex::new(deps.clock.monotonic()),
                 stop: parts.stop,
+                multitenancy_enabled: parts.multitenancy_enabled,
                 backups: BackupScheduler::new(
                     self.backup_interval.0,
                     self.backups_kept,

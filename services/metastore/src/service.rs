@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::{
-    AgeSource as _, CLOCKS_APART_MAX, CatalogRequest as _, CatalogState, ClusterId, ClusterOutcome,
+    AgeSource as _, CLOCKS_APART_MAX, CatalogCommand, CatalogRequest as _, CatalogState, ClusterId, ClusterOutcome,
     CreateCluster, Incarnation, NodeId, ShardId,
 };
-use clew_model::UnixNanos;
+use clew_model::{TenantId, UnixNanos};
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
 use clew_proto::metastore::v1::member_service_server::{MemberService, MemberServiceServer};
@@ -237,6 +237,9 @@ impl MetastoreService for Metastore {
         let is_forwarded = is_forwarded(request.metadata());
         let command = request.into_inner().command;
         self.instrumented("apply", async {
+            if !self.0.multitenancy_enabled {
+                refuse_other_tenants(&command)?;
+            }
             let (revision, outcome) = self.0.apply(command, is_forwarded).await?;
             Ok(ApplyResponse { revision, outcome: Bytes::from(outcome.encode()) })
         })
@@ -246,6 +249,16 @@ impl MetastoreService for Metastore {
     async fn view(&self, request: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
         self.instrumented("view", Metastore::view(self, request.into_inner())).await
     }
+}
+
+/// Refuses a retention or limits that would apply to nothing. They can still be removed.
+fn refuse_other_tenants(command: &[u8]) -> Result<(), MetastoreError> {
+    let tenant = match CatalogCommand::decode(command) {
+        Ok((_, CatalogCommand::SetTenant(set))) if set.settings != Default::default() => set.tenant,
+        Ok((_, CatalogCommand::SetTenantLimits(set))) if set.limits != Default::default() => set.tenant,
+        _ => return Ok(()),
+    };
+    if tenant == TenantId::single() { Ok(()) } else { Err(MetastoreError::NoMultitenancy(tenant)) }
 }
 
 #[tonic::async_trait]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clew_api::deletions::TenantDeletion;
-use clew_catalog::{SetTenant, SetTenantLimits, TenantLimits, TenantSettings};
+use clew_catalog::{SetTenant, SetTenantAlias, SetTenantLimits, TenantLimits, TenantSettings};
 use clew_model::TenantId;
 use clew_net::tls::MutualTlsConfig;
 use clew_runtime::Clock;
@@ -56,6 +56,14 @@ pub async fn run(tenant: TenantArgs) -> Result<String, String> {
             let set = apply(&channel, SetTenant { tenant, settings }).await;
             set.map_err(|error| format!("{addr}: {error}"))?;
             Ok(String::new())
+        }
+        TenantCommand::Alias { name, member } => {
+            let alias = TenantId::parse(&name).map_err(|error| error.to_string())?;
+            let MetastoreConnection { addr, channel } =
+                member.connect(MutualTlsConfig::default())?;
+            let set = apply(&channel, SetTenantAlias { alias, replaces: true }).await;
+            let alias = set.map_err(|error| format!("{addr}: {error}"))?;
+            Ok(format!("clients may now call the single tenant {alias}\n"))
         }
         TenantCommand::Limit { name, limits, member } => {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;

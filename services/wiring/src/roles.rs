@@ -141,6 +141,7 @@ impl Server {
             bucket: platform.bucket.clone(),
             data_dir: config.data_dir.clone().into(),
             restart: self.restart.clone(),
+            multitenancy_enabled: config.multitenancy_enabled,
         };
         if let Some(awaiting_restore) = config.metastore.check_needs_restore(deps, &parts).await? {
             self.internal_router.set_services(Routes::new(awaiting_restore.server()));

@@ -1,12 +1,19 @@
-//! Limits of single tenants.
+//! What every node has to know about a tenant: its limits and its alias.
 
 use super::CatalogState;
 use super::members::limit_error;
-use crate::command::SetTenantLimits;
+use crate::command::{SetTenantAlias, SetTenantLimits};
 use crate::limits::{LIMITED_TENANTS_MAX, TenantLimits};
 use crate::outcome::{CommandError, CommandOutcome};
 
 impl CatalogState {
+    pub(super) fn set_tenant_alias(&mut self, command: SetTenantAlias) -> CommandOutcome {
+        if command.replaces {
+            self.tenant_alias = None;
+        }
+        CommandOutcome::TenantAlias(self.tenant_alias.get_or_insert(command.alias).clone())
+    }
+
     pub(super) fn limit_tenant(
         &mut self,
         command: SetTenantLimits,

@@ -101,6 +101,7 @@ outcomes! {
     241 => Evidence(EvidenceOutcome::Cancelled);
     242 => Evidence(EvidenceOutcome::OverQuota { needed }), 2: needed;
     260 => IncidentPut(is_stored), 2: is_stored;
+    300 => TenantAlias(alias), 2: alias;
 }
 
 impl CommandOutcome {

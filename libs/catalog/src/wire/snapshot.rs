@@ -56,6 +56,7 @@ messages! {
         30: slo_records with slo_record,
         31: retention_pause,
         32: retention_resumed_at,
+        33: tenant_alias,
         50: evidence,
         51: pending_evidence with entries,
         52: deletions_in_backups with packed,

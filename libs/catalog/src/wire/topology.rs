@@ -28,6 +28,7 @@ messages! {
         8: feature_level with unless_default,
         9: limits with entries,
         10: latest_deletions with pairs,
+        11: tenant_alias,
     }
     NodeInfo {
         1: node,

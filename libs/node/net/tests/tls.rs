@@ -190,6 +190,23 @@ async fn plain_text_and_unreachable_servers_give_different_errors() {
 }
 
 #[tokio::test]
+async fn a_node_that_allows_plaintext_talks_to_nodes_with_and_without_certificates() {
+    let fixture = test_server();
+    let strict = fixture.credentials("node", &OURS);
+    let lenient = MutualTlsConfig { allow_plaintext: true, ..fixture.config("node") };
+    let lenient = fixture.load(&lenient).unwrap();
+    let lenient_addr = fixture.serve(lenient.clone()).await;
+    for other in [None, Some(strict), lenient.clone()] {
+        fixture.call(&lenient_addr, other.clone()).await.unwrap();
+        fixture.call(&fixture.serve(other).await, lenient.clone()).await.unwrap();
+    }
+    // A wrong certificate has to show before the nodes stop allowing plain text.
+    let stranger = fixture.serve(Some(fixture.credentials("stranger", &OTHERS))).await;
+    let refused = fixture.call(&stranger, lenient).await.unwrap_err();
+    assert!(refused.contains("not signed by a known CA"), "{refused}");
+}
+
+#[tokio::test]
 async fn certificates_are_renewed_without_a_restart() {
     let fixture = test_server();
     let (server, client) =

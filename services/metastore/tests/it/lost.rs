@@ -36,6 +36,7 @@ fn open(dir: &Path, bucket: &Bucket) -> MemberDisk {
     let store = LogStore::open(&dir.join("raft"), &LogOptions::default(), &deps).unwrap();
     let host = RaftHost::new(store.clone(), Arc::new(NoPeers), deps.clone());
     let parts = MetastoreDeps {
+        multitenancy_enabled: true,
         host: host.clone(),
         pool: ChannelPool::new(Dialer::plain(&deps.clock)),
         addr: ADDR.to_owned(),

@@ -58,6 +58,7 @@ async fn open_as(
     );
     let host = RaftHost::new(store.clone(), Arc::new(peers), deps.clone());
     let parts = MetastoreDeps {
+        multitenancy_enabled: true,
         host: host.clone(),
         pool,
         addr: addr.to_owned(),

@@ -28,6 +28,7 @@ async fn start(dir: &Path, config: MetastoreConfig) -> RunningMetastore {
     let store = LogStore::open(dir, &LogOptions::default(), &deps).unwrap();
     let host = RaftHost::new(store.clone(), Arc::new(NoPeers), deps.clone());
     let parts = MetastoreDeps {
+        multitenancy_enabled: true,
         host: host.clone(),
         pool: ChannelPool::new(Dialer::plain(&deps.clock)),
         addr: "localhost:1".to_owned(),

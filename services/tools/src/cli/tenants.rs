@@ -44,6 +44,13 @@ pub(crate) enum TenantCommand {
         #[command(flatten)]
         login: LoginArgs,
     },
+    /// Without multitenancy, change the one name that clients may send in X-Scope-OrgID
+    Alias {
+        /// The new name
+        name: String,
+        #[command(flatten)]
+        member: MetastoreArgs,
+    },
     /// Set the retention of a tenant; without options, restore the general retention
     Set {
         /// Name of the tenant
