@@ -87,7 +87,11 @@ mod tests {
             ("127.0.0.1", vec![("host", "clew.monitoring.svc")], false),
         ] {
             let may = |needs| access.authorize(needs, peer.parse().ok(), &head(&headers)).is_ok();
-            assert_eq!([READ, MUTE, DELETE].map(may), [true, expected, expected], "{peer} {headers:?}");
+            assert_eq!(
+                [READ, MUTE, DELETE].map(may),
+                [true, expected, expected],
+                "{peer} {headers:?}"
+            );
         }
     }
 

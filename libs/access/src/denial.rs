@@ -187,7 +187,9 @@ impl AccessDenial {
             | AccessDenial::UnknownKey
             | AccessDenial::NeedsAdminToken { .. }
             | AccessDenial::Expired { .. } => StatusCode::UNAUTHORIZED,
-            AccessDenial::Unreachable { .. } | AccessDenial::AliasNotStored { .. } => StatusCode::SERVICE_UNAVAILABLE,
+            AccessDenial::Unreachable { .. } | AccessDenial::AliasNotStored { .. } => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             AccessDenial::MissingPermission { .. }
             | AccessDenial::Tenant { .. }
             | AccessDenial::NoTenant { .. }

@@ -84,7 +84,8 @@ mod tests {
 
     #[test]
     fn only_names_that_no_stranger_controls_are_allowed() {
-        let named = ["Traces.Example.com", "*.corp.example", "https://ui.example:8443/clew", "b.io:1"];
+        let named =
+            ["Traces.Example.com", "*.corp.example", "https://ui.example:8443/clew", "b.io:1"];
         let [local, exposed] = [false, true].map(|it| AllowedHosts::new(named, it));
         for (host, expected) in [
             ("localhost", [true, true]),

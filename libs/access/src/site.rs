@@ -37,7 +37,12 @@ mod tests {
     use super::*;
     use crate::{DELETE, OPERATE, Permission, READ};
 
-    fn check(needs: AccessRequirement, method: Method, uri: &str, headers: &[(&str, &str)]) -> bool {
+    fn check(
+        needs: AccessRequirement,
+        method: Method,
+        uri: &str,
+        headers: &[(&str, &str)],
+    ) -> bool {
         let request = http::Request::builder().method(method).uri(uri).header("host", "clew:3200");
         let request = headers.iter().fold(request, |it, (name, value)| it.header(*name, *value));
         let head = request.body(()).unwrap().into_parts().0;
@@ -51,9 +56,14 @@ mod tests {
         for own in ["http://clew:3200", "https://clew:3200", "https://traces.example"] {
             assert!(delete(own), "{own}");
         }
-        for other in
-            ["http://clew", "http://evil.example", "null", "", "ftp://clew:3200", "https://traces.ex"]
-        {
+        for other in [
+            "http://clew",
+            "http://evil.example",
+            "null",
+            "",
+            "ftp://clew:3200",
+            "https://traces.ex",
+        ] {
             assert!(!delete(other), "{other}");
         }
         let other = [("origin", "http://evil.example")];
@@ -69,7 +79,8 @@ mod tests {
 
     #[test]
     fn the_browser_vouches_for_a_page_behind_a_proxy() {
-        for (site, expected) in [("same-origin", true), ("same-site", false), ("cross-site", false)] {
+        for (site, expected) in [("same-origin", true), ("same-site", false), ("cross-site", false)]
+        {
             let headers = [("origin", "https://proxy.example"), ("sec-fetch-site", site)];
             assert_eq!(check(DELETE, Method::POST, "/api/deletions", &headers), expected, "{site}");
         }

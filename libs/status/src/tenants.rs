@@ -26,8 +26,8 @@ pub struct TenantUsage {
     bytes: u64,
     /// The start of the earliest span and the end of the latest.
     times: Option<(UnixNanos, UnixNanos)>,
-    settings: TenantSettings,
-    limits: TenantLimits,
+    pub settings: TenantSettings,
+    pub limits: TenantLimits,
 }
 
 /// The usage of all tenants, or of one.

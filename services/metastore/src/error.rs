@@ -124,7 +124,9 @@ impl MetastoreError {
             MetastoreError::NoBackup(_) => ErrorKind::NotFound,
             MetastoreError::Leader(error) => error.kind,
             MetastoreError::NoLeader | MetastoreError::NotLeader => ErrorKind::Unavailable,
-            MetastoreError::BadRequest(_) | MetastoreError::NoMultitenancy(_) | MetastoreError::Release { .. } => ErrorKind::Invalid,
+            MetastoreError::BadRequest(_)
+            | MetastoreError::NoMultitenancy(_)
+            | MetastoreError::Release { .. } => ErrorKind::Invalid,
         }
     }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::{
-    AgeSource as _, CLOCKS_APART_MAX, CatalogCommand, CatalogRequest as _, CatalogState, ClusterId, ClusterOutcome,
-    CreateCluster, Incarnation, NodeId, ShardId,
+    AgeSource as _, CLOCKS_APART_MAX, CatalogCommand, CatalogRequest as _, CatalogState, ClusterId,
+    ClusterOutcome, CreateCluster, Incarnation, NodeId, ShardId,
 };
 use clew_model::{TenantId, UnixNanos};
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
@@ -255,7 +255,9 @@ impl MetastoreService for Metastore {
 fn refuse_other_tenants(command: &[u8]) -> Result<(), MetastoreError> {
     let tenant = match CatalogCommand::decode(command) {
         Ok((_, CatalogCommand::SetTenant(set))) if set.settings != Default::default() => set.tenant,
-        Ok((_, CatalogCommand::SetTenantLimits(set))) if set.limits != Default::default() => set.tenant,
+        Ok((_, CatalogCommand::SetTenantLimits(set))) if set.limits != Default::default() => {
+            set.tenant
+        }
         _ => return Ok(()),
     };
     if tenant == TenantId::single() { Ok(()) } else { Err(MetastoreError::NoMultitenancy(tenant)) }

@@ -69,7 +69,8 @@ impl MetastoreArgs {
     /// # Errors
     /// A message for users.
     pub(crate) fn connect(self, settings: MutualTlsConfig) -> Result<MetastoreConnection, String> {
-        let MetastoreArgs { addr, ca_file, cert_file, key_file, server_name, allow_plaintext } = self;
+        let MetastoreArgs { addr, ca_file, cert_file, key_file, server_name, allow_plaintext } =
+            self;
         let tls = MutualTlsConfig {
             ca_file: ca_file.unwrap_or(settings.ca_file),
             cert_file: cert_file.unwrap_or(settings.cert_file),

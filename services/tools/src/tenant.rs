@@ -50,11 +50,16 @@ pub async fn run(tenant: TenantArgs) -> Result<String, String> {
         }
         TenantCommand::Set { name, retention, retention_bytes, member } => {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;
-            let settings = TenantSettings { age: retention, bytes: retention_bytes };
-            let MetastoreConnection { addr, channel } =
-                member.connect(MutualTlsConfig::default())?;
-            let set = apply(&channel, SetTenant { tenant, settings }).await;
-            set.map_err(|error| format!("{addr}: {error}"))?;
+            let metastore = member.connect(MutualTlsConfig::default())?;
+            let mut settings = TenantSettings { age: retention, bytes: retention_bytes };
+            // A limit on bytes must not bring back a shorter general retention.
+            if settings != TenantSettings::default() {
+                let present = fetch_tenant(&metastore, &tenant).await?.settings;
+                settings.age = settings.age.or(present.age);
+                settings.bytes = settings.bytes.or(present.bytes);
+            }
+            let set = apply(&metastore.channel, SetTenant { tenant, settings }).await;
+            set.map_err(|error| format!("{}: {error}", metastore.addr))?;
             Ok(String::new())
         }
         TenantCommand::Alias { name, member } => {
@@ -67,28 +72,39 @@ pub async fn run(tenant: TenantArgs) -> Result<String, String> {
         }
         TenantCommand::Limit { name, limits, member } => {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;
-            let MetastoreConnection { addr, channel } =
-                member.connect(MutualTlsConfig::default())?;
-            let set = apply(&channel, SetTenantLimits { tenant, limits: limits.into() }).await;
-            set.map_err(|error| format!("{addr}: {error}"))?;
+            let metastore = member.connect(MutualTlsConfig::default())?;
+            let limits = match limits.over(TenantLimits::default()) {
+                none if none == TenantLimits::default() => none,
+                _ => limits.over(fetch_tenant(&metastore, &tenant).await?.limits),
+            };
+            let set = apply(&metastore.channel, SetTenantLimits { tenant, limits }).await;
+            set.map_err(|error| format!("{}: {error}", metastore.addr))?;
             Ok(String::new())
         }
     }
 }
 
-impl From<LimitArgs> for TenantLimits {
-    fn from(given: LimitArgs) -> TenantLimits {
+impl LimitArgs {
+    /// The given limits, and the `present` ones in place of those that are left out.
+    fn over(&self, present: TenantLimits) -> TenantLimits {
         TenantLimits {
-            rate_bytes: given.rate_bytes,
-            burst_bytes: given.burst_bytes,
-            rate_spans: given.rate_spans,
-            burst_spans: given.burst_spans,
-            search_range_max: given.search_range_max,
-            metrics_range_max: given.metrics_range_max,
-            series_max: given.series_max,
-            queries_percent: given.queries_percent,
+            rate_bytes: self.rate_bytes.or(present.rate_bytes),
+            burst_bytes: self.burst_bytes.or(present.burst_bytes),
+            rate_spans: self.rate_spans.or(present.rate_spans),
+            burst_spans: self.burst_spans.or(present.burst_spans),
+            search_range_max: self.search_range_max.or(present.search_range_max),
+            metrics_range_max: self.metrics_range_max.or(present.metrics_range_max),
+            series_max: self.series_max.or(present.series_max),
+            queries_percent: self.queries_percent.or(present.queries_percent),
         }
     }
+}
+
+async fn fetch_tenant(
+    metastore: &MetastoreConnection,
+    tenant: &TenantId,
+) -> Result<TenantUsage, String> {
+    Ok(fetch_usage(metastore, Some(tenant)).await?.remove(tenant).unwrap_or_default())
 }
 
 async fn fetch_usage(

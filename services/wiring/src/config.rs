@@ -423,9 +423,21 @@ impl Config {
     /// applies.
     pub(crate) fn check_sampling(&self) -> Result<(), ConfigError> {
         let rules = self.compactor.rules().unwrap_or_default();
+        self.check_tenants("compactor.sampling.rules", rules.tenants())?;
         let has_budget = self.compactor.sampling.bytes_per_day.0 > 0;
         let checked = rules.check(self.ingester.trace_horizon.0, has_budget);
         checked.map_err(|error| config_error("compactor.sampling.rules", &error.to_string()))
+    }
+
+    /// Refuses rules for a tenant that cannot have data. They would silently do nothing.
+    fn check_tenants(&self, key: &str, tenants: Vec<TenantId>) -> Result<(), ConfigError> {
+        let other = tenants.into_iter().find(|tenant| *tenant != TenantId::single());
+        let Some(other) = other.filter(|_| !self.multitenancy_enabled) else { return Ok(()) };
+        let message = format!(
+            "a rule is for the tenant {other}, but multitenancy_enabled is off: turn it on, or remove \
+             `for {other}`"
+        );
+        Err(config_error(key, &message))
     }
 
     /// The first invalid setting of any section, as `key: message`.

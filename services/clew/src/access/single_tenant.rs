@@ -41,7 +41,10 @@ impl SingleTenantGuard {
                 _ => None,
             };
             if let Some(alias) = alias.filter(|alias| alias.as_str() != name) {
-                return Err(AccessDenial::SecondTenant { named: named(), alias: alias.to_string() });
+                return Err(AccessDenial::SecondTenant {
+                    named: named(),
+                    alias: alias.to_string(),
+                });
             }
         }
         Ok(())
@@ -56,6 +59,8 @@ impl SingleTenantGuard {
         // No tenant could have such a name.
         let Ok(alias) = TenantId::parse(name) else { return Ok(None) };
         let claimed = self.catalog.apply(SetTenantAlias { alias, replaces: false }).await;
-        claimed.map(Some).map_err(|error| AccessDenial::AliasNotStored { reason: error.to_string() })
+        claimed
+            .map(Some)
+            .map_err(|error| AccessDenial::AliasNotStored { reason: error.to_string() })
     }
 }

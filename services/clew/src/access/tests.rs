@@ -111,7 +111,13 @@ fn access(file: &Path, more: impl FnOnce(&mut Config)) -> AccessControl {
     let mut config = Config { multitenancy_enabled: true, ..Config::default() };
     config.access.file = file.display().to_string();
     more(&mut config);
-    AccessControl::load(&config, Arc::new(MockProvider::default()), WriteGate::default(), &Deps::system(1)).unwrap()
+    AccessControl::load(
+        &config,
+        Arc::new(MockProvider::default()),
+        WriteGate::default(),
+        &Deps::system(1),
+    )
+    .unwrap()
 }
 
 /// The token with this number, as a header has it.
@@ -255,7 +261,12 @@ async fn a_file_that_cannot_be_used_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = Config::default();
     config.access.file = dir.path().join("none.yaml").display().to_string();
-    let loaded = AccessControl::load(&config, Arc::new(MockProvider::default()), WriteGate::default(), &Deps::system(1));
+    let loaded = AccessControl::load(
+        &config,
+        Arc::new(MockProvider::default()),
+        WriteGate::default(),
+        &Deps::system(1),
+    );
     let error = loaded.err().unwrap().to_string();
     assert!(
         error.starts_with("config key access.file: ") && error.contains("none.yaml"),
@@ -297,7 +308,9 @@ async fn without_access_control_other_machines_need_the_admin_token_for_every_ch
         let is_change = requirement(port, &Method::POST, &path).is_change();
         changes += usize::from(is_change);
         let expected = if is_change { 401 } else { 200 };
-        for (token, expected) in [(None, expected), (Some(bearer(9)), expected), (Some(admin.clone()), 200)] {
+        for (token, expected) in
+            [(None, expected), (Some(bearer(9)), expected), (Some(admin.clone()), 200)]
+        {
             let status = request_status(&router, &path, false, token.as_deref()).await;
             assert_eq!(status, expected, "{path} with {token:?}");
         }

@@ -22,7 +22,8 @@ const REFUSAL: &str =
 
 /// The origins of pages that are served by the browser's own machine.
 pub(crate) fn loopback_origins() -> Vec<String> {
-    let origins = |host| [format!("http://{host}"), format!("http://{host}:*"), format!("https://{host}:*")];
+    let origins =
+        |host| [format!("http://{host}"), format!("http://{host}:*"), format!("https://{host}:*")];
     ["localhost", "127.0.0.1", "[::1]"].into_iter().flat_map(origins).collect()
 }
 

@@ -51,7 +51,7 @@ pub(crate) enum TenantCommand {
         #[command(flatten)]
         member: MetastoreArgs,
     },
-    /// Set the retention of a tenant; without options, restore the general retention
+    /// Change the retention of a tenant; without options, restore the general retention
     Set {
         /// Name of the tenant
         name: String,
@@ -65,7 +65,7 @@ pub(crate) enum TenantCommand {
         #[command(flatten)]
         member: MetastoreArgs,
     },
-    /// Set the limits of a tenant; options that are left out restore the general limits
+    /// Change limits of a tenant; without options, restore the general limits
     ///
     /// They take effect on all nodes immediately. 0 means no limit.
     Limit {

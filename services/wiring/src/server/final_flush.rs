@@ -17,9 +17,8 @@ impl Server {
     pub(super) async fn flush_if_alone(&self) {
         let Some(ingester) = self.ingester() else { return };
         // The list of nodes does not tell, because it also has those that this one has replaced.
-        let is_unreplicated = |shard: &ShardPlacement| {
-            shard.lead.as_ref().is_some_and(|lead| lead.voters.len() == 1)
-        };
+        let is_unreplicated =
+            |shard: &ShardPlacement| shard.lead.as_ref().is_some_and(|lead| lead.voters.len() == 1);
         let is_alone = self.topology.borrow().shards.values().any(is_unreplicated);
         let bucket = &self.platform.bucket;
         if !is_alone || !bucket.is_remote() {

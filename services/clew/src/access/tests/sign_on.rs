@@ -81,7 +81,8 @@ async fn keys_rotate_and_survive_provider_outages() {
     let mut config = Config::default();
     config.access.jwt = JwtConfig { rights: vec!["read".to_owned()], ..settings() };
     let deps = Deps { clock: time.clock(), ..Deps::system(1) };
-    let access = AccessControl::load(&config, provider.clone(), WriteGate::default(), &deps).unwrap();
+    let access =
+        AccessControl::load(&config, provider.clone(), WriteGate::default(), &deps).unwrap();
     let router = access.guard(PortKind::Api, Router::new().fallback(async || "reached"));
     let [first, second] = ["first", "second"].map(TokenSigner::new);
     let [old, new] = [&first, &second].map(|signer| signer.token(json!({})));
@@ -116,7 +117,13 @@ fn key_urls_need_https_or_loopback() {
     let load = |keys: &str| {
         let mut config = Config::default();
         config.access.jwt = JwtConfig { keys: keys.to_owned(), ..settings() };
-        AccessControl::load(&config, Arc::new(MockProvider::default()), WriteGate::default(), &Deps::system(1)).err()
+        AccessControl::load(
+            &config,
+            Arc::new(MockProvider::default()),
+            WriteGate::default(),
+            &Deps::system(1),
+        )
+        .err()
     };
     for good in ["https://id.example/keys", "http://127.0.0.1/keys", "http://[::1]/"] {
         assert!(load(good).is_none(), "{good}");
