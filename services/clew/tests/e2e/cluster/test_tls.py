@@ -60,7 +60,7 @@ def test_nodes_with_certificates_are_one_system(cluster, files):
         assert 29 < (node.metric(EXPIRY) - time.time()) / 86_400 < 31
     # Commands that talk to the metastore do so with a certificate, from flags or variables.
     for command in (["block", *files.flags, "list"], ["cluster", *files.flags, "shards", "9"],
-                    ["tenant", "set", "a", "--retention", "1h", *files.flags]):
+                    ["tenant", "set", "single-tenant", "--retention", "1h", *files.flags]):
         done = run_clew(*command, "--addr", cluster.nodes[1].rpc_addr)
         assert done.returncode == 0, (command, done)
     env = {"CLEW_RPC_TLS_CA_FILE": str(files.ca), "CLEW_RPC_TLS_CERT_FILE": str(files.cert),
