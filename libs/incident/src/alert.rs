@@ -80,6 +80,28 @@ impl Incident {
         delivered: u32,
         takes: impl Fn(&FaultAlert) -> bool,
     ) -> Vec<IncidentNotification<'_>> {
+        let mut notifications = self.notifications(delivered, takes);
+        notifications.retain(|of| of.event.sequence > delivered);
+        notifications
+    }
+
+    /// The severity at which the incident is open for a receiver that has the events up to `delivered`.
+    pub fn delivered_severity(
+        &self,
+        delivered: u32,
+        takes: impl Fn(&FaultAlert) -> bool,
+    ) -> Option<AlertSeverity> {
+        let notifications = self.notifications(delivered, takes);
+        let last = notifications.iter().rfind(|of| of.event.sequence <= delivered);
+        last.filter(|of| !of.kind.is_end()).map(|of| of.alert.severity)
+    }
+
+    /// What a receiver has been told, and what it lacks.
+    fn notifications(
+        &self,
+        delivered: u32,
+        takes: impl Fn(&FaultAlert) -> bool,
+    ) -> Vec<IncidentNotification<'_>> {
         let (mut told, mut notifications) = (Vec::<&FaultAlert>::new(), Vec::new());
         let mut previous = 0;
         for (position, event) in self.timeline.iter().enumerate() {
@@ -116,7 +138,7 @@ impl Incident {
                 }
                 _ => None,
             };
-            if let Some((kind, alert)) = notification.filter(|_| event.sequence > delivered) {
+            if let Some((kind, alert)) = notification {
                 notifications.push(IncidentNotification { event, kind, alert });
             }
             previous = event.sequence;

@@ -69,7 +69,8 @@ pub struct Incident {
     pub timeline: Vec<IncidentEvent>,
     /// Whether it was only ever seen long after the fact, so that nobody is notified.
     pub is_historical: bool,
-    /// The sequence number of the last event that each receiver has got.
+    /// The sequence number of the last event that each receiver has got. For PagerDuty, the entry
+    /// `NAME.alert` has that of the event after which its alert is named.
     pub deliveries: BTreeMap<String, u32>,
     /// It lasts as long as any of these.
     pub faults: Vec<TrackedFault>,

@@ -2,6 +2,7 @@
 
 pub(crate) mod alert;
 pub(crate) mod alertmanager;
+mod delivery;
 mod filter_warnings;
 pub(crate) mod incidents;
 mod message;

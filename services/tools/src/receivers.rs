@@ -1,8 +1,8 @@
 //! `clew receivers`: lists the receivers of notifications, and tests them.
 
 use clew_api::receivers::{
-    RECEIVERS_PATH, RECEIVERS_TEST_PATH, ReceiverList, ReceiverReport, ReceiverTestRequest,
-    ReceiverTestResponse,
+    RECEIVERS_PATH, RECEIVERS_TEST_PATH, ReceiverKind, ReceiverList, ReceiverReport,
+    ReceiverTestRequest, ReceiverTestResponse,
 };
 use clew_api::variant_name;
 use clew_status::table::format_table;
@@ -14,6 +14,10 @@ use crate::api_client::{ApiClient, NO_PARAMETERS};
 use crate::cli::{ApiArgs, ReceiversArgs, ReceiversCommand};
 use crate::health::CommandOutput;
 use crate::terminal::{escape, format_pretty_json};
+
+/// A workflow takes the request before it runs, and may fail afterwards.
+const TEAMS_CAVEAT: &str =
+    "accepted by the workflow, which does not prove a card: look in the channel";
 
 /// Runs `clew receivers` and returns what to print.
 pub async fn run(args: ReceiversArgs) -> Result<CommandOutput, String> {
@@ -72,8 +76,15 @@ async fn send_test(api: &ApiArgs, name: Option<String>) -> Result<CommandOutput,
     if results.is_empty() {
         return Err("there are no receivers: add them to querier.incidents.receivers".to_owned());
     }
+    // The results count even if the caller may not list the receivers.
+    let request = client.request(Method::GET, RECEIVERS_PATH, NO_PARAMETERS);
+    let listed = client.fetch::<ReceiverList>(request).await;
+    let receivers = listed.map(|list| list.receivers).unwrap_or_default();
+    let is_teams =
+        |name: &str| receivers.iter().any(|of| of.name == name && of.kind == ReceiverKind::Teams);
     let lines = results.iter().map(|result| match &result.reason {
         Some(reason) => format!("{}: failed: {reason}", result.name),
+        None if is_teams(&result.name) => format!("{}: {TEAMS_CAVEAT}", result.name),
         None => format!("{}: accepted", result.name),
     });
     let text = lines.map(|line| escape(&line) + "\n").collect();

@@ -93,6 +93,11 @@ fn a_page_ends_although_a_ticket_goes_on_and_the_next_one_is_news() {
     let incident = watched.run_until(110).incidents().remove(0);
     let paged = incident.undelivered_notifications(0, |alert| alert.severity == Page);
     assert_eq!(Vec::from_iter(paged.iter().map(|of| of.kind)), [Worsened, Ended]);
+    let open =
+        Vec::from_iter(paged.iter().map(|of| {
+            incident.delivered_severity(of.event.sequence, |alert| alert.severity == Page)
+        }));
+    assert_eq!(open, [Some(Page), None]);
     assert!(
         incident.severity == Ticket && incident.headline().ends_with(" ms slower"),
         "{}",

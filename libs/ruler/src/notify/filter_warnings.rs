@@ -96,10 +96,10 @@ impl Ruler {
             kind: receiver.kind(),
             incidents: config.enabled && receiver.name != SLO_ALERTMANAGER,
             slo_alerts: receiver.slo_alerts == Some(true),
+            severities: receiver.taken_severities().to_vec(),
             name: receiver.name,
             environments: receiver.environments,
             owners: receiver.owners,
-            severities: receiver.severities,
         };
         ReceiverList { receivers: receivers.into_iter().map(report).collect(), warnings }
     }

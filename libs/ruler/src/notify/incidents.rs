@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_api::receivers::ReceiverKind;
 use clew_incident::{Incident, IncidentId};
 use clew_model::TenantId;
 use clew_runtime::StopToken;
@@ -13,9 +14,10 @@ use futures::future::join_all;
 use serde_json::Value;
 
 use super::alertmanager::AlertmanagerClient;
+use super::delivery::IncidentDelivery;
 use super::message::{IncidentMessages, load_texts};
 use super::rounds::LeasedRounds;
-use super::webhook::WebhookClient;
+use super::webhook::{WebhookClient, WebhookMessage};
 use crate::config::ReceiverConfig;
 use crate::http_client::HttpClient;
 use crate::ruler::Ruler;
@@ -122,7 +124,7 @@ struct IncidentEventSender<'a> {
     receiver: &'a ReceiverConfig,
     client: WebhookClient<'a>,
     /// Deliveries that the stored incidents do not show yet.
-    unstored: BTreeMap<(TenantId, IncidentId), u32>,
+    unstored: BTreeMap<(TenantId, IncidentId), IncidentDelivery>,
 }
 
 impl IncidentEventSender<'_> {
@@ -131,9 +133,10 @@ impl IncidentEventSender<'_> {
             return;
         }
         let (name, start) = (&self.receiver.name, self.ruler.deps.clock.monotonic());
-        self.unstored.retain(|(tenant, id), sequence| {
+        self.unstored.retain(|(tenant, id), delivery| {
             incidents.iter().any(|(of, incident)| {
-                (of, incident.id) == (tenant, *id) && stored_sequence(incident, name) < *sequence
+                (of, incident.id) == (tenant, *id)
+                    && IncidentDelivery::read(incident, name) < *delivery
             })
         });
         for (tenant, incident) in incidents {
@@ -147,35 +150,43 @@ impl IncidentEventSender<'_> {
     async fn send_events(&mut self, tenant: &TenantId, incident: &Incident, round_start: Duration) {
         let (ruler, receiver, key) = (self.ruler, self.receiver, (tenant.clone(), incident.id));
         let messages = IncidentMessages { config: &ruler.config, receiver, tenant, incident };
-        let stored = stored_sequence(incident, &receiver.name);
+        let is_pagerduty = receiver.kind() == ReceiverKind::PagerDuty;
+        let stored = IncidentDelivery::read(incident, &receiver.name);
         let mut delivered = self.unstored.get(&key).copied().unwrap_or(stored);
+        let mut severity = incident.delivered_severity(delivered.sequence, |of| messages.takes(of));
+        if is_pagerduty && delivered.sequence > 0 && delivered.alert_sequence.is_none() {
+            // Release 0.5 also sent tickets. No notification of their end would follow.
+            if severity.is_none() {
+                let end = WebhookMessage::resolution(messages.idempotency_key(delivered.sequence));
+                if !self.client.post(end).await {
+                    return;
+                }
+            }
+            delivered.alert_sequence = Some(delivered.sequence);
+        }
         let notifications =
-            incident.undelivered_notifications(delivered, |alert| messages.takes(alert));
+            incident.undelivered_notifications(delivered.sequence, |alert| messages.takes(alert));
         if !notifications.is_empty() {
             let incident = &load_texts(ruler, tenant, incident, round_start).await;
             for notification in notifications {
+                let sequence = notification.event.sequence;
+                let next = (!notification.kind.is_end()).then_some(notification.alert.severity);
+                let keys = delivered.alert_keys(sequence, severity, next);
                 let message =
-                    IncidentMessages { incident, ..messages }.to_webhook(notification, delivered);
+                    IncidentMessages { incident, ..messages }.to_webhook(notification, keys);
                 if !self.client.is_ready() || !self.client.post(message).await {
                     break;
                 }
-                delivered = notification.event.sequence;
+                let alert_sequence = is_pagerduty.then_some(keys.current);
+                (delivered, severity) = (IncidentDelivery { sequence, alert_sequence }, next);
             }
         }
         if delivered > stored {
             self.unstored.insert(key, delivered);
-            let record = |stored: &mut Incident| {
-                let known = stored.deliveries.entry(receiver.name.clone()).or_default();
-                *known = delivered.max(*known);
-            };
+            let record = |stored: &mut Incident| delivered.store(stored, &receiver.name);
             if let Err(error) = ruler.update_incident(tenant, incident.id, record).await {
                 tracing::info!(receiver = receiver.name, reason = %error.message, "cannot store a delivery yet");
             }
         }
     }
-}
-
-/// The last event of an incident that a receiver is known to have.
-fn stored_sequence(incident: &Incident, receiver: &str) -> u32 {
-    incident.deliveries.get(receiver).copied().unwrap_or(0)
 }

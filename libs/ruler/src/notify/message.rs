@@ -12,6 +12,7 @@ use clew_rollup::Minute;
 use serde_json::{Value, json};
 
 use super::alert::{AlertLabels, AlertState, complete_labels};
+use super::delivery::AlertKeys;
 use super::receiver::NotificationRoute;
 use super::text::{neutralize_markup, ui_link};
 use super::webhook::WebhookMessage;
@@ -62,7 +63,7 @@ impl IncidentMessages<'_> {
     }
 
     /// The same in every attempt, on every node.
-    fn idempotency_key(self, sequence: u32) -> String {
+    pub(super) fn idempotency_key(self, sequence: u32) -> String {
         format!("{}-{sequence}", self.incident.id)
     }
 
@@ -133,20 +134,17 @@ impl IncidentMessages<'_> {
         })
     }
 
-    /// `previous` is the last event of which the receiver was told, or 0.
+    /// `keys` names the alert that it is about.
     pub(super) fn to_webhook(
         self,
         notification: IncidentNotification<'_>,
-        previous: u32,
+        keys: AlertKeys,
     ) -> WebhookMessage {
         let IncidentNotification { event, kind, alert } = notification;
         let (headline, verdict) = self.describe(event, alert);
         let is_elsewhere = |of: &&FaultAlert| !of.is_muted && self.takes(of) && *of != alert;
         let others = event.alerts.iter().filter(is_elsewhere).take(NAMES_MAX);
         let others = others.map(|other| format!(". Also: {}", self.describe(event, other).0));
-        // News starts an alert of its own, because somebody may have acknowledged the last one.
-        let (key, earlier) = (self.idempotency_key(event.sequence), self.idempotency_key(previous));
-        let is_resolved = kind.is_end();
         WebhookMessage {
             json: self.to_json(notification),
             headline: format!("{}: {headline}", title(kind)),
@@ -154,10 +152,10 @@ impl IncidentMessages<'_> {
             labels: self.labels(alert),
             link: ("Open the incident", self.link()),
             severity: alert.severity,
-            is_resolved,
-            alert_key: if is_resolved { earlier.clone() } else { key.clone() },
-            replaces: (!is_resolved && previous > 0).then_some(earlier),
-            key,
+            is_resolved: kind.is_end(),
+            alert_key: self.idempotency_key(keys.current),
+            replaces: keys.replaced.map(|sequence| self.idempotency_key(sequence)),
+            key: self.idempotency_key(event.sequence),
         }
     }
 

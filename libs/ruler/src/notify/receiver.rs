@@ -111,7 +111,17 @@ impl ReceiverConfig {
         self.tenants.is_empty() || self.tenants.iter().any(|name| name == tenant.as_str())
     }
 
+    /// Empty if it takes all. PagerDuty only gets tickets on request: unless a service is set up to
+    /// tell severities apart, it wakes somebody for every alert.
+    pub(super) fn taken_severities(&self) -> &[AlertSeverity] {
+        match self.severities.is_empty() && self.kind() == ReceiverKind::PagerDuty {
+            true => &[AlertSeverity::Page],
+            false => self.severities.as_slice(),
+        }
+    }
+
     pub(crate) fn takes(&self, route: NotificationRoute<'_>) -> bool {
+        let severities = self.taken_severities();
         let admits = |patterns: &[String], names: &[&str]| {
             let matches = |name: &&str| patterns.iter().any(|of| matches_pattern(of, name));
             patterns.is_empty() || names.is_empty() || names.iter().any(matches)
@@ -119,7 +129,7 @@ impl ReceiverConfig {
         self.serves(route.tenant)
             && admits(&self.environments, route.environments)
             && admits(&self.owners, route.owner.as_slice())
-            && (self.severities.is_empty() || self.severities.contains(&route.severity))
+            && (severities.is_empty() || severities.contains(&route.severity))
     }
 }
 
@@ -189,6 +199,20 @@ impl RulerConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pagerduty_only_takes_tickets_on_request() {
+        let (tenant, severity) = (&TenantId::single(), AlertSeverity::Ticket);
+        let ticket = NotificationRoute { tenant, environments: &[], owner: None, severity };
+        let mut receiver = ReceiverConfig {
+            pagerduty_routing_key_file: "key".to_owned(),
+            ..ReceiverConfig::default()
+        };
+        assert!(!receiver.takes(ticket));
+        assert!(receiver.takes(NotificationRoute { severity: AlertSeverity::Page, ..ticket }));
+        receiver.severities = vec![AlertSeverity::Page, AlertSeverity::Ticket];
+        assert!(receiver.takes(ticket));
+    }
 
     #[test]
     fn each_list_of_a_receiver_limits_it() {

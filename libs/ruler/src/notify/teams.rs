@@ -3,7 +3,7 @@
 use clew_api::incidents::AlertSeverity;
 use serde_json::{Value, json};
 
-use super::text::break_links;
+use super::text::{break_links, neutralize_markup};
 use super::webhook::WebhookMessage;
 
 /// A `TextBlock` would read Markdown. A `TextRun` only expands dates such as `{{DATE(…)}}`.
@@ -13,6 +13,8 @@ fn text_run(text: &str) -> Value {
 
 pub(super) fn to_card(message: &WebhookMessage) -> Value {
     let [headline, details, labels] = message.to_lines(true);
+    // Push notifications show nothing of a card's body. Clients differ in the field that they use.
+    let preview = neutralize_markup(&headline);
     let mut headline = text_run(&headline);
     headline["weight"] = json!("Bolder");
     headline["color"] = json!(match message.severity {
@@ -26,6 +28,8 @@ pub(super) fn to_card(message: &WebhookMessage) -> Value {
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
         "type": "AdaptiveCard",
         "version": "1.2",
+        "fallbackText": preview,
+        "speak": preview,
         "body": Vec::from_iter(runs.map(|run| json!({"type": "RichTextBlock", "inlines": [run]}))),
         "msteams": {"width": "Full"},
     });
@@ -35,6 +39,7 @@ pub(super) fn to_card(message: &WebhookMessage) -> Value {
     let content_type = "application/vnd.microsoft.card.adaptive";
     json!({
         "type": "message",
+        "summary": preview,
         "attachments": [{"contentType": content_type, "contentUrl": null, "content": card}],
     })
 }

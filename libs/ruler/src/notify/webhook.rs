@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clew_api::incidents::AlertSeverity;
 use clew_api::receivers::ReceiverKind;
-use http::HeaderValue;
+use http::{HeaderValue, StatusCode};
 use serde_json::{Value, json};
 
 use super::alert::AlertLabels;
@@ -21,6 +21,9 @@ const BACKOFF_MAX: Duration = Duration::from_secs(60);
 
 /// The longest pause that a receiver can ask for.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+
+/// PagerDuty asks for a pause of minutes after a 429, but does not say so in the response.
+const PAGERDUTY_THROTTLE_PAUSE: Duration = Duration::from_secs(120);
 
 /// A round starts no request after this time, so that the lease is renewed.
 const ROUND_DURATION: Duration = Duration::from_secs(10);
@@ -50,6 +53,22 @@ pub(crate) struct WebhookMessage {
 }
 
 impl WebhookMessage {
+    /// Only for PagerDuty, which needs no text to resolve an alert.
+    pub(super) fn resolution(alert_key: String) -> WebhookMessage {
+        WebhookMessage {
+            key: format!("{alert_key}-resolved"),
+            json: Value::Null,
+            headline: String::new(),
+            details: String::new(),
+            labels: AlertLabels::new(),
+            link: ("", None),
+            severity: AlertSeverity::Ticket,
+            is_resolved: true,
+            alert_key,
+            replaces: None,
+        }
+    }
+
     /// The headline, the details and the labels, for a chat program.
     pub(super) fn to_lines(&self, shows_severity: bool) -> [String; 3] {
         let is_shown = |name: &str| name != "alertname" && (name != "severity" || shows_severity);
@@ -96,12 +115,14 @@ struct DeliveryFailure {
     reason: String,
     /// Whether the receiver may still accept other messages.
     is_refusal: bool,
+    /// Whether the receiver will never accept this message.
+    is_final: bool,
     retry_after: Option<Duration>,
 }
 
 impl From<String> for DeliveryFailure {
     fn from(reason: String) -> DeliveryFailure {
-        DeliveryFailure { reason, is_refusal: false, retry_after: None }
+        DeliveryFailure { reason, is_refusal: false, is_final: false, retry_after: None }
     }
 }
 
@@ -132,13 +153,27 @@ impl<'a> WebhookClient<'a> {
             && self.failure.as_ref().is_none_or(|failure| failure.is_refusal)
     }
 
-    /// Returns whether the receiver has the message.
+    /// Returns `false` if the message has to be posted again.
     pub(crate) async fn post(&mut self, message: WebhookMessage) -> bool {
         let failure = self.try_post(message).await.err();
         let result = if failure.is_none() { "sent" } else { "failed" };
         let labels = [self.receiver.name.as_str(), result];
         self.ruler.metrics.webhook_requests.with_label_values(&labels).inc();
-        failure.map(|failure| self.failure = Some(failure)).is_none()
+        match failure {
+            None => true,
+            Some(DeliveryFailure { reason, is_final: true, .. }) => {
+                tracing::warn!(
+                    receiver = self.receiver.name,
+                    reason,
+                    "cannot notify a webhook, and will not retry"
+                );
+                true
+            }
+            Some(failure) => {
+                self.failure = Some(failure);
+                false
+            }
+        }
     }
 
     /// Posts a message outside of the rounds, and returns why that failed.
@@ -172,10 +207,14 @@ impl<'a> WebhookClient<'a> {
             let response = post_json(http_client, &ruler.deps.clock, url, headers.clone(), body);
             let response = response.await.map_err(hide)?;
             if !response.status.is_success() {
+                let is_pagerduty = receiver.kind() == ReceiverKind::PagerDuty;
+                let is_throttled = is_pagerduty && response.status == StatusCode::TOO_MANY_REQUESTS;
+                let pause = is_throttled.then_some(PAGERDUTY_THROTTLE_PAUSE);
                 return Err(DeliveryFailure {
                     reason: hide(format!("{}: {}", response.status, response.text)),
                     is_refusal: !response.is_temporary(),
-                    retry_after: response.retry_after,
+                    is_final: is_pagerduty && response.status == StatusCode::BAD_REQUEST,
+                    retry_after: response.retry_after.or(pause),
                 });
             }
         }

@@ -38,7 +38,7 @@ def command(server: Clew, *arguments: str) -> Any:
 
 
 def test_pagerduty_and_teams_learn_of_an_incident_and_its_end(start: Callable[..., Clew]) -> None:
-    with Proxy("", [(400, {}, f"no key {ROUTING_KEY}".encode()), *ACCEPT]) as pagerduty, Proxy("", ACCEPT) as teams:
+    with Proxy("", [(503, {}, f"no key {ROUTING_KEY}".encode()), *ACCEPT]) as pagerduty, Proxy("", ACCEPT) as teams:
         server = start("querier.slo.ui_url=https://clew.example", with_receivers(
             {"name": "pager", "pagerduty_routing_key": ROUTING_KEY, "pagerduty_url": pagerduty.url},
             {"name": "chat", "teams_url": f"{teams.url}/workflows/canary", "environments": ["Pro*"]}))

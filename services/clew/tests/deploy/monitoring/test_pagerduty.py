@@ -1,0 +1,82 @@
+"""Whom PagerDuty would wake, and what Teams shows before a card is opened."""
+
+import json
+from collections.abc import Callable
+
+from cluster import wait_until
+from harness import Clew, run_clew
+from proxy import Proxy
+from storefront import Storefront
+from watched_service import WatchedService, accept, list_incidents
+
+ACCEPT = [(202, {}, b"{}")] * 20
+
+
+def bodies(receiver: Proxy) -> list[dict]:
+    return [json.loads(body) for _, _, body in receiver.requests]
+
+
+def receivers(*given: dict) -> str:
+    return f"querier.incidents.receivers={json.dumps(given)}"
+
+
+def pagerduty(name: str, proxy: Proxy, **filters: list[str]) -> dict:
+    return {"name": name, "pagerduty_routing_key": "0" * 32, "pagerduty_url": proxy.url, **filters}
+
+
+def wait_notified(server: Clew) -> None:
+    """Waits for a whole round, which sends all that is due."""
+    name = "clew_querier_notification_rounds_total"
+    rounds = server.metric(name) + 2
+    wait_until(lambda: server.metric(name) >= rounds, "a round of notifications")
+
+
+def test_tickets_are_only_sent_on_request(start: Callable[..., Clew]) -> None:
+    with Proxy("", ACCEPT) as default, Proxy("", ACCEPT) as both:
+        server = start(receivers(pagerduty("default", default), pagerduty("both", both, severities=["page", "ticket"])))
+        WatchedService("staging").send(server, range(35, 59), failing=range(53, 59))
+        wait_until(lambda: both.requests, "the ticket")
+        wait_notified(server)
+        assert bodies(both)[0]["payload"]["severity"] == "warning" and not default.requests
+
+
+def test_an_incident_keeps_its_key_through_a_change_and_a_restart(start: Callable[..., Clew]) -> None:
+    with Proxy("", ACCEPT) as proxy:
+        server = start(receivers(pagerduty("pager", proxy)))
+        Storefront(server).send(range(-25, 0), payments_fails=range(-6, 0))
+        wait_until(lambda: proxy.requests, "the page")
+        [incident] = list_incidents(server)
+        # A fault is news again when its mute ends.
+        assert run_clew("mute", "add", "--all", "--for", "1h", "--url", server.url).returncode == 0
+        wait_until(lambda: list_incidents(server)[0]["timeline"][-1]["kind"] == "muted", "the mute")
+        [rule] = server.get("/api/mutes").json()["mutes"]
+        assert run_clew("mute", "remove", rule["id"], "--url", server.url).returncode == 0
+        wait_until(lambda: len(proxy.requests) > 1, "the change")
+        wait_notified(server)
+        assert server.stop() == 0
+        server.start()
+        assert accept(server, incident).status == 204
+        wait_until(lambda: bodies(proxy)[-1]["event_action"] == "resolve", "the end")
+        wait_notified(server)
+        events = bodies(proxy)
+        assert len({event["dedup_key"] for event in events}) == 1, events
+        assert [event["event_action"] for event in events].count("resolve") == 1
+
+
+def test_a_refused_event_is_not_repeated_and_a_throttled_one_waits(start: Callable[..., Clew]) -> None:
+    with (Proxy("", [(400, {}, b"{}")] * 20) as refusing, Proxy("", [(429, {}, b"{}")] * 20) as throttling,
+          Proxy("", [(503, {}, b"{}")] * 20) as failing):
+        server = start(receivers(pagerduty("a", refusing), pagerduty("b", throttling), pagerduty("c", failing)))
+        Storefront(server).send(range(-25, 0), payments_fails=range(-6, 0))
+        wait_until(lambda: len(failing.requests) > 2, "two retries after an outage")
+        assert (len(refusing.requests), len(throttling.requests)) == (1, 1)
+
+
+def test_a_card_has_a_preview_and_a_test_says_what_it_proves(start: Callable[..., Clew]) -> None:
+    with Proxy("", ACCEPT) as teams:
+        server = start(receivers({"name": "chat", "teams_url": teams.url}))
+        done = run_clew("receivers", "test", "--url", server.url)
+        [message] = bodies(teams)
+    card = message["attachments"][0]["content"]
+    assert {message["summary"], card["fallbackText"], card["speak"]} == {"Test notification from Clew"}
+    assert done.returncode == 0 and "does not prove a card" in done.stdout
