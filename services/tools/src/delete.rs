@@ -1,16 +1,19 @@
 //! `clew delete`: deletes traces or series through the query API, and shows the result.
 
+use std::collections::BTreeSet;
+
 use clew_api::deletions::{DeletionForm, DeletionList, DeletionResponse};
 use clew_api::params::{TimeExpr, TimeRangeParams};
 use clew_api::{Uint64, to_parameters};
-use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
+use clew_model::{TraceId, UnixNanos};
 use clew_runtime::Clock;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
 
 use crate::api_client::{ApiClient, NO_PARAMETERS};
 use crate::cli::{ApiArgs, DeleteArgs};
+use crate::errors::pluralize;
 use crate::query::QueryCommandError;
 use crate::terminal::{escape, print_note};
 
@@ -33,7 +36,7 @@ pub async fn run(delete: DeleteArgs) -> Result<String, QueryCommandError> {
     if !series.is_empty() {
         return Ok(delete_series(&api, series, with_traces, dry_run).await?);
     }
-    let by_id = !trace_ids.is_empty();
+    let named = BTreeSet::from_iter(trace_ids.iter().flat_map(|id| TraceId::parse_padded(id)));
     for (name, time) in [("start", range.bounds.start), ("end", range.bounds.end)] {
         let Some(time) = time else { continue };
         if range.is_relative() {
@@ -48,10 +51,9 @@ pub async fn run(delete: DeleteArgs) -> Result<String, QueryCommandError> {
     )
     .await?;
     let mut text = describe_traces(&response, dry_run);
-    if by_id {
-        text.push_str(
-            "IDs are not looked up in advance: --list shows what was found and deleted\n",
-        );
+    let unknown = (named.len() as u64).saturating_sub(response.traces);
+    if unknown > 0 {
+        text.push_str(&format!("not found: {}\n", pluralize(unknown, "trace")));
     }
     Ok(text + &describe_deletions(&response))
 }

@@ -2,6 +2,8 @@
 //! objects, and the deletion is added to the catalog. From then on, no query returns the traces.
 //! Compaction removes the data.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 use clew_catalog::{
     CatalogRequest, DELETION_TRACES_MAX, DeleteTraces, DeletionOutcome, FeatureLevel, RemoveTenant,
@@ -27,6 +29,9 @@ pub(crate) const BATCH_TRACES: usize = 20_000;
 
 /// Maximum number of IDs in a response.
 pub(crate) const RESPONSE_IDS_MAX: usize = 100;
+
+/// Number of traces that are looked up by their IDs at the same time.
+const CONCURRENT_LOOKUPS: usize = 8;
 
 /// The result of a deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -83,20 +88,38 @@ impl QueryCoordinator {
                     ids
                 }
             };
-            let found = ids.len();
+            // All named IDs are deleted, because a part of a trace may arrive after the look-up.
+            let stored = match &request.search {
+                None => Box::pin(self.find_stored(tenant, &ids)).await,
+                Some(_) => ids.clone(),
+            };
+            let found = stored.len();
             deleted.traces += found as u64;
             let room = RESPONSE_IDS_MAX.saturating_sub(deleted.ids.len());
-            deleted.ids.extend(ids.iter().take(room));
+            deleted.ids.extend(stored.iter().take(room));
             if request.dry_run {
                 deleted.more = request.search.is_some() && found >= BATCH_TRACES;
                 return Ok(deleted);
             }
-            let deletion = Box::pin(self.delete_batch(tenant, request, &ids));
+            let deletion = Box::pin(self.delete_batch(tenant, request, &ids, found > 0));
             deleted.deletions.extend(hook.run_deletion(tenant, &ids, deletion).await?);
             if request.search.is_none() || found < BATCH_TRACES {
                 return Ok(deleted);
             }
         }
+    }
+
+    /// Deletes traces that a search has just found, so that they need no look-up. Returns the IDs of
+    /// the deletions.
+    pub(crate) async fn delete_found(
+        &self,
+        tenant: &TenantId,
+        ids: Vec<TraceId>,
+        hook: &dyn DeletionHook,
+    ) -> Result<Vec<u64>, ServiceError> {
+        let request = DeletionRequest { ids, search: None, dry_run: false };
+        let deletion = Box::pin(self.delete_batch(tenant, &request, &request.ids, true));
+        hook.run_deletion(tenant, &request.ids, deletion).await
     }
 
     /// Deletes the traces that were found for a request, and returns the IDs of the deletions.
@@ -105,6 +128,7 @@ impl QueryCoordinator {
         tenant: &TenantId,
         request: &DeletionRequest,
         ids: &[TraceId],
+        is_any_stored: bool,
     ) -> Result<Vec<u64>, ServiceError> {
         // The texts of incidents may come from any trace that is deleted. If there is none, they may
         // still quote one that has expired, or was sampled away.
@@ -118,7 +142,7 @@ impl QueryCoordinator {
                 Some(values)
             }
             None if ids.is_empty() => return Ok(Vec::new()),
-            None if self.has_incident_texts(tenant).await? && !self.has_any(tenant, ids).await => {
+            None if !is_any_stored && self.has_incident_texts(tenant).await? => {
                 Some(DeletedValues::Texts(ids.iter().map(ToString::to_string).collect()))
             }
             _ => None,
@@ -144,15 +168,24 @@ impl QueryCoordinator {
         Ok(deletions)
     }
 
-    /// Whether anything may be stored of one of the traces.
-    async fn has_any(&self, tenant: &TenantId, ids: &[TraceId]) -> bool {
-        for id in ids {
-            let found = self.trace(std::slice::from_ref(tenant), *id, None, None).await;
-            if !found.is_ok_and(|found| found.missing.is_empty() && found.value.trace.is_none()) {
-                return true;
-            }
+    /// The IDs of which anything is stored, each once. One that cannot be looked up may be among them.
+    async fn find_stored(&self, tenant: &TenantId, ids: &[TraceId]) -> Vec<TraceId> {
+        let (mut seen, mut distinct) = (BTreeSet::new(), ids.to_vec());
+        distinct.retain(|id| seen.insert(*id));
+        let mut stored = Vec::new();
+        for chunk in distinct.chunks(CONCURRENT_LOOKUPS) {
+            let lookups = Vec::from_iter(chunk.iter().map(|id| self.keep_if_stored(tenant, *id)));
+            stored.extend(join_all(lookups).await.into_iter().flatten());
         }
-        false
+        stored
+    }
+
+    async fn keep_if_stored(&self, tenant: &TenantId, id: TraceId) -> Option<TraceId> {
+        let found = self.trace(std::slice::from_ref(tenant), id, None, None).await;
+        let is_absent = found.is_ok_and(|found| {
+            found.missing.is_empty() && found.value.trace.is_none() && !found.value.too_large
+        });
+        (!is_absent).then_some(id)
     }
 
     /// Deletes all data of `tenant`, and returns the ID of the deletion.
