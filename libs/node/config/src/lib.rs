@@ -8,9 +8,11 @@ mod error;
 mod layers;
 mod maps;
 mod secret;
+mod variables;
 pub mod watched_file;
 pub mod yaml;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::Path;
 
@@ -21,6 +23,7 @@ use serde_json::Value;
 pub use self::error::ConfigError;
 use self::layers::{ConfigLayers, closest_key};
 pub use self::secret::{Secret, hide_password, redact_tree};
+use self::variables::VariableExpander;
 use clew_runtime::units::ByteSize;
 
 use crate::yaml::{YamlDocument, YamlError, YamlValue};
@@ -43,6 +46,7 @@ pub struct LoadedConfig<T> {
 }
 
 /// Loads a configuration: `T::default()`, overlaid by the file, the variables and the settings.
+/// Values in the file and in `settings` may refer to the variables as `${NAME}`.
 ///
 /// # Errors
 /// [`ConfigError`] naming the file or key.
@@ -56,17 +60,28 @@ where
 {
     let mut layers = ConfigLayers::new(to_tree(&T::default())?);
     let mut warnings = Vec::new();
+    let variables: BTreeMap<String, String> = variables.into_iter().collect();
+    let mut expander = VariableExpander::new(&variables);
     if let Some(path) = file {
-        let YamlDocument { root, repeated } = read_file(path)?;
+        let YamlDocument { mut root, repeated } = read_file(path)?;
         let messages = repeated.iter().map(|repeated| format!("{}: {repeated}", path.display()));
         warnings.extend(messages);
+        expander.expand_node("", &mut root)?;
         layers.add_file(&root)?;
     }
-    add_variables(&mut layers, variables, &mut warnings)?;
+    let mut expanded = Vec::new();
     for setting in settings {
         let parts = setting.split_once('=').filter(|(key, _)| !key.trim().is_empty());
         let (key, text) = parts.ok_or_else(|| ConfigError::Set(setting.clone()))?;
-        layers.add_text(key, text, "from --set")?;
+        let text = expander.expand(text).map_err(|message| ConfigError::Key {
+            key: key.trim().to_owned(),
+            message: format!("{message} (from --set)"),
+        })?;
+        expanded.push((key, text));
+    }
+    add_variables(&mut layers, &variables, &expander.used, &mut warnings)?;
+    for (key, text) in expanded {
+        layers.add_text(key, &text, "from --set")?;
     }
     let config = serde_path_to_error::deserialize(layers.tree.clone());
     let config = config.map_err(|error| {
@@ -155,9 +170,11 @@ where
     words.collect()
 }
 
+/// Those in `referenced` have a purpose even if they name no setting.
 fn add_variables(
     layers: &mut ConfigLayers,
-    variables: impl IntoIterator<Item = (String, String)>,
+    variables: &BTreeMap<String, String>,
+    referenced: &BTreeSet<String>,
     warnings: &mut Vec<String>,
 ) -> Result<(), ConfigError> {
     let known: Vec<(String, String)> =
@@ -165,7 +182,7 @@ fn add_variables(
     let ours =
         |name: &str| name.get(..ENV_PREFIX.len())?.eq_ignore_ascii_case(ENV_PREFIX).then_some(());
     let mut variables: Vec<(String, String)> =
-        variables.into_iter().filter(|(name, _)| ours(name).is_some()).collect();
+        variables.clone().into_iter().filter(|(name, _)| ours(name).is_some()).collect();
     // One in capitals wins over the same one in another letter case.
     variables.sort_by_key(|(name, _)| *name == name.to_ascii_uppercase());
     for (name, text) in variables {
@@ -174,7 +191,7 @@ fn add_variables(
             layers.add_text(key, &text, &format!("from {name}"))?;
             continue;
         }
-        if is_service_link(&upper_name[ENV_PREFIX.len()..]) {
+        if referenced.contains(&name) || is_service_link(&upper_name[ENV_PREFIX.len()..]) {
             continue;
         }
         let suggestion =

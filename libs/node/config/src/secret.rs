@@ -1,8 +1,9 @@
-//! Redaction of secrets, and of passwords in URLs.
+//! Redaction of secrets, and of passwords and tokens in URLs.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::variables::escape_variables;
 use super::{ConfigError, to_tree};
 
 /// A text that is never printed.
@@ -35,8 +36,28 @@ impl Serialize for Secret {
     }
 }
 
-/// `url` without the password in it, if it has one: `scheme://user:<secret>@host`.
+/// `url` without its password and the values of its query, any of which may be a token:
+/// `scheme://user:<secret>@host?token=<secret>`.
 pub fn hide_password(url: &str) -> String {
+    hide_query(&hide_user_password(url))
+}
+
+fn hide_query(url: &str) -> String {
+    let is_scheme = |text: &str| text.trim().chars().all(|c| c.is_ascii_alphanumeric());
+    let is_url = url.split_once("://").is_some_and(|(scheme, _)| is_scheme(scheme));
+    // A URL with placeholders is the pattern of a link, which the web UI hands to every user.
+    let Some((base, query)) = url.split_once('?').filter(|_| is_url && !url.contains('{')) else {
+        return url.to_owned();
+    };
+    let hidden = query.split('&').map(|parameter| match parameter.split_once('=') {
+        Some((name, value)) if !value.trim_matches('=').is_empty() => format!("{name}=<secret>"),
+        _ if parameter.is_empty() => String::new(),
+        _ => "<secret>".to_owned(),
+    });
+    format!("{base}?{}", Vec::from_iter(hidden).join("&"))
+}
+
+fn hide_user_password(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let authority = &rest[..rest.find(['/', '?', '#']).unwrap_or(rest.len())];
     match authority
@@ -51,11 +72,12 @@ pub fn hide_password(url: &str) -> String {
     }
 }
 
-/// The tree of settings as it may be shown: no text in it carries a password.
+/// The tree of settings as it may be shown: no text in it carries a password, and each is written
+/// as in a file of settings.
 pub fn redact_tree<T: Serialize>(config: &T) -> Result<Value, ConfigError> {
     fn redact_in_place(tree: &mut Value) {
         match tree {
-            Value::String(text) => *text = hide_password(text),
+            Value::String(text) => *text = escape_variables(&hide_password(text)),
             Value::Array(items) => items.iter_mut().for_each(redact_in_place),
             Value::Object(map) => map.values_mut().for_each(redact_in_place),
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
@@ -87,6 +109,10 @@ mod tests {
             ("https://host:80/x", "https://host:80/x"),
             ("/a/folder:x@y", "/a/folder:x@y"),
             ("://", "://"),
+            ("https://u:p@h/a?token=t&b=c", "https://u:<secret>@h/a?token=<secret>&b=<secret>"),
+            ("https://h?token&dG9rZW4=", "https://h?<secret>&<secret>"),
+            ("https://h/logs?q={traceId}", "https://h/logs?q={traceId}"),
+            ("mask https?://h?a=b", "mask https?://h?a=b"),
         ] {
             assert_eq!(hide_password(url), shown);
         }

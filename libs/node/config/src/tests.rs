@@ -68,6 +68,18 @@ fn load_text(yaml: &str, env: &[(&str, &str)], set: &[&str]) -> Result<TestConfi
 }
 
 #[test]
+fn values_refer_to_variables() {
+    let yaml = "# ${UNSET}\nmembers: ['${HOST}:1']\ntoken: ${CLEW_OWN}\nflush:\n  count: ${N:-7}\n";
+    let env = [("HOST", "a"), ("CLEW_OWN", "x: #${y}")];
+    let sample = load_text(yaml, &env, &["http_addr=${HOST}:2"]).unwrap();
+    assert_eq!(sample.members, ["a:1"]);
+    assert_eq!((sample.http_addr.as_str(), sample.flush.count), ("a:2", 7));
+    assert_eq!(sample.token.reveal(), "x: #${y}");
+    let error = load_text(yaml, &env[1..], &[]).unwrap_err().to_string();
+    assert!(error.starts_with("config key members: the environment variable HOST is not set"));
+}
+
+#[test]
 fn later_layers_win() {
     let yaml = "flush:\n  max_age: 2m\n  max_bytes: 1MiB\n";
     let env = [("CLEW_FLUSH_MAX_AGE", "90s"), ("HOME", "/x")];
