@@ -4,6 +4,7 @@
 //! did not become one. Secrets are not copied; the report names the variables for them.
 
 mod bucket;
+mod chart;
 mod generator;
 mod listen;
 mod outcome;
@@ -59,7 +60,7 @@ pub fn run(file: &Path) -> Result<MigratedConfig, String> {
 }
 
 fn migrate(bytes: &[u8]) -> Result<MigratedConfig, String> {
-    let TempoConfig { tempo, found_in } = source::find(bytes)?;
+    let TempoConfig { tempo, found_in, chart_keys } = source::find(bytes)?;
     let storage = bucket::migrate_bucket(&tempo);
     let listeners = listen::listeners(&tempo);
     let mut leaves = leaves(&tempo);
@@ -95,7 +96,16 @@ fn migrate(bytes: &[u8]) -> Result<MigratedConfig, String> {
             }
         }
     }
+    for entry in &mut entries {
+        if let Some((_, origin)) = chart_keys.renamed.iter().find(|(path, _)| *path == entry.path) {
+            entry.path = format!("{} (from {origin})", entry.path);
+        }
+    }
+    for (path, reason) in chart_keys.unused {
+        entries.push(MigratedKey { path, outcome: KeyOutcome::Skipped(reason) });
+    }
     let mut report = report(&entries, found_in.as_deref());
+    report.extend(listeners.note.map(|note| format!("\n{note}\n")));
     report.extend(processors.note.map(|note| format!("\n{note}\n")));
     Ok(MigratedConfig { yaml: render(&settings)?, report })
 }
@@ -157,14 +167,13 @@ fn keep_valid(settings: &mut Vec<(String, Value)>) -> Result<Vec<(String, String
     let mut refused = Vec::new();
     settings.retain(|(key, value)| {
         let text = value.as_str().unwrap_or_default();
-        let has_variable = text.contains("${") || text.contains("{{");
-        if has_variable {
+        let is_template = text.contains("{{");
+        if is_template {
             let variable = format!("CLEW_{}", key.replace('.', "_").to_uppercase());
-            let reason =
-                format!("Clew does not replace variables in its file: set {variable} to {text}");
+            let reason = format!("Clew does not render templates: set {variable} to {text}");
             refused.push((key.clone(), reason));
         }
-        !has_variable
+        !is_template
     });
     while let Err(error) = check(settings) {
         let without = |n: usize| {
@@ -182,10 +191,11 @@ fn keep_valid(settings: &mut Vec<(String, Value)>) -> Result<Vec<(String, String
     Ok(refused)
 }
 
-/// Whether Clew accepts the settings.
+/// Whether Clew accepts the settings. Those with `${NAME}` can only be checked where it runs.
 fn check(settings: &[(String, Value)]) -> Result<(), ConfigError> {
     let given: Vec<String> = settings
         .iter()
+        .filter(|(_, value)| !value.to_string().contains("${"))
         .map(|(key, value)| {
             format!("{key}={}", value.as_str().map_or_else(|| value.to_string(), str::to_owned))
         })
@@ -347,11 +357,11 @@ no_such_thing: 1
         assert_eq!(yaml["querier"], serde_json::json!({"query": {"default_limit": 5}}));
         assert_eq!(yaml["server"], Value::Null);
         assert_eq!(yaml["bucket"]["endpoint"], "https://m:9");
+        assert_eq!(yaml["bucket"]["url"], "s3://${BUCKET}/clew");
         for part in [
             "left     query_frontend.search.max_duration: invalid duration \"soon\"",
             "left     querier.search.query_timeout: config key compactor.grace",
             "left     server.http_tls_config.cert_file: config key server.tls.key_file",
-            "set CLEW_BUCKET_URL to s3://${BUCKET}/clew",
         ] {
             assert!(report.contains(part), "{part}\n{report}");
         }

@@ -71,10 +71,8 @@ impl MigratedRemoteWrite {
         if key == HEADERS && SECRET_WORDS.iter().any(|word| lowercase.contains(word)) {
             return Err(format!("secrets are not copied: add {name}=VALUE to {variable}"));
         }
-        if text.contains("${") || text.contains("{{") {
-            return Err(format!(
-                "Clew does not replace variables in its file: add {name}={text} to {variable}"
-            ));
+        if text.contains("{{") {
+            return Err(format!("Clew does not render templates: add {name}={text} to {variable}"));
         }
         let key = format!("{key}.{name}");
         self.settings.push((key.clone(), text.into()));
@@ -164,13 +162,12 @@ overrides: {defaults: {metrics_generator: {remote_write_headers: {X-Team: shop}}
         let expected = json!({
             "url": "http://mimir/api/v1/push", "tenant_label": "tenant",
             "headers": {"X-Scope-OrgID": "ops", "X-Team": "shop"},
-            "external_labels": {"source": "tempo"},
+            "external_labels": {"source": "tempo", "cluster": "${CLUSTER}"},
         });
         assert_eq!(yaml["querier"]["remote_write"], expected);
         for part in [
             "add X-Api-Key=VALUE to CLEW_QUERIER_REMOTE_WRITE_HEADERS",
             "set CLEW_QUERIER_REMOTE_WRITE_AUTHORIZATION",
-            "add cluster=${CLUSTER} to CLEW_QUERIER_REMOTE_WRITE_EXTERNAL_LABELS",
             "invalid value \"not-valid\"",
             "write_relabel_configs has no counterpart",
             "the others are left out",

@@ -6,9 +6,11 @@ use serde_json::Value;
 
 use super::outcome::KeyOutcome;
 
-/// Warns of what the internal port can do.
 const INTERNAL: &str =
-    "the internal port: without rpc.tls, anybody who can reach it controls the cluster";
+    "the internal port: unless Tempo names an address, only this machine can reach it";
+
+const LISTEN_HOST: &str = "listen_host is 0.0.0.0, because Tempo's server listens on all interfaces. \
+                           Without it, only this machine reaches the ports that have no address.";
 
 /// Where Tempo's server has an address, its default port, and Clew's setting.
 const SERVERS: [(&str, u16, &str, &str); 2] =
@@ -16,11 +18,24 @@ const SERVERS: [(&str, u16, &str, &str); 2] =
 
 const RECEIVERS: [(&str, &str); 2] = [("grpc", "otlp_grpc_addr"), ("http", "otlp_http_addr")];
 
+/// The receivers that are closed by default: their place below `distributor.receivers`, the setting
+/// that opens them, and that of their address. UDP comes first, so that only it is left out where Clew
+/// refuses it.
+const OPTIONAL_RECEIVERS: [(&str, &str, &str); 5] = [
+    ("jaeger.protocols.thrift_compact", "jaeger.udp_enabled", "jaeger.thrift_compact_addr"),
+    ("jaeger.protocols.thrift_binary", "jaeger.udp_enabled", "jaeger.thrift_binary_addr"),
+    ("jaeger.protocols.grpc", "jaeger.enabled", "jaeger.grpc_addr"),
+    ("jaeger.protocols.thrift_http", "jaeger.enabled", "jaeger.thrift_http_addr"),
+    ("zipkin", "zipkin.enabled", "zipkin.addr"),
+];
+
 /// The settings for addresses, and what became of the keys that they were made from.
 #[derive(Default)]
 pub(super) struct MigratedListeners {
     pub(super) settings: Vec<(String, Value)>,
     pub(super) outcomes: Vec<(String, KeyOutcome)>,
+    /// Explains a setting that no key has become.
+    pub(super) note: Option<&'static str>,
 }
 
 impl MigratedListeners {
@@ -45,8 +60,10 @@ pub(super) fn listeners(tempo: &Value) -> MigratedListeners {
             continue;
         }
         let port = port.map_or(Ok(default_port), str::parse);
+        let default_host = if key == "rpc_addr" { "127.0.0.1" } else { "" };
+        let host = listen_host(host.filter(|host| !host.is_empty()).unwrap_or(default_host));
         let addr = match port {
-            Ok(port) if port > 0 => Ok(format!("{}:{port}", listen_host(host.unwrap_or_default()))),
+            Ok(port) if port > 0 => Ok(format!("{host}:{port}")),
             _ => Err("invalid port".to_owned()),
         };
         found.add(&names.map(|name| format!("server.{name}")), key, addr, note);
@@ -55,15 +72,51 @@ pub(super) fn listeners(tempo: &Value) -> MigratedListeners {
     for (protocol, key) in RECEIVERS {
         let Some(endpoint) = receivers[protocol]["endpoint"].as_str() else { continue };
         let path = format!("distributor.receivers.otlp.protocols.{protocol}.endpoint");
-        let parts = endpoint.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
-        let addr = parts.map(|(host, port)| format!("{}:{port}", listen_host(host)));
-        let addr = addr.ok_or_else(|| format!("invalid address {endpoint:?}: use host:port"));
-        let is_name = parts.is_some_and(|(host, _)| !host.is_empty() && host != listen_host(host));
-        let note =
-            if is_name { "on all interfaces, since the name may not exist here" } else { "" };
+        let (addr, note) = convert_endpoint(endpoint);
         found.add(&[path], key, addr, note);
     }
+    add_optional_receivers(tempo, &mut found);
+    let host = listen_host(tempo["server"]["http_listen_address"].as_str().unwrap_or_default());
+    if matches!(host, "0.0.0.0" | "::" | "[::]") {
+        found.settings.push(("listen_host".to_owned(), "0.0.0.0".into()));
+        found.note = Some(LISTEN_HOST);
+    }
     found
+}
+
+fn add_optional_receivers(tempo: &Value, found: &mut MigratedListeners) {
+    for (name, switch, addr_key) in OPTIONAL_RECEIVERS {
+        let path = format!("distributor.receivers.{name}");
+        // In Tempo, a key without a value also opens a receiver.
+        let Some(receiver) = tempo.pointer(&format!("/{}", path.replace('.', "/"))) else {
+            continue;
+        };
+        found.settings.push((switch.to_owned(), true.into()));
+        let (path, note) = match receiver["endpoint"].as_str().map(convert_endpoint) {
+            None => (path, String::new()),
+            Some((Ok(addr), _)) => {
+                let note = format!("{addr_key} is {addr}");
+                found.settings.push((addr_key.to_owned(), addr.into()));
+                (format!("{path}.endpoint"), note)
+            }
+            Some((Err(reason), _)) => {
+                (format!("{path}.endpoint"), format!("{addr_key} keeps its default: {reason}"))
+            }
+        };
+        found.outcomes.push((path, KeyOutcome::Set { key: switch.to_owned(), note }));
+    }
+    if found.settings.iter().any(|(key, _)| key == "jaeger.udp_enabled") {
+        found.settings.push(("jaeger.enabled".to_owned(), true.into()));
+    }
+}
+
+/// The address for the `endpoint` of a receiver, and what differs.
+fn convert_endpoint(endpoint: &str) -> (Result<String, String>, &'static str) {
+    let parts = endpoint.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
+    let addr = parts.map(|(host, port)| format!("{}:{port}", listen_host(host)));
+    let addr = addr.ok_or_else(|| format!("invalid address {endpoint:?}: use host:port"));
+    let is_name = parts.is_some_and(|(host, _)| !host.is_empty() && host != listen_host(host));
+    (addr, if is_name { "on all interfaces, since the name may not exist here" } else { "" })
 }
 
 /// The host to listen on. Names are those of Tempo's own container or service, which a process of

@@ -45,10 +45,13 @@ const PROCESSOR: &str =
 const ACTIVE_SERIES: &str = "series are limited by size (querier.remote_write.memory_max)";
 const NO_WAL: &str = "remote write needs no log of its own: it reads the stored metrics";
 const RECEIVER: &str = "Clew has no such receiver: put a collector with it in front";
+const RECEIVER_OPTION: &str = "of this receiver, only the protocols and their endpoints are \
+                               carried over; for certificates, see server.tls";
 const COMPACTION: &str = "see compactor in the output of `clew config`";
 const TRANSPORT: &str = "these limits are fixed";
 const PUBLIC_TLS: &str = "one certificate for the query API and both OTLP ports";
-const PER_TENANT: &str = "set these for each tenant with clew tenant set and clew tenant limit";
+pub(super) const PER_TENANT: &str =
+    "set these for each tenant with clew tenant set and clew tenant limit";
 const HEDGE: &str = "slow reads are repeated once, at most one read in ten";
 const NO_FRONTEND: &str = "queriers run whole queries, there are no jobs to size";
 
@@ -112,11 +115,8 @@ const RULES: &[(&str, MigrationRule)] = &[
         "distributor.receivers.otlp",
         MigrationRule::Skipped("OTLP is always accepted; see distributor for its limits"),
     ),
-    (
-        "distributor.receivers.jaeger",
-        MigrationRule::Skipped("set jaeger.enabled, and jaeger.udp_enabled for Thrift over UDP"),
-    ),
-    ("distributor.receivers.zipkin", MigrationRule::Skipped("set zipkin.enabled")),
+    ("distributor.receivers.jaeger", MigrationRule::Skipped(RECEIVER_OPTION)),
+    ("distributor.receivers.zipkin", MigrationRule::Skipped(RECEIVER_OPTION)),
     ("distributor.receivers", MigrationRule::Skipped(RECEIVER)),
     (
         "distributor.max_attribute_bytes",

@@ -4,48 +4,12 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clew_config::yaml;
-use serde_json::{Map, Value};
+use serde_json::Value;
+
+use super::chart::{ChartKeys, config_from_values};
 
 /// The file's name in a ConfigMap.
 const FILE: &str = "tempo.yaml";
-
-/// How to get the file from Helm.
-const RENDER: &str =
-    "render it first: helm template RELEASE CHART -f VALUES | clew migrate-config -";
-
-/// Where the chart `tempo` puts its values.
-const ONE_PROCESS: &[(&str, &str)] = &[
-    ("tempo.multitenancyEnabled", "multitenancy_enabled"),
-    ("tempo.reportingEnabled", "usage_report.reporting_enabled"),
-    ("tempo.retention", "compactor.compaction.block_retention"),
-    ("tempo.receivers", "distributor.receivers"),
-    ("tempo.ingester", "ingester"),
-    ("tempo.server", "server"),
-    ("tempo.storage", "storage"),
-    ("tempo.querier", "querier"),
-    ("tempo.queryFrontend", "query_frontend"),
-    ("tempo.global_overrides", "overrides"),
-    ("tempo.metricsGenerator", "metrics_generator"),
-];
-
-/// Where the chart `tempo-distributed` puts its values.
-const DISTRIBUTED: &[(&str, &str)] = &[
-    ("multitenancyEnabled", "multitenancy_enabled"),
-    ("reportingEnabled", "usage_report.reporting_enabled"),
-    ("server.httpListenPort", "server.http_listen_port"),
-    ("server.logLevel", "server.log_level"),
-    ("server.logFormat", "server.log_format"),
-    ("compactor.config", "compactor"),
-    ("distributor.config", "distributor"),
-    ("ingester.config", "ingester"),
-    ("querier.config", "querier"),
-    ("queryFrontend.config", "query_frontend"),
-    ("metricsGenerator.config", "metrics_generator"),
-    ("metricsGenerator.enabled", "metrics_generator.enabled"),
-    ("storage.trace", "storage.trace"),
-    ("global_overrides", "overrides"),
-    ("tempo.structuredConfig", ""),
-];
 
 /// Keys that only the values of charts have.
 const ONLY_IN_VALUES: [&str; 11] = [
@@ -70,6 +34,7 @@ const WORKLOAD_KEYS: [&str; 4] = ["replicas", "config", "resources", "persistenc
 pub(super) struct TempoConfig {
     pub(super) tempo: Value,
     pub(super) found_in: Option<String>,
+    pub(super) chart_keys: ChartKeys,
 }
 
 /// # Errors
@@ -87,7 +52,11 @@ pub(super) fn find(bytes: &[u8]) -> Result<TempoConfig, String> {
             let name = manifest["metadata"]["name"].as_str().unwrap_or_default();
             let origin = format!("{FILE} in the {kind} {name}");
             let tempo = parse_yaml(&text).map_err(|error| format!("{origin}, {error}"))?;
-            return Ok(TempoConfig { tempo, found_in: Some(origin) });
+            return Ok(TempoConfig {
+                tempo,
+                found_in: Some(origin),
+                chart_keys: ChartKeys::default(),
+            });
         }
     }
     let mut maps = documents.into_iter().filter(Value::is_object);
@@ -105,7 +74,7 @@ pub(super) fn find(bytes: &[u8]) -> Result<TempoConfig, String> {
     if is_helm_values(&file) {
         return config_from_values(&file);
     }
-    Ok(TempoConfig { tempo: file, found_in: None })
+    Ok(TempoConfig { tempo: file, found_in: None, chart_keys: ChartKeys::default() })
 }
 
 fn is_helm_values(file: &Value) -> bool {
@@ -116,7 +85,7 @@ fn is_helm_values(file: &Value) -> bool {
         || workloads.any(|value| !value.is_null())
 }
 
-fn parse_yaml(text: &str) -> Result<Value, String> {
+pub(super) fn parse_yaml(text: &str) -> Result<Value, String> {
     let document = yaml::read(text.as_bytes()).map_err(|error| error.to_string())?;
     let tempo = document.root.to_json();
     if tempo.is_object() { Ok(tempo) } else { Err("it has no keys".to_owned()) }
@@ -131,59 +100,6 @@ fn config_from_manifest(manifest: &Value) -> Option<String> {
     }
     let bytes = BASE64.decode(plain.split_whitespace().collect::<String>()).ok()?;
     String::from_utf8(bytes).ok()
-}
-
-/// The configuration that a chart makes from its values.
-fn config_from_values(values: &Value) -> Result<TempoConfig, String> {
-    // Values of a chart that has Tempo's as a dependency.
-    for (inner, is_chart) in [
-        (&values["tempo-distributed"], true),
-        (&values["tempo"], values["tempo"]["tempo"].is_object()),
-    ] {
-        if is_chart && inner.is_object() {
-            return config_from_values(inner);
-        }
-    }
-    let given = values["config"].as_str().unwrap_or_default();
-    let is_template = given.contains("{{");
-    if !given.is_empty() && !is_template {
-        let found_in = Some("config in the values of a Helm chart".to_owned());
-        let tempo =
-            parse_yaml(given).map_err(|error| format!("config in these values, {error}"))?;
-        return Ok(TempoConfig { tempo, found_in });
-    }
-    let is_one_process = ["storage", "receivers", "retention", "server", "queryFrontend"]
-        .iter()
-        .any(|key| !values["tempo"][*key].is_null());
-    let (chart, table) =
-        if is_one_process { ("tempo", ONE_PROCESS) } else { ("tempo-distributed", DISTRIBUTED) };
-    let mut tempo = Value::Object(Map::new());
-    for (from, to) in table {
-        let value = from.split('.').fold(values, |value, part| &value[part]);
-        if !value.is_null() {
-            let parts = to.split('.').rev().filter(|part| !part.is_empty());
-            let nested = parts.fold(value.clone(), |value, part| {
-                Value::Object(Map::from_iter([(part.to_owned(), value)]))
-            });
-            merge(&mut tempo, nested);
-        }
-    }
-    if tempo.as_object().is_none_or(Map::is_empty) {
-        return Err(format!("these Helm values contain no Tempo configuration: {RENDER}"));
-    }
-    let found_in = format!("the values of the Helm chart {chart}; for the exact file, {RENDER}");
-    Ok(TempoConfig { tempo, found_in: Some(found_in) })
-}
-
-fn merge(base: &mut Value, over: Value) {
-    match (base, over) {
-        (Value::Object(base), Value::Object(over)) => {
-            for (key, value) in over {
-                merge(base.entry(key).or_insert(Value::Null), value);
-            }
-        }
-        (base, over) => *base = over,
-    }
 }
 
 #[cfg(test)]
