@@ -15,6 +15,18 @@ pub(super) fn is_span(members: &BTreeMap<&str, RawJson<'_>>) -> bool {
     ["traceID", "spanID", "operationName"].iter().all(|key| members.contains_key(key))
 }
 
+/// Why the response to a search lacks some of its hits, if it says so.
+pub(super) fn missing_hits(members: &BTreeMap<&str, RawJson<'_>>) -> Option<&'static str> {
+    let is_set = |key: &str| members.get(key).is_some_and(|value| value.text() == "true");
+    let failed = members.get("_shards").copied().and_then(|shards| shards.get("failed"));
+    let causes = [
+        (failed.is_some_and(|count| count.text() != "0"), "some shards have failed"),
+        (is_set("timed_out"), "the search has timed out"),
+        (is_set("terminated_early"), "the search was ended early"),
+    ];
+    causes.into_iter().find(|(applies, _)| *applies).map(|(_, cause)| cause)
+}
+
 /// A trace with this span, in the JSON of Jaeger's API.
 pub(super) fn to_jaeger_trace(members: &BTreeMap<&str, RawJson<'_>>) -> Result<String, String> {
     if members.values().map(|value| value.text().len()).sum::<usize>() > VALUE_BYTES_MAX {

@@ -100,6 +100,8 @@ impl JsonRecord {
         } else if text("status") == Some("\"PARTIAL\"") {
             let message = text("message").unwrap_or("the server says so");
             collector.warn("partial", format_args!("the downloaded trace is partial: {message}"));
+        } else if let Some(cause) = elasticsearch::missing_hits(members) {
+            collector.warn("partial", format_args!("the download lacks spans: {cause}"));
         } else if is_python_log
             || members.keys().any(|key| Self::is_other_signal(&super::normalize_key(key)))
         {
