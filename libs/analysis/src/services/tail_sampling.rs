@@ -17,7 +17,7 @@ use crate::minutes::time_range;
 
 const WARNING: &str = "These traces look tail-sampled, but do not say at what rate, so error \
     rates and percentiles are too high, and error budgets too low. Start the sampling collector \
-    (0.154 or later) with --feature-gates=processor.tailsamplingprocessor.usetracestate.";
+    (0.162 or later) with --feature-gates=processor.tailsamplingprocessor.usetracestate.";
 
 /// So many IDs are looked at. Without sampling, the second number of them is in one half of the range
 /// about once in 100,000 times.
