@@ -54,19 +54,27 @@ pub async fn run(blocks: BlockArgs, sink: &mut dyn FnMut(&[u8])) -> Result<(), S
             let selected = |key: &ObjectKey| {
                 objects.is_empty() || objects.iter().any(|name| *name == key.to_string())
             };
-            let mut damaged = 0;
-            let mut checked = 0;
-            for object in all.values().filter(|object| selected(&object.key)) {
-                for block_meta in &object.tenants {
-                    checked += 1;
-                    match verify(&bucket, object.key, block_meta).await {
-                        Ok(()) => {}
-                        Err(error) if is_block_damage(&error) => {
-                            damaged += 1;
-                            print(&format!("{} {}: {error}\n", object.key, block_meta.tenant));
-                        }
-                        Err(error) => return Err(object_error(object.key, &error)),
+            let mut blocks = BTreeMap::new();
+            for object in all.values() {
+                for block in &object.tenants {
+                    blocks.insert((object.key, &block.tenant), block);
+                }
+            }
+            // The view leaves out quarantined blocks, which are the likeliest to be damaged.
+            let suspects = quarantined(&metastore).await?;
+            for row in &suspects {
+                blocks.insert((row.object, &row.block.tenant), &row.block);
+            }
+            blocks.retain(|(key, _), _| selected(key));
+            let (checked, mut damaged) = (blocks.len(), 0);
+            for ((key, tenant), block) in blocks {
+                match verify(&bucket, key, block).await {
+                    Ok(()) => {}
+                    Err(error) if is_block_damage(&error) => {
+                        damaged += 1;
+                        print(&format!("{key} {tenant}: {error}\n"));
                     }
+                    Err(error) => return Err(object_error(key, &error)),
                 }
             }
             print(&format!("checked {checked} blocks, {damaged} damaged\n"));

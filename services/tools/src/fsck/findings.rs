@@ -152,6 +152,9 @@ impl FsckReport {
         if self.suspects.iter().any(|suspect| suspect.is_intact) {
             return Err("some quarantined blocks are intact: --repair releases them".to_owned());
         }
+        if !self.suspects.is_empty() {
+            return Err("some blocks are quarantined, so queries lack their spans".to_owned());
+        }
         Ok(())
     }
 
@@ -309,6 +312,8 @@ mod tests {
         report.broken.clear();
         assert!(report.verdict().is_err(), "a block that is whole is left out");
         assert!(report.verdict_after_repair().is_ok());
+        report.suspects[0].is_intact = false;
+        assert!(report.verdict().is_err(), "a quarantined block is still damaged");
         report.suspects.clear();
         assert!(report.verdict().is_ok());
     }
