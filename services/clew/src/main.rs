@@ -17,14 +17,15 @@ mod skewed_clock;
 mod status;
 mod zipkin_port;
 
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 use clew_config::LoadedConfig;
 use clew_tools::cli::{DemoArgs, MigrateConfigArgs, ProbeArgs, SloCheckArgs, SloCommand};
 use clew_tools::health::{self, CommandOutput};
-use clew_tools::query::{self, QueryCommandError, ResultStatus};
+use clew_tools::query::{self, QueryCommandError, QueryReport, ResultStatus};
+use clew_tools::terminal::TerminalEscaper;
 use clew_tools::{
     blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, pin, probe, rollback, slo,
     tenant, token,
@@ -77,19 +78,13 @@ fn main() -> ExitCode {
         ClewCommand::Metrics(metrics) => {
             run_query(async |out| query::metrics::run(metrics, out).await)
         }
-        ClewCommand::Explain(explain) => run_and_print(async |_| explain::run(explain).await),
-        ClewCommand::Changes(changes) => {
-            run_and_print(async |_| clew_tools::changes::run(changes).await)
-        }
-        ClewCommand::Diagnose(diagnose) => run_and_print(async |_| diagnose::run(diagnose).await),
-        ClewCommand::Incidents(args) => {
-            run_and_print(async |_| clew_tools::incidents::run(args).await)
-        }
-        ClewCommand::Operations(args) => {
-            run_and_print(async |_| clew_tools::operations::run(args).await)
-        }
-        ClewCommand::Errors(args) => run_and_print(async |_| clew_tools::errors::run(args).await),
-        ClewCommand::Usage(args) => run_and_print(async |_| clew_tools::usage::run(args).await),
+        ClewCommand::Explain(explain) => run_report(explain::run(explain)),
+        ClewCommand::Changes(changes) => run_report(clew_tools::changes::run(changes)),
+        ClewCommand::Diagnose(diagnose) => run_report(diagnose::run(diagnose)),
+        ClewCommand::Incidents(args) => run_report(clew_tools::incidents::run(args)),
+        ClewCommand::Operations(args) => run_report(clew_tools::operations::run(args)),
+        ClewCommand::Errors(args) => run_report(clew_tools::errors::run(args)),
+        ClewCommand::Usage(args) => run_report(clew_tools::usage::run(args)),
         ClewCommand::Export(command) => {
             run_writing(async |out| clew_tools::export::run(command, out).await)
         }
@@ -98,7 +93,7 @@ fn main() -> ExitCode {
         }
         ClewCommand::Slo(args) => match args.command {
             SloCommand::Check(command) => check_slo(command),
-            SloCommand::List(command) => run_and_print(async |_| slo::list(command).await),
+            SloCommand::List(command) => run_report(slo::list(command)),
         },
         ClewCommand::Mute(command) => run_and_print(async |_| clew_tools::mute::run(command).await),
         ClewCommand::Receivers(args) => run_with_exit_code(clew_tools::receivers::run(args)),
@@ -106,9 +101,7 @@ fn main() -> ExitCode {
         ClewCommand::Delete(command) => run_and_print(async |_| delete::run(command).await),
         ClewCommand::Tenant(command) => run_and_print(async |_| tenant::run(command).await),
         ClewCommand::Token(command) => run_and_print(async |_| token::run(command)),
-        ClewCommand::Sampling(command) => {
-            run_and_print(async |_| clew_tools::sampling::run(command).await)
-        }
+        ClewCommand::Sampling(command) => run_report(clew_tools::sampling::run(command)),
         ClewCommand::Block(command) => run_writing(async |out| blocks::run(command, out).await),
         ClewCommand::Analyse(command) => {
             run_streaming(async |out| blocks::analyse(command, out).await)
@@ -173,7 +166,10 @@ fn run_writing<E: Into<QueryCommandError>>(
 ) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let mut out = std::io::stdout().lock();
+    let mut escaper = out.is_terminal().then(TerminalEscaper::default);
     let mut write = |bytes: &[u8]| {
+        let escaped = escaper.as_mut().map(|escaper| escaper.escape(bytes));
+        let bytes = escaped.as_ref().map_or(bytes, String::as_bytes);
         // The reader of the pipe has gone, so there is nobody to tell.
         if out.write_all(bytes).is_err() {
             std::process::exit(1);
@@ -232,6 +228,16 @@ fn run_query(
             ExitCode::from(error.exit_code())
         }
     }
+}
+
+/// Runs a command that returns the result of a query.
+fn run_report(command: impl Future<Output = Result<QueryReport, QueryCommandError>>) -> ExitCode {
+    run_query(async |out| {
+        let QueryReport { text, status } = command.await?;
+        out.write_all(text.as_bytes())?;
+        out.flush()?;
+        Ok(status)
+    })
 }
 
 fn check_slo(command: SloCheckArgs) -> ExitCode {

@@ -11,7 +11,7 @@ use reqwest::Url;
 use crate::api_client::ui_link;
 use crate::cli::ComparisonArgs;
 use crate::comparison::{fetch_report, resolve_periods};
-use crate::query::QueryCommandError;
+use crate::query::{QueryCommandError, QueryReport};
 use crate::terminal::escape;
 
 /// Number of operations that are printed for a release.
@@ -21,7 +21,7 @@ const OPERATIONS_MAX: usize = 5;
 ///
 /// # Errors
 /// A message for users.
-pub async fn run(args: ComparisonArgs) -> Result<String, QueryCommandError> {
+pub async fn run(args: ComparisonArgs) -> Result<QueryReport, QueryCommandError> {
     let query = ChangesQuery {
         comparison: resolve_periods(&args)?,
         scope: args.scope.to_query(),

@@ -1,14 +1,14 @@
 //! What the commands share that compare a window with a baseline.
 
 use clew_api::params::TimeRangeParams;
-use clew_api::{ApiQuery, ComparisonQuery, to_parameters};
+use clew_api::{ApiQuery, ComparisonQuery, PartialNotice, to_parameters};
 use clew_client::port::RequiredPort;
 use clew_runtime::Clock;
 use reqwest::Method;
 
 use crate::api_client::ApiClient;
 use crate::cli::{ApiArgs, ComparisonArgs, absolute_range, parse_time};
-use crate::query::QueryCommandError;
+use crate::query::{QueryCommandError, QueryReport};
 use crate::terminal::format_pretty_json;
 
 /// The window and the baseline.
@@ -30,7 +30,7 @@ pub(crate) async fn fetch_report<Q: ApiQuery>(
     is_json: bool,
     query: &Q,
     format: impl FnOnce(&Q::Response) -> String,
-) -> Result<String, QueryCommandError> {
+) -> Result<QueryReport, QueryCommandError> {
     let (path, parameters) = (Q::PATH, to_parameters(query));
     let client = ApiClient::new(api)?;
     let response = client.send(client.request(Method::GET, path, &parameters)).await?;
@@ -39,8 +39,9 @@ pub(crate) async fn fetch_report<Q: ApiQuery>(
         let message = format!("this server has no {path}; it needs a newer version, or {advice}");
         return Err(client.with_address(&message).into());
     }
-    Ok(match is_json {
+    let text = match is_json {
         true => format_pretty_json(&client.decode(&response)?),
         false => format(&client.decode(&response)?),
-    })
+    };
+    Ok(QueryReport::from_response(text, &client.decode::<PartialNotice>(&response)?))
 }

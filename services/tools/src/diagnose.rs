@@ -12,7 +12,7 @@ use clew_api::{parse_variant, to_parameters};
 use crate::api_client::ui_link;
 use crate::cli::DiagnoseArgs;
 use crate::comparison::{fetch_report, resolve_periods};
-use crate::query::QueryCommandError;
+use crate::query::{QueryCommandError, QueryReport};
 use crate::terminal::escape;
 
 /// Attribute values that are printed.
@@ -27,7 +27,7 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 type LinkBuilder<'a> = &'a dyn Fn(&str, &[(&str, &str)]) -> String;
 
 /// Returns the diagnosis as text, or as the server's JSON.
-pub async fn run(diagnose: DiagnoseArgs) -> Result<String, QueryCommandError> {
+pub async fn run(diagnose: DiagnoseArgs) -> Result<QueryReport, QueryCommandError> {
     let DiagnoseArgs { query, slo, about, comparison: args } = diagnose;
     let query = DiagnoseQuery {
         comparison: resolve_periods(&args)?,

@@ -8,7 +8,7 @@ use reqwest::Method;
 
 use crate::api_client::ApiClient;
 use crate::cli::ExplainArgs;
-use crate::query::{QueryCommandError, is_metrics_query};
+use crate::query::{QueryCommandError, QueryReport, is_metrics_query};
 use crate::terminal::escape_lines;
 
 /// The title of a column in the table of steps, and its values.
@@ -27,7 +27,7 @@ const COLUMNS: [StepColumn; 9] = [
 ];
 
 /// Returns the plan and the steps as text.
-pub async fn run(args: ExplainArgs) -> Result<String, QueryCommandError> {
+pub async fn run(args: ExplainArgs) -> Result<QueryReport, QueryCommandError> {
     let range = args.range.resolve(Clock::system().now_unix(), QueryCommandError::Failed)?;
     let client = ApiClient::new(&args.api)?;
     let mut parameters =
@@ -48,7 +48,7 @@ pub async fn run(args: ExplainArgs) -> Result<String, QueryCommandError> {
     let explanation = explanation.ok_or_else(|| "this server cannot explain queries".to_owned())?;
     let mut text = format!("{}\n\n{found}\n", format_explanation(&explanation));
     text.extend(partial.missing().map(|missing| format!("PARTIAL: {missing}\n")));
-    Ok(escape_lines(&text) + "\n")
+    Ok(QueryReport::from_response(escape_lines(&text) + "\n", &partial))
 }
 
 fn format_explanation(explanation: &ExplainedQuery) -> String {

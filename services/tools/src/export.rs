@@ -20,6 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::api_client::{ApiClient, describe_error};
 use crate::cli::{CommandRange, ExportArgs};
 use crate::query::QueryCommandError;
+use crate::terminal::TerminalEscaper;
 
 /// Maximum length of an error message from the server, in bytes.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
@@ -176,16 +177,24 @@ async fn read_error(mut response: Response) -> String {
 
 enum OutputFile {
     /// Gets its name when it is complete, and is removed otherwise.
-    Regular { temporary: NamedTempFile, path: PathBuf },
+    Regular {
+        temporary: NamedTempFile,
+        path: PathBuf,
+    },
     /// A pipe or a device, which must not be replaced.
     Special(File),
+    Terminal(File, TerminalEscaper),
 }
 
 impl OutputFile {
     fn create(path: &Path) -> io::Result<OutputFile> {
         let existing = fs::metadata(path).ok();
         if existing.as_ref().is_some_and(|metadata| !metadata.is_file()) {
-            return File::options().write(true).open(path).map(OutputFile::Special);
+            let file = File::options().write(true).open(path)?;
+            return Ok(match file.is_terminal() {
+                true => OutputFile::Terminal(file, TerminalEscaper::default()),
+                false => OutputFile::Special(file),
+            });
         }
         // A symbolic link stays, and its target is replaced.
         let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
@@ -202,6 +211,7 @@ impl OutputFile {
         match self {
             OutputFile::Regular { temporary, .. } => temporary.write_all(bytes),
             OutputFile::Special(file) => file.write_all(bytes),
+            OutputFile::Terminal(file, escaper) => file.write_all(escaper.escape(bytes).as_bytes()),
         }
     }
 

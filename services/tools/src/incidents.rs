@@ -12,27 +12,29 @@ use crate::api_client::{ApiClient, NO_PARAMETERS, ui_link};
 use crate::cli::{ApiArgs, IncidentsArgs};
 use crate::comparison::fetch_report;
 use crate::diagnose::{format_causes, format_result, format_rows};
-use crate::query::QueryCommandError;
+use crate::query::{QueryCommandError, QueryReport};
 use crate::terminal::{escape, escape_lines, format_pretty_json};
 
 /// Returns the text to print.
-pub async fn run(args: IncidentsArgs) -> Result<String, QueryCommandError> {
+pub async fn run(args: IncidentsArgs) -> Result<QueryReport, QueryCommandError> {
     let Some(id) = args.id else { return list(args).await };
     let (client, path) = (ApiClient::new(&args.api)?, format!("{}/{id}", IncidentsQuery::PATH));
     if args.accept {
         let request = client.request(Method::POST, &format!("{path}/accept"), NO_PARAMETERS);
         client.fetch_text(request).await?;
-        return Ok(format!("Incident {id} is accepted as the new normal.\n"));
+        return Ok(QueryReport::complete(format!(
+            "Incident {id} is accepted as the new normal.\n"
+        )));
     }
     let request = |format: &str| client.request(Method::GET, &path, &[("format", format)]);
-    Ok(match (args.markdown, args.json) {
+    Ok(QueryReport::complete(match (args.markdown, args.json) {
         (true, _) => escape_lines(&client.fetch_text(request("markdown")).await?) + "\n",
         (_, true) => format_pretty_json(&client.fetch(request("json")).await?),
         _ => format_incident(&client.fetch(request("json")).await?, &args.api),
-    })
+    }))
 }
 
-async fn list(args: IncidentsArgs) -> Result<String, QueryCommandError> {
+async fn list(args: IncidentsArgs) -> Result<QueryReport, QueryCommandError> {
     let range = args.range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?;
     let query = IncidentsQuery {
         range: range.to_request(),

@@ -33,6 +33,6 @@ pub mod sampling;
 mod scale;
 pub mod slo;
 pub mod tenant;
-mod terminal;
+pub mod terminal;
 pub mod token;
 pub mod usage;

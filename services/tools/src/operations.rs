@@ -8,11 +8,11 @@ use clew_api::text::format_value;
 
 use crate::cli::OperationsArgs;
 use crate::comparison::{fetch_report, resolve_periods};
-use crate::query::QueryCommandError;
+use crate::query::{QueryCommandError, QueryReport};
 use crate::terminal::escape;
 
 /// Returns the tree as text, or as the server's JSON.
-pub async fn run(args: OperationsArgs) -> Result<String, QueryCommandError> {
+pub async fn run(args: OperationsArgs) -> Result<QueryReport, QueryCommandError> {
     let OperationsArgs { operation, slowest, compare, comparison: args } = args;
     let query = OperationTreeQuery {
         comparison: resolve_periods(&args)?,

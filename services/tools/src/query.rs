@@ -64,6 +64,24 @@ impl ResultStatus {
     }
 }
 
+/// The result of a command that prints it all at once.
+#[derive(Debug)]
+pub struct QueryReport {
+    pub text: String,
+    pub status: ResultStatus,
+}
+
+impl QueryReport {
+    pub(crate) fn complete(text: String) -> QueryReport {
+        QueryReport { text, status: ResultStatus::Complete }
+    }
+
+    /// Also warns if the response was partial.
+    pub(crate) fn from_response(text: String, partial: &PartialNotice) -> QueryReport {
+        QueryReport { text, status: report_status(partial) }
+    }
+}
+
 /// Warns if a response is partial.
 fn report_status(partial: &PartialNotice) -> ResultStatus {
     let Some(missing) = partial.missing() else { return ResultStatus::Complete };

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clew_api::sampling::{FORECAST_PATH, SamplingForecast, SamplingRules, TraceCounts};
-use clew_api::to_parameters;
+use clew_api::{PartialNotice, to_parameters};
 use clew_runtime::Clock;
 use clew_runtime::units::HumanDuration;
 use clew_status::table::format_rows;
@@ -15,24 +15,24 @@ use crate::api_client::{ApiClient, ui_link};
 use crate::blocks;
 use crate::cli::{ApiArgs, SamplingArgs, SamplingCommand, ServerArgs, TryRulesArgs};
 use crate::errors::pluralize;
-use crate::query::QueryCommandError;
+use crate::query::{QueryCommandError, QueryReport};
 use crate::terminal::{escape, format_pretty_json};
 
 /// Runs `clew sampling`.
-pub async fn run(args: SamplingArgs) -> Result<String, QueryCommandError> {
+pub async fn run(args: SamplingArgs) -> Result<QueryReport, QueryCommandError> {
     if let SamplingCommand::Try(options) = &args.command
         && ["http://", "https://"].iter().any(|scheme| args.member.addr.starts_with(scheme))
     {
         let server = ServerArgs { url: args.member.addr.clone() };
         let api = ApiArgs { server, caller: options.caller.clone() };
         match forecast(&api, options).await? {
-            Ok(text) => return Ok(text),
+            Ok(report) => return Ok(report),
             // The address of the internal port may be written as a URL, too.
             Err(_) if options.file.is_some() && has_bucket(options) => {}
             Err(unreachable) => return Err(unreachable.into()),
         }
     }
-    Ok(blocks::sampling::run(args).await?)
+    Ok(QueryReport::complete(blocks::sampling::run(args).await?))
 }
 
 fn has_bucket(options: &TryRulesArgs) -> bool {
@@ -54,7 +54,7 @@ fn split_rules(text: &str) -> Vec<String> {
 async fn forecast(
     api: &ApiArgs,
     options: &TryRulesArgs,
-) -> Result<Result<String, String>, QueryCommandError> {
+) -> Result<Result<QueryReport, String>, QueryCommandError> {
     let range = options.range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?;
     let mut parameters = to_parameters(&range.to_request());
     parameters.extend(options.target.map(|it| ("target_percent".to_owned(), it.to_string())));
@@ -77,10 +77,11 @@ async fn forecast(
         );
         return Err(client.with_address(&message).into());
     }
-    Ok(Ok(match options.json {
+    let text = match options.json {
         true => format_pretty_json(&client.decode(&response)?),
         false => format_forecast(&client.decode(&response)?, api, options.file.is_none()),
-    }))
+    };
+    Ok(Ok(QueryReport::from_response(text, &client.decode::<PartialNotice>(&response)?)))
 }
 
 fn format_forecast(found: &SamplingForecast, api: &ApiArgs, is_proposal: bool) -> String {

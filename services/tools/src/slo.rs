@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::api_client::ApiClient;
 use crate::cli::{ApiArgs, SloCheckArgs, SloListArgs};
+use crate::query::{QueryCommandError, QueryReport};
 use crate::terminal::{escape, format_pretty_json};
 
 /// The exit code if there is no verdict. An invalid command line has 2.
@@ -26,13 +27,14 @@ pub struct BudgetCheck {
 }
 
 /// Returns the SLOs as a table, or as JSON.
-pub async fn list(args: SloListArgs) -> Result<String, String> {
+pub async fn list(args: SloListArgs) -> Result<QueryReport, QueryCommandError> {
     let mut response = fetch(&args.api, args.scope.to_query()).await?;
     let SlosResponse { slos, partial, problem, warnings } = &mut response;
     slos.retain(|slo| args.service.as_ref().is_none_or(|service| slo.service == *service));
     slos.sort_by(|a, b| a.health.cmp(&b.health).then(a.budget_left.total_cmp(&b.budget_left)));
     if args.json {
-        return Ok(format_pretty_json(&json!(response)));
+        let text = format_pretty_json(&json!(response));
+        return Ok(QueryReport::from_response(text, &response.partial));
     }
     let header =
         ["SLO", "SERVICE", "STATE", "BUDGET LEFT", "BURN RATE 1H", "GOOD", "TARGET", "WINDOW"];
@@ -44,7 +46,8 @@ pub async fn list(args: SloListArgs) -> Result<String, String> {
         .filter_map(|slo| Some(format!("{}: {}", slo.name, slo.note.as_ref()?.as_ref()?)))
         .chain(partial.missing().map(|missing| format!("some spans cannot be read: {missing}")))
         .chain(problem.iter().chain(warnings.iter()).cloned());
-    Ok(notes.fold(table, |text, note| text + "Note: " + &escape(&note) + "\n"))
+    let text = notes.fold(table, |text, note| text + "Note: " + &escape(&note) + "\n");
+    Ok(QueryReport::from_response(text, partial))
 }
 
 fn table_row(slo: &SloReport) -> [String; 8] {

@@ -10,7 +10,7 @@ use crate::api_client::ui_link;
 use crate::cli::UsageArgs;
 use crate::comparison::fetch_report;
 use crate::errors::{format_sparkline, pluralize};
-use crate::query::QueryCommandError;
+use crate::query::{QueryCommandError, QueryReport};
 use crate::terminal::escape;
 
 /// The rule of an item is printed if it is the first, or has this share of the bytes.
@@ -24,7 +24,7 @@ struct UsageRow<'a> {
 }
 
 /// Returns the usage as text, or as the server's JSON.
-pub async fn run(args: UsageArgs) -> Result<String, QueryCommandError> {
+pub async fn run(args: UsageArgs) -> Result<QueryReport, QueryCommandError> {
     let query = UsageQuery {
         range: args
             .range
