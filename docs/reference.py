@@ -41,6 +41,11 @@ Settings come from four sources. Later ones override earlier ones:
 process. An unknown key or an invalid value is an error that names the key and where it was set. If the file sets a
 key twice, the last one counts and Clew warns about it.
 
+In the values of the file and of `--set`, `${NAME}` and `${env:NAME}` stand for an environment variable, and
+`${NAME:-default}` has a default for one that is unset or empty. Without a default, an unset variable is an error.
+Write `$${` for the text `${`. Any other `$` stays as it is, as in `^a$` or `${1}`, and so do the values of variables.
+The variables of the command line, such as `CLEW_URL` and `CLEW_TOKEN`, cannot be used here.
+
 | type | examples |
 |---|---|
 | duration | `250ms`, `90s`, `1m30s`, `2h`, `30 days` |
