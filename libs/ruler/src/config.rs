@@ -125,10 +125,6 @@ pub struct ReceiverConfig {
     /// Whether it also gets the alerts of SLOs.
     #[serde(deserialize_with = "deserialize_optional_bool")]
     pub slo_alerts: Option<bool>,
-    /// Set for the receivers outside of `receivers`, whose users have routes for the labels of
-    /// earlier releases.
-    #[serde(skip)]
-    pub(crate) has_plain_labels: bool,
 }
 
 /// A mute rule in the settings.

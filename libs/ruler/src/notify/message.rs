@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clew_api::incidents::AlertSeverity;
 use clew_api::variant_name;
 use clew_incident::{FaultAlert, Incident, IncidentEvent, IncidentEventKind, IncidentNotification};
 use clew_model::time::format_rfc3339;
@@ -161,14 +160,10 @@ impl IncidentMessages<'_> {
 
     fn labels(self, alert: &FaultAlert) -> AlertLabels {
         let id = self.incident.id.to_string();
-        let (severity, owner) = match self.receiver.has_plain_labels {
-            true => (AlertSeverity::Page, ""),
-            false => (alert.severity, alert.owner.as_deref().unwrap_or_default()),
-        };
         let own = [
             ("alertname", "ServiceIncident"),
-            ("severity", &variant_name(severity)),
-            ("owner", owner),
+            ("severity", &variant_name(alert.severity)),
+            ("owner", alert.owner.as_deref().unwrap_or_default()),
             ("incident", id.as_str()),
             ("service", alert.service.as_str()),
             ("namespace", alert.namespace.as_str()),
@@ -262,7 +257,7 @@ fn start_of(minute: Minute) -> UnixNanos {
 
 #[cfg(test)]
 mod tests {
-    use AlertSeverity::{Page, Ticket};
+    use clew_api::incidents::AlertSeverity::{Page, Ticket};
     use clew_incident::{FaultDescription, TrackedFault, TriagePolicy};
 
     use super::*;

@@ -38,12 +38,8 @@ fn read_secret(path: &str) -> Result<Secret, String> {
 }
 
 impl ReceiverConfig {
-    fn plain(name: &str) -> ReceiverConfig {
-        ReceiverConfig {
-            name: name.to_owned(),
-            has_plain_labels: true,
-            ..ReceiverConfig::default()
-        }
+    fn named(name: &str) -> ReceiverConfig {
+        ReceiverConfig { name: name.to_owned(), ..ReceiverConfig::default() }
     }
 
     /// For each kind but Alertmanager, the secret that names the destination, and its file.
@@ -153,21 +149,21 @@ impl IncidentsConfig {
 
     /// Those of `receivers`, and of the settings for a single receiver of each kind.
     pub fn all_receivers(&self) -> Vec<ReceiverConfig> {
-        let plain = [
+        let single = [
             ReceiverConfig {
                 alertmanagers: self.alertmanagers.clone(),
                 headers: self.alertmanager_headers.clone(),
-                ..ReceiverConfig::plain("alertmanager")
+                ..ReceiverConfig::named("alertmanager")
             },
             ReceiverConfig {
                 webhook_url: self.webhook_url.clone(),
                 headers: self.webhook_headers.clone(),
-                ..ReceiverConfig::plain("webhook")
+                ..ReceiverConfig::named("webhook")
             },
-            ReceiverConfig { slack_url: self.slack_url.clone(), ..ReceiverConfig::plain("slack") },
+            ReceiverConfig { slack_url: self.slack_url.clone(), ..ReceiverConfig::named("slack") },
         ];
-        let plain = plain.into_iter().filter(|receiver| receiver.destinations() > 0);
-        plain.chain(self.receivers.iter().cloned()).collect()
+        let single = single.into_iter().filter(|receiver| receiver.destinations() > 0);
+        single.chain(self.receivers.iter().cloned()).collect()
     }
 
     /// The receivers of the alerts of SLOs.
@@ -183,7 +179,7 @@ impl SloConfig {
             alertmanagers: self.alertmanagers.clone(),
             headers: self.alertmanager_headers.clone(),
             slo_alerts: Some(true),
-            ..ReceiverConfig::plain(SLO_ALERTMANAGER)
+            ..ReceiverConfig::named(SLO_ALERTMANAGER)
         })
     }
 }

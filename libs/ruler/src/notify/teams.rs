@@ -12,7 +12,7 @@ fn text_run(text: &str) -> Value {
 }
 
 pub(super) fn to_card(message: &WebhookMessage) -> Value {
-    let [headline, details, labels] = message.to_lines(true);
+    let [headline, details, labels] = message.to_lines();
     // Push notifications show nothing of a card's body. Clients differ in the field that they use.
     let preview = neutralize_markup(&headline);
     let mut headline = text_run(&headline);

@@ -70,9 +70,8 @@ impl WebhookMessage {
     }
 
     /// The headline, the details and the labels, for a chat program.
-    pub(super) fn to_lines(&self, shows_severity: bool) -> [String; 3] {
-        let is_shown = |name: &str| name != "alertname" && (name != "severity" || shows_severity);
-        let labels = self.labels.iter().filter(|(name, _)| is_shown(name));
+    pub(super) fn to_lines(&self) -> [String; 3] {
+        let labels = self.labels.iter().filter(|(name, _)| name.as_str() != "alertname");
         let labels = Vec::from_iter(labels.map(|(name, value)| format!("{name}: {value}")));
         [&self.headline, &self.details, &labels.join(" · ")]
             .map(|line| line.chars().take(LINE_CHARS_MAX).collect())
@@ -80,8 +79,8 @@ impl WebhookMessage {
 
     /// Slack shows the blocks. `text` is for its push notifications, and for programs that accept
     /// Slack's format but read Markdown.
-    fn into_slack(self, shows_severity: bool) -> Value {
-        let lines = self.to_lines(shows_severity);
+    fn into_slack(self) -> Value {
+        let lines = self.to_lines();
         let (mut blocks, mut text) = (Vec::new(), Vec::new());
         for line in &lines {
             let plain = escape_slack(&break_links(line));
@@ -197,7 +196,7 @@ impl<'a> WebhookClient<'a> {
             ReceiverKind::PagerDuty => {
                 (receiver.pagerduty_url(), pagerduty::to_events(&message, secret))
             }
-            ReceiverKind::Slack => (secret, vec![message.into_slack(!receiver.has_plain_labels)]),
+            ReceiverKind::Slack => (secret, vec![message.into_slack()]),
             ReceiverKind::Teams => (secret, vec![teams::to_card(&message)]),
             ReceiverKind::Webhook | ReceiverKind::Alertmanager => (secret, vec![message.json]),
         };

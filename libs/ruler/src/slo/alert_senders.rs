@@ -69,7 +69,7 @@ impl FiringAlert {
         *service.name == *self.service && self.scope.contains(service)
     }
 
-    /// Its severity for the receivers in `receivers`, which get no pages from some environments.
+    /// Its severity for receivers, which get no pages from some environments.
     pub(super) fn routed_severity(&self, config: &IncidentsConfig) -> AlertSeverity {
         if config.may_page(self.environment()) { self.severity } else { AlertSeverity::Ticket }
     }
@@ -187,10 +187,9 @@ impl<'a> SloAlertSender<'a> {
 
     fn route<'b>(&self, tenant: &TenantId, alert: &'b FiringAlert) -> (AlertKey, RoutedAlert<'b>) {
         let (config, mut labels) = (&self.ruler.config.incidents, alert.labels.clone());
-        let is_plain = self.receiver.has_plain_labels;
-        let severity = if is_plain { alert.severity } else { alert.routed_severity(config) };
+        let severity = alert.routed_severity(config);
         let add = |labels: &mut AlertLabels, name: &str, value: &str| {
-            if !is_plain && !value.is_empty() {
+            if !value.is_empty() {
                 labels.insert(name.to_owned(), value.to_owned());
             }
         };

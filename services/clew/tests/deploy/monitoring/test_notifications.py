@@ -70,6 +70,20 @@ def test_every_receiver_learns_of_an_incident_and_its_end_once(
     assert (webhook.requests[0][1]["Authorization"], slack.requests[0][1]["Authorization"]) == ("Bearer canary", None)
 
 
+def test_the_settings_for_a_single_receiver_keep_a_ticket_a_ticket(start: Callable[..., Clew]) -> None:
+    with (Proxy("", ACCEPT) as incidents, Proxy("", ACCEPT) as slos, Proxy("", ACCEPT) as webhook,
+          Proxy("", ACCEPT) as slack):
+        server = start(f"querier.incidents.alertmanagers={incidents.url}", f"querier.slo.alertmanagers={slos.url}",
+                       f"querier.incidents.webhook_url={webhook.url}", f"querier.incidents.slack_url={slack.url}")
+        WatchedService("staging", owner="checkout").send(server, range(35, 59), failing=range(53, 59))
+        slo = {"service": "orders", "environment": "staging", "target": 99.9}
+        assert http("PUT", f"{server.url}/api/slos/orders", json.dumps(slo).encode(), server.headers).status == 200
+        wait_until(lambda: all(each.requests for each in (incidents, slos, webhook, slack)), "the tickets")
+    for alerts in (bodies(incidents)[0], bodies(slos)[0], bodies(webhook)):
+        assert {(each["labels"]["severity"], each["labels"].get("owner")) for each in alerts} == {("ticket", "checkout")}
+    assert "severity: ticket" in bodies(slack)[0]["text"]
+
+
 def test_each_receiver_gets_only_its_own_incidents_and_a_muted_one_reaches_none(
     start: Callable[..., Clew], alertmanager: str, pager: tuple[list[dict], int], tmp_path: Path
 ) -> None:
