@@ -17,7 +17,7 @@ use super::alertmanager::AlertmanagerClient;
 use super::delivery::IncidentDelivery;
 use super::message::{IncidentMessages, load_texts};
 use super::rounds::LeasedRounds;
-use super::webhook::{WebhookClient, WebhookMessage};
+use super::webhook::WebhookClient;
 use crate::config::ReceiverConfig;
 use crate::http_client::HttpClient;
 use crate::ruler::Ruler;
@@ -154,13 +154,9 @@ impl IncidentEventSender<'_> {
         let stored = IncidentDelivery::read(incident, &receiver.name);
         let mut delivered = self.unstored.get(&key).copied().unwrap_or(stored);
         let mut severity = incident.delivered_severity(delivered.sequence, |of| messages.takes(of));
-        if is_pagerduty && delivered.sequence > 0 && delivered.alert_sequence.is_none() {
-            // Release 0.5 also sent tickets. No notification of their end would follow.
-            if severity.is_none() {
-                let end = WebhookMessage::resolution(messages.idempotency_key(delivered.sequence));
-                if !self.client.post(end).await {
-                    return;
-                }
+        if let Some(end) = messages.resolve_abandoned_ticket(delivered) {
+            if !self.client.post(end).await {
+                return;
             }
             delivered.alert_sequence = Some(delivered.sequence);
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use clew_api::receivers::ReceiverKind;
 use clew_api::variant_name;
 use clew_incident::{FaultAlert, Incident, IncidentEvent, IncidentEventKind, IncidentNotification};
 use clew_model::time::format_rfc3339;
@@ -11,7 +12,7 @@ use clew_rollup::Minute;
 use serde_json::{Value, json};
 
 use super::alert::{AlertLabels, AlertState, complete_labels};
-use super::delivery::AlertKeys;
+use super::delivery::{AlertKeys, IncidentDelivery};
 use super::receiver::NotificationRoute;
 use super::text::{neutralize_markup, ui_link};
 use super::webhook::WebhookMessage;
@@ -62,7 +63,7 @@ impl IncidentMessages<'_> {
     }
 
     /// The same in every attempt, on every node.
-    pub(super) fn idempotency_key(self, sequence: u32) -> String {
+    fn idempotency_key(self, sequence: u32) -> String {
         format!("{}-{sequence}", self.incident.id)
     }
 
@@ -156,6 +157,20 @@ impl IncidentMessages<'_> {
             replaces: keys.replaced.map(|sequence| self.idempotency_key(sequence)),
             key: self.idempotency_key(event.sequence),
         }
+    }
+
+    /// Release 0.5 also sent tickets to PagerDuty. If the receiver no longer takes them, no
+    /// notification of their end would follow.
+    pub(super) fn resolve_abandoned_ticket(
+        self,
+        delivered: IncidentDelivery,
+    ) -> Option<WebhookMessage> {
+        let IncidentDelivery { sequence, alert_sequence } = delivered;
+        let is_abandoned = self.receiver.kind() == ReceiverKind::PagerDuty
+            && sequence > 0
+            && alert_sequence.is_none()
+            && self.incident.delivered_severity(sequence, |of| self.takes(of)).is_none();
+        is_abandoned.then(|| WebhookMessage::resolution(self.idempotency_key(sequence)))
     }
 
     fn labels(self, alert: &FaultAlert) -> AlertLabels {
@@ -261,16 +276,58 @@ mod tests {
     use clew_incident::{FaultDescription, TrackedFault, TriagePolicy};
 
     use super::*;
+    use crate::notify::pagerduty::to_events;
 
-    #[test]
-    fn an_alert_keeps_its_labels_and_is_repeated_for_five_minutes_after_its_end() {
-        let config = RulerConfig {
+    fn default_config() -> RulerConfig {
+        RulerConfig {
             multitenancy_enabled: false,
             slo: Default::default(),
             incidents: Default::default(),
             remote_write: Default::default(),
             version: String::new(),
-        };
+        }
+    }
+
+    #[test]
+    fn a_ticket_that_release_0_5_sent_to_pagerduty_is_resolved_once() {
+        let (config, tenant) = (default_config(), TenantId::single());
+        // The incident's severity, those of the receiver, and what is stored of the delivery.
+        for (severity, severities, sequence, alert_sequence, is_resolved) in [
+            (Ticket, vec![], 1, None, true),
+            (Ticket, vec![], 1, Some(1), false),
+            (Ticket, vec![], 0, None, false),
+            (Ticket, vec![Page, Ticket], 1, None, false),
+            (Page, vec![], 1, None, false),
+        ] {
+            let fault = TrackedFault {
+                description: FaultDescription { service: "cart".to_owned(), ..Default::default() },
+                burns_slo: severity == Page,
+                ..TrackedFault::default()
+            };
+            let mut incident = Incident { onset: 8, faults: vec![fault], ..Incident::default() };
+            incident.triage(TriagePolicy::default(), start_of(10));
+            let receiver = ReceiverConfig {
+                pagerduty_routing_key_file: "key".to_owned(),
+                severities,
+                ..ReceiverConfig::default()
+            };
+            let messages = IncidentMessages {
+                config: &config,
+                receiver: &receiver,
+                tenant: &tenant,
+                incident: &incident,
+            };
+            let delivered = IncidentDelivery { sequence, alert_sequence };
+            let found = messages.resolve_abandoned_ticket(delivered).map(|of| to_events(&of, "a"));
+            let key = format!("{}-1", incident.id);
+            let event = json!({"routing_key": "a", "event_action": "resolve", "dedup_key": key});
+            assert_eq!(found, is_resolved.then_some(vec![event]), "{severity:?} {delivered:?}");
+        }
+    }
+
+    #[test]
+    fn an_alert_keeps_its_labels_and_is_repeated_for_five_minutes_after_its_end() {
+        let config = default_config();
         let mut incident = Incident { onset: 8, ..Incident::default() };
         // The open faults. Then the service and sequence of each alert, and the minutes of its start and end.
         for (minute, open, expected) in [
