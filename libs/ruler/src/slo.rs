@@ -9,6 +9,7 @@ mod causes;
 mod deletions;
 mod files;
 mod histories;
+mod open_alerts;
 pub(crate) mod recorder;
 mod records;
 mod registry;

@@ -26,7 +26,7 @@ pub(crate) fn alert_rules(slo: &Slo) -> Vec<AlertRule> {
 pub fn alert_labels(slo: &Slo, severity: &str) -> Labels {
     let id = format!("{}-{}", slo.service, slo.name);
     let pairs = [
-        ("alertname", "SLOErrorBudgetBurn"),
+        ("alertname", BURN_ALERT),
         ("severity", severity),
         ("service", &slo.service),
         ("slo", &slo.name),
@@ -37,6 +37,9 @@ pub fn alert_labels(slo: &Slo, severity: &str) -> Labels {
     ];
     Labels::new(pairs.map(|(name, value)| (name.into(), value.into())))
 }
+
+/// The name of the alert that fires while the error budget of an SLO burns too fast.
+pub(super) const BURN_ALERT: &str = "SLOErrorBudgetBurn";
 
 /// The name of the alert that fires while the requests of an SLO have stopped.
 pub(super) const ABSENT_ALERT: &str = "SLORequestsAbsent";
@@ -50,6 +53,14 @@ pub fn absent_alert(slo: &Slo) -> (Labels, String) {
         ("service", &slo.service),
         ("slo", &slo.name),
     ];
-    let summary = format!("{}: the requests of {} have stopped", slo.service, slo.name);
+    let summary = alert_summary(ABSENT_ALERT, &slo.service, &slo.name);
     (Labels::new(pairs.map(|(name, value)| (name.into(), value.into()))), summary)
+}
+
+/// The summary of the alert with this name, without a cause.
+pub(super) fn alert_summary(name: &str, service: &str, slo: &str) -> String {
+    match name {
+        ABSENT_ALERT => format!("{service}: the requests of {slo} have stopped"),
+        _ => format!("{service}: the error budget of {slo} is burning too fast"),
+    }
 }

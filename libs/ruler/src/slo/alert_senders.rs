@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use clew_api::incidents::AlertSeverity;
+use clew_api::receivers::ReceiverKind;
 use clew_api::variant_name;
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
@@ -12,7 +13,9 @@ use clew_rollup::{ServiceIdentity, ServiceScope};
 use clew_slo::Slo;
 use serde_json::{Value, json};
 
+use super::alert_rules::alert_summary;
 use super::alert_states::AlertStates;
+use super::open_alerts::OpenAlert;
 use crate::config::{IncidentsConfig, ReceiverConfig};
 use crate::http_client::HttpClient;
 use crate::notify::alert::{AlertLabels, AlertState};
@@ -25,6 +28,25 @@ use crate::ruler::Ruler;
 const OWNERS_MAX: usize = 8;
 
 pub(super) type FiringAlerts = BTreeMap<TenantId, Vec<FiringAlert>>;
+
+/// Where an evaluation may have missed alerts that fire.
+#[derive(Debug, Default)]
+pub(super) struct EvaluationGaps {
+    /// Whether SLOs of any tenant may be missing.
+    pub(super) lacks_slos: bool,
+    /// Those with spans that cannot be read for now.
+    pub(super) tenants: BTreeSet<TenantId>,
+}
+
+impl EvaluationGaps {
+    fn is_empty(&self) -> bool {
+        !self.lacks_slos && self.tenants.is_empty()
+    }
+
+    fn affect(&self, tenant: &TenantId) -> bool {
+        self.lacks_slos || self.tenants.contains(tenant)
+    }
+}
 
 #[derive(Debug, Clone)]
 pub(super) struct FiringAlert {
@@ -112,6 +134,8 @@ pub(super) struct SloAlertSender<'a> {
     ruler: &'a Ruler,
     receiver: &'a ReceiverConfig,
     destination: AlertDestination<'a>,
+    /// From a takeover until the first evaluation without gaps: see [`adopt_tickets`].
+    adopts_tickets: bool,
 }
 
 enum AlertDestination<'a> {
@@ -156,6 +180,50 @@ struct PostedAlert {
     severity: AlertSeverity,
     state: AlertState,
     is_delivered: bool,
+    /// Whether an earlier holder of the lease has posted it, and this one has not seen it fire.
+    is_inherited: bool,
+}
+
+impl PostedAlert {
+    fn new(routed: &RoutedAlert<'_>, now: UnixNanos) -> PostedAlert {
+        let annotations = routed.alert.annotations.clone();
+        PostedAlert {
+            labels: routed.labels.clone(),
+            severity: routed.severity,
+            state: AlertState { starts_at: now, resolved_at: None, annotations },
+            is_delivered: false,
+            is_inherited: false,
+        }
+    }
+
+    fn inherited(open: &OpenAlert) -> PostedAlert {
+        let mut labels = open.labels.clone();
+        if let Some(owner) = &open.owner {
+            labels.insert("owner".to_owned(), owner.clone());
+        }
+        let [name, service, slo] = ["alertname", "service", "slo"]
+            .map(|label| open.labels.get(label).map_or("", String::as_str));
+        let annotations = json!({"summary": alert_summary(name, service, slo)});
+        let starts_at = UnixNanos(open.start_unix_nanos);
+        PostedAlert {
+            labels,
+            severity: open.severity,
+            state: AlertState { starts_at, resolved_at: None, annotations },
+            is_delivered: true,
+            is_inherited: true,
+        }
+    }
+
+    fn to_open_alert(&self, receiver: &str, (tenant, labels): &AlertKey) -> OpenAlert {
+        OpenAlert {
+            receiver: receiver.to_owned(),
+            tenant: tenant.to_string(),
+            labels: labels.clone(),
+            owner: self.labels.get("owner").cloned(),
+            severity: self.severity,
+            start_unix_nanos: self.state.starts_at.0,
+        }
+    }
 }
 
 impl<'a> SloAlertSender<'a> {
@@ -174,7 +242,26 @@ impl<'a> SloAlertSender<'a> {
                 AlertmanagerAlerts::default(),
             ),
         };
-        SloAlertSender { ruler, receiver, destination }
+        SloAlertSender { ruler, receiver, destination, adopts_tickets: false }
+    }
+
+    /// Continues with those of the alerts that were posted to this receiver.
+    pub(super) fn inherit(&mut self, open: &[OpenAlert]) {
+        let receiver = self.receiver;
+        let AlertDestination::Webhook(_, posted) = &mut self.destination else { return };
+        for alert in open.iter().filter(|alert| alert.receiver == receiver.name) {
+            let Ok(tenant) = TenantId::parse(&alert.tenant) else { continue };
+            posted.insert((tenant, alert.labels.clone()), PostedAlert::inherited(alert));
+        }
+        self.adopts_tickets =
+            receiver.kind() == ReceiverKind::PagerDuty && receiver.severities.is_empty();
+    }
+
+    /// What the next holder of the lease has to inherit. An Alertmanager ends alerts by itself.
+    pub(super) fn open_alerts(&self) -> Vec<OpenAlert> {
+        let AlertDestination::Webhook(_, posted) = &self.destination else { return Vec::new() };
+        let delivered = posted.iter().filter(|(_, alert)| alert.is_delivered);
+        delivered.map(|(key, alert)| alert.to_open_alert(&self.receiver.name, key)).collect()
     }
 
     /// For when another querier has taken over.
@@ -202,7 +289,7 @@ impl<'a> SloAlertSender<'a> {
     }
 
     /// Returns whether the receiver is up to date.
-    pub(super) async fn send(&mut self, firing: &FiringAlerts) -> bool {
+    pub(super) async fn send(&mut self, firing: &FiringAlerts, gaps: &EvaluationGaps) -> bool {
         let (now, mut routed) = (self.ruler.deps.clock.now_unix(), RoutedAlerts::new());
         for (tenant, alerts) in firing {
             routed.extend(alerts.iter().map(|alert| self.route(tenant, alert)));
@@ -217,10 +304,27 @@ impl<'a> SloAlertSender<'a> {
                 client.send(&notifications).await
             }
             AlertDestination::Webhook(client, posted) => {
-                update_posted(posted, &routed, now);
+                if self.adopts_tickets {
+                    adopt_tickets(posted, &routed, now);
+                    self.adopts_tickets = !gaps.is_empty();
+                }
+                update_posted(posted, &routed, gaps, now);
                 post_changes(client, posted).await
             }
         }
+    }
+}
+
+/// Release 0.5 also sent tickets to PagerDuty, and stored no deliveries. So the tickets that fire at
+/// a takeover count as delivered. If one was not, PagerDuty ignores its end.
+fn adopt_tickets(
+    posted: &mut BTreeMap<AlertKey, PostedAlert>,
+    firing: &RoutedAlerts<'_>,
+    now: UnixNanos,
+) {
+    for (key, routed) in firing.iter().filter(|(_, of)| of.severity == AlertSeverity::Ticket) {
+        let alert = posted.entry(key.clone()).or_insert_with(|| PostedAlert::new(routed, now));
+        alert.is_delivered = true;
     }
 }
 
@@ -229,6 +333,7 @@ impl<'a> SloAlertSender<'a> {
 fn update_posted(
     posted: &mut BTreeMap<AlertKey, PostedAlert>,
     firing: &RoutedAlerts<'_>,
+    gaps: &EvaluationGaps,
     now: UnixNanos,
 ) {
     let mut wanted =
@@ -243,18 +348,20 @@ fn update_posted(
     });
     posted.retain(|key, alert| alert.is_delivered || wanted.contains_key(key));
     for (key, routed) in wanted {
-        posted.entry(key.clone()).or_insert_with(|| {
-            let annotations = routed.alert.annotations.clone();
-            PostedAlert {
-                labels: routed.labels.clone(),
-                severity: routed.severity,
-                state: AlertState { starts_at: now, resolved_at: None, annotations },
-                is_delivered: false,
-            }
-        });
+        posted.entry(key.clone()).or_insert_with(|| PostedAlert::new(routed, now));
     }
-    for (key, PostedAlert { state, .. }) in posted {
-        state.resolved_at = (!firing.contains_key(key)).then(|| state.resolved_at.unwrap_or(now));
+    for (key, PostedAlert { state, is_inherited, .. }) in posted {
+        match firing.get(key) {
+            Some(routed) => {
+                state.resolved_at = None;
+                if std::mem::take(is_inherited) {
+                    state.annotations = routed.alert.annotations.clone();
+                }
+            }
+            // After a restart or a failover, shards are often still missing.
+            None if *is_inherited && gaps.affect(&key.0) => {}
+            None => state.resolved_at = Some(state.resolved_at.unwrap_or(now)),
+        }
     }
 }
 
@@ -356,7 +463,7 @@ mod tests {
         posted: &mut BTreeMap<AlertKey, PostedAlert>,
         alerts: &[(AlertSeverity, &str, bool)],
     ) -> Vec<(AlertSeverity, bool)> {
-        update_posted(posted, &routed(&firing_alert(), alerts), NOW);
+        update_posted(posted, &routed(&firing_alert(), alerts), &EvaluationGaps::default(), NOW);
         let changed =
             posted.values_mut().filter(|of| of.is_delivered == of.state.resolved_at.is_some());
         let deliver = |alert: &mut PostedAlert| {
@@ -383,6 +490,45 @@ mod tests {
             assert!(round(posted, &[(Page, "b", takes_new_owner)]).is_empty());
             assert_eq!(round(posted, &[]), [(Page, false)]);
         }
+    }
+
+    /// What the next holder of the lease has after a page was delivered.
+    fn inherited_page() -> BTreeMap<AlertKey, PostedAlert> {
+        let mut posted = BTreeMap::new();
+        round(&mut posted, &[(Page, "a", true)]);
+        let (key, alert) = posted.pop_first().unwrap();
+        let inherited = PostedAlert::inherited(&alert.to_open_alert("pager", &key));
+        assert_eq!(describe(&key, &inherited).key, describe(&key, &alert).key);
+        BTreeMap::from([(key, inherited)])
+    }
+
+    #[test]
+    fn an_inherited_alert_is_not_repeated_but_ended() {
+        let posted = &mut inherited_page();
+        assert!(round(posted, &[(Page, "a", true)]).is_empty());
+        assert_eq!(round(posted, &[]), [(Page, false)]);
+        assert_eq!(round(&mut inherited_page(), &[]), [(Page, false)]);
+    }
+
+    #[test]
+    fn an_inherited_alert_does_not_end_while_its_tenant_cannot_be_evaluated() {
+        for (lacks_slos, tenant, is_ended) in
+            [(true, "b", false), (false, "a", false), (false, "b", true)]
+        {
+            let tenants = BTreeSet::from([TenantId::parse(tenant).unwrap()]);
+            let (mut posted, gaps) = (inherited_page(), EvaluationGaps { lacks_slos, tenants });
+            update_posted(&mut posted, &RoutedAlerts::new(), &gaps, NOW);
+            let (_, alert) = posted.pop_first().unwrap();
+            assert_eq!(alert.state.resolved_at.is_some(), is_ended, "{gaps:?}");
+        }
+    }
+
+    #[test]
+    fn an_adopted_ticket_is_ended_although_the_receiver_does_not_take_it() {
+        let (posted, firing) = (&mut BTreeMap::new(), [(Page, "a", true), (Ticket, "a", false)]);
+        adopt_tickets(posted, &routed(&firing_alert(), &firing), NOW);
+        assert_eq!(round(posted, &firing), [(Page, true)]);
+        assert_eq!(round(posted, &[]), [(Page, false), (Ticket, false)]);
     }
 
     #[test]

@@ -18,9 +18,10 @@ use clew_slo::{Slo, WINDOWS};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use super::alert_rules::{ABSENT_ALERT, absent_alert};
-use super::alert_senders::{FiringAlert, FiringAlerts, SloAlertSender};
+use super::alert_rules::{ABSENT_ALERT, BURN_ALERT, absent_alert, alert_summary};
+use super::alert_senders::{EvaluationGaps, FiringAlert, FiringAlerts, SloAlertSender};
 use super::causes::{BurnCause, BurnCauseCache};
+use super::open_alerts::OpenAlertStore;
 use super::{SloStatus, SloStatuses};
 use crate::config::{ReceiverConfig, RulerConfig};
 use crate::http_client::HttpClient;
@@ -35,6 +36,10 @@ const LEASE: &str = "slo";
 /// How often SLOs are evaluated.
 const EVALUATION_INTERVAL: Duration = Duration::from_secs(20);
 
+/// For so long after a takeover, inherited alerts do not end while spans are missing. Without a limit,
+/// one source that never comes back would keep them open.
+const MISSING_SPANS_WAIT: Duration = Duration::from_secs(900);
+
 /// Number of traces in an alert.
 const TRACES: usize = 5;
 
@@ -46,6 +51,8 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
         ruler,
         receivers: &receivers,
         senders: receivers.iter().map(|of| SloAlertSender::new(ruler, &*http_client, of)).collect(),
+        open_alerts: OpenAlertStore::new(ruler),
+        taken_over_at: Duration::ZERO,
         firing: BTreeMap::new(),
         unrouted: BTreeSet::new(),
         causes: BurnCauseCache::default(),
@@ -57,7 +64,9 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
             let result = if Box::pin(alerts.evaluate()).await { "done" } else { "failed" };
             ruler.metrics.slo_evaluations.with_label_values(&[result]).inc();
         } else {
-            // The holder repeats the alerts that still fire, and the others expire.
+            // The holder takes over the alerts of webhooks. Those of an Alertmanager expire, unless
+            // it repeats them.
+            alerts.open_alerts = OpenAlertStore::new(ruler);
             alerts.firing.clear();
             alerts.senders.iter_mut().for_each(SloAlertSender::forget);
         }
@@ -68,6 +77,9 @@ struct AlertEvaluator<'a> {
     ruler: &'a Ruler,
     receivers: &'a [ReceiverConfig],
     senders: Vec<SloAlertSender<'a>>,
+    open_alerts: OpenAlertStore<'a>,
+    /// On the monotonic clock.
+    taken_over_at: Duration,
     firing: FiringAlerts,
     /// The firing pages that no receiver takes. Each is logged once.
     unrouted: BTreeSet<AlertLabels>,
@@ -79,21 +91,54 @@ impl AlertEvaluator<'_> {
     /// that worked. A tenant that cannot be evaluated keeps its alerts, and does not hold back
     /// those of others.
     async fn evaluate(&mut self) -> bool {
+        Box::pin(self.take_over_alerts()).await;
         let mut is_complete = true;
+        let lacks_slos = !self.ruler.load_slos().await.is_current;
+        let mut gaps = EvaluationGaps { lacks_slos, tenants: BTreeSet::new() };
         let tenants = self.ruler.tenants_with_slos().await;
         self.firing.retain(|tenant, _| tenants.contains(tenant));
         for tenant in tenants {
-            match self.firing_alerts(&tenant).await {
+            match self.firing_alerts(&tenant, &mut gaps).await {
                 Ok(firing) => drop(self.firing.insert(tenant, firing)),
                 Err(error) => {
                     tracing::warn!(%tenant, reason = %error.message, "cannot evaluate the SLOs");
                     is_complete = false;
+                    gaps.tenants.insert(tenant);
                 }
             }
         }
         self.warn_of_unrouted_pages();
-        let sends = Vec::from_iter(self.senders.iter_mut().map(|sender| sender.send(&self.firing)));
-        join_all(sends).await.into_iter().all(|is_sent| is_sent) && is_complete
+        let sends =
+            Vec::from_iter(self.senders.iter_mut().map(|sender| sender.send(&self.firing, &gaps)));
+        let is_sent = join_all(sends).await.into_iter().all(|is_sent| is_sent);
+        Box::pin(self.store_alerts()).await;
+        is_sent && is_complete
+    }
+
+    /// A failure holds back no alert. The next round tries again.
+    async fn take_over_alerts(&mut self) {
+        match self.open_alerts.take_over().await {
+            Ok(Some(open)) => {
+                self.taken_over_at = self.ruler.deps.clock.monotonic();
+                for sender in &mut self.senders {
+                    sender.inherit(&open);
+                }
+            }
+            Ok(None) => {}
+            Err(error) => {
+                tracing::warn!(reason = %error.message, "cannot read the open alerts of SLOs");
+            }
+        }
+    }
+
+    async fn store_alerts(&mut self) {
+        let mut open = Vec::new();
+        for sender in &self.senders {
+            open.extend(sender.open_alerts());
+        }
+        if let Err(error) = self.open_alerts.store(open).await {
+            tracing::warn!(reason = %error.message, "cannot store the open alerts of SLOs");
+        }
     }
 
     fn warn_of_unrouted_pages(&mut self) {
@@ -114,12 +159,20 @@ impl AlertEvaluator<'_> {
         }
     }
 
-    async fn firing_alerts(&mut self, tenant: &TenantId) -> Result<Vec<FiringAlert>, ServiceError> {
+    async fn firing_alerts(
+        &mut self,
+        tenant: &TenantId,
+        gaps: &mut EvaluationGaps,
+    ) -> Result<Vec<FiringAlert>, ServiceError> {
         let statuses = self.ruler.slo_statuses(std::slice::from_ref(tenant));
         let SloStatuses { mut slos, missing, .. } =
             Box::pin(self.ruler.read(tenant, statuses)).await?;
         if let Some(missing) = missing.message() {
             tracing::info!(%tenant, missing, "evaluated the SLOs without some of the spans");
+        }
+        let now = self.ruler.deps.clock.monotonic();
+        if missing.is_temporary() && now < self.taken_over_at + MISSING_SPANS_WAIT {
+            gaps.tenants.insert(tenant.clone());
         }
         // Pages get the time for diagnoses first.
         slos.sort_by_key(|status| !status.state.burning.page);
@@ -135,7 +188,7 @@ impl AlertEvaluator<'_> {
             for (severity, fires) in
                 [(AlertSeverity::Page, burning.page), (AlertSeverity::Ticket, burning.ticket)]
             {
-                let labels = self.labels(tenant, &status.slo, "SLOErrorBudgetBurn", severity);
+                let labels = self.labels(tenant, &status.slo, BURN_ALERT, severity);
                 firing.extend(
                     fires.then(|| {
                         FiringAlert::new(&status.slo, severity, labels, annotations.clone())
@@ -264,8 +317,7 @@ fn annotations(
         description += &format!(" Of {all} recent bad requests, {failed} are errors.");
     }
     let cause = verdict.as_deref().map(neutralize_markup);
-    let mut summary =
-        format!("{}: the error budget of {} is burning too fast", slo.service, slo.name);
+    let mut summary = alert_summary(BURN_ALERT, &slo.service, &slo.name);
     summary.extend(cause.iter().map(|cause| format!(": {cause}")));
     let [from, to] =
         [minutes.start, minutes.end].map(|minute| (u64::from(minute) * 60).to_string());

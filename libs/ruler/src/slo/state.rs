@@ -91,6 +91,8 @@ pub(super) struct LoadedSlos {
     pub(super) warnings: Arc<BTreeSet<SloFileDiagnostic>>,
     pub(super) in_files: Arc<SloFiles>,
     pub(super) stored: Arc<[Slo]>,
+    /// Whether the last reload has reached the files and the metastore.
+    pub(super) is_current: bool,
     /// When they were read, on the monotonic clock.
     pub(super) read_at: Option<Duration>,
     /// Number of times that this querier has set an SLO.

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable
+from pathlib import Path
 
 from cluster import wait_until
 from harness import Clew, run_clew
@@ -61,6 +62,49 @@ def test_an_incident_keeps_its_key_through_a_change_and_a_restart(start: Callabl
         events = bodies(proxy)
         assert len({event["dedup_key"] for event in events}) == 1, events
         assert [event["event_action"] for event in events].count("resolve") == 1
+
+
+def wait_evaluated(server: Clew) -> None:
+    """Waits for the end of an evaluation of the SLOs, which stores what has been delivered."""
+    name = "clew_querier_slo_evaluations_total"
+    rounds = server.metric(name)
+    wait_until(lambda: server.metric(name) > rounds, "an evaluation")
+
+
+def test_the_alerts_of_slos_are_neither_repeated_nor_left_open_by_a_restart(
+    start: Callable[..., Clew], tmp_path: Path
+) -> None:
+    def define(*names: str) -> None:
+        slos = [{"name": name, "service": "orders", "target": 99.9} for name in names]
+        (tmp_path / "slos.yaml").write_text(json.dumps({"slos": slos}))
+
+    def restart_with(*names: str) -> None:
+        server.kill9()
+        before = len(webhook.requests)
+        define(*names)
+        server.start()
+        wait_until(lambda: len(webhook.requests) > before, "a notification")
+        wait_evaluated(server)
+
+    def events() -> list[tuple[str, str]]:
+        return [(body["slo"], body["status"]) for body in bodies(webhook)]
+
+    with Proxy("", ACCEPT) as pager, Proxy("", ACCEPT) as webhook:
+        define()
+        server = start("querier.incidents.enabled=false", f"querier.slo.path={tmp_path / 'slos.yaml'}", receivers(
+            {**pagerduty("pager", pager, severities=["page"]), "slo_alerts": True},
+            {"name": "program", "webhook_url": webhook.url, "slo_alerts": True}))
+        WatchedService().send(server, range(30, 60), failing=range(30, 60))
+        restart_with("a", "b")
+        assert events() == [("a", "firing"), ("b", "firing")]
+        restart_with("b")
+        assert events()[2:] == [("a", "resolved")]
+        restart_with()
+        assert events()[3:] == [("b", "resolved")]
+    assert bodies(webhook)[2]["headline"] == "orders: the error budget of a is burning too fast"
+    keys = [event["dedup_key"] for event in bodies(pager)]
+    assert [event["event_action"] for event in bodies(pager)] == ["trigger", "trigger", "resolve", "resolve"]
+    assert keys[:2] == keys[2:]
 
 
 def test_a_refused_event_is_not_repeated_and_a_throttled_one_waits(start: Callable[..., Clew]) -> None:
