@@ -80,7 +80,8 @@ def test_the_settings_for_a_single_receiver_keep_a_ticket_a_ticket(start: Callab
         assert http("PUT", f"{server.url}/api/slos/orders", json.dumps(slo).encode(), server.headers).status == 200
         wait_until(lambda: all(each.requests for each in (incidents, slos, webhook, slack)), "the tickets")
     for alerts in (bodies(incidents)[0], bodies(slos)[0], bodies(webhook)):
-        assert {(each["labels"]["severity"], each["labels"].get("owner")) for each in alerts} == {("ticket", "checkout")}
+        labels = [alert["labels"] for alert in alerts]
+        assert {(each["severity"], each.get("owner")) for each in labels} == {("ticket", "checkout")}
     assert "severity: ticket" in bodies(slack)[0]["text"]
 
 
