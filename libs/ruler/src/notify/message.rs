@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clew_api::incidents::AlertSeverity;
+use clew_api::receivers::ReceiverKind;
 use clew_api::variant_name;
 use clew_incident::{FaultAlert, Incident, IncidentEvent, IncidentEventKind, IncidentNotification};
 use clew_model::time::format_rfc3339;
@@ -12,6 +12,7 @@ use clew_rollup::Minute;
 use serde_json::{Value, json};
 
 use super::alert::{AlertLabels, AlertState, complete_labels};
+use super::delivery::{AlertKeys, IncidentDelivery};
 use super::receiver::NotificationRoute;
 use super::text::{neutralize_markup, ui_link};
 use super::webhook::WebhookMessage;
@@ -133,20 +134,17 @@ impl IncidentMessages<'_> {
         })
     }
 
-    /// `previous` is the last event of which the receiver was told, or 0.
+    /// `keys` names the alert that it is about.
     pub(super) fn to_webhook(
         self,
         notification: IncidentNotification<'_>,
-        previous: u32,
+        keys: AlertKeys,
     ) -> WebhookMessage {
         let IncidentNotification { event, kind, alert } = notification;
         let (headline, verdict) = self.describe(event, alert);
         let is_elsewhere = |of: &&FaultAlert| !of.is_muted && self.takes(of) && *of != alert;
         let others = event.alerts.iter().filter(is_elsewhere).take(NAMES_MAX);
         let others = others.map(|other| format!(". Also: {}", self.describe(event, other).0));
-        // News starts an alert of its own, because somebody may have acknowledged the last one.
-        let (key, earlier) = (self.idempotency_key(event.sequence), self.idempotency_key(previous));
-        let is_resolved = kind.is_end();
         WebhookMessage {
             json: self.to_json(notification),
             headline: format!("{}: {headline}", title(kind)),
@@ -154,23 +152,33 @@ impl IncidentMessages<'_> {
             labels: self.labels(alert),
             link: ("Open the incident", self.link()),
             severity: alert.severity,
-            is_resolved,
-            alert_key: if is_resolved { earlier.clone() } else { key.clone() },
-            replaces: (!is_resolved && previous > 0).then_some(earlier),
-            key,
+            is_resolved: kind.is_end(),
+            alert_key: self.idempotency_key(keys.current),
+            replaces: keys.replaced.map(|sequence| self.idempotency_key(sequence)),
+            key: self.idempotency_key(event.sequence),
         }
+    }
+
+    /// Release 0.5 also sent tickets to PagerDuty. If the receiver no longer takes them, no
+    /// notification of their end would follow.
+    pub(super) fn resolve_abandoned_ticket(
+        self,
+        delivered: IncidentDelivery,
+    ) -> Option<WebhookMessage> {
+        let IncidentDelivery { sequence, alert_sequence } = delivered;
+        let is_abandoned = self.receiver.kind() == ReceiverKind::PagerDuty
+            && sequence > 0
+            && alert_sequence.is_none()
+            && self.incident.delivered_severity(sequence, |of| self.takes(of)).is_none();
+        is_abandoned.then(|| WebhookMessage::resolution(self.idempotency_key(sequence)))
     }
 
     fn labels(self, alert: &FaultAlert) -> AlertLabels {
         let id = self.incident.id.to_string();
-        let (severity, owner) = match self.receiver.has_plain_labels {
-            true => (AlertSeverity::Page, ""),
-            false => (alert.severity, alert.owner.as_deref().unwrap_or_default()),
-        };
         let own = [
             ("alertname", "ServiceIncident"),
-            ("severity", &variant_name(severity)),
-            ("owner", owner),
+            ("severity", &variant_name(alert.severity)),
+            ("owner", alert.owner.as_deref().unwrap_or_default()),
             ("incident", id.as_str()),
             ("service", alert.service.as_str()),
             ("namespace", alert.namespace.as_str()),
@@ -264,20 +272,62 @@ fn start_of(minute: Minute) -> UnixNanos {
 
 #[cfg(test)]
 mod tests {
-    use AlertSeverity::{Page, Ticket};
+    use clew_api::incidents::AlertSeverity::{Page, Ticket};
     use clew_incident::{FaultDescription, TrackedFault, TriagePolicy};
 
     use super::*;
+    use crate::notify::pagerduty::to_events;
 
-    #[test]
-    fn an_alert_keeps_its_labels_and_is_repeated_for_five_minutes_after_its_end() {
-        let config = RulerConfig {
+    fn default_config() -> RulerConfig {
+        RulerConfig {
             multitenancy_enabled: false,
             slo: Default::default(),
             incidents: Default::default(),
             remote_write: Default::default(),
             version: String::new(),
-        };
+        }
+    }
+
+    #[test]
+    fn a_ticket_that_release_0_5_sent_to_pagerduty_is_resolved_once() {
+        let (config, tenant) = (default_config(), TenantId::single());
+        // The incident's severity, those of the receiver, and what is stored of the delivery.
+        for (severity, severities, sequence, alert_sequence, is_resolved) in [
+            (Ticket, vec![], 1, None, true),
+            (Ticket, vec![], 1, Some(1), false),
+            (Ticket, vec![], 0, None, false),
+            (Ticket, vec![Page, Ticket], 1, None, false),
+            (Page, vec![], 1, None, false),
+        ] {
+            let fault = TrackedFault {
+                description: FaultDescription { service: "cart".to_owned(), ..Default::default() },
+                burns_slo: severity == Page,
+                ..TrackedFault::default()
+            };
+            let mut incident = Incident { onset: 8, faults: vec![fault], ..Incident::default() };
+            incident.triage(TriagePolicy::default(), start_of(10));
+            let receiver = ReceiverConfig {
+                pagerduty_routing_key_file: "key".to_owned(),
+                severities,
+                ..ReceiverConfig::default()
+            };
+            let messages = IncidentMessages {
+                config: &config,
+                receiver: &receiver,
+                tenant: &tenant,
+                incident: &incident,
+            };
+            let delivered = IncidentDelivery { sequence, alert_sequence };
+            let found = messages.resolve_abandoned_ticket(delivered).map(|of| to_events(&of, "a"));
+            let key = format!("{}-1", incident.id);
+            let event = json!({"routing_key": "a", "event_action": "resolve", "dedup_key": key});
+            assert_eq!(found, is_resolved.then_some(vec![event]), "{severity:?} {delivered:?}");
+        }
+    }
+
+    #[test]
+    fn an_alert_keeps_its_labels_and_is_repeated_for_five_minutes_after_its_end() {
+        let config = default_config();
         let mut incident = Incident { onset: 8, ..Incident::default() };
         // The open faults. Then the service and sequence of each alert, and the minutes of its start and end.
         for (minute, open, expected) in [

@@ -38,12 +38,8 @@ fn read_secret(path: &str) -> Result<Secret, String> {
 }
 
 impl ReceiverConfig {
-    fn plain(name: &str) -> ReceiverConfig {
-        ReceiverConfig {
-            name: name.to_owned(),
-            has_plain_labels: true,
-            ..ReceiverConfig::default()
-        }
+    fn named(name: &str) -> ReceiverConfig {
+        ReceiverConfig { name: name.to_owned(), ..ReceiverConfig::default() }
     }
 
     /// For each kind but Alertmanager, the secret that names the destination, and its file.
@@ -111,7 +107,17 @@ impl ReceiverConfig {
         self.tenants.is_empty() || self.tenants.iter().any(|name| name == tenant.as_str())
     }
 
+    /// Empty if it takes all. PagerDuty only gets tickets on request: unless a service is set up to
+    /// tell severities apart, it wakes somebody for every alert.
+    pub(super) fn taken_severities(&self) -> &[AlertSeverity] {
+        match self.severities.is_empty() && self.kind() == ReceiverKind::PagerDuty {
+            true => &[AlertSeverity::Page],
+            false => self.severities.as_slice(),
+        }
+    }
+
     pub(crate) fn takes(&self, route: NotificationRoute<'_>) -> bool {
+        let severities = self.taken_severities();
         let admits = |patterns: &[String], names: &[&str]| {
             let matches = |name: &&str| patterns.iter().any(|of| matches_pattern(of, name));
             patterns.is_empty() || names.is_empty() || names.iter().any(matches)
@@ -119,7 +125,7 @@ impl ReceiverConfig {
         self.serves(route.tenant)
             && admits(&self.environments, route.environments)
             && admits(&self.owners, route.owner.as_slice())
-            && (self.severities.is_empty() || self.severities.contains(&route.severity))
+            && (severities.is_empty() || severities.contains(&route.severity))
     }
 }
 
@@ -143,21 +149,21 @@ impl IncidentsConfig {
 
     /// Those of `receivers`, and of the settings for a single receiver of each kind.
     pub fn all_receivers(&self) -> Vec<ReceiverConfig> {
-        let plain = [
+        let single = [
             ReceiverConfig {
                 alertmanagers: self.alertmanagers.clone(),
                 headers: self.alertmanager_headers.clone(),
-                ..ReceiverConfig::plain("alertmanager")
+                ..ReceiverConfig::named("alertmanager")
             },
             ReceiverConfig {
                 webhook_url: self.webhook_url.clone(),
                 headers: self.webhook_headers.clone(),
-                ..ReceiverConfig::plain("webhook")
+                ..ReceiverConfig::named("webhook")
             },
-            ReceiverConfig { slack_url: self.slack_url.clone(), ..ReceiverConfig::plain("slack") },
+            ReceiverConfig { slack_url: self.slack_url.clone(), ..ReceiverConfig::named("slack") },
         ];
-        let plain = plain.into_iter().filter(|receiver| receiver.destinations() > 0);
-        plain.chain(self.receivers.iter().cloned()).collect()
+        let single = single.into_iter().filter(|receiver| receiver.destinations() > 0);
+        single.chain(self.receivers.iter().cloned()).collect()
     }
 
     /// The receivers of the alerts of SLOs.
@@ -173,7 +179,7 @@ impl SloConfig {
             alertmanagers: self.alertmanagers.clone(),
             headers: self.alertmanager_headers.clone(),
             slo_alerts: Some(true),
-            ..ReceiverConfig::plain(SLO_ALERTMANAGER)
+            ..ReceiverConfig::named(SLO_ALERTMANAGER)
         })
     }
 }
@@ -189,6 +195,20 @@ impl RulerConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pagerduty_only_takes_tickets_on_request() {
+        let (tenant, severity) = (&TenantId::single(), AlertSeverity::Ticket);
+        let ticket = NotificationRoute { tenant, environments: &[], owner: None, severity };
+        let mut receiver = ReceiverConfig {
+            pagerduty_routing_key_file: "key".to_owned(),
+            ..ReceiverConfig::default()
+        };
+        assert!(!receiver.takes(ticket));
+        assert!(receiver.takes(NotificationRoute { severity: AlertSeverity::Page, ..ticket }));
+        receiver.severities = vec![AlertSeverity::Page, AlertSeverity::Ticket];
+        assert!(receiver.takes(ticket));
+    }
 
     #[test]
     fn each_list_of_a_receiver_limits_it() {

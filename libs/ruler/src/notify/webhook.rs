@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clew_api::incidents::AlertSeverity;
 use clew_api::receivers::ReceiverKind;
-use http::HeaderValue;
+use http::{HeaderValue, StatusCode};
 use serde_json::{Value, json};
 
 use super::alert::AlertLabels;
@@ -21,6 +21,9 @@ const BACKOFF_MAX: Duration = Duration::from_secs(60);
 
 /// The longest pause that a receiver can ask for.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+
+/// PagerDuty asks for a pause of minutes after a 429, but does not say so in the response.
+const PAGERDUTY_THROTTLE_PAUSE: Duration = Duration::from_secs(120);
 
 /// A round starts no request after this time, so that the lease is renewed.
 const ROUND_DURATION: Duration = Duration::from_secs(10);
@@ -50,10 +53,25 @@ pub(crate) struct WebhookMessage {
 }
 
 impl WebhookMessage {
+    /// Only for PagerDuty, which needs no text to resolve an alert.
+    pub(super) fn resolution(alert_key: String) -> WebhookMessage {
+        WebhookMessage {
+            key: format!("{alert_key}-resolved"),
+            json: Value::Null,
+            headline: String::new(),
+            details: String::new(),
+            labels: AlertLabels::new(),
+            link: ("", None),
+            severity: AlertSeverity::Ticket,
+            is_resolved: true,
+            alert_key,
+            replaces: None,
+        }
+    }
+
     /// The headline, the details and the labels, for a chat program.
-    pub(super) fn to_lines(&self, shows_severity: bool) -> [String; 3] {
-        let is_shown = |name: &str| name != "alertname" && (name != "severity" || shows_severity);
-        let labels = self.labels.iter().filter(|(name, _)| is_shown(name));
+    pub(super) fn to_lines(&self) -> [String; 3] {
+        let labels = self.labels.iter().filter(|(name, _)| name.as_str() != "alertname");
         let labels = Vec::from_iter(labels.map(|(name, value)| format!("{name}: {value}")));
         [&self.headline, &self.details, &labels.join(" · ")]
             .map(|line| line.chars().take(LINE_CHARS_MAX).collect())
@@ -61,8 +79,8 @@ impl WebhookMessage {
 
     /// Slack shows the blocks. `text` is for its push notifications, and for programs that accept
     /// Slack's format but read Markdown.
-    fn into_slack(self, shows_severity: bool) -> Value {
-        let lines = self.to_lines(shows_severity);
+    fn into_slack(self) -> Value {
+        let lines = self.to_lines();
         let (mut blocks, mut text) = (Vec::new(), Vec::new());
         for line in &lines {
             let plain = escape_slack(&break_links(line));
@@ -96,12 +114,14 @@ struct DeliveryFailure {
     reason: String,
     /// Whether the receiver may still accept other messages.
     is_refusal: bool,
+    /// Whether the receiver will never accept this message.
+    is_final: bool,
     retry_after: Option<Duration>,
 }
 
 impl From<String> for DeliveryFailure {
     fn from(reason: String) -> DeliveryFailure {
-        DeliveryFailure { reason, is_refusal: false, retry_after: None }
+        DeliveryFailure { reason, is_refusal: false, is_final: false, retry_after: None }
     }
 }
 
@@ -132,13 +152,27 @@ impl<'a> WebhookClient<'a> {
             && self.failure.as_ref().is_none_or(|failure| failure.is_refusal)
     }
 
-    /// Returns whether the receiver has the message.
+    /// Returns `false` if the message has to be posted again.
     pub(crate) async fn post(&mut self, message: WebhookMessage) -> bool {
         let failure = self.try_post(message).await.err();
         let result = if failure.is_none() { "sent" } else { "failed" };
         let labels = [self.receiver.name.as_str(), result];
         self.ruler.metrics.webhook_requests.with_label_values(&labels).inc();
-        failure.map(|failure| self.failure = Some(failure)).is_none()
+        match failure {
+            None => true,
+            Some(DeliveryFailure { reason, is_final: true, .. }) => {
+                tracing::warn!(
+                    receiver = self.receiver.name,
+                    reason,
+                    "cannot notify a webhook, and will not retry"
+                );
+                true
+            }
+            Some(failure) => {
+                self.failure = Some(failure);
+                false
+            }
+        }
     }
 
     /// Posts a message outside of the rounds, and returns why that failed.
@@ -162,7 +196,7 @@ impl<'a> WebhookClient<'a> {
             ReceiverKind::PagerDuty => {
                 (receiver.pagerduty_url(), pagerduty::to_events(&message, secret))
             }
-            ReceiverKind::Slack => (secret, vec![message.into_slack(!receiver.has_plain_labels)]),
+            ReceiverKind::Slack => (secret, vec![message.into_slack()]),
             ReceiverKind::Teams => (secret, vec![teams::to_card(&message)]),
             ReceiverKind::Webhook | ReceiverKind::Alertmanager => (secret, vec![message.json]),
         };
@@ -172,10 +206,14 @@ impl<'a> WebhookClient<'a> {
             let response = post_json(http_client, &ruler.deps.clock, url, headers.clone(), body);
             let response = response.await.map_err(hide)?;
             if !response.status.is_success() {
+                let is_pagerduty = receiver.kind() == ReceiverKind::PagerDuty;
+                let is_throttled = is_pagerduty && response.status == StatusCode::TOO_MANY_REQUESTS;
+                let pause = is_throttled.then_some(PAGERDUTY_THROTTLE_PAUSE);
                 return Err(DeliveryFailure {
                     reason: hide(format!("{}: {}", response.status, response.text)),
                     is_refusal: !response.is_temporary(),
-                    retry_after: response.retry_after,
+                    is_final: is_pagerduty && response.status == StatusCode::BAD_REQUEST,
+                    retry_after: response.retry_after.or(pause),
                 });
             }
         }
