@@ -1,10 +1,8 @@
 //! Recognizes the secrets that rules would remove, in spans that no rule has covered.
 
-use std::sync::LazyLock;
-
-use crate::mask::Mask;
-use crate::presets::{find_credential_start, is_credential_header};
-use crate::rewrite::{HASH_BYTES, MASKED};
+use crate::mask::{CARD_NUMBERS, MASKED, TOKENS, URL_PASSWORDS};
+use crate::presets::{find_credential_start, is_credential_header, is_placeholder};
+use crate::rewrite::HASH_BYTES;
 
 /// How the names of other attributes than credential headers end, without their punctuation.
 const SECRET_NAMES: [&str; 12] = [
@@ -54,57 +52,36 @@ pub fn is_secret_name(name: &str) -> bool {
 
 /// The secret in a text, which may be the value of the attribute `name`.
 pub fn find_secret(name: &str, text: &str) -> Option<SecretKind> {
-    static MASKS: LazyLock<Vec<(SecretKind, Mask)>> = LazyLock::new(|| {
-        let compile = |kind: SecretKind| Some((kind, Mask::parse_prefix(kind.preset()?).ok()?.0));
-        let kinds = [SecretKind::Token, SecretKind::UrlPassword, SecretKind::CardNumber];
-        kinds.into_iter().filter_map(compile).collect()
-    });
     if is_secret_name(name) {
         let is_hash = text.len() == 2 * HASH_BYTES && text.bytes().all(|it| it.is_ascii_hexdigit());
         let (kind, secret) = match is_credential_header(name) {
             true => (SecretKind::Token, &text[find_credential_start(text)..]),
             false => (SecretKind::Named, text),
         };
-        return (!is_hash && !is_placeholder(secret)).then_some(kind);
+        return (!is_hash && !is_harmless(secret)).then_some(kind);
     }
-    MASKS.iter().find_map(|(kind, mask)| {
+    let masks = [
+        (SecretKind::Token, &TOKENS),
+        (SecretKind::UrlPassword, &URL_PASSWORDS),
+        (SecretKind::CardNumber, &CARD_NUMBERS),
+    ];
+    masks.into_iter().find_map(|(kind, mask)| {
         let mut ranges = Vec::new();
         mask.find(text, &mut ranges);
         let mut secrets = ranges.into_iter().filter_map(|range| text.get(range));
-        secrets.any(|secret| !is_placeholder(secret)).then_some(*kind)
+        secrets.any(|secret| !is_harmless(secret)).then_some(kind)
     })
 }
 
-/// What libraries write in the place of a secret, and values that are none.
-const PLACEHOLDER_WORDS: [&str; 17] = [
-    "",
-    "censored",
-    "false",
-    "filtered",
-    "hidden",
-    "masked",
-    "nil",
-    "none",
-    "null",
-    "obfuscated",
-    "omitted",
-    "redacted",
-    "removed",
-    "sanitized",
-    "scrubbed",
-    "true",
-    "undefined",
-];
-
-/// Whether a text stands for a secret that was removed, or for the parameter of a statement.
-fn is_placeholder(text: &str) -> bool {
+/// Whether a text is probably a placeholder. A false report costs more than a false mask, so this
+/// accepts more than [`is_placeholder`].
+fn is_harmless(text: &str) -> bool {
     let word = text.trim_matches(|it: char| !it.is_alphanumeric());
-    // psycopg2 writes `xxx`, and Go's URLs `xxxxx`.
-    let is_crossed_out = word.len() <= 16 && word.bytes().all(|it| it.eq_ignore_ascii_case(&b'x'));
-    is_crossed_out
+    word.eq_ignore_ascii_case("x")
+        || is_placeholder(word)
+        || is_placeholder(text)
         || text.contains(MASKED)
         || text.trim_start().starts_with(['?', '$', '%', ':', '@', '{', '<'])
-        || PLACEHOLDER_WORDS.iter().any(|known| known.eq_ignore_ascii_case(word))
 }
 
 #[cfg(test)]

@@ -5,58 +5,145 @@
 //! too little.
 
 mod connection_string;
+mod header;
+mod ordinary;
 mod url;
 
 use std::ops::Range;
 
-use crate::matcher::SecretMatcher::{self, AfterMatch, Checked, WholeMatch};
+#[cfg(test)]
+pub(crate) use header::HEADER_NAMES;
+use header::is_basic_credential;
+pub(crate) use header::{
+    HEADER_TRIGGERS, SecretHeader, find_credential_start, find_secret_cookies, is_credential_header,
+};
+pub(crate) use ordinary::is_placeholder;
+use ordinary::{is_bearer_token, is_not_a_placeholder, is_not_prose, looks_generated};
 
-/// Regular expressions, each with the way to locate its secret.
-pub(crate) type PresetPatterns = &'static [(&'static str, SecretMatcher)];
+use crate::matcher::SecretMatcher::{self, AfterMatch, Checked, Cookies, WholeMatch};
+use crate::matcher::{PrefilterTrigger, SecretPattern};
+
+/// After the last word of a name, but not in `input_tokens` or `api_key.hash`. If the name is a
+/// whole field, a tag of protobuf follows, and these three characters are no valid tags.
+const NAME_END: &str = "[^s_.]|$";
+
+/// Between a key and its value.
+const SEPARATOR: &str = r#"\\?["']?\s*(?:[=:]|$)"#;
+
+const fn trigger(keywords: &'static str, then: &'static str) -> PrefilterTrigger {
+    PrefilterTrigger { keywords, then }
+}
+
+const BEARER: PrefilterTrigger = trigger("bearer", r"\s");
+const TOKEN: PrefilterTrigger = trigger("token apikey api-key api_key", NAME_END);
+const AUTHORIZATION: PrefilterTrigger = trigger("authorization", SEPARATOR);
+const USER_INFO: PrefilterTrigger = trigger(url::SCHEME_END, r"[^\s@]*(?:@|$)");
+
+/// The user of a URL, if it is a token.
+const URL_TOKEN: SecretPattern = SecretPattern {
+    expression: url::SCHEME_END,
+    matcher: AfterMatch(url::find_token),
+    triggers: &[USER_INFO],
+};
 
 /// Texts that look like credentials.
-pub(crate) const TOKENS: PresetPatterns = &[
+pub(crate) const TOKENS: &[SecretPattern] = &[
     // The value of an `Authorization` header, alone and within a longer text. Some schemes are also
     // ordinary words, as in `Token expired`.
-    (r"(?i)^\s*bearer\s+(\S+)\s*$", WholeMatch),
-    (r"(?i)^\s*(?:token|api-?key|ssws|splunk|ntlm)\s+(\S+)\s*$", Checked(is_not_a_word)),
-    (r"(?i-u)\b(?:bearer|negotiate)\s+([\w.~+/=-]{16,})", WholeMatch),
-    (r"(?i-u)\b(?:token|api-?key|ssws|ntlm)\s+([\w.~+/=:-]{16,})", Checked(is_not_a_word)),
+    SecretPattern {
+        expression: r"(?i-u)^\s*bearer\s+((?u:\S)+)\s*$|\bbearer\s+([\w.~+/=-]{16,})",
+        matcher: Checked(is_bearer_token),
+        triggers: &[BEARER],
+    },
+    SecretPattern {
+        expression: r"(?ix-u) ^ \s* (?:token|api-?key|ssws|splunk|ntlm) \s+ ((?u:\S)+) \s* $
+            | \b (?:token|api-?key|ssws|ntlm|negotiate) \s+ ([\w.~+/=:-]{16,})",
+        matcher: Checked(looks_generated),
+        triggers: &[TOKEN, trigger("ssws splunk ntlm negotiate", r"\s")],
+    },
     // Unlike Base64, words have no capitals or digits after their first letter.
-    (r"(?-u)\b(?i:basic)\s+([A-Za-z0-9+/][a-z+/]*[A-Z0-9][A-Za-z0-9+/]{5,}=*)", WholeMatch),
-    // Headers with their names, also in JSON: schemes with parameters, other schemes, and none.
-    (
-        r#"(?ix-u) authorization \\?["']? \s* [:=] [\s\[\\"']*
-            (?: (?:digest|oauth|hawk|signature|aws4-[\w-]+) \x20+ ((?u:[^\r\n])+)
-              | (?:[a-z-]{2,20} \x20+)? ((?:\w+=["'])? (?u:[^\s\\"'])+) )"#,
-        WholeMatch,
-    ),
-    (
-        r#"(?ix-u) (?: api[-_]?key | (?:access|refresh|auth|private|security)[-_]token )
-            \\?["']? \s* : [\s\[\\"']* ((?u:[^\s\\"',])+)"#,
-        WholeMatch,
-    ),
+    SecretPattern {
+        expression: r"(?-u)\b(?i:basic)\s+([A-Za-z0-9+/][a-z+/]*[A-Z0-9][A-Za-z0-9+/]{5,}=*)",
+        matcher: Checked(is_basic_credential),
+        triggers: &[trigger("basic", r"\s")],
+    },
+    // Headers with their names, also in JSON: schemes with parameters, other known schemes, and any
+    // scheme in a line of HTTP.
+    SecretPattern {
+        expression: r#"(?ix-u) authorization \\?["']? \s* [:=] [\s\[\\"']*
+            (?: (?:digest|oauth|hawk|signature|aws4-[\w-]+) \x20+ (\w+ = (?u:[^\r\n])+)
+              | (?:bearer|basic|token|api-?key) \x20+ ((?u:[^\s\\"'])+)
+              | [a-z-]{2,20} \x20+ ((?u:\S)+) \r\n )"#,
+        matcher: Checked(is_not_a_placeholder),
+        triggers: &[AUTHORIZATION],
+    },
+    // With another scheme or none, or without quotes, it may be a sentence.
+    SecretPattern {
+        expression: r#"(?ix-u) authorization \\?["']? \s* [:=] [\s\[\\"']* (?:[a-z-]{2,20} \x20+)?
+            ( \w+ = ["'] (?u:[^\s"'])* ["']? | (?u:[^\s\\"'])+ )"#,
+        matcher: Checked(is_not_prose),
+        triggers: &[AUTHORIZATION],
+    },
+    SecretPattern {
+        expression: r#"(?ix-u) (?: api[-_]?key | (?:access|refresh|auth|private|security)[-_]?token )
+            \\?["']? \s* : [\s\[]* ((?u:[^\s\\"',])+)"#,
+        matcher: Checked(is_not_prose),
+        triggers: &[TOKEN],
+    },
+    SecretPattern {
+        expression: r#"(?ix-u) (?: api[-_]?key | (?:access|refresh|auth|private|security)[-_]?token )
+            \\?["']? \s* : [\s\[]* \\?["'] ((?u:[^\s\\"',])+)"#,
+        matcher: Checked(is_not_a_placeholder),
+        triggers: &[TOKEN],
+    },
+    // Language models and parsers have tokens, too, but short ones.
+    SecretPattern {
+        expression: r#"(?ix-u) ["'] (?:id_?|session_?)? token \\?["'] \s* : \s* \\?["']
+            ([\w.~+/=-]{16,})"#,
+        matcher: Checked(looks_generated),
+        triggers: &[TOKEN],
+    },
+    SecretPattern {
+        expression: r#"(?ix-u) cookie \\?["']? \s* [:=] [\s\[\\"']*
+            ( (?: =" (?u:[^\s",])+ " | (?u:[^\r\n\\"']) )+ )"#,
+        matcher: Cookies,
+        triggers: &[trigger("cookie", SEPARATOR)],
+    },
     // JSON web tokens.
-    (r"(?-u)\beyJ[\w-]{5,}\.[\w-]{5,}\.[\w-]*", WholeMatch),
-    // Tokens with a well-known prefix.
-    (
-        r"(?x-u)\b(?: gh[opsur]_\w{20,} | github_pat_\w{20,} | glpat-[\w-]{20,} | npm_\w{30,}
-            | xox[a-z]-[\w-]{10,} | (?:AKIA|ASIA)[A-Z0-9]{16} | AIza[\w-]{35}
-            | [rs]k_(?:live|test)_\w{16,} | clew_[\w-]{40,} )",
-        WholeMatch,
-    ),
-    // Parameters of URLs, of command lines and of log lines.
-    (
-        r#"(?ix-u) (?: ^ | [?&;,\#\s] ) -{0,2}
-            (?: (?:(?:access|refresh|id|auth|private|api)[-_]?)?token | api[-_]?key | sig
-              | (?:x-amz-)?signature | x-amz-security-token )
-            = ((?u:[^&;\#\s])+)"#,
-        WholeMatch,
-    ),
-    (url::SCHEME_END, AfterMatch(url::find_token)),
+    SecretPattern {
+        expression: r"(?-u)\beyJ[\w-]{5,}\.[\w-]{5,}\.[\w-]*",
+        matcher: WholeMatch,
+        triggers: &[trigger("eyj", r"[\w-]{5}")],
+    },
+    // Tokens with a well-known prefix, which names of metrics and variables can have as well.
+    SecretPattern {
+        expression: r"(?x-u)\b(?: gh[opsur]_\w{20,} | github_pat_\w{20,} | glpat-[\w-]{20,}
+            | npm_\w{30,} | xox[a-z]-[\w-]{10,} | (?:AKIA|ASIA)[A-Z0-9]{16}\b | AIza[\w-]{35}
+            | [rs]k_(?:live|test)_\w{16,} | sk-(?:proj|ant)-[\w-]{20,} | clew_[\w-]{40,} )",
+        matcher: Checked(looks_generated),
+        triggers: &[
+            trigger("gho_ ghp_ ghs_ ghu_ ghr_ github_pat_ glpat- npm_ clew_", r"[\w-]{20}"),
+            trigger("akia asia aiza k_live_ k_test_ sk-proj- sk-ant-", r"[\w-]{16}"),
+            trigger("xox", "[a-z]-"),
+        ],
+    },
+    // Parameters of URLs, of command lines and of log lines. Other names that end with `token`,
+    // such as `page_token`, are no credentials. Outside of URLs, methods have signatures, too.
+    SecretPattern {
+        expression: r#"(?ix-u)
+            (?: (?: ^ | [?&;,\#\s] ) -{0,2} (?:id[-_]?)? token
+              | (?:access|refresh|auth|private|api|security) [-_]? token
+              | api[-_]?key
+              | (?: ^ | [?&] ) (?: sig | (?:x-amz-|x-goog-)? signature ) )
+            = (?:\\?["'])? ((?u:[^&;\#\s\\"'])+)
+          | ;jsessionid= ([\w.!-]+)"#,
+        matcher: Checked(is_not_a_placeholder),
+        triggers: &[TOKEN, trigger("sig= signature= jsessionid=", "")],
+    },
+    URL_TOKEN,
     // Bots and webhooks whose path is the credential. Without hosts, since `url.path` has none.
-    (
-        r"(?x-u)
+    SecretPattern {
+        expression: r"(?x-u)
             /bot([0-9]{5,}(?::|%3[Aa])[\w-]{20,})                                # Telegram
           | /(?:services|workflows|triggers|commands|actions)
                 /[TE][A-Z0-9]{2,}(?:/[A-Z0-9]+){1,2}/([A-Za-z0-9]{20,})          # Slack
@@ -66,56 +153,51 @@ pub(crate) const TOKENS: PresetPatterns = &[
           | /integration/([0-9A-Za-z]{32})/enqueue                               # PagerDuty
           | /trigger/[\w-]+/(?:json/)?with/key/([\w-]{20,})                      # IFTTT
         ",
-        WholeMatch,
-    ),
+        matcher: WholeMatch,
+        triggers: &[
+            trigger("/bot", "[0-9]{5}|/v2/"),
+            trigger("/services/ /workflows/ /triggers/ /commands/ /actions/", "[TE][A-Z0-9]{2}"),
+            trigger("webhook", "s?/[0-9a-f]{15}"),
+            trigger("/enqueue /with/key/", ""),
+        ],
+    },
 ];
 
 /// Passwords in URLs and in connection strings.
-pub(crate) const URL_PASSWORDS: PresetPatterns = &[
-    (url::SCHEME_END, AfterMatch(url::find_password)),
-    (url::SCHEME_END, AfterMatch(url::find_token)),
-    (connection_string::PASSWORD_KEY, AfterMatch(connection_string::find_password)),
+pub(crate) const URL_PASSWORDS: &[SecretPattern] = &[
+    SecretPattern {
+        expression: url::SCHEME_END,
+        matcher: AfterMatch(url::find_password),
+        triggers: &[USER_INFO],
+    },
+    URL_TOKEN,
+    SecretPattern {
+        expression: connection_string::PASSWORD_KEY,
+        matcher: AfterMatch(connection_string::find_password),
+        triggers: &[
+            trigger("password passwd passphrase pwd secret secretkey secret_key", SEPARATOR),
+            trigger("accountkey account_key accesskey access_key", SEPARATOR),
+        ],
+    },
     // The MySQL driver of Go, and the JDBC driver of Oracle.
-    (r"(?-u)\w:((?u:\S)+)@(?:tcp|unix)\(", WholeMatch),
-    (r"(?i-u)jdbc:oracle:\w+:[\w$#]+/((?u:\S)+)@", WholeMatch),
+    SecretPattern {
+        expression: r"(?-u)\w:((?u:\S)+)@(?:tcp|unix)\(",
+        matcher: WholeMatch,
+        triggers: &[trigger("@tcp( @unix(", "")],
+    },
+    SecretPattern {
+        expression: r"(?i-u)jdbc:oracle:\w+:[\w$#]+/((?u:\S)+)@",
+        matcher: WholeMatch,
+        triggers: &[trigger(":oracle:", "")],
+    },
 ];
 
-/// Numbers with the length of a payment card number, with or without separators.
-pub(crate) const CARD_NUMBERS: PresetPatterns = &[(
+/// Numbers with the length of a payment card number, with or without separators. They have no
+/// keyword for the prefilter.
+pub(crate) const CARD_NUMBERS: (&str, SecretMatcher) = (
     r"(?-u)\b(?:[2-6][0-9]{12,18}|[2-6][0-9]{3}(?:[ -][0-9]{4}){3}|3[0-9]{3}[ -][0-9]{6}[ -][0-9]{5})\b",
     AfterMatch(find_card_number),
-)];
-
-/// Name suffixes of attributes that hold a credential header. `_` also matches `-`.
-const CREDENTIAL_HEADERS: [&str; 5] =
-    ["authorization", "api_key", "apikey", "auth_token", "private_token"];
-
-/// Whether an attribute is named like a credential header.
-pub(crate) fn is_credential_header(name: &str) -> bool {
-    let normalise = |byte: u8| if byte == b'-' { b'_' } else { byte.to_ascii_lowercase() };
-    CREDENTIAL_HEADERS
-        .iter()
-        .any(|end| name.bytes().rev().take(end.len()).map(normalise).eq(end.bytes().rev()))
-}
-
-/// Where the credential begins in the value of such a header: after its scheme, if it has one.
-pub(crate) fn find_credential_start(value: &str) -> usize {
-    let is_scheme = |word: &str| {
-        word.len() <= 20 && word.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-')
-    };
-    value.split_once(' ').filter(|(word, _)| is_scheme(word)).map_or(0, |(word, _)| word.len() + 1)
-}
-
-/// Whether a text is more than a word, or words joined by punctuation.
-fn is_not_a_word(text: &str) -> bool {
-    let is_word = |word: &str| {
-        let mut letters = word.chars();
-        word.len() < 16
-            && letters.next().is_none_or(char::is_alphabetic)
-            && letters.all(char::is_lowercase)
-    };
-    !text.split(['_', '-', '.', ':', '/', '!']).all(is_word)
-}
+);
 
 /// The digits at `found`, unless their check digit is wrong or they are part of a decimal fraction.
 fn find_card_number(text: &str, found: Range<usize>) -> Option<Range<usize>> {

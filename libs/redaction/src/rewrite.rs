@@ -15,8 +15,10 @@ use clew_model::wire::{
     ProtobufField, ProtobufReader, WireValue, begin_message, end_message, put_bytes_field,
 };
 
+use crate::mask::replace_secrets;
 use crate::name_pattern::AttributeScope;
-use crate::presets::{find_credential_start, is_credential_header};
+use crate::prefilter::TriggerMap;
+use crate::presets::SecretHeader;
 use crate::rule::{RedactionAction, RuleMatch};
 use crate::rules::TenantRedactionRules;
 use crate::translated::{SpanProtocol, original_name, strictest};
@@ -26,9 +28,6 @@ pub const GROWTH_MAX: usize = 3;
 
 /// Maximum nesting depth that is redacted. Deeper values are rejected later by validation.
 const DEPTH_MAX: u32 = VALUE_DEPTH_MAX + 1;
-
-/// The replacement for a secret.
-pub(crate) const MASKED: &str = "***";
 
 /// Appended to a truncated string.
 const ELLIPSIS: &str = "…";
@@ -41,7 +40,7 @@ const KEY: u32 = 1;
 const VALUE: u32 = 2;
 
 /// A request after redaction.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RedactedRequest {
     /// The encoded request. `None` if no rule has changed it.
     pub body: Option<Vec<u8>>,
@@ -70,11 +69,37 @@ impl RedactionCounts {
     }
 }
 
+/// A request that rules may change.
+#[derive(Debug)]
+pub struct PendingRedaction<'a> {
+    pub(crate) rules: &'a TenantRedactionRules,
+    pub(crate) body: &'a [u8],
+    pub(crate) triggers: TriggerMap<'a>,
+}
+
 impl TenantRedactionRules {
+    /// The first step of [`apply`](Self::apply), which takes little time and memory. `None` if the
+    /// request stays as it is.
+    pub fn prefilter<'a>(&'a self, body: &'a [u8]) -> Option<PendingRedaction<'a>> {
+        let is_needed = self.masks.iter().any(|(_, mask)| mask.is_prefiltered);
+        let triggers = if is_needed { TriggerMap::scan(body) } else { TriggerMap::default() };
+        let may_change = !self.is_prefiltered || !triggers.is_empty();
+        may_change.then_some(PendingRedaction { rules: self, body, triggers })
+    }
+
     /// Redacts the encoded request in `body`, which has spans or the carriers of log records.
     pub fn apply(&self, body: &[u8], signal: Signal) -> RedactedRequest {
+        self.prefilter(body).map(|pending| pending.apply(signal)).unwrap_or_default()
+    }
+}
+
+impl PendingRedaction<'_> {
+    /// Rewrites the request, which takes up to [`GROWTH_MAX`] times its size in memory.
+    pub fn apply(self, signal: Signal) -> RedactedRequest {
+        let PendingRedaction { rules, body, triggers } = self;
         let mut rewriter = RequestRedactor {
-            rules: self,
+            rules,
+            triggers,
             signal,
             counts: RedactionCounts::default(),
             matches: BTreeMap::new(),
@@ -120,8 +145,8 @@ enum FieldRole {
 struct TextOptions {
     /// Maximum number of characters to keep.
     length: Option<usize>,
-    /// The string is a credential header, whatever it looks like.
-    is_credential: bool,
+    /// The string is the value of this header, whatever it looks like.
+    header: Option<SecretHeader>,
 }
 
 /// What the attributes and strings inside a value have from the attribute around them.
@@ -165,6 +190,7 @@ impl OtlpMessageKind {
 
 struct RequestRedactor<'r> {
     rules: &'r TenantRedactionRules,
+    triggers: TriggerMap<'r>,
     signal: Signal,
     counts: RedactionCounts,
     matches: BTreeMap<usize, u64>,
@@ -182,6 +208,9 @@ impl RequestRedactor<'_> {
     fn rewrite_message(&mut self, raw: &[u8], message: OtlpMessageKind, out: &mut Vec<u8>) {
         self.enter_message(raw, message);
         copy_message(raw, out, |number, content, out| {
+            if self.rules.is_prefiltered && !self.triggers.may_be_in(content) {
+                return false;
+            }
             if self.rewrite_translated_field(message, number, content, out) {
                 return true;
             }
@@ -236,8 +265,8 @@ impl RequestRedactor<'_> {
             _ => None,
         };
         let length = own_length.into_iter().chain(context.text.length).min();
-        let is_credential = self.hides_headers() && is_credential_header(&name);
-        let context = ValueContext { text: TextOptions { length, is_credential }, ..context };
+        let header = if self.hides_headers() { SecretHeader::from_name(&name) } else { None };
+        let context = ValueContext { text: TextOptions { length, header }, ..context };
         copy_message(raw, out, |number, content, out| {
             match number {
                 KEY => self.rewrite_text(number, content, TextOptions::default(), out),
@@ -316,7 +345,7 @@ impl RequestRedactor<'_> {
         let (text, masked_before) = (String::from_utf8_lossy(raw), self.counts.masked);
         let mut masked = String::with_capacity(text.len());
         for member in text.split(',') {
-            if !is_sampling_state(member) && self.find_secrets(member, false) {
+            if !is_sampling_state(member) && self.find_secrets(member, None) {
                 masked.push_str(&self.mask(member));
             } else {
                 masked.push_str(member);
@@ -332,15 +361,19 @@ impl RequestRedactor<'_> {
         self.rules.masks.iter().any(|(_, mask)| mask.hides_headers)
     }
 
-    /// Returns whether there are any. `is_credential` is whether `text` is a credential header.
-    fn find_secrets(&mut self, text: &str, is_credential: bool) -> bool {
+    /// Returns whether there are any. `header` is the header whose value `text` is.
+    fn find_secrets(&mut self, text: &str, header: Option<SecretHeader>) -> bool {
         self.secret_ranges.clear();
+        let has_trigger = self.triggers.may_be_in(text.as_bytes());
         for (rule, mask) in &self.rules.masks {
             let before = self.secret_ranges.len();
-            mask.find(text, &mut self.secret_ranges);
-            if is_credential && mask.hides_headers {
-                let credential = find_credential_start(text)..text.len();
-                self.secret_ranges.extend((!credential.is_empty()).then_some(credential));
+            let header = header.filter(|_| mask.hides_headers);
+            if let Some(header) = header {
+                header.find(text, &mut self.secret_ranges);
+            }
+            // A credential is masked as a whole, so there is nothing more to find in it.
+            if header != Some(SecretHeader::Credential) && (has_trigger || !mask.is_prefiltered) {
+                mask.find(text, &mut self.secret_ranges);
             }
             if self.secret_ranges.len() > before {
                 *self.matches.entry(*rule).or_default() += 1;
@@ -350,10 +383,10 @@ impl RequestRedactor<'_> {
     }
 
     fn rewrite_text(&mut self, number: u32, raw: &[u8], options: TextOptions, out: &mut Vec<u8>) {
-        let TextOptions { length, is_credential } = options;
+        let TextOptions { length, header } = options;
         // Invalid UTF-8 is repaired later in the same way.
         let text = String::from_utf8_lossy(raw);
-        let has_secrets = self.find_secrets(&text, is_credential);
+        let has_secrets = self.find_secrets(&text, header);
         let masked = if has_secrets { Cow::Owned(self.mask(&text)) } else { text };
         let end = length.and_then(|length| masked.char_indices().nth(length));
         match end {
@@ -366,19 +399,10 @@ impl RequestRedactor<'_> {
         }
     }
 
-    /// Replaces the secrets that were found. Overlapping ones are merged.
+    /// Replaces the secrets that were found.
     fn mask(&mut self, text: &str) -> String {
-        self.secret_ranges.sort_unstable_by_key(|range| range.start);
-        let (mut masked, mut from) = (String::with_capacity(text.len()), 0);
-        for Range { start, end } in &self.secret_ranges {
-            if *start >= from {
-                masked.push_str(&text[from..*start]);
-                masked.push_str(MASKED);
-                self.counts.masked += 1;
-            }
-            from = from.max(*end);
-        }
-        masked.push_str(&text[from..]);
+        let (masked, count) = replace_secrets(text, &mut self.secret_ranges);
+        self.counts.masked += count;
         masked
     }
 }

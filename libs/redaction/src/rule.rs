@@ -86,7 +86,7 @@ fn parse_rule(text: &str) -> Result<RedactionRule, String> {
     let (effect, rest) = match verb {
         "mask" => {
             let (mask, rest) = Mask::parse_prefix(rest)?;
-            (RuleEffect::Mask(Arc::new(mask)), rest)
+            (RuleEffect::Mask(mask), rest)
         }
         "drop" | "hash" => {
             let (patterns, rest) = NamePattern::parse_prefix(rest)?;

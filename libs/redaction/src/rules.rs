@@ -15,6 +15,10 @@ use crate::rule::{
 };
 use crate::translated::FieldRules;
 
+/// The rules that apply unless they are turned off. Card numbers are not among them, because some
+/// IDs look the same.
+const SECRET_MASKS: [&str; 2] = ["mask tokens", "mask url-passwords"];
+
 /// The redaction rules of all tenants.
 #[derive(Debug, Default)]
 pub struct RedactionRuleSet {
@@ -33,6 +37,8 @@ pub struct TenantRedactionRules {
     pub(crate) fields: FieldRules,
     /// Each with the position of its rule.
     pub(crate) masks: Vec<(usize, Arc<Mask>)>,
+    /// Whether the rules only change fields in which the prefilter has found a trigger.
+    pub(crate) is_prefiltered: bool,
     pub(crate) key: hmac::Key,
 }
 
@@ -45,10 +51,36 @@ impl RedactionRuleSet {
         texts: &[T],
         key: &str,
     ) -> Result<RedactionRuleSet, RedactionRuleError> {
+        RedactionRuleSet::parse_with(texts, &[], key)
+    }
+
+    /// Like [`parse`](Self::parse), but adds `mask tokens` and `mask url-passwords` for all tenants.
+    ///
+    /// # Errors
+    /// [`RedactionRuleError`] for the first invalid rule, or for a missing key.
+    pub fn parse_with_secret_masks<T: AsRef<str>>(
+        texts: &[T],
+        key: &str,
+    ) -> Result<RedactionRuleSet, RedactionRuleError> {
+        RedactionRuleSet::parse_with(texts, &SECRET_MASKS, key)
+    }
+
+    /// Appends those of `masks` that `texts` lack.
+    fn parse_with<T: AsRef<str>>(
+        texts: &[T],
+        masks: &[&str],
+        key: &str,
+    ) -> Result<RedactionRuleSet, RedactionRuleError> {
         if texts.len() > RULES_MAX {
             return Err(RedactionRuleError::TooMany(texts.len()));
         }
-        let rules = texts.iter().map(|text| RedactionRule::parse(text.as_ref()));
+        let mut texts: Vec<&str> = texts.iter().map(|text| text.as_ref()).collect();
+        for mask in masks {
+            if !texts.iter().any(|text| text.split_whitespace().eq(mask.split_whitespace())) {
+                texts.push(mask);
+            }
+        }
+        let rules = texts.iter().map(|text| RedactionRule::parse(text));
         let rules: Vec<RedactionRule> = rules.collect::<Result<_, _>>()?;
         let hashes = |rule: &RedactionRule| {
             matches!(rule.effect, RuleEffect::Attribute(_, RedactionAction::Hash))
@@ -71,7 +103,7 @@ impl RedactionRuleSet {
         let default_rules = has_general.then(|| of(None)).transpose()?;
         let mut labels: Vec<String> = Vec::new();
         for (text, number) in texts.iter().zip(1..) {
-            let label = rule_label(text.as_ref());
+            let label = rule_label(text);
             labels.push(if labels.contains(&label) {
                 format!("{label} (rule {number})")
             } else {
@@ -97,13 +129,15 @@ impl TenantRedactionRules {
         rules: impl Iterator<Item = (usize, &'a RedactionRule)>,
         key: &hmac::Key,
     ) -> Result<TenantRedactionRules, RedactionRuleError> {
-        let (mut patterns, mut masks) = (Vec::new(), Vec::new());
+        let mut patterns = Vec::new();
+        let mut masks: Vec<(usize, Arc<Mask>)> = Vec::new();
         for (rule, RedactionRule { effect, .. }) in rules {
             match effect {
                 RuleEffect::Attribute(names, action) => {
                     let found = RuleMatch { action: *action, rule };
                     patterns.extend(names.iter().map(|name| (name.clone(), found)));
                 }
+                RuleEffect::Mask(mask) if masks.iter().any(|(_, it)| Arc::ptr_eq(it, mask)) => {}
                 RuleEffect::Mask(mask) => masks.push((rule, Arc::clone(mask))),
             }
         }
@@ -113,14 +147,16 @@ impl TenantRedactionRules {
             reason: error.to_string(),
         })?;
         let (fields, key) = (FieldRules::default(), key.clone());
-        let rules = TenantRedactionRules { names, patterns, fields, masks, key };
+        let is_prefiltered = patterns.is_empty() && masks.iter().all(|(_, it)| it.is_prefiltered);
+        let rules = TenantRedactionRules { names, patterns, fields, masks, is_prefiltered, key };
         let fields = FieldRules::new(|name, scope| rules.find(name, scope));
         Ok(TenantRedactionRules { fields, ..rules })
     }
 
     /// The rule for attributes with this name. Attributes without a name are left alone.
     pub(crate) fn find(&self, name: &str, scope: Option<AttributeScope>) -> Option<RuleMatch> {
-        if name.is_empty() {
+        // `matches` allocates, and most names match no rule.
+        if name.is_empty() || self.patterns.is_empty() || !self.names.is_match(name) {
             return None;
         }
         let matches = self.names.matches(name);

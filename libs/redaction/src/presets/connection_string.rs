@@ -3,26 +3,37 @@
 
 use std::ops::Range;
 
+use super::ordinary::is_placeholder;
+
 /// The end of a key, and what separates it from its value.
 pub(super) const PASSWORD_KEY: &str = r#"(?ix-u)
     (?: password | passwd | passphrase | pwd | secret | (?:account|access|secret)_?key )
-    ["']? [\x20\t]* [=:] [\x20\t]*"#;
+    (?:\\?["'])? [\x20\t]* (?: => | [=:] ) [\x20\t]*"#;
 
 /// The value after a match of [`PASSWORD_KEY`].
 pub(super) fn find_password(text: &str, key: Range<usize>) -> Option<Range<usize>> {
     let (start, value) = (key.end, &text[key.end..]);
-    let is_assignment = text[key.clone()].contains('=');
-    let quoted = |close: u8| Some(start + 1..start + 1 + find_closing(&value[1..], close));
-    match value.as_bytes().first()? {
-        quote @ (b'"' | b'\'') => quoted(*quote),
-        // A colon without quotes is prose, as in `wrong password: try again`.
-        _ if !is_assignment => None,
-        b'{' => quoted(b'}'),
-        _ => {
-            let length = unquoted_len(&text[..key.start], value);
-            (!is_placeholder(&value[..length])).then_some(start..start + length)
+    let name = &text[key.clone()];
+    let quoted = |close: u8| start + 1..start + 1 + find_closing(&value[1..], close);
+    let unquoted = || start..start + unquoted_len(&text[..key.start], value);
+    let password = match value.as_bytes() {
+        [quote @ (b'"' | b'\''), ..] => quoted(*quote),
+        // JSON inside of a JSON string.
+        [b'\\', b'"', ..] => {
+            start + 2..value[2..].find("\\\"").map_or(text.len(), |length| start + 2 + length)
         }
-    }
+        // A colon without quotes is prose, as in `wrong password: try again`.
+        _ if !name.contains('=') => return None,
+        // A comparison in source code.
+        [b'=', b' ' | b'=', ..] => return None,
+        // The working directory in an environment.
+        [b'/', ..] if name == "PWD=" && !text[..key.start].ends_with(';') => return None,
+        // Checked before the end of the value is looked for, which keeps the time linear.
+        _ if is_placeholder(value.split_inclusive('=').next()?) => return None,
+        [b'{', ..] if !is_placeholder(value.split_inclusive('}').next()?) => quoted(b'}'),
+        _ => unquoted(),
+    };
+    (!is_placeholder(&text[password.clone()])).then_some(password)
 }
 
 /// The end of a quoted value, in which quotes are escaped by a backslash or by doubling. If there
@@ -45,7 +56,7 @@ fn unquoted_len(before_key: &str, value: &str) -> usize {
     let before = before_key.trim_end_matches(is_in_key).trim_end_matches([' ', '\t']);
     let until = |is_end: fn(char) -> bool| value.find(is_end).unwrap_or(value.len());
     match before.chars().next_back() {
-        Some('?' | '&') => until(|c| c == '&' || c.is_whitespace()),
+        Some('?' | '&') => until(|c| matches!(c, '&' | '"') || c.is_whitespace()),
         Some(';') => until(|c| matches!(c, ';' | '\r' | '\n')),
         // The first pair, or libpq syntax: the separator before the next key decides.
         _ => {
@@ -66,9 +77,4 @@ fn unquoted_len(before_key: &str, value: &str) -> usize {
             }
         }
     }
-}
-
-/// Whether a value is a parameter of SQL, as in `WHERE password = $1`.
-fn is_placeholder(value: &str) -> bool {
-    value == "?" || value.strip_prefix('$').is_some_and(|number| number.parse::<u8>().is_ok())
 }

@@ -3,6 +3,8 @@
 
 use std::ops::Range;
 
+use super::ordinary::looks_generated;
+
 pub(super) const SCHEME_END: &str = "://";
 
 /// The characters that end the authority of a well-formed URL.
@@ -14,7 +16,7 @@ const WEB_SCHEMES: [&str; 4] = ["http", "https", "ws", "wss"];
 /// Other schemes in which a user without a password is a credential.
 const TOKEN_SCHEMES: [&str; 3] = ["redis", "rediss", "nats"];
 
-/// A user name of this length is probably generated.
+/// A generated user name of this length is probably a token.
 const TOKEN_BYTES_MIN: usize = 16;
 
 /// The password of the URL whose `://` is at `separator`.
@@ -31,7 +33,7 @@ pub(super) fn find_token(text: &str, separator: Range<usize>) -> Option<Range<us
         None => {
             is_one_of(scheme, &WEB_SCHEMES)
                 || is_one_of(scheme, &TOKEN_SCHEMES)
-                || user.len() >= TOKEN_BYTES_MIN
+                || (user.len() >= TOKEN_BYTES_MIN && looks_generated(user))
         }
         // Placeholders for the password, where the user is the secret.
         Some("" | "x" | "X" | "x-oauth-basic" | "api_token") => is_one_of(scheme, &WEB_SCHEMES),
@@ -52,7 +54,13 @@ impl<'a> UserInfo<'a> {
         // Stopping at the next URL also keeps the time linear in the length of the text.
         let url = text[separator.end..].split(SCHEME_END).next()?;
         let url = url.split(char::is_whitespace).next()?;
+        // The digest of a container image follows an `@`, too.
+        let url = url.split("@sha256:").next()?;
         let authority = url.split(AUTHORITY_END).next()?;
+        // The URL has ended before the `@`, as in `"http://shop","jo@example.org"`.
+        if authority.split([':', '@']).next()?.contains(['"', ',', '<', '>']) {
+            return None;
+        }
         let at = authority.rfind('@');
         let without_password = || Some(UserInfo { scheme, user: &url[..at?], password: None });
         let Some(colon) = authority.find(':') else { return without_password() };
@@ -96,6 +104,7 @@ fn starts_with_port(scheme: &str, user: &str, password: &str) -> bool {
         Some('/' | '?') => has_parameters || user.contains('.') || is_one_of(scheme, &WEB_SCHEMES),
         Some(';' | ',' | '#') => has_parameters,
         Some('"') => true,
+        Some('\'' | '\\') => rest.contains(','),
         _ => false,
     }
 }

@@ -5,9 +5,10 @@ use clew_model::otlp::envelope::SCHEMA_URL;
 use clew_model::otlp::view::last_field;
 use clew_model::wire::put_bytes_field;
 
-use super::{ELLIPSIS, GROWTH_MAX, MASKED, OtlpMessageKind, RequestRedactor, TextOptions};
+use super::{ELLIPSIS, GROWTH_MAX, OtlpMessageKind, RequestRedactor, TextOptions};
 use crate::json_text::{next_key, unquote, value_end};
-use crate::presets::is_credential_header;
+use crate::mask::MASKED;
+use crate::presets::{is_credential_header, is_placeholder};
 use crate::rule::RedactionAction;
 use crate::translated::SpanProtocol;
 
@@ -64,7 +65,7 @@ impl RequestRedactor<'_> {
             Some(RedactionAction::Drop) => self.counts.dropped += 1,
             Some(RedactionAction::Hash) => put_bytes_field(out, number, self.hash(raw).as_bytes()),
             Some(RedactionAction::Cut(length)) => {
-                let options = TextOptions { length: Some(length), is_credential: false };
+                let options = TextOptions { length: Some(length), header: None };
                 self.rewrite_text(number, raw, options, out);
             }
         }
@@ -85,6 +86,10 @@ impl RequestRedactor<'_> {
                 None | Some(RedactionAction::Cut(_))
                     if hides_headers && is_credential_header(&key) =>
                 {
+                    from = value_end(text, start);
+                    if is_placeholder(&unquote(text[start..from].trim_end())) {
+                        continue;
+                    }
                     RedactionAction::Drop
                 }
                 // As in attributes, the members of an object are cut one by one.
@@ -117,7 +122,7 @@ impl RequestRedactor<'_> {
             RedactionAction::Cut(length) if next_key(json, 0).is_none() => {
                 let (end, _) = value.char_indices().nth(length)?;
                 // No mask would recognise the first half of a secret.
-                self.find_secrets(&value, false);
+                self.find_secrets(&value, None);
                 let end =
                     self.secret_ranges.iter().map(|secret| secret.start).fold(end, usize::min);
                 self.counts.cut += 1;

@@ -8,9 +8,10 @@ use clew_redaction::RedactionRuleSet;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-static RULES: LazyLock<RedactionRuleSet> = LazyLock::new(|| {
-    RedactionRuleSet::parse(&["mask tokens", "mask url-passwords", "mask card-numbers"], "")
-        .unwrap()
+/// The default rules, which skip most fields, and rules that look at all of them.
+static RULES: LazyLock<[RedactionRuleSet; 2]> = LazyLock::new(|| {
+    [Vec::new(), vec!["mask card-numbers"]]
+        .map(|rules| RedactionRuleSet::parse_with_secret_masks(&rules, "").unwrap())
 });
 
 fn encode(request: &Value) -> Vec<u8> {
@@ -27,19 +28,31 @@ fn with_attribute(key: &str, value: &str) -> Value {
 
 #[track_caller]
 fn assert_redacted(before: &Value, after: &Value) {
+    for rules in RULES.iter() {
+        assert_redacted_by(rules, before, after);
+    }
+}
+
+#[track_caller]
+fn assert_redacted_by(rules: &RedactionRuleSet, before: &Value, after: &Value) {
     let body = encode(before);
-    let rules = RULES.for_tenant(&TenantId::parse("a").unwrap()).unwrap();
+    let rules = rules.for_tenant(&TenantId::parse("a").unwrap()).unwrap();
     let redacted = rules.apply(&body, Signal::Traces).body.unwrap_or(body);
     assert_eq!(String::from_utf8_lossy(&redacted), String::from_utf8_lossy(&encode(after)));
 }
 
-/// Checks a text whose secrets are marked as in `password=«x»`.
-#[track_caller]
-fn assert_masked(marked: &str) {
+/// Requests before and after masking, of a text whose secrets are marked as in `password=«x»`.
+fn marked_requests(marked: &str) -> (Value, Value) {
     let parts = marked.split(['«', '»']).enumerate();
     let after: String = parts.map(|(at, part)| if at % 2 == 1 { "***" } else { part }).collect();
     let before = marked.replace(['«', '»'], "");
-    assert_redacted(&with_attribute("x", &before), &with_attribute("x", &after));
+    (with_attribute("x", &before), with_attribute("x", &after))
+}
+
+#[track_caller]
+fn assert_masked(marked: &str) {
+    let (before, after) = marked_requests(marked);
+    assert_redacted(&before, &after);
 }
 
 #[test]
@@ -144,7 +157,8 @@ fn a_decimal_fraction_is_no_card_number() {
         "ann,0,«5392234688708106»,12/28",
         "1.«5392 2346 8870 8106»",
     ] {
-        assert_masked(marked);
+        let (before, after) = marked_requests(marked);
+        assert_redacted_by(&RULES[1], &before, &after);
     }
 }
 
@@ -165,6 +179,121 @@ fn ordinary_strings_are_not_masked() {
         "max_tokens=5 passwords=3",
     ] {
         assert_masked(text);
+    }
+}
+
+#[test]
+fn prose_code_and_identifiers_are_not_masked() {
+    for text in [
+        // Prose.
+        "Bearer of bad news",
+        "Bearer token",
+        "bearer authentication/authorization is off",
+        r#"Bearer realm="shop""#,
+        "password: required",
+        r#"{"password":"required","secret":null}"#,
+        "Access denied for user 'vets'@'10.0.0.1' (using password: YES)",
+        "authorization: denied",
+        "failed authorization: user is not allowed to do that",
+        r#"{"authorization": {"roles": []}}"#,
+        "invalid api_key: please check your settings",
+        "Token NotFound",
+        "token RefreshTokenExpiredException was thrown",
+        "cannot negotiate connection-parameters",
+        "Basic AuthenticationFilter is first",
+        "Rate limit reached on tokens per min (TPM): Limit 30000",
+        r#"{"token":"Hello","logprob":-0.1}"#,
+        "cookie: theme=dark; lang=en",
+        // Pagination, and other parameters.
+        "/items?page_token=CiAKGjBpNDd2Nmp2Zml2cXRwYjBpOXA&pageToken=Q2lBS0dqQnBO",
+        "/b?list-type=2&continuation-token=1ueGcxLPRx1Tr&NextToken=AAEAAQ123",
+        "/search?key=shoes&idempotency_key=8e03978e-40d5-43e8-bc93-6894a57f9324",
+        "no method with signature=(Ljava/lang/String;)V",
+        // Statements.
+        "UPDATE users SET password=$1,name=$2 WHERE (token=$3)",
+        r#"UPDATE "users" SET "password"=$1,"name"=$2"#,
+        r#"SELECT "secret" FROM "t" WHERE ("t"."secret" = %s) LIMIT 21"#,
+        "INSERT INTO u VALUES (?) ON CONFLICT (id) DO UPDATE SET password = EXCLUDED.password",
+        "SELECT 1 WHERE password = :password OR pwd = @p0 OR secret = %(secret_1)s OR token=?",
+        "update users set password=?,name=? where id=?",
+        "SELECT 1 WHERE password = crypt($1, password)",
+        // Source code, templates and values that were removed.
+        "connect(user=user, password=password, token=self.token)",
+        r#"password = os.environ["DB_PASSWORD"]"#,
+        "if password == other:",
+        r#"headers = {"Authorization": f"Bearer {token}"}"#,
+        "send it as Authorization: Bearer <token>",
+        "--password=${DB_PASSWORD} --secret={{vault.secret}}",
+        "User(password=null, has_secret=true)",
+        "<connection object; dsn: 'user=shop password=xxx', closed: 0>",
+        "https://a.example/?sig=REDACTED",
+        "HOME=/root PWD=/srv/shop",
+        // Names, IDs and hashes.
+        "clew_distributor_redaction_matches_total_by_tenant_and_rule",
+        "npm_package_dependencies_express_session_store",
+        "docker://registry:5000/shop@sha256:9f86d081884c7d659a2feaa0c55ad015",
+        "postgres://reporting_service_user@db/shop",
+        r#"{"url":"http://shop","mail":"jo@example.org"}"#,
+        "{'url': 'redis://cache:6379','mail':'jo@example.org'}",
+        "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+        "session_id=550e8400-e29b-41d4-a716-446655440000",
+        "da39a3ee5e6b4b0d3255bfef95601890afd80709",
+    ] {
+        assert_masked(text);
+    }
+    for (name, value) in [
+        ("gen_ai.usage.input_tokens", "1200"),
+        ("litellm.api_key.hash", "88dc28d0f030c55ed4ab77ed8faf0981"),
+        ("aws.s3.continuation_token", "1ueGcxLPRx1Tr"),
+        ("session.id", "550e8400-e29b-41d4-a716-446655440000"),
+        ("user.has_api_key", "true"),
+        ("payment.authorization", "approved"),
+    ] {
+        assert_redacted(&with_attribute(name, value), &with_attribute(name, value));
+    }
+}
+
+#[test]
+fn secrets_among_ordinary_texts() {
+    for marked in [
+        "password=«secret»",
+        "password=«@dmin123» user=a",
+        "password=«,a1b2»",
+        "password='«none of your business»'",
+        "password=null,db_password=«abc»",
+        r#"["password" => "«abc»"]"#,
+        r#"{"body":"{\"password\":\"«abc»\",\"a\":1}"}"#,
+        r#"{"url":"/a?token=«abc»","next":"/b?password=«def»","a":1}"#,
+        r#"{"token":"«9944b09199c62bcf9418ad84»","accessToken":"«abc»"}"#,
+        "refused Bearer «my-very-secret-token» again",
+        "X-Api-Key: «my-secret-key» is unknown",
+        "OPENAI_API_KEY=«abc» run",
+        "Incorrect key «sk-proj-a1B2c3D4e5F6g7H8i9J0k1L2» given",
+        "/cart;jsessionid=«1A530637289A03B0»?a=1",
+        "Cookie: theme=dark; sessionid=«abc»; _shop=«a1B2c3D4e5F6g7H8»\r\nHost: a",
+        r#"{"set-cookie":"sid=«YQ==»","a":"b=c"}"#,
+    ] {
+        assert_masked(marked);
+    }
+}
+
+#[test]
+fn headers_are_masked_as_arrays() {
+    let request = |name: &str, value: &str| {
+        let values = json!({ "arrayValue": { "values": [{ "stringValue": value }] } });
+        with_span(json!({ "attributes": [{ "key": name, "value": values }] }))
+    };
+    for (name, before, after) in [
+        ("http.request.header.authorization", "Custom abc", "Custom ***"),
+        ("http.request.header.x-amz-security-token", "abc", "***"),
+        ("http.request.header.cookie", "lang=en; JSESSIONID=abc", "lang=en; JSESSIONID=***"),
+        (
+            "http.response.header.set-cookie",
+            "connect.sid=abc; Path=/; Expires=Wed, 21 Oct 2026 07:28:00 GMT",
+            "connect.sid=***; Path=/; Expires=Wed, 21 Oct 2026 07:28:00 GMT",
+        ),
+    ] {
+        assert_redacted(&request(name, before), &request(name, after));
     }
 }
 

@@ -262,6 +262,43 @@ fn tenant_rules_add_to_the_default_rules() {
 }
 
 #[test]
+fn secret_masks_add_to_the_rules_and_apply_once() {
+    let texts = ["mask tokens for a", "mask  url-passwords", "hash x-api-key", "drop cookie"];
+    let rules = RedactionRuleSet::parse_with_secret_masks(&texts, KEY).unwrap();
+    assert_eq!(rules.labels()[texts.len()..], ["mask tokens"]);
+    let before = request(&json!([
+        text("x-api-key", "alice@example.com"),
+        text("cookie", "sid=1"),
+        text("authorization", "Bearer abc"),
+        text("db.url", "postgres://shop:hunter2@db"),
+    ]));
+    let after = request(&json!([
+        text("x-api-key", "8b49b4ebba0b4362"),
+        text("authorization", "Bearer ***"),
+        text("db.url", "postgres://shop:***@db"),
+    ]));
+    for (name, matches) in
+        [("a", [(0, 1), (1, 1), (2, 1), (3, 1)]), ("b", [(1, 1), (2, 1), (3, 1), (4, 1)])]
+    {
+        let redacted = rules.for_tenant(&tenant(name)).unwrap().apply(&before, Signal::Traces);
+        assert_eq!(redacted.body.as_ref(), Some(&after));
+        assert_eq!(Vec::from_iter(redacted.matches), matches);
+    }
+}
+
+#[test]
+fn an_ordinary_request_is_not_parsed() {
+    let rules = RedactionRuleSet::parse_with_secret_masks::<&str>(&[], "").unwrap();
+    let body = request(&json!([
+        text("url.full", "https://shop.example/cart?key=1"),
+        text("gen_ai.usage.input_tokens", "1200"),
+        text("litellm.api_key.hash", "88dc28d0"),
+        text("db.query.text", r#"SELECT "secret", "api_token_id" FROM "orders""#),
+    ]));
+    assert!(rules.for_tenant(&tenant("a")).unwrap().prefilter(&body).is_none());
+}
+
+#[test]
 fn errors_for_invalid_rules_name_the_fix() {
     for (rule, expected) in [
         ("", "begin with `drop`"),
