@@ -3,6 +3,7 @@
 use clew_catalog::EvidenceSubject;
 use clew_incident::{Incident, IncidentTexts};
 use clew_model::{TenantId, TraceId};
+use clew_redaction::mask_secrets_in_json;
 use clew_runtime::ServiceError;
 
 use crate::ruler::Ruler;
@@ -67,7 +68,7 @@ impl Ruler {
     /// The incident with its texts, if they are still there. It is for showing, and must not be stored.
     pub async fn with_texts(&self, tenant: &TenantId, incident: Incident) -> Incident {
         match self.coordinator.incident_texts(tenant, incident.id.0).await {
-            Ok(stored) => match stored.as_deref().and_then(IncidentTexts::decode) {
+            Ok(stored) => match stored.as_deref().and_then(decode_masked) {
                 Some(texts) => incident.with_texts(&texts),
                 None => incident,
             },
@@ -76,5 +77,27 @@ impl Ruler {
                 Incident { partial: true, ..incident }
             }
         }
+    }
+}
+
+/// Spans may have been stored without masking, and no deletion reaches a notification.
+fn decode_masked(stored: &[u8]) -> Option<IncidentTexts> {
+    let mut texts = serde_json::to_value(IncidentTexts::decode(stored)?).ok()?;
+    mask_secrets_in_json(&mut texts);
+    serde_json::from_value(texts).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_texts_lose_their_secrets() {
+        let texts = |password: &str| IncidentTexts {
+            verdict: format!("cart fails: cannot connect to postgres://shop:{password}@db/shop"),
+            causes: Vec::new(),
+            diagnosed_until: 7,
+        };
+        assert_eq!(decode_masked(&texts("hunter2").encode()), Some(texts("***")));
     }
 }
