@@ -249,7 +249,8 @@ const fn remedy(kind: InstrumentationFault) -> &'static str {
     match kind {
         InstrumentationFault::Secret => {
             "Open the example to see whether it is a real secret. If so, replace the secret, and \
-             stop recording it or add the redaction rule. Stored traces keep the old value."
+             stop recording it or see that the redaction rule applies. Stored traces keep the old \
+             value until you delete them."
         }
         InstrumentationFault::MissingErrorStatus => {
             "Set the span's status to error where the response is written. Until then, error \

@@ -76,7 +76,13 @@ impl RuleWriter {
     pub(crate) fn hide_secret(&self, key: &str, kind: SecretKind) -> Option<SuggestedRule> {
         match kind.preset() {
             Some(preset) => {
-                Some(self.redact(&format!("mask {preset}"), "Replaces such values with ***"))
+                let mut rule =
+                    self.redact(&format!("mask {preset}"), "Replaces such values with ***");
+                if kind != SecretKind::CardNumber {
+                    rule.effect += " Clew already applies this rule to new spans, unless \
+                                    distributor.redaction.mask_secrets is false.";
+                }
+                Some(rule)
             }
             None => self.drop_attribute(key),
         }

@@ -240,11 +240,12 @@ impl IngestContext {
     ) -> Result<Bytes, PushError> {
         let redaction = self.redaction.current();
         let Some(rules) = redaction.for_tenant(tenant) else { return Ok(body) };
+        let Some(pending) = rules.prefilter(&body) else { return Ok(body) };
         // Rules look at repaired copies of texts.
         check_repaired_size(&body, &self.pipeline(signal).scan_limits)?;
         let longest = GROWTH_MAX * body.len();
         permit.grow(longest)?;
-        let redacted = rules.apply(&body, signal);
+        let redacted = pending.apply(signal);
         self.redaction.record_matches(&redaction, &redacted);
         self.metrics.record_redacted(tenant, &redacted.counts);
         let before = body.len();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clew_config::watched_file::WatchedFile;
 use clew_config::yaml::{self, YamlValue};
-use clew_redaction::{RedactedRequest, RedactionRuleSet, rule_label};
+use clew_redaction::{RedactedRequest, RedactionRuleError, RedactionRuleSet, rule_label};
 use clew_runtime::{Clock, MetricsRegistry, StopToken};
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
@@ -31,7 +31,7 @@ impl RedactionSource {
         config: &RedactionConfig,
         metrics: &MetricsRegistry,
     ) -> Result<RedactionSource, DistributorBuildError> {
-        let fixed = config.rules()?;
+        let fixed = parse_rule_set(config, &[])?;
         let matches = metrics.counters(
             "clew_distributor_redaction_matches_total",
             "Values that a redaction rule has matched. A rule that stays at 0 may have a misspelt name.",
@@ -88,6 +88,18 @@ fn replace_series(matches: &IntCounterVec, before: &[String], now: &[String]) {
     now.iter().for_each(|label| matches.with_label_values(&[label]).inc_by(0));
 }
 
+/// The rules of the settings, those of the file, and the masks that apply by default.
+fn parse_rule_set(
+    settings: &RedactionConfig,
+    file_rules: &[String],
+) -> Result<RedactionRuleSet, RedactionRuleError> {
+    let (rules, key) = ([&settings.rules[..], file_rules].concat(), settings.hash_key.reveal());
+    match settings.mask_secrets {
+        true => RedactionRuleSet::parse_with_secret_masks(&rules, key),
+        false => RedactionRuleSet::parse(&rules, key),
+    }
+}
+
 /// Parses the rules of the settings and of the file's new `text`. `in_effect` holds the file's
 /// previous rules, and is updated.
 fn reload(
@@ -106,11 +118,7 @@ fn reload(
             Vec::new()
         }
     };
-    let all = RedactionRuleSet::parse(
-        &[&settings.rules[..], &rules].concat(),
-        settings.hash_key.reveal(),
-    );
-    let all = all.map_err(|error| error.to_string())?;
+    let all = parse_rule_set(settings, &rules).map_err(|error| error.to_string())?;
     // A file that was cut between two rules is valid, so only the log can show what happened.
     let removed = removed_rules(in_effect, &rules);
     if !removed.is_empty() {
@@ -134,7 +142,7 @@ fn parse_rules(text: &str) -> Result<Option<Vec<String>>, String> {
     let items = match yaml::read(text.as_bytes()).map_err(|error| error.to_string())?.root.content {
         YamlValue::List(items) => items,
         YamlValue::Null => return Ok(None),
-        _ => return Err("not a list of rules, such as `- mask tokens`".to_owned()),
+        _ => return Err("not a list of rules, such as `- drop user.email`".to_owned()),
     };
     let rules = items.into_iter().map(|item| match item.content {
         YamlValue::Text(rule) => Ok(rule),

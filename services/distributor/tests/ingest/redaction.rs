@@ -76,3 +76,19 @@ async fn rules_apply_before_spans_are_stored() {
         assert_eq!(cluster.metric(&series), Some(matches), "{rule}");
     }
 }
+
+#[tokio::test]
+async fn secrets_are_masked_unless_that_is_turned_off() {
+    let off = RedactionConfig { mask_secrets: false, ..RedactionConfig::default() };
+    for (redaction, password) in [(RedactionConfig::default(), "***"), (off, "hunter2")] {
+        let config = DistributorConfig { redaction, ..DistributorConfig::default() };
+        let cluster = Cluster::new(1, false, config);
+        let attributes = resource("db.url", "postgres://shop:hunter2@db");
+        let body = request_with_resource(&attributes, &[span(1, 1, "a")]);
+        let headers = [("content-type", "application/x-protobuf")];
+        assert_eq!(cluster.post(&headers, body).await.status, StatusCode::OK);
+        let stored = cluster.shards.stored().pop().unwrap().traces;
+        let stored = String::from_utf8_lossy(&stored).into_owned();
+        assert!(stored.contains(&format!("postgres://shop:{password}@db")), "{stored}");
+    }
+}

@@ -46,7 +46,7 @@ CASES = {
 @pytest.mark.parametrize("name", CASES)
 def test_a_text_that_would_grow_is_refused_first(clew, name):
     content_type, encode, byte, status = CASES[name]
-    server = start(clew, "distributor.decompressed_bytes_max=16MiB", "distributor.redaction.rules=[mask tokens]")
+    server = start(clew, "distributor.decompressed_bytes_max=16MiB", "distributor.redaction.rules=[mask card-numbers]")
     body, headers = gzip.compress(encode(byte * SIZE), 1), {"Content-Type": content_type, "Content-Encoding": "gzip"}
     before = read_peak(server)
     answer = http("POST", server.otlp_http, body, headers) if "otlp" in name else call(server, "spans", body, headers)

@@ -18,6 +18,8 @@ from shop_pages import send_recording
 from usage_data import SECRETS, UsageLedger, add_faults, add_fleet
 
 Starter = Callable[..., Clew]
+# Stores the secrets that usage is to find.
+UNMASKED = "distributor.redaction.mask_secrets=false"
 
 
 def faults_in(usage: dict[str, Any]) -> set[tuple[str, str]]:
@@ -41,7 +43,7 @@ def assert_matches(ledger: UsageLedger, **parameters: object) -> dict[str, Any]:
 @pytest.mark.parametrize(("services", "spans"), [(100, 2_000), pytest.param(1_000, 5_000, marks=pytest.mark.long)])
 def test_bytes_are_those_of_the_ledger_and_rare_faults_are_found(clew: Starter, services: int, spans: int) -> None:
     # Sampling ends after half of the timeout, which a busy machine must not reach.
-    server = clew("querier.query_timeout=5m")
+    server = clew("querier.query_timeout=5m", UNMASKED)
     ledger = UsageLedger(server)
     add_fleet(ledger, services, spans)
     ledger.add("service-0", ledger.span(name="GET /a", http__response__status_code=500))
@@ -168,7 +170,7 @@ def test_rules_work_when_they_are_pasted(clew: Starter, tmp_path: Path) -> None:
             ledger.add("second", failed)
         return ledger
 
-    settings = [*FAST, "multitenancy_enabled=true", "ingester.trace_horizon=1s", "compactor.window=1s"]
+    settings = [*FAST, "multitenancy_enabled=true", "ingester.trace_horizon=1s", "compactor.window=1s", UNMASKED]
     usage = send(clew(*settings)).usage()
     thinning = [usage["operations"][0], usage["services"][1]]
     redacting = [usage["attributes"][0], *(finding for finding in usage["findings"] if "rule" in finding)]
