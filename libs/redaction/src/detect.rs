@@ -1,24 +1,10 @@
 //! Recognizes the secrets that rules would remove, in spans that no rule has covered.
 
-use crate::mask::{CARD_NUMBERS, MASKED, TOKENS, URL_PASSWORDS};
-use crate::presets::{find_credential_start, is_credential_header, is_placeholder};
-use crate::rewrite::HASH_BYTES;
+use std::ops::Range;
 
-/// How the names of other attributes than credential headers end, without their punctuation.
-const SECRET_NAMES: [&str; 12] = [
-    "password",
-    "passwd",
-    "passphrase",
-    "secret",
-    "secretkey",
-    "secretaccesskey",
-    "privatekey",
-    "apikey",
-    "accesstoken",
-    "refreshtoken",
-    "sessiontoken",
-    "cookie",
-];
+use crate::mask::{CARD_NUMBERS, MASKED, TOKENS, URL_PASSWORDS};
+use crate::presets::{SecretAttribute, is_placeholder};
+use crate::rewrite::HASH_BYTES;
 
 /// Why a text looks like a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,39 +12,31 @@ pub enum SecretKind {
     Token,
     UrlPassword,
     CardNumber,
-    /// Only the name of its attribute tells.
-    Named,
 }
 
 impl SecretKind {
     /// What follows `mask` in the rule that hides it.
-    pub const fn preset(self) -> Option<&'static str> {
+    pub const fn preset(self) -> &'static str {
         match self {
-            SecretKind::Token => Some("tokens"),
-            SecretKind::UrlPassword => Some("url-passwords"),
-            SecretKind::CardNumber => Some("card-numbers"),
-            SecretKind::Named => None,
+            SecretKind::Token => "tokens",
+            SecretKind::UrlPassword => "url-passwords",
+            SecretKind::CardNumber => "card-numbers",
         }
     }
 }
 
 /// Whether attributes of this name usually hold a secret.
 pub fn is_secret_name(name: &str) -> bool {
-    let letters =
-        || name.bytes().rev().filter(u8::is_ascii_alphanumeric).map(|it| it.to_ascii_lowercase());
-    is_credential_header(name)
-        || SECRET_NAMES.iter().any(|end| letters().take(end.len()).eq(end.bytes().rev()))
+    SecretAttribute::from_name(name).is_some()
 }
 
 /// The secret in a text, which may be the value of the attribute `name`.
 pub fn find_secret(name: &str, text: &str) -> Option<SecretKind> {
-    if is_secret_name(name) {
+    if let Some(attribute) = SecretAttribute::from_name(name) {
         let is_hash = text.len() == 2 * HASH_BYTES && text.bytes().all(|it| it.is_ascii_hexdigit());
-        let (kind, secret) = match is_credential_header(name) {
-            true => (SecretKind::Token, &text[find_credential_start(text)..]),
-            false => (SecretKind::Named, text),
-        };
-        return (!is_hash && !is_harmless(secret)).then_some(kind);
+        let mut ranges = Vec::new();
+        attribute.find(text, &mut ranges);
+        return (!is_hash && has_secret(text, ranges)).then_some(SecretKind::Token);
     }
     let masks = [
         (SecretKind::Token, &TOKENS),
@@ -68,9 +46,12 @@ pub fn find_secret(name: &str, text: &str) -> Option<SecretKind> {
     masks.into_iter().find_map(|(kind, mask)| {
         let mut ranges = Vec::new();
         mask.find(text, &mut ranges);
-        let mut secrets = ranges.into_iter().filter_map(|range| text.get(range));
-        secrets.any(|secret| !is_harmless(secret)).then_some(kind)
+        has_secret(text, ranges).then_some(kind)
     })
+}
+
+fn has_secret(text: &str, ranges: Vec<Range<usize>>) -> bool {
+    ranges.into_iter().filter_map(|range| text.get(range)).any(|secret| !is_harmless(secret))
 }
 
 /// Whether a text is probably a placeholder. A false report costs more than a false mask, so this
@@ -104,7 +85,10 @@ mod tests {
             ("message", "<connection object; dsn: 'user=shop password=xxx', closed: 0>", None),
             ("db.url", "postgres://shop:xxxxx@db", None),
             ("url.path", "/bot123456789:AAHdqTcvCH1vGWJxfSeofSAs0K5PALDsaw/getMe", Some(Token)),
-            ("user.Password", "hunter2", Some(Named)),
+            ("user.Password", "hunter2", Some(Token)),
+            ("user.password", "***", None),
+            ("http.request.header.cookie", "lang=en; sid=a1", Some(Token)),
+            ("http.request.header.cookie", "lang=en", None),
             ("user.password", "0123456789abcdef", None),
             ("password.policy", "strict", None),
         ] {

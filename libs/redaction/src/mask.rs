@@ -16,8 +16,9 @@ pub(crate) const MASKED: &str = "***";
 const RETRIED_BYTES_MAX: usize = 128;
 
 // Rules share the presets, so a preset that two rules name is recognized by its address.
-pub(crate) static TOKENS: LazyLock<Arc<Mask>> =
-    LazyLock::new(|| Arc::new(Mask { hides_headers: true, ..Mask::prefiltered(presets::TOKENS) }));
+pub(crate) static TOKENS: LazyLock<Arc<Mask>> = LazyLock::new(|| {
+    Arc::new(Mask { hides_attributes: true, ..Mask::prefiltered(presets::TOKENS) })
+});
 pub(crate) static URL_PASSWORDS: LazyLock<Arc<Mask>> =
     LazyLock::new(|| Arc::new(Mask::prefiltered(presets::URL_PASSWORDS)));
 pub(crate) static CARD_NUMBERS: LazyLock<Arc<Mask>> =
@@ -29,8 +30,8 @@ pub(crate) struct Mask {
     patterns: Vec<(Regex, SecretMatcher)>,
     /// All expressions as one set. Most strings have no secret, which a single pass shows.
     any: RegexSet,
-    /// Whether it also masks attributes that are named like headers with secrets.
-    pub(crate) hides_headers: bool,
+    /// Whether it also masks attributes that are named like secrets.
+    pub(crate) hides_attributes: bool,
     /// Whether it only finds secrets where the [prefilter](crate::prefilter) has found a trigger.
     pub(crate) is_prefiltered: bool,
 }
@@ -79,7 +80,7 @@ impl Mask {
             patterns: compiled.collect::<Result<_, _>>().map_err(regex_error_message)?,
             any: RegexSet::new(patterns.iter().map(|(text, _)| text))
                 .map_err(regex_error_message)?,
-            hides_headers: false,
+            hides_attributes: false,
             is_prefiltered: false,
         })
     }

@@ -15,7 +15,7 @@ use aho_corasick::{AhoCorasick, MatchKind};
 use regex::bytes::Regex;
 
 use crate::matcher::PrefilterTrigger;
-use crate::presets::{HEADER_TRIGGERS, TOKENS, URL_PASSWORDS};
+use crate::presets::{NAME_TRIGGERS, TOKENS, URL_PASSWORDS};
 
 /// Teddy is case-sensitive, so it searches a copy in lower case. A chunk fits into the L1 cache.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -40,7 +40,7 @@ struct Prefilter {
 
 fn all_triggers() -> impl Iterator<Item = &'static PrefilterTrigger> {
     let patterns = TOKENS.iter().chain(URL_PASSWORDS);
-    patterns.flat_map(|pattern| pattern.triggers).chain(HEADER_TRIGGERS)
+    patterns.flat_map(|pattern| pattern.triggers).chain(NAME_TRIGGERS)
 }
 
 fn all_keywords() -> BTreeSet<&'static str> {

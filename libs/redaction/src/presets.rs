@@ -4,6 +4,7 @@
 //! the regex engine many times slower. Where a text is ambiguous, too much is masked rather than
 //! too little.
 
+mod attribute;
 mod connection_string;
 mod header;
 mod ordinary;
@@ -12,19 +13,17 @@ mod url;
 use std::ops::Range;
 
 #[cfg(test)]
-pub(crate) use header::HEADER_NAMES;
+pub(crate) use attribute::SECRET_NAMES;
+pub(crate) use attribute::{NAME_TRIGGERS, SecretAttribute, is_secret_value};
+pub(crate) use header::find_secret_cookies;
 use header::is_basic_credential;
-pub(crate) use header::{
-    HEADER_TRIGGERS, SecretHeader, find_credential_start, find_secret_cookies, is_credential_header,
-};
 pub(crate) use ordinary::is_placeholder;
 use ordinary::{is_bearer_token, is_not_a_placeholder, is_not_prose, looks_generated};
 
 use crate::matcher::SecretMatcher::{self, AfterMatch, Checked, Cookies, WholeMatch};
 use crate::matcher::{PrefilterTrigger, SecretPattern};
 
-/// After the last word of a name, but not in `input_tokens` or `api_key.hash`. If the name is a
-/// whole field, a tag of protobuf follows, and these three characters are no valid tags.
+/// After the last word of a name, but not in `input_tokens` or `api_key.hash`.
 const NAME_END: &str = "[^s_.]|$";
 
 /// Between a key and its value.

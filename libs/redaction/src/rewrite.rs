@@ -18,7 +18,7 @@ use clew_model::wire::{
 use crate::mask::replace_secrets;
 use crate::name_pattern::AttributeScope;
 use crate::prefilter::TriggerMap;
-use crate::presets::SecretHeader;
+use crate::presets::SecretAttribute;
 use crate::rule::{RedactionAction, RuleMatch};
 use crate::rules::TenantRedactionRules;
 use crate::translated::{SpanProtocol, original_name, strictest};
@@ -145,8 +145,8 @@ enum FieldRole {
 struct TextOptions {
     /// Maximum number of characters to keep.
     length: Option<usize>,
-    /// The string is the value of this header, whatever it looks like.
-    header: Option<SecretHeader>,
+    /// The string is the value of such an attribute, whatever it looks like.
+    attribute: Option<SecretAttribute>,
 }
 
 /// What the attributes and strings inside a value have from the attribute around them.
@@ -265,8 +265,9 @@ impl RequestRedactor<'_> {
             _ => None,
         };
         let length = own_length.into_iter().chain(context.text.length).min();
-        let header = if self.hides_headers() { SecretHeader::from_name(&name) } else { None };
-        let context = ValueContext { text: TextOptions { length, header }, ..context };
+        let attribute =
+            if self.hides_attributes() { SecretAttribute::from_name(&name) } else { None };
+        let context = ValueContext { text: TextOptions { length, attribute }, ..context };
         copy_message(raw, out, |number, content, out| {
             match number {
                 KEY => self.rewrite_text(number, content, TextOptions::default(), out),
@@ -357,22 +358,23 @@ impl RequestRedactor<'_> {
         put_bytes_field(out, number, if is_changed { masked.as_bytes() } else { raw });
     }
 
-    fn hides_headers(&self) -> bool {
-        self.rules.masks.iter().any(|(_, mask)| mask.hides_headers)
+    fn hides_attributes(&self) -> bool {
+        self.rules.masks.iter().any(|(_, mask)| mask.hides_attributes)
     }
 
-    /// Returns whether there are any. `header` is the header whose value `text` is.
-    fn find_secrets(&mut self, text: &str, header: Option<SecretHeader>) -> bool {
+    /// Returns whether there are any. `attribute` is the attribute whose value `text` is.
+    fn find_secrets(&mut self, text: &str, attribute: Option<SecretAttribute>) -> bool {
         self.secret_ranges.clear();
         let has_trigger = self.triggers.may_be_in(text.as_bytes());
         for (rule, mask) in &self.rules.masks {
             let before = self.secret_ranges.len();
-            let header = header.filter(|_| mask.hides_headers);
-            if let Some(header) = header {
-                header.find(text, &mut self.secret_ranges);
+            let attribute = attribute.filter(|_| mask.hides_attributes);
+            if let Some(attribute) = attribute {
+                attribute.find(text, &mut self.secret_ranges);
             }
-            // A credential is masked as a whole, so there is nothing more to find in it.
-            if header != Some(SecretHeader::Credential) && (has_trigger || !mask.is_prefiltered) {
+            // Other values than cookies are masked as a whole, so there is nothing more to find.
+            let is_done = attribute.is_some_and(|it| it != SecretAttribute::Cookies);
+            if !is_done && (has_trigger || !mask.is_prefiltered) {
                 mask.find(text, &mut self.secret_ranges);
             }
             if self.secret_ranges.len() > before {
@@ -383,10 +385,10 @@ impl RequestRedactor<'_> {
     }
 
     fn rewrite_text(&mut self, number: u32, raw: &[u8], options: TextOptions, out: &mut Vec<u8>) {
-        let TextOptions { length, header } = options;
+        let TextOptions { length, attribute } = options;
         // Invalid UTF-8 is repaired later in the same way.
         let text = String::from_utf8_lossy(raw);
-        let has_secrets = self.find_secrets(&text, header);
+        let has_secrets = self.find_secrets(&text, attribute);
         let masked = if has_secrets { Cow::Owned(self.mask(&text)) } else { text };
         let end = length.and_then(|length| masked.char_indices().nth(length));
         match end {

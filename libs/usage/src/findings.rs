@@ -93,17 +93,16 @@ impl UsageReport<'_> {
                 name.contains("card") || is_usual && !name.is_empty() && !name.ends_with("id")
             };
             let what = match kind {
-                SecretKind::Token => "a token",
+                SecretKind::Token => "a credential",
                 SecretKind::UrlPassword => "a password",
                 SecretKind::CardNumber if is_card() => "a card number",
                 SecretKind::CardNumber => continue,
-                SecretKind::Named => "a secret",
             };
             let summary = match &**key {
                 "" => format!("Span names or status messages seem to hold {what}."),
                 key => format!("The attribute {} seems to hold {what}.", printable(key)),
             };
-            let rule = self.rules.and_then(|rules| rules.hide_secret(key, kind));
+            let rule = self.rules.map(|rules| rules.hide_secret(kind));
             faults.push(ObservedFault {
                 kind: InstrumentationFault::Secret,
                 count: *count,

@@ -73,19 +73,14 @@ impl RuleWriter {
         self.drop_attribute(key).filter(|_| !is_needed(key))
     }
 
-    pub(crate) fn hide_secret(&self, key: &str, kind: SecretKind) -> Option<SuggestedRule> {
-        match kind.preset() {
-            Some(preset) => {
-                let mut rule =
-                    self.redact(&format!("mask {preset}"), "Replaces such values with ***");
-                if kind != SecretKind::CardNumber {
-                    rule.effect += " Clew already applies this rule to new spans, unless \
-                                    distributor.redaction.mask_secrets is false.";
-                }
-                Some(rule)
-            }
-            None => self.drop_attribute(key),
+    pub(crate) fn hide_secret(&self, kind: SecretKind) -> SuggestedRule {
+        let text = format!("mask {}", kind.preset());
+        let mut rule = self.redact(&text, "Replaces such values with ***");
+        if kind != SecretKind::CardNumber {
+            rule.effect += " Clew already applies this rule to new spans, unless \
+                            distributor.redaction.mask_secrets is false.";
         }
+        rule
     }
 }
 

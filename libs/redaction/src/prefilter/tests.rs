@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use regex_syntax::hir::{Class, Hir, HirKind};
 
 use super::*;
-use crate::presets::HEADER_NAMES;
+use crate::presets::SECRET_NAMES;
 use crate::{PendingRedaction, RedactedRequest, RedactionRuleSet};
 
 static RULES: LazyLock<RedactionRuleSet> =
@@ -81,15 +81,24 @@ fn keywords_suit_the_searcher() {
 }
 
 #[test]
-fn every_header_is_found_in_every_spelling() {
-    for (name, _) in HEADER_NAMES {
-        for name in [name.to_owned(), name.replace('_', "-"), name.to_ascii_uppercase()] {
+fn every_secret_name_is_found_in_every_spelling() {
+    for (name, _) in SECRET_NAMES {
+        let spellings = ["_", "-", ".", ""].map(|separator| name.replace('_', separator));
+        for name in spellings.into_iter().chain([name.to_ascii_uppercase()]) {
             let body = encode("", |span| {
                 span.attribute(&name, "sid=a1");
             });
             assert_eq!(redact_both_ways(&body).counts.masked, 1, "{name}");
         }
     }
+}
+
+#[test]
+fn a_quote_after_a_name_is_only_a_trigger_in_json_or_as_a_tag() {
+    assert!(TriggerMap::scan(br#"SELECT "u"."password", "u"."secret" FROM "u""#).is_empty());
+    assert!(!TriggerMap::scan(br#"{"auth.token" : 1}"#).is_empty());
+    // Protobuf allows the key to come last, so that the next attribute of a link follows it.
+    assert!(!TriggerMap::scan(b"\x0a\x08password\x22\x05\x12\x00\x0a\x01a").is_empty());
 }
 
 #[test]

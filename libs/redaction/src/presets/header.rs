@@ -1,44 +1,11 @@
-//! Headers that are known by their name to hold secrets: credentials and cookies.
+//! The secrets in the values of headers: credentials and cookies.
 
 use std::ops::Range;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 
-use super::NAME_END;
 use super::ordinary::{is_placeholder, looks_generated};
-use crate::matcher::PrefilterTrigger;
-
-/// What the value of a header holds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SecretHeader {
-    /// A credential, perhaps after a scheme.
-    Credential,
-    Cookies,
-}
-
-/// How the names of their attributes end. `_` also matches `-`.
-pub(crate) const HEADER_NAMES: [(&str, SecretHeader); 10] = [
-    ("authorization", SecretHeader::Credential),
-    ("api_key", SecretHeader::Credential),
-    ("apikey", SecretHeader::Credential),
-    ("access_token", SecretHeader::Credential),
-    ("auth_token", SecretHeader::Credential),
-    ("private_token", SecretHeader::Credential),
-    ("refresh_token", SecretHeader::Credential),
-    ("security_token", SecretHeader::Credential),
-    ("session_token", SecretHeader::Credential),
-    ("cookie", SecretHeader::Cookies),
-];
-
-/// Finds each of [`HEADER_NAMES`]. In the JSON of an annotation, a name can also hide behind escapes.
-pub(crate) const HEADER_TRIGGERS: &[PrefilterTrigger] = &[
-    PrefilterTrigger {
-        keywords: "authorization api_key api-key apikey token cookie",
-        then: NAME_END,
-    },
-    PrefilterTrigger { keywords: r"\u00", then: "[4-7]|2[dD]" },
-];
 
 /// Parts of the names of cookies that identify a session.
 const SESSION_COOKIES: [&str; 8] =
@@ -47,36 +14,8 @@ const SESSION_COOKIES: [&str; 8] =
 /// A generated value of this length is taken for a secret, whatever its cookie is called.
 const COOKIE_BYTES_MIN: usize = 16;
 
-impl SecretHeader {
-    /// The header that an attribute is named like.
-    pub(crate) fn from_name(name: &str) -> Option<SecretHeader> {
-        let normalise = |byte: u8| if byte == b'-' { b'_' } else { byte.to_ascii_lowercase() };
-        let ends_with =
-            |end: &str| name.bytes().rev().take(end.len()).map(normalise).eq(end.bytes().rev());
-        HEADER_NAMES.iter().find(|(end, _)| ends_with(end)).map(|(_, header)| *header)
-    }
-
-    /// Appends the byte ranges of the secrets in the header's value.
-    pub(crate) fn find(self, value: &str, secret_ranges: &mut Vec<Range<usize>>) {
-        match self {
-            SecretHeader::Credential => {
-                let start = find_credential_start(value);
-                if !is_placeholder(&value[start..]) {
-                    secret_ranges.push(start..value.len());
-                }
-            }
-            SecretHeader::Cookies => find_secret_cookies(value, 0..value.len(), secret_ranges),
-        }
-    }
-}
-
-/// Whether an attribute is named like a credential header.
-pub(crate) fn is_credential_header(name: &str) -> bool {
-    SecretHeader::from_name(name) == Some(SecretHeader::Credential)
-}
-
-/// Where the credential begins in the value of such a header: after its scheme, if it has one.
-pub(crate) fn find_credential_start(value: &str) -> usize {
+/// Where the credential begins in the value of a header: after its scheme, if it has one.
+pub(super) fn find_credential_start(value: &str) -> usize {
     let is_scheme = |word: &str| {
         word.len() <= 20 && word.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-')
     };

@@ -8,7 +8,7 @@ use clew_model::wire::put_bytes_field;
 use super::{ELLIPSIS, GROWTH_MAX, OtlpMessageKind, RequestRedactor, TextOptions};
 use crate::json_text::{next_key, unquote, value_end};
 use crate::mask::MASKED;
-use crate::presets::{is_credential_header, is_placeholder};
+use crate::presets::{SecretAttribute, is_secret_value};
 use crate::rule::RedactionAction;
 use crate::translated::SpanProtocol;
 
@@ -65,7 +65,7 @@ impl RequestRedactor<'_> {
             Some(RedactionAction::Drop) => self.counts.dropped += 1,
             Some(RedactionAction::Hash) => put_bytes_field(out, number, self.hash(raw).as_bytes()),
             Some(RedactionAction::Cut(length)) => {
-                let options = TextOptions { length: Some(length), header: None };
+                let options = TextOptions { length: Some(length), attribute: None };
                 self.rewrite_text(number, raw, options, out);
             }
         }
@@ -74,7 +74,7 @@ impl RequestRedactor<'_> {
 
     /// Redacts the values of the JSON members in a text. `None` if no rule changes one.
     fn redact_members(&mut self, text: &str) -> Option<String> {
-        let hides_headers = self.hides_headers();
+        let hides_attributes = self.hides_attributes();
         let (mut redacted, mut copied, mut from) = (String::new(), 0, 0);
         // The end of the object that a `cut` applies to, and that action.
         let mut outer_cut: Option<(usize, RedactionAction)> = None;
@@ -84,10 +84,10 @@ impl RequestRedactor<'_> {
             let own = self.rules.find(&key, None).map(|found| self.record_match(found));
             let action = match own.into_iter().chain(outer_cut.map(|(_, cut)| cut)).min() {
                 None | Some(RedactionAction::Cut(_))
-                    if hides_headers && is_credential_header(&key) =>
+                    if hides_attributes && is_secret_member(&key, &text[start..]) =>
                 {
                     from = value_end(text, start);
-                    if is_placeholder(&unquote(text[start..from].trim_end())) {
+                    if !is_secret_value(&unquote(text[start..from].trim_end())) {
                         continue;
                     }
                     RedactionAction::Drop
@@ -133,5 +133,15 @@ impl RequestRedactor<'_> {
                 Some(MASKED.to_owned())
             }
         }
+    }
+}
+
+/// Whether the key of a JSON member says that its whole value, at the start of `rest`, is a secret.
+fn is_secret_member(key: &str, rest: &str) -> bool {
+    match SecretAttribute::from_name(key) {
+        Some(SecretAttribute::Credential) => true,
+        // As in attributes, the members of an object count by themselves: `"secret":{"name":"db"}`.
+        Some(SecretAttribute::Password) => !rest.starts_with('{'),
+        Some(SecretAttribute::Cookies) | None => false,
     }
 }

@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use clew_model::TenantId;
 use clew_model::otlp::{ScanLimits, Signal, json_to_protobuf};
+use clew_model::translated::zipkin;
 use clew_redaction::RedactionRuleSet;
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -248,6 +249,19 @@ fn prose_code_and_identifiers_are_not_masked() {
         ("session.id", "550e8400-e29b-41d4-a716-446655440000"),
         ("user.has_api_key", "true"),
         ("payment.authorization", "approved"),
+        ("k8s.secret.name", "db-login"),
+        ("k8s.secret", "db-login"),
+        ("imagePullSecret", "registry"),
+        ("messaging.kafka.api_key", "Produce"),
+        ("password.length", "12"),
+        ("page_token", "CiAKGjBpNDd2Nmp2"),
+        ("idempotency_key", "8e03978e-40d5-43e8-bc93-6894a57f9324"),
+        ("messaging.rabbitmq.destination.routing_key", "orders.new"),
+        ("user.has_password", "False"),
+        ("db.using_password", "YES"),
+        ("is_secret", "0"),
+        ("db.password", "[REDACTED]"),
+        ("db.password", ""),
     ] {
         assert_redacted(&with_attribute(name, value), &with_attribute(name, value));
     }
@@ -275,6 +289,47 @@ fn secrets_among_ordinary_texts() {
     ] {
         assert_masked(marked);
     }
+}
+
+#[test]
+fn an_attribute_that_is_named_like_a_secret_loses_its_whole_text() {
+    for (name, value) in [
+        ("password", "hunter2"),
+        ("db.password", "secret"),
+        ("PGPASSWORD", "1234"),
+        ("user[password]", "hunter2"),
+        ("wallet.passphrase", "correct horse battery staple"),
+        ("oauth.clientSecret", "a1b2"),
+        ("aws.secret_access_key", "wJalrXUtnFEMI/K7MDENG"),
+        ("tls.private.key", "first line\nsecond line"),
+        ("api_key", "a1b2"),
+        ("accessToken", "a1b2"),
+    ] {
+        assert_redacted(&with_attribute(name, value), &with_attribute(name, "***"));
+    }
+}
+
+#[test]
+fn booleans_and_numbers_stay_whatever_their_name() {
+    let request = with_span(json!({ "attributes": [
+        { "key": "user.reset_password", "value": { "boolValue": true } },
+        { "key": "api_key", "value": { "intValue": "18" } },
+    ]}));
+    assert_redacted(&request, &request);
+}
+
+#[test]
+fn members_of_an_annotation_are_masked_by_their_name() {
+    let request = |name: &str| {
+        json!({ "resourceSpans": [{ "scopeSpans": [{
+            "schemaUrl": zipkin::SCHEMA_URL,
+            "spans": [{ "events": [{ "name": name }] }],
+        }]}]})
+    };
+    assert_redacted(
+        &request(r#"{"private.key":"a b","has_password":true,"secret":{"name":"db"}}"#),
+        &request(r#"{"private.key":"***","has_password":true,"secret":{"name":"db"}}"#),
+    );
 }
 
 #[test]

@@ -56,10 +56,10 @@ async fn json_responses_of_query_apis_are_stored() {
 
 #[tokio::test]
 async fn a_protobuf_response_is_redacted_and_stored() {
-    let redaction = RedactionConfig { rules: vec!["drop password".into()], ..Default::default() };
+    let redaction = RedactionConfig { rules: vec!["drop nickname".into()], ..Default::default() };
     let cluster =
         Cluster::new(1, false, DistributorConfig { redaction, ..DistributorConfig::default() });
-    let trace = request_with_resource(&resource("password", "hunter2"), &[span(1, 2, "a")]);
+    let trace = request_with_resource(&resource("nickname", "hunter2"), &[span(1, 2, "a")]);
     let body = [field(1, &trace), field(2, b"\x08\x07")].concat();
     let response = cluster.post_protobuf(body.clone()).await;
     assert_eq!((response.status, response.text()), (StatusCode::OK, String::new()));

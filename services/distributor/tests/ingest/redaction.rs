@@ -13,7 +13,7 @@ use crate::otlp::{request_with_resource, resource, span};
 async fn rules_in_a_file_change_while_spans_arrive() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("rules.yaml");
-    std::fs::write(&path, "- drop password").unwrap();
+    std::fs::write(&path, "- drop nickname").unwrap();
     let rules = vec!["drop token".to_owned()];
     let file = path.display().to_string();
     let redaction = RedactionConfig { rules, file, ..RedactionConfig::default() };
@@ -25,7 +25,7 @@ async fn rules_in_a_file_change_while_spans_arrive() {
         std::fs::write(&path, text).unwrap();
         cluster.time.advance(Duration::from_secs(2));
         assert!(futures::poll!(&mut watching).is_pending());
-        let attributes = [resource("password", "hunter2"), resource("token", "t0ken")].concat();
+        let attributes = [resource("nickname", "hunter2"), resource("token", "t0ken")].concat();
         let body = request_with_resource(&attributes, &[span(1, 1, "a")]);
         let headers = [("content-type", "application/x-protobuf")];
         assert_eq!(cluster.post(&headers, body).await.status, StatusCode::OK);
@@ -33,11 +33,11 @@ async fn rules_in_a_file_change_while_spans_arrive() {
         let stored = String::from_utf8_lossy(&stored).into_owned();
         [stored.contains("hunter2"), stored.contains("t0ken")]
     };
-    assert_eq!(after("- drop password").await, [false, false]);
+    assert_eq!(after("- drop nickname").await, [false, false]);
     assert_eq!(after("- drop nothing").await, [true, false]);
-    assert_eq!(after("- drop password").await, [false, false]);
+    assert_eq!(after("- drop nickname").await, [false, false]);
     // A file that is wrong or truncated changes nothing.
-    for wrong in ["", "# our rules\n", "- ", "- munch password"] {
+    for wrong in ["", "# our rules\n", "- ", "- munch nickname"] {
         assert_eq!(after(wrong).await, [false, false], "{wrong:?}");
         assert_eq!(cluster.metric("clew_distributor_redaction_file_failed"), Some(1.0));
     }
@@ -47,13 +47,14 @@ async fn rules_in_a_file_change_while_spans_arrive() {
 
 #[tokio::test]
 async fn rules_apply_before_spans_are_stored() {
-    let rules =
-        ["drop password", "mask /secret-[0-9]+/ for a", "drop pasword"].map(str::to_owned).to_vec();
+    let rules = ["drop nickname", "mask /secret-[0-9]+/ for a", "drop nicknmae"]
+        .map(str::to_owned)
+        .to_vec();
     let redaction = RedactionConfig { rules, ..RedactionConfig::default() };
     let cluster =
         Cluster::new(1, true, DistributorConfig { redaction, ..DistributorConfig::default() });
     let body =
-        request_with_resource(&resource("password", "hunter2"), &[span(1, 1, "GET secret-17")]);
+        request_with_resource(&resource("nickname", "hunter2"), &[span(1, 1, "GET secret-17")]);
     for tenant in ["a", "b"] {
         let headers = [("content-type", "application/x-protobuf"), ("x-scope-orgid", tenant)];
         assert_eq!(cluster.post(&headers, body.clone()).await.status, StatusCode::OK);
@@ -70,7 +71,7 @@ async fn rules_apply_before_spans_are_stored() {
         assert_eq!(cluster.metric(&format!("{name}{{{labels}}}")), Some(1.0));
     }
     assert_eq!(cluster.metric(&format!("{name}{{action=\"mask\",tenant=\"b\"}}")), None);
-    for (rule, matches) in [("drop password", 2.0), ("mask /…/ for a", 1.0), ("drop pasword", 0.0)]
+    for (rule, matches) in [("drop nickname", 2.0), ("mask /…/ for a", 1.0), ("drop nicknmae", 0.0)]
     {
         let series = format!("clew_distributor_redaction_matches_total{{rule=\"{rule}\"}}");
         assert_eq!(cluster.metric(&series), Some(matches), "{rule}");

@@ -19,7 +19,7 @@ HASH_KEY = "0123456789abcdef"
 def server(clew_of_module):
     return clew_of_module("multitenancy_enabled=true", "querier.concurrent_queries_max=2",
                           "querier.queued_queries_max=1", f"distributor.redaction.hash_key={HASH_KEY}",
-                          "distributor.redaction.rules=drop password for private,hash user.email for private,"
+                          "distributor.redaction.rules=drop nickname for private,hash user.email for private,"
                           "mask card-numbers for private")
 
 
@@ -120,7 +120,7 @@ def test_queries_of_a_busy_tenant_leave_room_for_others(server):
 
 
 def test_secrets_of_a_tenant_are_not_stored(server):
-    attributes = {"password": "hunter2", "user.email": "alice@example.com", "note": "card 4111 1111 1111 1111"}
+    attributes = {"nickname": "hunter2", "user.email": "alice@example.com", "note": "card 4111 1111 1111 1111"}
     body = request([span(b"S" * 16, b"12345678", **attributes)]).SerializeToString()
 
     def stored(tenant):
@@ -135,11 +135,11 @@ def test_secrets_of_a_tenant_are_not_stored(server):
     assert {name: shown.get(name) for name in attributes} == attributes
     email = hmac.digest(HASH_KEY.encode(), b"alice@example.com", "sha256").hex()[:16]
     shown = stored("private")
-    assert "password" not in shown and shown["user.email"] == email and shown["note"] == "card ***"
+    assert "nickname" not in shown and shown["user.email"] == email and shown["note"] == "card ***"
     text = server.get("/metrics").text
     for action in ["drop", "hash", "mask"]:
         assert f'clew_distributor_redacted_total{{action="{action}",tenant="private"}} 1' in text
     assert 'clew_distributor_redacted_total{action="drop",tenant="public"}' not in text
     # What takes room is named, as far as it is stored.
-    heavy = 'clew_distributor_attribute_bytes_total{{attribute="span.password",tenant="{}"}}'
+    heavy = 'clew_distributor_attribute_bytes_total{{attribute="span.nickname",tenant="{}"}}'
     assert heavy.format("public") + " 21" in text and heavy.format("private") not in text

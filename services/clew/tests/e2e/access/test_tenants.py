@@ -31,7 +31,7 @@ def fill(server):
         ledger = ledger_of(server, tenant)
         own = tenant.encode() * 16
         assert ledger.send(request(
-            [span(own, tenant.encode() * 8, name=f"op-{tenant}", secret=f"of {tenant}")],
+            [span(own, tenant.encode() * 8, name=f"op-{tenant}", note=f"of {tenant}")],
             service=f"service-{tenant}"))
         assert ledger.send(request(
             [span(SHARED, tenant.encode() * 8, name=f"shared-{tenant}", shared=tenant)],
@@ -49,7 +49,7 @@ def check_walls(server):
         assert server.trace_spans(SHARED.hex(), me) == [tenant.encode().hex() * 8]
         # Search.
         assert set(server.found_ids("{}", me)) == {own, SHARED.hex()}
-        assert server.found_ids('{ span.secret = "of %s" }' % other, me) == []
+        assert server.found_ids('{ span.note = "of %s" }' % other, me) == []
         assert server.found_ids('{ trace:id = "%s" }' % foreign, me) == []
         for trace in server.search("{}", me)["traces"]:
             assert set(trace["serviceStats"]) == {f"service-{tenant}"}
@@ -58,11 +58,11 @@ def check_walls(server):
         # Tags and values.
         for path in ["/api/search/tag/service.name/values",
                      "/api/v2/search/tag/resource.service.name/values",
-                     "/api/v2/search/tag/span.secret/values", "/api/search/tags",
+                     "/api/v2/search/tag/span.note/values", "/api/search/tags",
                      "/api/v2/search/tag/name/values", "/api/v2/search/tags"]:
             text = server.get(path, headers=me).text
             assert f"-{other}" not in text and f"of {other}" not in text, path
-        values = server.get("/api/v2/search/tag/span.secret/values", headers=me).json()
+        values = server.get("/api/v2/search/tag/span.note/values", headers=me).json()
         assert values["tagValues"] == [{"type": "string", "value": f"of {tenant}"}]
 
 
@@ -87,7 +87,7 @@ def test_federated_reads_join_tenants(clew):
             both = as_tenant(header)
             assert set(server.found_ids("{}", both)) == {"61" * 16, "62" * 16, SHARED.hex()}
             assert sorted(server.trace_spans(SHARED.hex(), both)) == ["61" * 8, "62" * 8]
-            values = server.get("/api/v2/search/tag/span.secret/values", headers=both).json()
+            values = server.get("/api/v2/search/tag/span.note/values", headers=both).json()
             assert {each["value"] for each in values["tagValues"]} == {"of a", "of b"}
             names = server.get("/api/search/tag/service.name/values", headers=both).json()
             assert set(names["tagValues"]) == {"service-a", "service-b"}

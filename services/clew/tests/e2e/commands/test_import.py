@@ -30,7 +30,7 @@ SAVED_AS = {
 
 @pytest.fixture(scope="module")
 def server(clew_of_module):
-    return clew_of_module("distributor.span_parts_max=50", "distributor.redaction.rules=[drop password]")
+    return clew_of_module("distributor.span_parts_max=50", "distributor.redaction.rules=[drop nickname]")
 
 
 def upload(server, content, query="", headers=None):
@@ -116,7 +116,7 @@ def test_what_is_damaged_is_skipped_alone_and_reported(server):
     spans[0]["traceId"] = "0" * 32
     spans[1]["startTimeUnixNano"] = "yesterday"
     spans[2]["attributes"] = files.attributes(**{f"key{number}": "" for number in range(51)})
-    spans[3]["attributes"] = files.attributes(password="hunter2")
+    spans[3]["attributes"] = files.attributes(nickname="hunter2")
     whole = dump(files.otlp(trace_id))
     lines = [dump(request), whole[:150], b'{"resourceMetrics":[{}]}', dump(files.requests(trace_id)[1]), whole[:-9]]
     code, output, errors = run_import(server, b"\n".join(lines), "--json")

@@ -19,8 +19,10 @@ HEADER = "http.request.header.authorization"
 
 def otlp_request(trace_id):
     header = {"key": HEADER, "value": {"arrayValue": {"values": [{"stringValue": "Custom hunter2"}]}}}
+    password = {"key": "db.password", "value": {"stringValue": "hunter2 and more"}}
     span = {"traceId": trace_id, "spanId": SPAN, "name": "pay", "startTimeUnixNano": NOW * 1000,
-            "endTimeUnixNano": NOW * 1000 + 1, "attributes": [header], "status": {"code": 2, "message": SENT}}
+            "endTimeUnixNano": NOW * 1000 + 1, "attributes": [header, password],
+            "status": {"code": 2, "message": SENT}}
     return {"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}
 
 
@@ -69,4 +71,4 @@ def test_recordings_of_real_programs_stay_as_they_are(clew):
         assert post(server, signal, lzma.decompress(path.read_bytes())).status == 200, path
         assert matches(server) == {"mask tokens": 0, "mask url-passwords": 0}, path
     assert post(server, "traces", otlp_request(TRACE)).status == 200
-    assert matches(server) == {"mask tokens": 1, "mask url-passwords": 1}
+    assert matches(server) == {"mask tokens": 2, "mask url-passwords": 1}

@@ -61,7 +61,7 @@ def redacting(clew_of_module):
     (port,) = free_ports(1)
     server = jaeger.start(clew_of_module, "multitenancy_enabled=true", "jaeger.udp_tenant=none", "zipkin.enabled=true",
                           f"zipkin.addr=127.0.0.1:{port}", f"distributor.redaction.rules=[{rules}]",
-                          f"distributor.redaction.hash_key={KEY}")
+                          f"distributor.redaction.hash_key={KEY}", "distributor.redaction.mask_secrets=false")
     server.zipkin_port = port
     return server
 

@@ -117,9 +117,9 @@ def test_filtered_records_are_a_success_and_count_in_usage(clew):
 
 
 def test_redaction_and_the_minimum_severity_apply(clew):
-    server = clew("distributor.redaction.rules=drop password,mask /card-[0-9]+/", "distributor.logs.severity_min=INFO")
-    nested = {"kvlistValue": {"values": attributes(password="hunter2", user="ada")}}
-    response = send(server, record("card-1234 declined", severityNumber=9, attributes=attributes(password="hunter2")),
+    server = clew("distributor.redaction.rules=drop nickname,mask /card-[0-9]+/", "distributor.logs.severity_min=INFO")
+    nested = {"kvlistValue": {"values": attributes(nickname="hunter2", user="ada")}}
+    response = send(server, record("card-1234 declined", severityNumber=9, attributes=attributes(nickname="hunter2")),
                     record("", body=nested), record("chatter", severityText="debug"))
     assert response.json() == {} and response.headers["X-Clew-Filtered-Log-Records"] == "1"
     stored = json.dumps(events(server))

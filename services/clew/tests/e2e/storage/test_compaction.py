@@ -213,15 +213,15 @@ def test_deleting_by_query_takes_what_matches(clew):
     ledger = Ledger(server)
     secret = Ledger(server, seed=9)
     fill(ledger, server, 2)
-    spans = [books.span(bytes([0xaa] * 15 + [n]), bytes([n + 1] * 8), name="login", password="x")
+    spans = [books.span(bytes([0xaa] * 15 + [n]), bytes([n + 1] * 8), name="login", nickname="x")
              for n in range(30)]
     assert secret.send(books.request(spans[:20]))
     server.flush()
     assert secret.send(books.request(spans[20:]))
-    done = run_clew("delete", "--api", server.url, "--query", '{ span.password = "x" }')
+    done = run_clew("delete", "--api", server.url, "--query", '{ span.nickname = "x" }')
     assert done.returncode == 0 and "deleted 30 traces" in done.stdout, done
-    assert server.found_ids('{ span.password = "x" }') == []
-    answer = server.get("/api/v2/search/tag/span.password/values").json()
+    assert server.found_ids('{ span.nickname = "x" }') == []
+    answer = server.get("/api/v2/search/tag/span.nickname/values").json()
     assert answer["tagValues"] == [], answer
     ledger.verify()
     ledger.verify_search()
