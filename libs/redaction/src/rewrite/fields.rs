@@ -5,9 +5,10 @@ use clew_model::otlp::envelope::SCHEMA_URL;
 use clew_model::otlp::view::last_field;
 use clew_model::wire::put_bytes_field;
 
-use super::{ELLIPSIS, GROWTH_MAX, MASKED, OtlpMessageKind, RequestRedactor, TextOptions};
+use super::{ELLIPSIS, GROWTH_MAX, OtlpMessageKind, RequestRedactor, TextOptions};
 use crate::json_text::{next_key, unquote, value_end};
-use crate::presets::is_credential_header;
+use crate::mask::MASKED;
+use crate::presets::{SecretAttribute, is_secret_value};
 use crate::rule::RedactionAction;
 use crate::translated::SpanProtocol;
 
@@ -64,7 +65,7 @@ impl RequestRedactor<'_> {
             Some(RedactionAction::Drop) => self.counts.dropped += 1,
             Some(RedactionAction::Hash) => put_bytes_field(out, number, self.hash(raw).as_bytes()),
             Some(RedactionAction::Cut(length)) => {
-                let options = TextOptions { length: Some(length), is_credential: false };
+                let options = TextOptions { length: Some(length), attribute: None };
                 self.rewrite_text(number, raw, options, out);
             }
         }
@@ -73,7 +74,7 @@ impl RequestRedactor<'_> {
 
     /// Redacts the values of the JSON members in a text. `None` if no rule changes one.
     fn redact_members(&mut self, text: &str) -> Option<String> {
-        let hides_headers = self.hides_headers();
+        let hides_attributes = self.hides_attributes();
         let (mut redacted, mut copied, mut from) = (String::new(), 0, 0);
         // The end of the object that a `cut` applies to, and that action.
         let mut outer_cut: Option<(usize, RedactionAction)> = None;
@@ -83,8 +84,12 @@ impl RequestRedactor<'_> {
             let own = self.rules.find(&key, None).map(|found| self.record_match(found));
             let action = match own.into_iter().chain(outer_cut.map(|(_, cut)| cut)).min() {
                 None | Some(RedactionAction::Cut(_))
-                    if hides_headers && is_credential_header(&key) =>
+                    if hides_attributes && is_secret_member(&key, &text[start..]) =>
                 {
+                    from = value_end(text, start);
+                    if !is_secret_value(&unquote(text[start..from].trim_end())) {
+                        continue;
+                    }
                     RedactionAction::Drop
                 }
                 // As in attributes, the members of an object are cut one by one.
@@ -117,7 +122,7 @@ impl RequestRedactor<'_> {
             RedactionAction::Cut(length) if next_key(json, 0).is_none() => {
                 let (end, _) = value.char_indices().nth(length)?;
                 // No mask would recognise the first half of a secret.
-                self.find_secrets(&value, false);
+                self.find_secrets(&value, None);
                 let end =
                     self.secret_ranges.iter().map(|secret| secret.start).fold(end, usize::min);
                 self.counts.cut += 1;
@@ -128,5 +133,15 @@ impl RequestRedactor<'_> {
                 Some(MASKED.to_owned())
             }
         }
+    }
+}
+
+/// Whether the key of a JSON member says that its whole value, at the start of `rest`, is a secret.
+fn is_secret_member(key: &str, rest: &str) -> bool {
+    match SecretAttribute::from_name(key) {
+        Some(SecretAttribute::Credential) => true,
+        // As in attributes, the members of an object count by themselves: `"secret":{"name":"db"}`.
+        Some(SecretAttribute::Password) => !rest.starts_with('{'),
+        Some(SecretAttribute::Cookies) | None => false,
     }
 }
