@@ -139,11 +139,14 @@ impl LogsConfig {
 }
 
 /// What is removed from spans before they are stored.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RedactionConfig {
-    /// Rules that remove secrets and personal data from spans before they are stored, like `mask
-    /// tokens` or `drop http.request.header.* for shop`. Empty: spans are stored as they are. See
+    /// Replaces tokens, session cookies, and passwords in URLs and connection strings with `***`,
+    /// as the rules `mask tokens` and `mask url-passwords` do.
+    pub mask_secrets: bool,
+    /// More rules that remove secrets and personal data from spans before they are stored, like
+    /// `hash user.email` or `drop http.request.header.* for shop`. See
     /// [security](../operations/security.md#secrets-in-spans).
     pub rules: Vec<String>,
     /// YAML file with a list of more such rules. Changes take effect within seconds.
@@ -153,10 +156,21 @@ pub struct RedactionConfig {
     pub hash_key: Secret,
 }
 
+impl Default for RedactionConfig {
+    fn default() -> RedactionConfig {
+        RedactionConfig {
+            mask_secrets: true,
+            rules: Vec::new(),
+            file: String::new(),
+            hash_key: Secret::default(),
+        }
+    }
+}
+
 impl RedactionConfig {
-    /// Parses the rules.
-    pub(crate) fn rules(&self) -> Result<RedactionRuleSet, DistributorBuildError> {
-        Ok(RedactionRuleSet::parse(&self.rules, self.hash_key.reveal())?)
+    fn validate(&self) -> Result<(), DistributorBuildError> {
+        RedactionRuleSet::parse(&self.rules, self.hash_key.reveal())?;
+        Ok(())
     }
 }
 
@@ -264,7 +278,7 @@ impl DistributorConfig {
         ] {
             check(!span.0.is_zero(), key, &"use more than 0s", &span)?;
         }
-        self.redaction.rules()?;
+        self.redaction.validate()?;
         self.logs.validate()?;
         self.cors_origins.iter().try_for_each(|origin| {
             let fits = origin.is_ascii()
