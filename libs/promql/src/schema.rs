@@ -40,9 +40,11 @@ const CALL_LABELS: &[&str] = &[
     "connection_type",
 ];
 
-/// The default buckets of the span metrics connector.
-const CONNECTOR_MILLIS: [u64; 16] =
-    [2, 4, 6, 8, 10, 50, 100, 200, 400, 800, 1_000, 1_400, 2_000, 5_000, 10_000, 15_000];
+/// The default buckets of the span metrics connector, which end at 15 seconds, and eight more.
+const CONNECTOR_MILLIS: [u64; 24] = [
+    2, 4, 6, 8, 10, 50, 100, 200, 400, 800, 1_000, 1_400, 2_000, 5_000, 10_000, 15_000, 30_000,
+    60_000, 120_000, 240_000, 480_000, 960_000, 1_920_000, 3_840_000,
+];
 
 /// An attribute that is exposed as a label.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,7 +68,9 @@ impl Default for MetricSchema {
 }
 
 impl MetricSchema {
-    /// Bounds are ascending. Without any, they are those of Tempo.
+    /// Bounds are ascending. Without any, they are those of Tempo, and go on doubling to about an
+    /// hour, because a quantile cannot exceed the highest one. Series that are never slow need these
+    /// buckets, too: otherwise, `sum by (le)` would leave their requests out of them.
     pub fn new(
         dimensions: &[Arc<str>],
         span_buckets: &[Duration],
@@ -78,8 +82,8 @@ impl MetricSchema {
             _ => bounds.iter().map(nanos).collect(),
         };
         let bounds = [
-            or_doubling(span_buckets, 2_000_000, 14),
-            or_doubling(call_buckets, 100_000_000, 8),
+            or_doubling(span_buckets, 2_000_000, 22),
+            or_doubling(call_buckets, 100_000_000, 16),
             CONNECTOR_MILLIS.map(|millis| millis * 1_000_000).into(),
         ];
         let mut schema = MetricSchema { dimensions: Vec::new(), bounds };

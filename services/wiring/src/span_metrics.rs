@@ -43,10 +43,10 @@ pub struct SpanMetricsConfig {
     /// does. Applies to new spans. Use the same value on all nodes.
     pub prefer_peer_address: bool,
     /// Up to 64 upper bounds of the buckets of `traces_spanmetrics_latency`, as durations or in
-    /// seconds. Also applies to stored data. Empty: from 2ms to 16.384s, each twice the previous
+    /// seconds. Also applies to stored data. Empty: from 2ms to 4194.304s, each twice the previous
     /// one.
     pub histogram_buckets: Vec<BucketBound>,
-    /// The same for the histograms of the service graph. Empty: from 100ms to 12.8s, each twice
+    /// The same for the histograms of the service graph. Empty: from 100ms to 3276.8s, each twice
     /// the previous one.
     pub service_graph_histogram_buckets: Vec<BucketBound>,
 }

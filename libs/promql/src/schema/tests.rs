@@ -21,14 +21,15 @@ fn shown(series: &RollupSeries) -> Vec<String> {
 #[test]
 fn operations_have_the_names_that_grafana_asks_for() {
     let shown = shown(&operation(SeriesDetail::default()));
-    assert_eq!(shown.len(), 4 + 15);
+    assert_eq!(shown.len(), 4 + 23);
     let rest = "service=\"shop\", span_kind=\"SPAN_KIND_SERVER\", span_name=\"GET /\", \
                 status_code=\"STATUS_CODE_ERROR\"}";
     assert_eq!(shown[0], format!("{{__name__=\"traces_spanmetrics_calls_total\", {rest}"));
     let bucket = "{__name__=\"traces_spanmetrics_latency_bucket\", le=";
     assert_eq!(shown[4], format!("{bucket}\"0.002\", {rest}"));
     assert_eq!(shown[17], format!("{bucket}\"16.384\", {rest}"));
-    assert_eq!(shown[18], format!("{bucket}\"+Inf\", {rest}"));
+    assert_eq!(shown[25], format!("{bucket}\"4194.304\", {rest}"));
+    assert_eq!(shown[26], format!("{bucket}\"+Inf\", {rest}"));
 }
 
 #[test]
@@ -37,8 +38,8 @@ fn the_names_of_the_connector_are_exposed_on_request() {
     stats.count(30_000_000, false, 0);
     let expose = |with_connector| MetricSchema::default().expose(&series, &stats, with_connector);
     let all = expose(true);
-    let (tempo, connector) = all.split_at(4 + 15);
-    assert_eq!((tempo, connector.len()), (expose(false).as_slice(), 3 + 17));
+    let (tempo, connector) = all.split_at(4 + 23);
+    assert_eq!((tempo, connector.len()), (expose(false).as_slice(), 3 + 25));
     assert!(connector.iter().all(|(labels, _)| labels.get("service_name") == "shop"));
     let values: Vec<_> =
         connector.iter().map(|(labels, n)| (labels.get(BUCKET_LABEL), *n)).collect();
@@ -61,7 +62,7 @@ fn each_call_is_counted_once_though_it_has_two_sides() {
     let labels = "client=\"a\", client_service_namespace=\"x\", connection_type=\"database\", \
                   server=\"b\"}";
     assert_eq!(served[0], format!("{{__name__=\"traces_service_graph_request_total\", {labels}"));
-    assert_eq!((served.len(), called.len()), (4 + 9, 2 + 9));
+    assert_eq!((served.len(), called.len()), (4 + 17, 2 + 17));
     assert!(!called.iter().any(|series| series.contains("_total")));
 }
 
@@ -70,7 +71,7 @@ fn overflow_series_are_exposed_as_one_sum() {
     let other = |family| shown(&RollupSeries::Other(family));
     let calls = "{__name__=\"traces_service_graph_request_total\", metric_overflow=\"true\"}";
     assert_eq!(other(SeriesFamily::Calls)[0], calls);
-    assert_eq!(other(SeriesFamily::Operations).len(), 4 + 15);
+    assert_eq!(other(SeriesFamily::Operations).len(), 4 + 23);
     assert_eq!(other(SeriesFamily::Gaps), [""; 0]);
 }
 
@@ -82,8 +83,8 @@ fn histograms_count_up_to_each_bound() {
         stats.count(millis * 1_000_000, false, 7);
     }
     let mut measured = MinuteQuantities::new(&series, &stats, &schema);
-    let spans = (0..=14).map(|at| measured.get(MetricQuantity::UpTo(BucketLayout::Spans, at)));
-    let expected = [1., 2., 2., 2., 2., 2., 3., 3., 3., 4., 4., 4., 4., 4., 5.];
+    let spans = (0..=15).map(|at| measured.get(MetricQuantity::UpTo(BucketLayout::Spans, at)));
+    let expected = [1., 2., 2., 2., 2., 2., 3., 3., 3., 4., 4., 4., 4., 4., 4., 5.];
     assert_eq!(spans.collect::<Vec<_>>(), expected);
     let calls = [0, 1, 2].map(|at| measured.get(MetricQuantity::UpTo(BucketLayout::Calls, at)));
     // A round bound is exact. Any other is within a bucket of the rollup, and interpolated.

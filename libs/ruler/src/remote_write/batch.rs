@@ -21,7 +21,7 @@ const ZERO_SAMPLE_OFFSET: i64 = 1;
 const SERIES_BYTES: usize = 500;
 
 /// The number of time series that a counter is assumed to have: a histogram and its totals.
-const SERIES_PER_COUNTER: usize = 20;
+const SERIES_PER_COUNTER: usize = 28;
 
 /// Time series that are always in the same request.
 #[derive(Debug)]

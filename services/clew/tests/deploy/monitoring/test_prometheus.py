@@ -29,8 +29,8 @@ START = END - MINUTES * 60
 
 SERVER, CLIENT, PRODUCER, CONSUMER = 2, 3, 4, 5
 KINDS = {SERVER: "SERVER", CLIENT: "CLIENT", PRODUCER: "PRODUCER", CONSUMER: "CONSUMER"}
-LATENCY = [0.002 * 2 ** at for at in range(14)] + [math.inf]
-CALL = [0.1 * 2 ** at for at in range(8)] + [math.inf]
+LATENCY = [0.002 * 2 ** at for at in range(22)] + [math.inf]
+CALL = [0.1 * 2 ** at for at in range(16)] + [math.inf]
 
 Span = collections.namedtuple("Span", "trace id parent service name kind start seconds failed attributes")
 
@@ -98,7 +98,7 @@ class Counters:
 
     def observe(self, name, labels, when, seconds, bounds):
         for bound in bounds:
-            shown = "+Inf" if math.isinf(bound) else f"{bound:g}"
+            shown = "+Inf" if math.isinf(bound) else f"{bound:.10g}"
             self.rise(f"{name}_bucket", {**labels, "le": shown}, when, int(seconds <= bound))
         self.rise(f"{name}_count", labels, when, 1)
         self.rise(f"{name}_sum", labels, when, seconds)

@@ -35,8 +35,9 @@ START = END - MINUTES * 60
 OPERATIONS = [("shop", "GET /"), ("shop", "GET /cart"), ("web", "GET /"), ("web", "POST /order"), ("mail", "send")]
 # In milliseconds, and not close to the bound of any bucket.
 DURATIONS = [3, 20, 70, 300, 1_200, 20_000]
-TEMPO_BOUNDS = [2 * 2 ** at for at in range(14)] + [math.inf]
-CONNECTOR_BOUNDS = [2, 4, 6, 8, 10, 50, 100, 200, 400, 800, 1_000, 1_400, 2_000, 5_000, 10_000, 15_000, math.inf]
+TEMPO_BOUNDS = [2 * 2 ** at for at in range(22)] + [math.inf]
+CONNECTOR_BOUNDS = [2, 4, 6, 8, 10, 50, 100, 200, 400, 800, 1_000, 1_400, 2_000, 5_000, 10_000,
+                    *(15_000 * 2 ** at for at in range(9)), math.inf]
 
 Span = collections.namedtuple("Span", "service name minute millis")
 
@@ -73,7 +74,7 @@ def openmetrics(spans):
             values = {f"calls_total{{{labels}}}": 1, f"{histogram}_count{{{labels}}}": 1,
                       f"{histogram}_sum{{{labels}}}": span.millis / unit}
             for bound in bounds:
-                shown = "+Inf" if math.isinf(bound) else f"{bound / unit:g}"
+                shown = "+Inf" if math.isinf(bound) else f"{bound / unit:.10g}"
                 values[f'{histogram}_bucket{{{labels},le="{shown}"}}'] = int(span.millis <= bound)
             for series, value in values.items():
                 increases[f"{prefix}_{series}"][span.minute] += value

@@ -121,6 +121,22 @@ def test_flushed_edges_follow_the_settings_and_the_feature_level(clew: Start, se
     assert edges(server) == expected
 
 
+@pytest.mark.parametrize(("metric", "per_second"), [
+    ("traces_spanmetrics_latency_bucket", 1),
+    ("traces_span_metrics_duration_milliseconds_bucket", 1_000),
+    (f"{GRAPH}_server_seconds_bucket", 1),
+])
+def test_quantiles_of_slow_requests_are_in_their_bucket(server: Clew, metric: str, per_second: int) -> None:
+    sender = Sender(server)
+    sender.send("shop", [sender.span(SERVER) for _ in range(8)])
+    sender.send("reports", [sender.span(SERVER, after=-seconds * SECOND, duration=seconds * SECOND)
+                            for seconds in (50, 2_400)])
+    for quantile, seconds in [(0.85, 50), (0.95, 2_400)]:
+        query = f"histogram_quantile({quantile}, sum by (le) (increase({metric}[2h])))"
+        [series] = server.get("/prometheus/api/v1/query", query=query).json()["data"]["result"]
+        assert seconds / 2 < float(series["value"][1]) / per_second < seconds * 2
+
+
 def test_dimensions_and_buckets_outlive_the_spans(clew: Start) -> None:
     server = clew(*FAST, "compactor.window=1s", "span_metrics.dimensions=http.route,cloud.region",
                   "span_metrics.histogram_buckets=0.5,1m", "span_metrics.service_graph_histogram_buckets=30s")
