@@ -144,7 +144,9 @@ impl<'a> SpanCollector<'a> {
 
     fn read_record(&mut self, raw: &[u8]) -> Option<BatchedSpan> {
         let Some(trace_id) = self.check_logs(LogRecordView::parse(raw))?.trace() else {
-            self.skip_items(Signal::Logs, "no_trace_id", 1, "it has no valid trace ID");
+            // Most files have such records, and they are not meant for a trace store.
+            let message = format_args!("{}it has no valid trace ID", self.position);
+            self.report.warnings.add_log_records("no_trace_id", 1, message);
             return None;
         };
         let bytes = self.shift.apply(Signal::Logs, raw);
@@ -181,7 +183,8 @@ impl<'a> SpanCollector<'a> {
         self.report.skipped.add(reason, spans, format_args!("{}{message}", self.position));
     }
 
-    /// Reports lost spans, or warns of lost log records: most files have some without a trace.
+    /// Reports lost spans for the given `reason`, or lost log records. These have a reason of their
+    /// own, so that they are not counted together with spans.
     pub(crate) fn skip_items(
         &mut self,
         signal: Signal,
@@ -191,8 +194,8 @@ impl<'a> SpanCollector<'a> {
     ) {
         match signal {
             Signal::Traces => self.skip(reason, count, message),
-            Signal::Logs => self.report.warnings.add_log_records(
-                reason,
+            Signal::Logs => self.report.skipped.add_log_records(
+                "malformed_record",
                 count.max(1),
                 format_args!("{}{message}", self.position),
             ),

@@ -16,6 +16,9 @@ use crate::http::{causes, execute};
 /// The longest message of a server that is passed on, in characters.
 const MESSAGE_CHARS_MAX: usize = 1_000;
 
+/// The reason for log records that the server's settings filter out on purpose.
+pub(super) const LOW_SEVERITY: &str = "low_severity";
+
 /// Why a batch was not stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushFailure {
@@ -93,7 +96,7 @@ impl PushResponse {
                 // Records without a trace ID are not sent.
                 if let Some(records) = filtered.and_then(|count| count.to_str().ok()?.parse().ok())
                 {
-                    rejected.add("rejected", records, "the server says: low_severity: the severity is below distributor.logs.severity_min");
+                    add_filtered_records(&mut rejected, records);
                 }
                 Ok(rejected)
             }
@@ -121,15 +124,22 @@ fn parse_import_response(body: &[u8], batch: &SpanBatch) -> Option<ImportProblem
         return Some(file.skipped.into());
     }
     let mut rejected = ImportProblems::default();
-    if let lost @ 1.. = (batch.span_count() as u64).saturating_sub(totals.log_records) {
-        // Earlier releases take the records for broken spans.
-        let cause = file
-            .warnings
-            .first()
-            .map(|warning| warning.message.trim_start_matches(ImportProblems::LOST_LOG_RECORD));
+    if let Some(filtered) = file.warnings.iter().find(|warning| warning.reason == LOW_SEVERITY) {
+        add_filtered_records(&mut rejected, filtered.count);
+    }
+    let explained = totals.log_records.saturating_add(rejected.count_spans());
+    if let lost @ 1.. = (batch.span_count() as u64).saturating_sub(explained) {
+        let problem = file.skipped.first().or(file.warnings.first());
+        let cause = problem
+            .map(|problem| problem.message.trim_start_matches(ImportProblems::LOST_LOG_RECORD));
         rejected.add("rejected", lost, cause.unwrap_or("the server does not import logs"));
     }
     Some(rejected)
+}
+
+fn add_filtered_records(rejected: &mut ImportProblems, records: u64) {
+    let message = "the server says: the severity is below distributor.logs.severity_min";
+    rejected.add(LOW_SEVERITY, records, message);
 }
 
 fn find_field(message: &[u8], number: u32) -> Option<ProtobufField<'_>> {

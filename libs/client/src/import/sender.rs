@@ -8,7 +8,7 @@ use clew_model::otlp::Signal;
 use clew_runtime::{Backoff, Clock};
 use reqwest::StatusCode;
 
-use super::response::{PushFailure, PushResponse};
+use super::response::{LOW_SEVERITY, PushFailure, PushResponse};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(8));
 
@@ -83,11 +83,7 @@ impl<T: PushTransport> BatchSender<T> {
                     }
                     Err(failure) if !failure.is_too_large() => return Err(failure),
                     Err(failure) if !can_split => {
-                        self.count_refused(
-                            &batch,
-                            if is_logs { "too_large" } else { "span_too_large" },
-                            &failure,
-                        );
+                        self.count_refused(&batch, "span_too_large", &failure);
                         continue;
                     }
                     Err(_) => self.refused_bytes = batch.bytes(),
@@ -103,7 +99,12 @@ impl<T: PushTransport> BatchSender<T> {
         match batch.signal() {
             Signal::Traces => self.rejected.skipped.merge(rejected),
             Signal::Logs => rejected.iter().for_each(|lost| {
-                self.rejected.warnings.add_log_records(&lost.reason, lost.spans, &lost.message);
+                // The reasons differ from those of spans, so that the two are not counted together.
+                let (problems, reason) = match lost.reason == LOW_SEVERITY {
+                    true => (&mut self.rejected.warnings, LOW_SEVERITY),
+                    false => (&mut self.rejected.skipped, "rejected_record"),
+                };
+                problems.add_log_records(reason, lost.spans, &lost.message);
             }),
         }
     }

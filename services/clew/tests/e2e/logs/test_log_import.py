@@ -37,20 +37,35 @@ def import_lines(server: Clew, lines: list[str], *options: str) -> tuple[int, st
     return run_import(server, "\n".join(lines).encode(), *tenant, *options)
 
 
+def count_problems(output: str, kind: str) -> dict[str, int]:
+    return {each["reason"]: each["count"] for each in json.loads(output)["files"][0][kind]}
+
+
 @pytest.mark.parametrize("is_direct", [False, True])
-def test_records_are_shifted_with_their_span_and_bad_ones_are_warnings(server: Clew, is_direct: bool) -> None:
+def test_records_are_shifted_with_their_span_and_bad_ones_are_skipped(server: Clew, is_direct: bool) -> None:
     lines = [request("loop", "loop"), request("retry"), SPANS, request("retry"), request("short", traceId="1"),
              "[main] INFO - " + json.dumps(resource("java")), request("a", "b", traceId=""),
              request("c", timeUnixNano="yesterday"), request("d", spanId="ab" * 9)]
     route = ["--otlp-url", otlp_url(server)] if is_direct else []
     code, output, errors = import_lines(server, lines, "--shift-to-now", "--json", *route)
     report = json.loads(output)
-    assert (code, report["spans"], report["log_records"]) == (0, 1, 6), errors
-    warnings = {each["reason"]: each["count"] for each in report["files"][0]["warnings"]}
-    assert warnings == {"no_trace_id": 2, "malformed_record": 1, "rejected": 1}
+    assert (code, report["spans"], report["log_records"]) == (3, 1, 6), errors
+    assert count_problems(output, "warnings") == {"no_trace_id": 2}
+    assert count_problems(output, "skipped") == {"malformed_record": 1, "rejected_record": 1}
     assert shown(server, 1) == ["java", "loop", "loop", "retry", "short"]
     span = only_span(server, 1)
     assert {int(event["timeUnixNano"]) - int(span["startTimeUnixNano"]) for event in span["events"]} == {5}
+
+
+@pytest.mark.parametrize("is_direct", [False, True])
+def test_records_that_are_filtered_on_purpose_are_no_loss(clew: Callable[..., Clew], is_direct: bool) -> None:
+    server = clew("distributor.logs.severity_min=INFO")
+    route = ["--otlp-url", otlp_url(server)] if is_direct else []
+    lines = [SPANS, request("a", traceId=""), request("b", "c", severityText="debug")]
+    for more, expected in [([], (0, {})), ([request("d", spanId="ab" * 9)], (3, {"rejected_record": 1}))]:
+        code, output, errors = import_lines(server, lines + more, "--shift-to-now", "--json", *route)
+        assert (code, count_problems(output, "skipped")) == expected, errors
+        assert count_problems(output, "warnings") == {"no_trace_id": 1, "low_severity": 2}
 
 
 def test_a_line_that_is_cut_off_does_not_affect_the_next(server: Clew) -> None:
@@ -60,8 +75,8 @@ def test_a_line_that_is_cut_off_does_not_affect_the_next(server: Clew) -> None:
 
 def test_a_server_without_logs_gets_the_spans(clew: Callable[..., Clew]) -> None:
     code, output, errors = import_lines(clew("distributor.logs.enabled=false"), [request("a"), SPANS])
-    assert code == 0 and output.startswith("imported 1 span of 1 trace\n")
-    assert "warning: a log record is left out: the server says" in errors and "distributor.logs.enabled" in errors
+    assert code == 3 and output.startswith("imported 1 span of 1 trace\n")
+    assert "skipped: a log record is left out: the server says" in errors and "distributor.logs.enabled" in errors
 
 
 def test_exceptions_of_java_node_and_python_that_are_only_in_logs(server: Clew) -> None:
