@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use clew_block::{CompactionMeta, ShardLogRange};
 use clew_catalog::{
-    AbandonJob, CommitJob, DeletionCounts, DeletionId, FAILURE_WEIGHT_ERROR, Incarnation,
-    InputFailure, JobOutcome, JobSpec, ObjectKey, ObjectMeta, ROLLUP_LEVEL, RenewJob, RequestId,
-    SharedTopology, TenantBlock,
+    AbandonJob, CommitJob, DeletionCounts, DeletionId, FAILURE_COUNT_MAX, FAILURE_WEIGHT_ERROR,
+    Incarnation, InputFailure, JobOutcome, JobSpec, ObjectKey, ObjectMeta, ROLLUP_LEVEL, RenewJob,
+    RequestId, SharedTopology, TenantBlock,
 };
 use clew_model::{ErrorKind, TenantId, UnixNanos};
 use clew_runtime::{Backoff, StopToken};
-use clew_storage::Bucket;
+use clew_storage::{Bucket, BucketError};
 
 use crate::compactor::CompactionWorker;
 use crate::context::MergeContext;
@@ -31,6 +31,13 @@ const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 /// Maximum delay after a failed job, in poll intervals. It starts with one, and doubles.
 const BACKOFF_POLLS_MAX: u32 = 16;
+
+/// After this many jobs in a row have failed, the cause is no longer taken to be transient. With the
+/// default poll interval, that takes about a day.
+const TRANSIENT_FAILURES_MAX: u32 = 1_000;
+
+/// Expired spans wait at least this long for a job that keeps their rollups.
+const ROLLUP_WAIT_MIN: Duration = Duration::from_secs(3_600);
 
 /// The result of a job, before it is committed.
 struct JobOutput {
@@ -77,8 +84,29 @@ impl CompactionWorker {
             tracing::warn!(job = %spec.job, %error, "a compaction failed");
             self.back_off(&spec, failures, stop).await;
         }
-        self.abandon_job(&spec, &error).await;
+        let is_full = matches!(error, CompactorError::Bucket(BucketError::Full { .. }));
+        match is_transient && (is_full || failures >= TRANSIENT_FAILURES_MAX) {
+            true => self.park_overdue_inputs(&spec, &error).await,
+            false => self.abandon_job(&spec, &error).await,
+        }
         is_transient
+    }
+
+    /// Returns a job to the catalog, and parks the inputs whose spans should be gone by now. Retention
+    /// then drops them together with their rollups. Otherwise, it would wait for this job for ever,
+    /// and a full bucket would stay full.
+    async fn park_overdue_inputs(&self, spec: &JobSpec, error: &CompactorError) {
+        let now = self.deps.clock.now_unix();
+        let mut failures = Vec::new();
+        for input in spec.inputs.iter().filter(|input| is_overdue(spec, input, now)) {
+            let (object, reason) = (input.key, error.to_string());
+            failures.push(InputFailure { object, count: FAILURE_COUNT_MAX, reason });
+        }
+        if !failures.is_empty() {
+            tracing::warn!(job = %spec.job, objects = failures.len(), %error, "cannot keep the \
+                metrics of expired spans, so they are deleted with the spans");
+        }
+        self.return_job(spec, failures).await;
     }
 
     /// A missing object proves nothing if the bucket belongs to another cluster or does not
@@ -290,11 +318,26 @@ impl CompactionWorker {
             // Nothing is wrong with the inputs.
             _ => {}
         }
+        self.return_job(spec, failures).await;
+    }
+
+    async fn return_job(&self, spec: &JobSpec, failures: Vec<InputFailure>) {
         let abandoned = self.metastore.apply(AbandonJob { job: spec.job, failures }).await;
         if let Err(error) = abandoned {
             tracing::info!(job = %spec.job, %error, "the lease of a failed job is expiring");
         }
     }
+}
+
+/// Whether all spans of an input expired at least [`ROLLUP_WAIT_MIN`] ago.
+fn is_overdue(spec: &JobSpec, input: &ObjectMeta, now: UnixNanos) -> bool {
+    let age = now.since(input.data_at);
+    let is_block_overdue = |block: &TenantBlock| {
+        let tenant = spec.tenants.iter().find(|of| of.tenant == block.tenant);
+        let retention = tenant.map(|of| of.class).filter(|retention| !retention.is_zero());
+        retention.is_some_and(|retention| age >= retention.saturating_add(ROLLUP_WAIT_MIN))
+    };
+    !input.is_rollup_only() && input.tenants.iter().all(is_block_overdue)
 }
 
 /// The compaction metadata of the objects that replace `inputs`. One block of each input is enough,

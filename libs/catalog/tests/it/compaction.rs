@@ -628,7 +628,7 @@ fn rollups_replace_expired_spans() {
     assert_eq!(drops(&model, 0), 2, "there may be nodes that do not know such objects");
     model.apply(RaiseFeatureLevel { to: FeatureLevel::ROLLUP_RETENTION });
     assert_eq!(drops(&model, 0), 0, "a job comes first");
-    assert_eq!(drops(&model, 3_700), 2, "if one comes");
+    assert_eq!(drops(&model, 3_700), 0, "however late it comes");
     let PlannedJob { inputs, level } =
         model.state.plan_job(&options, UnixNanos(model.time)).unwrap();
     assert_eq!((inputs.len(), level), (2, ROLLUP_LEVEL));

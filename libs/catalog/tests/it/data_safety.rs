@@ -176,7 +176,23 @@ fn spans_that_expired_during_a_long_pause_leave_their_rollups() {
     let state = CatalogState::decode(&state.encode()).unwrap();
     assert_eq!(state.plan_drops(&options, now), None);
     assert_eq!(state.plan_job(&options, now).unwrap().level, ROLLUP_LEVEL);
-    assert!(state.plan_drops(&options, hours(1_051)).is_some(), "they do not wait for ever");
+    assert!(state.plan_drops(&options, hours(1_100)).is_some(), "the rollups have expired, too");
+}
+
+#[test]
+fn spans_that_are_long_overdue_wait_for_their_rollup_job_unless_it_is_given_up() {
+    let (mut state, now) = (catalog(5), hours(1_050));
+    let options = CompactionOptions { rollups: Some(100 * HOUR), ..expire_after(HOUR) };
+    assert_eq!(state.plan_drops(&options, now), None);
+    let PlannedJob { inputs, level } = state.plan_job(&options, now).unwrap();
+    assert_eq!(level, ROLLUP_LEVEL);
+    let (object, request) = (inputs[0], RequestId([2; 16]));
+    let begin =
+        BeginJob { inputs, level, worker: String::new(), request, expires_at: hours(1_051) };
+    let Ok(JobOutcome::Begun { job }) = apply(&mut state, now, begin) else { panic!("no job") };
+    let failure = InputFailure { object, count: FAILURE_COUNT_MAX, reason: String::new() };
+    apply(&mut state, now, AbandonJob { job, failures: vec![failure] }).unwrap();
+    assert_eq!(state.plan_drops(&options, now).unwrap().objects, [object]);
 }
 
 #[test]
