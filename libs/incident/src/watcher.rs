@@ -122,6 +122,12 @@ impl TenantWatcher {
         }
     }
 
+    /// Tells a new watcher in which minutes the tenant's spans arrived in real time under the previous
+    /// one, so that it notices a silence that began around the failover.
+    pub fn inherit_live_minutes(&mut self, minutes: BTreeSet<Minute>) {
+        self.live.inherited = minutes;
+    }
+
     /// Judges `minutes`, which reach up to the present, and returns the incidents that differ from
     /// the stored ones. They still need their [triage](Incident::triage). Judging a minute again
     /// changes nothing, unless it has got more spans.

@@ -11,7 +11,7 @@ use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClien
 use clew_proto::metastore::v1::{
     IncidentsRequest, IncidentsResponse, NodeStatus, StatusRequest, WatchRequest,
 };
-use clew_proto::shard::v1::{ArrivalsRequest, TenantArrivals};
+use clew_proto::shard::v1::{ArrivalsRequest, ArrivalsResponse, TenantArrivals};
 use clew_rollup::Minute;
 use clew_runtime::ServiceError;
 use futures::future::join_all;
@@ -95,7 +95,7 @@ impl QueryCoordinator {
     }
 
     /// `None` for a shard that cannot be reached.
-    async fn ask_shards(&self, take: bool) -> Vec<Option<Vec<TenantArrivals>>> {
+    async fn ask_shards(&self, take: bool) -> Vec<Option<ArrivalsResponse>> {
         let mut calls = Vec::new();
         for shard in self.context.router.shard_ids() {
             let request = ArrivalsRequest { shard: shard.0, take };
@@ -105,22 +105,34 @@ impl QueryCoordinator {
                     .call_with_deadline(shard, move |client| client.arrivals(request)),
             );
         }
-        let responses = join_all(calls).await.into_iter();
-        responses.map(|response| Some(response.ok()?.tenants)).collect()
+        join_all(calls).await.into_iter().map(Result::ok).collect()
     }
 
     /// The spans of each tenant and minute that have arrived since the last call with `take`. A
     /// shard that cannot be reached is left out.
     pub async fn arrivals(&self, take: bool) -> BTreeMap<TenantId, BTreeMap<Minute, u64>> {
         let responses = self.ask_shards(take).await;
-        let mut all = BTreeMap::<TenantId, BTreeMap<Minute, u64>>::new();
-        for TenantArrivals { tenant, spans } in responses.into_iter().flatten().flatten() {
-            let Ok(tenant) = TenantId::parse(&tenant) else { continue };
-            let sums = all.entry(tenant).or_default();
-            spans.into_iter().for_each(|(minute, count)| *sums.entry(minute).or_default() += count);
-        }
-        all
+        sum_arrivals(responses.into_iter().flatten().flat_map(|response| response.tenants))
     }
+
+    /// The spans of each tenant that have lately arrived in real time while a watcher was running, by
+    /// the minute of their arrival. A shard that cannot be reached is left out.
+    pub async fn live_arrivals(&self) -> BTreeMap<TenantId, BTreeMap<Minute, u64>> {
+        let responses = self.ask_shards(false).await;
+        sum_arrivals(responses.into_iter().flatten().flat_map(|response| response.live))
+    }
+}
+
+fn sum_arrivals(
+    arrivals: impl Iterator<Item = TenantArrivals>,
+) -> BTreeMap<TenantId, BTreeMap<Minute, u64>> {
+    let mut all = BTreeMap::<TenantId, BTreeMap<Minute, u64>>::new();
+    for TenantArrivals { tenant, spans } in arrivals {
+        let Ok(tenant) = TenantId::parse(&tenant) else { continue };
+        let sums = all.entry(tenant).or_default();
+        spans.into_iter().for_each(|(minute, count)| *sums.entry(minute).or_default() += count);
+    }
+    all
 }
 
 /// A distributor that has refused nothing reports nothing, so this is the share among the others.

@@ -123,3 +123,28 @@ fn the_downtime_of_clew_is_no_silence() {
         assert_eq!(stopped.run_until(40).summary(), [""; 0]);
     }
 }
+
+/// Traffic stops in minute 10. The watcher fails in one minute, and the next one begins in the following.
+fn with_failover(minute: Minute) -> WatchedSystem {
+    let mut watched = WatchedSystem::new(4, &[(0..4, Gone, 10..25)]);
+    watched.run_until(minute).fail_over().system.tick();
+    watched.watcher.inherit_live_minutes((START..=START + minute.min(9)).collect());
+    watched
+}
+
+#[test]
+fn a_silence_that_begins_around_a_failover_pages() {
+    for (failover, page) in [(8, 13), (9, 13), (10, 13), (11, 13), (12, 14)] {
+        let mut watched = with_failover(failover);
+        assert_eq!(watched.run_until(40).summary(), ["silence 10..25"], "{failover}");
+        assert_eq!(watched.page_minutes(), [page], "{failover}");
+    }
+}
+
+#[test]
+fn a_new_watcher_is_quiet_while_clew_refuses_spans() {
+    let mut watched = with_failover(10);
+    watched.system.is_down = true;
+    watched.run_until(13).system.is_down = false;
+    assert_eq!(watched.run_until(40).summary(), [""; 0]);
+}

@@ -1,8 +1,9 @@
 //! Opens an incident when all traffic of an environment stops, and ends it when that is back.
 //!
 //! Sums cannot tell an outage from the end of an import, or from a time in which Clew took no spans. So
-//! the watcher must itself have seen the traffic arrive, and then stay away. A silence that opens no
-//! incident is a *pause*, and is [followed](super::routines) until traffic is back or overdue.
+//! the watcher, or the one that it took over from, must have seen the traffic arrive and then stay away. A
+//! silence that opens no incident is a *pause*, and is [followed](super::routines) until traffic is back or
+//! overdue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -30,6 +31,10 @@ const SILENT_MINUTES: Range<u32> = 3..16;
 
 /// Traffic is live once it has arrived in time for so many minutes.
 const LIVE_MINUTES_MIN: usize = 3;
+
+/// A new watcher takes over the traffic that was live within so many minutes. If it stopped earlier, the
+/// previous watcher had time to judge that.
+const FAILOVER_MINUTES: u32 = SILENT_MINUTES.start + LIVE_MINUTES;
 
 /// The usual visits are those of so many minutes before the silence.
 const USUAL_MINUTES: u32 = 15;
@@ -64,6 +69,8 @@ pub(super) struct LiveTraffic {
     /// Unlike the minutes above, these outlast a delay of the watcher.
     last_seen: BTreeMap<Arc<str>, (usize, Minute)>,
     judged_until: Minute,
+    /// The tenant's live minutes under the previous watcher, until the first judgement.
+    pub(super) inherited: BTreeSet<Minute>,
 }
 
 impl LiveTraffic {
@@ -114,7 +121,8 @@ impl LiveTraffic {
         self.judged_until = judged.end;
         if !is_prompt {
             // This process may have stood still, and taken no spans.
-            return self.by_environment.clear();
+            self.by_environment.clear();
+            return self.take_over(visits, judged.end);
         }
         if judged.end - judged.start <= LIVE_MINUTES + 1 {
             for (environment, _) in visits.iter().filter(|(_, of)| of.contains_key(&last)) {
@@ -125,6 +133,20 @@ impl LiveTraffic {
             minutes.retain(|minute| minute + SILENT_MINUTES.end + USUAL_MINUTES > last);
             minutes.last().is_some_and(|minute| minute + SILENT_MINUTES.end > last)
         });
+    }
+
+    /// Counts the inherited minutes as live for each environment that has visits in them.
+    fn take_over(&mut self, visits: &BTreeMap<Arc<str>, VisitsByMinute>, now: Minute) {
+        let inherited = std::mem::take(&mut self.inherited);
+        for (environment, visits) in visits {
+            let live = inherited.range(..now).copied().filter(|minute| visits.contains_key(minute));
+            let live = BTreeSet::from_iter(live);
+            let Some(until) = live.last().map(|last| last + 1) else { continue };
+            if until + FAILOVER_MINUTES >= now {
+                self.last_seen.insert(Arc::clone(environment), (live.len(), until));
+                self.by_environment.insert(Arc::clone(environment), live);
+            }
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Decides which querier watches, and which tenants it evaluates when. A cluster without anything to
 //! watch takes no lease, so its catalog stays at rest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::pin::pin;
 use std::time::Duration;
@@ -45,6 +45,9 @@ const PENDING_MINUTES_MAX: u32 = 120;
 
 /// After repeated timeouts, only so many of them are judged.
 const CATCH_UP_MINUTES: u32 = 5;
+
+/// If a tenant's live traffic ended earlier than this, the previous watcher had time to judge that.
+const LIVE_AGE_MINUTES_MAX: u32 = 7;
 
 /// Watches until `stop`, whenever this querier holds the lease.
 pub(crate) async fn run(ruler: &Ruler, stop: &StopToken) {
@@ -99,14 +102,31 @@ async fn wait_for_work(ruler: &Ruler) {
             if ruler.followed_tenants().await.is_ok_and(|tenants| !tenants.is_empty()) {
                 return;
             }
+            // If the watcher fails and the traffic stops, no arrivals will tell that there is work.
+            if !live_tenants(ruler).await.is_empty() {
+                return;
+            }
         }
         ruler.metrics.watch.rounds.inc();
     }
 }
 
+/// The tenants that a watcher has lately been expecting spans from, each with the minutes in which
+/// these arrived in real time.
+async fn live_tenants(ruler: &Ruler) -> Vec<(TenantId, BTreeSet<Minute>)> {
+    let arrivals = Box::pin(ruler.coordinator.live_arrivals()).await;
+    let first = to_minute(ruler.deps.clock.now_unix().0).saturating_sub(LIVE_AGE_MINUTES_MAX);
+    let watched = arrivals.into_iter().filter(|(_, spans)| {
+        WatchSchedule::is_worth_watching(spans) && spans.range(first..).next().is_some()
+    });
+    watched.map(|(tenant, spans)| (tenant, spans.into_keys().collect())).collect()
+}
+
 #[derive(Default)]
 struct WatchedTenant {
     schedule: WatchSchedule,
+    /// The minutes with live traffic before this watcher took over.
+    live_minutes: BTreeSet<Minute>,
     /// `None` before its first evaluation, and during one.
     evaluator: Option<TenantEvaluator>,
     bytes: usize,
@@ -155,6 +175,12 @@ impl ClusterWatcher<'_> {
         let Ok(followed) = self.ruler.followed_tenants().await else { return };
         for tenant in followed {
             self.tenants.entry(tenant).or_default().due_at = Some(0);
+        }
+        for (tenant, minutes) in live_tenants(self.ruler).await {
+            let watched = self.tenants.entry(tenant).or_default();
+            (watched.due_at, watched.live_minutes) = (Some(0), minutes);
+            // Otherwise it would count as idle at once, and be taken over again and again.
+            watched.schedule.add_arrivals(&BTreeMap::new(), deps.clock.now_unix());
         }
         loop {
             let arrivals = self.evaluate_during(Box::pin(coordinator.arrivals(true))).await;
@@ -216,16 +242,19 @@ impl ClusterWatcher<'_> {
             let waiting = self.tenants.iter_mut().filter_map(|(tenant, watched)| {
                 let pending =
                     watched.pending.as_mut().filter(|of| !of.is_running && of.retry_at <= now)?;
-                Some((pending, tenant, &mut watched.evaluator, &watched.schedule))
+                let live_minutes = &mut watched.live_minutes;
+                Some((pending, tenant, &mut watched.evaluator, &watched.schedule, live_minutes))
             });
-            let Some((pending, tenant, evaluator, schedule)) =
+            let Some((pending, tenant, evaluator, schedule, live_minutes)) =
                 waiting.min_by_key(|(of, ..)| of.since.max(of.retry_at))
             else {
                 return;
             };
             let mut evaluator = evaluator.take().unwrap_or_else(|| {
                 // The rest is for baselines and other tenants.
-                let watcher = TenantWatcher::new(schedule.spans_per_minute(), bytes_max / 4 * 3);
+                let mut watcher =
+                    TenantWatcher::new(schedule.spans_per_minute(), bytes_max / 4 * 3);
+                watcher.inherit_live_minutes(std::mem::take(live_minutes));
                 TenantEvaluator::new(watcher, ruler.deps.clock.now_unix())
             });
             pending.is_running = true;
