@@ -214,7 +214,7 @@ def test_wrong_ids_and_ranges_are_400(server, version, path, parameters, words):
     assert answer.headers["Content-Type"].startswith("text/plain")
 
 
-def test_a_range_narrows_a_trace_by_id(server):
+def test_a_range_does_not_change_a_trace_by_id(server):
     start = BASE // SECOND
     for path in [f"/api/traces/{CART.id}", f"/api/v2/traces/{CART.id}"]:
         assert server.get(path, start=start - 10, end=start + 10).json() == server.get(path).json()
