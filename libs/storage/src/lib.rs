@@ -15,6 +15,7 @@
 mod backend;
 mod bucket;
 mod budget;
+mod cause;
 mod config;
 mod connect;
 mod disk;
@@ -45,6 +46,7 @@ pub mod simulated;
 pub use backend::ListedObject;
 pub use bucket::{Bucket, OBJECT_BYTES_MAX, ObjectTail, PutOutcome};
 pub use budget::RetryBudget;
+pub use cause::bucket_failure_cause;
 pub use config::{BucketConfig, BucketConfigError, Encryption};
 pub use error::{BucketError, BucketOperation};
 pub use key::{BucketKeyError, KEY_BYTES_MAX};

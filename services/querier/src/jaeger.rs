@@ -21,7 +21,7 @@ use axum::routing::{get, post};
 use clew_coordinator::PartialResult;
 use clew_jaeger::NO_SERVICE_NAME;
 use clew_model::TraceId;
-use http::{HeaderValue, StatusCode, Uri, header};
+use http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use serde_json::Value;
 
 use self::monitor::MonitorMetric;
@@ -31,6 +31,7 @@ pub use self::ui::{JaegerUi, JaegerUiError};
 use crate::http::admission::try_run_limited;
 use crate::http::body::receive_body;
 use crate::http::error::ApiError;
+use crate::http::partial::PartialMark;
 use crate::state::QuerierState;
 use crate::trace_reader::{FetchedTrace, TRACE_TOO_LARGE, TraceReader};
 
@@ -119,14 +120,32 @@ async fn respond(
 ) -> Response {
     let (head, body) = request.into_parts();
     let query = Box::pin(async {
-        let reader = TraceReader::new(api, &head.headers)?;
+        let reader = TraceReader::new(api, &head.headers, partial_mark(endpoint, &head.headers))?;
         let parameters = JaegerParams::read(&head, body, &reader.limits).await?;
         let PartialResult { value, missing } =
             execute(&reader, endpoint, head.uri.path(), &parameters).await?;
-        Ok(api.finish(value, &missing))
+        Ok(reader.finish(value, &missing))
     });
     let result = try_run_limited(api, route, &head.headers, query).await;
     result.unwrap_or_else(|error| error_response(head.uri.path(), error))
+}
+
+/// Only version 1 of the API has a field for what is missing, and Jaeger's UI does not show it.
+fn partial_mark(endpoint: JaegerEndpoint, headers: &HeaderMap) -> PartialMark {
+    let agent = headers.get(header::USER_AGENT).map(HeaderValue::as_bytes).unwrap_or_default();
+    let has_field = matches!(
+        endpoint,
+        JaegerEndpoint::Services
+            | JaegerEndpoint::OperationNames
+            | JaegerEndpoint::Operations
+            | JaegerEndpoint::Search
+            | JaegerEndpoint::Trace
+            | JaegerEndpoint::Dependencies
+    );
+    match has_field && !agent.starts_with(b"Mozilla/") {
+        true => PartialMark::Shown,
+        false => PartialMark::Hidden,
+    }
 }
 
 async fn execute(
@@ -165,7 +184,7 @@ async fn find_trace(
 ) -> Result<PartialResult<FetchedTrace>, ApiError> {
     let PartialResult { mut value, missing } = reader.fetch_traces(&[id], None).await?;
     let is_too_large = missing.reasons().any(|reason| reason == TRACE_TOO_LARGE);
-    match (value.pop(), missing.message()) {
+    match (value.pop(), missing.causes()) {
         (Some(value), _) => Ok(PartialResult { value, missing }),
         (None, Some(why)) if is_too_large => {
             Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why))

@@ -28,7 +28,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::request::Parts;
-use http::{HeaderValue, StatusCode, header};
+use http::{HeaderValue, Method, StatusCode, header};
 use rmcp::model::{
     CacheScope, CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock,
     Implementation, ListToolsResult, PaginatedRequestParams, ServerCapabilities, ServerConfig,
@@ -80,6 +80,10 @@ pub(crate) async fn respond(State(api): State<Arc<QuerierState>>, request: Reque
         let message = "web pages of other sites may not call /api/mcp: send no Origin header, or \
             add the origin to querier.mcp_allowed_origins";
         return ApiError::new(StatusCode::FORBIDDEN, message).into_response();
+    }
+    // There is no session to end. Grafana's MCP server probes with this method, and needs a 200.
+    if head.method == Method::DELETE {
+        return StatusCode::OK.into_response();
     }
     // Responses are never streams, so a client need not accept them.
     let both = HeaderValue::from_static("application/json, text/event-stream");

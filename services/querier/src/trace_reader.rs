@@ -6,6 +6,7 @@ pub(crate) mod services;
 
 use std::time::Duration;
 
+use axum::response::Response;
 use clew_coordinator::request::metrics::check_length;
 use clew_coordinator::request::{SearchRequest, TagValuesQuery};
 use clew_coordinator::{
@@ -19,13 +20,17 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use http::HeaderMap;
 
 use crate::http::error::ApiError;
-use crate::http::partial::PartialResponsePolicy;
+use crate::http::partial::{PartialMark, PartialResponsePolicy};
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 use crate::tempo::params::check_search;
+use crate::tempo::responses::{SearchPolicy, run_search};
 
 /// Number of traces that one request looks up at the same time.
 const CONCURRENT_LOOKUPS: usize = 8;
+
+/// A search gets this share of the timeout, so that there is time to fetch what it has found.
+const SEARCH_SHARE: f64 = 0.85;
 
 /// The [reason](MissingSources::reasons) if a trace exceeds `trace_bytes_max`.
 pub(crate) const TRACE_TOO_LARGE: &str = "trace_too_large";
@@ -36,6 +41,9 @@ pub(crate) struct TraceReader<'a> {
     pub(crate) tenants: Vec<TenantId>,
     pub(crate) limits: QueryConfig,
     partial: PartialResponsePolicy,
+    /// Whether the format of the response says that it is partial.
+    mark: PartialMark,
+    search_policy: SearchPolicy,
 }
 
 /// A search for the newest traces.
@@ -69,10 +77,28 @@ pub(crate) struct TraceLocation {
 }
 
 impl<'a> TraceReader<'a> {
-    pub(crate) fn new(api: &'a QuerierState, headers: &HeaderMap) -> Result<Self, ApiError> {
+    pub(crate) fn new(
+        api: &'a QuerierState,
+        headers: &HeaderMap,
+        mark: PartialMark,
+    ) -> Result<Self, ApiError> {
         let tenants = request_tenants(headers, &api.config)?;
         let partial = PartialResponsePolicy::from_headers(headers, &api.config)?;
-        Ok(TraceReader { api, limits: api.limits.for_tenants(&tenants), tenants, partial })
+        let partial = if mark == PartialMark::Hidden { partial.without_mark() } else { partial };
+        let timeout = api.config.query_timeout.0.mul_f64(SEARCH_SHARE);
+        let search_policy = SearchPolicy::without_cursor(api, partial, timeout);
+        let limits = api.limits.for_tenants(&tenants);
+        Ok(TraceReader { api, tenants, limits, partial, mark, search_policy })
+    }
+
+    /// Marks a partial response, and counts what is missing.
+    pub(crate) fn finish(&self, response: Response, missing: &MissingSources) -> Response {
+        let response = self.api.finish(response, missing);
+        match self.mark {
+            PartialMark::Hidden => PartialMark::Hidden.attach(response),
+            // That leaves it to the client, which may be Grafana.
+            PartialMark::Shown => response,
+        }
     }
 
     /// The range of a search that names no start: `lookback` before `end`, or as much as the limit
@@ -141,11 +167,13 @@ impl<'a> TraceReader<'a> {
         if search.limit == 0 {
             return Ok(PartialResult { value: Vec::new(), missing: MissingSources::default() });
         }
-        let no_progress = SearchProgress::default();
+        let (policy, no_progress) = (self.search_policy.clone(), SearchProgress::default());
         let PartialResult { value, missing } =
-            self.api.coordinator.search(&self.tenants, &request, &no_progress).await?;
-        self.check_complete(&missing)?;
-        let value = value.response.traces.iter().filter_map(|found| self.locate(found)).collect();
+            run_search(self.api, &self.tenants, &request, policy, &no_progress).await?;
+        // The blocks that were too slow for the search would hold up the look-ups, too.
+        let earliest = value.searched_after.map_or(0, |after| after.0.saturating_add(1));
+        let traces = value.response.traces.iter();
+        let value = traces.filter_map(|found| self.locate(found, earliest)).collect();
         Ok(PartialResult { value, missing })
     }
 
@@ -168,13 +196,13 @@ impl<'a> TraceReader<'a> {
     }
 
     /// The rest of a trace is within the horizon of what the search saw of it, which spares the
-    /// look-up all other blocks.
-    fn locate(&self, found: &TraceSearchMetadata) -> Option<TraceLocation> {
+    /// look-up all other blocks. It also leaves out those that end before both `earliest` and the trace.
+    fn locate(&self, found: &TraceSearchMetadata, earliest: u64) -> Option<TraceLocation> {
         let horizon = saturating_nanos(self.api.config.trace_horizon.0);
         let start = found.start_time_unix_nano;
         let end = start.saturating_add((u64::from(found.duration_ms) + 1) * 1_000_000);
         let range = TimeRange {
-            start: UnixNanos(start.saturating_sub(horizon)),
+            start: UnixNanos(start.saturating_sub(horizon).max(earliest.min(start))),
             end: UnixNanos(end.saturating_add(horizon)),
         };
         let has_times = start > 0 && found.duration_ms < u32::MAX;

@@ -22,8 +22,9 @@ use tower_http::compression::CompressionLayer;
 use self::search::{ZipkinSearch, parse_range};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
+use crate::http::partial::PartialMark;
 use crate::http::query_string::QueryParams;
-use crate::http::response::{serialize_json, with_partial_header, with_weight_header};
+use crate::http::response::{serialize_json, with_weight_header};
 use crate::state::QuerierState;
 use crate::trace_reader::conditions::is_service;
 use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch};
@@ -69,7 +70,7 @@ fn handle(route: ZipkinRoute, label: &'static str) -> MethodRouter<Arc<QuerierSt
     get(move |State(api): State<Arc<QuerierState>>, headers: HeaderMap, uri: Uri| async move {
         let query = Box::pin(async {
             let params = QueryParams::parse(uri.query().unwrap_or_default())?;
-            respond(route, &TraceReader::new(&api, &headers)?, &params).await
+            respond(route, &TraceReader::new(&api, &headers, PartialMark::Hidden)?, &params).await
         });
         run_limited(&api, label, &headers, query).await
     })
@@ -110,7 +111,7 @@ async fn respond(
         }
         ZipkinRoute::Dependencies => {
             let found = dependencies::list_links(reader, parse_range(reader, params)?).await?;
-            Ok(finish(reader, serialize_json(&found.value)?, &found.missing))
+            Ok(reader.finish(serialize_json(&found.value)?, &found.missing))
         }
         ZipkinRoute::AutocompleteKeys => {
             let request = TagNamesQuery {
@@ -140,16 +141,16 @@ async fn get_trace(
     headers: HeaderMap,
 ) -> Response {
     let query = async {
-        let reader = TraceReader::new(&api, &headers)?;
+        let reader = TraceReader::new(&api, &headers, PartialMark::Hidden)?;
         let PartialResult { value, missing } = reader.fetch_traces(&[parse_id(&id)?], None).await?;
         let Some(weight) = value.first().map(|found| found.weight) else {
-            return Err(match missing.message() {
-                Some(why) => ApiError::unavailable(format!("{id} may exist, but: {why}")),
+            return Err(match missing.causes() {
+                Some(why) => ApiError::unavailable(format!("{why}, so {id} may exist")),
                 None => ApiError::new(StatusCode::NOT_FOUND, format!("{id} not found")),
             });
         };
         let response = encode_traces(&reader, value, "", "").await?;
-        Ok(with_weight_header(finish(&reader, response, &missing), weight))
+        Ok(with_weight_header(reader.finish(response, &missing), weight))
     };
     run_limited(&api, "zipkin_trace", &headers, query).await
 }
@@ -232,7 +233,7 @@ fn names_response(
     names.retain(|name| !name.is_empty());
     names.sort_unstable();
     names.dedup();
-    Ok(finish(reader, serialize_json(&names)?, missing))
+    Ok(reader.finish(serialize_json(&names)?, missing))
 }
 
 async fn traces_response(
@@ -240,7 +241,7 @@ async fn traces_response(
     found: PartialResult<Vec<FetchedTrace>>,
 ) -> Result<Response, ApiError> {
     let response = encode_traces(reader, found.value, "[", "]").await?;
-    Ok(finish(reader, response, &found.missing))
+    Ok(reader.finish(response, &found.missing))
 }
 
 /// The traces with commas between them.
@@ -261,9 +262,4 @@ async fn encode_traces(
         out.write_all(close.as_bytes())
     });
     response.await
-}
-
-fn finish(reader: &TraceReader<'_>, response: Response, missing: &MissingSources) -> Response {
-    reader.api.count_missing(missing);
-    with_partial_header(response, missing)
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clew_model::ErrorKind;
 use clew_runtime::ServiceError;
+use clew_storage::bucket_failure_cause;
 
 /// Number of sources that a message names. The others are only counted.
 const NAMED_MAX: usize = 8;
@@ -34,11 +35,18 @@ const LASTING_REASONS: [&str; 10] = [
     ESTIMATED,
 ];
 
+/// The reasons that are no failures: a list has reached its length, the client has asked for a
+/// part, or a limit, retention or sampling has removed data as it is configured to.
+const INTENDED_REASONS: [&str; 7] =
+    ["cut", "list", "series", "filtered", EXPIRED, THINNED, ESTIMATED];
+
 /// The missing sources. If there are none, the response is complete.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MissingSources {
     sources: BTreeMap<String, String>,
     reasons: BTreeSet<&'static str>,
+    /// The sources that are missing on purpose.
+    intended: BTreeSet<String>,
 }
 
 impl MissingSources {
@@ -46,13 +54,18 @@ impl MissingSources {
     /// for humans.
     pub fn add(&mut self, reason: &'static str, source: String, why: impl Into<String>) {
         let why: String = why.into();
-        let why = why.chars().take(REASON_CHARS_MAX).collect();
+        let cause = bucket_failure_cause(&why).filter(|_| !LASTING_REASONS.contains(&reason));
+        let why = cause.unwrap_or(why).chars().take(REASON_CHARS_MAX).collect();
         self.reasons.insert(reason);
+        if INTENDED_REASONS.contains(&reason) {
+            self.intended.insert(source.clone());
+        }
         self.sources.entry(source).or_insert(why);
     }
 
     pub fn merge(&mut self, other: MissingSources) {
         self.reasons.extend(other.reasons);
+        self.intended.extend(other.intended);
         for (source, why) in other.sources {
             self.sources.entry(source).or_insert(why);
         }
@@ -65,11 +78,13 @@ impl MissingSources {
 
     pub(crate) fn decode(sources: BTreeMap<String, String>, reasons: &[String]) -> MissingSources {
         let known = |reason: &String| {
-            ["shard", "trace", "trace_too_large"].into_iter().find(|known| known == reason)
+            let mut all = ["shard", "trace", "trace_too_large"].into_iter().chain(LASTING_REASONS);
+            all.find(|known| known == reason)
         };
         MissingSources {
             sources,
             reasons: reasons.iter().map(|reason| known(reason).unwrap_or("block")).collect(),
+            intended: BTreeSet::new(),
         }
     }
 
@@ -91,6 +106,11 @@ impl MissingSources {
         self.reasons().filter(|reason| !LASTING_REASONS.contains(reason))
     }
 
+    /// The reasons for which something is missing that should be there.
+    pub fn failure_reasons(&self) -> impl Iterator<Item = &'static str> {
+        self.reasons().filter(|reason| !INTENDED_REASONS.contains(reason))
+    }
+
     /// The label values for metrics.
     pub fn reasons(&self) -> impl Iterator<Item = &'static str> {
         self.reasons.iter().copied()
@@ -109,6 +129,29 @@ impl MissingSources {
         }
         Some(parts.join("; "))
     }
+
+    /// Like [`MissingSources::message`], for errors and warnings, of which clients may show only
+    /// the beginning: each cause comes before its sources, and failures come first.
+    pub fn causes(&self) -> Option<String> {
+        if self.is_empty() {
+            return None;
+        }
+        let mut sources = Vec::from_iter(&self.sources);
+        sources.sort_by_key(|(source, _)| self.intended.contains(source.as_str()));
+        let mut groups: Vec<(&str, Vec<&str>)> = Vec::new();
+        for (source, why) in sources.into_iter().take(NAMED_MAX) {
+            match groups.iter().position(|group| group.0 == why.as_str()) {
+                Some(at) => groups[at].1.push(source.as_str()),
+                None => groups.push((why.as_str(), vec![source.as_str()])),
+            }
+        }
+        let mut parts: Vec<String> =
+            groups.iter().map(|(why, sources)| format!("{why} ({})", sources.join(", "))).collect();
+        if self.sources.len() > NAMED_MAX {
+            parts.push(format!("and {} more", self.sources.len() - NAMED_MAX));
+        }
+        Some(parts.join("; "))
+    }
 }
 
 /// A response, and what is missing from it.
@@ -124,7 +167,7 @@ pub(crate) fn shard_name(shard: u32) -> String {
 }
 
 pub(crate) fn require_complete(missing: &MissingSources) -> Result<(), ServiceError> {
-    match missing.message() {
+    match missing.causes() {
         None => Ok(()),
         Some(message) => {
             Err(ServiceError::new(ErrorKind::Unavailable, "not_all_readable", message))
@@ -151,5 +194,21 @@ mod tests {
         let message = missing.message().unwrap();
         assert!(message.ends_with("and 2 more") && message.len() < 2_000, "{message}");
         assert_eq!(missing.reasons().collect::<Vec<_>>(), ["block", "shard"]);
+    }
+
+    #[test]
+    fn causes_begin_with_the_first_failure() {
+        let mut missing = MissingSources::default();
+        assert_eq!(missing.causes(), None);
+        missing.add(EXPIRED, "all of May".to_owned(), "expired");
+        assert_eq!(missing.failure_reasons().count(), 0);
+        for key in ["a", "b"] {
+            let why = format!("cannot read {key}: the object does not exist: {key}");
+            missing.add("block", format!("block {key}"), why);
+        }
+        assert_eq!(
+            missing.causes().unwrap(),
+            "the object does not exist (block a, block b); expired (all of May)"
+        );
     }
 }

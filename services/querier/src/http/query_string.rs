@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clew_api::ScopeQuery;
 use clew_api::params::{self, LimitBounds, ParamError, TimeExpr, TimeRangeParams};
+use http::{HeaderMap, Uri, header};
 use percent_encoding::percent_decode;
 
 use super::error::ApiError;
@@ -33,6 +34,23 @@ impl QueryParams {
             pairs.push((decode(name)?, decode(value)?));
         }
         Ok(QueryParams(pairs))
+    }
+
+    /// The parameters of the URL, and those of the body if it is a form.
+    pub(crate) fn from_url_and_form(
+        uri: &Uri,
+        headers: &HeaderMap,
+        body: &[u8],
+    ) -> Result<QueryParams, ApiError> {
+        let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+        let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or("");
+        let is_form = media_type.trim().eq_ignore_ascii_case("application/x-www-form-urlencoded");
+        let form = match is_form {
+            true => str::from_utf8(body)
+                .map_err(|_| ApiError::bad_request("the form is not valid UTF-8"))?,
+            false => "",
+        };
+        QueryParams::parse(&format!("{}&{form}", uri.query().unwrap_or("")))
     }
 
     /// Creates parameters that did not come from a URL.

@@ -1,5 +1,5 @@
 //! Jaeger's API v3 over HTTP, whose traces are OTLP. Responses have no field for what is missing,
-//! so only the header says it.
+//! so a failure to read something fails the request.
 
 use std::collections::{BTreeSet, HashSet};
 use std::io::Write as _;

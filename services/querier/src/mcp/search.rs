@@ -53,24 +53,19 @@ pub(super) async fn search_traces(call: &ToolCall) -> Result<ToolReport, ApiErro
         vec![("limit", requested.to_string())],
     ];
     let ToolCall { api, tenants, partial, .. } = call;
+    let policy = SearchPolicy::without_cursor(api, *partial, api.config.query_timeout.0);
     let search = async {
         let request =
             parse_search_request(api, tenants, &QueryParams::from_pairs(parameters.concat()))?;
-        run_search(
-            api,
-            tenants,
-            &request,
-            SearchPolicy::without_time_limit(*partial),
-            &SearchProgress::default(),
-        )
-        .await
+        run_search(api, tenants, &request, policy, &SearchProgress::default()).await
     };
     let (found, incomplete) = call.run("search", search).await?;
     check_size(&found.response)?;
     let traces = &found.response.traces;
+    let is_whole = traces.len() < requested && found.searched_after.is_none();
     let list = ReportList::page("traces", traces, offset, trace_row)
         .with_limit(limit)
-        .with_total((traces.len() < requested).then_some(traces.len()))
+        .with_total(is_whole.then_some(traces.len()))
         .with_advice("Pass the start and end of this result, so that the list does not move.");
     let suggestions = if traces.is_empty() { suggest_changes(call, &query).await } else { None };
     let mut fields = window.to_json();

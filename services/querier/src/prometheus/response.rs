@@ -44,7 +44,8 @@ impl PrometheusResponse {
 
     pub(super) async fn response(self, api: &QuerierState) -> Result<Response, ApiError> {
         let PrometheusResponse { data, missing, mut warnings, reservation } = self;
-        warnings.extend(missing.message().map(|message| format!("partial response: {message}")));
+        warnings
+            .extend(missing.causes().map(|why| format!("{why}, so this is a partial response")));
         let bytes = data.bytes();
         let body = SuccessJson { status: "success", data, warnings };
         let response =

@@ -6,8 +6,8 @@
 
 use clew_proto::tempopb::{MetadataMetrics, SearchMetrics, SearchResponse, TraceSearchMetadata};
 use clew_traceql::series::StepSeries;
-use http::HeaderMap;
 use http::header::USER_AGENT;
+use http::{HeaderMap, HeaderValue};
 
 use super::scalar_values::{simplify_labels, unify_columns};
 use crate::http::error::ApiError;
@@ -90,6 +90,21 @@ impl ResponseFields {
             (metrics.backend_reads, metrics.backend_bytes) = (0, 0);
         }
     }
+}
+
+/// Makes Tempo's fields the default for a call of Tempo's gRPC service. Grafana cannot be
+/// recognised there, because Go's gRPC drops its `User-Agent`.
+pub(crate) fn default_to_tempo_fields(headers: &mut HeaderMap) {
+    headers.entry(FIELDS_HEADER).or_insert(HeaderValue::from_static("tempo"));
+}
+
+/// Whether a request may come from Grafana. Its test of a data source has none of the headers of
+/// a query, and in some versions the default `User-Agent` of Go.
+pub(crate) fn may_be_from_grafana(headers: &HeaderMap) -> bool {
+    let agent = headers.get(USER_AGENT).map(HeaderValue::as_bytes).unwrap_or_default();
+    agent.starts_with(b"Go-http-client/")
+        || headers.contains_key(FIELDS_HEADER)
+        || is_from_grafana(headers)
 }
 
 fn is_from_grafana(headers: &HeaderMap) -> bool {

@@ -84,10 +84,10 @@ fn require_complete(
     let PartialResult { value, missing } = found;
     let lacks = match value.too_large {
         true => Some("it is too large".to_owned()),
-        false => missing.message(),
+        false => missing.causes(),
     };
     if let Some(lacks) = lacks {
-        let text = format!("trace {id} is incomplete: {lacks}");
+        let text = format!("{lacks}, so trace {id} is incomplete");
         return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, text));
     }
     if value.trace.is_none() {

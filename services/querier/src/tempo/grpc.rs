@@ -29,7 +29,7 @@ use tokio::sync::mpsc;
 use tonic::codec::CompressionEncoding;
 use tonic::{Code, Request, Response, Status};
 
-use super::client_options::ResponseFields;
+use super::client_options::{ResponseFields, default_to_tempo_fields};
 use super::metrics_params::{for_client, parse_grpc_instant, parse_grpc_range};
 use super::params::{parse_grpc_search, parse_grpc_tag_names, parse_grpc_tag_values};
 use super::responses::{self, MetricsResult, SearchPolicy};
@@ -46,6 +46,9 @@ const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 
 /// Maximum size of a message in bytes, unless a single trace or value is larger.
 const PACKET_BYTES_MAX: usize = 1 << 20;
+
+/// The largest message that gRPC clients such as Grafana accept by default, in bytes.
+const CLIENT_MESSAGE_BYTES_MAX: usize = 4 << 20;
 
 /// Number of messages that are buffered for a slow client.
 const WAITING_MAX: usize = 4;
@@ -96,8 +99,9 @@ impl StreamingService {
     }
 
     fn caller<T>(&self, request: &Request<T>) -> Result<StreamCaller, Status> {
-        StreamCaller::from_headers(request.metadata().as_ref(), &self.0.config)
-            .map_err(to_grpc_status)
+        let mut headers = request.metadata().clone().into_headers();
+        default_to_tempo_fields(&mut headers);
+        StreamCaller::from_headers(&headers, &self.0.config).map_err(to_grpc_status)
     }
 
     /// Rejects a request before it runs.
@@ -196,7 +200,7 @@ impl StreamingService {
             (Arc::clone(&self.0), caller.tenants.clone(), SearchProgress::with_listener());
         let StreamCaller { partial, fields, .. } = caller;
         let (listener, mut sent) = (progress.clone(), SentTraces::default());
-        let policy = SearchPolicy::new(&api, partial, fields);
+        let policy = SearchPolicy::new(&api, partial);
         let response =
             async move { responses::run_search(&api, &tenants, &request, policy, &progress).await };
         let latest = move || Some(sent.next_update(&listener, fields));
@@ -349,9 +353,14 @@ impl StreamingQuerier for StreamingService {
         let fields = caller.fields;
         let (listener, mut last) = (progress.clone(), Vec::new());
         let response = async move {
-            responses::run_metrics_instant(&api, &tenants, &request, fields, &progress).await
+            let counted =
+                responses::run_metrics_instant(&api, &tenants, &request, fields, &progress).await?;
+            check_instant_size(&counted.value.response, fields).map(|()| counted)
         };
-        let latest = move || Some(responses::instant_update(&listener, &mut last, fields));
+        let latest = move || {
+            let update = responses::instant_update(&listener, &mut last, fields);
+            check_instant_size(&update, fields).is_ok().then_some(update)
+        };
         // In one packet, because clients only show the last message of such a query.
         Ok(respond(self.run_streaming(
             "stream_metrics_instant",
@@ -361,6 +370,25 @@ impl StreamingQuerier for StreamingService {
             |counted| (iter::once(counted.response), counted.reservation),
         )))
     }
+}
+
+/// Refuses a message that Grafana would refuse without saying what to do. Dividing it is no way
+/// out, because Grafana would show only the last part.
+fn check_instant_size(
+    response: &QueryInstantResponse,
+    fields: ResponseFields,
+) -> Result<(), ApiError> {
+    let bytes = response.encoded_len();
+    if fields == ResponseFields::All || bytes <= CLIENT_MESSAGE_BYTES_MAX {
+        return Ok(());
+    }
+    let message = format!(
+        "{} series take {bytes} bytes, and a streamed instant query can return \
+         {CLIENT_MESSAGE_BYTES_MAX}: group by fewer attributes, add topk(), or turn off the \
+         streaming of metrics in the data source",
+        response.series.len()
+    );
+    Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message))
 }
 
 /// The traces that were already sent.
@@ -392,7 +420,7 @@ impl SentTraces {
     }
 }
 
-/// The complete response. Each packet says that all steps are done.
+/// The complete response. Each packet has its status and metrics.
 fn search_packets(whole: SearchResponse) -> impl Iterator<Item = SearchResponse> {
     let SearchResponse { traces, metrics, status, message, next_cursor, searched_after_unix_nano } =
         whole;
@@ -513,11 +541,11 @@ mod tests {
         progress.add_steps(2);
         assert_eq!(latest(), (String::new(), 0, 2));
         progress.report(2, &found(&[("a", 1), ("b", 1)]));
-        assert_eq!(latest(), ("a b".to_owned(), 2, 2));
-        assert_eq!(latest(), (String::new(), 2, 2));
+        assert_eq!(latest(), ("a b".to_owned(), 2, 3));
+        assert_eq!(latest(), (String::new(), 2, 3));
         progress.add_steps(1);
         progress.report(1, &found(&[("a", 1), ("b", 2), ("c", 1)]));
-        assert_eq!(latest(), ("b c".to_owned(), 3, 3));
+        assert_eq!(latest(), ("b c".to_owned(), 3, 4));
     }
 
     #[test]

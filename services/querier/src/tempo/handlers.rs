@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use clew_api::PartialNotice;
 use clew_coordinator::request::{SearchRequest, TagNamesQuery, TagValuesQuery};
 use clew_coordinator::{PartialResult, SearchProgress, SeriesProgress, TraceLookupResult};
@@ -28,7 +29,7 @@ use super::{metrics_params, params};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::freshness::accept_max_age;
-use crate::http::partial::PartialResponsePolicy;
+use crate::http::partial::{PartialMark, PartialResponsePolicy};
 use crate::http::query_string::QueryParams;
 use crate::http::response::{json, protobuf, serialize_json, wants_protobuf, with_weight_header};
 use crate::http::tenant;
@@ -51,9 +52,19 @@ impl RequestContext {
         uri: &Uri,
         headers: &HeaderMap,
     ) -> Result<RequestContext, ApiError> {
+        RequestContext::with_form(api, uri, headers, &[])
+    }
+
+    /// Also takes parameters from a form, because a URL is too short for the longest queries.
+    fn with_form(
+        api: &QuerierState,
+        uri: &Uri,
+        headers: &HeaderMap,
+        body: &[u8],
+    ) -> Result<RequestContext, ApiError> {
         Ok(RequestContext {
             tenants: tenant::request_tenants(headers, &api.config)?,
-            parameters: QueryParams::parse(uri.query().unwrap_or(""))?,
+            parameters: QueryParams::from_url_and_form(uri, headers, body)?,
             protobuf: wants_protobuf(headers),
             fields: ResponseFields::from_headers(headers)?,
         })
@@ -74,7 +85,7 @@ pub(crate) async fn trace_v1(
         let Some(trace) = value.trace else {
             // In version 1, the body cannot say that it is partial, and 404 would mean "does not
             // exist".
-            return match missing.message() {
+            return match missing.causes() {
                 Some(message) => Err(ApiError::unavailable(message)),
                 None => Err(ApiError::new(StatusCode::NOT_FOUND, "")),
             };
@@ -86,7 +97,8 @@ pub(crate) async fn trace_v1(
             api.encode_json(JSON_GROWTH * bytes, move |out| trace_v1_json(&trace, out)).await?
         };
         drop(value.reservations);
-        Ok(api.finish(with_weight_header(response, value.weight), &missing))
+        let response = with_weight_header(response, value.weight);
+        Ok(api.finish(PartialMark::Hidden.attach(response), &missing))
     })
     .await
 }
@@ -104,9 +116,9 @@ pub(crate) async fn trace_v2(
         let PartialResult { value, mut missing } = find_trace(&api, &context, &id, prune).await?;
         // Grafana ignores the status, and would say that the trace does not exist.
         if context.fields == ResponseFields::Tempo && value.trace.is_none() && value.left_out == 0 {
-            if let Some(why) = missing.message() {
+            if let Some(why) = missing.causes() {
                 api.count_missing(&missing);
-                return Err(ApiError::unavailable(format!("cannot read the trace: {why}")));
+                return Err(ApiError::unavailable(format!("{why}, so the trace cannot be read")));
             }
             check_trace_size(&api, &value)?;
         }
@@ -149,7 +161,8 @@ pub(crate) async fn trace_v2(
             response.await?
         };
         drop(value.reservations);
-        Ok(api.finish(with_weight_header(response, weight), &missing))
+        // Even Grafana shows that a trace is partial.
+        Ok(api.finish(PartialMark::Shown.attach(with_weight_header(response, weight)), &missing))
     })
     .await
 }
@@ -183,17 +196,17 @@ pub(crate) async fn search(
     State(api): State<Arc<QuerierState>>,
     uri: Uri,
     headers: HeaderMap,
+    body: Bytes,
 ) -> Response {
     if wants_events(&headers) {
-        let events = search_in_events(&api, &uri, &headers).await;
+        let events = search_in_events(&api, &uri, &headers, &body).await;
         return events.unwrap_or_else(IntoResponse::into_response);
     }
     // The time in the queue counts towards the timeout.
-    let policy = PartialResponsePolicy::from_headers(&headers, &api.config).and_then(|partial| {
-        Ok(SearchPolicy::new(&api, partial, ResponseFields::from_headers(&headers)?))
-    });
+    let policy = PartialResponsePolicy::from_headers(&headers, &api.config)
+        .map(|partial| SearchPolicy::new(&api, partial));
     run_limited(&api, "search", &headers, async {
-        let context = RequestContext::from_request(&api, &uri, &headers)?;
+        let context = RequestContext::with_form(&api, &uri, &headers, &body)?;
         let request = parse_search_request(&api, &context.tenants, &context.parameters)?;
         let explain = params::parse_explain(&context.parameters)?;
         let PartialResult { mut value, missing } = responses::run_search(
@@ -238,8 +251,9 @@ async fn search_in_events(
     api: &Arc<QuerierState>,
     uri: &Uri,
     headers: &HeaderMap,
+    body: &[u8],
 ) -> Result<Response, ApiError> {
-    let context = RequestContext::from_request(api, uri, headers)?;
+    let context = RequestContext::with_form(api, uri, headers, body)?;
     let request = parse_search_request(api, &context.tenants, &context.parameters);
     let request = request.inspect_err(|error| api.limits.count(&context.tenants, error))?;
     search_events(api, StreamCaller::from_headers(headers, &api.config)?, request).await
@@ -252,9 +266,10 @@ macro_rules! metrics_routes {
             State(api): State<Arc<QuerierState>>,
             uri: Uri,
             headers: HeaderMap,
+            body: Bytes,
         ) -> Response {
             run_limited(&api, stringify!($handler), &headers, async {
-                let context = RequestContext::from_request(&api, &uri, &headers)?;
+                let context = RequestContext::with_form(&api, &uri, &headers, &body)?;
                 let now = api.deps.clock.now_unix();
                 let limits = api.limits.for_tenants(&context.tenants);
                 let request = metrics_params::parse_metrics(&context.parameters, &limits, now, $instant)?;
@@ -290,13 +305,14 @@ macro_rules! tag_routes {
             State(api): State<Arc<QuerierState>>,
             uri: Uri,
             headers: HeaderMap,
+            body: Bytes,
         ) -> Response {
             run_limited(&api, stringify!($handler), &headers, async {
-                let context = RequestContext::from_request(&api, &uri, &headers)?;
+                let context = RequestContext::with_form(&api, &uri, &headers, &body)?;
                 let request = $parse(&api, &context, &uri)?;
                 let PartialResult { mut value, missing } = $respond(&api, &context.tenants, &request).await?;
                 let response = if context.protobuf {
-                    protobuf(value.encode_to_vec())
+                    PartialMark::Hidden.attach(protobuf(value.encode_to_vec()))
                 } else {
                     context.fields.restrict_tag_metrics(&mut value.metrics);
                     let message = context.fields.extension(missing.message());

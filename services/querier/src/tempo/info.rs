@@ -5,18 +5,28 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use clew_api::status::BuildInfo;
+use http::HeaderMap;
 
+use super::client_options::may_be_from_grafana;
 use crate::http::error::ApiError;
 use crate::http::response::serialize_json;
+use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 
 /// The version of Tempo whose API this implements. It tells Grafana which features to use: search
 /// streaming from 2.2.0, and metrics streaming from 2.7.0.
 pub(crate) const TEMPO_API_VERSION: &str = "2.7.0";
 
-/// The health check of Grafana's data source.
-pub(crate) async fn echo() -> &'static str {
-    "echo\n"
+/// The test of Grafana's data source, which must fail if its queries would. Load balancers also
+/// use this route, and have no tenant.
+pub(crate) async fn echo(
+    State(api): State<Arc<QuerierState>>,
+    headers: HeaderMap,
+) -> Result<&'static str, ApiError> {
+    if may_be_from_grafana(&headers) {
+        request_tenants(&headers, &api.config)?;
+    }
+    Ok("echo\n")
 }
 
 /// `GET /api/openapi.yaml`

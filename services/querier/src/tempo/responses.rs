@@ -1,6 +1,7 @@
 //! Responses as messages of the Tempo API. HTTP and gRPC share this code.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use clew_api::search::UNSEARCHED_TRACES;
 use clew_coordinator::request::metrics::MetricsRequest;
@@ -25,35 +26,38 @@ use super::client_options::ResponseFields;
 use super::encode::INTRINSIC_NAMES;
 use super::paging::{encode_cursor, encode_resuming_cursor};
 use crate::http::error::ApiError;
-use crate::http::partial::PartialResponsePolicy;
+use crate::http::partial::{PartialResponsePolicy, SEARCH_TIMEOUT};
 use crate::state::QuerierState;
 
 /// Series take up this many times more space in memory than as a message.
 const MESSAGE_GROWTH: u64 = 2;
 
 /// What a client accepts in place of a complete search.
+#[derive(Clone)]
 pub(crate) struct SearchPolicy {
     partial: PartialResponsePolicy,
-    fields: ResponseFields,
+    /// Whether the client can continue a search that ran out of time.
+    has_cursor: bool,
     /// `None` if the search fails at the timeout.
     time_limit: Option<SearchTimeLimit>,
 }
 
 impl SearchPolicy {
     /// For a request that has just arrived.
-    pub(crate) fn new(
-        api: &QuerierState,
-        partial: PartialResponsePolicy,
-        fields: ResponseFields,
-    ) -> Self {
-        let time_limit = (partial == PartialResponsePolicy::Allow)
-            .then(|| SearchTimeLimit::new(&api.deps.clock, api.config.query_timeout.0));
-        SearchPolicy { partial, fields, time_limit }
+    pub(crate) fn new(api: &QuerierState, partial: PartialResponsePolicy) -> Self {
+        let timeout = api.config.query_timeout.0;
+        SearchPolicy { has_cursor: true, ..SearchPolicy::without_cursor(api, partial, timeout) }
     }
 
-    /// For a client that cannot go on with a cursor.
-    pub(crate) const fn without_time_limit(partial: PartialResponsePolicy) -> Self {
-        SearchPolicy { partial, fields: ResponseFields::All, time_limit: None }
+    /// For a client that cannot go on with a cursor, and needs the result within `timeout`.
+    pub(crate) fn without_cursor(
+        api: &QuerierState,
+        partial: PartialResponsePolicy,
+        timeout: Duration,
+    ) -> Self {
+        let time_limit =
+            partial.allows_timeout().then(|| SearchTimeLimit::new(&api.deps.clock, timeout));
+        SearchPolicy { partial, has_cursor: false, time_limit }
     }
 }
 
@@ -63,7 +67,7 @@ pub(crate) async fn run_search(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &SearchRequest,
-    SearchPolicy { partial, fields, time_limit }: SearchPolicy,
+    SearchPolicy { partial, has_cursor, time_limit }: SearchPolicy,
     progress: &SearchProgress,
 ) -> Result<PartialResult<SearchResult>, ApiError> {
     let mut result =
@@ -78,15 +82,15 @@ pub(crate) async fn run_search(
             let message = format!("the query took longer than {timeout}");
             return Err(ApiError::new(StatusCode::GATEWAY_TIMEOUT, message));
         }
-        // Grafana ignores the status, and would say that nothing matches.
-        if fields == ResponseFields::Tempo && response.traces.is_empty() {
+        // Such a client would say that nothing matches.
+        if response.traces.is_empty() && !(has_cursor && partial.allows_any_search()) {
             let message =
                 format!("the query took longer than {timeout}, and found no trace after {time}");
             return Err(ApiError::new(StatusCode::GATEWAY_TIMEOUT, message));
         }
-        let why =
-            format!("in {timeout}, the search only got back to {time}, where nextCursor goes on");
-        result.missing.add("timeout", UNSEARCHED_TRACES.to_owned(), why);
+        let cursor = if has_cursor { ", where nextCursor goes on" } else { "" };
+        let why = format!("in {timeout}, the search only got back to {time}{cursor}");
+        result.missing.add(SEARCH_TIMEOUT, UNSEARCHED_TRACES.to_owned(), why);
         response.searched_after_unix_nano = after.0;
         response.next_cursor = encode_resuming_cursor(request, after);
     } else if let Some(after) = result.value.next_page {
@@ -95,6 +99,10 @@ pub(crate) async fn run_search(
     if let Some(message) = result.missing.message() {
         response.status = tempopb::PartialStatus::Partial.into();
         response.message = message;
+        // This is the only mark that Tempo's clients know.
+        if let Some(metrics) = &mut response.metrics {
+            metrics.total_jobs = metrics.completed_jobs.saturating_add(1);
+        }
     }
     Ok(result)
 }
@@ -231,7 +239,8 @@ pub(crate) fn instant_update(
 pub(crate) fn progress_metrics<T>(found: &ProgressUpdate<T>) -> tempopb::SearchMetrics {
     tempopb::SearchMetrics {
         completed_jobs: found.done,
-        total_jobs: found.steps,
+        // The query still runs, so it must not look finished between two steps.
+        total_jobs: found.steps.max(found.done.saturating_add(1)),
         ..tempopb::SearchMetrics::default()
     }
 }

@@ -108,7 +108,11 @@ async fn correct_links(
     let mut one_in = 1;
     loop {
         if reader.api.deps.clock.monotonic() > deadline {
-            missing.add("cut", SOURCE.to_owned(), "not all traces were read in time");
+            missing.add(
+                "links",
+                SOURCE.to_owned(),
+                "not all traces were read in time; use a shorter lookback",
+            );
             break;
         }
         let bytes = cursor.memory_bytes() + (links.len() * LINK_BYTES) as u64;

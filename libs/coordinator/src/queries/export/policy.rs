@@ -27,7 +27,7 @@ impl ExportPolicy {
 
     /// Fails if a needed source is missing, with an error that says whether a retry can help.
     pub(super) fn check_sources(&self, missing: &MissingSources) -> Result<(), ServiceError> {
-        let Some(why) = missing.message() else { return Ok(()) };
+        let Some(why) = missing.causes() else { return Ok(()) };
         if let ExportPolicy::Sample { missing: noted, .. } = self {
             noted.lock().merge(missing.clone());
             return Ok(());
@@ -36,7 +36,11 @@ impl ExportPolicy {
             true => ErrorKind::Unavailable,
             false => ErrorKind::Corrupt,
         };
-        Err(ServiceError::new(kind, "not_all_readable", format!("cannot read {why}")))
+        Err(ServiceError::new(
+            kind,
+            "not_all_readable",
+            format!("{why}, so not all spans can be read"),
+        ))
     }
 
     /// Fails with `error`, unless a sample can do without `source`.
