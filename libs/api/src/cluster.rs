@@ -201,6 +201,8 @@ pub struct ClusterShard {
 #[serde(rename_all = "snake_case")]
 pub enum ShardHealth {
     Ok,
+    /// It is new, its nodes run, and it has yet to elect its first leader.
+    Starting,
     /// Its replicas are not all in place, but it can lose one.
     Moving,
     /// It stops if it loses one more replica.

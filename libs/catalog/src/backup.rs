@@ -133,6 +133,13 @@ impl CatalogBackup {
         Some(bytes)
     }
 
+    /// Like [`CatalogBackup::encode`], for a single node that has flushed its logs and takes no more
+    /// spans. A successor that restores this backup can give up these logs without a gap.
+    pub fn encode_final(mut state: CatalogState, at: UnixNanos) -> Option<Vec<u8>> {
+        state.mark_logs_flushed();
+        CatalogBackup::encode(&state, at)
+    }
+
     /// Decodes a backup and verifies its hashes.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Gaps: acknowledged data that is lost, as far as a restored catalog can tell. Queries that may be
+//! Gaps: acknowledged data that is lost with an object or a log. Queries that may be
 //! affected say so, until an operator removes the gap.
 
 use std::fmt;
@@ -6,11 +6,20 @@ use std::fmt;
 use clew_model::UnixNanos;
 use clew_ring::ShardId;
 
+use crate::feature::FeatureLevel;
 use crate::ids::Incarnation;
 use crate::key::ObjectKey;
 
 /// Maximum number of gaps in the catalog. Beyond it, the last one stands for all others.
 pub const GAPS_MAX: usize = 4_096;
+
+/// Stands for the last entry of a log that was given up, which nobody knows.
+pub(crate) const END_OF_LOG: u64 = u64::MAX;
+
+impl FeatureLevel {
+    /// Giving up the log of a shard leaves a gap.
+    pub const ABANDONED_LOGS: FeatureLevel = FeatureLevel(9);
+}
 
 /// A log range or an object whose spans are lost.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +29,7 @@ pub struct DataGap {
     pub incarnation: Incarnation,
     /// The index before the first entry.
     pub from: u64,
-    /// The last entry.
+    /// The last entry, or `u64::MAX` for the rest of the log.
     pub through: u64,
     /// The lost object, if its key is known.
     pub object: Option<ObjectKey>,
@@ -50,6 +59,12 @@ impl fmt::Display for DataGap {
         let DataGap { shard, incarnation, from, through, object, .. } = self;
         match object {
             Some(object) => write!(f, "shard {shard}: object {object}"),
+            None if *through == END_OF_LOG => {
+                write!(
+                    f,
+                    "shard {shard}, incarnation {incarnation}: unflushed entries after {from}"
+                )
+            }
             None => {
                 let first = from.saturating_add(1);
                 write!(f, "shard {shard}, incarnation {incarnation}: entries {first} to {through}")

@@ -358,6 +358,8 @@ impl<'a> CatalogRestorer<'a> {
                 lead: None,
                 awaits_leader: true,
                 ahead: None,
+                // A later flush shows that the node ran again after the backup.
+                is_flushed: kept.is_some_and(|log| log.is_flushed && log.watermark.index >= end),
             };
             self.state.shards.insert(shard, log);
         }

@@ -25,6 +25,9 @@ pub struct ShardLog {
     /// The log was purged up to here, beyond the watermark: the catalog is an old backup. The shard
     /// has stopped until an operator decides.
     pub ahead: Option<LogPosition>,
+    /// Its only replica flushed every entry and stopped, so nothing is lost with the log. Only the
+    /// [final backup](crate::CatalogBackup::encode_final) of a single node says so.
+    pub is_flushed: bool,
 }
 
 /// The leader and the members of a shard's log, as reported by the leader.

@@ -26,6 +26,7 @@ pub(crate) const LEADER: &str = "leader";
 pub struct ReplicaRow<'a> {
     replica: ReplicaId,
     pub node: String,
+    is_node_alive: bool,
     pub role: &'static str,
     pub report: Option<&'a ReplicaReport>,
 }
@@ -51,6 +52,7 @@ pub fn replica_rows<'a>(
                 && report.incarnation == placement.incarnation.0
                 && report.replica == replica.0
         });
+        let is_node_alive = cluster_status.nodes.iter().any(|it| it.alive && it.node == node);
         let role = match lead {
             Some(lead) if lead.leader == replica && report.is_some_and(|it| it.leads) => LEADER,
             Some(lead) if lead.voters.contains(&replica) && placement.placed.contains(&replica) => {
@@ -59,7 +61,7 @@ pub fn replica_rows<'a>(
             Some(lead) if lead.voters.contains(&replica) => "leaving",
             _ => JOINING,
         };
-        ReplicaRow { replica, node, role, report }
+        ReplicaRow { replica, node, is_node_alive, role, report }
     };
     replicas.into_iter().map(row).collect()
 }
@@ -72,6 +74,11 @@ fn lag(rows: &[ReplicaRow<'_>]) -> Option<u64> {
 }
 
 pub fn shard_health(placement: &ShardPlacement, rows: &[ReplicaRow<'_>]) -> ShardHealth {
+    let running = rows.iter().filter(|row| row.is_node_alive).count();
+    // A restored catalog knows no leaders either, but its logs are not new.
+    if placement.lead.is_none() && !placement.awaits_leader && running >= majority(rows.len()) {
+        return ShardHealth::Starting;
+    }
     let voters = Vec::from_iter(rows.iter().filter(|row| row.role != JOINING));
     let responding = voters.iter().filter(|row| row.report.is_some()).count();
     match voters.iter().any(|row| row.role == LEADER) {

@@ -97,7 +97,7 @@ impl Assessment<'_> {
     fn writes(&self) -> Availability {
         let full = self.names(|node| node.report.head_full);
         let refuses = |shard: &&ShardQuorum| {
-            shard.health == ShardHealth::Lost
+            matches!(shard.health, ShardHealth::Lost | ShardHealth::Starting)
                 || shard.leader.as_ref().is_some_and(|leader| full.contains(&leader.as_str()))
         };
         // Writers use added shards only once all of them have had a leader.
@@ -119,6 +119,7 @@ impl Assessment<'_> {
         });
         let lacks_spans = !self.survey.has_leader()
             || self.count_shards(ShardHealth::Lost) + self.stopped_shards() > 0
+            || self.count_shards(ShardHealth::Starting) > 0
             || status.quarantined_blocks + status.data_gaps > 0
             || !lacks_bucket.is_empty();
         match (self.serving(RoleSet::QUERIER), lacks_spans) {

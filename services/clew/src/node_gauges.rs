@@ -109,8 +109,13 @@ impl ClusterGauges {
         set(&self.members, "silent", values.members_silent);
         set(&self.nodes, "alive", values.ingesters_alive);
         set(&self.nodes, "silent", values.ingesters_silent);
-        for health in [ShardHealth::Ok, ShardHealth::Moving, ShardHealth::AtRisk, ShardHealth::Lost]
-        {
+        for health in [
+            ShardHealth::Ok,
+            ShardHealth::Starting,
+            ShardHealth::Moving,
+            ShardHealth::AtRisk,
+            ShardHealth::Lost,
+        ] {
             let count = values.shards.iter().filter(|shard| **shard == health).count();
             set(&self.shards, &variant_name(health), count);
         }

@@ -29,6 +29,9 @@ pub enum IngesterError {
     Raft(#[from] clew_raft::RaftGroupError),
     #[error("the bucket: {0}")]
     Storage(#[from] clew_storage::BucketError),
+    /// The bucket does not take the object of a flush, which is still being retried.
+    #[error("{0}, so recent spans cannot be flushed")]
+    Upload(String),
     #[error("a block: {0}")]
     Block(#[from] clew_block::BlockError),
     #[error(transparent)]
@@ -57,7 +60,7 @@ impl IngesterError {
     /// What the caller should do.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            IngesterError::UnknownShard(_) => ErrorKind::Unavailable,
+            IngesterError::UnknownShard(_) | IngesterError::Upload(_) => ErrorKind::Unavailable,
             IngesterError::OtherIncarnation(_) => ErrorKind::Conflict,
             IngesterError::HeadFull { .. } | IngesterError::QueueFull { .. } => {
                 ErrorKind::Overloaded
@@ -82,7 +85,7 @@ impl IngesterError {
             IngesterError::QueueFull { .. } => "queue_full",
             IngesterError::TimedOut(_) => "timed_out",
             IngesterError::Raft(_) => "shard_log",
-            IngesterError::Storage(_) => "bucket",
+            IngesterError::Storage(_) | IngesterError::Upload(_) => "bucket",
             IngesterError::Block(_) => "block",
             IngesterError::Query(error) => error.reason(),
             IngesterError::Metastore(_) => "metastore",

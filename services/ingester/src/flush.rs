@@ -202,8 +202,16 @@ impl Shard {
         let mut failures = 0;
         let name = key.to_string();
         while let Err(error) = self.bucket.put_new(&name, bytes.clone()).await {
-            self.retry("upload", &error.to_string(), &mut failures).await;
+            self.set_upload_failure(Some(&error));
+            let message = error.to_string();
+            tokio::select! {
+                biased;
+                () = self.retry("upload", &message, &mut failures) => {}
+                // Somebody may be waiting to hear whether the bucket has room again.
+                () = self.flush_requested.notified() => {}
+            }
         }
+        self.set_upload_failure(None);
     }
 
     async fn register(&self, object: &ObjectMeta) -> RegistrationOutcome {

@@ -22,6 +22,7 @@ use prometheus::IntGauge;
 use tokio::sync::{Notify, watch};
 
 pub(crate) use self::flush_request::FlushDependency;
+use self::flush_request::UploadFailure;
 use self::sealing::{UnflushedSince, is_full};
 use crate::append::{AppendQueue, ApplyLag, crash_point};
 use crate::head::{Head, HeadEpoch, HeadMemory, HeadSegment, IntakeContext};
@@ -84,7 +85,10 @@ pub(crate) struct Shard {
     /// A random ID that changes whenever the head is rebuilt; never 0 while the head is readable.
     epoch: AtomicU64,
     pub(crate) sealed: Notify,
+    pub(crate) flush_requested: Notify,
     flush_dependency: Mutex<FlushDependency>,
+    /// Why the upload in progress failed last.
+    upload_failure: watch::Sender<Option<UploadFailure>>,
     rebuild: Notify,
     gauges: ShardGauges,
     waiting: Mutex<UnflushedSince>,
@@ -130,6 +134,8 @@ impl Shard {
             epoch: AtomicU64::new(0),
             sealed: Notify::new(),
             flush_dependency: Mutex::new(FlushDependency::Log),
+            flush_requested: Notify::new(),
+            upload_failure: watch::Sender::new(None),
             rebuild: Notify::new(),
             shard,
             incarnation,

@@ -70,13 +70,14 @@ impl Metastore {
         }
     }
 
-    /// Makes a backup now, unless backups are turned off.
+    /// Makes the [final backup](CatalogBackup::encode_final) of a single node that has flushed all
+    /// its shards and takes no more spans, unless backups are turned off.
     ///
     /// # Errors
     /// [`MetastoreError`] if this member does not lead, or the bucket fails.
     pub async fn back_up_if_enabled(&self) -> Result<(), MetastoreError> {
         if !self.0.backups.interval.is_zero() {
-            Box::pin(self.back_up()).await?;
+            Box::pin(self.write_backup(true)).await?;
         }
         Ok(())
     }
@@ -122,6 +123,10 @@ impl Metastore {
 
     /// Makes a backup, on the leader.
     pub(crate) async fn back_up(&self) -> Result<BackupResponse, MetastoreError> {
+        self.write_backup(false).await
+    }
+
+    async fn write_backup(&self, is_final: bool) -> Result<BackupResponse, MetastoreError> {
         let inner = &self.0;
         // A leader that was replaced must not believe that it backs up the current catalog.
         inner.group.read_index().await?;
@@ -138,9 +143,15 @@ impl Metastore {
                  is older, or of another cluster"
             )));
         }
-        let encoded = inner.deps.tasks.compute(move || CatalogBackup::encode(&state, at)).await?;
+        let encode = move || match is_final {
+            true => CatalogBackup::encode_final(state, at),
+            false => CatalogBackup::encode(&state, at),
+        };
+        let encoded = inner.deps.tasks.compute(encode).await?;
         let encoded = encoded.ok_or(clew_catalog::CommandError::NoCluster)?;
-        let key = BackupKey { revision, random: inner.deps.rng.next_u64() };
+        // Among the backups of one revision, the final one has to be the newest.
+        let random = (u64::from(is_final) << 63) | (inner.deps.rng.next_u64() >> 1);
+        let key = BackupKey { revision, random };
         let bytes = encoded.len() as u64;
         inner.bucket.put_new(&key.to_string(), Bytes::from(encoded)).await?;
         let last = LastBackup { revision, incarnation, at: Some(inner.deps.clock.monotonic()) };

@@ -6,7 +6,7 @@ use super::CatalogState;
 use crate::changes::ChangeKind;
 use crate::command::{AcceptGap, ClaimLog, ForgetGaps};
 use crate::feature::FeatureLevel;
-use crate::gap::{DataGap, GAPS_MAX};
+use crate::gap::{DataGap, END_OF_LOG, GAPS_MAX};
 use crate::ids::LogPosition;
 use crate::outcome::{ClaimLogOutcome, CommandError, CommandOutcome, GapOutcome};
 use crate::shard::{ShardLog, ShardView};
@@ -30,7 +30,8 @@ impl CatalogState {
             return Ok(CommandOutcome::Claim(ClaimLogOutcome::Closed { current }));
         }
         // When the catalog was restored, the bucket had no objects of a later incarnation.
-        *log = ShardLog { incarnation, watermark: LogPosition::default(), ..log.clone() };
+        let watermark = LogPosition::default();
+        *log = ShardLog { incarnation, watermark, is_flushed: false, ..log.clone() };
         let view = ShardView::new(shard, log);
         self.record_change(ChangeKind::ShardOpened(view));
         Ok(CommandOutcome::Claim(ClaimLogOutcome::Claimed))
@@ -51,6 +52,28 @@ impl CatalogState {
         self.add_gaps([gap]);
         self.record_change(ChangeKind::GapsChanged(self.gaps.clone()));
         CommandOutcome::Gap(GapOutcome::Done)
+    }
+
+    /// Records that the entries of a log that were not flushed are lost with it.
+    pub(super) fn abandon_log(&mut self, shard: ShardId, log: &ShardLog) {
+        if self.feature_level < FeatureLevel::ABANDONED_LOGS || log.is_flushed {
+            return;
+        }
+        let range = (log.watermark.index, END_OF_LOG);
+        let gap = DataGap::in_log(shard, log.incarnation, range, self.now);
+        // What happens from now on goes to the new log.
+        let gap = DataGap { max_time: self.now, ..gap };
+        self.add_gaps([gap]);
+        self.record_change(ChangeKind::GapsChanged(self.gaps.clone()));
+    }
+
+    /// Notes that the logs with a single voter have no entries that are not flushed.
+    pub(crate) fn mark_logs_flushed(&mut self) {
+        if self.feature_level >= FeatureLevel::ABANDONED_LOGS {
+            for log in self.shards.values_mut() {
+                log.is_flushed |= log.lead.as_ref().is_some_and(|lead| lead.voters.len() == 1);
+            }
+        }
     }
 
     /// A replica that still had the purged entries may have flushed them again. Then nothing is

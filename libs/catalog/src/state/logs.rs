@@ -64,12 +64,15 @@ impl CatalogState {
             lead: None,
             awaits_leader: false,
             ahead: None,
+            is_flushed: false,
             replicas,
             opened_at: self.now,
             opened_by: request,
         };
         self.record_change(ChangeKind::ShardOpened(ShardView::new(shard, &log)));
-        self.shards.insert(shard, log);
+        if let Some(replaced) = self.shards.insert(shard, log) {
+            self.abandon_log(shard, &replaced);
+        }
         Ok(CommandOutcome::Open(OpenLogOutcome::Opened { incarnation }))
     }
 

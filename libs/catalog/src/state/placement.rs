@@ -44,6 +44,7 @@ impl CatalogState {
         let ahead = log.ahead.into_iter().chain([flushed]).filter(beyond);
         log.ahead = ahead.max_by_key(|point| point.index);
         log.lead = Some(lead);
+        log.is_flushed = false;
         Ok(CommandOutcome::Lead(LeadershipOutcome::Noted))
     }
 

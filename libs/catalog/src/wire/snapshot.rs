@@ -73,6 +73,7 @@ messages! {
         5: lead,
         6: awaits_leader,
         7: ahead,
+        8: is_flushed,
     }
 }
 
@@ -175,6 +176,7 @@ struct StoredShardLog {
     lead: Option<ShardLeadership>,
     awaits_leader: bool,
     ahead: Option<LogPosition>,
+    is_flushed: bool,
 }
 
 /// A [`StoredShardLog`] for each shard.
@@ -184,11 +186,28 @@ mod logs {
     pub(super) fn put(out: &mut MessageWriter, number: u32, logs: &BTreeMap<ShardId, ShardLog>) {
         for (shard, log) in logs {
             let view = ShardView::new(*shard, log);
-            let ShardLog { opened_at, opened_by, placed, lead, awaits_leader, ahead, .. } =
-                log.clone();
+            let ShardLog {
+                opened_at,
+                opened_by,
+                placed,
+                lead,
+                awaits_leader,
+                ahead,
+                is_flushed,
+                ..
+            } = log.clone();
             let moved = if placed == log.replicas { Vec::new() } else { placed };
-            StoredShardLog { view, opened_at, opened_by, moved, lead, awaits_leader, ahead }
-                .put(out, number);
+            StoredShardLog {
+                view,
+                opened_at,
+                opened_by,
+                moved,
+                lead,
+                awaits_leader,
+                ahead,
+                is_flushed,
+            }
+            .put(out, number);
         }
     }
 
@@ -196,23 +215,32 @@ mod logs {
         fields: MessageFields<'_>,
         number: u32,
     ) -> Result<BTreeMap<ShardId, ShardLog>> {
-        let log =
-            |StoredShardLog { view, opened_at, opened_by, moved, lead, awaits_leader, ahead }| {
-                let ShardView { shard, incarnation, watermark, replicas } = view;
-                let placed = if moved.is_empty() { replicas.clone() } else { moved };
-                let log = ShardLog {
-                    incarnation,
-                    watermark,
-                    replicas,
-                    opened_at,
-                    opened_by,
-                    placed,
-                    lead,
-                    awaits_leader,
-                    ahead,
-                };
-                (shard, log)
+        let log = |StoredShardLog {
+                       view,
+                       opened_at,
+                       opened_by,
+                       moved,
+                       lead,
+                       awaits_leader,
+                       ahead,
+                       is_flushed,
+                   }| {
+            let ShardView { shard, incarnation, watermark, replicas } = view;
+            let placed = if moved.is_empty() { replicas.clone() } else { moved };
+            let log = ShardLog {
+                incarnation,
+                watermark,
+                replicas,
+                opened_at,
+                opened_by,
+                placed,
+                lead,
+                awaits_leader,
+                ahead,
+                is_flushed,
             };
+            (shard, log)
+        };
         sorted_map(
             super::get::<Vec<StoredShardLog>>(fields, number)?.into_iter().map(log).collect(),
         )

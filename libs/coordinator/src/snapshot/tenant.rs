@@ -349,7 +349,7 @@ impl TenantSnapshot {
         }
         for gap in &self.gaps {
             if range.overlaps(gap.min_time, gap.max_time) {
-                let why = "it was found to be lost when the catalog was restored".to_owned();
+                let why = "spans were lost; `clew catalog forget` ends this notice".to_owned();
                 missing.add("gap", gap.to_string(), why);
             }
         }

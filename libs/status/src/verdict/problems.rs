@@ -1,5 +1,5 @@
 //! What is wrong with a cluster, and what to do about it. Each problem names the alert that has its
-//! runbook. Advice never gives up data: the runbooks explain when that is necessary.
+//! runbook. Advice that gives up data comes last, and says what is lost.
 
 use std::time::Duration;
 
@@ -75,6 +75,9 @@ impl Assessment<'_> {
         if let Some(node) = empty.first() {
             advice += &format!(" If {node} is gone for good, run `clew cluster forget {node}`.");
         }
+        if self.survey.has_leader() && self.shards.iter().any(|shard| shard.awaits_leader) {
+            advice.extend(self.recovery_advice().map(|recovery| format!(" {recovery}")));
+        }
         let runbook = if self.count_shards(ShardHealth::Lost) > 0 {
             "ClewShardLost"
         } else if !self.survey.has_leader() {
@@ -93,6 +96,7 @@ impl Assessment<'_> {
         let advice = "An election takes a few seconds. If this lasts, read the logs of the nodes, \
                       and check that they reach each other.";
         let lost = self.count_shards(ShardHealth::Lost);
+        let starting = self.count_shards(ShardHealth::Starting);
         if !self.survey.has_leader() {
             Some(problem("the metastore has no leader", advice, "ClewMetastoreNoLeader"))
         } else if self.shards.is_empty() {
@@ -101,10 +105,36 @@ impl Assessment<'_> {
         } else if lost > 0 {
             let verb = if lost == 1 { "has" } else { "have" };
             let summary = format!("{lost} of {} shards {verb} no leader", self.shards.len());
+            let advice = match self.recovery_advice() {
+                Some(recovery) => format!(
+                    "A majority of the replicas is missing, so there can be no election. Start \
+                     the nodes with the disks that have them. {recovery}"
+                ),
+                None => advice.to_owned(),
+            };
             Some(problem(summary, advice, "ClewShardLost"))
+        } else if starting > 0 {
+            let verb = if starting == 1 { "is" } else { "are" };
+            let summary = format!("{starting} of {} shards {verb} starting", self.shards.len());
+            Some(problem(summary, advice, "ClewNotReady"))
         } else {
             None
         }
+    }
+
+    /// What to do about the shards that no election can bring back.
+    fn recovery_advice(&self) -> Option<String> {
+        let lost = self.shards.iter().filter(|shard| {
+            shard.health == ShardHealth::Lost
+                && (shard.awaits_leader || shard.quorum.spare().is_none())
+        });
+        let numbers = Vec::from_iter(lost.map(|shard| shard.shard.to_string()));
+        let numbers = non_empty(numbers.iter().map(String::as_str).collect())?;
+        Some(format!(
+            "If the disks are gone for good, run `clew cluster recover SHARD` for shard {}. That \
+             gives up the spans that were not flushed.",
+            list(&numbers, "and")
+        ))
     }
 
     fn missing_role(&self, role: RoleSet, name: &str) -> Option<ClusterProblem> {
@@ -260,8 +290,8 @@ impl Assessment<'_> {
             ),
             (
                 status.data_gaps > 0,
-                "some spans have been missing since the catalog was restored".to_owned(),
-                "Run `clew catalog gaps` to see which.",
+                "some spans were lost, and queries that may need them say so or fail".to_owned(),
+                "Run `clew catalog gaps` to see which, and `clew catalog forget` to accept the loss.",
                 "ClewRegisteringStopped",
             ),
             (

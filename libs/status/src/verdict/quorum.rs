@@ -1,7 +1,7 @@
 //! How far the raft groups of a cluster are from losing their majorities.
 
 use clew_api::cluster::ShardHealth;
-use clew_catalog::ShardPlacement;
+use clew_catalog::{ShardId, ShardPlacement};
 
 use crate::cluster::{JOINING, LEADER, replica_rows, shard_health};
 use crate::survey::{ClusterSurvey, majority};
@@ -36,6 +36,9 @@ impl Quorum {
 
 /// The raft group of a shard.
 pub(super) struct ShardQuorum {
+    pub(super) shard: ShardId,
+    /// Whether it has had no leader since the catalog was restored.
+    pub(super) awaits_leader: bool,
     pub(super) quorum: Quorum,
     pub(super) health: ShardHealth,
     pub(super) leader: Option<String>,
@@ -54,6 +57,8 @@ impl ShardQuorum {
             let voters = Vec::from_iter(rows.iter().filter(|row| is_new || row.role != JOINING));
             let missing = voters.iter().filter(|row| row.report.is_none());
             ShardQuorum {
+                shard: placement.shard,
+                awaits_leader: placement.awaits_leader,
                 quorum: Quorum {
                     voters: voters.len(),
                     missing: missing.map(|row| row.node.clone()).collect(),
@@ -63,6 +68,8 @@ impl ShardQuorum {
                 is_writable: writable.iter().any(|it| it.shard == placement.shard),
             }
         };
-        topology.shards.values().map(assess).collect()
+        // Nothing depends on added shards before they have started.
+        let matters = |it: &ShardQuorum| it.is_writable || it.health != ShardHealth::Starting;
+        topology.shards.values().map(assess).filter(matters).collect()
     }
 }

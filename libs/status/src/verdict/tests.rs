@@ -214,6 +214,36 @@ fn a_leader_that_the_catalog_does_not_know_gets_no_spans() {
 }
 
 #[test]
+fn a_new_shard_is_starting_while_its_nodes_run() {
+    let mut cluster = TestCluster::new(3);
+    cluster.topology.shards.get_mut(&ShardId(2)).unwrap().lead = None;
+    let HealthResponse { verdict, cluster: status } = health_report(&cluster.survey());
+    assert_eq!(status.shards[1].health, Some(ShardHealth::Starting));
+    assert_eq!(verdict.headline, "Clew is partly down: 1 of 3 shards is starting.");
+    let status = health_report(&cluster.keep(1).survey()).cluster;
+    assert_eq!(status.shards[1].health, Some(ShardHealth::Lost));
+}
+
+#[test]
+fn added_shards_do_not_degrade_the_cluster() {
+    let mut cluster = TestCluster::new(3);
+    let known = cluster.topology.shards[&ShardId(1)].clone();
+    let added = ShardPlacement { shard: ShardId(4), lead: None, ..known };
+    cluster.topology.shards.insert(added.shard, added);
+    assert_eq!(cluster.verdict().headline, "Clew is healthy.");
+}
+
+#[test]
+fn the_verdict_names_the_cure_for_logs_that_are_gone() {
+    let mut cluster = TestCluster::new(3);
+    for placement in cluster.topology.shards.values_mut() {
+        (placement.lead, placement.awaits_leader) = (None, true);
+    }
+    let advice = &cluster.verdict().problems[0].advice;
+    assert!(advice.contains("`clew cluster recover SHARD` for shard 1, 2 and 3"), "{advice}");
+}
+
+#[test]
 fn nodes_of_an_earlier_release_count_with_their_heartbeats() {
     let mut cluster = TestCluster::new(3);
     let status = cluster.status().clone();

@@ -170,6 +170,10 @@ impl Parser {
             else {
                 break;
             };
+            if level == Precedence::Logic {
+                left = self.parse_chain(symbol, left)?;
+                continue;
+            }
             let offset = self.offset();
             self.advance();
             let next = if level == Precedence::Power { level } else { level.tighter() };
@@ -179,6 +183,41 @@ impl Parser {
             left = self.check_height(offset, tree, height)?;
         }
         Ok(left)
+    }
+
+    /// The operands that follow `first` with the same logical operator.
+    fn parse_chain(
+        &mut self,
+        symbol: &str,
+        first: PipelineNodeWithHeight,
+    ) -> ParseResult<PipelineNodeWithHeight> {
+        let mut rest = Vec::new();
+        loop {
+            let offset = self.offset();
+            if !self.eat(symbol) {
+                return self.balance_chain(symbol, first, rest);
+            }
+            let operand = self.nested(|parser| parser.parse_binary_expr(Precedence::Compare))?;
+            rest.push((offset, operand));
+        }
+    }
+
+    /// `&&` and `||` are associative, so a chain can be a balanced tree, in which nothing has to
+    /// recurse deeply. Each operand in `rest` comes with the offset of the operator before it.
+    fn balance_chain(
+        &self,
+        symbol: &str,
+        first: PipelineNodeWithHeight,
+        mut rest: Vec<(usize, PipelineNodeWithHeight)>,
+    ) -> ParseResult<PipelineNodeWithHeight> {
+        let half = rest.len() / 2;
+        let mut second_half = rest.split_off(half).into_iter();
+        let Some((offset, middle)) = second_half.next() else { return Ok(first) };
+        let left = self.balance_chain(symbol, first, rest)?;
+        let right = self.balance_chain(symbol, middle, second_half.collect())?;
+        let height = left.height.max(right.height);
+        let tree = self.combine(offset, symbol, left.tree, right.tree)?;
+        self.check_height(offset, tree, height)
     }
 
     fn combine(

@@ -61,6 +61,21 @@ fn length_and_depth_are_bounded() {
 }
 
 #[test]
+fn long_chains_of_spansets_parse_and_print() {
+    for operator in [" || ", " && "] {
+        let filters = Vec::from_iter((0..5_000).map(|value| format!("{{ .a = {value} }}")));
+        let query = parse(&filters.join(operator)).unwrap();
+        let printed = query.to_string();
+        assert_eq!(printed.replace(['(', ')'], ""), filters.join(operator));
+        assert_eq!(parse(&printed).unwrap(), query);
+    }
+    let mixed = parse("{ .a } || { .b } || { .c } && { .d }").unwrap();
+    assert_eq!(mixed.to_string(), "(({ .a } || { .b }) || { .c }) && { .d }");
+    let alternating = format!("{{}}{}", " || {} && {}".repeat(4_000));
+    assert!(parse(&alternating).unwrap_err().message.contains("deeper than"));
+}
+
+#[test]
 fn long_operator_chains_do_not_count_as_nesting() {
     let any = vec![".a = 1"; 9000].join(" || ");
     let filter = SpanFilter::new(parse(&format!("{{ {any} }}")).unwrap().as_filter().unwrap());

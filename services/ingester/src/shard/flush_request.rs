@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clew_storage::BucketError;
+use clew_storage::{BucketError, bucket_failure_cause};
 use tokio::sync::watch;
 
 use super::Shard;
@@ -35,6 +35,25 @@ impl FlushDependency {
     }
 }
 
+/// A failed attempt to upload the object of a flush.
+#[derive(Debug, Clone)]
+pub(super) struct UploadFailure {
+    cause: String,
+    /// Whether it only ends when an operator acts.
+    is_lasting: bool,
+}
+
+/// The cause of the next failure for which waiting does not help.
+async fn next_lasting_failure(mut failures: watch::Receiver<Option<UploadFailure>>) -> String {
+    while failures.changed().await.is_ok() {
+        let failure = failures.borrow_and_update().clone();
+        if let Some(failure) = failure.filter(|failure| failure.is_lasting) {
+            return failure.cause;
+        }
+    }
+    std::future::pending().await
+}
+
 impl Shard {
     /// Seals the head and waits until it is registered, for at most [`FLUSH_TIMEOUT`].
     pub(crate) async fn flush_now(&self) -> Result<u64, IngesterError> {
@@ -42,7 +61,21 @@ impl Shard {
         let flushed =
             self.deps.clock.timeout(FLUSH_TIMEOUT, self.seal_and_wait(&mut awaited)).await;
         let awaited = awaited.unwrap_or_else(|| *self.flush_dependency.lock());
-        flushed.unwrap_or(Err(IngesterError::TimedOut(awaited.as_str())))
+        let failure = self.upload_failure.borrow().clone();
+        flushed.unwrap_or(Err(match (awaited, failure) {
+            (FlushDependency::Bucket, Some(failure)) => IngesterError::Upload(failure.cause),
+            _ => IngesterError::TimedOut(awaited.as_str()),
+        }))
+    }
+
+    pub(crate) fn set_upload_failure(&self, error: Option<&BucketError>) {
+        self.upload_failure.send_replace(error.map(|error| {
+            let message = error.to_string();
+            UploadFailure {
+                cause: bucket_failure_cause(&message).unwrap_or(message),
+                is_lasting: matches!(error, BucketError::Full { .. } | BucketError::Denied { .. }),
+            }
+        }));
     }
 
     pub(crate) fn set_flush_dependency(&self, dependency: FlushDependency) {
@@ -72,9 +105,16 @@ impl Shard {
                 // Nothing to seal: wait for the flushes in progress.
                 None => self.head.active().from,
             };
+            let failures = self.upload_failure.subscribe();
             self.sealed.notify_one();
+            self.flush_requested.notify_waiters();
             *awaited = None;
-            if wait_until_flushed(leading, self.head.flushed(), through).await? {
+            let is_flushed = tokio::select! {
+                biased;
+                flushed = wait_until_flushed(leading, self.head.flushed(), through) => flushed?,
+                cause = next_lasting_failure(failures) => return Err(IngesterError::Upload(cause)),
+            };
+            if is_flushed {
                 return Ok(through);
             }
         }

@@ -2567,7 +2567,7 @@ link_patterns?: Array<LinkPattern>, };
 /**
  * The health of a shard, which is also the label `health` of `clew_cluster_shards`.
  */
-export type ShardHealth = "ok" | "moving" | "at_risk" | "lost";
+export type ShardHealth = "ok" | "starting" | "moving" | "at_risk" | "lost";
 
 /**
  * The body of `/api/slos/{name}`, with the same keys as in a file of SLOs.
