@@ -153,7 +153,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/Error", description: There is no such trace.}
-        "422": {$ref: "#/components/responses/Error", description: The trace is larger than `querier.query.trace_bytes_max`.}
+        "422": {$ref: "#/components/responses/Error", description: "The trace is larger than `querier.query.trace_bytes_max`, or may have spans that are lost."}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
@@ -2018,6 +2018,7 @@ paths:
     get:
       operationId: echo
       summary: The health check of Grafana's data source
+      description: With multitenancy, Grafana has to name its tenant here, too. Other clients need none.
       tags: [Status]
       x-permission: read
       responses:
@@ -2248,8 +2249,10 @@ components:
       name: X-Clew-Allow-Partial
       in: header
       description: >-
-        With `false`, the request fails with 503 or 422 if its response would be partial. That is the default for
-        Grafana's alert rules, and for searches with `querier.partial_search_enabled=false`.
+        With `true`, the response may be partial. With `false`, the request fails with 503 or 422 instead, which is the
+        default for Grafana's alert rules, and for searches with `querier.partial_search_enabled=false`. Without the
+        header, it also fails if something cannot be read and the client would not show that: for Grafana, and where
+        the body has no status. The error begins with the cause.
       schema: {type: boolean}
     MaxAge:
       name: max_age
@@ -2276,7 +2279,7 @@ components:
     Fields:
       name: X-Clew-Fields
       in: header
-      description: With `tempo`, the JSON has only the fields that Grafana can decode. This is the default for requests from Grafana.
+      description: With `tempo`, the JSON has only the fields that Grafana can decode. This is the default for requests from Grafana, and on Tempo's gRPC service.
       schema: {enum: [tempo, all]}
     TraceId: {name: id, in: path, required: true, schema: {$ref: "#/components/schemas/TraceId"}}
     Start: {name: start, in: query, description: The start of the time range., schema: {$ref: "#/components/schemas/Time"}}
@@ -4100,6 +4103,7 @@ components:
     ShardHealth:
       oneOf:
         - {"type":"string","enum":["ok"]}
+        - {"type":"string","const":"starting","description":"It is new, its nodes run, and it has yet to elect its first leader."}
         - {"type":"string","const":"moving","description":"Its replicas are not all in place, but it can lose one."}
         - {"type":"string","const":"at_risk","description":"It stops if it loses one more replica."}
         - {"type":"string","const":"lost","description":"It has no leader or no majority, and accepts no spans."}

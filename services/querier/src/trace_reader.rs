@@ -20,7 +20,7 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use http::HeaderMap;
 
 use crate::http::error::ApiError;
-use crate::http::partial::{PartialMark, PartialResponsePolicy};
+use crate::http::partial::{PartialMark, PartialResponsePolicy, SEARCH_TIMEOUT};
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 use crate::tempo::params::check_search;
@@ -171,9 +171,12 @@ impl<'a> TraceReader<'a> {
         let PartialResult { value, missing } =
             run_search(self.api, &self.tenants, &request, policy, &no_progress).await?;
         // The blocks that were too slow for the search would hold up the look-ups, too.
-        let earliest = value.searched_after.map_or(0, |after| after.0.saturating_add(1));
+        let horizon = match missing.reasons().any(|reason| reason == SEARCH_TIMEOUT) {
+            true => Duration::ZERO,
+            false => self.api.config.trace_horizon.0,
+        };
         let traces = value.response.traces.iter();
-        let value = traces.filter_map(|found| self.locate(found, earliest)).collect();
+        let value = traces.filter_map(|found| TraceReader::locate(found, horizon)).collect();
         Ok(PartialResult { value, missing })
     }
 
@@ -196,13 +199,13 @@ impl<'a> TraceReader<'a> {
     }
 
     /// The rest of a trace is within the horizon of what the search saw of it, which spares the
-    /// look-up all other blocks. It also leaves out those that end before both `earliest` and the trace.
-    fn locate(&self, found: &TraceSearchMetadata, earliest: u64) -> Option<TraceLocation> {
-        let horizon = saturating_nanos(self.api.config.trace_horizon.0);
+    /// look-up all other blocks.
+    fn locate(found: &TraceSearchMetadata, horizon: Duration) -> Option<TraceLocation> {
+        let horizon = saturating_nanos(horizon);
         let start = found.start_time_unix_nano;
         let end = start.saturating_add((u64::from(found.duration_ms) + 1) * 1_000_000);
         let range = TimeRange {
-            start: UnixNanos(start.saturating_sub(horizon).max(earliest.min(start))),
+            start: UnixNanos(start.saturating_sub(horizon)),
             end: UnixNanos(end.saturating_add(horizon)),
         };
         let has_times = start > 0 && found.duration_ms < u32::MAX;

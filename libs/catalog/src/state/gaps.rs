@@ -1,5 +1,7 @@
 //! Commands that claim logs after a restore, and that record and remove data gaps.
 
+use std::collections::BTreeSet;
+
 use clew_ring::ShardId;
 
 use super::CatalogState;
@@ -67,11 +69,13 @@ impl CatalogState {
         self.record_change(ChangeKind::GapsChanged(self.gaps.clone()));
     }
 
-    /// Notes that the logs with a single voter have no entries that are not flushed.
+    /// Notes that the logs have no entries that are not flushed, if one replica has them all.
     pub(crate) fn mark_logs_flushed(&mut self) {
-        if self.feature_level >= FeatureLevel::ABANDONED_LOGS {
+        let leads = self.shards.values().filter_map(|log| log.lead.as_ref());
+        let voters = BTreeSet::from_iter(leads.flat_map(|lead| lead.voters.iter().copied()));
+        if self.feature_level >= FeatureLevel::ABANDONED_LOGS && voters.len() == 1 {
             for log in self.shards.values_mut() {
-                log.is_flushed |= log.lead.as_ref().is_some_and(|lead| lead.voters.len() == 1);
+                log.is_flushed |= log.lead.is_some();
             }
         }
     }

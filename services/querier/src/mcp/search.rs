@@ -62,7 +62,7 @@ pub(super) async fn search_traces(call: &ToolCall) -> Result<ToolReport, ApiErro
     let (found, incomplete) = call.run("search", search).await?;
     check_size(&found.response)?;
     let traces = &found.response.traces;
-    let is_whole = traces.len() < requested && found.searched_after.is_none();
+    let is_whole = traces.len() < requested && incomplete.is_none();
     let list = ReportList::page("traces", traces, offset, trace_row)
         .with_limit(limit)
         .with_total(is_whole.then_some(traces.len()))

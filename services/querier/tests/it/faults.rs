@@ -195,8 +195,10 @@ async fn a_shard_without_a_leader_is_named() {
     let found = cluster.get("/api/v2/traces/1").await;
     assert_eq!(found.json()["status"], "PARTIAL");
     assert!(found.partial().is_some());
-    assert_eq!(cluster.get("/api/traces/1").await.status, 200);
-    // Version 1 cannot say in its body that the trace may be on the missing shard.
+    // Version 1 cannot say in its body that spans may be on the missing shard.
+    assert_eq!(cluster.get("/api/traces/1").await.status, 503);
+    let allowing = [("x-clew-allow-partial", "true")];
+    assert_eq!(cluster.get_with("/api/traces/1", &allowing).await.status, 200);
     let unknown = cluster.get("/api/traces/99").await;
     assert_eq!(unknown.status, 503);
     assert_eq!(unknown.headers["retry-after"], "1");

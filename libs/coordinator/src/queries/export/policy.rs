@@ -2,6 +2,7 @@
 
 use clew_model::{ErrorKind, TraceId};
 use clew_runtime::ServiceError;
+use clew_storage::bucket_failure_cause;
 use parking_lot::Mutex;
 
 use crate::partial::missing::MissingSources;
@@ -55,7 +56,10 @@ impl ExportPolicy {
                 missing.lock().add(reason, source, error.message);
                 Ok(())
             }
-            _ => Err(error),
+            _ => Err(match bucket_failure_cause(&error.message) {
+                Some(cause) => ServiceError { message: format!("{cause} ({source})"), ..error },
+                None => error,
+            }),
         }
     }
 

@@ -78,7 +78,7 @@ def without_a_block(clew, *settings):
 
 def test_partial_responses_are_decoded(clew):
     server, _ = without_a_block(clew)
-    partial = set(decode_every_route(server, GRAFANA))
+    partial = set(decode_every_route(server, {**GRAFANA, "X-Clew-Allow-Partial": "true"}))
     assert partial >= {"SearchResponse", "SearchTagsResponse", "SearchTagValuesV2Response", "QueryInstantResponse"}
 
 

@@ -1,4 +1,4 @@
-"""On every route, a client can have an error instead of a partial response."""
+"""On every route, a client can have an error instead of a partial response. Those without a mark get it by default."""
 
 import json
 import time
@@ -12,6 +12,7 @@ from grafana import GRAFANA, TRACE, send_trace
 from harness import free_ports, http
 
 STRICT, ALERT = {"x-clew-allow-partial": "false"}, {"fromalert": "true"}
+ALLOW = {"x-clew-allow-partial": "true"}
 COUNT = "{} | count_over_time()"
 
 
@@ -28,11 +29,12 @@ def damaged(clew_of_module):
     return server
 
 
-def check_policies(get):
-    for headers in ({}, GRAFANA, {**ALERT, "x-clew-allow-partial": "true"}):
+def check_policies(get, marked=({},)):
+    """`marked` are the clients that see a mark on this route."""
+    for headers in (*marked, ALLOW, GRAFANA | ALLOW, ALERT | ALLOW):
         answer = get(headers)
         assert answer.status == 200 and "X-Clew-Partial" in answer.headers, answer
-    for headers in (STRICT, ALERT):
+    for headers in (STRICT, ALERT, *(client for client in ({}, GRAFANA) if client not in marked)):
         answer = get(headers)
         assert answer.status == 503 and "is incomplete" in answer.text and "Retry-After" in answer.headers, answer
     assert get({"x-clew-allow-partial": "maybe"}).status == 400
@@ -57,21 +59,41 @@ def check_policies(get):
 )
 def test_routes_of_the_api_port(damaged, path, parameters):
     now = int(time.time())
-    check_policies(lambda headers: damaged.get(path, headers=headers, start=now - 900, end=now + 120, **parameters))
+    marked = {f"/api/traces/{TRACE.hex()}": (), f"/api/v2/traces/{TRACE.hex()}": ({}, GRAFANA)}.get(path, ({},))
+    window = {"start": now - 900, "end": now + 120}
+    check_policies(lambda headers: damaged.get(path, headers=headers, **window, **parameters), marked)
 
 
-@pytest.mark.parametrize(("port", "path"), [("jaeger.query_addr", "services"), ("zipkin.addr", "v2/services")])
-def test_routes_of_other_ports(damaged, port, path):
-    check_policies(lambda headers: http("GET", f"http://{damaged.addresses[port]}/api/{path}", headers=headers))
+@pytest.mark.parametrize(
+    ("port", "path", "marked"),
+    [
+        ("jaeger.query_addr", "services", ({},)),
+        ("jaeger.query_addr", "v3/services", ()),
+        ("jaeger.query_addr", f"v3/traces/{TRACE.hex()}", ()),
+        ("zipkin.addr", "v2/services", ()),
+        ("zipkin.addr", f"v2/trace/{TRACE.hex()}", ()),
+    ],
+)
+def test_routes_of_other_ports(damaged, port, path, marked):
+    url = f"http://{damaged.addresses[port]}/api/{path}"
+    check_policies(lambda headers: http("GET", url, headers=headers), marked)
+
+
+def test_jaegers_ui_gets_an_error(damaged):
+    url = f"http://{damaged.addresses['jaeger.query_addr']}/api/traces/{TRACE.hex()}"
+    assert http("GET", url).json()["errors"]
+    assert http("GET", url, headers={"User-Agent": "Mozilla/5.0"}).status == 503
 
 
 def test_streams(damaged):
     address, now = f"{damaged.host}:{damaged.http_port}", time.time_ns()
     metrics = {"query": COUNT, "start": now - 900 * 10**9, "end": now}
     for method, fields in [("SearchTagsV2", {}), ("MetricsQueryRange", metrics), ("MetricsQueryInstant", metrics)]:
-        assert streaming.Client(address)(method, **fields)
-        with pytest.raises(grpc.RpcError, match="is incomplete"):
-            streaming.Client(address, tuple(ALERT.items()))(method, **fields)
+        for headers in (ALLOW, {"x-clew-fields": "all"}):
+            assert streaming.Client(address, tuple(headers.items()))(method, **fields)
+        for headers in ({}, ALERT):
+            with pytest.raises(grpc.RpcError, match="is incomplete"):
+                streaming.Client(address, tuple(headers.items()))(method, **fields)
 
 
 def test_tools_of_assistants(damaged):

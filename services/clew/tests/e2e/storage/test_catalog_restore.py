@@ -74,6 +74,7 @@ def test_a_file_is_restored_while_the_ingesters_are_away(apart, tmp_path):
     apart.flush()
     recovered = apart.clew("cluster", "recover", "0", "--force")
     assert recovered.returncode == 0, recovered.stderr
+    assert apart.clew("catalog", "forget").returncode == 0
     apart.wait_led()
     send(ledger, first=20)
     for node in apart.nodes:
@@ -267,6 +268,8 @@ def test_one_process_that_lost_its_disk_is_restored(clew):
         for shard in range(len(json.loads(status().stdout)["shards"]))]
     assert begun
     server.wait_ready(60)
+    # After a crash, only the operator can know that.
+    assert run_clew("catalog", "forget", "--addr", server.rpc_addr).returncode == 0
     ledger.connect()
     when_complete(ledger.verify)
     send(ledger, first=50)
