@@ -2,6 +2,7 @@
 
 use clew_model::{ErrorKind, TraceId};
 use clew_runtime::ServiceError;
+use clew_storage::bucket_failure_cause;
 use parking_lot::Mutex;
 
 use crate::partial::missing::MissingSources;
@@ -27,7 +28,7 @@ impl ExportPolicy {
 
     /// Fails if a needed source is missing, with an error that says whether a retry can help.
     pub(super) fn check_sources(&self, missing: &MissingSources) -> Result<(), ServiceError> {
-        let Some(why) = missing.message() else { return Ok(()) };
+        let Some(why) = missing.causes() else { return Ok(()) };
         if let ExportPolicy::Sample { missing: noted, .. } = self {
             noted.lock().merge(missing.clone());
             return Ok(());
@@ -36,7 +37,11 @@ impl ExportPolicy {
             true => ErrorKind::Unavailable,
             false => ErrorKind::Corrupt,
         };
-        Err(ServiceError::new(kind, "not_all_readable", format!("cannot read {why}")))
+        Err(ServiceError::new(
+            kind,
+            "not_all_readable",
+            format!("{why}, so not all spans can be read"),
+        ))
     }
 
     /// Fails with `error`, unless a sample can do without `source`.
@@ -51,7 +56,10 @@ impl ExportPolicy {
                 missing.lock().add(reason, source, error.message);
                 Ok(())
             }
-            _ => Err(error),
+            _ => Err(match bucket_failure_cause(&error.message) {
+                Some(cause) => ServiceError { message: format!("{cause} ({source})"), ..error },
+                None => error,
+            }),
         }
     }
 
