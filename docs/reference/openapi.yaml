@@ -2966,7 +2966,7 @@ components:
         start: {"$ref":"#/components/schemas/NumberOrText"}
         end: {"$ref":"#/components/schemas/NumberOrText"}
       required: ["traceId"]
-      description: "A trace, and the time range to look for it in."
+      description: "A trace. The time range is validated, and otherwise ignored."
     DistinctiveValue:
       type: "object"
       properties:

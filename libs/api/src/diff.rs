@@ -18,7 +18,7 @@ pub struct DiffRequest {
     pub format: Option<String>,
 }
 
-/// A trace, and the time range to look for it in.
+/// A trace. The time range is validated, and otherwise ignored.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 #[serde(rename_all = "camelCase")]

@@ -143,8 +143,6 @@ pub struct CatalogState {
     pub(crate) sampling: BTreeMap<TenantId, VersionedSampling>,
     /// Set by a restore, and cleared by an operator.
     pub(crate) retention_pause: Option<RetentionPause>,
-    /// When the last pause ended.
-    pub(crate) retention_resumed_at: Option<UnixNanos>,
     /// The live copies of traces and texts of incidents.
     pub(crate) evidence: EvidenceIndex,
     /// Evidence that is being uploaded, or whose bytes still have to be deleted.

@@ -199,7 +199,12 @@ impl CatalogState {
         };
         let may_be_any = !due.is_empty() || self.may_sample(options);
         let dirty = self.objects.scan(|bounds| may_be_any || bounds.has_dead_bytes).filter(is_due);
-        let (group, objects) = self.group_available(dirty, options, now).pop_first()?;
+        // Retention waits for the expired ones, and on a full bucket, only it can make room for the rest.
+        let (expired, others): (Vec<_>, Vec<_>) =
+            dirty.partition(|object| self.awaits_rollup_job(object, options, now));
+        let (group, objects) = [expired, others]
+            .into_iter()
+            .find_map(|dirty| self.group_available(dirty.into_iter(), options, now).pop_first())?;
         Some(PlannedJob { inputs: first_job_inputs(&objects, options), level: group.level.max(1) })
     }
 

@@ -1,7 +1,7 @@
 //! Plans jobs that replace expired objects by objects that contain only their rollups.
 //!
-//! Expiry waits for such a job for a limited time. After that, the spans are dropped together with
-//! their rollups.
+//! Expiry waits for such a job. If that cannot succeed, its inputs are parked, and their spans are
+//! dropped together with their rollups.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +15,6 @@ use crate::object::{ObjectMeta, ROLLUP_LEVEL, TenantBlock};
 use crate::object_map::ChunkBounds;
 use crate::state::CatalogState;
 use crate::timeline::AgeSource;
-
-/// How long expired spans may wait for a rollup job.
-const ROLLUP_WAIT_MAX: Duration = Duration::from_secs(3_600);
 
 /// The objects of a shard whose latest flushes are in the same time window.
 #[derive(Default)]
@@ -69,19 +66,10 @@ impl CatalogState {
         now: impl AgeSource,
     ) -> bool {
         let age = now.age(object.data_at);
-        // No job could keep the rollups of what expired during a pause.
-        let has_just_resumed =
-            self.retention_resumed_at.is_some_and(|at| now.age(at) < ROLLUP_WAIT_MAX);
-        let is_in_time = |block: &TenantBlock| {
-            let retention = self.settings(&block.tenant).retention(options.retention);
-            retention.age.is_some_and(|kept| {
-                age >= kept && (has_just_resumed || age < kept.saturating_add(ROLLUP_WAIT_MAX))
-            })
-        };
         self.feature_level >= FeatureLevel::ROLLUP_RETENTION
             && options.rollups.is_some_and(|kept| age < kept)
             && !object.is_rollup_only()
-            && object.tenants.iter().all(is_in_time)
+            && object.tenants.iter().all(|block| self.is_expired(object, block, options, now))
             && !self.is_parked(&object.key)
             && !self.has_quarantined_block(object)
     }
@@ -101,7 +89,8 @@ impl CatalogState {
         };
         let old = self.objects.scan(self.expiry_filter(options, now));
         let due = old.filter(|o| self.awaits_rollup_job(o, options, now) && is_available(o));
-        let first = due.map(window_of).min()?;
+        // The oldest spans go first, so that a shard whose jobs fail cannot hold up the others for ever.
+        let first = window_of(due.min_by_key(|object| (object.data_at, object.key))?);
         let mut rollup_window = RollupWindow::default();
         for object in self.objects.in_shard(first.0).filter(|object| window_of(object) == first) {
             let is_available = is_available(object);

@@ -14,9 +14,7 @@ impl CatalogState {
     }
 
     pub(super) fn resume_retention(&mut self) -> CommandOutcome {
-        if self.retention_pause.take().is_some() {
-            self.retention_resumed_at = Some(self.now);
-        }
+        self.retention_pause = None;
         CommandOutcome::RetentionResumed
     }
 }

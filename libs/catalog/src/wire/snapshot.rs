@@ -55,7 +55,6 @@ messages! {
         29: sampling with entries,
         30: slo_records with slo_record,
         31: retention_pause,
-        32: retention_resumed_at,
         33: tenant_alias,
         50: evidence,
         51: pending_evidence with entries,

@@ -8,7 +8,7 @@ use axum::response::Response;
 use clew_api::NumberOrText;
 use clew_api::diff::{DiffRequest, DiffTarget, PATCH_FORMAT};
 use clew_coordinator::{PartialResult, TraceLookupResult};
-use clew_model::{TimeRange, TraceId, UnixNanos};
+use clew_model::{TraceId, UnixNanos};
 use http::{HeaderMap, Method, StatusCode};
 
 use super::encode::{DiffSide, diff_json};
@@ -22,18 +22,14 @@ use crate::state::QuerierState;
 /// A diff needs this many times the memory of its traces.
 const GROWTH: u64 = 4;
 
-/// The ID and the time range. `side` is the key in the request, for errors.
-fn parse_target(
-    target: &DiffTarget,
-    side: &str,
-    now: UnixNanos,
-) -> Result<(TraceId, Option<TimeRange>), ApiError> {
+/// The ID, if it and the time range are valid. `side` is the key in the request, for errors.
+fn parse_target(target: &DiffTarget, side: &str, now: UnixNanos) -> Result<TraceId, ApiError> {
     let text =
         |time: &Option<NumberOrText>| time.as_ref().map(ToString::to_string).unwrap_or_default();
     let range =
         QueryParams::from_pairs([("start", text(&target.start)), ("end", text(&target.end))]);
     let parsed = params::parse_trace_id(&target.trace_id)
-        .and_then(|id| Ok((id, params::parse_trace_range(&range, now)?)));
+        .and_then(|id| params::check_trace_range(&range, now).map(|()| id));
     parsed.map_err(|error| ApiError::bad_request(format!("{side}: {}", error.message)))
 }
 
@@ -59,8 +55,8 @@ pub(crate) async fn diff_traces(
         let now = api.deps.clock.now_unix();
         let base = parse_target(&request.base, "base", now)?;
         let compare = parse_target(&request.compare, "compare", now)?;
-        let whole = async |named: &DiffTarget, (id, range): (TraceId, Option<TimeRange>)| {
-            require_complete(&named.trace_id, api.coordinator.trace(&tenants, id, range, None).await?)
+        let whole = async |named: &DiffTarget, id: TraceId| {
+            require_complete(&named.trace_id, api.coordinator.trace(&tenants, id, None, None).await?)
         };
         let base = whole(&request.base, base).await?;
         let compare = whole(&request.compare, compare).await?;

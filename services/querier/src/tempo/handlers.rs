@@ -183,8 +183,8 @@ pub(crate) async fn find_trace(
     prune: Option<SpanPruner>,
 ) -> Result<PartialResult<TraceLookupResult>, ApiError> {
     let id = params::parse_trace_id(id)?;
-    let range = params::parse_trace_range(&context.parameters, api.deps.clock.now_unix())?;
-    let mut found = api.coordinator.trace(&context.tenants, id, range, prune).await?;
+    params::check_trace_range(&context.parameters, api.deps.clock.now_unix())?;
+    let mut found = api.coordinator.trace(&context.tenants, id, None, prune).await?;
     if let Some(notice) = found.value.logs_notice.take() {
         found.missing.add("cut", "logs".to_owned(), notice);
     }

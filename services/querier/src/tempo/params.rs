@@ -43,12 +43,10 @@ pub(crate) fn parse_trace_id(segment: &str) -> Result<TraceId, ApiError> {
     TraceId::parse_padded(segment).map_err(|error| ApiError::bad_request(error.to_string()))
 }
 
-/// The time range of a look-up by ID. It is only a hint, so either end may be missing.
-pub(crate) fn parse_trace_range(
-    parameters: &QueryParams,
-    now: UnixNanos,
-) -> Result<Option<TimeRange>, ApiError> {
-    resolve_trace_range(parse_ends(parameters)?, now)
+/// Validates the time range of a look-up by ID. It is not used, because the trace may have spans
+/// outside of it.
+pub(crate) fn check_trace_range(parameters: &QueryParams, now: UnixNanos) -> Result<(), ApiError> {
+    resolve_trace_range(parse_ends(parameters)?, now).map(drop)
 }
 
 pub(crate) fn resolve_trace_range(
@@ -586,8 +584,9 @@ mod tests {
     }
 
     #[test]
-    fn a_trace_range_is_a_hint_that_must_not_be_empty() {
-        let parse = |query: &str| parse_trace_range(&QueryParams::parse(query).unwrap(), NOW);
+    fn a_trace_range_may_be_open_but_not_empty() {
+        let ends = |query: &str| parse_ends(&QueryParams::parse(query).unwrap());
+        let parse = |query: &str| ends(query).and_then(|ends| resolve_trace_range(ends, NOW));
         assert_eq!(parse("").unwrap(), None);
         assert_eq!(parse("start=5").unwrap().unwrap().start.as_seconds(), 5);
         assert_eq!(parse("end=5").unwrap().unwrap().start.as_seconds(), 0);

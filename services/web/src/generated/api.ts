@@ -618,7 +618,7 @@ message?: string, };
 export type DiffRequest = { base: DiffTarget, compare: DiffTarget, format?: string, };
 
 /**
- * A trace, and the time range to look for it in.
+ * A trace. The time range is validated, and otherwise ignored.
  */
 export type DiffTarget = { traceId: string, start?: NumberOrText, end?: NumberOrText, };
 
