@@ -14,7 +14,7 @@ use crate::claims::split_list;
 const CERTIFICATE_NAMES: [&str; 3] = ["DNS:", "URI:", "CN="];
 
 /// Something that a credential may do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Permission {
     /// Send spans.

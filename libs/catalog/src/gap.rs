@@ -6,7 +6,6 @@ use std::fmt;
 use clew_model::UnixNanos;
 use clew_ring::ShardId;
 
-use crate::feature::FeatureLevel;
 use crate::ids::Incarnation;
 use crate::key::ObjectKey;
 
@@ -15,11 +14,6 @@ pub const GAPS_MAX: usize = 4_096;
 
 /// Stands for the last entry of a log that was given up, which nobody knows.
 pub(crate) const END_OF_LOG: u64 = u64::MAX;
-
-impl FeatureLevel {
-    /// Giving up the log of a shard leaves a gap.
-    pub const ABANDONED_LOGS: FeatureLevel = FeatureLevel(9);
-}
 
 /// A log range or an object whose spans are lost.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -171,7 +171,8 @@ impl ShardClients {
             };
             let over = self.clock.monotonic().saturating_add(RETRY_DELAY) >= deadline;
             // A node without memory for the query may have some in a moment.
-            if error.kind != ErrorKind::Unavailable || over {
+            // A bucket that refuses the object of a flush will not take it from another leader.
+            if error.kind != ErrorKind::Unavailable || error.reason == "upload" || over {
                 return Err(error);
             }
             self.clock.sleep(RETRY_DELAY).await;

@@ -118,6 +118,11 @@ impl RedactionRuleSet {
         &self.labels
     }
 
+    /// The tenants that have rules of their own.
+    pub fn tenants(&self) -> impl Iterator<Item = &TenantId> {
+        self.own.keys()
+    }
+
     /// The rules that apply to a tenant, if there are any.
     pub fn for_tenant(&self, tenant: &TenantId) -> Option<&TenantRedactionRules> {
         self.own.get(tenant).or(self.default_rules.as_ref())

@@ -1,6 +1,7 @@
 //! Settings of the distributor, with their defaults and validation.
 
 use clew_config::Secret;
+use clew_model::TenantId;
 use clew_model::logs::Severity;
 use clew_model::otlp::ScanLimits;
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
@@ -168,6 +169,12 @@ impl Default for RedactionConfig {
 }
 
 impl RedactionConfig {
+    /// The tenants that have `rules` of their own.
+    pub fn tenants(&self) -> Vec<TenantId> {
+        let rules = RedactionRuleSet::parse(&self.rules, self.hash_key.reveal());
+        rules.unwrap_or_default().tenants().cloned().collect()
+    }
+
     fn validate(&self) -> Result<(), DistributorBuildError> {
         RedactionRuleSet::parse(&self.rules, self.hash_key.reveal())?;
         Ok(())

@@ -83,7 +83,11 @@ impl DistributorConfig {
             }
         };
         let ingest = IngestContext {
-            redaction: RedactionSource::new(&self.redaction, &deps.metrics)?,
+            redaction: RedactionSource::new(
+                &self.redaction,
+                parts.multitenancy_enabled,
+                &deps.metrics,
+            )?,
             severity_min: self.logs.parse_severity_min()?,
             filtered_logs: Default::default(),
             warnings: clew_runtime::RateLimitedLog::new(&deps.clock),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use clew_config::watched_file::WatchedFile;
 use clew_config::yaml::{self, YamlValue};
+use clew_model::TenantId;
 use clew_redaction::{RedactedRequest, RedactionRuleError, RedactionRuleSet, rule_label};
 use clew_runtime::{Clock, MetricsRegistry, StopToken};
 use parking_lot::Mutex;
@@ -29,6 +30,7 @@ impl RedactionSource {
     /// read.
     pub(crate) fn new(
         config: &RedactionConfig,
+        multitenancy_enabled: bool,
         metrics: &MetricsRegistry,
     ) -> Result<RedactionSource, DistributorBuildError> {
         let fixed = parse_rule_set(config, &[])?;
@@ -48,7 +50,7 @@ impl RedactionSource {
         let (settings, series) = (config.clone(), matches.clone());
         let (in_effect, labels) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
         let parse = move |text: &str| {
-            let rules = reload(&settings, text, &mut in_effect.lock())?;
+            let rules = reload(&settings, multitenancy_enabled, text, &mut in_effect.lock())?;
             let before = std::mem::replace(&mut *labels.lock(), rules.labels().to_vec());
             replace_series(&series, &before, rules.labels());
             Ok::<_, String>(rules)
@@ -104,6 +106,7 @@ fn parse_rule_set(
 /// previous rules, and is updated.
 fn reload(
     settings: &RedactionConfig,
+    multitenancy_enabled: bool,
     text: &str,
     in_effect: &mut Vec<String>,
 ) -> Result<RedactionRuleSet, String> {
@@ -119,6 +122,13 @@ fn reload(
         }
     };
     let all = parse_rule_set(settings, &rules).map_err(|error| error.to_string())?;
+    let other = all.tenants().find(|tenant| **tenant != TenantId::single());
+    if let Some(other) = other.filter(|_| !multitenancy_enabled) {
+        return Err(format!(
+            "a rule is for the tenant {other}, but multitenancy_enabled is off: turn it on, or remove \
+             `for {other}`"
+        ));
+    }
     // A file that was cut between two rules is valid, so only the log can show what happened.
     let removed = removed_rules(in_effect, &rules);
     if !removed.is_empty() {

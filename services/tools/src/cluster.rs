@@ -104,7 +104,8 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
         OpenLogOutcome::Opened { incarnation } | OpenLogOutcome::AlreadyOpened { incarnation } => {
             let mut report = format!(
                 "shard {shard} has a new log, incarnation {incarnation}; incarnation {} lost all \
-                 entries after {} that were not flushed\n",
+                 entries after {} that were not flushed. `clew catalog gaps` shows whether queries report a \
+                 loss, and `clew catalog forget` accepts it\n",
                 placement.incarnation,
                 watermark(&cluster_status, placement)
             );

@@ -138,6 +138,7 @@ pub struct AccessConfig {
     pub file: String,
     /// While access control is off: the permissions of other machines. This machine, and whoever has
     /// the admin token, has all.
+    #[serde(deserialize_with = "clew_config::deserialize_keywords")]
     pub anonymous: Vec<Permission>,
     /// While access control is off: the file with the admin token. Empty: Clew creates `admin-token`
     /// in `data_dir`.
@@ -376,6 +377,7 @@ impl Config {
             return Err(config_error("compactor.grace", &message));
         }
         self.check_sampling()?;
+        self.check_tenants("distributor.redaction.rules", self.distributor.redaction.tenants())?;
         let members = &self.metastore.members;
         if !self.runs(Role::Metastore) && members.is_empty() {
             let message = "empty, but this process does not run the metastore: list the internal \

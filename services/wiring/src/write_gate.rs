@@ -74,7 +74,10 @@ mod tests {
 
     /// The status of a write that is stored at `stored`.
     async fn write(gate: &WriteGate, stored: &StopToken) -> StatusCode {
-        let handle = async |_| stored.stopped().await.into_response();
+        let handle = async |_| {
+            stored.stopped().await;
+            StatusCode::OK.into_response()
+        };
         gate.pass(Request::default(), handle).await.status()
     }
 

@@ -17,7 +17,7 @@ use super::name_query::query_for_name;
 use crate::coordinator::QueryCoordinator;
 use crate::evidence::quotes::DeletedValues;
 use crate::partial::missing::require_complete;
-use crate::request::{DeletionRequest, SearchRequest};
+use crate::request::SearchRequest;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeriesDeletionRequest {
@@ -75,8 +75,7 @@ impl QueryCoordinator {
                 );
                 return Err(ServiceError::new(ErrorKind::Conflict, "name_in_traces", message));
             }
-            let traces = DeletionRequest { ids, search: None, dry_run: false };
-            deleted.deletions.extend(self.delete(tenant, &traces, hook).await?.deletions);
+            deleted.deletions.extend(self.delete_found(tenant, ids, hook).await?);
             if !has_more {
                 break;
             }

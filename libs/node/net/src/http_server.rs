@@ -4,6 +4,7 @@
 
 mod idle;
 mod open_files;
+mod oversized_head;
 mod stall_timeout;
 mod tracked_body;
 
@@ -27,6 +28,7 @@ use tokio::sync::Semaphore;
 use tower::{Service, ServiceExt};
 
 use self::idle::{ConnectionSlot, IdleTracker};
+use self::oversized_head::OversizedHeadStream;
 use self::stall_timeout::StallTimeoutStream;
 use crate::tls::{ClientNames, TlsCredentials};
 
@@ -215,6 +217,7 @@ impl ConnectionContext {
             header_timeout,
             stall_timeout,
         );
+        let stream = OversizedHeadStream::new(stream);
         let addr = peer.addr;
         let (router, activity) =
             (self.router.clone(), Arc::new(ConnectionActivity::new(peer, slot)));

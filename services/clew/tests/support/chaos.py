@@ -308,7 +308,9 @@ def run(start, seed, minutes, network, log=print, steps=math.inf, checked=CHECKE
 
 def run_on(start, seed, minutes, network, dice, store, log, steps, checked):
     host = "10.99.0.254" if network else "127.0.0.1"
-    cluster = Cluster(start, settings=SETTINGS, network=network, mount=mount if network else None,
+    # On a network of its own, this process and the nodes are other machines to each other.
+    trusted = ["rpc.tls.allow_plaintext=true", "access.anonymous=write,read,operate,delete"] if network else []
+    cluster = Cluster(start, settings=[*SETTINGS, *trusted], network=network, mount=mount if network else None,
                       store=s3_settings(store.port, "/chaos", host=host))
     ledger = ClusterLedger(cluster, seed=seed)
     until = time.monotonic() + 60 * minutes

@@ -44,7 +44,7 @@ where
             next.run(request).await
         }
     });
-    route.layer(refuse_others).layer(layer(origins))
+    route.layer((layer(origins), refuse_others))
 }
 
 /// A layer that handles preflights and adds CORS headers for the allowed origins.

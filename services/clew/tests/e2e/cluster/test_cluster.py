@@ -263,6 +263,7 @@ def test_a_shard_without_a_majority_says_so_and_begins_again_when_told_to(clew):
         # Refused as long as a leader believes that it leads: some seconds after it lost the others.
         wait_until(lambda: run_clew("cluster", "recover", str(shard), "--addr",
                                     cluster.nodes[0].rpc_addr).returncode == 0, "a recovery")
+    assert run_clew("catalog", "forget", "--addr", cluster.nodes[0].rpc_addr).returncode == 0
     ledger.acked = kept
     assert wait_until(lambda: ledger.send(ledger.batch()), "an acknowledgement")
     for node in cluster.nodes[:3]:
