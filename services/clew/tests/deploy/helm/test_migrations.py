@@ -112,6 +112,7 @@ def test_disks_grow_around_the_running_pods(new_release):
     ("d964a46", "helm4"),
     ("06a1f13", "helm4"),
     ("dd8f832", "helm4"),
+    ("5cf2416", "helm4"),
 ])
 def test_a_released_chart_is_upgraded_and_rolled_back(commit, helm, new_release):
     release = new_release(helm, all_objects=True).install(CLUSTER, chart=released_chart(commit))

@@ -23,7 +23,7 @@ from released_data import RELEASES, unpack
 NAMES = sorted(path.name for path in RELEASES.iterdir() if path.is_dir())
 
 # Answers that were wrong and are corrected, by release: a pattern of the difference, and why.
-CORRECTED = {"017750c": {}, "a03f1ba": {}, "d964a46": {}, "06a1f13": {}, "dd8f832": {}}
+CORRECTED = {"017750c": {}, "a03f1ba": {}, "d964a46": {}, "06a1f13": {}, "dd8f832": {}, "5cf2416": {}}
 
 
 def having(*folders):
