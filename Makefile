@@ -41,16 +41,13 @@ NODES ?= 3
 cluster: build curl ## Start a cluster of processes on this machine (data in .clew-cluster, NODES=3)
 	.ci/cluster $(CLEW) .clew-cluster $(NODES) $(ARGS)
 
-DEMO_URL ?= http://localhost:3200
-
-# The demo goes to the server of `make run` if that is up, unless ARGS name a server or its settings.
-DEMO_SERVER = $(if $(filter --url% --otlp-url% --http% --set%,$(ARGS)),,\
-  $$($(CLEW) health --url $(DEMO_URL) >/dev/null 2>&1 && echo --url $(DEMO_URL)))
-IS_SDK_DEMO = $(filter --seconds% --rate% --grpc%,$(ARGS))
-
 .PHONY: demo
-demo: $(if $(IS_SDK_DEMO),python,build) ## Run a simulated web shop with incidents (ARGS="--once" only loads its last hour)
-	$(if $(IS_SDK_DEMO),$(PYTHON) loadtest/demo/shop.py,$(CLEW) demo $(DEMO_SERVER)) $(ARGS)
+demo: build ## Run a simulated web shop with incidents, on a server of its own
+	$(CLEW) demo $(ARGS)
+
+.PHONY: sdk-demo
+sdk-demo: python ### Send live traces to a running server with the OpenTelemetry SDK (ARGS="--seconds 60")
+	$(PYTHON) loadtest/demo/shop.py $(ARGS)
 
 .PHONY: build
 build: system ### Build clew and clew-loadtest, and link them into bin/

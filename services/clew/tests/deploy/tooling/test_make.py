@@ -42,6 +42,16 @@ def make(*arguments, cwd=ROOT):
                           text=True)
 
 
+@pytest.mark.parametrize("arguments", [[], ["--rate", "5"]])
+def test_the_demo_is_never_told_of_a_running_server(tmp_path, arguments):
+    """This program succeeds at everything, as `clew health` does beside a running server."""
+    clew = touch(tmp_path / "clew", f'#!/bin/sh\necho "$@" >>{tmp_path}/calls\n')
+    clew.chmod(0o755)
+    done = make("demo", "--assume-old=build", f"CLEW={clew}", f"ARGS={' '.join(arguments)}")
+    assert done.returncode == 0, done.stderr
+    assert (tmp_path / "calls").read_text().split() == ["demo", *arguments]
+
+
 def test_each_list_has_its_own_targets():
     first, dev, bench = ({line.split()[0] for line in make(target).stdout.splitlines()}
                          for target in ("help", "help-dev", "help-bench"))
