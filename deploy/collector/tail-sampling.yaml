@@ -2,7 +2,7 @@
 # slow, and keeps a tenth of the others. If the process dies, waiting traces are lost. The decision also
 # applies to spans that arrive late, as long as it is remembered (decision_cache). CLEW_OTLP_ENDPOINT is host:4317 of Clew.
 #
-# Start the collector (0.154 or later) with this flag. Otherwise Clew cannot know what was dropped, and error
+# Start the collector (0.162 or later) with this flag. Otherwise Clew cannot know what was dropped, and error
 # rates, percentiles and SLOs are far too high:
 #   --feature-gates=processor.tailsamplingprocessor.usetracestate
 extensions:
