@@ -214,3 +214,23 @@ test('events of a model may be log records that an attribute names', () => {
     ],
   );
 });
+
+test('an answer without a finish reason of its own has that of the span', () => {
+  const answers = [
+    { role: 'assistant' },
+    { role: 'assistant' },
+    { role: 'assistant', finish_reason: 'error' },
+  ];
+  const reasons = (value: AnyValue) => {
+    const attributes = [
+      { key: 'gen_ai.input.messages', value: { stringValue: '[{"role": "user"}]' } },
+      { key: 'gen_ai.output.messages', value: { stringValue: JSON.stringify(answers) } },
+      { key: 'gen_ai.response.finish_reasons', value },
+    ];
+    return readMessages({ spanId: '', attributes }).map(({ finishReason }) => finishReason);
+  };
+  const values = ['stop', 'length', 'stop'].map(stringValue => ({ stringValue }));
+  assert.deepEqual(reasons({ arrayValue: { values } }), [undefined, 'stop', 'length', 'error']);
+  assert.deepEqual(reasons({ stringValue: '["stop","length"]' }), [undefined, 'stop', 'length', 'error']);
+  assert.deepEqual(reasons({ stringValue: 'length' }), [undefined, 'length', undefined, 'error']);
+});

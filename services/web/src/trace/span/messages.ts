@@ -191,10 +191,16 @@ export function readMessages({ attributes = [], events = [] }: SentSpan): Messag
   const instructions = text('system_instructions');
   const system = { role: 'system', isOutput: false, finishReason: undefined };
   const root = Json.parse(instructions);
+  // One for each answer. Some instrumentations write a single one as text, or the list as JSON.
+  const reasons = text('response.finish_reasons').match(/[^\s"',[\]]+/g) ?? [];
+  const answers = side('output.messages', 'completion', 'assistant', true).map((answer, at) => ({
+    ...answer,
+    finishReason: answer.finishReason || reasons[at],
+  }));
   return [
     ...(instructions ? [{ ...system, parts: readContent(root), isTruncated: !root.isValid }] : []),
     ...side('input.messages', 'prompt', 'user', false),
-    ...side('output.messages', 'completion', 'assistant', true),
+    ...answers,
   ];
 }
 
