@@ -17,6 +17,8 @@ LABEL org.opencontainers.image.title="Clew" \
       org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=build /rootfs /
 ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
+# Nothing outside a container reaches its loopback address.
+ENV CLEW_LISTEN_HOST=0.0.0.0
 USER 65532:65532
 WORKDIR /var/lib/clew
 EXPOSE 3200 4317 4318 9095

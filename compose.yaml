@@ -1,5 +1,8 @@
 # Clew on a laptop: `docker compose up`, then Grafana on http://localhost:3000 (Explore, data source
 # Clew). Applications send OTLP to localhost:4317 (gRPC) or localhost:4318 (HTTP).
+#
+# Clew's web UI is on http://localhost:3200. For deletions, mutes and other changes, it asks for this token:
+#   docker compose exec clew clew token admin --data-dir /var/lib/clew
 name: clew
 
 services:

@@ -37,7 +37,7 @@ USER = 65532
 # What the last stage of the Dockerfile sets, too.
 IMAGE = {
     "User": f"{USER}:{USER}",
-    "Env": ["SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt"],
+    "Env": ["SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt", "CLEW_LISTEN_HOST=0.0.0.0"],
     "WorkingDir": "/var/lib/clew",
     "ExposedPorts": {f"{port}/tcp": {} for port in (3200, 4317, 4318, 9095)},
     "Healthcheck": {"Test": ["CMD", "/usr/bin/clew", "health"], "Interval": 10_000_000_000,

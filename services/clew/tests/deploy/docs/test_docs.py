@@ -174,7 +174,7 @@ def test_the_quickstart_works(start):
     script = ["set -euo pipefail"]
     for block in blocks(ROOT / "docs" / "guides" / "quickstart.md", "sh"):
         # The real shop runs the set-ups of the SDKs.
-        if "make " in block or "cluster status" in block or "opentelemetry" in block:
+        if any(word in block for word in ("make ", "cluster status", "opentelemetry", "docker ")):
             continue
         block = block.replace("localhost:3200", f"127.0.0.1:{server.http_port}")
         block = block.replace("localhost:4318", f"127.0.0.1:{server.otlp_http_port}")

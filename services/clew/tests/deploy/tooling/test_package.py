@@ -78,6 +78,8 @@ def test_the_service_runs_what_the_package_installs(packages, installed):
                           env=harness.clean_env(), check=False)
     assert done.returncode == 0, done.stderr
     assert yaml.safe_load(done.stdout)["data_dir"] == "/var/lib/clew"
+    assert yaml.safe_load(done.stdout)["listen_host"] == "127.0.0.1"
+    assert "\nStateDirectoryMode=0700\n" in unit
     (package,) = packages.glob("*.deb")
     kept = subprocess.run(["dpkg-deb", "--info", package, "conffiles"], capture_output=True, text=True, check=True)
     assert kept.stdout.split() == ["/etc/clew/clew.yaml"]
@@ -89,7 +91,7 @@ def dockerfile():
     found = {}
     for line in text[text.rindex("\nFROM "):].splitlines():
         word, _, rest = line.partition(" ")
-        found[word] = rest
+        found[word] = f"{found[word]} {rest}" if word == "ENV" and word in found else rest
     return found
 
 
@@ -109,6 +111,7 @@ def test_the_image_is_that_of_the_dockerfile(packages):
             files = {entry.name: entry for entry in layer}
     assert files["usr/bin/clew"].mode == files["usr/bin/clew-loadtest"].mode == 0o755
     assert {name for name, entry in files.items() if entry.uid == 65532} == {"var/lib/clew"}
+    assert files["var/lib/clew"].mode == 0o700 and "CLEW_LISTEN_HOST=0.0.0.0" in config["Env"]
     wanted = dockerfile()
     assert config["User"] == wanted["USER"] and config["WorkingDir"] == wanted["WORKDIR"]
     assert config["Entrypoint"] == json.loads(wanted["ENTRYPOINT"])
