@@ -1,5 +1,6 @@
 // Requests to the API of the server that this page came from, with the viewer's tenant and credentials.
 
+import { adminToken, askForToken, wantsAdminToken } from './admin-token.ts';
 import { maxAge, requireFreshResults } from './freshness.ts';
 import type { MetricsRangeResponse, SearchResponse } from './generated/api.ts';
 import { tenant } from './route.ts';
@@ -44,14 +45,36 @@ export interface Options {
   body?: string | Blob;
 }
 
-/** The response to a request; throws a `Refusal` unless it is a success. */
+/** The response to a request; throws a `Refusal` unless it is a success. Asks for the admin token if need be. */
 export async function request(
   path: string,
   parameters: Parameters,
   options: Options = {},
 ): Promise<Response> {
+  // The browser's history can lead to another tenant while the prompt is open.
+  const fixed = { ...options, tenant: options.tenant ?? tenant.value };
+  let wasAsked = false;
+  for (;;) {
+    const token = adminToken.peek();
+    const response = await send(address(path, parameters), fixed, token);
+    if (response.ok) return response;
+    const text = (await response.text()).trim();
+    const refusal = new Refusal(response.status, text || `${response.status} ${response.statusText}`);
+    if (!wantsAdminToken(response)) throw refusal;
+    // Another request has got a token meanwhile, or has found this one to be wrong.
+    if (adminToken.peek() !== token) continue;
+    adminToken.value = '';
+    // The server no longer takes the token that the tab has kept, but this request may need none.
+    if (token && !wasAsked) continue;
+    if (!(await askForToken(refusal.message, token !== ''))) throw refusal;
+    wasAsked = true;
+  }
+}
+
+async function send(url: string, options: Options & { tenant: string }, token: string): Promise<Response> {
   const headers: Record<string, string> = { accept: options.accept ?? 'application/json' };
-  const tenantName = options.tenant ?? tenant.value;
+  if (token) headers.authorization = `Bearer ${token}`;
+  const tenantName = options.tenant;
   // `fetch` fails on other characters as if the network were down.
   if (/[^ -~]/.test(tenantName))
     throw new Refusal(400, `the tenant “${tenantName}” has an unsupported character`);
@@ -64,15 +87,13 @@ export async function request(
   if (options.body !== undefined) init.body = options.body;
   let response: Response;
   try {
-    response = await fetch(address(path, parameters), init);
+    response = await fetch(url, init);
   } catch (error) {
     if (options.signal?.aborted) throw error;
     throw new Refusal(0, 'Clew does not answer. Is it running, and is the network up?');
   }
   if (options.body instanceof Blob) requireFreshResults();
-  if (response.ok) return response;
-  const text = (await response.text()).trim();
-  throw new Refusal(response.status, text || `${response.status} ${response.statusText}`);
+  return response;
 }
 
 export async function json<T>(path: string, parameters: Parameters = {}, options: Options = {}): Promise<T> {

@@ -5,17 +5,22 @@ export type Theme = 'auto' | 'light' | 'dark';
 export type Zone = 'local' | 'utc';
 
 /** A signal that survives a reload. Storage may be forbidden or full: then it lasts as long as the page. */
-function kept<T extends string>(key: string, standard: T, allowed?: readonly T[]) {
+export function kept<T extends string>(
+  key: string,
+  standard: T,
+  allowed?: readonly T[],
+  storage = () => localStorage,
+) {
   let first = standard;
   try {
-    const found = localStorage.getItem(`clew.${key}`) as T | null;
+    const found = storage().getItem(`clew.${key}`) as T | null;
     if (found !== null && (!allowed || allowed.includes(found))) first = found;
   } catch {}
   const value = signal<T>(first);
   effect(() => {
     try {
-      if (value.value === standard) localStorage.removeItem(`clew.${key}`);
-      else localStorage.setItem(`clew.${key}`, value.value);
+      if (value.value === standard) storage().removeItem(`clew.${key}`);
+      else storage().setItem(`clew.${key}`, value.value);
     } catch {}
   });
   return value;

@@ -20,11 +20,13 @@ export function Popover({ label, title, class: kind = '', children }: Props) {
   useEffect(() => {
     if (!open.value) return;
     root.current?.querySelector<HTMLElement>('.popover input, .popover select, .popover button')?.focus();
+    // A dialog that the panel's request has opened is in front of it, and the panel shows the result.
+    const isInDialog = ({ target }: Event) => target instanceof Element && target.closest('dialog') !== null;
     const outside = (event: Event) => {
-      if (!root.current?.contains(event.target as Node)) open.value = false;
+      if (!isInDialog(event) && !root.current?.contains(event.target as Node)) open.value = false;
     };
     const dismiss = (event: KeyboardEvent) => {
-      if (event.key !== 'Escape') return;
+      if (event.key !== 'Escape' || isInDialog(event)) return;
       event.stopPropagation();
       close();
     };

@@ -11,6 +11,7 @@ import { RangePicker } from './range.tsx';
 import { ScopePicker } from './scope.tsx';
 import { Settings } from './settings.tsx';
 import { EmptyTenantNotice, TenantPicker } from './tenant.tsx';
+import { TokenDialog } from './token-dialog.tsx';
 
 export interface Page {
   /** Its name in the address. */
@@ -57,6 +58,7 @@ export function Shell({ pages }: { pages: Page[] }) {
         <Guard key={place.value.page}>{page ? <page.view /> : <Nowhere />}</Guard>
       </main>
       <DropZone />
+      <TokenDialog />
     </>
   );
 }
