@@ -69,6 +69,7 @@ image:
 
 # -- Settings of Clew, as in docs/reference/configuration.md. They override what the chart sets,
 # except for addresses, roles, members and secrets. Changing a setting restarts only the roles that use it.
+# `access.allowed_hosts` adds to the names of the release's services, ingresses and routes.
 # `querier.link_patterns` has the links from the web UI to other tools (docs/guides/ui.md).
 config: {}
 # -- Where the chart stores `clew.yaml`: `ConfigMap` or `Secret`.
@@ -107,8 +108,10 @@ incidents:
     # -- The secret's key for the headers of requests to Alertmanager.
     alertmanagerHeadersKey: ""
 
-# -- Rules that remove secrets from spans, such as `mask tokens` (docs/operations/security.md). Clew
-# applies changes without a restart.
+# -- Mask tokens, and passwords in URLs, before spans are stored.
+maskSecrets: true
+# -- More rules that remove secrets from spans, such as `drop user.email` (docs/operations/security.md).
+# Clew applies changes without a restart.
 redaction: []
 
 # -- Whether requests name their tenant in the header X-Scope-OrgID. Traces that were stored without it
@@ -150,16 +153,22 @@ bucket:
     # in base64.
     sseCustomerKeyKey: ""
 
-# Port 9095, the internal port between the pods of the release.
+# Port 9095, the internal port between the pods of a cluster (docs/operations/kubernetes.md).
 rpc:
   tls:
-    # -- The host name in the certificates. It is the same for all pods.
+    # -- Take calls only from pods with the release's certificate. Turn it off only if something else, such as
+    # a service mesh, authenticates the pods.
+    enabled: true
+    # -- Also take and make calls without TLS, while a running cluster gets or loses its certificates. `helm upgrade`
+    # does so by itself while a pod has none; Argo CD and `helm template` need this value.
+    allowPlaintext: false
+    # -- The host name in the certificate of `existingSecret`. It is the same for all pods.
     serverName: clew
     existingSecret:
       # -- The secret that holds a client and server certificate for `serverName` and its
       # CA, in the form of cert-manager. The CA must not sign certificates for anyone
-      # else. Empty for plain text. A running cluster has to stop for this change
-      # (docs/operations/kubernetes.md).
+      # else. Empty: the chart generates both. To change from one to the other, a running
+      # cluster has to stop.
       name: ""
       # -- The secret's key for the CA.
       caKey: ca.crt
@@ -215,9 +224,15 @@ server:
 
 # Who may send spans, query and delete (docs/operations/security.md).
 access:
+  adminSecret:
+    # -- Without `existingSecret`: the secret that holds the admin token, which deletions, mutes and other
+    # changes need. Empty: the chart generates one.
+    name: ""
+    # -- The secret's key for the token.
+    tokenKey: token
   existingSecret:
-    # -- The secret that holds the credentials. Empty: anybody who reaches the pods may send spans, query
-    # and delete.
+    # -- The secret that holds the credentials. Empty: anybody who reaches the pods may send spans and
+    # query.
     name: ""
     # -- The secret's key for the file that `clew token new` writes.
     fileKey: access.yaml

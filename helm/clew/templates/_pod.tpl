@@ -91,6 +91,8 @@ affinity: {{- . | nindent 2 }}
 {{- $isStateful := has .role (list "single" "metastore" "ingester") -}}
 {{- $folder := include "clew.bucketFolder" $root -}}
 {{- $tls := include "clew.tls" (dict "root" $root "serves" true) | fromYaml -}}
+{{- $rpc := include "clew.rpcTls" (dict "root" $root "isHook" false) | fromYaml -}}
+{{- $access := include "clew.access" . | fromYaml -}}
 {{- $labels := include "clew.selectorLabels" . | fromYaml -}}
 metadata:
   labels:
@@ -186,8 +188,10 @@ spec:
         {{- if has .role (list "single" "querier") }}
         {{- include "clew.incidentsEnv" $root | nindent 8 }}
         {{- end }}
-        {{- include "clew.rpcTlsEnv" $root | nindent 8 }}
-        {{- with concat $tls.env $root.Values.global.extraEnv }}
+        {{- if and (has .role (list "single" "distributor")) (eq (toString $root.Values.maskSecrets) "false") }}
+        - {name: CLEW_DISTRIBUTOR_REDACTION_MASK_SECRETS, value: "false"}
+        {{- end }}
+        {{- with concat $rpc.env $access.env $tls.env $root.Values.global.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
         {{- with $c.extraEnv }}
@@ -229,12 +233,10 @@ spec:
         {{- if $root.Values.bucket.existingSecret.serviceAccountKey }}
         - {name: bucket-secret, mountPath: /etc/clew-bucket, readOnly: true}
         {{- end }}
-        {{- include "clew.rpcTlsMount" $root | nindent 8 }}
-        {{- include "clew.accessMount" $root | nindent 8 }}
         {{- if and (has .role (list "single" "querier")) (include "clew.receiverKeys" $root) }}
         - {name: receivers, mountPath: /etc/clew-receivers, readOnly: true}
         {{- end }}
-        {{- with concat $tls.mounts (default list $c.extraVolumeMounts) }}
+        {{- with concat $rpc.mounts $access.mounts $tls.mounts (default list $c.extraVolumeMounts) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     {{- with $c.extraContainers }}
@@ -261,12 +263,10 @@ spec:
         items: [{key: {{ .serviceAccountKey }}, path: service-account.json}]
     {{- end }}
     {{- end }}
-    {{- include "clew.rpcTlsVolume" $root | nindent 4 }}
-    {{- include "clew.accessVolume" $root | nindent 4 }}
     {{- if and (has .role (list "single" "querier")) (include "clew.receiverKeys" $root) }}
     - {name: receivers, secret: {secretName: {{ $root.Values.incidents.existingSecret.name | quote }}}}
     {{- end }}
-    {{- with concat $tls.volumes (default list $c.extraVolumes) }}
+    {{- with concat $rpc.volumes $access.volumes $tls.volumes (default list $c.extraVolumes) }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
 {{- end -}}

@@ -8,7 +8,10 @@
 {{- define "clew.layout" -}}
 {{- $layout := dict "mode" .Values.mode "bucket" (include "clew.bucketLocation" .Values.bucket) -}}
 {{- if eq .Values.mode "distributed" -}}
-  {{- $_ := set $layout "rpc.tls" (include "clew.rpcServerName" . | default "off") -}}
+  {{- /* Pods that have certificates and allow plain text can replace both other kinds, and be replaced by them. */ -}}
+  {{- $certificate := include "clew.rpcCertificate" . -}}
+  {{- if not (and $certificate (include "clew.rpcAllowsPlaintext" .)) }}{{ $_ := set $layout "rpc.tls" (default "off" $certificate) }}{{ end -}}
+  {{- with $certificate }}{{ $_ := set $layout "rpc.tls.certificate" . }}{{ end -}}
   {{- $_ := set $layout "ingester.zones" (sortAlpha (deepCopy .Values.ingester.zones) | join ", " | default "none") -}}
 {{- end -}}
 {{- range (include "clew.statefulSets" . | fromYaml).sets -}}

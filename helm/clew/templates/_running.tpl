@@ -2,7 +2,7 @@
      template` nothing is found, and nothing is refused. */}}
 
 {{/* The StatefulSets of the release, as YAML: under `sets` a list of {name, role, app, created, replicas,
-     replicasWithData, isKept, serverName, bucketClaim}. */}}
+     replicasWithData, isKept, bucketClaim}. */}}
 {{- define "clew.running" -}}
 {{- $sets := list -}}
 {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
@@ -10,10 +10,6 @@
   {{- $role := get $labels "app.kubernetes.io/component" -}}
   {{- $isOurs := and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (eq (get $labels "app.kubernetes.io/part-of") "clew") -}}
   {{- if and $isOurs (has $role (list "single" "metastore" "ingester")) -}}
-    {{- $serverName := "" -}}
-    {{- range (first .spec.template.spec.containers).env -}}
-      {{- if eq .name "CLEW_RPC_TLS_SERVER_NAME" }}{{ $serverName = .value }}{{ end -}}
-    {{- end -}}
     {{- $bucketClaim := "" -}}
     {{- range .spec.template.spec.volumes -}}
       {{- if eq .name "bucket" }}{{ $bucketClaim = dig "persistentVolumeClaim" "claimName" "" . }}{{ end -}}
@@ -27,11 +23,37 @@
           "replicas" (int .spec.replicas)
           "replicasWithData" (get $annotations "clew.dev/replicas" | default .spec.replicas | int)
           "isKept" (eq (get $annotations "helm.sh/resource-policy") "keep")
-          "serverName" $serverName
           "bucketClaim" $bucketClaim) -}}
   {{- end -}}
 {{- end -}}
 {{- toYaml (dict "sets" $sets) -}}
+{{- end -}}
+
+{{/* The servers that run or are about to, as YAML: under `servers` a list of {certificate, allowsPlaintext, secrets}.
+     `certificate` is as in `clew.rpcCertificate`. Pods count as well as templates, because a rolling update may be
+     unfinished, and zones wait for their turn. */}}
+{{- define "clew.runningServers" -}}
+{{- $pods := (lookup "v1" "Pod" .Release.Namespace "").items | default list -}}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
+  {{- if int .spec.replicas }}{{ $pods = append $pods .spec.template }}{{ end -}}
+{{- end -}}
+{{- $servers := list -}}
+{{- range $pods -}}
+  {{- $labels := default dict .metadata.labels -}}
+  {{- $isOurs := and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (eq (get $labels "app.kubernetes.io/part-of") "clew") -}}
+  {{- $isServer := has (get $labels "app.kubernetes.io/component") (list "single" "metastore" "ingester" "distributor" "compactor" "querier") -}}
+  {{- $hasEnded := or .metadata.deletionTimestamp (has (dig "status" "phase" "" .) (list "Succeeded" "Failed")) -}}
+  {{- if and $isOurs $isServer (not $hasEnded) -}}
+    {{- $env := dict -}}
+    {{- range .spec.containers }}{{ range .env }}{{ $_ := set $env .name .value }}{{ end }}{{ end -}}
+    {{- $secrets := list -}}
+    {{- range .spec.volumes }}{{ with .secret }}{{ $secrets = append $secrets .secretName }}{{ end }}{{ end -}}
+    {{- $certificate := ternary "generated" (get $env "CLEW_RPC_TLS_SERVER_NAME") (has (include "clew.generatedRpcSecretName" $) $secrets) -}}
+    {{- $allowsPlaintext := or (not $certificate) (hasKey $env "CLEW_RPC_TLS_ALLOW_PLAINTEXT") -}}
+    {{- $servers = append $servers (dict "certificate" $certificate "allowsPlaintext" $allowsPlaintext "secrets" $secrets) -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml (dict "servers" (uniq $servers)) -}}
 {{- end -}}
 
 {{/* The settings that the pods of the release run with, as YAML. */}}

@@ -30,7 +30,7 @@ spec:
       {{- end }}
     {{- end }}
     {{- if has $role $called }}
-    # Anyone who can reach the internal port can read and write everything, so only this release may.
+    # The internal port can read and write everything, so only this release may reach it.
     - ports: [{port: 9095, protocol: TCP}]
       from:
         - podSelector:

@@ -57,7 +57,7 @@ spec:
             {{- with $c.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          {{- with concat (include "clew.tokenEnv" . | fromYamlArray) $tls.env .Values.global.extraEnv $c.extraEnv }}
+          {{- with concat (include "clew.probeTokenEnv" . | fromYamlArray) $tls.env .Values.global.extraEnv $c.extraEnv }}
           env: {{- toYaml . | nindent 12 }}
           {{- end }}
           {{- with concat .Values.global.extraEnvFrom $c.extraEnvFrom }}

@@ -16,6 +16,7 @@
 {{- $metastore := include "clew.roleName" (dict "root" . "role" "metastore") }}
 {{- $isStopped := eq 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $metastore | dig "spec" "replicas" 1 | int) }}
 {{- if and $changes (not $isStopped) }}{{ $hooks = append $hooks "pre-upgrade" }}{{ end }}
+{{- $rpc := include "clew.rpcTls" (dict "root" . "isHook" true) | fromYaml }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -46,22 +47,16 @@ spec:
             {{- range (include "clew.ingesterSets" . | fromYaml).sets }}
             - {{ .name }}={{ .replicas }}
             {{- end }}
-          {{- if or .Values.rpc.tls.existingSecret.name .Values.global.extraEnv }}
-          env:
-            {{- include "clew.rpcTlsEnv" . | nindent 12 }}
-            {{- with .Values.global.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-          {{- end }}
+          env: {{- concat $rpc.env .Values.global.extraEnv | toYaml | nindent 12 }}
           {{- with .Values.global.extraEnvFrom }}
           envFrom: {{- toYaml . | nindent 12 }}
           {{- end }}
-          {{- if .Values.rpc.tls.existingSecret.name }}
-          volumeMounts: {{- include "clew.rpcTlsMount" . | nindent 12 }}
+          {{- with $rpc.mounts }}
+          volumeMounts: {{- toYaml . | nindent 12 }}
           {{- end }}
           resources: {{- toYaml .Values.ingester.scaleIn.resources | nindent 12 }}
           securityContext: {{- include "clew.containerSecurity" . | nindent 12 }}
-      {{- if .Values.rpc.tls.existingSecret.name }}
-      volumes: {{- include "clew.rpcTlsVolume" . | nindent 8 }}
+      {{- with $rpc.volumes }}
+      volumes: {{- toYaml . | nindent 8 }}
       {{- end }}
 {{- end }}

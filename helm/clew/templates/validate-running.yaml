@@ -61,12 +61,19 @@
 {{- end -}}
 
 {{- if and $distributed $isCluster (not .Values.stopped) -}}
-  {{- $serverName := include "clew.rpcServerName" . -}}
-  {{- range $sets -}}
-    {{- if and (int .replicas) (ne .serverName $serverName) -}}
-      {{- $change := printf "change the serverName from %s to %s" .serverName $serverName -}}
-      {{- if not .serverName }}{{ $change = "turn certificates on" }}{{ end -}}
-      {{- if not $serverName }}{{ $change = "turn certificates off" }}{{ end -}}
+  {{- $certificate := include "clew.rpcCertificate" . -}}
+  {{- $secret := include "clew.generatedRpcSecretName" . -}}
+  {{- range (include "clew.runningServers" . | fromYaml).servers -}}
+    {{- $change := "" -}}
+    {{- if and (not $certificate) (not .allowsPlaintext) -}}
+      {{- fail "rpc.tls.enabled: to turn certificates off, first upgrade with rpc.tls.allowPlaintext: true, because the running pods refuse pods without them; see \"Certificates between pods\" in docs/operations/kubernetes.md" -}}
+    {{- else if and $certificate .certificate (ne .certificate $certificate) -}}
+      {{- $change = printf "change the serverName from %s to %s" .certificate $certificate -}}
+      {{- if has "generated" (list .certificate $certificate) }}{{ $change = "change between generated certificates and your own" }}{{ end -}}
+    {{- else if and (eq .certificate "generated") $certificate (not (lookup "v1" "Secret" $.Release.Namespace $secret)) -}}
+      {{- $change = printf "replace the missing secret %s" $secret -}}
+    {{- end -}}
+    {{- if $change -}}
       {{- fail (printf "rpc.tls: to %s, stop the release first, because old and new pods cannot talk to each other. Stop it (%s), wait until its pods are gone, and upgrade then; see \"Stop a release\" in docs/operations/kubernetes-upgrades.md" $change $stop) -}}
     {{- end -}}
   {{- end -}}

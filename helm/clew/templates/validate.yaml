@@ -93,7 +93,7 @@
     {{- end -}}
   {{- end -}}
 {{- end -}}
-{{- range $key := list "roles" "data_dir" "http_addr" "otlp_grpc_addr" "otlp_http_addr" "rpc_addr" "shutdown_delay" "node" "multitenancy_enabled" -}}
+{{- range $key := list "roles" "data_dir" "listen_host" "http_addr" "otlp_grpc_addr" "otlp_http_addr" "rpc_addr" "shutdown_delay" "node" "multitenancy_enabled" -}}
   {{- if hasKey $.Values.config $key -}}
     {{- fail (printf "config.%s: the chart sets this itself. Remove it from config" $key) -}}
   {{- end -}}
@@ -113,7 +113,7 @@
   {{- end -}}
 {{- end -}}
 {{- if dig "rpc" "tls" "" .Values.config -}}
-  {{- fail "config.rpc.tls: use rpc.tls.existingSecret, which also mounts the files" -}}
+  {{- fail "config.rpc.tls: use rpc.tls.existingSecret, which also mounts the files, or rpc.tls.allowPlaintext" -}}
 {{- end -}}
 {{- if dig "server" "tls" "" .Values.config -}}
   {{- fail "config.server.tls: use server.tls.existingSecret, which also mounts the files and adapts the probes" -}}
@@ -137,9 +137,18 @@
   {{- if and .existingSecret.name (not (and .existingSecret.caKey .existingSecret.certKey .existingSecret.keyKey .serverName)) -}}
     {{- fail "rpc.tls: set serverName, and caKey, certKey and keyKey of existingSecret" -}}
   {{- end -}}
+  {{- if and .existingSecret.name (eq (toString .enabled) "false") -}}
+    {{- fail "rpc.tls.enabled: false turns certificates off. Remove it, or rpc.tls.existingSecret.name" -}}
+  {{- end -}}
 {{- end -}}
 {{- if dig "access" "file" "" .Values.config -}}
   {{- fail "config.access.file: use access.existingSecret, which also mounts the file" -}}
+{{- end -}}
+{{- if dig "access" "admin_token_file" "" .Values.config -}}
+  {{- fail "config.access.admin_token_file: use access.adminSecret, which also mounts the file" -}}
+{{- end -}}
+{{- if and (.Values.access.adminSecret).name .Values.access.existingSecret.name -}}
+  {{- fail "access.adminSecret: there is no admin token with access control. Remove it, and add a token to the file in access.existingSecret" -}}
 {{- end -}}
 {{- if and (dig "access" "jwt" "issuer" "" .Values.config) (not .Values.access.existingSecret.name) -}}
   {{- fail "config.access.jwt: also set access.existingSecret. The pods of the chart need its token to reach Clew" -}}

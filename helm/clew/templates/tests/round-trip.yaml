@@ -18,7 +18,7 @@ spec:
         # The release may still be starting. Helm gives up after five minutes.
         - --within=3m
         {{- include "clew.probeArgs" . | nindent 8 }}
-      {{- with concat (include "clew.tokenEnv" . | fromYamlArray) $tls.env .Values.global.extraEnv }}
+      {{- with concat (include "clew.probeTokenEnv" . | fromYamlArray) $tls.env .Values.global.extraEnv }}
       env: {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- with .Values.global.extraEnvFrom }}

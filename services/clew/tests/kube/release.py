@@ -1,5 +1,6 @@
 """A release of the chart, with the commands of docs/operations/kubernetes*.md."""
 
+import base64
 import json
 from pathlib import Path
 
@@ -41,8 +42,8 @@ class Release:
         self._file = directory / "values.yaml"
         self._values = values
 
-    def install(self, changes: Manifest) -> None:
-        self.helm("install", NAME, CHART, self._values_option(changes), *WAIT)
+    def install(self, changes: Manifest, *options: str, chart: str = CHART) -> None:
+        self.helm("install", NAME, chart, self._values_option(changes), *options, *WAIT)
 
     def upgrade(self, changes: Manifest, *options: str, wait: bool = True) -> None:
         self.helm("upgrade", NAME, CHART, self._values_option(changes), *options, *(WAIT if wait else ()))
@@ -57,6 +58,10 @@ class Release:
 
     def test(self) -> None:
         self.helm("test", NAME, "--logs")
+
+    def admin_token(self) -> str:
+        encoded = self.kubectl("get", "secret", f"{NAME}-admin-token", "--output=jsonpath={.data.token}")
+        return base64.b64decode(encoded).decode()
 
     def revision(self) -> int:
         return int(json.loads(self.helm("status", NAME, "--output=json"))["version"])

@@ -480,7 +480,8 @@ def test_secrets_come_by_reference_only():
         for owner, spec in pod_specs(objects):
             for container in spec["containers"]:
                 for variable in container.get("env", []):
-                    if "KEY" in variable["name"] or "TOKEN" in variable["name"]:
+                    is_path = variable["name"].endswith("_FILE") and variable.get("value", "").startswith("/etc/clew-")
+                    if ("KEY" in variable["name"] or "TOKEN" in variable["name"]) and not is_path:
                         assert "secretKeyRef" in variable["valueFrom"], owner["metadata"]["name"]
         assert "secret_access_key" not in settings(objects)
 
@@ -505,7 +506,7 @@ def test_whoever_calls_the_internal_port_has_its_certificate():
                         "CA": "authority", "CERT": "tls.crt", "KEY": "tls.key"}
             seen.add(owner["kind"])
     assert seen == {"StatefulSet", "Deployment", "Job"}
-    assert "rpc-tls" not in str(render(BUCKET))
+    assert "rpc-tls" not in str(render(merged(BUCKET, {"rpc": {"tls": {"enabled": False}}})))
 
 
 def test_whoever_calls_clew_has_a_token():

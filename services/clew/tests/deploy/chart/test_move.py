@@ -2,13 +2,12 @@
 says, and loses nothing."""
 
 import shutil
-import subprocess
 
 import pytest
 
 from chart import merged, named, render
 from cluster import wait_until
-from harness import BINARY, Clew, clean_env, http, run_clew
+from harness import Clew, http, run_clew
 from pods import Nodes
 from traces import missing, send
 
@@ -18,14 +17,8 @@ CLUSTER = merged(ONE, {"mode": "distributed"})
 JOINED = merged(CLUSTER, {"single": {"keep": True}})
 
 
-def ask(pod, *arguments):
-    """`clew` in a pod."""
-    return subprocess.run([BINARY, *arguments, f"--addr={pod.ip}:9095"], capture_output=True, text=True,
-                          env=clean_env(), timeout=120, check=False)
-
-
 def answer(pod, *arguments):
-    done = ask(pod, *arguments)
+    done = pod.exec(*arguments, f"--addr={pod.ip}:9095")
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 

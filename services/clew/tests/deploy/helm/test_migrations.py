@@ -18,10 +18,10 @@ def pods(release):
 def test_the_advice_for_certificates_keeps_the_volumes(helm, new_release):
     values = merged(CLUSTER, ZONES, {"querier": {"autoscaling": {"enabled": True, "type": "keda"}}})
     values["prober"] = {"enabled": True}
-    release = new_release(helm).install(values, chart=released_chart("a03f1ba"))
+    release = new_release(helm).install(values, ENCRYPTED, chart=released_chart("a03f1ba"))
     volumes = release.volumes()
     assert len(volumes) == 6
-    (advice,) = re.findall(r"\((helm upgrade .*?)\)", release.attempt_upgrade(values, ENCRYPTED).stderr)
+    (advice,) = re.findall(r"\((helm upgrade .*?)\)", release.attempt_upgrade(values).stderr)
     stop, start = documented(UPGRADES, "Stop a release")
     assert advice == stop.splitlines()[0].replace("--namespace clew", f"--namespace {release.namespace.name}")
     release.run(stop.replace("stopped=true", "stopped=true --force-conflicts") if helm == "helm4" else stop)
@@ -35,7 +35,8 @@ def test_the_advice_for_certificates_keeps_the_volumes(helm, new_release):
     # A partition would start the ingesters of a zone from their old template.
     for name, pod in release.objects("Pod").items():
         if "ingester" in name or "metastore" in name:
-            assert "rpc-tls" in [volume["name"] for volume in pod["spec"]["volumes"]], name
+            secrets = [volume.get("secret", {}).get("secretName") for volume in pod["spec"]["volumes"]]
+            assert "clew-rpc-generated" in secrets, name
 
 
 def test_only_ingesters_that_were_drained_lose_their_volumes(new_release):

@@ -52,7 +52,7 @@ def test_a_rollback_across_any_migration_fails(new_release):
     release.upgrade(CLUSTER, ENCRYPTED, ZONES, changes)
     assert roll_back(release, 1).returncode != 0
     differences = re.findall(r'(\S+) is ".*" now', release.hook_log)
-    assert sorted(differences) == ["bucket", "ingester.persistence", "ingester.zones", "rpc.tls"]
+    assert sorted(differences) == ["bucket", "ingester.persistence", "ingester.zones", "rpc.tls", "rpc.tls.certificate"]
     assert "scale-in" not in release.hooks
 
 

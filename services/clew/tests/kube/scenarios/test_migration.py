@@ -1,5 +1,7 @@
 """A single process becomes a cluster with its data, and a rollback cannot take the data away again."""
 
+from dataclasses import replace
+
 import pytest
 
 from kube.kubectl import CommandError
@@ -15,7 +17,7 @@ def test_from_one_process_to_a_cluster(release: Release, ledger: Ledger, monitor
     client.otlp_service = client.query_service = "clew"
     with Load(ledger):
         release.test()
-        assert client.flush().status in (200, 204)
+        assert replace(client, token=release.admin_token()).flush().status in (200, 204)
 
     # Traces are missing until the catalog is restored.
     with Load(ledger, read=False):

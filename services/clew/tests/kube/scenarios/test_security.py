@@ -1,4 +1,4 @@
-"""Access control and TLS between pods can be turned on in a cluster that has data."""
+"""A cluster that has data can get access control, and certificates of its owner between the pods."""
 
 import os
 from dataclasses import replace

@@ -16,7 +16,7 @@ PATHS = {
     "ScaledObject": "apis/keda.sh/v1alpha1/namespaces/{}/scaledobjects",
     **{
         kind: f"api/v1/namespaces/{{}}/{kind.lower()}s"
-        for kind in ("ConfigMap", "PersistentVolumeClaim", "Pod", "Service", "ServiceAccount")
+        for kind in ("ConfigMap", "PersistentVolumeClaim", "Pod", "Secret", "Service", "ServiceAccount")
     },
 }
 

@@ -6,6 +6,7 @@ itself would provide: names in DNS become addresses, volumes become folders, and
 everywhere listens on its pod's address, since all pods share one network here.
 """
 
+import base64
 import contextlib
 import os
 import pathlib
@@ -65,8 +66,10 @@ class Pod:
                 found = chart.named(self.nodes.objects, "ConfigMap", volume["configMap"]["name"])
                 for key, text in found["data"].items():
                     (folder / key).write_text(self._placed(text, folders))
-            for item in volume.get("secret", {}).get("items", []):
-                (folder / item["path"]).write_text(self._secret(volume["secret"]["secretName"], item["key"]))
+            secret = volume.get("secret", {})
+            for item in secret.get("items", []):
+                if (text := self._secret(secret["secretName"], item["key"], secret.get("optional"))) is not None:
+                    (folder / item["path"]).write_text(text)
             folders[mount["mountPath"]] = folder
         # Settings name folders that may be mounted after them.
         for path, folder in folders.items():
@@ -74,8 +77,11 @@ class Pod:
                 file.write_text(self._placed(file.read_text(), folders))
         return folders
 
-    def _secret(self, name, key):
-        return chart.named(self.nodes.objects, "Secret", name)["stringData"][key]
+    def _secret(self, name, key, optional=False):
+        if optional and name not in [each["metadata"]["name"] for each in chart.of_kind(self.nodes.objects, "Secret")]:
+            return None
+        found = chart.named(self.nodes.objects, "Secret", name)
+        return found["stringData"][key] if "stringData" in found else base64.b64decode(found["data"][key]).decode()
 
     def _placed(self, text, folders):
         """The text with what Kubernetes provides filled in."""
@@ -102,9 +108,10 @@ class Pod:
             else:
                 source = variable["valueFrom"]
                 secret = source.get("secretKeyRef")
-                text = (self._secret(secret["name"], secret["key"]) if secret
+                text = (self._secret(secret["name"], secret["key"], secret.get("optional")) if secret
                         else self._field(source["fieldRef"]["fieldPath"]))
-            env[variable["name"]] = text
+            if text is not None:
+                env[variable["name"]] = text
         env = {name: self._placed(text, folders) for name, text in env.items()}
         self.env, self.folders = env, folders
         arguments = [self._placed(each, folders) for each in self.container["args"]]
@@ -112,6 +119,10 @@ class Pod:
             self.process = subprocess.Popen([BINARY, *arguments], stdout=log, stderr=log,
                                             env=clean_env(env), cwd=self.nodes.dir)
         return self
+
+    def exec(self, *arguments):
+        """Runs `clew` as `kubectl exec` does, with the variables of the container."""
+        return run_clew(*arguments, env=self.env, timeout=120)
 
     def probe(self, kind):
         """Whether a probe is good, as the kubelet sees it."""
@@ -192,6 +203,19 @@ class Nodes:
                 self.add(each, name, was and was.ip)
         for pod in before.values():
             pod.kill()
+
+    def roll(self, objects):
+        """Replaces one pod after the other by that of an upgrade, and yields each when it is ready. Secrets keep
+        their data, as when Helm finds them in the cluster."""
+        secrets = {each["metadata"]["name"]: each for each in chart.of_kind(self.objects, "Secret")}
+        self.objects = [secrets.get(each["metadata"]["name"], each) if each["kind"] == "Secret" else each
+                        for each in objects]
+        for at, old in enumerate(self.pods):
+            assert old.stop() == 0, old.tail()
+            owner = chart.named(objects, old.owner["kind"], old.owner["metadata"]["name"])
+            self.pods[at] = Pod(self, owner, old.name, old.ip)
+            self.pods[at].start().wait_ready()
+            yield self.pods[at]
 
     def add(self, owner, name, ip=None):
         self.count += ip is None
