@@ -1,5 +1,8 @@
 {{- /* What the chart generates once, and then finds again. A secret that the values no longer need stays while a pod
-       mounts it, because the pod of a zone that waits for its turn could not start again without it. */}}
+       mounts it, because the pod of a zone that waits for its turn could not start again without it.
+
+       Without a cluster to look at, every rendering has other secrets. They are immutable, so that these never
+       replace the ones that running pods have read. */}}
 {{- $mounted := list }}
 {{- range (include "clew.runningServers" . | fromYaml).servers }}{{ $mounted = concat $mounted .secrets }}{{ end }}
 
@@ -11,6 +14,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   {{- include "clew.metadata" (dict "root" . "name" $name) | nindent 2 }}
+immutable: true
 data:
   token: {{ lookup "v1" "Secret" .Release.Namespace $name | dig "data" "token" "" | default (randAlphaNum 43 | b64enc) | quote }}
 {{- end }}
@@ -36,7 +40,6 @@ metadata:
   {{- /* If Helm keeps the metastore, its pods need this, too. */}}
   {{- $resourcePolicy := (include "clew.resourcePolicies" . | fromYaml).roles.metastore }}
   {{- include "clew.metadata" (dict "root" . "role" "metastore" "name" $name "annotations" $resourcePolicy) | nindent 2 }}
-# Without a cluster to look at, every rendering has another CA. It must never replace that of running pods.
 immutable: true
 data: {{- toYaml $data | nindent 2 }}
 {{- end }}

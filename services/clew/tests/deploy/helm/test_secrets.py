@@ -87,15 +87,15 @@ def test_certificates_are_turned_off_in_two_steps(new_release):
     assert "clew-rpc-generated" not in secrets(release)
 
 
-def test_running_pods_never_get_a_second_authority(new_release):
+def test_the_secrets_of_running_pods_are_never_replaced(new_release):
     release = new_release().install(BUCKET)
-    before = secrets(release)["clew-rpc-generated"]
+    before = secrets(release)
     done = release.attempt("helm template clew helm/clew --namespace clew --values values.yaml "
                            "--show-only templates/secrets.yaml | kubectl apply --filename -")
-    assert "immutable" in done.stderr and secrets(release)["clew-rpc-generated"] == before
+    assert "immutable" in done.stderr and secrets(release) == before
 
     release.run("kubectl delete secret clew-rpc-generated --namespace clew")
     assert "to replace the missing secret clew-rpc-generated, stop" in release.attempt_upgrade(BUCKET).stderr
     release.run(documented(UPGRADES, "Stop a release")[0])
     release.upgrade(BUCKET)
-    assert secrets(release)["clew-rpc-generated"] != before and ports(release) == {"tls"}
+    assert secrets(release)["clew-rpc-generated"] != before["clew-rpc-generated"] and ports(release) == {"tls"}
