@@ -6,6 +6,7 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_ring::{NodeId, ShardId};
 
 use crate::compaction::TenantSettings;
+use crate::erasure::ConfirmErased;
 use crate::evidence::{
     BeginEvidence, CommitEvidence, ConfirmBackupsPruned, DropEvidence, EvidenceOutcome,
     ForgetEvidence,
@@ -439,6 +440,7 @@ pub enum CatalogCommand {
     SetMute(SetMute),
     BeginEvidence(BeginEvidence),
     CommitEvidence(CommitEvidence),
+    ConfirmErased(ConfirmErased),
     DropEvidence(DropEvidence),
     ForgetEvidence(ForgetEvidence),
     ConfirmBackupsPruned(ConfirmBackupsPruned),
@@ -478,6 +480,7 @@ impl CatalogCommand {
             CatalogCommand::BeginJob(begin) if begin.level == ROLLUP_LEVEL => {
                 FeatureLevel::ROLLUP_RETENTION
             }
+            CatalogCommand::ConfirmErased(_) => FeatureLevel::ERASURE,
             CatalogCommand::AcquireLease(_) => FeatureLevel::LEASES,
             CatalogCommand::SetTenantLimits(_) => FeatureLevel::TENANT_LIMITS,
             CatalogCommand::SetSlo(_) => FeatureLevel::SLO_API,
@@ -563,6 +566,7 @@ requests! {
     SetSampling => (), CommandOutcome::TenantSet => ();
     BeginEvidence => EvidenceOutcome, CommandOutcome::Evidence(outcome) => outcome;
     CommitEvidence => EvidenceOutcome, CommandOutcome::Evidence(outcome) => outcome;
+    ConfirmErased => (), CommandOutcome::Dropped => ();
     DropEvidence => (), CommandOutcome::Dropped => ();
     ForgetEvidence => (), CommandOutcome::Dropped => ();
     ConfirmBackupsPruned => (), CommandOutcome::Dropped => ();

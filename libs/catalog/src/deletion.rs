@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use clew_model::{TenantId, TraceId, UnixNanos};
 
+use crate::erasure::Erasure;
 use crate::ids::{DeletionId, RequestId};
 
 /// Maximum number of traces that one deletion names.
@@ -47,7 +48,9 @@ pub struct Deletion {
     pub named: u64,
     /// When it was requested.
     pub at: UnixNanos,
-    /// When the last byte was removed from the bucket.
+    /// Set from when its objects have left the bucket until it is done.
+    pub erasure: Option<Erasure>,
+    /// When the last copy of its data was erased.
     pub done_at: Option<UnixNanos>,
     /// The number of traces removed from objects so far. A trace in two objects counts twice.
     pub traces: u64,
@@ -56,9 +59,14 @@ pub struct Deletion {
 }
 
 impl Deletion {
-    /// Whether it is pending and applies to an object of this revision.
+    /// Whether objects or backups may still have its data, so that readers have to hide it.
+    pub fn is_in_bucket(&self) -> bool {
+        self.done_at.is_none() && self.erasure.is_none()
+    }
+
+    /// Whether it still applies to an object of this revision.
     pub fn applies_to(&self, revision: u64) -> bool {
-        self.done_at.is_none() && revision < self.id.0
+        self.is_in_bucket() && revision < self.id.0
     }
 
     /// The IDs of the deleted traces, ascending.

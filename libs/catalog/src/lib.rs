@@ -34,6 +34,7 @@ mod clocks;
 mod command;
 mod compaction;
 mod deletion;
+mod erasure;
 mod error;
 mod evidence;
 mod feature;
@@ -85,6 +86,7 @@ pub use compaction::{
 pub use deletion::{
     DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,
 };
+pub use erasure::{ConfirmErased, CopyHolder, Erasure, PendingErasures};
 pub use error::CatalogDecodeError;
 pub use evidence::{
     BeginEvidence, CommitEvidence, ConfirmBackupsPruned, DropEvidence, EVIDENCE_UPLOAD_LEASE,

@@ -5,6 +5,7 @@
 
 mod compaction;
 mod deletions;
+mod erasures;
 mod evidence;
 mod features;
 mod gaps;
@@ -221,6 +222,7 @@ impl CatalogState {
             CatalogCommand::SetSlo(command) => self.set_slo(command),
             CatalogCommand::RecordSlo(command) => self.record_slo(command),
             CatalogCommand::SetSampling(command) => self.set_sampling(command),
+            CatalogCommand::ConfirmErased(command) => Ok(self.confirm_erased(command)),
             CatalogCommand::ResumeRetention(_) => Ok(self.resume_retention()),
             CatalogCommand::DeleteSeries(command) => self.delete_series(command),
             CatalogCommand::PutIncident(command) => self.put_incident(command),
@@ -284,6 +286,7 @@ impl CatalogState {
                 .filter(|_| self.feature_level >= FeatureLevel::DELETIONS_IN_TOPOLOGY)
                 .map(|it| (it.tenant.clone(), it.id.0))
                 .collect(),
+            erasures: self.pending_erasures(),
         }
     }
 

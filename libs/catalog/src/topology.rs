@@ -7,6 +7,7 @@ use std::sync::Arc;
 use clew_model::TenantId;
 use clew_ring::{NodeId, ShardId, ShardMap};
 
+use crate::erasure::PendingErasures;
 use crate::feature::FeatureLevel;
 use crate::generation::{Generation, build_shard_map};
 use crate::ids::{ClusterId, ReplicaId};
@@ -35,6 +36,8 @@ pub struct Topology {
     pub limits: BTreeMap<TenantId, TenantLimits>,
     /// The ID of the latest deletion of each tenant that has one. Empty below feature level 7.
     pub latest_deletions: BTreeMap<TenantId, u64>,
+    /// Empty below feature level 9.
+    pub erasures: PendingErasures,
 }
 
 impl Topology {

@@ -97,7 +97,7 @@ impl CatalogState {
             deletions: self
                 .deletions
                 .values()
-                .filter(|deletion| deletion.done_at.is_none() && covered(&deletion.tenant))
+                .filter(|deletion| deletion.is_in_bucket() && covered(&deletion.tenant))
                 .map(|deletion| (deletion.id, Arc::clone(deletion)))
                 .collect(),
             gaps: self.gaps.clone(),
@@ -317,10 +317,10 @@ impl CatalogView {
         if !self.covers(&deletion.tenant) {
             return;
         }
-        if deletion.done_at.is_some() {
-            self.deletions.remove(&deletion.id);
-        } else {
+        if deletion.is_in_bucket() {
             self.deletions.insert(deletion.id, Arc::clone(deletion));
+        } else {
+            self.deletions.remove(&deletion.id);
         }
     }
 

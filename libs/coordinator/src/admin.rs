@@ -1,8 +1,10 @@
 //! Operations that change the catalog: deletions, sampling rules, SLOs and leases.
 
 pub(crate) mod deletion;
+mod erasure;
 mod incidents;
 mod name_query;
+pub(crate) mod named_values;
 mod orphan_logs;
 mod sampling;
 pub(crate) mod series_deletion;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_catalog::{FeatureLevel, FeatureRange, ShardId, TenantLimits};
+use clew_catalog::{FeatureLevel, FeatureRange, PendingErasures, ShardId, TenantLimits};
 use clew_model::{ErrorKind, TenantId};
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::query::v1::{LeafRequest, LeafResponse};
@@ -66,6 +66,21 @@ pub trait ReadRouter: Send + Sync + 'static {
     /// The feature level that all nodes of the cluster support.
     fn feature_level(&self) -> FeatureLevel {
         FeatureRange::SUPPORTED.newest
+    }
+
+    /// The ID of the latest deletion of `tenant`, or 0.
+    fn latest_deletion(&self, _tenant: &TenantId) -> u64 {
+        0
+    }
+
+    /// The erasures in progress.
+    fn erasures(&self) -> PendingErasures {
+        PendingErasures::default()
+    }
+
+    /// The address of this node.
+    fn addr(&self) -> &str {
+        ""
     }
 
     /// The limits that are set for `tenant`.

@@ -269,6 +269,28 @@ impl<S: StateMachine> RaftGroup<S> {
         Ok(ProposalResult { log_id, response })
     }
 
+    /// Replaces the entries up to `index` by a snapshot, and [erases](crate::LogStore::erase_deleted)
+    /// them and earlier snapshots from this disk.
+    ///
+    /// # Errors
+    /// [`RaftGroupError::Stopped`], or as [`crate::LogStore::erase_deleted`].
+    pub async fn erase_log(&self, index: u64) -> Result<(), RaftGroupError> {
+        const POLL_INTERVAL: Duration = Duration::from_millis(200);
+        let Replica { group, raft, log, clock, .. } = &*self.member;
+        self.wait_applied(index).await?;
+        // openraft drops a request while it builds a snapshot, and delays a purge while it replicates.
+        while log.store().purged_index(*group)? < index {
+            let snapshot = raft.data_metrics().borrow().snapshot;
+            let requested = match snapshot.is_some_and(|last| last.index >= index) {
+                true => raft.trigger().purge_log(index).await,
+                false => raft.trigger().snapshot().await,
+            };
+            requested.map_err(|fatal| self.member.fatal_error(&fatal))?;
+            clock.sleep(POLL_INTERVAL).await;
+        }
+        log.store().erase_deleted().await
+    }
+
     /// Reads the locally applied state. Call [`RaftGroup::read_index`] first for a linearizable
     /// read. Keep the closure short, because it blocks applying.
     pub fn with_state<R>(&self, inspect: impl FnOnce(&S) -> R) -> R {

@@ -20,6 +20,7 @@
 //! A failed call may still take effect, unless [`RaftGroupError`] says otherwise.
 
 mod codec;
+mod damaged_copies;
 mod error;
 mod exit;
 #[cfg(feature = "test-support")]
@@ -41,6 +42,7 @@ mod transport;
 mod types;
 mod wire;
 
+pub use damaged_copies::{DAMAGED_COPY_PREFIX, remove_damaged_copies};
 pub use error::RaftGroupError;
 pub use exit::ReplicaExit;
 pub use group::{ProposalResult, RaftGroup, ShardGroup};

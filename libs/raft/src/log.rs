@@ -142,6 +142,10 @@ impl GroupLog {
         Ok(Arc::new(GroupLog { store, group, limits, state: Mutex::new(state) }))
     }
 
+    pub(crate) fn store(&self) -> &Arc<LogStore> {
+        &self.store
+    }
+
     /// The last entry that was purged.
     pub(crate) fn purged(&self) -> Option<RaftLogId> {
         self.state.lock().purged
@@ -274,7 +278,10 @@ impl Drop for GroupLog {
     }
 }
 
-fn purged(store: &LogStore, group: GroupId) -> Result<Option<RaftLogId>, RaftGroupError> {
+pub(crate) fn purged(
+    store: &LogStore,
+    group: GroupId,
+) -> Result<Option<RaftLogId>, RaftGroupError> {
     let Some(record) = store.record(group, MetaKey::Purged)? else { return Ok(None) };
     Ok(Some(codec::log_id_from_msg(&codec::unframe::<LogIdMsg>("purge marker", record)?)?))
 }

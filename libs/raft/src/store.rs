@@ -46,7 +46,6 @@ pub(crate) use self::write_op::{SyncMode, WriteOp};
 use self::writer::{LogWriter, LogWriterMetrics, WriteJob};
 use crate::error::RaftGroupError;
 use crate::ids::{GroupId, ReplicaId};
-#[cfg(feature = "rocksdb")]
 use crate::runtime;
 
 /// The log database. One per process.
@@ -56,6 +55,8 @@ pub struct LogStore {
     writer: Mutex<Option<JoinHandle<()>>>,
     /// The number of groups whose log is open, which share the memory for their newest entries.
     pub(crate) open_logs: AtomicUsize,
+    /// Held during an erasure.
+    erasing: Mutex<()>,
 }
 
 impl LogStore {
@@ -103,7 +104,8 @@ impl LogStore {
         let (queue, jobs) = mpsc::unbounded_channel();
         let queue = Mutex::new(Some(queue));
         let (writer, open_logs) = (Mutex::new(None), AtomicUsize::new(0));
-        (Arc::new(LogStore { inner, queue, writer, open_logs }), jobs)
+        let erasing = Mutex::new(());
+        (Arc::new(LogStore { inner, queue, writer, open_logs, erasing }), jobs)
     }
 
     /// The groups that have a replica on this disk.
@@ -127,6 +129,28 @@ impl LogStore {
     /// Why the store failed, once it has. The process should end then.
     pub fn failed(&self) -> watch::Receiver<Option<String>> {
         self.inner.failed.subscribe()
+    }
+
+    /// Removes every byte of the entries that were purged, and of replaced snapshots and removed
+    /// replicas. This rewrites all that is left.
+    ///
+    /// # Errors
+    /// [`RaftGroupError::Database`] if some may be left, or [`RaftGroupError::Closed`].
+    pub async fn erase_deleted(self: &Arc<Self>) -> Result<(), RaftGroupError> {
+        let store = Arc::clone(self);
+        runtime::blocking(move || {
+            let _erasing = store.erasing.lock();
+            store.read(|disk| disk.erase_deleted())
+        })
+        .await
+    }
+
+    /// The last entry of a group whose purge is written.
+    ///
+    /// # Errors
+    /// [`RaftGroupError::Database`], [`RaftGroupError::Corrupt`], or [`RaftGroupError::Closed`].
+    pub fn purged_index(&self, group: GroupId) -> Result<u64, RaftGroupError> {
+        Ok(crate::log::purged(self, group)?.map_or(0, |id| id.index))
     }
 
     /// Writes what is queued, stops the writer and closes the database. Groups should be shut down

@@ -32,6 +32,8 @@ struct CachedOwner {
     owner: Option<String>,
     /// Where the search began. If it found no owner, earlier spans may still have one.
     searched_from: Minute,
+    /// The latest deletion of the tenant then. A later one may have removed the owner.
+    deletion: u64,
     /// On the monotonic clock.
     expires_at: Duration,
 }
@@ -76,9 +78,12 @@ impl Ruler {
         }
         let (searched_from, minutes) = (minutes.start, minutes.start..minutes.end.min(end));
         let (now, mut owners) = (self.deps.clock.monotonic(), BTreeMap::new());
+        let deletion = self.coordinator.latest_deletion(tenant);
         {
             let mut cache = self.owners.0.lock();
-            cache.retain(|_, cached| now < cached.expires_at);
+            cache.retain(|(of, _), cached| {
+                now < cached.expires_at && (of != tenant || cached.deletion == deletion)
+            });
             services.retain(|service| {
                 let cached = cache.get(&(tenant.clone(), service.clone()));
                 let cached =
@@ -97,7 +102,7 @@ impl Ruler {
             let expires_at = now + if owner.is_some() { OWNER_LIFETIME } else { ABSENCE_LIFETIME };
             cache.insert(
                 (tenant.clone(), service),
-                CachedOwner { owner, searched_from, expires_at },
+                CachedOwner { owner, searched_from, deletion, expires_at },
             );
         }
         owners.extend(found);

@@ -42,6 +42,7 @@ pub const INJECTED_BUGS: [(&str, &str); 60] = [
     ("bug::commit_without_lease", "a compaction is committed after its lease was given to another"),
     ("bug::trust_own_clock", "retention goes by the clock of the metastore's leader"),
     ("bug::deletion_spares_evidence", "a deletion leaves the copies of its traces"),
+    ("bug::erasure_spares_log", "a deletion is done while purged entries are still on disk"),
     ("bug::restore_without_pause", "retention and sampling run at once after a restore"),
     ("bug::any_bucket", "whatever is where the bucket should be is written to"),
     ("bug::no_grace", "replaced objects are deleted at once"),

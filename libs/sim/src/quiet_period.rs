@@ -1,5 +1,6 @@
 //! Some faults lose nothing, but leave a process unable to do something later. So after the faults, the
-//! cluster has to come to rest (Q1), and every kind of work has to finish (Q2).
+//! cluster has to come to rest (Q1), and every kind of work has to finish (Q2). A deletion that has
+//! finished has left nothing in any log (D2).
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use futures::future::join_all;
 use crate::actors::ClientActors;
 use crate::chaos::FaultInjector;
 use crate::cluster::SimCluster;
-use crate::ledger::SPANS_PER_TRACE;
+use crate::ledger::{DeletionState, SPANS_PER_TRACE, SpanAckState, TraceIndex};
 use crate::node::SimNode;
 use crate::scaling::INGESTERS_MIN;
 
@@ -50,7 +51,9 @@ pub(crate) struct QuietPeriod<'a> {
 impl QuietPeriod<'_> {
     pub(crate) async fn check(&self) {
         let former_leader = self.leave_a_leader_behind().await;
+        let flushed = self.delete_new_traces().await;
         self.check_flush_and_merge().await;
+        self.check_erased(&flushed);
         self.check_large_queries().await;
         for node in self.cluster.present_nodes() {
             self.wait_until_none("Q1", || self.held_by(node)).await;
@@ -84,9 +87,42 @@ impl QuietPeriod<'_> {
         Some(node)
     }
 
-    async fn write(&self) {
+    async fn write(&self) -> Vec<TraceIndex> {
         let traces = Vec::from_iter((0..TRACES).map(|_| self.actors.new_trace(TENANT)));
         self.actors.send_spans(TENANT, &traces, 0..SPANS_PER_TRACE).await;
+        traces
+    }
+
+    /// Returns the watermark of each log after the deletion, which covers the spans of the traces.
+    async fn delete_new_traces(&self) -> Vec<(GroupId, u64)> {
+        let mut traces = self.write().await;
+        traces.retain(|trace| {
+            self.actors.ledger.trace(*trace).count(SpanAckState::Acked) == SPANS_PER_TRACE
+        });
+        let Some(first) = traces.first() else { return Vec::new() };
+        self.actors.delete_traces(TENANT, &traces).await;
+        if self.actors.ledger.trace(*first).deletion != DeletionState::Done {
+            return Vec::new();
+        }
+        let watermarks = |state: &CatalogState| {
+            let logs = state.shard_logs();
+            logs.map(|(shard, log)| {
+                (GroupId::shard(shard.0, log.incarnation.0), log.watermark.index)
+            })
+            .collect()
+        };
+        self.cluster.with_newest_catalog(watermarks).unwrap_or_default()
+    }
+
+    fn check_erased(&self, flushed: &[(GroupId, u64)]) {
+        for node in self.cluster.present_nodes().filter(|_| self.actors.journal.is_clean()) {
+            for (group, watermark) in flushed.iter().filter(|(_, watermark)| *watermark > 0) {
+                if let Some(index) = node.disk.first_unerased(*group).filter(|it| it <= watermark) {
+                    let problem = format_args!("{} still has entry {index} of {group}", node.name);
+                    return self.actors.journal.violation("D2", problem);
+                }
+            }
+        }
     }
 
     /// New spans are flushed and merged, and the deletions of earlier checks are carried out.

@@ -163,7 +163,7 @@ fn is_replicated(log: &DamagedLog) -> bool {
 fn create_backup_directory(data_dir: &Path) -> io::Result<PathBuf> {
     let mut number = 1;
     loop {
-        let path = data_dir.join(format!("damaged-log-{number}"));
+        let path = data_dir.join(format!("{}{number}", clew_raft::DAMAGED_COPY_PREFIX));
         match fs::create_dir(&path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
             created => return created.map(|()| path),

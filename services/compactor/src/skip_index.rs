@@ -13,7 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{
-    CatalogView, NodeId, NodeState, RoleSet, ShardId, SkipIndexKey, SkipIndexKind, Topology,
+    CatalogView, ConfirmErased, CopyHolder, NodeId, NodeState, PendingErasures, RoleSet, ShardId,
+    SkipIndexKey, SkipIndexKind, Topology,
 };
 use clew_metastore_client::{MetastoreClient, ViewScope};
 use clew_model::TenantId;
@@ -39,6 +40,8 @@ pub struct SkipIndexer {
     store: IndexStore,
     config: CompactorConfig,
     shards: BTreeMap<ShardId, IndexedShard>,
+    /// As they were before the round began.
+    erasures: PendingErasures,
 }
 
 /// What is known from earlier rounds.
@@ -46,6 +49,9 @@ pub struct SkipIndexer {
 struct IndexedShard {
     view: Option<Arc<CatalogView>>,
     kinds: BTreeMap<SkipIndexKind, KnownIndexes>,
+    /// The latest erasure whose values have left the indexes, and the latest that the catalog was told of.
+    erased: u64,
+    confirmed: u64,
 }
 
 #[derive(Default)]
@@ -75,6 +81,7 @@ impl CompactionWorker {
                 }
                 let (shards, level) = {
                     let topology = self.topology.borrow();
+                    indexer.erasures.clone_from(&topology.erasures);
                     (own_shards(&topology, node, &stopped), topology.feature_level)
                 };
                 indexer.shards.retain(|shard, _| shards.contains(shard));
@@ -91,10 +98,33 @@ impl CompactionWorker {
                         }
                     }
                 }
+                if let Err(error) = Box::pin(self.confirm_erased(&mut indexer)).await {
+                    tracing::warn!(%error, "cannot finish a deletion now");
+                }
                 has_backlog &= !has_failed;
             }
         };
         let _: Option<()> = stop.run_until_stopped(rounds).await;
+    }
+
+    /// Tells the catalog in which shards the latest erasure is complete.
+    async fn confirm_erased(&self, indexer: &mut SkipIndexer) -> Result<(), CompactorError> {
+        let Some(revision) = indexer.erasures.after(0) else { return Ok(()) };
+        let is_due = |of: &IndexedShard| of.confirmed < revision && of.erased >= revision;
+        let mut due = BTreeMap::from_iter(indexer.shards.iter_mut().filter(|(_, of)| is_due(of)));
+        let first = self.topology.borrow().shards.keys().next().copied();
+        // The objects of failed flushes and jobs have spans, too. One compactor lists them all.
+        if let Some(first) = first.filter(|first| due.contains_key(first))
+            && !self.collect_orphans().await?
+        {
+            due.remove(&first);
+        }
+        if !due.is_empty() {
+            let holders = Vec::from_iter(due.keys().map(|shard| CopyHolder::Shard(**shard)));
+            self.metastore.apply(ConfirmErased::new(holders, revision)).await?;
+            due.values_mut().for_each(|of| of.confirmed = revision);
+        }
+        Ok(())
     }
 }
 
@@ -132,7 +162,8 @@ impl SkipIndexer {
     ) -> SkipIndexer {
         let throttle = CpuThrottle::new(deps.clock.clone(), config.cpu_share);
         let store = IndexStore::new(bucket, deps.clone(), throttle);
-        SkipIndexer { catalog, store, config: config.clone(), shards: BTreeMap::new() }
+        let (shards, erasures) = (BTreeMap::new(), PendingErasures::default());
+        SkipIndexer { catalog, store, config: config.clone(), shards, erasures }
     }
 
     /// Makes one round over the indexes of a kind in a shard. Returns whether it changed any.
@@ -144,7 +175,7 @@ impl SkipIndexer {
         kind: SkipIndexKind,
         shard: ShardId,
     ) -> Result<bool, CompactorError> {
-        let SkipIndexer { catalog, store, config, shards } = self;
+        let SkipIndexer { catalog, store, config, shards, erasures } = self;
         let indexed = shards.entry(shard).or_default();
         let scope = ViewScope { tenant: None, shard: Some(shard) };
         let view = catalog.current_view(scope, indexed.view.clone()).await?;
@@ -164,7 +195,8 @@ impl SkipIndexer {
             None => LISTING_INTERVAL,
         };
         let is_current = |(at, known)| known == sum && now < at + interval;
-        if known.complete.is_some_and(|complete| is_small || is_current(complete)) {
+        let mut erasure = erasures.after(indexed.erased).filter(|_| kind == SkipIndexKind::Values);
+        if erasure.is_none() && known.complete.is_some_and(|it| is_small || is_current(it)) {
             return Ok(false);
         }
         known.complete = None;
@@ -174,9 +206,11 @@ impl SkipIndexer {
         for tenant in view.tenants() {
             let seed = SkipIndexKey::tenant_seed(cluster, tenant);
             let stored = known.indexes.values().filter(|index| index.key().seed == seed);
-            let has_deletion = view.deletions().any(|deletion| deletion.tenant == *tenant);
+            let is_erased = erasures.tenants.contains_key(tenant);
+            let has_deletion = is_erased || view.deletions().any(|of| of.tenant == *tenant);
             let live = live_blocks(&view, tenant, shard);
             let plan = IndexPlanner { has_deletion, ..planner }.plan(&live, stored);
+            erasure = erasure.filter(|_| !(is_erased && plan.must_purge));
             unused.retain(|key| !plan.used.contains(key));
             for job in plan.jobs {
                 has_changed |= Box::pin(store.build((kind, shard, seed), job)).await?;
@@ -186,6 +220,7 @@ impl SkipIndexer {
             store.delete(key, "unused").await?;
             has_changed = true;
         }
+        indexed.erased = erasure.unwrap_or(indexed.erased);
         known.complete = (!has_changed).then_some((now, sum));
         Ok(has_changed)
     }

@@ -68,7 +68,7 @@ impl CompactionWorker {
 
     /// Deletes objects, and returns those for which it succeeded.
     async fn delete(&self, mut keys: Vec<String>, reason: &'static str) -> Vec<String> {
-        keys.retain(|key| ObjectKey::parse(key).is_ok() || EvidenceKey::parse(key).is_some());
+        keys.retain(|key| is_own_object(key));
         let mut deletes = Vec::new();
         for key in keys {
             deletes.push(async move {
@@ -88,8 +88,8 @@ impl CompactionWorker {
         gone
     }
 
-    /// Deletes the objects of the bucket that can never be registered.
-    async fn collect_orphans(&self) -> Result<(), CompactorError> {
+    /// Deletes the objects of the bucket that can never be registered. Returns whether none is left.
+    pub(crate) async fn collect_orphans(&self) -> Result<bool, CompactorError> {
         let mut names = BTreeSet::new();
         for prefix in [ObjectKey::FLUSH_PREFIX, ObjectKey::COMPACTED_PREFIX] {
             let listed = self.bucket.list(prefix).map_ok(|object| object.key);
@@ -103,22 +103,24 @@ impl CompactionWorker {
         }
         // The catalog is asked only now: an object that it does not know by now was already dead
         // when it was listed.
-        let mut dead = Vec::new();
+        let (mut dead, mut ahead, mut registered) = (Vec::new(), None, 0);
         let names: Vec<String> = names.into_iter().collect();
         for chunk in names.chunks(CHECK_BATCH_SIZE) {
             let response = self.metastore.check(chunk.to_vec()).await?;
-            if !response.ahead.is_empty() {
-                if self.metrics.orphan_collection_stopped.get() == 0 {
-                    tracing::error!(
-                        object = response.ahead,
-                        "not deleting orphans: the bucket has objects that are newer than the \
-                         catalog, or the catalog is still incomplete after a restore"
-                    );
-                }
-                self.metrics.orphan_collection_stopped.set(1);
-                return Ok(());
-            }
+            ahead = ahead.or(Some(response.ahead).filter(|object| !object.is_empty()));
+            registered += response.registered.len();
             dead.extend(response.dead);
+        }
+        if let Some(object) = ahead {
+            if self.metrics.orphan_collection_stopped.get() == 0 {
+                tracing::error!(
+                    object,
+                    "not deleting orphans: the bucket has objects that are newer than the \
+                     catalog, or the catalog is still incomplete after a restore"
+                );
+            }
+            self.metrics.orphan_collection_stopped.set(1);
+            return Ok(registered == names.iter().filter(|name| is_own_object(name)).count());
         }
         self.metrics.orphan_collection_stopped.set(0);
         let found = dead.len();
@@ -129,6 +131,10 @@ impl CompactionWorker {
         if found > 0 {
             tracing::info!(found, gone, "deleted orphans");
         }
-        Ok(())
+        Ok(gone == found)
     }
+}
+
+fn is_own_object(name: &str) -> bool {
+    ObjectKey::parse(name).is_ok() || EvidenceKey::parse(name).is_some()
 }

@@ -22,6 +22,7 @@ use futures::future::BoxFuture;
 use futures::future::join_all;
 use tokio::sync::watch;
 
+use crate::erasure::LogEraser;
 use crate::head::HeadMemory;
 use crate::hosting::{HostedShards, ShardHost};
 use crate::metrics::IngesterMetrics;
@@ -61,6 +62,7 @@ pub struct IngesterDeps {
 pub struct Ingester {
     hosting: ShardHost,
     server: ShardServer,
+    eraser: LogEraser,
 }
 
 /// A handle to a running ingester. Cheap to clone.
@@ -93,6 +95,14 @@ impl IngesterConfig {
             let hosted = HostedShards::default();
             let engine = QueryEngine::new(deps.tasks.clone(), QueryLimits::default());
             let server = ShardServer::new(hosted.clone(), &deps, engine, metrics.clone());
+            let eraser = LogEraser {
+                addr: parts.addr,
+                host: parts.host.clone(),
+                data_dir: parts.data_dir,
+                metastore: metastore.clone(),
+                topology: parts.topology.clone(),
+                clock: deps.clock.clone(),
+            };
             let hosting = ShardHost {
                 replica: registration.replica()?,
                 registration,
@@ -112,7 +122,7 @@ impl IngesterConfig {
                 running: std::collections::BTreeMap::new(),
                 reopen: Arc::default(),
             };
-            Ok(Ingester { hosting, server })
+            Ok(Ingester { hosting, server, eraser })
         })
     }
 }
@@ -139,7 +149,8 @@ impl Ingester {
     /// Serves until `stop`. Then it refuses batches, lets the waiting ones commit, and stops.
     pub fn run(self, stop: StopToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            self.hosting.run(stop).await;
+            let erasures = stop.run_until_stopped(Box::pin(self.eraser.run()));
+            futures::join!(self.hosting.run(stop.clone()), erasures);
         })
     }
 }

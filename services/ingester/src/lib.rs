@@ -21,6 +21,7 @@ mod append;
 mod boot;
 mod build_failure;
 mod config;
+mod erasure;
 mod error;
 mod flush;
 mod head;

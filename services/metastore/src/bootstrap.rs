@@ -36,7 +36,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 const POLLS_PER_WARNING: usize = 20;
 
 impl Metastore {
-    /// Completes once this member has a vote in its group, whose cluster exists.
+    /// Completes once this member has a vote in its group, whose cluster exists. From then on, it
+    /// takes part in erasures.
     ///
     /// # Errors
     /// [`MetastoreError`] when the replica fails.
@@ -58,7 +59,7 @@ impl Metastore {
             }
             loop {
                 match self.create_cluster().await {
-                    Ok(()) => return self.0.check_level(),
+                    Ok(()) => return self.0.check_level().map(|()| self.start_erasures()),
                     Err(error) if error.is_final() => return Err(error),
                     Err(error) if error.kind() == ErrorKind::Unavailable => {
                         tracing::warn!(%error, "waiting for a majority of the metastore");

@@ -152,7 +152,7 @@ impl Querier {
     }
 
     /// Runs background work until `stop`: reports damaged blocks to the metastore, removes old
-    /// files from the disk cache, merges rollups, and runs the ruler. Only the first call has an
+    /// files from the disk cache, merges rollups, erases deleted values, and runs the ruler. Only the first call has an
     /// effect.
     pub fn run(&self, stop: StopToken) -> BoxFuture<'_, ()> {
         Box::pin(async move {
@@ -161,7 +161,7 @@ impl Querier {
                 return stop.stopped().await;
             };
             let upkeep = async {
-                if let Some(disk) = disk {
+                if let Some(disk) = &disk {
                     disk.run(stop.clone()).await;
                 }
             };
@@ -169,6 +169,7 @@ impl Querier {
             futures::join!(
                 reporter.run(stop.clone()),
                 upkeep,
+                self.api.coordinator.follow_erasures(disk.as_ref(), &stop),
                 sums.run(stop.clone()),
                 self.api.ruler.run(http_client, &stop)
             );

@@ -132,6 +132,10 @@ impl clew_distributor::WriteRouter for ClusterRouter {
         self.topology.borrow().feature_level >= FeatureLevel::FILTERED_LOGS
     }
 
+    fn supports_sampled_logs(&self) -> bool {
+        self.topology.borrow().feature_level >= FeatureLevel::DROPPED_LOG_MARKS
+    }
+
     fn supports_logs(&self) -> bool {
         self.topology.borrow().feature_level >= FeatureLevel::LOGS
     }
@@ -184,6 +188,18 @@ impl clew_querier::ReadRouter for ClusterRouter {
 
     fn feature_level(&self) -> FeatureLevel {
         self.topology.borrow().feature_level
+    }
+
+    fn latest_deletion(&self, tenant: &TenantId) -> u64 {
+        clew_distributor::WriteRouter::latest_deletion(self, Some(tenant))
+    }
+
+    fn erasures(&self) -> clew_catalog::PendingErasures {
+        self.topology.borrow().erasures.clone()
+    }
+
+    fn addr(&self) -> &str {
+        &self.addr
     }
 
     fn limits(&self, tenant: &TenantId) -> TenantLimits {

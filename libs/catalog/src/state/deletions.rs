@@ -12,6 +12,8 @@ use crate::command::{DeleteSeries, DeleteTraces, DeletionCounts, RemoveTenant, S
 use crate::deletion::{
     DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,
 };
+use crate::erasure::Erasure;
+use crate::feature::FeatureLevel;
 use crate::ids::{DeletionId, RequestId};
 use crate::key::ObjectKey;
 use crate::outcome::{CommandError, CommandOutcome, DeletionOutcome};
@@ -31,7 +33,7 @@ impl CatalogState {
         command: DeleteTraces,
     ) -> Result<CommandOutcome, CommandError> {
         let DeleteTraces { tenant, mut ids, query, request, keeps_texts } = command;
-        let needs_ids = self.feature_level < crate::FeatureLevel::INCIDENTS;
+        let needs_ids = self.feature_level < FeatureLevel::INCIDENTS;
         if needs_ids && ids.is_empty() || ids.len() > DELETION_TRACES_MAX {
             let reason = format!("a deletion must have 1 to {DELETION_TRACES_MAX} traces");
             return Err(CommandError::Invalid { reason });
@@ -159,13 +161,17 @@ impl CatalogState {
             query,
             named,
             at: self.now,
+            erasure: None,
             done_at: None,
             traces: 0,
             spans: 0,
         };
         self.delete_evidence(&deletion, keeps_texts);
         let deletes_names = !matches!(deletion.scope, DeletionScope::Traces(_));
-        if deletes_names && self.incidents(&deletion.tenant).next().is_some() {
+        // A backup may also have incidents that have expired since, and the rules of a tenant.
+        let may_be_in_backups = self.feature_level >= FeatureLevel::ERASURE
+            || self.incidents(&deletion.tenant).next().is_some();
+        if deletes_names && may_be_in_backups {
             self.deletions_in_backups.push(id);
         }
         let deletion = Arc::new(deletion);
@@ -191,17 +197,29 @@ impl CatalogState {
         }
     }
 
-    /// Marks deletions as done once none of their data is left in the bucket.
+    /// Begins the erasure of the deletions whose objects have left the bucket, and again after a
+    /// restore. Below the feature level of erasures, they are done instead.
     pub(crate) fn complete_deletions(&mut self) {
-        let is_complete = |deletion: &&Arc<Deletion>| {
-            self.is_gone_from_objects(deletion) && !self.deletions_in_backups.contains(&deletion.id)
+        let is_complete = |deletion: &&Arc<Deletion>| match &deletion.erasure {
+            Some(erasure) => erasure.incarnation != self.incarnation,
+            None => {
+                self.is_gone_from_objects(deletion)
+                    && !self.deletions_in_backups.contains(&deletion.id)
+            }
         };
         let pending = self.deletions.values().filter(|record| record.done_at.is_none());
         let gone: Vec<DeletionId> = pending.filter(is_complete).map(|record| record.id).collect();
         for id in gone {
             if let Some(shared) = self.deletions.get_mut(&id) {
                 let record = Arc::make_mut(shared);
-                record.done_at = Some(self.now);
+                if self.feature_level >= FeatureLevel::ERASURE {
+                    let (revision, incarnation) = (self.revision, self.incarnation);
+                    record.erasure =
+                        Some(Erasure { revision, incarnation, confirmed_by: Vec::new() });
+                    self.topology_revision = revision;
+                } else {
+                    record.done_at = Some(self.now);
+                }
                 match &mut record.scope {
                     DeletionScope::Traces(ids) => *ids = Arc::from([]),
                     DeletionScope::Series(hashes) => *hashes = Arc::from([]),

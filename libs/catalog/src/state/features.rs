@@ -57,6 +57,7 @@ impl CatalogState {
             return Ok(CommandOutcome::Forget(ForgetNodeOutcome::HoldsReplicas));
         }
         self.nodes.remove(&command.node);
+        self.complete_erasures();
         Ok(CommandOutcome::Forget(ForgetNodeOutcome::Forgotten))
     }
 }

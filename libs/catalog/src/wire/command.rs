@@ -76,6 +76,7 @@ commands! {
     40: RecordSlo,
     41: ResumeRetention,
     42: DeleteSeries,
+    49: ConfirmErased,
     50: BeginEvidence,
     51: CommitEvidence,
     52: DropEvidence,

@@ -13,6 +13,7 @@ use crate::compaction::{
     CompactionJob, DeadObject, FailureCount, JobSpec, OrphanCheckSpec, TenantJobSpec,
 };
 use crate::deletion::{Deletion, DeletionScope};
+use crate::erasure::{ConfirmErased, Erasure};
 use crate::ids::{DeletionId, JobId};
 use crate::key::ObjectKey;
 
@@ -51,7 +52,10 @@ messages! {
         9: done_at,
         10: traces,
         11: spans,
+        14: erasure,
     }
+    Erasure { 1: revision, 2: incarnation, 3: confirmed_by }
+    ConfirmErased { 1: holders, 2: revision }
 }
 
 impl JobSpec {

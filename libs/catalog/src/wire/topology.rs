@@ -8,6 +8,7 @@ use super::adapters::{KeyedValue, entries, packed, pairs, unless_default, values
 use super::{
     MessageFields, MessageWriter, Result, WireMessage, decode, encode, get, messages, put,
 };
+use crate::erasure::PendingErasures;
 use crate::error::CatalogDecodeError;
 use crate::generation::Generation;
 use crate::ids::{DiskId, ReplicaId};
@@ -28,7 +29,9 @@ messages! {
         8: feature_level with unless_default,
         9: limits with entries,
         10: latest_deletions with pairs,
+        20: erasures with unless_default,
     }
+    PendingErasures { 1: tenants with pairs }
     NodeInfo {
         1: node,
         2: addr,

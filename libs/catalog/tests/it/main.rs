@@ -4,6 +4,7 @@
 
 mod compaction;
 mod data_safety;
+mod erasure;
 mod evidence;
 mod features;
 mod golden;

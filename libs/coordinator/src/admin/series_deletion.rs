@@ -81,19 +81,29 @@ impl QueryCoordinator {
                 break;
             }
         }
-        let name_hashes = request.names.iter().map(|name| DeletedNames::hash_name(name)).collect();
-        let keeps_texts = level >= FeatureLevel::KEPT_TEXTS;
+        deleted.deletions.push(self.delete_names(tenant, &request.names).await?);
+        Ok(deleted)
+    }
+
+    /// Deletes names that no stored trace has, and returns the ID of the deletion.
+    pub(super) async fn delete_names(
+        &self,
+        tenant: &TenantId,
+        names: &[String],
+    ) -> Result<u64, ServiceError> {
+        let name_hashes = names.iter().map(|name| DeletedNames::hash_name(name)).collect();
+        let keeps_texts = self.context.router.feature_level() >= FeatureLevel::KEPT_TEXTS;
         let command = DeleteSeries {
             tenant: tenant.clone(),
             name_hashes,
             request: self.request_id(),
             keeps_texts,
         };
-        deleted.deletions.push(self.propose_deletion(command).await?);
+        let deletion = self.propose_deletion(command).await?;
         if keeps_texts {
-            self.drop_quoting_texts(tenant, &DeletedValues::Texts(request.names.clone())).await?;
+            self.drop_quoting_texts(tenant, &DeletedValues::Texts(names.to_vec())).await?;
         }
-        Ok(deleted)
+        Ok(deletion)
     }
 
     /// Counts the series of `tenant` that have one of the names.

@@ -60,14 +60,8 @@ impl<'a> QuotedTexts<'a> {
         }
     }
 
-    /// Only whole words count, so that `81` is not found in `8123`.
     fn contains(&self, value: &str) -> bool {
-        let is_word = |text: &str, at: usize| {
-            !text[..at].ends_with(char::is_alphanumeric)
-                && !text[at + value.len()..].starts_with(char::is_alphanumeric)
-        };
-        let has_word = |text: &&str| text.match_indices(value).any(|(at, _)| is_word(text, at));
-        !value.is_empty() && self.0.iter().any(has_word)
+        self.0.iter().any(|text| contains_word(text, value))
     }
 
     fn match_stages(&self, stages: &[PipelineStage]) -> Option<bool> {
@@ -108,6 +102,15 @@ impl<'a> QuotedTexts<'a> {
             _ => None,
         }
     }
+}
+
+/// Only whole words count, so that `81` is not found in `8123`.
+pub(crate) fn contains_word(text: &str, value: &str) -> bool {
+    let is_word = |at: usize| {
+        !text[..at].ends_with(char::is_alphanumeric)
+            && !text[at + value.len()..].starts_with(char::is_alphanumeric)
+    };
+    !value.is_empty() && text.match_indices(value).any(|(at, _)| is_word(at))
 }
 
 fn all(matches: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {

@@ -10,7 +10,7 @@ pub(super) mod checkpointer;
 pub(super) mod head_sums;
 mod head_sums_runs;
 mod head_sums_writer;
-mod keys;
+pub(super) mod keys;
 mod manifest;
 mod reader;
 mod run_reader;

@@ -1,9 +1,11 @@
-//! Starts the tasks that write sums.
+//! Starts the tasks that write and erase sums.
 
-use clew_runtime::StopToken;
+use clew_model::TenantId;
+use clew_runtime::{ServiceError, StopToken};
 use futures::future::BoxFuture;
 
 use super::checkpoints::checkpointer::RollupCheckpointer;
+use super::checkpoints::keys::tenant_prefix;
 use super::merged::merger::RollupMerger;
 use super::writer::RollupCacheWriter;
 
@@ -15,6 +17,19 @@ impl RollupCacheWriter<'_> {
 
     fn run_merges(&self, stop: StopToken) -> BoxFuture<'_, ()> {
         Box::pin(RollupMerger::new(self).run(stop))
+    }
+
+    /// Deletes the sums that may have names which these tenants have deleted, if this querier is the
+    /// one that writes sums. Nothing tells what is in the runs of a checkpoint, so it is summed again.
+    pub(crate) async fn erase(&self, tenants: &[TenantId]) -> Result<(), ServiceError> {
+        let Some(view) = self.view_for_sums().await? else { return Ok(()) };
+        RollupMerger::new(self).delete_outdated(&view).await?;
+        for tenant in tenants {
+            for key in self.store.list(tenant_prefix(tenant).trim_end_matches('/')).await?.keys() {
+                self.store.delete(key).await?;
+            }
+        }
+        Ok(())
     }
 
     /// The part of [`RollupCacheWriter::run`] that writes checkpoints.

@@ -1,6 +1,7 @@
 //! Names that an operator has deleted from rollups. Their series are renamed instead of dropped, so
 //! that totals stay right.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use clew_rollup::{
@@ -65,12 +66,31 @@ impl DeletedNames {
         self.0.binary_search(&DeletedNames::hash_name(name)).is_ok()
     }
 
+    /// The names in a series that can be deleted.
+    pub fn names_in(series: &RollupSeries) -> Vec<String> {
+        let names = RefCell::new(Vec::new());
+        let collect = |name: &str| {
+            names.borrow_mut().push(name.to_owned());
+            false
+        };
+        DeletedNames::rename_if(series, false, collect);
+        names.into_inner()
+    }
+
     fn rename(&self, series: &RollupSeries, replaces_ids: bool) -> RollupSeries {
-        let text = |name: &Arc<str>| match self.contains(name) {
+        DeletedNames::rename_if(series, replaces_ids, |name| self.contains(name))
+    }
+
+    fn rename_if(
+        series: &RollupSeries,
+        replaces_ids: bool,
+        is_deleted: impl Fn(&str) -> bool,
+    ) -> RollupSeries {
+        let text = |name: &Arc<str>| match is_deleted(name) {
             true => Arc::from(DELETED_NAME),
             false => Arc::clone(name),
         };
-        let operation = |name: &Arc<str>| match replaces_ids && self.contains(&without_ids(name)) {
+        let operation = |name: &Arc<str>| match replaces_ids && is_deleted(&without_ids(name)) {
             true => Arc::from(DELETED_NAME),
             false => text(name),
         };
@@ -87,7 +107,7 @@ impl DeletedNames {
         let detail = |of: &SeriesDetail| SeriesDetail {
             dimensions: of
                 .dimensions
-                .replace_values(|value| self.contains(value).then_some(DELETED_NAME)),
+                .replace_values(|value| is_deleted(value).then_some(DELETED_NAME)),
             ..*of
         };
         match series {

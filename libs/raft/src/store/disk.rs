@@ -46,6 +46,10 @@ pub(crate) trait KeyValueStore: Send + Sync + 'static {
         start: &[u8],
         last: &[u8],
     ) -> Result<(), RaftGroupError>;
+
+    /// Removes every byte of the values that were deleted or overwritten before the call. One call
+    /// at a time.
+    fn erase_deleted(&self) -> Result<(), RaftGroupError>;
 }
 
 #[cfg(test)]
@@ -120,6 +124,8 @@ pub(crate) mod conformance {
         write(disk, &[remove, put(3, "c"), delete(0, 4)]);
         disk.drop_files(keys::LOG, &keys::entry_key(GROUP, 0), &keys::entry_key(GROUP, 3)).unwrap();
         assert_eq!(entries(disk, 0, 10), owned(&[(5, "new")]));
+        disk.erase_deleted().unwrap();
+        assert_eq!(entries(disk, 0, 301), owned(&[(5, "new"), (300, "z")]));
 
         let mut seen = 0;
         let all = &mut |_: &[u8], _: &[u8]| {

@@ -1,11 +1,11 @@
 //! The real disk: RocksDB, with one write-ahead log for all column families.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, Options, ReadOptions,
-    WriteBatch, WriteOptions,
+    BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamily, ColumnFamilyDescriptor,
+    CompactOptions, DB, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 
 use super::disk::{KeyValueStore, KeyValueVisitor};
@@ -13,6 +13,9 @@ use super::keys;
 use super::options::LogOptions;
 use super::write_op::WriteOp;
 use crate::error::RaftGroupError;
+
+/// The share of the blob files, oldest first, whose live values a compaction moves to new ones.
+const BLOB_GC_AGE_CUTOFF: f64 = 0.25;
 
 /// What opening does about a damaged record in the write-ahead log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,6 +70,31 @@ impl RocksDbStore {
         self.0
             .cf_handle(name)
             .ok_or_else(|| RaftGroupError::Database(format!("column family {name} is missing")))
+    }
+
+    /// The write-ahead logs, tables and blob files that are not empty.
+    fn data_files(&self) -> std::io::Result<Vec<PathBuf>> {
+        let mut files = Vec::new();
+        for entry in std::fs::read_dir(self.0.path())? {
+            let path = entry?.path();
+            let has_values =
+                path.extension().is_some_and(|end| end == "log" || end == "sst" || end == "blob");
+            if has_values && path.metadata().is_ok_and(|file| file.len() > 0) {
+                files.push(path);
+            }
+        }
+        Ok(files)
+    }
+
+    /// Writes the live values of a family to new files.
+    fn rewrite(&self, family: &ColumnFamily) -> Result<(), rocksdb::Error> {
+        const CUTOFF: &str = "blob_garbage_collection_age_cutoff";
+        // The C interface has no such option for a single compaction.
+        self.0.set_options_cf(family, &[(CUTOFF, "1.0")])?;
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
+        self.0.compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &options);
+        self.0.set_options_cf(family, &[(CUTOFF, &BLOB_GC_AGE_CUTOFF.to_string())])
     }
 }
 
@@ -158,6 +186,23 @@ impl KeyValueStore for RocksDbStore {
     ) -> Result<(), RaftGroupError> {
         Ok(self.0.delete_file_in_range_cf(self.family(family)?, start, last)?)
     }
+
+    fn erase_deleted(&self) -> Result<(), RaftGroupError> {
+        let earlier = self.data_files();
+        let earlier = earlier.map_err(|error| RaftGroupError::Database(error.to_string()))?;
+        // A write-ahead log is only deleted once every family has flushed its part.
+        for family in keys::FAMILIES {
+            self.0.flush_cf(self.family(family)?)?;
+        }
+        for family in keys::FAMILIES {
+            self.rewrite(self.family(family)?)?;
+        }
+        // A compaction reports no errors, and a reader keeps its files.
+        match earlier.iter().find(|file| file.exists()) {
+            Some(file) => Err(RaftGroupError::Database(format!("{} is in use", file.display()))),
+            None => Ok(()),
+        }
+    }
 }
 
 fn database_options(options: &LogOptions) -> Options {
@@ -195,7 +240,7 @@ fn family_options(options: &LogOptions, cache: &Cache) -> Options {
     family.set_blob_file_size(32 << 20);
     family.set_blob_compression_type(rocksdb::DBCompressionType::None);
     family.set_enable_blob_gc(true);
-    family.set_blob_gc_age_cutoff(0.25);
+    family.set_blob_gc_age_cutoff(BLOB_GC_AGE_CUTOFF);
     family.set_blob_gc_force_threshold(0.8);
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
@@ -212,5 +257,40 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let rocks = RocksDbStore::open(dir.path(), &LogOptions::default()).unwrap();
         crate::store::disk::conformance::check(&rocks);
+    }
+
+    #[test]
+    fn deleted_values_leave_all_files_and_others_stay() {
+        let dir = tempfile::tempdir().unwrap();
+        let rocks = RocksDbStore::open(dir.path(), &LogOptions::default()).unwrap();
+        let is_on_disk = |text: &str| {
+            let files = std::fs::read_dir(dir.path()).unwrap();
+            let mut contents = files.filter_map(|file| std::fs::read(file.unwrap().path()).ok());
+            contents.any(|bytes| String::from_utf8_lossy(&bytes).contains(text))
+        };
+        // Small values are in tables, and large ones in blob files.
+        for (repeats, is_flushed, keeps_one) in (0..8).map(|n| (1 + n % 2 * 999, n & 2 > 0, n > 3))
+        {
+            for family in keys::FAMILIES {
+                let put = |key: u8, text: &str| WriteOp::Put {
+                    family,
+                    key: vec![key],
+                    value: text.repeat(repeats).into(),
+                };
+                rocks
+                    .write(&mut [put(1, "jo@example"), put(2, "kim@example")].iter(), true)
+                    .unwrap();
+                if is_flushed {
+                    rocks.0.flush_cf(rocks.family(family).unwrap()).unwrap();
+                }
+                let end = vec![if keeps_one { 2 } else { 3 }];
+                let purge = WriteOp::DeleteRange { family, start: vec![0], end };
+                rocks.write(&mut [purge].iter(), true).unwrap();
+            }
+            assert!(is_on_disk("jo@example"));
+            rocks.erase_deleted().unwrap();
+            assert_eq!([is_on_disk("jo@example"), is_on_disk("kim@example")], [false, keeps_one]);
+            assert_eq!(rocks.get(keys::LOG, &[2]).unwrap().is_some(), keeps_one);
+        }
     }
 }

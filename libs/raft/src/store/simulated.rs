@@ -1,7 +1,7 @@
 //! An in-memory disk for simulations. A crash loses a suffix of the unsynced writes. Syncs take
 //! time and can fail.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +30,8 @@ struct SimulatedDiskState {
     durable: SimulatedEntries,
     /// The writes in between, oldest first.
     unsynced: Vec<Vec<WriteOp>>,
+    /// The keys of the log entries that were written and not erased, even if they are deleted.
+    unerased: BTreeSet<Vec<u8>>,
     /// An epoch that invalidates earlier handles.
     opened: u64,
     sync_min: Duration,
@@ -47,6 +49,7 @@ impl SimulatedDisk {
             cached: SimulatedEntries::new(),
             durable: SimulatedEntries::new(),
             unsynced: Vec::new(),
+            unerased: BTreeSet::new(),
             opened: 0,
             sync_min: Duration::from_micros(200),
             sync_max: Duration::from_millis(3),
@@ -98,6 +101,7 @@ impl SimulatedDisk {
         state.cached.clear();
         state.durable.clear();
         state.unsynced.clear();
+        state.unerased.clear();
         state.opened += 1;
     }
 
@@ -111,6 +115,12 @@ impl SimulatedDisk {
         let (state, metastore) = (self.0.lock(), GroupId::metastore().to_bytes());
         let entries = state.cached.keys().filter(|(family, _)| *family == keys::LOG);
         entries.filter(|(_, key)| !key.starts_with(&metastore)).count()
+    }
+
+    /// The lowest index of which the disk has bytes in the log of a group, purged or not.
+    pub fn first_unerased(&self, group: GroupId) -> Option<u64> {
+        let (start, end) = keys::group_range(group);
+        keys::entry_index(self.0.lock().unerased.range(start..end).next()?)
     }
 
     pub(super) fn open(&self) -> OpenSimulatedDisk {
@@ -199,6 +209,9 @@ impl KeyValueStore for OpenSimulatedDisk {
             let is_skipped = state.skips_syncs_of_entries && ops.iter().any(is_entry);
             for op in &ops {
                 apply_op(&mut state.cached, op);
+                if let WriteOp::Put { family: keys::LOG, key, .. } = op {
+                    state.unerased.insert(key.clone());
+                }
             }
             if !ops.is_empty() {
                 state.unsynced.push(ops);
@@ -218,6 +231,17 @@ impl KeyValueStore for OpenSimulatedDisk {
 
     fn drop_files(&self, _: &'static str, _: &[u8], _: &[u8]) -> Result<(), RaftGroupError> {
         Ok(())
+    }
+
+    fn erase_deleted(&self) -> Result<(), RaftGroupError> {
+        self.with_state(|state| {
+            let SimulatedDiskState { unerased, cached, durable, .. } = state;
+            unerased.retain(|key| {
+                let key = (keys::LOG, key.clone());
+                cached.contains_key(&key) || durable.contains_key(&key)
+            });
+            Ok(())
+        })
     }
 }
 

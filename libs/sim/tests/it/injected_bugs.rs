@@ -15,6 +15,7 @@ fn cheapest_options(name: &str) -> &'static str {
         "cut_without_flushed" => "--layout single --from 3",
         "list_drained_first" | "unknown_is_new" => "--layout single --from 2",
         "horizon_from_now"
+        | "erasure_spares_log"
         | "late_is_new"
         | "sums_without_sampled"
         | "fragments_count_alone"

@@ -89,6 +89,8 @@ pub(super) struct IndexPlan<'a> {
     pub(super) jobs: Vec<IndexJob<'a>>,
     /// The indexes that are still needed. Jobs delete those that they replace.
     pub(super) used: BTreeSet<SkipIndexKey>,
+    /// Whether one of these must be rewritten, because it may have deleted values.
+    pub(super) must_purge: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -148,6 +150,8 @@ impl IndexPlanner<'_> {
         for live in unindexed.into_values() {
             groups.entry(window(live)).or_default().blocks.push(live);
         }
+        let mut indexes = groups.values().flat_map(|group| &group.indexes);
+        let must_purge = indexes.any(|index| self.must_be_purged(index));
         let newest = groups.keys().next_back().copied();
         // The newest first, because recent traces are looked up most.
         let groups = groups.into_iter().rev().filter(|_| is_needed);
@@ -155,7 +159,7 @@ impl IndexPlanner<'_> {
             let is_closed = window.is_some() && Some(window) != newest;
             self.select_inputs(group, is_closed, window.is_some())
         });
-        IndexPlan { jobs: jobs.collect(), used }
+        IndexPlan { jobs: jobs.collect(), used, must_purge }
     }
 
     /// Whether the index must be rewritten because it has values of replaced blocks, which may be deleted data.

@@ -12,10 +12,13 @@ use clew_api::deletions::{
 use clew_api::params::TimeRangeParams;
 use clew_catalog::DELETION_NAMES_MAX;
 use clew_coordinator::request::{DeletionRequest, SearchRequest};
-use clew_coordinator::{DeletedValues, DeletionResult, SeriesDeletionRequest};
+use clew_coordinator::{
+    DeletedValues, DeletionResult, NameDeletionResult, NameFilter, SeriesDeletionRequest,
+};
 use clew_model::TenantId;
 use clew_proto::metastore::v1::DeletionRecord;
 use clew_query::DELETED_NAME;
+use clew_runtime::ServiceError;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 
 use super::deletion_warnings::find_warnings;
@@ -57,16 +60,55 @@ pub(crate) async fn handle_deletions(
             DeletionForm::Traces { trace_ids, q, scope, range, dry_run } => {
                 let scoped = q.clone().map(|query| restrict_query(query, &scope)).transpose()?;
                 let request = resolve_traces(&api, &trace_ids, scoped, range, dry_run)?;
-                let warnings = match q.and_then(|query| clew_traceql::parse(&query).ok()) {
+                let mut warnings = match q.and_then(|query| clew_traceql::parse(&query).ok()) {
                     Some(query) => find_warnings(&api, &tenant, &DeletedValues::Query(query)).await,
                     None => Vec::new(),
                 };
-                let deleted = api.coordinator.delete(&tenant, &request, &*api.ruler).await?;
+                let mut deleted = api.coordinator.delete(&tenant, &request, &*api.ruler).await?;
+                let names = Box::pin(delete_names(&api, &tenant, &request, &mut deleted)).await;
+                warnings.extend(names.map_err(|mut error| {
+                    error.message = format!(
+                        "{}: the names of series may still have the value, so repeat the deletion",
+                        error.message
+                    );
+                    error
+                })?);
                 serialize_json(&describe(&deleted, dry_run, warnings))
             }
         }
     })
     .await
+}
+
+/// Deletes the names in series and incidents that have the values of a query, and returns a warning.
+/// Names have no time, so a deletion with a time range leaves them.
+async fn delete_names(
+    api: &QuerierState,
+    tenant: &TenantId,
+    request: &DeletionRequest,
+    deleted: &mut DeletionResult,
+) -> Result<Option<String>, ServiceError> {
+    let search = request.search.as_ref().filter(|search| search.range.is_none());
+    let query = search.and_then(|search| clew_traceql::parse(&search.query).ok());
+    let Some(filter) = query.as_ref().and_then(NameFilter::new) else { return Ok(None) };
+    let mut names = api.coordinator.find_names(tenant, &filter).await?;
+    for incident in api.ruler.incidents(tenant).await? {
+        names.extend(incident.names().into_iter().filter(|name| filter.matches(name)).cloned());
+    }
+    if request.dry_run {
+        let count = names.len();
+        let warning = format!("names of series and incidents that have the value go, too: {count}");
+        return Ok((count > 0).then_some(warning));
+    }
+    let NameDeletionResult { deletions, kept } =
+        api.coordinator.delete_unused_names(tenant, names).await?;
+    deleted.deletions.extend(deletions);
+    Ok((kept > 0).then(|| {
+        format!(
+            "traces that do not match the query have the value in the names of their series \
+             ({kept}): to delete them, too, search for it as a phrase, such as {{ \"value\" }}"
+        )
+    }))
 }
 
 fn parse_form(parameters: &QueryParams) -> Result<DeletionForm, ApiError> {

@@ -23,7 +23,7 @@ fn directory(tenant: &TenantId, name: &str) -> String {
     format!("{}{:016x}/{name}", ObjectKey::ROLLUP_CHECKPOINTS_PREFIX, tenant_hash(tenant))
 }
 
-pub(super) fn tenant_prefix(tenant: &TenantId) -> String {
+pub(crate) fn tenant_prefix(tenant: &TenantId) -> String {
     directory(tenant, "")
 }
 

@@ -102,10 +102,7 @@ impl<'a> RollupMerger<'a> {
             return Ok(0);
         }
         self.complete_at = None;
-        let mut stored = parse_listing(&self.writer.store.list(PREFIX).await?);
-        for key in stored.keys().filter(|key| !self.wanted.contains_key(key)) {
-            self.writer.store.delete(&key.to_string()).await?;
-        }
+        let mut stored = self.delete_all_but(&self.wanted).await?;
         self.partitions.retain(|(tenant, _), _| view.tenants().any(|known| known == tenant));
         self.failed_at.retain(|_, at| began < *at + RETRY_DELAY);
         let mut missing: Vec<_> =
@@ -147,6 +144,27 @@ impl<'a> RollupMerger<'a> {
         }
         self.complete_at = (unmerged == 0).then_some(began);
         Ok(unmerged)
+    }
+
+    /// Deletes the merged rollups that were not computed from the blocks of `view`.
+    pub(crate) async fn delete_outdated(
+        &self,
+        view: &Arc<CatalogView>,
+    ) -> Result<(), ServiceError> {
+        let wanted = self.wanted_rollups(view, &self.writer.context.rollup_options());
+        self.delete_all_but(&wanted).await.map(drop)
+    }
+
+    /// Returns the merged rollups that were stored, with their sizes.
+    async fn delete_all_but(
+        &self,
+        wanted: &WantedRollups,
+    ) -> Result<BTreeMap<MergedRollupKey, u64>, ServiceError> {
+        let stored = parse_listing(&self.writer.store.list(PREFIX).await?);
+        for key in stored.keys().filter(|key| !wanted.contains_key(key)) {
+            self.writer.store.delete(&key.to_string()).await?;
+        }
+        Ok(stored)
     }
 
     fn wanted_rollups(&self, view: &Arc<CatalogView>, options: &RollupOptions) -> WantedRollups {

@@ -9,11 +9,13 @@
 //!   what is read often. A section counts with the space that its file takes up.
 //! - Nothing depends on this cache. If the disk is full, slow or broken, sections are read from the
 //!   bucket.
-//! - Old sections are removed, because deleted data must not stay here forever.
+//! - Old sections are removed, so that expired spans do not stay here. A deletion removes the sections
+//!   of the objects that it has replaced.
 //! - The disk is accessed only by blocking tasks, whose number is limited.
 
 mod files;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -29,7 +31,9 @@ use moka::sync::Cache;
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
 
-use self::files::{CacheDirectory, CacheReadError, RecoveredFile, file_bytes, file_name};
+use self::files::{
+    CacheDirectory, CacheReadError, RecoveredFile, file_bytes, file_name, object_key,
+};
 
 /// Number of concurrent reads from disk.
 const READS_AT_ONCE: usize = 8;
@@ -190,6 +194,31 @@ impl DiskCache {
                 tracing::error!(%error, "failed to remove old sections from the disk cache");
             }
         }
+    }
+
+    /// The keys of the objects of which sections are cached.
+    pub fn objects(&self) -> BTreeSet<String> {
+        self.0.index.iter().map(|(name, _)| object_key(&name)).collect()
+    }
+
+    /// Removes all sections of these objects from the disk.
+    ///
+    /// # Errors
+    /// Errors of the file system.
+    pub async fn remove_objects(&self, objects: BTreeSet<String>) -> io::Result<()> {
+        let inner = Arc::clone(&self.0);
+        let remove = move || {
+            for (name, _) in &inner.index {
+                if objects.contains(&object_key(&name)) {
+                    // The file first, so that another attempt finds it after an error.
+                    inner.files.remove(&name)?;
+                    inner.index.invalidate(&*name);
+                }
+            }
+            inner.evict();
+            Ok(())
+        };
+        self.0.writes.compute(remove).await.map_err(io::Error::other)?
     }
 
     /// The bytes in `range` of an object, if they are cached and intact.

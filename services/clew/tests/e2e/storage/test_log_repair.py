@@ -1,6 +1,7 @@
 """A node whose log ends in zeros names the way out, and that way works."""
 
 from cluster import Cluster, when_complete
+from compaction import FAST, wait_for_deletions
 from harness import run_clew
 from ledger import Ledger
 
@@ -40,6 +41,14 @@ def test_a_single_node_drops_the_damaged_end(clew):
     assert kept.send(kept.batch())
     node.flush()
     kept.verify()
+
+    # The copy has spans, and cannot be rewritten without them.
+    assert run_clew("delete", "--api", node.url, "--series", "unknown").returncode == 0
+    node.stop()
+    node.settings += FAST
+    node.start()
+    wait_for_deletions(node)
+    assert not (node.data / "damaged-log-1").exists()
 
 
 def test_a_replica_recovers_from_the_others(clew):

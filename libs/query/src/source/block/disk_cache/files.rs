@@ -60,6 +60,11 @@ pub(super) fn file_name(object: &str, range: &Range<u64>) -> Option<Arc<str>> {
     (name.len() <= NAME_BYTES_MAX).then(|| Arc::from(name))
 }
 
+/// The key of the object whose section has this file name.
+pub(super) fn object_key(name: &str) -> String {
+    name.split('@').next().unwrap_or(name).replace('+', "/")
+}
+
 /// The length of the section with this file name.
 fn section_length(name: &str) -> Option<u64> {
     let (_, range) = name.rsplit_once('@')?;

@@ -1,0 +1,71 @@
+//! A deletion is done once everybody who may have a copy has erased it.
+
+use clew_catalog::*;
+use clew_model::TraceId;
+
+use crate::data_safety::{FLUSHED, apply, catalog, object, tenant};
+
+const ADDR: &str = "127.0.0.1:9095";
+const HOLDERS: [CopyHolder<'_>; 4] = [
+    CopyHolder::Ingester(ADDR),
+    CopyHolder::Metastore(ADDR),
+    CopyHolder::Querier(ADDR),
+    CopyHolder::Shard(ShardId(0)),
+];
+
+/// Deletes a trace and all objects, and returns the revision of the erasure, if there is one.
+fn delete(state: &mut CatalogState, request: u8) -> Option<u64> {
+    let (ids, request) = (vec![TraceId([1; 16])], RequestId([request; 16]));
+    let query = String::new();
+    let command = DeleteTraces { tenant: tenant(), ids, query, request, keeps_texts: false };
+    apply(state, FLUSHED, command).unwrap();
+    let objects = vec![object().key];
+    apply(state, FLUSHED, DropBlocks { objects: objects.clone(), blocks: Vec::new() }).unwrap();
+    apply(state, FLUSHED, ConfirmDeleted { objects }).unwrap();
+    Topology::decode(&state.topology().encode()).unwrap().erasures.after(0)
+}
+
+/// Returns which deletions are done afterwards.
+fn confirm(state: &mut CatalogState, holders: &[CopyHolder<'_>], revision: u64) -> Vec<bool> {
+    apply(state, FLUSHED, ConfirmErased::new(holders.iter().copied(), revision)).unwrap();
+    state.deletions().map(|deletion| deletion.done_at.is_some()).collect()
+}
+
+#[test]
+fn a_confirmation_holds_for_earlier_erasures_but_not_for_later_ones() {
+    let mut state = catalog(9);
+    let (first, second) = (delete(&mut state, 2).unwrap(), delete(&mut state, 3).unwrap());
+    assert_eq!(state.view(&[]).deletions().count(), 0, "readers have nothing to hide");
+    assert_eq!(confirm(&mut state, &HOLDERS, first - 1), [false, false]);
+    assert_eq!(confirm(&mut state, &HOLDERS[..3], second), [false, false]);
+    assert_eq!(confirm(&mut state, &HOLDERS, first), [true, false]);
+    assert_eq!(confirm(&mut state, &HOLDERS[3..], second), [true, true]);
+    assert_eq!(state.topology().erasures, PendingErasures::default());
+}
+
+#[test]
+fn a_node_that_is_down_counts_until_it_is_forgotten() {
+    let (mut state, node) = (catalog(9), NodeId::parse("querier").unwrap());
+    let register = RegisterNode {
+        node: node.clone(),
+        addr: "127.0.0.2:9095".to_owned(),
+        zone: String::new(),
+        capacity: 1,
+        roles: RoleSet::QUERIER,
+        features: FeatureRange::SUPPORTED,
+    };
+    apply(&mut state, FLUSHED, register).unwrap();
+    let revision = delete(&mut state, 2).unwrap();
+    assert_eq!(confirm(&mut state, &HOLDERS, revision), [false]);
+    apply(&mut state, FLUSHED, ForgetNode { node }).unwrap();
+    assert!(state.deletions().all(|deletion| deletion.done_at.is_some()));
+}
+
+#[test]
+fn there_are_no_erasures_below_their_feature_level() {
+    let mut state = catalog(8);
+    assert_eq!(delete(&mut state, 2), None);
+    assert!(state.deletions().all(|it| it.done_at.is_some() && it.erasure.is_none()));
+    let refused = apply(&mut state, FLUSHED, ConfirmErased::new(HOLDERS, 1));
+    assert!(matches!(refused, Err(CommandError::NotYet { .. })));
+}
