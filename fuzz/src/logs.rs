@@ -9,8 +9,12 @@ use clew_model::{Trace, UnixNanos};
 pub(crate) fn check(data: &[u8]) {
     let request = from_json(data).unwrap_or_else(|| data.to_vec());
     let bytes_max = translated_len_max(&request);
-    let options =
-        TranslationOptions { severity_min: Severity::LOWEST, received: UnixNanos(1), bytes_max };
+    let options = TranslationOptions {
+        severity_min: Severity::LOWEST,
+        keeps_sampled_flag: true,
+        received: UnixNanos(1),
+        bytes_max,
+    };
     let Ok(translated) = translate(&request, options) else { return };
     let Some(mut translated) = translated else { panic!("the bound is too low") };
     translated.keys.assign_ids(&mut translated.carriers);

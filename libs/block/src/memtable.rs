@@ -151,8 +151,8 @@ pub struct SpanTable {
     repeated: Vec<u32>,
     /// Those of them whose duplicates may be parts of a Zipkin span.
     with_span_parts: BTreeSet<u32>,
-    /// In a table of carriers, how many errors each trace has kept beyond its cap.
-    errors_beyond_cap: BTreeMap<u32, u32>,
+    /// In a table of carriers, the traces that have reached their cap.
+    capped_traces: BTreeMap<u32, logs::CappedTrace>,
     resources: RecordInterner<ResourceRecord>,
     scopes: RecordInterner<ScopeRecord>,
     terms: TermStore,
@@ -181,7 +181,7 @@ impl SpanTable {
             identities: HashTable::new(),
             repeated: Vec::new(),
             with_span_parts: BTreeSet::new(),
-            errors_beyond_cap: BTreeMap::new(),
+            capped_traces: BTreeMap::new(),
             resources: RecordInterner::new(seed),
             scopes: RecordInterner::new(seed),
             terms: TermStore::new(seed),
@@ -224,13 +224,22 @@ impl SpanTable {
         let mut chunk = Vec::with_capacity(batch.bytes / 4);
         for span in &batch.spans {
             let row = to_u32(self.rows.len());
-            let mut raw = &batch.body[span.bytes.clone()];
+            let mut raw = Cow::Borrowed(&batch.body[span.bytes.clone()]);
             if let Some(logs) = &mut logs {
-                let Some(admitted) = logs.admit(self, raw) else { continue };
+                let Some(admitted) = logs.admit(self, &batch.body[span.bytes.clone()]) else {
+                    continue;
+                };
                 raw = admitted;
             }
             let offset = to_u32(chunk.len());
-            let view = self.interner.add(raw, row, &mut self.terms, &mut scratch, &mut chunk);
+            let (interner, terms) = (&mut self.interner, &mut self.terms);
+            let view = match &raw {
+                Cow::Borrowed(raw) => interner.add(raw, row, terms, &mut scratch, &mut chunk),
+                // The scratch of the batch can only refer to its bytes.
+                Cow::Owned(raw) => {
+                    interner.add(raw, row, terms, &mut SpanScratch::default(), &mut chunk)
+                }
+            };
             let ids = view.and_then(|view| Some((view, view.trace()?, view.span()?)));
             let Some((view, trace, id)) = ids else {
                 rejected += 1;

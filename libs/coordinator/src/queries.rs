@@ -1,6 +1,7 @@
 //! One module per kind of query. Each fans out leaf queries and merges their responses.
 
 pub mod budgeted;
+mod capped_logs;
 mod coverage;
 pub mod exemplars;
 pub mod export;

@@ -37,6 +37,8 @@ pub struct LogRecordView<'a> {
     body: &'a [u8],
     dropped_attributes: u64,
     has_exception: bool,
+    /// Whether its trace flags say that the sender has sampled the trace.
+    pub(crate) is_sampled: bool,
 }
 
 impl<'a> LogRecordView<'a> {
@@ -66,6 +68,7 @@ impl<'a> LogRecordView<'a> {
                     }
                 },
                 7 => record.dropped_attributes = field.varint()?,
+                8 => record.is_sampled = field.fixed32().is_ok_and(|flags| flags & 1 == 1),
                 9 => record.trace_id = field.bytes()?,
                 10 => record.span_id = field.bytes()?,
                 OBSERVED_TIME => observed = field.fixed64()?,

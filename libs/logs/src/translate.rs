@@ -22,6 +22,8 @@ const GROWTH_MAX: usize = 3;
 pub struct TranslationOptions {
     /// Records without a severity are always kept.
     pub severity_min: Severity,
+    /// Whether carriers say that their trace is sampled.
+    pub keeps_sampled_flag: bool,
     /// The time of records that have none.
     pub received: UnixNanos,
     /// Translation stops with the first carrier that ends beyond this size.
@@ -149,6 +151,7 @@ impl LogTranslator {
             span_id: SpanId::from_wire(record.span_id),
             time,
             is_error: record.is_error(),
+            is_sampled: record.is_sampled && self.options.keeps_sampled_flag,
             arrival: may_be_tied.then(|| ArrivalOrder::new(self.options.received, growth.len())),
             event: &self.event,
         };

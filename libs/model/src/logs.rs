@@ -6,12 +6,16 @@
 //! duplicates.
 
 mod attach;
+mod dropped;
 mod severity;
 mod template;
 
 use std::time::Duration;
 
 pub use self::attach::AttachedLogs;
+pub use self::dropped::{
+    DROPPED_MARK, cap_records, drop_orphans, empty_carrier, mark_dropped, marked_carrier, priority,
+};
 pub use self::severity::Severity;
 pub use self::template::render_template;
 use crate::otlp::view::{SpanView, status};
@@ -108,6 +112,8 @@ pub struct LogCarrier<'a> {
     /// In nanoseconds since the epoch, and never zero.
     pub time: u64,
     pub is_error: bool,
+    /// Whether its trace flags say "sampled". Unless it is an error, it then has the status OK.
+    pub is_sampled: bool,
     /// Without one, it comes first among the records of its time.
     pub arrival: Option<ArrivalOrder>,
     /// The record as an encoded `Span.Event`.
@@ -118,6 +124,7 @@ impl LogCarrier<'_> {
     /// Appends the fields of a `Span`.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         const STATUS: u32 = 15;
+        const CODE_OK: [u8; 2] = [3 << 3, 1];
         const CODE_ERROR: [u8; 2] = [3 << 3, 2];
         *out = SpanWriter::after(std::mem::take(out), self.trace_id.0, self.record_id.0)
             .parent(self.span_id.map_or([0; 8], |id| id.0))
@@ -126,21 +133,13 @@ impl LogCarrier<'_> {
         put_bytes_field(out, EVENTS, self.event);
         if self.is_error {
             put_bytes_field(out, STATUS, &CODE_ERROR);
+        } else if self.is_sampled {
+            put_bytes_field(out, STATUS, &CODE_OK);
         }
         if let Some(arrival) = self.arrival {
             put_fixed32_field(out, FLAGS, arrival.to_flags());
         }
     }
-}
-
-/// What stays of a carrier whose record is dropped: its IDs and its time. Unlike a counter, that
-/// counts a retry once.
-pub fn empty_carrier(carrier: &[u8]) -> &[u8] {
-    let (mut reader, mut length) = (ProtobufReader::new(carrier), 0);
-    while matches!(reader.next_field(), Ok(Some(field)) if field.number != EVENTS) {
-        length = carrier.len() - reader.rest().len();
-    }
-    &carrier[..length]
 }
 
 /// The start of a name that many records repeat. It ends at the border of a character.
@@ -156,9 +155,12 @@ pub fn pause_max(horizon: Duration) -> Duration {
     horizon / 8 * 7
 }
 
-/// Whether records may have been dropped as orphans, because the trace was silent for too long
-/// before its first span ended.
+/// Whether records may have been dropped as orphans without being counted, as below feature level 9,
+/// because the trace was silent for too long before its first span ended.
 pub fn may_have_lost_records(trace: &Trace, carriers: &Trace, horizon: Duration) -> bool {
+    if carriers.spans.iter().any(is_sampled) {
+        return false;
+    }
     let periods = |trace: &Trace| {
         let views = trace.spans.iter().filter_map(|span| SpanView::parse(&span.bytes).ok());
         Vec::from_iter(views.map(|view| view.period()).filter(|period| period.is_known()))
@@ -178,30 +180,12 @@ pub fn is_error(carrier: &SpanRecord) -> bool {
     SpanView::parse(&carrier.bytes).is_ok_and(|view| view.status_code == status::ERROR)
 }
 
-/// Drops the records of merged carriers that exceed a limit. Errors stay first, then the earliest.
-pub fn cap_records(carriers: &mut Trace, mut records_max: usize, mut bytes_max: usize) {
-    let errors: Vec<bool> = carriers.spans.iter().map(is_error).collect();
-    for wanted in [true, false] {
-        for (carrier, _) in carriers.spans.iter_mut().zip(&errors).filter(|(_, is)| **is == wanted)
-        {
-            let (size, empty_size) = (carrier.bytes.len(), empty_carrier(&carrier.bytes).len());
-            if size > empty_size && records_max > 0 && size <= bytes_max {
-                (records_max, bytes_max) = (records_max - 1, bytes_max - size);
-            } else {
-                carrier.bytes.truncate(empty_size);
-            }
-        }
-    }
-    let mut dropped = 0u64;
-    carriers.spans.retain(|carrier| {
-        let is_empty = empty_carrier(&carrier.bytes).len() == carrier.bytes.len();
-        dropped += u64::from(is_empty);
-        !is_empty || dropped <= u64::from(DROPPED_COUNT_MAX)
-    });
+/// Whether the sender of a record has sampled its trace, so that spans are to be expected.
+fn is_sampled(carrier: &SpanRecord) -> bool {
+    SpanView::parse(&carrier.bytes).is_ok_and(|view| view.status_code == status::OK)
 }
 
-/// A trace to attach records to if none of their spans has arrived. `None` unless one is an error:
-/// other records do not stay without spans.
+/// A trace to attach records to if none of their spans has arrived. `None` unless one is an error.
 pub fn placeholder_trace(carriers: &Trace) -> Option<Trace> {
     let error = carriers.spans.iter().find(|carrier| is_error(carrier))?;
     let view = SpanView::parse(&error.bytes).ok()?;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_block::{BlockError, BlockMerger, MergeStep, MergedTrace, PageRequest};
-use clew_catalog::{JobSpec, ObjectKey};
-use clew_model::logs::{cap_records, is_error};
+use clew_catalog::{FeatureLevel, JobSpec, ObjectKey};
+use clew_model::logs::{cap_records, drop_orphans, is_error, mark_dropped};
 use clew_model::{TenantId, TraceId, inject_bug};
 
 use crate::CompactorError;
@@ -21,6 +21,8 @@ pub(crate) struct LogMerge {
     deleted: Vec<DeletedTraces>,
     orphans: Arc<OrphanTraces>,
     records_max: usize,
+    /// Whether the feature level lets dropped records leave a mark.
+    marks_dropped: bool,
     /// The carriers of the next trace.
     next: Option<Box<MergedTrace>>,
     /// The number of dropped records, by reason.
@@ -47,6 +49,7 @@ impl LogMerge {
             deleted: inputs.iter().map(deleted).collect(),
             orphans: context.orphan_logs.traces.get(tenant).cloned().unwrap_or_default(),
             records_max: context.config.log_cap.0 as usize,
+            marks_dropped: context.feature_level >= FeatureLevel::DROPPED_LOG_MARKS,
             next: None,
             dropped: BTreeMap::new(),
         }
@@ -104,14 +107,25 @@ impl LogMerge {
                 return Ok(None);
             }
             Some(OrphanCause::NeverArrived) => {
-                let before = carriers.spans;
-                carriers.edit(|all| all.spans.retain(is_error))?;
-                *self.dropped.entry("no_spans").or_default() += before - carriers.spans;
+                let dropped = self.dropped.entry("no_spans").or_default();
+                carriers.edit(|all| {
+                    let before = all.spans.len();
+                    match self.marks_dropped {
+                        true => *dropped += drop_orphans(all),
+                        false => all.spans.retain(is_error),
+                    }
+                    *dropped += before - all.spans.len();
+                })?;
             }
             None => {}
         }
         if carriers.spans > self.records_max {
-            carriers.edit(|all| cap_records(all, self.records_max, usize::MAX))?;
+            carriers.edit(|all| {
+                cap_records(all, self.records_max, usize::MAX);
+                if self.marks_dropped {
+                    mark_dropped(all);
+                }
+            })?;
         }
         Ok(Some(carriers).filter(|carriers| carriers.spans > 0))
     }

@@ -27,7 +27,7 @@ const TRACE_TABLES_MAX: usize = 8;
 /// Why the records of a trace have no spans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OrphanCause {
-    /// Errors stay.
+    /// Errors stay, and so do the records of traces that their senders have sampled.
     NeverArrived,
     Sampled,
 }
@@ -72,10 +72,12 @@ impl CompactionWorker {
                 (OrphanTraces::new(), false)
             });
             is_complete &= is_final;
-            let loses_records = |trace: &&DetachedTrace| {
-                orphans
-                    .get(&trace.id)
-                    .is_some_and(|cause| *cause == OrphanCause::Sampled || !trace.has_only_errors)
+            // What a complete check has left of a trace without spans stays.
+            let is_repetition = search.is_repetition();
+            let loses_records = |trace: &&DetachedTrace| match orphans.get(&trace.id) {
+                Some(OrphanCause::Sampled) => true,
+                Some(OrphanCause::NeverArrived) => !is_repetition && !trace.has_only_errors,
+                None => false,
             };
             found.objects.extend(detached.iter().filter(loses_records).map(|trace| trace.object));
             found.traces.insert(tenant.clone(), Arc::new(orphans));

@@ -38,7 +38,12 @@ impl IngestContext {
         let bytes_max = limits.request_bytes_max;
         let reserved = translated_len_max(&body).min(bytes_max + body.len());
         permit.grow(reserved)?;
-        let options = TranslationOptions { severity_min: self.severity_min, received, bytes_max };
+        let options = TranslationOptions {
+            severity_min: self.severity_min,
+            keeps_sampled_flag: self.router.supports_sampled_logs(),
+            received,
+            bytes_max,
+        };
         let mut logs = translate(&body, options)
             .map_err(ModelError::Request)?
             .ok_or(PushError::TooLarge { form: "as it would be stored", bytes_max })?;

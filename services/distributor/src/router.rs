@@ -50,6 +50,11 @@ pub trait WriteRouter: Send + Sync + 'static {
         0
     }
 
+    /// Whether all nodes honour the flag `sampled` of log records.
+    fn supports_sampled_logs(&self) -> bool {
+        true
+    }
+
     /// Whether all nodes can store log records.
     fn supports_logs(&self) -> bool {
         true

@@ -16,7 +16,7 @@ mod segment;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -62,6 +62,8 @@ pub(crate) struct Head {
     charged_active: AtomicUsize,
     /// Seeds the hash tables, so that senders cannot provoke collisions.
     hash_seed: u64,
+    /// Whether the feature level lets dropped log records leave a mark.
+    marks_dropped_logs: AtomicBool,
 }
 
 /// Identifies the time between two resets of a head. Work that began before a reset may still run
@@ -129,7 +131,13 @@ impl Head {
             charged: AtomicUsize::new(0),
             charged_active: AtomicUsize::new(0),
             hash_seed,
+            marks_dropped_logs: AtomicBool::new(false),
         }
+    }
+
+    pub(crate) fn set_feature_level(&self, level: clew_catalog::FeatureLevel) {
+        let is_supported = level >= clew_catalog::FeatureLevel::DROPPED_LOG_MARKS;
+        self.marks_dropped_logs.store(is_supported, Ordering::Relaxed);
     }
 
     /// Drops everything and restarts after `watermark`. May block while an entry is applied.
@@ -199,6 +207,7 @@ impl Head {
             EntryDestination {
                 log_id,
                 hash_seed,
+                marks_dropped_logs: self.marks_dropped_logs.load(Ordering::Relaxed),
                 active: &active,
                 sealed: &sealed,
                 intake,

@@ -180,6 +180,9 @@ impl ShardHost {
             // Every replica has stopped, and the process is about to.
             return false;
         }
+        for running in self.running.values() {
+            running.shard.head.set_feature_level(topology.feature_level);
+        }
         let mut is_done = self.reregister(topology).await;
         let Some(on_disk) = self.logs_on_disk() else { return false };
         is_done &= self.claim_newer_logs(topology, &on_disk).await;
@@ -326,6 +329,7 @@ impl ShardHost {
             metrics: self.metrics.clone(),
             topology: self.topology.clone(),
         });
+        shard.head.set_feature_level(topology.feature_level);
         let stop = StopToken::new();
         let (done, appended) = oneshot::channel();
         let appends = shard.clone();

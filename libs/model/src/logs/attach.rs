@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use super::dropped::is_dropped;
 use super::{
     ArrivalOrder, DEFAULT_EVENT_NAME, EVENTS, SEQUENCE, SERVICE, SEVERITY_NUMBER,
     UNMATCHED_SPAN_ID, cap_records, copied_name, empty_carrier,
@@ -56,7 +57,8 @@ impl Trace {
     pub fn append_logs(&mut self, carriers: &Trace) {
         for (at, logs) in group_by_span(&self.spans, &carriers.spans) {
             let mut bytes = self.spans[at].bytes.to_vec();
-            for event in logs.own.iter().chain(logs.unmatched.iter().map(|(event, _)| event)) {
+            let unmatched = logs.unmatched.iter().map(|(event, _)| event);
+            for event in logs.own.iter().chain(unmatched).chain(&logs.marks) {
                 put_bytes_field(&mut bytes, EVENTS, event.raw);
             }
             self.spans[at].bytes = bytes.into();
@@ -103,6 +105,8 @@ struct SpanLogs<'a> {
     own: Vec<EventView<'a>>,
     /// Records whose span is missing, each with the encoded event that says so.
     unmatched: Vec<(EventView<'a>, Vec<u8>)>,
+    /// The events that stand for dropped records.
+    marks: Vec<EventView<'a>>,
     dropped: u64,
 }
 
@@ -149,6 +153,10 @@ fn group_by_span<'a>(
         });
         let logs = groups.entry(own.unwrap_or(root)).or_default();
         match view.events().next() {
+            Some(Ok(event)) if is_dropped(&view) => {
+                logs.marks.push(event);
+                logs.dropped += 1;
+            }
             Some(Ok(event)) if own.is_some() => logs.own.push(event),
             Some(Ok(event)) => {
                 let (mut marked, id) = (event.raw.to_vec(), to_hex(view.parent_span_id));

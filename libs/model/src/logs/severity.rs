@@ -44,6 +44,8 @@ const ALIASES: [(&str, u8); 29] = [
 
 impl Severity {
     pub const LOWEST: Severity = Severity(1);
+    pub const INFO: Severity = Severity(9);
+    pub const ERROR: Severity = Severity(17);
     pub const HIGHEST: Severity = Severity(24);
 
     pub fn from_number(number: u64) -> Option<Severity> {
@@ -71,6 +73,12 @@ impl Severity {
 
     pub fn number(self) -> i32 {
         self.0.into()
+    }
+
+    /// The lowest severity of its level.
+    #[must_use]
+    pub fn of_level(self) -> Severity {
+        Severity(self.0 - (self.0 - 1) % NUMBERS_PER_LEVEL)
     }
 
     /// The name of its level, which is the same for all libraries.

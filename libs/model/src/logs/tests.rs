@@ -32,6 +32,7 @@ fn carrier(span_id: u8, time: u8, is_error: bool, attributes: &[(&str, &str)]) -
         span_id,
         time: time.into(),
         is_error,
+        is_sampled: false,
         arrival: None,
         event,
     }
@@ -98,13 +99,16 @@ fn an_equal_message_or_stack_is_the_same_exception() {
 
 #[test]
 fn the_cap_prefers_errors_and_counts_a_retry_once() {
-    let sent = trace((1..=9).map(|time| carrier(1, time, time == 8, &[])));
+    let sent = trace(
+        (1..=9).map(|time| carrier(1, time, time == 8, &[(MESSAGE, "longer than the mark")])),
+    );
     let mut stored = sent.clone();
     cap_records(&mut stored, 3, usize::MAX);
+    mark_dropped(&mut stored);
     for logs in [stored.clone(), Trace::merge([stored, sent]).unwrap()] {
         let mut spans = trace([span(1, 0).finish()]);
         assert_eq!(spans.attach_logs(&logs, 3), AttachedLogs { attached: 3, dropped: 6 });
-        assert_eq!(times(&spans, 0), [1, 2, 8]);
+        assert_eq!(times(&spans, 0), [1, 8, 9]);
     }
 }
 
@@ -126,6 +130,7 @@ fn records_of_the_same_time_keep_their_order_despite_a_retry() {
             span_id: SpanId::from_wire(&[span_id; 8]),
             time: 7,
             is_error: false,
+            is_sampled: false,
             arrival: Some(ArrivalOrder::new(UnixNanos(received), position)),
             event: messages(&with_event, EVENTS).next().unwrap().unwrap(),
         }

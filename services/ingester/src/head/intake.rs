@@ -43,6 +43,7 @@ fn decompress(frame: &[u8], capacity: usize) -> std::io::Result<Vec<u8>> {
 pub(super) struct EntryDestination<'a> {
     pub(super) log_id: LogId,
     pub(super) hash_seed: u64,
+    pub(super) marks_dropped_logs: bool,
     pub(super) active: &'a HeadSegment,
     /// Oldest first.
     pub(super) sealed: &'a [Arc<HeadSegment>],
@@ -129,7 +130,7 @@ impl EntryDestination<'_> {
     fn push_logs(&self, table: &TenantTable, batch: &SpanBatch<'_>) -> Result<(), IngesterError> {
         let IntakeContext { log_cap, metrics, .. } = self.intake;
         let logs = table.logs.get_or_init(|| Arc::new(SpanTable::new(self.hash_seed).into()));
-        let (pushed, dropped) = logs.write().push_logs(batch, *log_cap)?;
+        let (pushed, dropped) = logs.write().push_logs(batch, *log_cap, self.marks_dropped_logs)?;
         metrics.log_records.inc_by(pushed.rows.len() as u64);
         metrics.capped_log_records.inc_by(dropped);
         if pushed.rejected > 0 {

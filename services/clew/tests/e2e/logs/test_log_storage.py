@@ -27,6 +27,12 @@ def stored(server: Clew, field: str = "logRecords") -> int:
     return sum(block[field] for block in blocks(server))
 
 
+def wait_for_dropped(server: Clew, records: int) -> None:
+    """The carriers of dropped records stay, so `stored` does not show that."""
+    wait_until(lambda: server.metric("clew_compactor_dropped_log_records_total") == records
+               and server.metric("clew_compactor_jobs_running") == 0, "the orphan check")
+
+
 def test_early_late_and_repeated_records_show_once(clew: Start) -> None:
     server = clew(*FAST, "compactor.block_spans_max=1000", "trace_logs_max=400")
     flood = [f"line {number}" for number in range(1200)] + ["LAST"]
@@ -63,7 +69,7 @@ def test_without_spans_only_errors_stay_and_deletions_reach_them(clew: Start) ->
     for trace, error in enumerate(["ALICE", "ALICE", "BOB", "EVE"], 1):
         log(server, trace, "info", error)
     server.flush()
-    wait_until(lambda: stored(server) == 5, "the orphan check")
+    wait_for_dropped(server, 3)
     assert [shown(server, 1), shown(server, 2)] == [["ALICE", "info"], ["ALICE"]]
     assert server.found_ids("{}") == [trace_id(1)]
 
@@ -71,10 +77,10 @@ def test_without_spans_only_errors_stay_and_deletions_reach_them(clew: Start) ->
         done = run_clew("delete", "--api", server.url, *selection)
         assert done.returncode == 0, done
     assert [shown(server, trace) for trace in (1, 2, 3, 4)] == [[], [], [], ["EVE"]]
-    wait_until(lambda: stored(server) == 1, "the rewrite")
+    wait_until(lambda: stored(server) == 2, "the rewrite")
 
 
-def test_a_long_job_keeps_its_records_or_says_that_it_may_have_lost_some(clew: Start) -> None:
+def test_a_long_job_keeps_its_records_or_says_how_many_it_has_lost(clew: Start) -> None:
     server = clew(*FAST, "compactor.fan_in=100", "trace_horizon=3s")
     start, lines = time.time_ns(), list[str]()
     log(server, 2, "forgotten")
@@ -91,7 +97,7 @@ def test_a_long_job_keeps_its_records_or_says_that_it_may_have_lost_some(clew: S
     assert post(server, "traces", {"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).status == 200
     assert (shown(server, 1), shown(server, 2)) == (lines, ["done"])
     logging, silent = (server.get(f"/api/v2/traces/{trace_id(trace)}").json() for trace in (1, 2))
-    assert "status" not in logging and "early log records may have been dropped" in silent["message"]
+    assert "status" not in logging and "1 log record was dropped" in silent["message"]
 
 
 def test_sampling_reads_records_and_removes_them_with_their_trace(clew: Start) -> None:
@@ -117,7 +123,7 @@ def test_an_orphan_check_reads_few_trace_tables(clew: Start) -> None:
     records = [record("info", traceId=trace_id(trace), timeUnixNano=now) for trace in range(1, 12)]
     assert send(server, *records).status == 200
     server.flush()
-    wait_until(lambda: stored(server) == 10, "the orphan check")
+    wait_for_dropped(server, 1)
     assert server.metric("clew_compactor_orphan_check_tables_total") == 8
     assert [shown(server, trace) for trace in range(1, 11)] == [["info"]] * 10
 

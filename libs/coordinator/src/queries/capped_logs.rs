@@ -1,0 +1,114 @@
+//! Marks a search that may have missed a trace, because the cap has dropped log records of it.
+
+use async_trait::async_trait;
+use clew_model::logs::DROPPED_MARK;
+use clew_model::{TenantId, TimeRange};
+use clew_traceql::ast::{PipelineStage, QueryBody, SpansetExpr};
+use clew_traceql::{FieldExpr, FieldRef, Query, Static};
+use futures::future::BoxFuture;
+
+use super::search::{SearchResult, SearchTimeLimit};
+use crate::coordinator::QueryCoordinator;
+use crate::error::ReadResult;
+use crate::fanout::scope::QueryScope;
+use crate::partial::missing::{MissingSources, PartialResult};
+use crate::progress::SearchProgress;
+use crate::request::SearchRequest;
+use crate::run::SnapshotRead;
+use crate::snapshot::tenant::TenantSnapshot;
+
+impl QueryCoordinator {
+    /// Adds a mark to the result of `search` if it depends on log records, has room for more traces,
+    /// and lacks a trace that has lost records.
+    pub fn mark_capped_traces<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
+        search: &'a SearchRequest,
+        time_limit: Option<&'a SearchTimeLimit>,
+        result: &'a mut PartialResult<SearchResult>,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let found = &result.value.response.traces;
+            let has_room = found.len() < search.limit as usize;
+            let query = clew_traceql::parse(&search.query).ok().filter(Query::reads_events);
+            let is_due = has_room && result.value.searched_after.is_none();
+            let Some(query) = query.filter(|_| is_due) else { return };
+            let has_logs = self.run(tenants, &LogPresence(search.remaining_range())).await;
+            if has_logs.is_ok_and(|(of_tenants, _)| !of_tenants.contains(&true)) {
+                return;
+            }
+            let capped = SearchRequest {
+                query: query_for_capped(&query),
+                limit: u32::try_from(found.len() + 1).unwrap_or(u32::MAX),
+                spans_per_spanset: 1,
+                page: None,
+                ..search.clone()
+            };
+            let progress = SearchProgress::default();
+            let capped = self.search_within(tenants, &capped, &progress, time_limit).await;
+            let capped = capped.ok().map(|capped| capped.value);
+            let mut traces = capped.iter().flat_map(|capped| &capped.response.traces);
+            let why = match traces.find(|it| found.iter().all(|of| of.trace_id != it.trace_id)) {
+                Some(trace) => format!(
+                    "traces such as {} have more than trace_logs_max, and the dropped ones may match",
+                    trace.trace_id
+                ),
+                None if capped.as_ref().is_some_and(|it| it.searched_after.is_none()) => return,
+                None => "the search for traces with more than trace_logs_max did not finish".into(),
+            };
+            result.missing.add("cut", "log records".to_owned(), why);
+        })
+    }
+}
+
+/// A query for the capped traces that could match `query`. Of a single filter, the conditions that do
+/// not depend on records stay.
+fn query_for_capped(query: &Query) -> String {
+    let capped = format!("{{ event:name = {} }}", Static::string(DROPPED_MARK));
+    let QueryBody::Search(pipeline) = &query.body else { return capped };
+    let Some(PipelineStage::Spanset(SpansetExpr::Filter(FieldExpr::And(terms)))) =
+        pipeline.stages.first()
+    else {
+        return capped;
+    };
+    let on_spans = terms.iter().filter(|term| !term.fields().iter().any(FieldRef::is_event));
+    match Vec::from_iter(on_spans.cloned()) {
+        terms if terms.is_empty() => capped,
+        terms => format!("{capped} && {{ {} }}", FieldExpr::and(terms)),
+    }
+}
+
+/// Whether a trace in the range may have log records.
+struct LogPresence(TimeRange);
+
+#[async_trait]
+impl SnapshotRead for LogPresence {
+    type Value = bool;
+
+    async fn read(
+        &self,
+        coordinator: &QueryCoordinator,
+        snapshot: &TenantSnapshot,
+        last: bool,
+        _: &mut MissingSources,
+    ) -> ReadResult<bool> {
+        Ok(QueryScope::new(&coordinator.context, snapshot, self.0, last).has_logs())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_conditions_on_spans_narrow_the_capped_traces() {
+        let capped = |query| query_for_capped(&clew_traceql::parse(query).unwrap());
+        let all = r#"{ event:name = "clew.dropped_logs" }"#;
+        assert_eq!(capped(r#"{ "full" || name = "job" }"#), all);
+        assert_eq!(capped(r#"{ "full" && event.level = "WARN" }"#), all);
+        assert_eq!(
+            capped(r#"{ "full" && name = "job" }"#),
+            format!(r#"{all} && {{ name = "job" }}"#)
+        );
+    }
+}
