@@ -133,7 +133,8 @@ pub struct JobSpec {
     /// The age of the youngest spans, or zero if the job must not sample.
     pub age: Duration,
     /// Other objects, of any shard, that may have or have had fragments of the traces that the
-    /// sampling rules evaluate. `None` if unknown; then no trace is removed.
+    /// sampling rules evaluate. `None` if unknown; then no trace is removed. For a job that keeps
+    /// rollups, the later objects that may have copies of its spans.
     pub around: Option<Vec<Arc<ObjectMeta>>>,
     /// The objects in `around` from which jobs that began earlier may be removing traces,
     /// ascending.

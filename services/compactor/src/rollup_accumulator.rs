@@ -41,6 +41,24 @@ impl RollupAccumulator {
         Ok(())
     }
 
+    pub(crate) const fn options(&self) -> &RollupOptions {
+        &self.options
+    }
+
+    /// Subtracts rollups that are part of the sum, and adds others in their place.
+    pub(crate) fn replace(&mut self, parts: Vec<Rollup>, replacements: Vec<Rollup>) {
+        if parts.is_empty() {
+            return;
+        }
+        self.sum = self.take();
+        // Each subtraction goes through all series of the sum.
+        let mut subtrahend = Rollup::default();
+        parts.into_iter().for_each(|part| subtrahend.merge(part));
+        self.sum.subtract(subtrahend);
+        replacements.into_iter().for_each(|rollup| self.sum.merge(rollup));
+        self.sum.limit_cardinality();
+    }
+
     /// Returns and resets the sum.
     pub(crate) fn take(&mut self) -> Rollup {
         if !self.builder.is_empty() {

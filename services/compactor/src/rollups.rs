@@ -13,16 +13,17 @@ use crate::deleted_names::deleted_names;
 use crate::merge::OutputBlock;
 use crate::output::OutputWriter;
 use crate::pages::{InputBlock, damaged};
+use crate::retried_spans::{CountedBlock, count_retries_once};
 use crate::rollup_accumulator::RollupAccumulator;
 
-const HOURLY: RollupSelection = {
+pub(crate) const HOURLY: RollupSelection = {
     let mut selection = RollupSelection::STORED;
     selection.step = 60;
     selection
 };
 
 /// Puts one block with the sum of a tenant's rollups into `output`. A trace that is still split
-/// among the inputs counts fragment by fragment.
+/// counts fragment by fragment, unless these have a span in common.
 ///
 /// No trace is ever subtracted from this block, so inputs with any options can be added up.
 pub(crate) async fn keep_rollups(
@@ -38,8 +39,11 @@ pub(crate) async fn keep_rollups(
     let period = InputBlock::period_of_all(&blocks);
     let lineage = blocks.iter().map(|block| block.object.to_string()).collect();
     let mut sum = Box::new(RollupAccumulator::new(HOURLY, options.clone()));
-    for block in blocks {
-        sum = match context.read_rollup(&block, HOURLY).await? {
+    let mut counted = Vec::new();
+    for mut input in blocks {
+        let stored = context.read_rollup(&input, HOURLY).await?;
+        let options = stored.as_ref().map_or(&options, |(_, options)| options).clone();
+        sum = match stored {
             Some((rollup, _)) => {
                 let add = move || {
                     sum.add_rollup(rollup);
@@ -47,9 +51,11 @@ pub(crate) async fn keep_rollups(
                 };
                 compute(context, add).await?
             }
-            None => add_spans(context, sum, block).await?,
+            None => add_spans(context, sum, &mut input).await?,
         };
+        counted.push(CountedBlock { input, options });
     }
+    let mut sum = Box::pin(count_retries_once(context, spec, tenant, &counted, sum)).await?;
     let meta = BlockMeta {
         tenant: tenant.clone(),
         origin: BlockOrigin { shard: u64::from(spec.shard.0), ..BlockOrigin::default() },
@@ -76,7 +82,7 @@ pub(crate) async fn keep_rollups(
 async fn add_spans(
     context: &MergeContext<'_>,
     mut sum: Box<RollupAccumulator>,
-    mut input: InputBlock,
+    input: &mut InputBlock,
 ) -> Result<Box<RollupAccumulator>, CompactorError> {
     // The last trace of a page may continue on the next one.
     let mut unfinished: Option<Trace> = None;

@@ -30,6 +30,7 @@ use clew_model::Trace;
 use clew_sampling::TenantSamplingRules;
 
 use self::decisions::{SamplingOutcome, TraceDecision, decide};
+pub(crate) use self::fetch::fetch_fragments;
 use self::rollups::SampledRollups;
 pub use self::rule_evaluator::{RuleEvaluator, SamplingDecision};
 pub(crate) use self::rules::ConfiguredRules;

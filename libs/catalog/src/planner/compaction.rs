@@ -20,7 +20,7 @@ use crate::feature::FeatureLevel;
 use crate::ids::JobId;
 use crate::key::ObjectKey;
 use crate::lease::Lease;
-use crate::object::{LEVEL_MAX, ObjectMeta, TenantBlock};
+use crate::object::{LEVEL_MAX, ObjectMeta, ROLLUP_LEVEL, TenantBlock};
 use crate::object_map::ChunkBounds;
 use crate::state::CatalogState;
 use crate::timeline::AgeSource;
@@ -182,7 +182,7 @@ impl CatalogState {
         let due: Vec<&Deletion> = self
             .deletions
             .values()
-            .filter(|known| known.done_at.is_none() && now.age(known.at) >= options.deletion_delay)
+            .filter(|known| known.is_in_bucket() && now.age(known.at) >= options.deletion_delay)
             .map(Arc::as_ref)
             .collect();
         // Neighbours share traces, so a second job would have to wait for the first anyway.
@@ -318,7 +318,10 @@ impl CatalogState {
             contended: self.contended_objects(job.job, others, options, now),
             stale_watermark: self.stale_watermark(&inputs, options, age, now),
             orphan_check: self.orphan_check_spec(job, &inputs, options, now),
-            around,
+            around: match job.level {
+                ROLLUP_LEVEL => Some(self.objects_with_copies(&inputs)),
+                _ => around,
+            },
             age,
             inputs,
         })

@@ -3,10 +3,14 @@
 //! Expiry waits for such a job for a limited time. After that, the spans are dropped together with
 //! their rollups.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_model::TenantId;
+
 use super::compaction::PlannedJob;
+use super::neighbours::OBJECTS_MAX;
 use super::options::{CompactionOptions, nanos};
 use crate::compaction::JOB_INPUTS_MAX;
 use crate::feature::FeatureLevel;
@@ -123,12 +127,41 @@ impl CatalogState {
         Some(PlannedJob { inputs, level: ROLLUP_LEVEL })
     }
 
+    /// The objects that outlive the inputs of a rollup job, and may have copies of their spans. A copy
+    /// has the same timestamps, and one of the two is marked as split.
+    pub(super) fn objects_with_copies(&self, inputs: &[Arc<ObjectMeta>]) -> Vec<Arc<ObjectMeta>> {
+        let expired = || inputs.iter().filter(|input| !input.is_rollup_only());
+        // Two concurrent jobs must not leave a span to each other.
+        let order = |object: &Arc<ObjectMeta>| (object.data_at, object.key);
+        let Some(last) = expired().max_by_key(|input| order(input)) else { return Vec::new() };
+        let mut own: BTreeMap<&TenantId, Vec<&TenantBlock>> = BTreeMap::new();
+        for block in expired().flat_map(|input| &input.tenants).filter(|block| block.spans > 0) {
+            own.entry(&block.tenant).or_default().push(block);
+        }
+        let mut found = BTreeMap::new();
+        for (tenant, blocks) in own {
+            let objects = self.by_tenant.get(tenant).into_iter().flat_map(|all| all.values());
+            for object in objects.filter(|it| !it.is_rollup_only() && order(it) > order(last)) {
+                let Some(later) = object.block(tenant).filter(|it| it.spans > 0) else { continue };
+                let may_share_spans = |block: &&TenantBlock| {
+                    (later.splits > 0 || block.splits > 0 && object.shard() == last.shard())
+                        && later.min_time <= block.time_bound()
+                        && block.min_time <= later.time_bound()
+                };
+                if blocks.iter().any(may_share_spans) {
+                    let rank = (object.shard() != last.shard(), order(object));
+                    let reduced = || ObjectMeta { tenants: Vec::new(), ..**object };
+                    found.entry(rank).or_insert_with(reduced).tenants.push(later.clone());
+                }
+            }
+        }
+        found.into_values().take(OBJECTS_MAX).map(Arc::new).collect()
+    }
+
     /// Whether a pending deletion applies to the object. The deletion has to run first.
     fn has_pending_deletion(&self, object: &ObjectMeta) -> bool {
         self.deletions.values().any(|deletion| {
-            deletion.done_at.is_none()
-                && deletion.applies_to(object.revision)
-                && object.block(&deletion.tenant).is_some()
+            deletion.applies_to(object.revision) && object.block(&deletion.tenant).is_some()
         })
     }
 }

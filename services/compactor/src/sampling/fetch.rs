@@ -16,7 +16,7 @@ const PAGES_AT_ONCE: usize = 16;
 const LOOKUPS_MAX: usize = 8;
 
 /// The fragments in a block of the traces with these ascending IDs. A large trace has one per page.
-pub(super) async fn fetch_fragments(
+pub(crate) async fn fetch_fragments(
     context: &MergeContext<'_>,
     input: &InputBlock,
     ids: &[TraceId],
