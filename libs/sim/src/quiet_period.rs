@@ -14,7 +14,7 @@ use futures::future::join_all;
 use crate::actors::ClientActors;
 use crate::chaos::FaultInjector;
 use crate::cluster::SimCluster;
-use crate::ledger::{DeletionState, SPANS_PER_TRACE, SpanAckState, TraceIndex};
+use crate::ledger::{DeletionState, SPANS_PER_TRACE, TraceIndex};
 use crate::node::SimNode;
 use crate::scaling::INGESTERS_MIN;
 
@@ -96,9 +96,7 @@ impl QuietPeriod<'_> {
     /// Returns the watermark of each log after the deletion, which covers the spans of the traces.
     async fn delete_new_traces(&self) -> Vec<(GroupId, u64)> {
         let mut traces = self.write().await;
-        traces.retain(|trace| {
-            self.actors.ledger.trace(*trace).count(SpanAckState::Acked) == SPANS_PER_TRACE
-        });
+        traces.retain(|trace| self.actors.ledger.trace(*trace).is_whole());
         let Some(first) = traces.first() else { return Vec::new() };
         self.actors.delete_traces(TENANT, &traces).await;
         if self.actors.ledger.trace(*first).deletion != DeletionState::Done {
