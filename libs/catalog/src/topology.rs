@@ -7,6 +7,7 @@ use std::sync::Arc;
 use clew_model::TenantId;
 use clew_ring::{NodeId, ShardId, ShardMap};
 
+use crate::erasure::PendingErasures;
 use crate::feature::FeatureLevel;
 use crate::generation::{Generation, build_shard_map};
 use crate::ids::{ClusterId, ReplicaId};
@@ -37,6 +38,8 @@ pub struct Topology {
     pub latest_deletions: BTreeMap<TenantId, u64>,
     /// The name by which clients call the single tenant of a cluster without multitenancy.
     pub tenant_alias: Option<TenantId>,
+    /// Empty below feature level 9.
+    pub erasures: PendingErasures,
 }
 
 impl Topology {

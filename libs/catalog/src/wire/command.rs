@@ -77,6 +77,7 @@ commands! {
     41: ResumeRetention,
     42: DeleteSeries,
     43: SetTenantAlias,
+    49: ConfirmErased,
     50: BeginEvidence,
     51: CommitEvidence,
     52: DropEvidence,
