@@ -75,7 +75,7 @@ impl Metastore {
     ///
     /// # Errors
     /// [`MetastoreError`] if this member does not lead, or the bucket fails.
-    pub async fn back_up_if_enabled(&self) -> Result<(), MetastoreError> {
+    pub async fn back_up_after_final_flush(&self) -> Result<(), MetastoreError> {
         if !self.0.backups.interval.is_zero() {
             Box::pin(self.write_backup(true)).await?;
         }

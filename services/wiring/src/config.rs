@@ -73,11 +73,11 @@ pub struct Config {
     /// Memory for the data of all queries that this process runs. `auto` is a quarter of the memory
     /// that the process may use: the limit of its container, or the memory of the machine.
     pub read_memory_max: AutoBytes,
-    /// The longest gap between the parts of a trace. Parts that are further apart may be searched
-    /// like separate traces. Use the same value on all nodes.
+    /// The longest gap between the parts of a trace that ingesters keep track of. Queries find parts
+    /// that are further apart by look-ups, which cost more. Use the same value on all nodes.
     pub trace_horizon: Option<HumanDuration>,
-    /// The most log records that a trace keeps: errors first, then the earliest. Responses say how
-    /// many were dropped. Use the same value on all nodes.
+    /// The most log records that a trace keeps: those of the highest levels and, within a level,
+    /// the first and the last. Responses say how many were dropped. Use the same value on all nodes.
     pub trace_logs_max: u32,
     pub node: NodeConfig,
     pub rpc: RpcConfig,

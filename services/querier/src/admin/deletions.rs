@@ -19,7 +19,7 @@ use clew_model::TenantId;
 use clew_proto::metastore::v1::DeletionRecord;
 use clew_query::DELETED_NAME;
 use clew_runtime::ServiceError;
-use http::{HeaderMap, Method, StatusCode, Uri, header};
+use http::{HeaderMap, Method, StatusCode, Uri};
 
 use super::deletion_warnings::find_warnings;
 use crate::http::admission::run_limited;
@@ -52,7 +52,8 @@ pub(crate) async fn handle_deletions(
             return serialize_json(&DeletionList { deletions });
         }
         check_allowed(&api, &method, Method::POST)?;
-        match parse_form(&read_parameters(&uri, &headers, &body)?)? {
+        // Proxies log URLs, so values that are to be erased are better sent in a form.
+        match parse_form(&QueryParams::from_url_and_form(&uri, &headers, &body)?)? {
             DeletionForm::Series { series: names, with_traces, dry_run } => {
                 delete_series(&api, &tenant, &SeriesDeletionRequest { names, with_traces, dry_run })
                     .await
@@ -189,19 +190,6 @@ fn describe(deleted: &DeletionResult, dry_run: bool, warnings: Vec<String>) -> D
         more_series: None,
         warnings,
     }
-}
-
-/// The parameters of the URL and of a form. Proxies log URLs, so values that are to be erased are
-/// better sent in a form.
-fn read_parameters(uri: &Uri, headers: &HeaderMap, body: &[u8]) -> Result<QueryParams, ApiError> {
-    let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or("");
-    let form = match media_type.trim().eq_ignore_ascii_case("application/x-www-form-urlencoded") {
-        true => str::from_utf8(body)
-            .map_err(|_| ApiError::bad_request("the form is not valid UTF-8"))?,
-        false => "",
-    };
-    QueryParams::parse(&format!("{}&{form}", uri.query().unwrap_or("")))
 }
 
 fn read_flag(parameters: &QueryParams, flag: &str) -> Result<bool, ApiError> {

@@ -72,6 +72,7 @@ pub(crate) async fn run_search(
 ) -> Result<PartialResult<SearchResult>, ApiError> {
     let mut result =
         api.coordinator.search_within(tenants, request, progress, time_limit.as_ref()).await?;
+    api.coordinator.mark_capped_traces(tenants, request, time_limit.as_ref(), &mut result).await;
     partial.check_search(&result.missing).inspect_err(|_| api.count_missing(&result.missing))?;
     let response = &mut result.value.response;
     if let Some(after) = result.value.searched_after {

@@ -38,7 +38,7 @@ impl Server {
             ingester.flush().await.map_err(|error| error.to_string())?;
             match self.metastore().filter(|_| self.members.len() == 1) {
                 Some(metastore) => {
-                    metastore.back_up_if_enabled().await.map_err(|error| error.to_string())
+                    metastore.back_up_after_final_flush().await.map_err(|error| error.to_string())
                 }
                 None => Ok(()),
             }
