@@ -67,3 +67,7 @@ def test_the_cap_keeps_the_highest_levels_and_both_ends(clew):
     server.flush()
     wait_until(lambda: [block["level"] for block in blocks(server)] == [1], "a merge")
     check([1, 2])
+    missed = server.get("/api/search", q='{ "line 0600" }').json()
+    assert missed["status"] == "PARTIAL" and "trace_logs_max" in missed["message"] and not missed.get("traces")
+    for complete in ('{ "disk is full" }', '{ "line 0600" && name = "other" }', '{ name = "other" }'):
+        assert "status" not in server.get("/api/search", q=complete).json(), complete
