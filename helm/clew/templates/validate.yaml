@@ -194,6 +194,13 @@
     {{- fail (printf "config.bucket.%s: do not put credentials into values. Use bucket.existingSecret" $key) -}}
   {{- end -}}
 {{- end -}}
+{{- if ne .Values.configStorageType "Secret" -}}
+  {{- range regexFindAll "(?i)\"(authorization|hash_key)\":\"[^\"]+" (toJson .Values.config) -1 -}}
+    {{- if not (contains "${" .) -}}
+      {{- fail (printf "config: %s is a credential, and would be in a ConfigMap. Write ${NAME} instead, and set that variable from a secret with global.extraEnv" (regexFind "\\w+" .)) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
 {{- range (include "clew.statefulSets" . | fromYaml).sets -}}
   {{- if gt (len .name) 52 -}}
     {{- fail (printf "ingester.zones: the name of StatefulSet %s has %d characters, and Kubernetes allows 52. Use a shorter release name or fullnameOverride" .name (len .name)) -}}

@@ -168,6 +168,8 @@ REFUSED = {
                          "do not put credentials into values"),
     "more-secrets-in-values": (merged(BUCKET, {"config": {"bucket": {"sse_customer_key": "x"}}}),
                                "do not put credentials into values"),
+    "token-in-config-map": ({"config": {"querier": {"slo": {"alertmanager_headers": {"Authorization": "Bearer x"}}}}},
+                            "Authorization is a credential"),
     "bucket-in-settings": ({"config": {"bucket": {"url": "s3://x"}}}, "use bucket.url"),
     "endpoint-in-settings": (merged(BUCKET, {"config": {"bucket": {"endpoint": "http://x"}}}),
                              "use bucket.endpoint"),
