@@ -50,8 +50,14 @@ async fn forget(channel: &Channel, name: &str) -> Result<String, ServiceError> {
     if cluster_status.nodes.iter().any(|status| status.node == name && status.alive) {
         return refuse(format!("{name} is running and would register again: stop it first"));
     }
-    let addr = topology.node(&node).map(|info| info.addr.clone());
-    if addr.is_some_and(|addr| cluster_status.voters.contains(&addr)) {
+    let addr = topology.node(&node).map(|info| &info.addr);
+    // A successor under another name may have taken over the address.
+    let is_taken = |addr: &String| {
+        let mut alive = cluster_status.nodes.iter().filter(|status| status.alive);
+        let at_addr = Vec::from_iter(topology.nodes.iter().filter(|info| info.addr == *addr));
+        alive.any(|status| at_addr.iter().any(|info| info.node.as_str() == status.node))
+    };
+    if addr.is_some_and(|addr| cluster_status.voters.contains(addr) && !is_taken(addr)) {
         return refuse(format!("{name} is a member of the metastore"));
     }
     match apply(channel, ForgetNode { node }).await? {

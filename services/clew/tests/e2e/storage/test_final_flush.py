@@ -47,6 +47,12 @@ def replace(server, name):
     server.wait_ready()
 
 
+def assert_healthy(server):
+    verdict = server.get("/status/health").text
+    assert "Clew is healthy" in verdict, verdict
+    return True
+
+
 def test_a_successor_with_another_name_flushes_too(clew, settings):
     server = clew(*settings, "node.name=first")
     ledger = Ledger(server)
@@ -57,7 +63,7 @@ def test_a_successor_with_another_name_flushes_too(clew, settings):
         replace(server, successor)
         ledger.connect()
         when_complete(ledger.verify)
-        wait_until(lambda: "Clew is healthy" in server.get("/status/health").text, "a healthy verdict")
+        wait_until(lambda: assert_healthy(server), "a healthy verdict")
         assert [node["node"] for node in server.get("/status/cluster").json()["nodes"]] == [successor]
 
 
