@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Clew
-  version: 0.5.0
+  version: 0.6.0
   summary: A trace store with the query API of Grafana Tempo.
   license: {name: Apache-2.0, identifier: Apache-2.0}
   description: |
