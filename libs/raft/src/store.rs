@@ -32,6 +32,7 @@ use std::sync::atomic::AtomicUsize;
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
+use clew_model::inject_bug;
 use clew_runtime::Deps;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -137,6 +138,7 @@ impl LogStore {
     /// # Errors
     /// [`RaftGroupError::Database`] if some may be left, or [`RaftGroupError::Closed`].
     pub async fn erase_deleted(self: &Arc<Self>) -> Result<(), RaftGroupError> {
+        inject_bug!("bug::erasure_spares_log", return Ok(()));
         let store = Arc::clone(self);
         runtime::blocking(move || {
             let _erasing = store.erasing.lock();

@@ -175,7 +175,12 @@ impl ClientActors {
     async fn read_records(&self, trace: &LoggedTrace) -> Option<SimHttpResponse> {
         let querier = self.pick(&self.queriers);
         let response = self.client.get(querier, &trace.path(), TENANT, RESPONSE_TIMEOUT).await;
-        let response = response.filter(|it| it.status == 200 && it.partial.is_none())?;
+        // Records that were dropped while they waited for a late span are counted, and nothing else.
+        let is_expected = |missing: &str| {
+            !trace.is_span_in_time && missing.contains("trace_logs_max") && !missing.contains("; ")
+        };
+        let response = response
+            .filter(|it| it.status == 200 && it.partial.as_deref().is_none_or(is_expected))?;
         for record in [EARLY, ERROR, LATE] {
             let times = occurrences(&response, record);
             if times > 1 || times == 0 && trace.must_show(record) {

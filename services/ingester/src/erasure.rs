@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use clew_catalog::{CatalogView, ConfirmErased, CopyHolder, ShardId, SharedTopology};
 use clew_metastore_client::MetastoreClient;
-use clew_model::inject_bug;
 use clew_raft::{GroupId, RaftHost, remove_damaged_copies};
 use clew_runtime::Clock;
 use tokio::sync::watch;
@@ -70,12 +69,8 @@ impl LogEraser {
             self.clock.sleep(POLL_INTERVAL).await;
         }
         remove_damaged_copies(&self.data_dir).await?;
-        let confirmation = ConfirmErased::new([CopyHolder::Ingester(&self.addr)], revision);
-        inject_bug!(
-            "bug::erasure_spares_log",
-            return Ok(self.metastore.apply(confirmation).await?)
-        );
         self.host.store().erase_deleted().await?;
+        let confirmation = ConfirmErased::new([CopyHolder::Ingester(&self.addr)], revision);
         Ok(self.metastore.apply(confirmation).await?)
     }
 

@@ -1,6 +1,6 @@
 //! The objects with sums in the bucket, and the caches for their listings and their parts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,6 +60,8 @@ pub(crate) struct RollupStore {
     pub(crate) head_sums: HeadSumsDirectory,
     pub(super) fingerprints: FingerprintCache,
     pub(super) subtotals: SubtotalCache,
+    /// The objects of checkpoints that an erasure waits for. The next sweep gives them up.
+    pub(super) to_erase: Mutex<BTreeSet<String>>,
     bucket: Bucket,
     clock: Clock,
     /// By prefix, with the time at which they were listed. An old one makes queries slower, but never wrong.
@@ -87,6 +89,7 @@ impl RollupStore {
             head_sums: HeadSumsDirectory::default(),
             fingerprints: FingerprintCache::new(caches),
             subtotals: SubtotalCache::new(caches),
+            to_erase: Mutex::default(),
             bucket,
             clock,
             listings: Mutex::default(),

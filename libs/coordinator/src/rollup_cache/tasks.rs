@@ -1,5 +1,8 @@
 //! Starts the tasks that write and erase sums.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use clew_model::TenantId;
 use clew_runtime::{ServiceError, StopToken};
 use futures::future::BoxFuture;
@@ -8,6 +11,8 @@ use super::checkpoints::checkpointer::RollupCheckpointer;
 use super::checkpoints::keys::tenant_prefix;
 use super::merged::merger::RollupMerger;
 use super::writer::RollupCacheWriter;
+
+const ERASURE_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 impl RollupCacheWriter<'_> {
     /// Merging a day takes long, so checkpoints do not wait for it.
@@ -24,12 +29,31 @@ impl RollupCacheWriter<'_> {
     pub(crate) async fn erase(&self, tenants: &[TenantId]) -> Result<(), ServiceError> {
         let Some(view) = self.view_for_sums().await? else { return Ok(()) };
         RollupMerger::new(self).delete_outdated(&view).await?;
-        for tenant in tenants {
-            for key in self.store.list(tenant_prefix(tenant).trim_end_matches('/')).await?.keys() {
-                self.store.delete(key).await?;
+        let mut left = self.checkpoint_objects(tenants).await?;
+        // Sweeps give running queries time to read an object before they delete it.
+        loop {
+            self.store.to_erase.lock().clone_from(&left);
+            if left.is_empty() {
+                return Ok(());
             }
+            self.context.clock.sleep(ERASURE_POLL_INTERVAL).await;
+            left = match self.view_for_sums().await? {
+                Some(_) => &left & &self.checkpoint_objects(tenants).await?,
+                None => BTreeSet::new(),
+            };
         }
-        Ok(())
+    }
+
+    async fn checkpoint_objects(
+        &self,
+        tenants: &[TenantId],
+    ) -> Result<BTreeSet<String>, ServiceError> {
+        let mut keys = BTreeSet::new();
+        for tenant in tenants {
+            let listing = self.store.list(tenant_prefix(tenant).trim_end_matches('/')).await?;
+            keys.extend(listing.into_keys());
+        }
+        Ok(keys)
     }
 
     /// The part of [`RollupCacheWriter::run`] that writes checkpoints.

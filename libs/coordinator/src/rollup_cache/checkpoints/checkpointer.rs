@@ -291,10 +291,12 @@ impl<'a> RollupCheckpointer<'a> {
         let prefix = ObjectKey::ROLLUP_CHECKPOINTS_PREFIX.trim_end_matches('/');
         let published = Vec::from_iter(self.tenants.keys().map(|of| store.head_sums.latest(of)));
         let listing = self.updates.run_during(Box::pin(store.list(prefix))).await?;
+        let to_erase = store.to_erase.lock().clone();
+        let is_usable = |key: String| listing.contains_key(&key) && !to_erase.contains(&key);
         for (tenant, sums) in self.tenants.keys().zip(published) {
             // Increments would build on a lost run for ever.
             let mut runs = sums.iter().flat_map(|(sums, _)| &sums.runs);
-            if !runs.all(|run| listing.contains_key(&run_key(tenant, run))) {
+            if !runs.all(|run| is_usable(run_key(tenant, run))) {
                 store.head_sums.publish(tenant, None);
             }
         }
@@ -308,7 +310,7 @@ impl<'a> RollupCheckpointer<'a> {
             let Some((id, manifest)) = &state.checkpoints.latest else { continue };
             let mut keys =
                 manifest.runs.iter().map(|run| run_key(tenant, run)).chain([id.key(tenant)]);
-            if !keys.all(|key| unused.remove(&key)) {
+            if !keys.all(|key| !to_erase.contains(&key) && unused.remove(&key)) {
                 self.writer.context.metrics.checkpoint_restarts.inc();
                 state.restart();
             }
