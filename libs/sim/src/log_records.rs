@@ -189,7 +189,7 @@ impl ClientActors {
                 self.journal.violation("L2", format_args!("{record} outlives {trace:?}"));
             }
         }
-        Some(response)
+        Some(SimHttpResponse { partial: None, ..response })
     }
 
     pub(crate) async fn check_final_logs(&self, ledger: &LogLedger) {

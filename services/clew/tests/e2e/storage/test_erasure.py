@@ -6,6 +6,7 @@ from urllib.parse import urlencode
 
 import pytest
 
+from checkpoints import flush_and_sum
 from cluster import Cluster, ClusterLedger, wait_until
 from compaction import FAST, blocks, command, wait_for_deletions
 from harness import http, run_clew
@@ -110,6 +111,20 @@ def test_a_deletion_waits_for_a_replica_that_is_down(clew):
     absent.start()
     wait_for_deletions(first)
     assert files_with(ADDRESS, *(node.data for node in cluster.nodes)) == []
+
+
+def test_the_sums_of_rollups_from_before_a_deletion_are_erased(clew):
+    server = clew(*FAST, "querier.merge_rollups_above=1")
+    ledger = Ledger(server)
+    send(ledger, name=NAME)
+    send(ledger)
+    flush_and_sum(server)
+    earlier = [path for path in (server.data / "bucket" / "merged-rollups").rglob("*") if path.is_file()]
+    assert earlier
+    delete(server, "--query", f'{{ name = "{NAME}" }}')
+    wait_until(lambda: all(it["done"] for it in server.get("/api/deletions").json()["deletions"]), "done", 240)
+    assert not any(path.exists() for path in earlier)
+    assert (span_names(server), counted(server)) == (["GET /"], 1)
 
 
 def test_an_abandoned_log_is_erased(clew):
