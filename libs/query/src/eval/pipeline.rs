@@ -58,7 +58,7 @@ pub(crate) struct PipelineFilter {
     /// The same filter, for an index.
     pub(crate) rows: RowFilter,
     /// What an index can look up of its negations.
-    pub(crate) negated_lookups: Vec<Prefilter>,
+    pub(crate) negated_lookups: Option<Prefilter>,
     /// If the filter matches a span, each of these is true for some span of the trace.
     other_span_conditions: Vec<Prefilter>,
 }

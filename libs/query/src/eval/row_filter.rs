@@ -49,22 +49,23 @@ impl RowFilter {
         &self.root.prefilter
     }
 
-    /// The lookups below a `!`, each within the candidates of the whole filter.
-    pub(crate) fn negated_lookups(&self) -> Vec<Prefilter> {
+    /// The lookups below a `!`, within the candidates of the whole filter. They share one copy of that,
+    /// or a list of `!=` would take memory by the square of its length.
+    pub(crate) fn negated_lookups(&self) -> Option<Prefilter> {
         let (mut lookups, mut pending) = (Vec::new(), vec![&self.root]);
         while let Some(node) = pending.pop() {
             match &node.operator {
                 FilterOperator::And(terms) | FilterOperator::Or(terms) => pending.extend(terms),
                 FilterOperator::Not(inner) if inner.is_indexed => {
-                    lookups
-                        .push(Prefilter::and([self.prefilter().clone(), inner.prefilter.clone()]));
+                    lookups.push(inner.prefilter.clone());
                 }
                 FilterOperator::Not(_)
                 | FilterOperator::Columns(..)
                 | FilterOperator::Undecided => {}
             }
         }
-        lookups
+        (!lookups.is_empty())
+            .then(|| Prefilter::And(vec![self.prefilter().clone(), Prefilter::Or(lookups)]))
     }
 }
 

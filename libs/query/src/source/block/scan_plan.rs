@@ -211,14 +211,30 @@ impl ScanPlan {
         index: &impl RowIndex,
         prefilter: &Prefilter,
     ) -> Result<CandidateTree, BlockError> {
-        let look_up_all = |parts: &[Prefilter]| {
-            parts.iter().map(|part| self.look_up(index, part)).collect::<Result<Vec<_>, _>>()
+        // The parts that need no scan are combined at once, so a long list holds one set of rows.
+        let look_up_all = |parts: &[Prefilter], add: fn(&mut RowSet, &RowSet)| {
+            let (mut trees, mut known) = (Vec::new(), None::<RowSet>);
+            for part in parts {
+                match (self.look_up(index, part)?, &mut known) {
+                    (CandidateTree::Rows(more), Some(rows)) => add(rows, &more),
+                    (CandidateTree::Rows(rows), None) => known = Some(rows),
+                    (tree, _) => trees.push(tree),
+                }
+            }
+            trees.extend(known.map(CandidateTree::Rows));
+            Ok::<_, BlockError>(trees)
         };
         let own = match prefilter {
             Prefilter::All => CandidateTree::Rows(RowSet::from_range(0..index.row_count())),
             Prefilter::None => CandidateTree::Rows(RowSet::new()),
-            Prefilter::And(parts) => return look_up_all(parts).map(CandidateTree::And),
-            Prefilter::Or(parts) => return look_up_all(parts).map(CandidateTree::Or),
+            Prefilter::And(parts) => {
+                return look_up_all(parts, RowSet::intersect)
+                    .map(|trees| CandidateTree::join(trees, CandidateTree::And));
+            }
+            Prefilter::Or(parts) => {
+                return look_up_all(parts, RowSet::union_with)
+                    .map(|trees| CandidateTree::join(trees, CandidateTree::Or));
+            }
             Prefilter::AnyField(condition) => {
                 match self.any_fields.iter().find(|known| known.is_for(condition)) {
                     Some(known) => {
@@ -237,10 +253,14 @@ impl ScanPlan {
             }
         };
         let Some(logs) = index.logs() else { return Ok(own) };
-        Ok(CandidateTree::Or(vec![
-            own,
-            CandidateTree::Rows(logs.matching_spans(index, prefilter)?.rows),
-        ]))
+        let mut logged = logs.matching_spans(index, prefilter)?.rows;
+        Ok(match own {
+            CandidateTree::Rows(rows) => {
+                logged.union_with(&rows);
+                CandidateTree::Rows(logged)
+            }
+            scanned => CandidateTree::Or(vec![scanned, CandidateTree::Rows(logged)]),
+        })
     }
 
     /// How many candidates in `sample` there are for each one that passes its filter, in the most
@@ -260,6 +280,10 @@ impl ScanPlan {
 }
 
 impl CandidateTree {
+    fn join(parts: Vec<CandidateTree>, operator: fn(Vec<CandidateTree>) -> CandidateTree) -> Self {
+        <[_; 1]>::try_from(parts).map_or_else(operator, |[only]| only)
+    }
+
     fn rows(&self, conditions: &[ConditionRows]) -> RowSet {
         let combine = |parts: &[CandidateTree], add: fn(&mut RowSet, &RowSet)| {
             let all = parts.iter().map(|part| part.rows(conditions)).reduce(|mut rows, more| {

@@ -1,0 +1,46 @@
+"""The memory for a query grows with its length, and no faster."""
+
+import pathlib
+import re
+
+import pytest
+
+from ledger import Ledger, request, span
+
+
+def peak_bytes(server):
+    return int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{server.process.pid}/status").read_text())[1]) << 10
+
+
+def chain(term, operator, count=2_000):
+    return operator.join(term.format(number) for number in range(count))
+
+
+def nested(inner, levels=40):
+    for level in range(levels):
+        inner = f'({inner}||.b="{level}")&&.c!="{level}"'
+    return inner
+
+
+FILTERS = {
+    "unequal": chain('.a!="{}"', "&&"),
+    "absent": chain(".a{}=nil", "&&"),
+    "negated": chain("!(.a={})", "&&", 1_500),
+    "not matching": chain('.a!~"{}.+"', "&&", 60) + "&&" + chain('.a!="{}"', "&&"),
+    "alternatives": chain('(.a!="{}"&&.b=1)', "||", 1_000),
+    "of any span": chain('any.a!="{}"', "&&", 1_000),
+    "of the parent": chain('parent.a!="{}"', "&&", 1_000),
+    "nested": nested(chain('.a!="{}"', "&&", 1_500)),
+}
+
+
+@pytest.mark.parametrize("shape", FILTERS)
+def test_a_long_list_of_negations_takes_little_memory(clew, shape):
+    server = clew("read_memory_max=256MiB")
+    spans = [span(b"t" * 16, bytes([number]) * 8, bytes([number - 1]) * 8, a="x", b=1, c="y")
+             for number in range(1, 11)]
+    assert Ledger(server).send(request(spans))
+    server.flush()
+    before = peak_bytes(server)
+    assert server.found_ids(f"{{{FILTERS[shape]}}}") == [(b"t" * 16).hex()]
+    assert peak_bytes(server) - before < 100 << 20
