@@ -17,7 +17,8 @@ use crate::format::services::ServiceDictionary;
 use crate::format::trace_table::TraceEntry;
 use crate::index::BlockSearcher;
 use crate::lookup::row_values::{
-    ValueRowsVisitor, ValueVisitor, sender_weights, visit_every_value, visit_with_events,
+    ValueRowsVisitor, ValueVisitor, rare_text_rows, sender_weights, visit_every_value,
+    visit_with_events,
 };
 use crate::lookup::source::{IndexSource, RecordKind};
 use crate::memtable::{SpanTable, TableView};
@@ -168,6 +169,12 @@ pub trait RowColumns {
         field: &ScopedField,
         visit: &mut ValueRowsVisitor<'_>,
     ) -> Result<bool, BlockError>;
+
+    /// The rows that [`RowColumns::visit_every_value`] visits without a value because their text is rare.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    fn rows_with_rare_text(&self, field: &ScopedField) -> Result<RowSet, BlockError>;
 }
 
 fn attribute_names(source: &impl IndexSource) -> Vec<Arc<str>> {
@@ -416,6 +423,10 @@ impl RowColumns for &BlockSearcher {
     ) -> Result<bool, BlockError> {
         visit_every_value(*self, field, visit)
     }
+
+    fn rows_with_rare_text(&self, field: &ScopedField) -> Result<RowSet, BlockError> {
+        rare_text_rows(*self, field)
+    }
 }
 
 impl SpanTable {
@@ -563,5 +574,9 @@ impl RowColumns for TableView<'_> {
         visit: &mut ValueRowsVisitor<'_>,
     ) -> Result<bool, BlockError> {
         visit_every_value(self, field, visit)
+    }
+
+    fn rows_with_rare_text(&self, field: &ScopedField) -> Result<RowSet, BlockError> {
+        rare_text_rows(self, field)
     }
 }

@@ -5,3 +5,4 @@ pub(crate) mod row_filter;
 pub(crate) mod sample_weights;
 pub(crate) mod structure;
 pub(crate) mod trace_view;
+pub(crate) mod zeros;

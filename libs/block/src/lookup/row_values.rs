@@ -247,6 +247,15 @@ pub(crate) fn visit_every_value(
     if is_damaged.get() { Err(invalid_term_error()) } else { Ok(several) }
 }
 
+/// The rows whose text under a field is rare, so that the index does not have it.
+pub(crate) fn rare_text_rows(
+    source: &impl IndexSource,
+    field: &ScopedField,
+) -> Result<RowSet, BlockError> {
+    let key = index_key(field).and_then(|(scope, name)| source.key(scope, name.as_bytes()));
+    key.map_or(Ok(RowSet::new()), |key| source.rare_text_rows(key.handle))
+}
+
 /// Decodes a term. `None` if the index does not store the complete value.
 fn decode_whole_value<'a>(
     type_code: u8,

@@ -13,6 +13,7 @@ use super::estimate::CountScaler;
 use super::partition::GroupPartition;
 use super::sketch::{Distribution, QuantileSketch, SketchBucket};
 use crate::QueryError;
+use crate::eval::zeros::{has_negative_zero, with_positive_zeros};
 
 /// The values of the fields that a query groups by.
 pub(super) type GroupKey = Arc<[LabelValue]>;
@@ -160,6 +161,11 @@ impl GroupSeries {
             *count = scaled;
         }
         self.sketch.scale(factor);
+    }
+
+    /// The number of spans in some steps.
+    pub(super) fn spans_by_step(&self) -> impl Iterator<Item = (u32, u64)> {
+        (self.first..).zip(self.counts.iter().copied()).chain(self.sketch.spans_by_step())
     }
 
     fn cells(&self) -> usize {
@@ -498,7 +504,10 @@ impl SeriesAccumulator {
     }
 
     /// Adds a new group, and returns its position.
-    fn push(&mut self, hash: u64, group: GroupKey, series: GroupSeries) -> usize {
+    fn push(&mut self, hash: u64, mut group: GroupKey, series: GroupSeries) -> usize {
+        if group.iter().any(|value| has_negative_zero(&value.0)) {
+            group = group.iter().map(|value| LabelValue(with_positive_zeros(&value.0))).collect();
+        }
         self.cells += series.cells();
         self.names += group_bytes(&group);
         self.positions.insert_unique(hash, (hash, self.groups.len()), |(hash, _)| *hash);

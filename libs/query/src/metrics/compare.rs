@@ -11,6 +11,7 @@ mod counter;
 mod finalize;
 mod majority;
 mod pending;
+mod rare_texts;
 mod resources;
 mod rows;
 mod value;
@@ -61,6 +62,8 @@ pub(crate) struct CompareSelection {
     /// If set, only spans that start in this range, including both ends, are selected.
     window: Option<(u64, u64)>,
     top: usize,
+    /// Fewer values are shown if there would be more series than this.
+    series_max: usize,
 }
 
 impl CompareSelection {
@@ -68,8 +71,11 @@ impl CompareSelection {
         &self.rows
     }
 
-    /// `None` if the function is not `compare()`.
-    pub(super) fn from_function(function: &MetricsFunction) -> Option<CompareSelection> {
+    /// `None` if the function is not `compare()`. A `series_max` of 0 sets no limit.
+    pub(super) fn from_function(
+        function: &MetricsFunction,
+        series_max: u32,
+    ) -> Option<CompareSelection> {
         let MetricsFunction::Compare { selection, top, window } = function else { return None };
         let filter = SpanFilter::new(selection);
         let nanos = |time: i64| u64::try_from(time).unwrap_or(0);
@@ -80,6 +86,7 @@ impl CompareSelection {
             filter,
             window: window.map(|(start, end)| (nanos(start), nanos(end).saturating_sub(1))),
             top: top.and_then(|top| usize::try_from(top).ok()).unwrap_or(TOP),
+            series_max: if series_max == 0 { usize::MAX } else { series_max as usize },
         })
     }
 }
@@ -100,6 +107,18 @@ fn overflow_group(attribute: &Static) -> [LabelValue; 3] {
 /// Such a group only marks an attribute. Its count belongs to no step.
 pub(super) fn is_overflow_group(group: &[LabelValue]) -> bool {
     matches!(group, [_, _, LabelValue(Static::Nil)])
+}
+
+/// Whether the group counts all spans of a side, and whether that is the selection. Every span has a kind.
+pub(super) fn side_of_all_spans(group: &[LabelValue]) -> Option<bool> {
+    match group {
+        [
+            LabelValue(Static::String(name)),
+            LabelValue(Static::Nil),
+            LabelValue(Static::Bool(side)),
+        ] if **name == *"kind" => Some(*side),
+        _ => None,
+    }
 }
 
 fn attribute_label(scope: AttributeScope, name: &str) -> Static {

@@ -71,7 +71,7 @@ impl PartialMetrics {
         } = self;
         if let Some(selected) = plan.compare_selection() {
             pending.add_top_values(selected, &mut accumulator)?;
-            return Ok(compare::finish(accumulator, selected, plan.grid().count()));
+            return compare::finish(accumulator, selected, plan.grid().count());
         }
         let mut groups: BTreeMap<GroupKey, GroupSeries> = accumulator.into_groups().collect();
         let query = plan.query();

@@ -121,7 +121,7 @@ impl MetricsPlan {
             )
         })?;
         let pipeline = Arc::new(CompiledPipeline::new(&written.pipeline));
-        let selected = CompareSelection::from_function(&query.function);
+        let selected = CompareSelection::from_function(&query.function, request.series_max);
         let weight_source = SampleWeightSource::with_attribute(&request.weight_attribute);
         // A comparison counts all attributes.
         let projection =
@@ -133,8 +133,8 @@ impl MetricsPlan {
         });
         let single_filter = as_single_filter(&query.pipeline);
         let mut fields = query.by.iter().chain(query.function.field());
-        let filtered_alone =
-            single_filter.is_some_and(is_local) && compare_filter(&query.function).all(is_local);
+        let filtered_alone = single_filter.is_some_and(is_local_filter)
+            && compare_filter(&query.function).all(is_local_filter);
         let rollup_filter =
             single_filter.filter(|_| !request.as_stored && !request.by_end).map(RollupFilter::new);
         let timeless = MetricsRequest {
@@ -530,11 +530,11 @@ fn is_span_level(field: &FieldRef) -> bool {
 
 /// Whether a filter can be evaluated on a span without the rest of its trace. That includes the
 /// root test, because a root has no parent ID.
-fn is_local(filter: &FieldExpr) -> bool {
+pub(crate) fn is_local_filter(filter: &FieldExpr) -> bool {
     match filter {
         _ if filter.is_root_test() => true,
-        FieldExpr::Not(inner) => is_local(inner),
-        FieldExpr::And(terms) | FieldExpr::Or(terms) => terms.iter().all(is_local),
+        FieldExpr::Not(inner) => is_local_filter(inner),
+        FieldExpr::And(terms) | FieldExpr::Or(terms) => terms.iter().all(is_local_filter),
         other => other.fields().iter().all(is_span_level),
     }
 }

@@ -128,9 +128,11 @@ pub(crate) fn aggregate_source(
             logs: index.logs(),
         };
         let counted = match plan.compare_selection().zip(compared) {
-            Some((selected, passing)) => compare_rows(index, selected, passing, rows, plan.grid())?
-                .map(|found| counts.pending.merge(found))
-                .map(Ok),
+            Some((selected, passing)) => {
+                compare_rows(index, selected, passing, rows, &stored, plan.grid())?
+                    .map(|found| counts.pending.merge(found))
+                    .map(Ok)
+            }
             None => count_rows(index, plan, rows, &stored, &mut undecided, &mut counts)?,
         };
         match counted {

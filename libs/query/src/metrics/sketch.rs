@@ -281,6 +281,13 @@ impl QuantileSketch {
         self.cells + self.steps.len() * size_of::<Distribution>() / size_of::<(SketchBucket, u64)>()
     }
 
+    pub(super) fn spans_by_step(&self) -> impl Iterator<Item = (u32, u64)> {
+        self.steps.iter().map(|(step, of)| {
+            let counts = of.counts.iter().map(|(_, count)| *count);
+            (*step, counts.fold(of.samples.len() as u64, u64::saturating_add))
+        })
+    }
+
     pub(super) fn into_steps(self) -> impl Iterator<Item = (u32, Distribution)> {
         self.steps.into_iter()
     }

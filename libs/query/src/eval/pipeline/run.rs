@@ -14,6 +14,7 @@ use super::{
     CompiledPipeline, CompiledScalarFilter, CompiledStage, SPANSETS_MAX, ScalarPlan, Spanset,
     SpansetPlan, TraceSpans,
 };
+use crate::eval::zeros::with_positive_zeros;
 
 impl CompiledPipeline {
     /// The resulting spansets. Empty if the trace does not match.
@@ -210,7 +211,7 @@ fn group_by(
     for set in sets {
         let mut group_positions: HashMap<String, usize> = HashMap::new();
         for span in &set.spans {
-            let value = trace.value(value, *span)?;
+            let value = with_positive_zeros(&trace.value(value, *span)?);
             let position = match group_positions.entry(group_key(&value)) {
                 Entry::Occupied(existing) => *existing.get(),
                 Entry::Vacant(new) => {

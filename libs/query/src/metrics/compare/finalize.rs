@@ -9,6 +9,7 @@ use clew_traceql::value::Static;
 use hashbrown::HashMap;
 
 use super::{CompareSelection, VALUES_MAX};
+use crate::QueryError;
 use crate::metrics::accumulator::{GroupKey, GroupSeries, SeriesAccumulator};
 
 const TYPE_LABEL: &str = "__meta_type";
@@ -80,12 +81,34 @@ pub(crate) fn prune(accumulator: SeriesAccumulator) -> SeriesAccumulator {
     pruned
 }
 
+/// The most values of each attribute and side that fit into the limit on series, beside the totals and
+/// a mark for each attribute that lacks some.
+fn fitting_top(
+    values: &CompareSeriesMap,
+    others: &[(GroupKey, GroupSeries)],
+    selected: &CompareSelection,
+) -> Option<usize> {
+    let (marks, totals): (Vec<_>, Vec<_>) =
+        others.iter().map(|(group, _)| group).partition(|group| super::is_overflow_group(group));
+    let series = |top: usize| {
+        let cut = values.iter().filter(|(_, values)| values.len() > top).map(|((name, _), _)| name);
+        let marked = BTreeSet::from_iter(cut.chain(marks.iter().map(|group| &group[0])));
+        totals.len() + marked.len() + values.values().map(|of| of.len().min(top)).sum::<usize>()
+    };
+    let longest = values.values().map(Vec::len).max().unwrap_or(0);
+    let tops = Vec::from_iter(1..=selected.top.min(longest).max(1));
+    let fitting = tops.partition_point(|top| series(*top) <= selected.series_max);
+    (fitting > 0).then(|| fitting.min(selected.top))
+}
+
 pub(crate) fn finish(
     accumulator: SeriesAccumulator,
     selected: &CompareSelection,
     steps: u32,
-) -> Vec<StepSeries> {
+) -> Result<Vec<StepSeries>, QueryError> {
     let (values, others) = partition_values(accumulator.into_groups());
+    let top = fitting_top(&values, &others, selected)
+        .ok_or(QueryError::TooManySeries { limit: selected.series_max as u64 })?;
     let mut too_many: BTreeSet<LabelValue> = BTreeSet::new();
     let mut series = Vec::new();
     let mut show =
@@ -101,7 +124,7 @@ pub(crate) fn finish(
             });
         };
     for ((attribute, side), mut values) in values {
-        if keep_top(&mut values, selected.top) {
+        if keep_top(&mut values, top) {
             too_many.insert(attribute.clone());
         }
         let kind = if side.0 == Static::Bool(true) { "selection" } else { "baseline" };
@@ -125,7 +148,7 @@ pub(crate) fn finish(
         let values = vec![0.0; steps as usize];
         series.push(StepSeries { labels, values, exemplars: Vec::new() });
     }
-    series
+    Ok(series)
 }
 
 #[allow(clippy::cast_precision_loss, reason = "series are doubles")]

@@ -1,16 +1,20 @@
 //! Compares the rows of a source by its index: counts the rows of every value without decoding a
 //! span.
 
-use clew_block::{BlockError, NO_STEP, RowBitmap, RowSet, StepGrid, ValueRows};
+use std::cell::OnceCell;
+
+use clew_block::{BlockError, BorrowedValue, NO_STEP, RowBitmap, RowSet, StepGrid, ValueRows};
 use clew_traceql::plan::{AttributeScope, ScopedField};
 use clew_traceql::value::Static;
 
 use super::attribute::AttributeCounts;
 use super::cells::CompareCells;
 use super::pending::PendingComparisons;
+use super::rare_texts::RareTexts;
 use super::resources::count_resource_attributes;
 use super::{CompareSelection, INTRINSICS, attribute_label, is_intrinsic_set};
 use crate::columns::SelectedRows;
+use crate::metrics::stored_values::StoredValues;
 use crate::select::RowIndex;
 
 /// If fewer than one in this many rows count, it pays to skip the others.
@@ -23,6 +27,7 @@ pub(crate) fn compare_rows(
     selected: &CompareSelection,
     passing: RowSet,
     rows: SelectedRows<'_>,
+    stored: &StoredValues<'_>,
     grid: &StepGrid,
 ) -> Result<Option<PendingComparisons>, BlockError> {
     let steps = &rows.columns.steps(rows.rows, grid);
@@ -42,18 +47,38 @@ pub(crate) fn compare_rows(
         return Ok(Some(PendingComparisons::default()));
     }
     let Some(mut cells) = CompareCells::new(rows, steps, &chosen) else { return Ok(None) };
-    let found = &mut AttributeCounts::new(selected.top);
-    let mut attributes = count_resource_attributes(&mut cells, rows, found);
-    let within = rows.within.map(RowBitmap::from);
-    let mut count = |field| count_field(&mut cells, rows, within.as_ref(), &field, found);
+    let mut fields = Vec::new();
     for name in rows.columns.attribute_names() {
         if rows.within.map_or(Ok(true), |within| rows.columns.may_have_attribute(&name, within))? {
             let label = attribute_label(AttributeScope::Span, &name);
-            attributes.push((label, count(ScopedField::Attribute(AttributeScope::Span, name))?));
+            fields.push((label, ScopedField::Attribute(AttributeScope::Span, name)));
         }
     }
-    for (intrinsic, name) in INTRINSICS {
-        attributes.push((Static::string(name), count(ScopedField::Intrinsic(intrinsic))?));
+    fields.extend(INTRINSICS.map(|(of, name)| (Static::string(name), ScopedField::Intrinsic(of))));
+    let (counted, chosen) = (OnceCell::new(), RowSet::from_ascending(&chosen));
+    let counted = |some: RowSet| {
+        some.intersection(
+            counted.get_or_init(|| RowSet::from_ascending(&rows_in_range(rows.rows, steps))),
+        )
+    };
+    let chosen = |some: RowSet| some.intersection(&chosen);
+    let read = |(_, field): &(_, _)| RareTexts::read(rows, stored, field, [&counted, &chosen]);
+    let rare_texts = fields.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    if stored.is_missing_values() {
+        return Ok(Some(PendingComparisons::default()));
+    }
+    let found = &mut AttributeCounts::new(selected.top);
+    let mut attributes = count_resource_attributes(&mut cells, rows, found);
+    let within = rows.within.map(RowBitmap::from);
+    for ((label, field), rare) in fields.into_iter().zip(rare_texts) {
+        for (text, rows) in &rare.rows {
+            cells.add(&|| Some(BorrowedValue::Text(text)), ValueRows::List(rows), found);
+        }
+        // The index has these rows too, and they count towards the total there.
+        cells.take_all();
+        let mut counts = count_field(&mut cells, rows, within.as_ref(), &field, found)?;
+        counts.has_too_many |= rare.is_incomplete;
+        attributes.push((label, counts));
     }
     Ok(Some(PendingComparisons::from_source(cells.layout, attributes)))
 }
