@@ -13,3 +13,4 @@ pub(crate) mod leaf_query;
 pub(crate) mod local_blocks;
 pub(crate) mod resumable;
 pub(crate) mod scope;
+pub(crate) mod slow_blocks;

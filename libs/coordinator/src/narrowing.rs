@@ -85,7 +85,26 @@ fn period_of(block: &BlockRef) -> TimeRange {
     TimeRange { start: block.block.min_time, end: block.block.time_bound() }
 }
 
+/// How many traces are worth looking up, instead of reading this many blocks.
+fn traces_max(blocks: usize) -> usize {
+    (blocks / BLOCKS_PER_TRACE).clamp(TRACES_MAX.0, TRACES_MAX.1)
+}
+
 impl QueryScope<'_> {
+    /// The traces near the range that have a value which the query needs, if they are few.
+    pub(crate) async fn traces_with_rare_value(
+        self,
+        selectors: &[ValueSelector],
+    ) -> ReadResult<Option<SplitSet>> {
+        let Some((selector, candidates, blocks)) = self.choose_selector(selectors).await else {
+            return Ok(None);
+        };
+        let traces_max = traces_max(blocks);
+        let selected = self.select_traces(selector, &candidates.blocks, traces_max + 1).await?;
+        let few = selected.filter(|selected| selected.periods.len() <= traces_max);
+        Ok(few.map(|selected| selected.periods.into_keys().collect()))
+    }
+
     /// `selectors` are those of the query.
     pub(crate) async fn locate_matches(
         self,
@@ -96,7 +115,7 @@ impl QueryScope<'_> {
         let Some((selector, candidates, blocks)) = self.choose_selector(selectors).await else {
             return Ok(MatchLocation::Anywhere);
         };
-        let traces_max = (blocks / BLOCKS_PER_TRACE).clamp(TRACES_MAX.0, TRACES_MAX.1);
+        let traces_max = traces_max(blocks);
         let Some(selected) =
             self.select_traces(selector, &candidates.blocks, traces_max + 1).await?
         else {
@@ -205,14 +224,7 @@ impl QueryScope<'_> {
 
     /// The shards that may have spans of these traces. `None` for all.
     fn shards_of(self, ids: impl Iterator<Item = TraceId>) -> Option<BTreeSet<ShardId>> {
-        let TenantSnapshot { tenant, view, .. } = self.snapshot;
-        let mut shards = BTreeSet::new();
-        for id in ids {
-            let own = self.context.snapshots.rings.candidate_shards(&view.generations, tenant, id);
-            // A restored catalog may not know earlier shard maps.
-            shards.extend(own.filter(|_| !view.map_guessed)?);
-        }
-        Some(shards)
+        Some(self.traces_by_shard(&Vec::from_iter(ids))?.into_keys().collect())
     }
 
     async fn objects_with_traces(
@@ -248,7 +260,10 @@ impl QueryScope<'_> {
                     && seen.insert((block.object, block.block.offset))
             });
             let possible = context.blocks.candidate_blocks(&std::mem::take(&mut blocks), &[id]);
-            let possible = context.indexes.look_up_trace(snapshot, possible, id).await;
+            let possible = context
+                .indexes
+                .look_up_traces(snapshot, possible, |_| std::slice::from_ref(&id))
+                .await;
             let (sources, ids) = (context.blocks.sources(&possible), SplitSet::from_iter([id]));
             let mut reads = Vec::new();
             for source in &sources {

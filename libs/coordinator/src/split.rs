@@ -3,4 +3,6 @@
 pub(crate) mod batches;
 pub(crate) mod detached;
 pub(crate) mod fetch;
+mod locate;
 pub(crate) mod logs;
+pub(crate) mod paused;

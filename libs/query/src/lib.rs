@@ -46,8 +46,8 @@ pub use export::{ExportPlan, ExportedSpan};
 pub use logs::LogPlan;
 pub use memory_size::{envelope_bytes, response_bytes, traces_bytes};
 pub use metrics::{
-    GroupPartition, MetricsEvaluator, MetricsPlan, PartialMetrics, RollupEstimator, SeriesOptions,
-    SourceMetrics,
+    GroupPartition, MatchedSpans, MetricsEvaluator, MetricsPlan, PartialMetrics, RollupEstimator,
+    SeriesOptions, SourceMetrics,
 };
 pub use plan::{SearchPlan, ValueSelector};
 pub use projection::{Projection, merge_projections};
@@ -56,12 +56,12 @@ pub use rollup::{
     RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_trace, count_trace_with_logs,
     encode_rollup_options, locate_failures, recount_calls,
 };
-pub use search::deadline::SearchDeadline;
+pub use search::deadline::{SLOW_BLOCKS_MAX, SearchDeadline};
 pub use search::merge::{merge_search, merge_traces};
 pub use search::order::{SearchAfter, SearchPage, SortField, SortOrder};
 pub use search::search_traces;
 pub use search::trace_match::{multiply_weights, to_any_value};
-pub use select::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
+pub use select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
 pub use source::block::{
     BlockCache, BlockLocation, BlockReader, BlockSource, DiskCache, DiskCacheOptions,
     MetricsCacheSlot,

@@ -18,8 +18,9 @@ pub use self::value_selectors::ValueSelector;
 
 use crate::eval::pipeline::{CompiledPipeline, PipelineFilter, fragment_prefilter};
 use crate::eval::sample_weights::SampleWeightSource;
+use crate::metrics::is_local_filter;
 use crate::projection::Projection;
-use crate::search::order::SearchPage;
+use crate::search::order::{SearchPage, SortField};
 use crate::search::value_budget::ValueBudget;
 use crate::select::candidates::TraceSelection;
 use crate::split::split_set::{SplitSet, decode_ids};
@@ -56,6 +57,7 @@ struct SearchPlanInner {
     weight_source: SampleWeightSource,
     value_budget: Arc<ValueBudget>,
     empty: bool,
+    is_local: bool,
 }
 
 impl SearchPlan {
@@ -122,6 +124,9 @@ impl SearchPlan {
         Ok(SearchPlan(Arc::new(SearchPlanInner {
             empty: selection.conditions.iter().any(|c| matches!(c, Prefilter::None))
                 || selection.pipeline.as_ref().is_some_and(|pipeline| pipeline.is_never()),
+            is_local: compiled.is_local
+                && (min, max) == (0, 0)
+                && selection.page.order.field == SortField::Start,
             matcher: Arc::new(compiled.matcher),
             shown: compiled.shown.into(),
             highlighter: Arc::new(compiled.highlighter),
@@ -170,6 +175,11 @@ impl SearchPlan {
     /// Whether nothing can match, so that no source has to be read.
     pub fn is_empty(&self) -> bool {
         self.0.empty
+    }
+
+    /// Whether a single span shows that its trace matches, and only the start of the trace ranks it.
+    pub fn is_local(&self) -> bool {
+        self.0.is_local
     }
 
     /// Maximum number of traces to return.
@@ -283,6 +293,8 @@ struct CompiledSearch {
     fields: Option<Vec<FieldRef>>,
     shown: Vec<ProjectedField>,
     highlighter: Highlighter,
+    /// Whether a single span shows that its trace matches.
+    is_local: bool,
 }
 
 impl CompiledSearch {
@@ -301,6 +313,7 @@ impl CompiledSearch {
             let fragments =
                 TraceSelection::fragments(SplitSet::default(), fragment.unwrap_or(Prefilter::All));
             return Ok(CompiledSearch {
+                is_local: rules.is_empty(),
                 matcher: TraceMatcher::Tags(rules),
                 selection: TraceSelection { conditions, ..fragments },
                 fields: None,
@@ -316,6 +329,7 @@ impl CompiledSearch {
         };
         let shown = shown_fields(&query, pipeline);
         let highlighter = Highlighter::new(collect_filters(pipeline));
+        let is_local = as_single_filter(pipeline).is_some_and(is_local_filter);
         let pipeline = Arc::new(CompiledPipeline::new(pipeline));
         let selection = TraceSelection {
             builds_results: !pipeline.has_groups()
@@ -324,7 +338,7 @@ impl CompiledSearch {
             ..TraceSelection::for_pipeline(Arc::clone(&pipeline), TimeRange::ALL)
         };
         let (matcher, fields) = (TraceMatcher::Pipeline(pipeline), Some(query.fields()));
-        Ok(CompiledSearch { matcher, selection, fields, shown, highlighter })
+        Ok(CompiledSearch { matcher, selection, fields, shown, highlighter, is_local })
     }
 }
 

@@ -22,7 +22,7 @@ use crate::metrics::{MetricsPlan, SourceMetrics};
 use crate::plan::SearchPlan;
 use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees};
-use crate::select::candidates::{SelectedTraces, TraceSelection};
+use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
 use crate::tags::TagField;
 use crate::{QueryError, SplitSet};
 
@@ -189,6 +189,12 @@ pub trait SpanSource: Send + Sync {
 
     /// Traces that may have spans elsewhere, in ascending order.
     async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError>;
+
+    /// The wanted traces that have spans here, but no root.
+    async fn rootless_traces(
+        &self,
+        is_wanted: TraceTest,
+    ) -> Result<Vec<CandidateTrace>, QueryError>;
 
     /// All attribute names with their scopes, or only those of `scope`.
     async fn tag_names(

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::actors::{ClientActors, RESPONSE_TIMEOUT, list_spans};
 use crate::counts::CountQuery;
-use crate::http_client::SimHttpResponse;
+use crate::http_client::{SimHttpResponse, percent_encode};
 use crate::ledger::{LedgerTrace, SAMPLED_TENANT, SPANS_PER_TRACE, SpanAckState, TraceIndex};
 
 /// Only the first part of a trace has the root, so evaluating the fragments one by one tears traces
@@ -98,6 +98,9 @@ impl ClientActors {
             let path = format!("/api/v2/traces/{id}");
             let response = self.client.get(querier, &path, SAMPLED_TENANT, RESPONSE_TIMEOUT).await;
             match count_spans(response.as_ref()) {
+                Some(SPANS_PER_TRACE) if continued.contains(&index) && trace.ended_in_time() => {
+                    self.check_search_across_pause(&trace, querier).await;
+                }
                 None | Some(SPANS_PER_TRACE) => {}
                 Some(0) if continued.contains(&index) && trace.ended_in_time() => {
                     let what = format_args!("{id} went, although its second half keeps it");
@@ -109,6 +112,19 @@ impl ClientActors {
                     self.journal.violation("S1", what);
                 }
             }
+        }
+    }
+
+    /// A structural operator relates the two halves of a continued trace.
+    async fn check_search_across_pause(&self, trace: &LedgerTrace, querier: &str) {
+        let id = trace.hex();
+        let query = format!("{{ trace:id = `{id}` && name = `root` }} >> {{ .at = 3 }}");
+        let path = format!("/api/search?q={}", percent_encode(&query));
+        let response = self.client.get(querier, &path, SAMPLED_TENANT, RESPONSE_TIMEOUT).await;
+        let complete = response.filter(|it| it.status == 200 && it.partial.is_none());
+        if complete.is_some_and(|response| response.json()["traces"][0].is_null()) {
+            self.journal
+                .violation("P9", format_args!("{id} has a pause, and is missed by {query}"));
         }
     }
 }

@@ -63,7 +63,7 @@ pub struct ExportCursor {
     listing: Option<TraceListing>,
     /// The share of the shards that is listed.
     shard_share: f64,
-    /// If set, at most this many of their blocks are listed.
+    /// If set, only this many of their blocks are listed, unless they have few candidates.
     blocks_max: Option<usize>,
     batch_traces: usize,
     policy: Arc<ExportPolicy>,
@@ -106,7 +106,8 @@ impl ExportCursor {
         ExportCursor { shard_share, ..self }
     }
 
-    /// Draws a sample from at most this many blocks, which are spread over the range, and from the heads.
+    /// Draws a sample from this many blocks, which are spread over the range, and from the heads. If
+    /// these have few candidates, it takes more blocks, up to all.
     #[must_use]
     pub fn with_blocks_max(self, blocks_max: usize) -> ExportCursor {
         ExportCursor { blocks_max: Some(blocks_max), ..self }

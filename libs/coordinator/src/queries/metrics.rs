@@ -37,6 +37,7 @@ use crate::rollup_cache::RollupStore;
 use crate::run::SnapshotRead;
 use crate::snapshot::coverage::SpanCoverage;
 use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::paused::{PauseQuery, PausedTraces};
 
 /// The result of a metrics query.
 #[derive(Debug)]
@@ -179,14 +180,20 @@ async fn count_stored(
     if scope.snapshot.head_sums.is_some() {
         return Err(ReadError::Restart);
     }
+    let selectors = ValueSelector::all_of(&scan.request.query);
     let location = match scan.plan.uses_rollups() {
         true => MatchLocation::Anywhere,
+        false => Box::pin(scope.locate_matches(&selectors, ThinnedBlocks::Reported)).await?,
+    };
+    // An estimate counts each fragment on its own anyway.
+    let paused = match scan.plan.is_local() || sampling == MetricsSampling::Estimate {
+        true => PausedTraces::default(),
         false => {
-            let selectors = ValueSelector::all_of(&scan.request.query);
-            Box::pin(scope.locate_matches(&selectors, ThinnedBlocks::Reported)).await?
+            scope.paused_traces(PauseQuery::of_range(scope.range, &selectors), missing).await?
         }
     };
-    let (scope, mut scan) = (location.narrow(scope), scan.clone());
+    let (whole, scope) = (scope, location.narrow(scope));
+    let mut scan = MetricsScan { skipped: paused.ids(), ..scan.clone() };
     loop {
         let partial = Box::pin(scan.count_or_sample(scope, sampling, missing)).await?;
         if !scan.plan.uses_rollups() {
@@ -200,7 +207,7 @@ async fn count_stored(
             scan.plan = scan.plan.without_rollups();
             continue;
         }
-        return Ok(partial);
+        return Box::pin(scan.add_paused_traces(whole, &paused, partial, missing)).await;
     }
 }
 

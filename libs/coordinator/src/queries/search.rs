@@ -1,6 +1,7 @@
 //! Runs searches, newest hours first.
 
 mod horizon;
+mod paused;
 pub(crate) mod scan;
 mod slices;
 mod split_traces;
@@ -25,6 +26,7 @@ use crate::cost::{StepCost, StepCosts};
 use crate::error::{ReadResult, to_service_error};
 use crate::fanout::resumable::ResumableScope;
 use crate::fanout::scope::QueryScope;
+use crate::fanout::slow_blocks::SlowBlocks;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SearchProgress;
 use crate::request::{SearchRequest, to_leaf_request};
@@ -83,12 +85,14 @@ impl SnapshotRead for SearchRead<'_> {
             progress: progress.clone(),
             exemplars_only: search.exemplars_only,
             skipped: search.skipped_split_traces.iter().copied().collect(),
-            deadline: time_limit.map(|limit| limit.of_leaves.clone()),
+            slow: time_limit.map(|limit| SlowBlocks::new(limit.0.clone())),
         };
-        let (sources, deadline) =
-            (ResumableScope::new(scope, shards), time_limit.map(|it| &it.of_root));
+        let sources = ResumableScope::new(scope, shards);
+        let (deadline, is_resumed) = (time_limit.map(|it| &it.0), search.searched_after.is_some());
         let (PartialSearch { response, large }, extent, reservation) =
-            SlicedSearch { scan, sources, selectors, deadline }.run(missing).await?;
+            SlicedSearch { scan, sources, selectors, deadline }
+                .run_with_paused_traces(is_resumed, missing)
+                .await?;
         let all = snapshot.view.shards.len() as f64;
         let share = snapshot.shards.as_ref().map(|shards| shards.len() as f64 / all);
         Ok(TenantSearchResult {
@@ -155,7 +159,7 @@ impl QueryCoordinator {
             };
             let shards = ShardSelection::All;
             let read = SearchRead { plan, search, progress, shards, selectors, time_limit };
-            let (found, missing) = match search.range.filter(|_| search.exemplars_only) {
+            let (found, mut missing) = match search.range.filter(|_| search.exemplars_only) {
                 Some(range) => self.search_sample(tenants, read, range).await?,
                 None => self.run(tenants, &read).await?,
             };
@@ -174,7 +178,7 @@ impl QueryCoordinator {
                 Ok([of_one_tenant]) => of_one_tenant,
                 Err(responses) => merge_search(responses, plan),
             };
-            let searched_after = time_limit::cut_short(&mut merged, plan, self.context.horizon());
+            let searched_after = time_limit::cut_short(&mut merged, plan, &mut missing);
             let has_next_page = merged.traces.len() > search.limit as usize;
             merged.traces.truncate(search.limit as usize);
             let last = merged.traces.last().filter(|_| has_next_page);

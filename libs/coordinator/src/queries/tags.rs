@@ -8,7 +8,9 @@ use clew_proto::query::v1::{
     Inspected, TagNamesRequest, TagNamesResponse, TagValuesRequest, TagValuesResponse,
 };
 use clew_proto::tempopb;
-use clew_query::{TagField, merge_tag_names, merge_tag_values, tag_query_needs_traces};
+use clew_query::{
+    TagField, merge_tag_names, merge_tag_values, tag_query_has_filter, tag_query_needs_traces,
+};
 use clew_runtime::ServiceError;
 use futures::future::BoxFuture;
 
@@ -67,7 +69,9 @@ impl SnapshotRead for TagNamesRead<'_> {
             limit: tags_query.limit,
             ..Default::default()
         };
-        let sample = self.is_sample.then(|| {
+        // The few spans that pass a filter may all be in the other blocks.
+        let is_sample = self.is_sample && !tag_query_has_filter(&tags_query.query);
+        let sample = is_sample.then(|| {
             let blocks = snapshot.blocks_in(range, 0, false);
             let one_in = blocks.len().div_ceil(SAMPLED_BLOCKS).max(1);
             snapshot.with_sources(blocks.into_iter().step_by(one_in).collect(), |_| true)

@@ -17,23 +17,12 @@ use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::run::SnapshotRead;
-use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
 
 const GAP_NOTICE: &str = "early log records may have been dropped: before its first span ended, the \
     trace logged nothing for about trace_horizon";
-
-/// Up to this many filters are read at once, so an index would only add round trips.
-const FILTERS_MAX: usize = 64;
-
-/// The filters for one look-up may take the size of their cache divided by this.
-const FILTER_CACHE_SHARE: u64 = 16;
-
-/// The approximate size of a cached filter.
-const FILTER_BYTES_PER_TRACE: u64 = 2;
-const FILTER_BYTES_MIN: u64 = 160;
 
 /// The result of a look-up.
 #[derive(Debug, Default)]
@@ -121,14 +110,6 @@ fn is_elsewhere(fragments: &FetchedFragments, range: TimeRange) -> bool {
         && !summaries.any(|summary| range.overlaps(summary.start, summary.end))
 }
 
-fn has_cheap_filters(blocks: &[BlockRef], cache_bytes: u64) -> bool {
-    let filter_bytes = |block: &BlockRef| {
-        block.block.traces.saturating_mul(FILTER_BYTES_PER_TRACE).max(FILTER_BYTES_MIN)
-    };
-    let bytes = blocks.iter().map(filter_bytes).fold(0, u64::saturating_add);
-    blocks.len() <= FILTERS_MAX && bytes <= cache_bytes / FILTER_CACHE_SHARE
-}
-
 impl TraceLookup {
     async fn fetch(
         &self,
@@ -141,13 +122,9 @@ impl TraceLookup {
         if blocks.is_empty() && snapshot.cuts.is_empty() {
             return Ok(FetchedFragments::default());
         }
-        let context = &coordinator.context;
-        let mut blocks = context.blocks.candidate_blocks(&blocks, &[self.id]);
-        if !has_cheap_filters(&blocks, context.config.filter_cache_bytes.0) {
-            blocks = Box::pin(context.indexes.look_up_trace(snapshot, blocks, self.id)).await;
-        }
         let fetch = FetchLeafQuery { ids: &[self.id], detail: FetchDetail::Spans };
-        let scope = QueryScope::new(context, snapshot, self.range, last);
+        let scope = QueryScope::new(&coordinator.context, snapshot, self.range, last);
+        let blocks = Box::pin(scope.blocks_with_traces(&blocks, fetch.ids)).await;
         let mut heads_missing = MissingSources::default();
         let (heads, block_fragments) = futures::join!(
             scope.fragments_from_heads(fetch, &mut heads_missing),

@@ -16,6 +16,7 @@ use super::ShardQuery;
 use crate::error::ReadResult;
 use crate::fanout::leaf_query::{LeafQuery, SplitIdsLeafQuery, decode_leaf_response};
 use crate::fanout::scope::QueryScope;
+use crate::fanout::slow_blocks::EARLY_STEP_SHARE;
 use crate::partial::missing::MissingSources;
 use crate::snapshot::block_ref::BlockRef;
 
@@ -112,8 +113,9 @@ impl QueryScope<'_> {
         }
         let list = |(shard, blocks): (u32, Vec<BlockRef>)| async move {
             let mut missing = MissingSources::default();
-            let lists =
-                context.query_blocks(snapshot, &blocks, &SplitIdsLeafQuery, &mut missing).await;
+            let lists = self
+                .query_blocks(&blocks, &SplitIdsLeafQuery, EARLY_STEP_SHARE, &mut missing)
+                .await;
             (shard, lists, missing)
         };
         let mut reads = stream::iter(by_shard).map(list).buffer_unordered(SHARDS_AT_ONCE);

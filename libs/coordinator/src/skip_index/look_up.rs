@@ -5,7 +5,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use clew_block::{SkipIndexLayout, SkipIndexPage, ValueClause};
-use clew_catalog::{ListedSkipIndex, ObjectKey, SkipIndexKey, SkipIndexKind, SkipIndexPart};
+use clew_catalog::{
+    ListedSkipIndex, ObjectKey, ShardId, SkipIndexKey, SkipIndexKind, SkipIndexPart,
+};
 use clew_model::{TraceId, inject_bug};
 use futures::stream::{self, StreamExt};
 
@@ -45,18 +47,20 @@ fn layout(key: SkipIndexKey) -> SkipIndexLayout {
 }
 
 impl SkipIndexReader {
-    /// Those of `blocks` that no trace index rules out.
-    pub(crate) async fn look_up_trace(
+    /// Those of `blocks` that no trace index rules out. `ids` has the traces to look for in a shard.
+    pub(crate) async fn look_up_traces<'a>(
         &self,
         snapshot: &TenantSnapshot,
         blocks: Vec<BlockRef>,
-        id: TraceId,
+        ids: impl Fn(ShardId) -> &'a [TraceId],
     ) -> Vec<BlockRef> {
         let mut shards = Vec::new();
         for mut shard in ShardBlocks::divide(&*self.router, snapshot, SkipIndexKind::Traces, blocks)
         {
+            let ids = shard.blocks.first().map_or(&[][..], |block| ids(block.object.shard()));
             shards.push(async move {
-                let hashes = |layout: SkipIndexLayout| vec![layout.hash_id(&id)];
+                let hashes =
+                    |layout: SkipIndexLayout| ids.iter().map(|id| layout.hash_id(id)).collect();
                 self.rule_out(&mut shard, hashes, false).await;
                 shard.blocks
             });

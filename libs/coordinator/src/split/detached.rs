@@ -153,7 +153,7 @@ fn trace_id(extent: &SplitTraceExtent) -> Option<TraceId> {
     TraceId::from_wire(&extent.trace_id)
 }
 
-enum ExtentsLeafQuery<'a> {
+pub(super) enum ExtentsLeafQuery<'a> {
     /// A page of the detached traces, reduced to those with a record that a query depends on.
     Logged {
         plan: &'a LogPlan,
@@ -163,6 +163,13 @@ enum ExtentsLeafQuery<'a> {
     Traces(&'a [TraceId]),
     /// Only which of them pass the filters of blocks.
     Possible(&'a [TraceId]),
+    /// Only their fragments that have a root.
+    WithRoot(&'a [TraceId]),
+    /// The fragments without a root that end at or after a time. A leaf stops beyond the limit.
+    Rootless {
+        since: UnixNanos,
+        limit: usize,
+    },
 }
 
 impl ExtentsLeafQuery<'_> {
@@ -172,9 +179,17 @@ impl ExtentsLeafQuery<'_> {
                 traces: Some(Traces::LoggedForQuery(plan.query().to_owned())),
                 limit: u32::try_from(limit).unwrap_or(u32::MAX),
                 after: encode_ids(&after).into(),
-                by_filter: false,
+                ..ExtentsRequest::default()
             },
-            ExtentsLeafQuery::Traces(ids) | ExtentsLeafQuery::Possible(ids) => ExtentsRequest {
+            ExtentsLeafQuery::Rootless { since, limit } => ExtentsRequest {
+                rootless_since: Some(since.0),
+                limit: u32::try_from(limit).unwrap_or(u32::MAX),
+                ..ExtentsLeafQuery::Traces(&[]).request()
+            },
+            ExtentsLeafQuery::Traces(ids)
+            | ExtentsLeafQuery::Possible(ids)
+            | ExtentsLeafQuery::WithRoot(ids) => ExtentsRequest {
+                with_root: matches!(self, ExtentsLeafQuery::WithRoot(_)),
                 by_filter: matches!(self, ExtentsLeafQuery::Possible(_)),
                 traces: Some(Traces::TraceIds(encode_ids(ids).into())),
                 ..ExtentsRequest::default()

@@ -19,13 +19,14 @@ use crate::error::{ReadResult, to_service_error};
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::FetchLeafQuery;
 use crate::fanout::scope::QueryScope;
+use crate::fanout::slow_blocks::LAST_STEP_SHARE;
 use crate::partial::missing::MissingSources;
 use crate::snapshot::block_ref::BlockRef;
 
 impl QueryScope<'_> {
-    /// Fetches the fragments of traces that are near the range. Fragments of a trace are no further
-    /// apart than the horizon, so the range of blocks is widened until no fragment's horizon
-    /// reaches beyond it.
+    /// Fetches the fragments of traces that are near the range. The range of blocks is widened until no
+    /// fragment's horizon reaches beyond it. For traces with a longer [pause](super::paused), the range
+    /// has to cover all fragments.
     pub(crate) async fn gather_fragments(
         self,
         fetch: FetchLeafQuery<'_>,
@@ -36,10 +37,13 @@ impl QueryScope<'_> {
         let mut queried: BTreeSet<ObjectKey> = BTreeSet::new();
         loop {
             let blocks = self.snapshot.blocks_in(extent, 0, false);
-            let fresh: Vec<BlockRef> =
+            let mut fresh: Vec<BlockRef> =
                 blocks.into_iter().filter(|block| queried.insert(block.object)).collect();
             if fresh.is_empty() {
                 return Ok(fragments);
+            }
+            if self.is_sparse {
+                fresh = Box::pin(self.blocks_with_traces(&fresh, fetch.ids)).await;
             }
             let fetched = self.fragments_from_blocks(&fresh, fetch, missing).await?;
             extent = self.extend_range(extent, &fetched);
@@ -75,7 +79,7 @@ impl QueryScope<'_> {
     ) -> Result<FetchedFragments, ServiceError> {
         let possible = self.context.blocks.candidate_blocks(blocks, fetch.ids);
         let mut fragments = FetchedFragments::default();
-        for fetched in self.context.query_blocks(self.snapshot, &possible, &fetch, missing).await? {
+        for fetched in self.query_blocks(&possible, &fetch, LAST_STEP_SHARE, missing).await? {
             fragments.take(fetched).await?;
         }
         let limit = self.context.config.query.fetched_bytes_max.0;

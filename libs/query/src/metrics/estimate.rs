@@ -4,14 +4,18 @@
 //! The rollups' buckets of durations stand in for those of a histogram, and their requests for root spans.
 //! They also count the spans that sampling has removed, whatever the query asks for.
 
+use std::collections::BTreeMap;
+
 use clew_model::semconv::ENVIRONMENT_ATTRIBUTES;
 use clew_rollup::{
     Dimensions, FamilySet, NamePrecision, Rollup, RollupFilter, RollupOptions, RollupSelection,
     RollupSeries, SeriesDetail, SeriesFamily,
 };
+use clew_traceql::series::LabelValue;
 use clew_traceql::{AttributeScope, FieldExpr, FieldRef, Static};
 
 use super::PartialMetrics;
+use super::compare::side_of_all_spans;
 use super::from_rollup::{aggregate_cells, group_series, select_rollup};
 use super::plan::MetricsPlan;
 use crate::error::QueryError;
@@ -24,6 +28,53 @@ impl PartialMetrics {
     pub const fn is_estimate(&self) -> bool {
         self.counts.accumulator.is_estimate()
     }
+
+    /// How many spans it has counted, which shows whether a sample was large enough.
+    ///
+    /// # Errors
+    /// As [`PartialMetrics::merge`].
+    pub fn matched_spans(&mut self) -> Result<MatchedSpans, QueryError> {
+        self.counts.add_pending(&self.plan)?;
+        let is_comparison = self.plan.compare_selection().is_some();
+        let mut by_step = vec![0u64; self.plan.grid().count() as usize];
+        let (mut by_group, mut selected) = (BTreeMap::<&[LabelValue], u64>::new(), 0);
+        for (group, series) in self.counts.accumulator.groups() {
+            let side = side_of_all_spans(group);
+            if is_comparison && side.is_none() {
+                continue;
+            }
+            let mut total = 0u64;
+            for (step, spans) in series.spans_by_step() {
+                total = total.saturating_add(spans);
+                if let Some(sum) = by_step.get_mut(step as usize) {
+                    *sum = sum.saturating_add(spans);
+                }
+            }
+            if !is_comparison {
+                // The buckets of a histogram are no groups of their own.
+                let width = group.len().saturating_sub(self.plan.has_buckets().into());
+                let sum = by_group.entry(&group[..width]).or_default();
+                *sum = sum.saturating_add(total);
+            } else if side == Some(true) {
+                selected = total;
+            }
+        }
+        Ok(MatchedSpans {
+            by_step,
+            of_smallest_group: by_group.into_values().min(),
+            selected: is_comparison.then_some(selected),
+        })
+    }
+}
+
+/// The numbers of spans in a result.
+#[derive(Debug)]
+pub struct MatchedSpans {
+    pub by_step: Vec<u64>,
+    /// In all steps together, unless it is a comparison.
+    pub of_smallest_group: Option<u64>,
+    /// The selection of a comparison.
+    pub selected: Option<u64>,
 }
 
 /// Multiplies a sequence of counts. It carries what rounding takes from one over to the next, because

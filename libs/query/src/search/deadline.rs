@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use clew_runtime::Clock;
 
+/// Up to this many blocks can be slow by themselves. If more are, it is the bucket that is slow.
+pub const SLOW_BLOCKS_MAX: usize = 4;
+
 #[derive(Debug, Clone)]
 pub struct SearchDeadline {
     clock: Clock,
@@ -29,6 +32,12 @@ impl SearchDeadline {
 
     pub fn remaining(&self) -> Duration {
         self.at.saturating_sub(self.clock.monotonic())
+    }
+
+    /// An earlier deadline, after this share of the remaining time.
+    #[must_use]
+    pub fn share(&self, share: f64) -> SearchDeadline {
+        SearchDeadline::after(&self.clock, self.remaining().mul_f64(share))
     }
 
     /// The output of `future`, or `None` if the deadline comes first.

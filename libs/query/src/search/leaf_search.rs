@@ -1,23 +1,24 @@
 //! The state of one search in a leaf: the sources that it has probed, and the candidates that wait.
 
 mod evaluate;
+mod probes;
 mod sweep;
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use clew_block::RowSet;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::common::v1::KeyValue;
 use clew_proto::query::v1::SearchResponse;
 use clew_runtime::memory_budget::{self, MemoryReservation};
-use futures::FutureExt;
-use futures::stream::{self, StreamExt};
 use hashbrown::HashMap;
 
+use self::probes::{RunningProbes, while_probing};
 use super::RankedTraces;
-use super::deadline::SearchDeadline;
+use super::deadline::{SLOW_BLOCKS_MAX, SearchDeadline};
 use super::order::{SortField, SortOrder, TraceRank};
 use super::waves::SourceWaves;
 use crate::QueryError;
@@ -118,6 +119,15 @@ pub(super) struct LeafSearch<'a> {
     deadline: Option<&'a SearchDeadline>,
     /// The best sort key that the work of the current and of all later steps can yield.
     pending_key: Option<u64>,
+    /// The time that was left at the start, if there is a deadline.
+    time_limit: Duration,
+    /// Sources that have been queried and have not answered, with the time that was left then.
+    probing: BTreeMap<usize, Duration>,
+    /// Sources whose candidates took too long to read, and the best sort key among these.
+    abandoned: BTreeSet<usize>,
+    abandoned_key: Option<u64>,
+    /// Whether it has nothing to do but to wait for the sources in `probing`.
+    is_idle: bool,
 }
 
 impl<'a> LeafSearch<'a> {
@@ -171,6 +181,11 @@ impl<'a> LeafSearch<'a> {
             ),
             deadline,
             pending_key: None,
+            time_limit: deadline.map(SearchDeadline::remaining).unwrap_or_default(),
+            probing: BTreeMap::new(),
+            abandoned: BTreeSet::new(),
+            abandoned_key: None,
+            is_idle: false,
         }
     }
 
@@ -185,24 +200,38 @@ impl<'a> LeafSearch<'a> {
     }
 
     async fn run(&mut self) -> Result<(), QueryError> {
+        let mut probes = RunningProbes::new();
         loop {
-            let next_key = self.waiting.peek().map(|next| next.key);
-            self.pending_key = next_key.into_iter().chain(self.unread_key_min()).min();
+            self.pending_key = self.unfinished_key_min();
             if self.should_sweep() {
-                self.sweep().await?;
+                let (swept, finished) = while_probing(&mut probes, self.sweep()).await;
+                swept?;
+                self.add_probes(finished)?;
             }
             let batch = self.next_batch();
             if !batch.is_empty() {
-                self.evaluate_candidates(batch).await?;
+                let (evaluated, finished) =
+                    while_probing(&mut probes, self.evaluate_candidates(batch)).await;
+                evaluated?;
+                self.add_probes(finished)?;
                 // There are few matches so far. Larger steps make better use of pages and threads.
                 self.batch = (self.batch * 2).min(self.engine.limits.batch_traces_max.max(1));
-            } else if self.wants_more_sources() {
-                self.query_sources().await?;
+            } else if self.wants_more_sources() && self.probing.len() <= SLOW_BLOCKS_MAX {
+                self.probe_wave(&mut probes).await?;
+            } else if self.wants_running_probes() && !self.needs_unlimited_pass {
+                self.await_probes(&mut probes).await?;
             } else {
-                self.pending_key = None;
+                (self.pending_key, self.is_idle) = (self.abandoned_key, true);
                 return Ok(());
             }
         }
+    }
+
+    /// The best sort key that the work which is not done can yield.
+    fn unfinished_key_min(&self) -> Option<u64> {
+        let waiting = self.waiting.peek().map(|next| next.key);
+        let keys = [waiting, self.unread_key_min(), self.probing_key_min(), self.abandoned_key];
+        keys.into_iter().flatten().min()
     }
 
     /// Reserves memory for the current state, and for `more` bytes.
@@ -276,50 +305,6 @@ impl<'a> LeafSearch<'a> {
         batch
     }
 
-    /// Queries the next wave of sources for their candidates.
-    async fn query_sources(&mut self) -> Result<(), QueryError> {
-        let (sources, plan, before) = (self.sources, self.plan, self.meter.snapshot());
-        let unread = self.unread_sources.iter().rev().map(|at| sources[*at].info());
-        let remaining = self.deadline.map(SearchDeadline::remaining);
-        let wave = self.waves.next_size(unread, &self.engine.limits, remaining).max(1);
-        let requested = self.unread_sources.split_off(self.unread_sources.len() - wave);
-        let all_fragments = self.all_fragments.as_ref();
-        let select = |at: usize| async move {
-            // Outside of the range, only fragments of split traces matter.
-            if !plan.split().is_empty()
-                && !sources[at].info().overlaps(plan.range())
-                && sources[at].possible_traces(plan.split()).await?.is_empty()
-            {
-                return Ok(Default::default());
-            }
-            let selected = sources[at].select(plan.selection()).await?;
-            let fragments = match all_fragments {
-                Some(selection) => sources[at].select(selection).await?.split,
-                None => Vec::new(),
-            };
-            Ok::<_, QueryError>((selected, fragments))
-        };
-        let responses: Vec<_> = stream::iter(requested)
-            .map(|at| select(at).map(move |result| (at, result)))
-            .buffer_unordered(wave)
-            .collect()
-            .await;
-        for (source, result) in responses {
-            match result {
-                Ok((selected, fragments)) => {
-                    for fragment in &fragments {
-                        self.split_extents.add_fragment(fragment, selected.span_key_min(fragment));
-                    }
-                    self.add_candidates(source, selected);
-                }
-                Err(error) => self.record_failure(source, error.into_source_error()?),
-            }
-        }
-        let after = self.meter.snapshot();
-        self.waves.record(after.candidates, after.reads > before.reads);
-        self.reserve_memory(0).await
-    }
-
     fn add_candidates(&mut self, source: usize, selected: SelectedTraces) {
         self.meter.record_candidates(selected.whole.len() + selected.split.len());
         let order = self.plan.page().order;
@@ -370,6 +355,7 @@ impl<'a> LeafSearch<'a> {
             self.split.iter().for_each(|(id, start)| self.split_extents.add_start(*id, *start));
         }
         let split: SplitSet = self.split.keys().copied().collect();
+        let lacks_only_slow_blocks = self.pending_key.is_some() && self.lacks_only_slow_sources();
         LeafOutcome {
             response: SearchResponse {
                 traces: self.ranked.into_values().collect(),
@@ -377,6 +363,7 @@ impl<'a> LeafSearch<'a> {
                 inspected: Some(self.meter.finish()),
                 split_extents: self.split_extents.into_messages(),
                 searched_after_unix_nanos: self.pending_key.map_or(0, |key| (!key).max(1)),
+                lacks_only_slow_blocks,
             },
             failed: failures(self.sources, self.failed),
         }

@@ -23,6 +23,8 @@ pub fn merge_search(
     let mut split_extents = Vec::new();
     let mut inspected = Inspected::default();
     let searched_after = responses.iter().map(|part| part.searched_after_unix_nanos).max();
+    let mut late = responses.iter().filter(|part| part.searched_after_unix_nanos != 0).peekable();
+    let lacks_only_slow_blocks = late.peek().is_some() && late.all(|it| it.lacks_only_slow_blocks);
     for mut response in responses {
         traces.append(&mut response.traces);
         split_extents.append(&mut response.split_extents);
@@ -47,6 +49,7 @@ pub fn merge_search(
         inspected: Some(inspected),
         split_extents,
         searched_after_unix_nanos: searched_after.unwrap_or(0),
+        lacks_only_slow_blocks,
     }
 }
 

@@ -79,7 +79,7 @@ impl SourceWaves {
     }
 
     /// How many sources take two thirds of the remaining time, at the pace of the last wave. The sources of
-    /// a wave finish together, so one that the deadline interrupts yields nothing.
+    /// a wave tend to finish together, so one that the deadline interrupts yields little.
     fn sources_in_time(&self, remaining: Duration) -> Option<usize> {
         let (sources, remaining_before) = self.last_pace?;
         let took = remaining_before.saturating_sub(remaining);

@@ -39,6 +39,9 @@ impl CandidateTrace {
     }
 }
 
+/// Chooses traces of a source by their IDs and times.
+pub type TraceTest = Arc<dyn Fn(&CandidateTrace) -> bool + Send + Sync>;
+
 /// Which traces to find in a source.
 #[derive(Debug, Clone)]
 pub struct TraceSelection {

@@ -55,7 +55,7 @@ use crate::metrics::{MetricsPlan, SourceMetrics, StoredColumn, aggregate_source}
 use crate::plan::SearchPlan;
 use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, roll_up};
-use crate::select::candidates::{SelectedTraces, TraceSelection};
+use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
 use crate::select::{exact_rows, select};
 use crate::source::{CandidateSpans, SourceInfo, SpanSource};
 use crate::tags::{TagField, collect_long_values};
@@ -283,6 +283,21 @@ impl SpanSource for BlockSource {
         let split = self.trace_ids().await?.split;
         let marked = split.ids().iter().copied();
         Ok(marked.filter(|id| !self.is_deleted(id)).collect())
+    }
+
+    async fn rootless_traces(
+        &self,
+        is_wanted: TraceTest,
+    ) -> Result<Vec<CandidateTrace>, QueryError> {
+        let list = move |index: &BlockSearcher| {
+            let rootless =
+                (0..).zip(index.traces().entries()).filter(|(_, it)| it.root().is_none());
+            let traces = rootless.map(|(ordinal, it)| CandidateTrace::new(ordinal, &it.extent()));
+            Ok(Vec::from_iter(traces.filter(|trace| is_wanted(trace))))
+        };
+        let mut traces = self.look_up(&self.borrow_index().await?, list).await?;
+        traces.retain(|trace| !self.is_deleted(&trace.id));
+        Ok(traces)
     }
 
     async fn tag_names(

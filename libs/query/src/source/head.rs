@@ -25,7 +25,7 @@ use crate::plan::SearchPlan;
 use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_span_trees};
 use crate::search::evaluate_traces;
-use crate::select::candidates::{SelectedTraces, TraceSelection};
+use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
 use crate::select::{IndexReader, RowIndex, exact_rows, select};
 use crate::source::{SourceInfo, SourceKind, SpanSource};
 use crate::tags::{TagField, collect_long_values};
@@ -287,6 +287,24 @@ impl SpanSource for TableSource {
                 Ok(ids)
             })
             .await
+    }
+
+    async fn rootless_traces(
+        &self,
+        is_wanted: TraceTest,
+    ) -> Result<Vec<CandidateTrace>, QueryError> {
+        self.compute(move |table, rows_max| {
+            let snapshot = TableSnapshot::new(table, rows_max);
+            let is_root = |row| table.row_summary(row).is_some_and(|span| span.is_root);
+            let mut traces = Vec::new();
+            for trace in (0..table.trace_count()).filter_map(|at| snapshot.candidate(at)) {
+                if is_wanted(&trace) && !table.rows_of_trace(trace.ordinal, rows_max).any(is_root) {
+                    traces.push(trace);
+                }
+            }
+            Ok(traces)
+        })
+        .await
     }
 
     async fn tag_names(

@@ -1,11 +1,11 @@
 //! Lists fragments of traces from the indexes, so that the root finds the traces whose log records
-//! and spans are in different sources.
+//! and spans are in different sources, and those that go on after a pause.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_block::TraceExtent;
-use clew_model::TraceId;
+use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::extents_request::Traces;
 use clew_proto::query::v1::{ExtentsRequest, ExtentsResponse};
 use clew_runtime::memory_budget;
@@ -33,12 +33,14 @@ impl QueryEngine {
         let mut failed = BTreeMap::new();
         let (selections, continue_after) = match &request.traces {
             Some(Traces::TraceIds(ids)) => {
-                let select = if request.by_filter {
-                    ExtentSelection::Possible
-                } else {
-                    ExtentSelection::Traces
+                let ids = decode_ids(ids)?.into_iter().collect();
+                let selection = match request.rootless_since {
+                    Some(since) => ExtentSelection::Rootless(UnixNanos(since)),
+                    None if request.with_root => ExtentSelection::WithRoot(ids),
+                    None if request.by_filter => ExtentSelection::Possible(ids),
+                    None => ExtentSelection::Traces(ids),
                 };
-                (select(decode_ids(ids)?.into_iter().collect()), None)
+                (selection, None)
             }
             Some(Traces::LoggedForQuery(query)) => match LogPlan::new(&clew_traceql::parse(query)?)
             {
@@ -62,6 +64,9 @@ impl QueryEngine {
                 Err(error) => drop(failed.insert(at, error.into_source_error()?)),
             }
             reservation.set(extents.memory_bytes() as u64).await?;
+            if request.rootless_since.is_some() && extents.len() > request.limit as usize {
+                break;
+            }
         }
         let continue_after = encode_ids(&continue_after).into();
         let response = ExtentsResponse { extents: extents.into_messages(), continue_after };
@@ -106,6 +111,10 @@ enum ExtentSelection {
     Traces(SplitSet),
     /// The same, but blocks list all that pass their filters, without extents.
     Possible(SplitSet),
+    /// Those of the traces whose root is in the source.
+    WithRoot(SplitSet),
+    /// The traces whose root is not, if they end at or after this time.
+    Rootless(UnixNanos),
     /// For each source, some traces. Only those with a record that the plan depends on are listed.
     Logged(Arc<LogPlan>, Vec<Vec<TraceId>>),
 }
@@ -128,6 +137,20 @@ impl ExtentSelection {
                     .iter()
                     .map(without_extent)
                     .collect());
+            }
+            &ExtentSelection::Rootless(since) => {
+                return source.rootless_traces(Arc::new(move |trace| trace.end >= since)).await;
+            }
+            ExtentSelection::WithRoot(ids) => {
+                let possible = source.possible_traces(ids).await?;
+                if possible.is_empty() {
+                    return Ok(Vec::new());
+                }
+                let wanted = possible.clone();
+                let rootless = source.rootless_traces(Arc::new(move |it| wanted.contains(&it.id)));
+                let rootless = SplitSet::from_iter(rootless.await?.iter().map(|trace| trace.id));
+                let others = possible.ids().iter().copied().filter(|id| !rootless.contains(id));
+                TraceSelection::fragments(others.collect(), Prefilter::All)
             }
             ExtentSelection::Traces(ids) | ExtentSelection::Possible(ids) => {
                 TraceSelection::fragments(source.possible_traces(ids).await?, Prefilter::All)

@@ -64,6 +64,11 @@ impl SplitExtents {
         whole.spans_max = whole.spans_max.saturating_add(part.spans_max);
     }
 
+    /// Number of traces.
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     pub(crate) fn memory_bytes(&self) -> usize {
         self.0.len() * size_of::<(TraceId, JoinedExtent)>()
     }
@@ -191,6 +196,16 @@ impl SplitCandidateQueue {
             *key = known.map_or(*key, |known| known.max(*key));
         }
         self.waiting.sort_unstable_by(|a, b| b.cmp(a));
+    }
+
+    /// Begins with a small batch, so that a search which runs out of time has finished some.
+    pub fn start_small(&mut self) {
+        self.batch = self.batch.min(FIRST_BATCH);
+    }
+
+    /// In a search for the newest traces, the latest time at which a waiting trace can start.
+    pub fn latest_start(&self) -> Option<UnixNanos> {
+        self.waiting.last().map(|(key, _)| UnixNanos(!key))
     }
 
     /// The next traces that can get into `merged`, the results so far, in ascending order of their

@@ -9,8 +9,9 @@ use clew_block::RowSet;
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::FoundTrace;
 use clew_query::{
-    IndexRollup, MetricsPlan, QueryError, RollupPlan, RollupSum, SearchPlan, SelectedTraces,
-    SourceInfo, SourceMetrics, SourceSpanTrees, SpanSource, SplitSet, TagField, TraceSelection,
+    CandidateTrace, IndexRollup, MetricsPlan, QueryError, RollupPlan, RollupSum, SearchPlan,
+    SelectedTraces, SourceInfo, SourceMetrics, SourceSpanTrees, SpanSource, SplitSet, TagField,
+    TraceSelection, TraceTest,
 };
 use clew_rollup::RollupOptions;
 use clew_traceql::plan::AttributeScope;
@@ -92,6 +93,13 @@ impl SpanSource for CountingSource {
 
     async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError> {
         self.inner.split_ids().await
+    }
+
+    async fn rootless_traces(
+        &self,
+        is_wanted: TraceTest,
+    ) -> Result<Vec<CandidateTrace>, QueryError> {
+        self.inner.rootless_traces(is_wanted).await
     }
 
     async fn tag_names(

@@ -18,7 +18,7 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use super::policy::{ExportPolicy, is_in_sample};
 use super::{ExportCursor, SNAPSHOTS_MAX, flushed_too_often};
 use crate::coordinator::QueryCoordinator;
-use crate::error::{to_service_error, unless_restarted};
+use crate::error::{ReadResult, to_service_error, unless_restarted};
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
@@ -27,6 +27,7 @@ use crate::partial::missing::MissingSources;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::paused::{PauseQuery, PausedTraces};
 
 /// Number of blocks that one step lists.
 const BLOCKS_AT_ONCE: usize = 8;
@@ -36,6 +37,9 @@ const HEADS_AT_ONCE: usize = 16;
 
 /// Number of traces that a head returns at a time.
 const HEAD_PAGE_TRACES: u32 = 4_096;
+
+/// A sample of some blocks takes further ones until it has this many candidates.
+const SAMPLED_TRACES_MIN: usize = 32;
 
 /// Where listed traces were found.
 #[derive(Debug, Clone, Copy)]
@@ -63,6 +67,8 @@ pub(super) struct TraceListing {
     pub(super) snapshot: TenantSnapshot,
     /// The blocks that have not been listed.
     blocks: Vec<BlockRef>,
+    /// Those that a sample only lists if it has too few candidates.
+    spare_blocks: Vec<BlockRef>,
     split: SplitSet,
     /// For each trace of the split set, whether it has been listed.
     is_split_listed: Vec<bool>,
@@ -101,7 +107,8 @@ impl TraceListing {
     pub(super) fn memory_bytes(&self) -> u64 {
         // The plan has a copy of the split set.
         let split = self.split.ids().len() * (2 * size_of::<TraceId>() + size_of::<bool>());
-        self.listed_bytes() + (split + self.blocks.len() * size_of::<BlockRef>()) as u64
+        let blocks = self.blocks.len() + self.spare_blocks.len();
+        self.listed_bytes() + (split + blocks * size_of::<BlockRef>()) as u64
     }
 
     pub(super) fn next_group(&self) -> Option<&TraceGroup> {
@@ -154,6 +161,22 @@ impl TraceListing {
     }
 }
 
+/// The paused traces that an export gathers on their own. A sample can do without them.
+async fn paused_traces(
+    scope: QueryScope<'_>,
+    cursor: &ExportCursor,
+    selectors: &[ValueSelector],
+) -> ReadResult<PausedTraces> {
+    if cursor.policy.traces_max().is_some() {
+        return Ok(PausedTraces::default());
+    }
+    let request = query::SearchRequest { limit: 1, spans_per_spanset: 1, ..cursor.request.clone() };
+    let is_local = SearchPlan::from_request(&request).map_err(to_service_error)?.is_local();
+    let query = PauseQuery { is_local, ..PauseQuery::of_range(scope.range, selectors) };
+    // An export has no mark, and failing beyond the budget would rule out every long one.
+    scope.paused_traces(query, &mut MissingSources::default()).await
+}
+
 impl QueryCoordinator {
     /// Takes a snapshot, and lists its heads.
     pub(super) async fn start_listing(
@@ -174,6 +197,12 @@ impl QueryCoordinator {
                 self.context.metrics.restarts.inc();
                 continue;
             };
+            let paused = Box::pin(paused_traces(scope, cursor, &selectors)).await;
+            let Some(paused) = unless_restarted(paused)? else {
+                self.context.metrics.restarts.inc();
+                continue;
+            };
+            let paused_range = paused.scope(scope).map(|scope| scope.range);
             let scope = location.narrow(scope);
             let Some(detached) = unless_restarted(
                 scope.detached_traces(cursor.plan.log_plan(), &mut missing).await,
@@ -182,7 +211,8 @@ impl QueryCoordinator {
                 self.context.metrics.restarts.inc();
                 continue;
             };
-            let split = scope.split_set(&mut missing).await?.union(&detached.ids);
+            let split =
+                scope.split_set(&mut missing).await?.union(&detached.ids).union(&paused.ids());
             // Within a shard, the later fragment has the mark. So heads need few of those in blocks.
             let of_heads = match split.ids().len() as u64 <= self.context.config.split_set_max {
                 true => split.clone(),
@@ -214,11 +244,15 @@ impl QueryCoordinator {
             snapshot.cut_guards.clear();
             let one_in =
                 cursor.blocks_max.map_or(1, |max| blocks.len().div_ceil(max.max(1)).max(1));
-            let blocks = blocks.into_iter().step_by(one_in).collect();
+            let (mut spare_blocks, mut positions) = (blocks, 0usize..);
+            let is_chosen =
+                |_: &mut BlockRef| positions.next().is_some_and(|at| at.is_multiple_of(one_in));
+            let blocks = spare_blocks.extract_if(.., is_chosen).collect();
             let mut listing = TraceListing {
                 plan: cursor.plan.with_split(&split),
                 snapshot,
                 blocks,
+                spare_blocks,
                 is_split_listed: vec![false; split.ids().len()],
                 split,
                 groups: VecDeque::new(),
@@ -228,6 +262,9 @@ impl QueryCoordinator {
                 one_in: 1,
                 has_logs,
             };
+            if let Some(range) = paused_range {
+                listing.add_split(paused.ids().ids().to_vec(), range);
+            }
             for HeadCandidates { mut whole, mut split } in heads {
                 split.extend(whole.ids.extract_if(.., |id| listing.split.contains(id)));
                 listing.add_group(whole);
@@ -315,6 +352,10 @@ impl QueryCoordinator {
             let ids = candidates.whole.iter().map(|trace| trace.id).collect();
             listing.add_group(TraceGroup { origin: TraceOrigin::Block(object), range, ids });
             listing.add_split(candidates.split.iter().map(|trace| trace.id).collect(), range);
+        }
+        if !listing.has_blocks() && listing.one_in == 1 && listing.listed < SAMPLED_TRACES_MIN {
+            let count = listing.spare_blocks.len().min(BLOCKS_AT_ONCE);
+            listing.blocks.extend(listing.spare_blocks.drain(..count));
         }
         Ok(())
     }

@@ -58,6 +58,8 @@ pub(super) struct BlockSample {
     pub(super) is_chosen: Vec<bool>,
     /// For each step, the number of spans that a sampled one stands for.
     pub(super) factors: Vec<f64>,
+    /// The expected spans of all blocks in each step.
+    pub(super) step_spans: Vec<f64>,
     /// The expected spans within the steps: of all blocks, and of the chosen ones.
     pub(super) all_spans: f64,
     pub(super) sampled_spans: f64,
@@ -96,6 +98,7 @@ impl BlockSample {
         BlockSample {
             is_chosen,
             factors: steps.iter().map(factor).collect(),
+            step_spans: steps.iter().map(|step| step.all).collect(),
             all_spans,
             sampled_spans: steps.iter().map(|step| step.sampled).sum(),
         }

@@ -1,7 +1,8 @@
 //! Bounds the work of a metrics query that allows an estimate, by `with(sample=…)` or `estimate`.
 //!
 //! The spans that the catalog lists for the range decide in advance what is left out: whole blocks, and
-//! traces that a leaf would have to decode. If that turns out to be nothing, the result is exact.
+//! traces that a leaf would have to decode. If that turns out to be nothing, the result is exact. A sample
+//! with few matches would hide some and inflate the others, so it grows, up to everything.
 
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{PartialMetrics, SCAN_LIMIT};
@@ -24,6 +25,60 @@ const THINNING_FACTOR: u32 = 10;
 /// No further attempt follows one that decodes one in this many traces.
 const ONE_IN_MAX: u32 = 10_000;
 
+/// A sample with too few matches is followed by one with this many times the spans.
+const GROWTH_FACTOR: u64 = 8;
+
+/// A step, and the selection of a comparison, needs this many sampled matches, which makes its standard error 10 %.
+const STEP_MATCHES_MIN: f64 = 100.0;
+
+/// Unless this share of its spans match: those cannot hide in the blocks that are left out.
+const COMMON_SHARE: f64 = 0.1;
+
+/// A group with fewer sampled spans than this suggests that others have none.
+const GROUP_MATCHES_MIN: f64 = 10.0;
+
+/// The most spans of blocks to count from indexes, and to decode.
+#[derive(Clone, Copy)]
+struct SampleBudget {
+    counted_max: u64,
+    decoded_max: u64,
+    /// What is decoded if decoding everything exceeds the limits of a query.
+    retry_one_in: u32,
+}
+
+struct CountedSample {
+    partial: PartialMetrics,
+    sample: BlockSample,
+    /// One in this many traces was decoded.
+    one_in: u32,
+    /// Whether something was left out, and not because of the limits of a query.
+    may_grow: bool,
+}
+
+impl CountedSample {
+    fn has_few_matches(&mut self, sampling: MetricsSampling) -> ReadResult<bool> {
+        let matched = self.partial.matched_spans().map_err(to_service_error)?;
+        let BlockSample { factors, step_spans, all_spans, sampled_spans, .. } = &self.sample;
+        let one_in = f64::from(self.one_in);
+        let is_rare = |estimate: u64, factor: f64, spans: f64, matches_min: f64| {
+            let estimate = estimate as f64;
+            factor > 1.0 && estimate < factor * matches_min && estimate < COMMON_SHARE * spans
+        };
+        let mut steps = matched.by_step.iter().zip(factors).zip(step_spans);
+        let mean_factor = one_in * all_spans / sampled_spans;
+        let is_rare_overall = |spans: Option<u64>, matches_min| {
+            spans.is_some_and(|spans| is_rare(spans, mean_factor, *all_spans, matches_min))
+        };
+        // `estimate` is for a first view of the most frequent values, of fields that have many rare ones.
+        let smallest = matched.of_smallest_group.filter(|_| sampling != MetricsSampling::Estimate);
+        Ok(is_rare_overall(smallest, GROUP_MATCHES_MIN)
+            || is_rare_overall(matched.selected, STEP_MATCHES_MIN)
+            || steps.any(|((estimate, factor), spans)| {
+                is_rare(*estimate, factor * one_in, *spans, STEP_MATCHES_MIN)
+            }))
+    }
+}
+
 impl MetricsScan<'_> {
     /// Counts all spans, or as few as `sampling` allows.
     pub(super) async fn count_or_sample(
@@ -43,24 +98,50 @@ impl MetricsScan<'_> {
             }
         };
         let blocks = scope.blocks(false, missing);
-        let extents = Vec::from_iter(blocks.iter().map(BlockExtent::new));
-        let sample = BlockSample::choose(&extents, *self.plan.grid(), counted_max);
-        let mut one_in = thinning(sample.sampled_spans, decoded_max);
-        let mut result = match sample.is_whole() {
-            true => Box::pin(self.decoding(scope, one_in)?.count_spans(scope, missing)).await,
-            false => Box::pin(self.count_sample(scope, &blocks, &sample, one_in, missing)).await,
-        };
-        // The catalog knows neither the spans of heads nor the size of spans.
-        while one_in < ONE_IN_MAX && exceeds_scan_limit(&result) {
-            one_in = if one_in == 1 { retry_one_in } else { one_in * THINNING_FACTOR };
-            result = Box::pin(self.count_sample(scope, &blocks, &sample, one_in, missing)).await;
+        let mut budget = SampleBudget { counted_max, decoded_max, retry_one_in };
+        let mut counted = self.count_within(scope, &blocks, budget, missing).await?;
+        while counted.may_grow && counted.has_few_matches(sampling)? {
+            budget.counted_max = budget.counted_max.max(1).saturating_mul(GROWTH_FACTOR);
+            budget.decoded_max = budget.decoded_max.max(1).saturating_mul(GROWTH_FACTOR);
+            counted = self.count_within(scope, &blocks, budget, missing).await?;
         }
-        let partial = result?;
+        let CountedSample { partial, sample, one_in, .. } = counted;
         // A response to `estimate` has a field for this.
         if partial.is_estimate() && sampling != MetricsSampling::Estimate {
             missing.add(ESTIMATED, "with(sample)".to_owned(), describe(&sample, one_in));
         }
         Ok(partial)
+    }
+
+    async fn count_within(
+        &self,
+        scope: QueryScope<'_>,
+        blocks: &[BlockRef],
+        budget: SampleBudget,
+        missing: &mut MissingSources,
+    ) -> ReadResult<CountedSample> {
+        let extents = Vec::from_iter(blocks.iter().map(BlockExtent::new));
+        let sample = BlockSample::choose(&extents, *self.plan.grid(), budget.counted_max);
+        let planned = thinning(sample.sampled_spans, budget.decoded_max);
+        let mut result = match sample.is_whole() {
+            true => {
+                let counted =
+                    Box::pin(self.decoding(scope, planned)?.count_spans(scope, missing)).await;
+                counted.map(|partial| (partial.is_estimate(), partial))
+            }
+            false => Box::pin(self.count_sample(scope, blocks, &sample, planned, missing)).await,
+        };
+        // The catalog knows neither the spans of heads nor the size of spans.
+        let mut one_in = planned;
+        while one_in < ONE_IN_MAX && exceeds_scan_limit(&result) {
+            one_in = if one_in == 1 { budget.retry_one_in } else { one_in * THINNING_FACTOR };
+            result = Box::pin(self.count_sample(scope, blocks, &sample, one_in, missing)).await;
+        }
+        let (has_skipped_traces, partial) = result?;
+        let may_grow =
+            one_in == planned && (has_skipped_traces && one_in > 1 || !sample.is_whole());
+        let one_in = if has_skipped_traces { one_in } else { 1 };
+        Ok(CountedSample { partial, sample, one_in, may_grow })
     }
 
     /// The same query, for which leaves decode one in `decoded_one_in` of the traces that need it.
@@ -73,7 +154,8 @@ impl MetricsScan<'_> {
         Ok(MetricsScan { streamed: self.streamed, ..scan })
     }
 
-    /// Reads the chosen blocks and all heads. Each fragment of a split trace counts on its own.
+    /// Reads the chosen blocks and all heads. Each fragment of a split trace counts on its own. Also
+    /// returns whether leaves have left traces out.
     async fn count_sample(
         &self,
         scope: QueryScope<'_>,
@@ -81,7 +163,7 @@ impl MetricsScan<'_> {
         sample: &BlockSample,
         decoded_one_in: u32,
         missing: &mut MissingSources,
-    ) -> ReadResult<PartialMetrics> {
+    ) -> ReadResult<(bool, PartialMetrics)> {
         let chosen = blocks.iter().zip(&sample.is_chosen).filter(|(_, is_chosen)| **is_chosen);
         let chosen = Vec::from_iter(chosen.map(|(block, _)| block.clone()));
         let scan = self.with_request(scope, |request| MetricsRequest {
@@ -89,21 +171,23 @@ impl MetricsScan<'_> {
             without_rollups: true,
             ..request
         })?;
-        let mut sum = MetricsSum::new(&self.plan);
+        let plan = scan.plan.with_split(self.skipped.ids().iter().copied());
+        let (mut sum, mut has_skipped_traces) = (MetricsSum::new(&self.plan), false);
         for (blocks, has_heads) in [(&chosen[..], false), (&[], true)] {
             let heads = scope.snapshot.with_sources(Vec::new(), |_| has_heads);
             let mut part =
-                scan.query_leaves(scope.with_snapshot(&heads), &scan.plan, blocks, missing).await?;
+                scan.query_leaves(scope.with_snapshot(&heads), &plan, blocks, missing).await?;
+            has_skipped_traces |= part.is_estimate();
             if !has_heads {
                 part.scale(&sample.factors).map_err(to_service_error)?;
             }
             sum.add(scope, vec![part]).await?;
         }
-        Ok(sum.partial)
+        Ok((has_skipped_traces, sum.partial))
     }
 }
 
-fn exceeds_scan_limit(result: &ReadResult<PartialMetrics>) -> bool {
+fn exceeds_scan_limit<T>(result: &ReadResult<T>) -> bool {
     matches!(result, Err(ReadError::Failed(error)) if error.reason == SCAN_LIMIT)
 }
 

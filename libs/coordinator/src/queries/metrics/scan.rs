@@ -24,6 +24,7 @@ use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 use crate::snapshot::block_ref::BlockRef;
 use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
 use crate::split::detached::DetachedTraces;
+use crate::split::paused::PausedTraces;
 
 /// Number of blocks per querier that are read at a time. Their results are merged, and shown to
 /// streaming clients, before the next ones are read.
@@ -41,6 +42,8 @@ pub(crate) struct MetricsScan<'a> {
     pub(super) progress: SeriesProgress,
     /// The whole query, if its series can be streamed while it runs.
     pub(super) streamed: Option<&'a MetricsRequest>,
+    /// Traces that are counted on their own.
+    pub(super) skipped: SplitSet,
 }
 
 pub(super) fn with_grid(request: query::MetricsRequest, grid: StepGrid) -> query::MetricsRequest {
@@ -59,7 +62,13 @@ impl<'a> MetricsScan<'a> {
     ) -> Result<Self, ServiceError> {
         let plan = MetricsPlan::from_request(&request, context.config.query.samples_max)
             .map_err(to_service_error)?;
-        Ok(MetricsScan { request, plan, progress: SeriesProgress::default(), streamed: None })
+        Ok(MetricsScan {
+            request,
+            plan,
+            progress: SeriesProgress::default(),
+            streamed: None,
+            skipped: SplitSet::default(),
+        })
     }
 
     /// A variant of the query, whose series are not streamed.
@@ -69,7 +78,7 @@ impl<'a> MetricsScan<'a> {
         change: impl FnOnce(query::MetricsRequest) -> query::MetricsRequest,
     ) -> Result<MetricsScan<'a>, ServiceError> {
         let scan = MetricsScan::new(scope.context, change(self.plan.request(&self.request)))?;
-        Ok(MetricsScan { progress: self.progress.clone(), ..scan })
+        Ok(MetricsScan { progress: self.progress.clone(), skipped: self.skipped.clone(), ..scan })
     }
 
     /// Counts the spans in the range of the scope, which may be any part of the steps.
@@ -78,18 +87,40 @@ impl<'a> MetricsScan<'a> {
         scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<PartialMetrics> {
-        let (none, whole) = (&SplitSet::default(), self.plan.grid());
+        let (skipped, whole) = (&self.skipped, self.plan.grid());
         let slices = scope.time_slices().into_iter();
         let grids = Vec::from_iter(slices.flat_map(|slice| whole.clip(slice.start.0, slice.end.0)));
         if grids == [*whole] {
-            return scope.evaluate(self, none, missing).await;
+            return scope.evaluate(self, skipped, missing).await;
         }
         let mut sum = MetricsSum::new(&self.plan);
         for grid in grids {
             let scan = self.with_request(scope, |request| with_grid(request, grid))?;
-            let part = scope.with_range(grid_range(grid)).evaluate(&scan, none, missing).await?;
+            let part = scope.with_range(grid_range(grid)).evaluate(&scan, skipped, missing).await?;
             sum.add(scope, vec![part]).await?;
             self.publish_progress(scope, &sum.partial).await?;
+        }
+        Ok(sum.partial)
+    }
+
+    /// Adds the spans of paused traces in the range of the scope to `partial`, which has skipped them.
+    pub(super) async fn add_paused_traces(
+        &self,
+        scope: QueryScope<'_>,
+        paused: &PausedTraces,
+        partial: PartialMetrics,
+        missing: &mut MissingSources,
+    ) -> ReadResult<PartialMetrics> {
+        let grids = self.plan.grid().clip(scope.range.start.0, scope.range.end.0);
+        let Some(gathered) = paused.scope(scope) else { return Ok(partial) };
+        let mut sum = MetricsSum::new(&self.plan);
+        sum.add(scope, vec![partial]).await?;
+        for grid in grids {
+            let scan = self.with_request(scope, |request| with_grid(request, grid))?;
+            let scan = MetricsScan { skipped: SplitSet::default(), ..scan };
+            let mut part = PartialMetrics::empty(&scan.plan);
+            part.split.extend(paused.0.keys());
+            sum.add(scope, vec![scan.join(gathered, part, &scan.skipped, missing).await?]).await?;
         }
         Ok(sum.partial)
     }
@@ -281,10 +312,11 @@ impl TraceQuery for MetricsScan<'_> {
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Partial> {
         let (context, plan) = (scope.context, &self.plan);
-        let ids = take_undeferred(&mut partial.split, deferred);
-        let mut cost = StepCost::new("gather split traces", ids.ids().len());
+        let mut ids = take_undeferred(&mut partial.split, deferred).ids().to_vec();
+        ids.retain(|id| !self.skipped.contains(id));
+        let mut cost = StepCost::new("gather split traces", ids.len());
         let (mut pending, mut reservation) = (
-            PendingSplitTraces::for_query(ids.ids(), plan.log_plan(), plan.projection()),
+            PendingSplitTraces::for_query(&ids, plan.log_plan(), plan.projection()),
             memory_budget::new_reservation(),
         );
         self.progress.add_steps(pending.steps());

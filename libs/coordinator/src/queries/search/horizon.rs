@@ -10,6 +10,7 @@ use super::scan::{SearchScan, leaf_cost};
 use crate::error::ReadResult;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
+use crate::fanout::slow_blocks::EARLY_STEP_SHARE;
 use crate::partial::missing::MissingSources;
 use crate::snapshot::block_ref::BlockRef;
 
@@ -85,10 +86,9 @@ impl SearchScan {
         let plan = &self.plan.with_split(crossing.ids().iter().copied());
         let request =
             &SearchRequest { split_ids: encode_ids(crossing.ids()).into(), ..self.request.clone() };
-        let (QueryScope { context, snapshot, .. }, query) =
-            (scope, SearchLeafQuery { request, plan, deadline: None });
-        let (responses, nanos) =
-            context.timed(context.query_blocks(snapshot, &blocks, &query, missing)).await;
+        let query = SearchLeafQuery { request, plan, deadline: None };
+        let responses = scope.query_blocks(&blocks, &query, EARLY_STEP_SHARE, missing);
+        let (responses, nanos) = scope.context.timed(responses).await;
         let responses = responses?;
         scope.record(leaf_cost("search the trace horizon", blocks.len(), nanos, &responses));
         Ok(merge_search([found].into_iter().chain(responses), plan))

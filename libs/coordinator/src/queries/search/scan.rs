@@ -2,7 +2,7 @@
 
 use clew_model::{TimeRange, TraceId};
 use clew_proto::query::v1::{SearchRequest, SearchResponse};
-use clew_query::{SearchDeadline, SearchPlan, SplitSet};
+use clew_query::{SLOW_BLOCKS_MAX, SearchDeadline, SearchPlan, SplitSet};
 use clew_runtime::ServiceError;
 
 use crate::cost::StepCost;
@@ -10,6 +10,7 @@ use crate::error::to_service_error;
 use crate::fanout::context::QueryContext;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
+use crate::fanout::slow_blocks::SlowBlocks;
 use crate::progress::SearchProgress;
 
 pub(crate) struct SearchScan {
@@ -19,8 +20,8 @@ pub(crate) struct SearchScan {
     /// See [`crate::request::SearchRequest`] for both.
     pub(super) exemplars_only: bool,
     pub(super) skipped: SplitSet,
-    /// When the leaves stop reading blocks.
-    pub(super) deadline: Option<SearchDeadline>,
+    /// Set if the search has a deadline.
+    pub(super) slow: Option<SlowBlocks>,
 }
 
 #[derive(Default)]
@@ -46,7 +47,7 @@ impl SearchScan {
     ) -> Result<SearchScan, ServiceError> {
         let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
         Ok(SearchScan {
-            deadline: context.blocks.engine().deadline_for(&request),
+            slow: context.blocks.engine().deadline_for(&request).map(SlowBlocks::new),
             request,
             plan,
             progress: SearchProgress::default(),
@@ -56,11 +57,28 @@ impl SearchScan {
     }
 
     pub(crate) fn leaf_query(&self) -> SearchLeafQuery<'_> {
-        SearchLeafQuery {
-            request: &self.request,
-            plan: &self.plan,
-            deadline: self.deadline.as_ref(),
-        }
+        SearchLeafQuery { request: &self.request, plan: &self.plan, deadline: None }
+    }
+
+    /// The deadline of a step that may take this share of the remaining time.
+    pub(super) fn deadline(&self, share: f64) -> Option<SearchDeadline> {
+        self.slow.as_ref().map(|slow| slow.deadline.share(share))
+    }
+
+    pub(super) fn has_slow_blocks(&self) -> bool {
+        self.slow.as_ref().is_some_and(|slow| slow.count() > 0)
+    }
+
+    /// Says in `response` that the slow blocks were not searched.
+    pub(super) fn note_slow_blocks(&self, response: &mut SearchResponse) {
+        let Some((slow, end)) = self.slow.as_ref().and_then(|it| Some((it, it.latest_end()?)))
+        else {
+            return;
+        };
+        let after = response.searched_after_unix_nanos;
+        response.lacks_only_slow_blocks =
+            slow.count() <= SLOW_BLOCKS_MAX && (after == 0 || response.lacks_only_slow_blocks);
+        response.searched_after_unix_nanos = after.max(end.0).max(1);
     }
 
     /// Completes steps, and shows the traces so far to streaming clients.

@@ -1,12 +1,15 @@
 //! Searches a time range slice by slice, newest first, until no older trace can get into the response or
 //! the time has run out.
 
+use std::time::Duration;
+
 use clew_model::{TimeRange, UnixNanos};
 use clew_proto::query::v1::SearchResponse;
 use clew_query::{SearchDeadline, SearchPlan, SortOrder, ValueSelector, merge_search};
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use super::scan::{PartialSearch, SearchScan};
+use super::time_limit::within;
 use super::{SearchExtent, has_newest};
 use crate::error::{ReadResult, to_service_error};
 use crate::fanout::resumable::ResumableScope;
@@ -20,6 +23,15 @@ use crate::shard_groups::ShardQuery;
 /// one that is common costs no more than the newest blocks.
 const FIRST_PERIOD_BLOCKS: usize = 256;
 const PERIOD_GROWTH: usize = 4;
+
+/// Narrowing to a rare value is given up after this share of the remaining time. It waits for every block.
+const LOCATING_SHARE: f64 = 0.5;
+
+/// A slice that ran out of time is continued while this share of the whole time is left.
+const CONTINUING_SHARE_MIN: f64 = 0.25;
+
+/// A repetition ends after this share of the remaining time, so that the earlier result can be returned.
+const REPEAT_SHARE: f64 = 0.9;
 
 /// A part of the range that has yet to be searched.
 #[derive(Debug, Clone, Copy)]
@@ -45,16 +57,17 @@ pub(super) struct SlicedSearch<'a> {
 
 impl SlicedSearch<'_> {
     pub(super) async fn run(
-        mut self,
+        &mut self,
         missing: &mut MissingSources,
     ) -> ReadResult<(PartialSearch, SearchExtent, MemoryReservation)> {
         let slice = |is_located| move |range| SearchSlice { range, is_located };
         let mut pending = Vec::from_iter(self.periods().into_iter().rev().map(slice(false)));
         let (mut found, mut extent) = (None::<PartialSearch>, SearchExtent::default());
         let mut reservation = memory_budget::new_reservation();
+        let time_limit = self.deadline.map(SearchDeadline::remaining).unwrap_or_default();
         while let Some(next) = pending.pop() {
             self.set_range(next.range)?;
-            let step = Box::pin(self.search_slice(next, missing));
+            let step = Box::pin(self.search_slice_again(next, time_limit, missing));
             let step = match self.deadline {
                 Some(deadline) => {
                     deadline.run(step).await.unwrap_or_else(|| Ok(interrupted(next.range)))
@@ -74,7 +87,8 @@ impl SlicedSearch<'_> {
                 Some(SliceOutcome::Searched(part, blocks)) => {
                     extent.add(blocks);
                     let sum = match found.take() {
-                        Some(newer) => {
+                        Some(mut newer) => {
+                            newer.response.searched_after_unix_nanos = 0;
                             self.scan.merge(self.sources.current(), [newer, *part]).await?
                         }
                         None => *part,
@@ -86,6 +100,21 @@ impl SlicedSearch<'_> {
                         let (first, last) = (next.range.start.0.max(1), next.range.end.0.max(1));
                         response.searched_after_unix_nanos =
                             response.searched_after_unix_nanos.clamp(first, last);
+                        response.lacks_only_slow_blocks &= pending.is_empty();
+                        let end = UnixNanos(response.searched_after_unix_nanos);
+                        let searched =
+                            TimeRange { start: UnixNanos(end.0.saturating_add(1)), ..next.range };
+                        // Each step has left time for the later ones, which may not have needed it.
+                        if end < next.range.end
+                            && self.has_time_left(time_limit)
+                            && !self.scan.has_slow_blocks()
+                            && !response.lacks_only_slow_blocks
+                            && !has_newest(response, &self.scan.plan, searched)
+                        {
+                            let range = TimeRange { end, ..next.range };
+                            pending.push(SearchSlice { range, is_located: true });
+                            continue;
+                        }
                         break;
                     }
                     if has_newest(response, &self.scan.plan, next.range) {
@@ -97,7 +126,7 @@ impl SlicedSearch<'_> {
         Ok((found.unwrap_or_default(), extent, reservation))
     }
 
-    fn set_range(&mut self, range: TimeRange) -> ReadResult<()> {
+    pub(super) fn set_range(&mut self, range: TimeRange) -> ReadResult<()> {
         let SearchScan { request, plan, .. } = &mut self.scan;
         if range != plan.range() {
             (request.start_unix_nanos, request.end_unix_nanos) = leaf_bounds(Some(range));
@@ -127,15 +156,62 @@ impl SlicedSearch<'_> {
         SliceOutcome::Divided(within.map(clip).collect())
     }
 
+    fn has_time_left(&self, time_limit: Duration) -> bool {
+        self.deadline.is_some_and(|it| it.remaining() > time_limit.mul_f64(CONTINUING_SHARE_MIN))
+    }
+
+    /// Searches a slice. If it had to do without many blocks, whose marks may concern any of its traces,
+    /// it starts again while that gets further. What it has read is in the caches.
+    async fn search_slice_again(
+        &self,
+        slice: SearchSlice,
+        time_limit: Duration,
+        missing: &mut MissingSources,
+    ) -> ReadResult<SliceOutcome> {
+        let Some(slow) = &self.scan.slow else { return self.search_slice(slice, missing).await };
+        slow.take();
+        let mut best = Box::pin(self.search_slice(slice, missing)).await?;
+        while let SliceOutcome::Searched(part, _) = &best
+            && slow.count() > 0
+            && !part.response.lacks_only_slow_blocks
+            && self.has_time_left(time_limit)
+        {
+            let after = part.response.searched_after_unix_nanos;
+            let searched = TimeRange { start: UnixNanos(after.saturating_add(1)), ..slice.range };
+            if has_newest(&part.response, &self.scan.plan, searched) {
+                break;
+            }
+            let lacked = slow.take();
+            let again = Box::pin(self.search_slice(slice, missing));
+            match slow.deadline.share(REPEAT_SHARE).run(again).await {
+                Some(Ok(SliceOutcome::Searched(next, extent)))
+                    if next.response.searched_after_unix_nanos < after =>
+                {
+                    best = SliceOutcome::Searched(next, extent);
+                }
+                _ => {
+                    slow.restore(lacked);
+                    break;
+                }
+            }
+        }
+        Ok(best)
+    }
+
     async fn search_slice(
         &self,
         SearchSlice { range, is_located }: SearchSlice,
         missing: &mut MissingSources,
     ) -> ReadResult<SliceOutcome> {
         let (scope, scan) = (self.sources.current().with_range(range), &self.scan);
+        let scope = scope.with_slow_blocks(scan.slow.as_ref());
         let location = match is_located {
             true => None,
-            false => Some(scope.locate_matches(self.selectors, ThinnedBlocks::Ignored).await?),
+            false => {
+                let locate = Box::pin(scope.locate_matches(self.selectors, ThinnedBlocks::Ignored));
+                let located = within(scan.deadline(LOCATING_SHARE), locate).await;
+                Some(located.unwrap_or(Ok(MatchLocation::Anywhere))?)
+            }
         };
         let part = match location {
             None => scope.evaluate(scan, &scan.skipped, missing).await?,

@@ -25,6 +25,13 @@ use crate::shard_groups::{ShardQuery, TraceQuery};
 use crate::snapshot::selection::ShardSelection;
 use crate::split::detached::DetachedTraces;
 
+/// The share of the remaining time after which leaves stop, and the same if split traces are to follow.
+const LEAF_SHARE: f64 = 0.8;
+const LEAF_SHARE_BEFORE_JOIN: f64 = 0.5;
+
+/// The same for another querier that evaluates a group of shards.
+const GROUP_SHARE: f64 = 0.8;
+
 #[async_trait]
 impl ShardQuery for SearchScan {
     type Partial = PartialSearch;
@@ -38,6 +45,7 @@ impl ShardQuery for SearchScan {
         deferred: &SplitSet,
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Partial> {
+        let scope = scope.with_slow_blocks(self.slow.as_ref());
         let QueryScope { context, snapshot, last, .. } = scope;
         let split = scope.split_set(missing).await?.union(deferred);
         let plan = &self.plan.with_split(split.ids().iter().copied());
@@ -45,8 +53,10 @@ impl ShardQuery for SearchScan {
             &SearchRequest { split_ids: encode_ids(split.ids()).into(), ..self.request.clone() };
         let mut blocks = scope.blocks(!split.is_empty() && !self.exemplars_only, missing);
         let horizons = HorizonBlocks::extract(&mut blocks, scope.range);
+        let deadline =
+            self.deadline(if split.is_empty() { LEAF_SHARE } else { LEAF_SHARE_BEFORE_JOIN });
         let (query, leaves) = (
-            SearchLeafQuery { request, plan, ..self.leaf_query() },
+            SearchLeafQuery { request, plan, deadline: deadline.as_ref() },
             blocks.len() + snapshot.cuts.len(),
         );
         self.progress.add_steps(leaves);
@@ -98,7 +108,8 @@ impl ShardQuery for SearchScan {
     }
 
     fn message(&self) -> Question {
-        self.leaf_query().message()
+        let deadline = self.deadline(GROUP_SHARE);
+        SearchLeafQuery { deadline: deadline.as_ref(), ..self.leaf_query() }.message()
     }
 
     fn encode(partial: Self::Partial) -> Result<Answer, ServiceError> {
@@ -166,13 +177,7 @@ impl TraceQuery for SearchScan {
             };
             candidates.rerank(&ids, extents.into_values().flatten().collect(), plan);
         }
-        let mut ids = candidates.next_batch(&split.merged, plan);
-        loop {
-            split.evaluate_gathered(&ids, missing).await?;
-            ids = candidates.next_batch(&split.merged, plan);
-            if ids.is_empty() {
-                return Ok(PartialSearch { response: split.merged, large: split.large });
-            }
-        }
+        split.evaluate_queue(candidates, missing).await?;
+        Ok(PartialSearch { response: split.merged, large: split.large })
     }
 }

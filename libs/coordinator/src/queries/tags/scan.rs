@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use clew_block::TagDirectory;
-use clew_model::{TimeRange, Trace};
+use clew_model::{TimeRange, Trace, TraceId};
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
 use clew_proto::query::v1::{
@@ -31,6 +31,7 @@ use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 use crate::skip_index::{SummarisedTags, TagSelection};
 use crate::split::batches::PendingSplitTraces;
 use crate::split::detached::DetachedTraces;
+use crate::split::paused::{PauseQuery, PausedTraces};
 
 /// What differs between a request for names and one for values.
 #[async_trait]
@@ -62,11 +63,13 @@ pub(crate) trait TagRequest: Send + Sync + Clone + 'static {
 pub(crate) struct TagScan<R> {
     request: R,
     logs: Option<Arc<LogPlan>>,
+    /// Traces that are listed on their own.
+    skipped: SplitSet,
 }
 
 impl<R: TagRequest> TagScan<R> {
     pub(crate) fn new(request: R) -> TagScan<R> {
-        TagScan { logs: request.log_plan(), request }
+        TagScan { logs: request.log_plan(), request, skipped: SplitSet::default() }
     }
 
     /// Unless the filter `needs_traces` or log records, every fragment is listed on its own.
@@ -76,7 +79,6 @@ impl<R: TagRequest> TagScan<R> {
         needs_traces: bool,
         missing: &mut MissingSources,
     ) -> ReadResult<R::Response> {
-        let none = &SplitSet::default();
         if !needs_traces && (self.logs.is_none() || !scope.has_logs()) {
             let of_spans = self.list_fragments(scope, missing).await?;
             let Some(request) = self.request.for_events().filter(|_| scope.has_logs()) else {
@@ -86,9 +88,19 @@ impl<R: TagRequest> TagScan<R> {
             let of_logs = scan.list_fragments(scope.with_snapshot(&logs), missing).await?;
             return Ok(self.request.merge(vec![of_spans, of_logs]));
         }
-        let mut sum = self.request.merge(Vec::new());
+        let paused = match needs_traces {
+            true => scope.paused_traces(PauseQuery::of_range(scope.range, &[]), missing).await?,
+            false => PausedTraces::default(),
+        };
+        let scan = TagScan { skipped: paused.ids(), ..TagScan::new(self.request.clone()) };
+        let mut sum = match paused.scope(scope) {
+            Some(gathered) => self.request.merge(
+                self.list_gathered(gathered, scope.range, scan.skipped.ids(), missing).await?,
+            ),
+            None => self.request.merge(Vec::new()),
+        };
         for slice in scope.time_slices() {
-            let part = scope.with_range(slice).evaluate(self, none, missing).await?;
+            let part = scope.with_range(slice).evaluate(&scan, &scan.skipped, missing).await?;
             sum = self.request.merge(vec![sum, part]);
         }
         Ok(sum)
@@ -136,6 +148,24 @@ impl<R: TagRequest> TagScan<R> {
             (self.request.with_scope(scope.range, split), scope.blocks(!split.is_empty(), missing));
         let responses = scope.query_leaves(&blocks, &request.leaf_query(), missing).await?;
         Ok(self.merge_with_candidates(responses))
+    }
+
+    /// Gathers traces from `scope`, and lists their spans in `range`.
+    async fn list_gathered(
+        &self,
+        scope: QueryScope<'_>,
+        range: TimeRange,
+        ids: &[TraceId],
+        missing: &mut MissingSources,
+    ) -> ReadResult<Vec<R::Response>> {
+        let mut pending = PendingSplitTraces::for_query(ids, self.logs.as_deref(), None);
+        let (request, mut lists) =
+            (self.request.with_scope(range, &SplitSet::default()), Vec::new());
+        while let Some(whole) = scope.next_whole_traces(&mut pending, missing).await? {
+            let list = request.list_traces(scope.context.blocks.engine(), whole.traces).await;
+            lists.push(list.map_err(to_service_error)?);
+        }
+        Ok(lists)
     }
 
     fn merge_with_candidates(&self, mut responses: Vec<R::Response>) -> R::Response {
@@ -205,21 +235,12 @@ impl<R: TagRequest> TraceQuery for TagScan<R> {
         deferred: &SplitSet,
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Partial> {
-        let QueryScope { context, range, .. } = scope;
         let mut candidates = decode_ids(R::candidates(&mut partial)).map_err(to_service_error)?;
-        let ids = take_undeferred(&mut candidates, deferred);
-        let mut pending = PendingSplitTraces::for_query(ids.ids(), self.logs.as_deref(), None);
+        let mut ids = take_undeferred(&mut candidates, deferred).ids().to_vec();
+        ids.retain(|id| !self.skipped.contains(id));
         *R::candidates(&mut partial) = encode_ids(&candidates).into();
-        let (request, mut responses) =
-            (self.request.with_scope(range, &SplitSet::default()), vec![partial]);
-        while let Some(whole) = scope.next_whole_traces(&mut pending, missing).await? {
-            responses.push(
-                request
-                    .list_traces(context.blocks.engine(), whole.traces)
-                    .await
-                    .map_err(to_service_error)?,
-            );
-        }
+        let mut responses = vec![partial];
+        responses.extend(self.list_gathered(scope, scope.range, &ids, missing).await?);
         Ok(self.merge_with_candidates(responses))
     }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::FoundTrace;
-use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
 use super::{LeafSearch, PendingCandidate};
@@ -16,6 +15,10 @@ use crate::search::trace_match::{
 };
 use crate::source::CandidateSpans;
 use crate::split::split_set::trace_ids;
+
+/// The share of the remaining time in which the sources of a batch must answer. The rest is for
+/// those that have.
+const BATCH_SHARE: f64 = 0.75;
 
 /// What a source returned for a batch of candidates.
 enum CandidateBatchResult {
@@ -38,22 +41,36 @@ impl LeafSearch<'_> {
         let more = batch.iter().map(|waiting| self.candidate_bytes(waiting)).sum();
         self.reserve_memory(more).await?;
         let mut by_source: BTreeMap<(usize, bool), Vec<u32>> = BTreeMap::new();
+        let mut best_keys: BTreeMap<usize, u64> = BTreeMap::new();
         for waiting in batch {
+            let best = best_keys.entry(waiting.source).or_insert(waiting.key);
+            *best = waiting.key.min(*best);
             by_source
                 .entry((waiting.source, waiting.is_decided))
                 .or_default()
                 .push(waiting.candidate.ordinal);
         }
-        let search = &*self;
-        let read = |((at, are_decided), ordinals)| {
-            search.read_batch(at, are_decided, ordinals).map(move |read| (at, read))
+        let (search, deadline) = (&*self, self.deadline.map(|it| it.share(BATCH_SHARE)));
+        let deadline = deadline.as_ref();
+        let read = |((at, are_decided), ordinals)| async move {
+            let read = search.read_batch(at, are_decided, ordinals);
+            match deadline {
+                Some(deadline) => (at, deadline.run(read).await),
+                None => (at, Some(read.await)),
+            }
         };
-        let taken: Vec<(usize, Result<CandidateBatchResult, QueryError>)> = stream::iter(by_source)
+        let taken: Vec<_> = stream::iter(by_source)
             .map(read)
             .buffer_unordered(self.engine.limits.sources_at_once.max(1))
             .collect()
             .await;
         for (source, taken) in taken {
+            let Some(taken) = taken else {
+                self.abandoned.insert(source);
+                let keys = best_keys.get(&source).copied().into_iter().chain(self.abandoned_key);
+                self.abandoned_key = keys.min();
+                continue;
+            };
             match taken {
                 Ok(CandidateBatchResult::Fetched(traces)) => {
                     self.evaluate_decoded(source, traces).await?
