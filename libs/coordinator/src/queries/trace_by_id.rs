@@ -251,7 +251,8 @@ fn logs_notice(dropped: u64, too_large: bool, TraceLogCap(cap): TraceLogCap) -> 
         _ => format!("{dropped} log records were"),
     };
     Some(format!(
-        "{count} dropped: a trace keeps up to {cap} (trace_logs_max), within its size limit"
+        "{count} dropped: a trace keeps up to {cap} (trace_logs_max), within its size limit, and \
+         those without the flag `sampled` wait for their span no longer than trace_horizon"
     ))
 }
 
