@@ -34,7 +34,7 @@ use crate::compaction::{CompactionJob, DeadObject, FailureCount, TenantSettings}
 use crate::deletion::Deletion;
 use crate::evidence::{EvidenceIndex, EvidenceKey, PendingEvidence};
 use crate::feature::FeatureLevel;
-use crate::gap::DataGap;
+use crate::gap::{DataGap, END_OF_LOG};
 use crate::generation::{Generation, build_shard_map};
 use crate::ids::{ClusterId, DeletionId, DiskId, Incarnation, JobId, ReplicaId};
 use crate::incident::StoredIncident;
@@ -504,7 +504,8 @@ impl CatalogState {
                 None => format!("whoever leads shard {shard} since the catalog was restored"),
             });
         }
-        self.gaps.first().map(ToString::to_string)
+        // A log that was given up says nothing about the objects in the bucket.
+        self.gaps.iter().find(|gap| gap.through != END_OF_LOG).map(ToString::to_string)
     }
 
     /// The changes after `revision`, oldest first. `None` if the catalog does not remember that far
