@@ -116,9 +116,10 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
                 watermark(&cluster_status, placement)
             );
             // Otherwise the verdict would ask to start the nodes that were just given up. This is
-            // refused for those that run, or still have other replicas.
-            for row in &rows {
-                report.extend(forget(channel, &row.node).await.ok());
+            // refused for those that still have other replicas.
+            let ingesters = topology.nodes.iter().filter(|info| info.replica.is_some());
+            for info in ingesters.filter(|info| !is_alive(info.node.as_str())) {
+                report.extend(forget(channel, info.node.as_str()).await.ok());
             }
             Ok(report)
         }
