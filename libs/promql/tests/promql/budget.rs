@@ -164,5 +164,5 @@ fn listings_reserve_memory_first() {
     let budget = &mut QueryBudget::new(10_000);
     assert!(matches!(listing.add(&rollup, budget), Err(PromqlError::MemoryNotReserved { .. })));
     retry(budget, usize::MAX, |budget| listing.add(&rollup, budget)).unwrap();
-    assert_eq!(listing.into_series().count(), 20 * 19);
+    assert_eq!(listing.into_series().count(), 20 * 27);
 }

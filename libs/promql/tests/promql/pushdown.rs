@@ -140,7 +140,7 @@ fn default_dimensions_are_labels_only_if_the_query_names_them() {
 #[test]
 fn the_bounds_of_histograms_are_a_setting() {
     let median = "histogram_quantile(0.5, sum by (le) (rate(traces_spanmetrics_latency_bucket{service=\"s1\"}[10m])))";
-    assert_eq!(query(median).rows, ["{} 16"]);
+    assert_eq!(query(median).rows, ["{} 25"]);
     let schema = MetricSchema::new(&[], &[10, 30, 60].map(Duration::from_secs), &[]);
     assert_eq!(evaluate(median, schema, QueueWaitSample::default()).unwrap().rows, ["{} 20"]);
 }

@@ -78,7 +78,7 @@ def send(server, route, method, tenant, body=b"", **headers):
         media_type = "application/grpc"
     elif port in PORTS["JaegerCollector"]:
         media_type = "application/x-thrift"
-    headers = {"host": "clew", "x_scope_orgid": tenant, "content_type": media_type,
+    headers = {"host": "localhost", "x_scope_orgid": tenant, "content_type": media_type,
                "content_length": len(body)} | headers
     lines = [f"{method} {target(port, path)} HTTP/1.1", *(f"{k.replace('_', '-')}: {v}" for k, v in headers.items())]
     # A server may refuse a body before it has all of it.

@@ -187,7 +187,7 @@ fn preflight(origin: &str) -> Request<Body> {
 async fn browsers_may_send_from_the_allowed_origins() {
     let cluster = Cluster::single();
     // By name and with credentials, as `sendBeacon` asks for them.
-    let origin = "https://shop.example";
+    let origin = "http://localhost:5173";
     let allows = |response: &TestResponse| {
         let header = |name| response.header(name).map(str::to_owned);
         (header("access-control-allow-origin"), header("access-control-allow-credentials"))
@@ -203,6 +203,9 @@ async fn browsers_may_send_from_the_allowed_origins() {
     let refused = cluster.post(&[("origin", origin)], "").await;
     assert_eq!(refused.status, StatusCode::UNSUPPORTED_MEDIA_TYPE);
     assert_eq!(allows(&refused), allowed);
+    // A page can send some requests without asking first.
+    let foreign = cluster.post(&[PROTOBUF, ("origin", "https://shop.example")], "").await;
+    assert_eq!((foreign.status, allows(&foreign)), (StatusCode::FORBIDDEN, (None, None)));
     // Other routes have no CORS headers.
     let mut elsewhere = request_to("POST", "/v1/metrics", JSON.1);
     elsewhere.headers_mut().insert("origin", origin.parse().unwrap());

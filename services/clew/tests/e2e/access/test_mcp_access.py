@@ -16,7 +16,8 @@ def list_tools(url, headers):
 
 
 def test_an_origin_must_be_configured_or_independent_of_dns(clew):
-    server = clew("querier.slo.ui_url=https://ui.example/clew", "querier.mcp_allowed_origins=[http://chat.example:81]")
+    server = clew("querier.slo.ui_url=https://ui.example/clew", "querier.mcp_allowed_origins=[http://chat.example:81]",
+                  "access.allowed_hosts=*")
     for origin, host, status in [
         ("http://other.example:3200", "other.example:3200", 403),
         ("https://127.0.0.1.example", "127.0.0.1.example", 403),

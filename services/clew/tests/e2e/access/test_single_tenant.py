@@ -40,8 +40,8 @@ def test_changes_that_name_a_tenant_are_refused(clew):
                     ["tenant", "limit", "staging", "--rate-spans", "1", "--addr", server.rpc_addr]):
         done = run_clew(*command)
         assert done.returncode != 0 and "multitenancy_enabled" in done.stderr, done
-    rules = http("PUT", server.url + "/api/sampling", b'{"rules": ["keep none after 2h"]}', {"X-Scope-OrgID": "staging"})
-    assert rules.status == 403
+    rules = b'{"rules": ["keep none after 2h"]}'
+    assert http("PUT", server.url + "/api/sampling", rules, {"X-Scope-OrgID": "staging"}).status == 403
     assert len(server.found_ids("{}")) == 10
 
 

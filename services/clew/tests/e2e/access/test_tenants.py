@@ -176,10 +176,12 @@ def test_ingest_needs_one_tenant(tenants):
 
 
 @pytest.mark.own_server
-def test_the_header_is_ignored_without_multitenancy(server):
+def test_one_constant_name_works_without_multitenancy(server):
     ledger = ledger_of(server, "a")
     assert ledger.send(request([span(SHARED, b"12345678")]))
-    for header in ["", "b", "a|b", "..", "not allowed/at all"]:
+    for header in ["b", "a|b", "..", "not allowed/at all"]:
+        assert server.get("/api/search", headers=as_tenant(header), q="{}").status == 403
+    for header in ["", "a", "single-tenant"]:
         assert server.trace_spans(SHARED.hex(), as_tenant(header)) == [b"12345678".hex()]
         assert server.found_ids("{}", as_tenant(header)) == [SHARED.hex()]
         quoted = urllib.parse.quote("resource.service.name")

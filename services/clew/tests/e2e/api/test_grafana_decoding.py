@@ -96,4 +96,5 @@ def test_a_partial_search_can_fail_with_the_reason(clew, by_setting):
     address = f"{server.host}:{server.http_port}"
     with pytest.raises(grpc.RpcError, match="the search is incomplete"):
         streaming.Client(address, tuple(failing.items()))("Search", Query="{}")
-    assert streaming.Client(address, tuple(allowing.items()))("Search", Query="{}")[-1].traces
+    # A stream has no mark, so its client has to ask for a partial result.
+    assert streaming.Client(address, (("x-clew-allow-partial", "true"),))("Search", Query="{}")[-1].traces

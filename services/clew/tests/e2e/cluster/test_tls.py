@@ -92,7 +92,7 @@ def test_strangers_are_refused_and_told_why(cluster, clew, authority, tmp_path):
         read_without_certificate(node, authority)
     # A process with another authority's certificate is no part of the cluster.
     intruder = clew(*SETTINGS, *stranger.settings, f"metastore.members=[{cluster.members}]",
-                    roles=["querier"], wait=False)
+                    *cluster.bucket_settings(), roles=["querier"], wait=False)
     intruder.errors_expected = True
     wait_until(lambda: "not signed by a known CA" in intruder.log_text(), "a reason in the log")
     wait_until(lambda: intruder.log_text().count("waiting for the metastore") >= 4, "several attempts")

@@ -32,8 +32,8 @@ def lines(text):
 
 def test_config_prints_every_default():
     text = config()
-    for line in ["http_addr: 0.0.0.0:3200", "otlp_grpc_addr: 0.0.0.0:4317",
-                 "otlp_http_addr: 0.0.0.0:4318", "multitenancy_enabled: false"]:
+    for line in ["http_addr: 127.0.0.1:3200", "otlp_grpc_addr: 127.0.0.1:4317",
+                 "otlp_http_addr: 127.0.0.1:4318", "multitenancy_enabled: false"]:
         assert line in lines(text)
     assert "rpc_addr: " in text and ":9095" in text
     for section in ["bucket:", "distributor:", "ingester:", "metastore:", "querier:", "telemetry:"]:
@@ -67,7 +67,8 @@ def test_later_places_win(tmp_path):
 def test_every_flag_of_serve_sets_its_key():
     text = config("--data-dir", "/x/y", "--http-addr", "h:1", "--otlp-grpc-addr", "g:2",
                   "--otlp-http-addr", "o:3", "--rpc-addr", "r:4", "--role", "querier",
-                  "--set", "metastore.members=[m:1]")
+                  "--set", "metastore.members=[m:1]", "--set", "bucket.url=/x/z",
+                  "--set", "rpc.tls.allow_plaintext=true")
     for line in ["data_dir: /x/y", "http_addr: h:1", "otlp_grpc_addr: g:2", "otlp_http_addr: o:3",
                  "rpc_addr: r:4", "- querier"]:
         assert line in lines(text)
@@ -287,7 +288,7 @@ def test_a_stop_under_load_keeps_its_word(clew):
 def begin_request(port, method_and_path):
     """A connection on which the server waits for a body of two bytes."""
     connection = socket.create_connection(("127.0.0.1", port), timeout=60)
-    connection.sendall(method_and_path + b" HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
+    connection.sendall(method_and_path + b" HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
                        b"Content-Length: 2\r\nExpect: 100-continue\r\n\r\n")
     assert connection.recv(100) == b"HTTP/1.1 100 Continue\r\n\r\n"
     return connection

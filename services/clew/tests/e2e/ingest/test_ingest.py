@@ -523,19 +523,19 @@ def test_a_span_over_its_limit_is_rejected_alone(server, ledger):
 
 
 def test_a_browser_may_send(server, ledger):
-    origin = {"Origin": "https://shop.example"}
+    origin = {"Origin": "http://localhost:5173"}
     preflight = http("OPTIONS", server.otlp_http, headers={
         **origin, "Access-Control-Request-Method": "POST",
         "Access-Control-Request-Headers": "content-type,x-scope-orgid"})
     assert preflight.status == 200
-    assert preflight.headers["Access-Control-Allow-Origin"] == "https://shop.example"
+    assert preflight.headers["Access-Control-Allow-Origin"] == origin["Origin"]
     # navigator.sendBeacon sends with credentials.
     assert preflight.headers["Access-Control-Allow-Credentials"] == "true"
     assert "POST" in preflight.headers["Access-Control-Allow-Methods"].upper()
     allowed = preflight.headers["Access-Control-Allow-Headers"].lower()
     assert allowed == "*" or "content-type" in allowed
     answer = post(server, GOOD, origin)
-    assert answer.headers["Access-Control-Allow-Origin"] == "https://shop.example"
+    assert answer.headers["Access-Control-Allow-Origin"] == origin["Origin"]
     assert answer.headers["Access-Control-Allow-Credentials"] == "true"
     # The page has to read why it was refused, too.
     refused = post(server, b"\xff", origin)
@@ -640,7 +640,7 @@ def test_grpc_does_not_know_other_methods(server):
 def begin(server, announced, sent, port=None):
     """A connection whose request stops inside its body."""
     connection = socket.create_connection((server.host, port or server.otlp_http_port), timeout=60)
-    head = (f"POST /v1/traces HTTP/1.1\r\nHost: clew\r\nContent-Type: application/x-protobuf\r\n"
+    head = (f"POST /v1/traces HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-protobuf\r\n"
             f"Content-Length: {announced}\r\n\r\n")
     connection.sendall(head.encode() + bytes(sent))
     return connection
@@ -679,7 +679,7 @@ def test_a_sender_that_stops_is_told_to_come_again(clew):
 
 def test_the_connection_that_is_idle_for_longest_makes_room(clew):
     server = clew("server.idle_connections_max=2")
-    ask = f"POST /v1/traces HTTP/1.1\r\nHost: clew\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{{}}"
+    ask = f"POST /v1/traces HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{{}}"
 
     def answered(connection):
         connection.sendall(ask.encode())

@@ -137,10 +137,10 @@ def raw(port, data, answer=True):
 
 @pytest.mark.parametrize("data", [
     b"\x00" * 1_000, b"GET / HTTP/9.9\r\n\r\n", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\xff" * 100,
-    b"GET /api/echo HTTP/1.1\r\nHost: x\r\n" + b"A: b\r\n" * 5_000 + b"\r\n",
-    b"GET /api/echo HTTP/1.1\r\nHost: x\r\nX: " + b"y" * 1_000_000 + b"\r\n\r\n",
-    b"POST /api/echo HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999999999999\r\n\r\n",
-    b"POST /v1/traces HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nffffffffffffffff\r\n",
+    b"GET /api/echo HTTP/1.1\r\nHost: localhost\r\n" + b"A: b\r\n" * 5_000 + b"\r\n",
+    b"GET /api/echo HTTP/1.1\r\nHost: localhost\r\nX: " + b"y" * 1_000_000 + b"\r\n\r\n",
+    b"POST /api/echo HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999999999999999\r\n\r\n",
+    b"POST /v1/traces HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\nffffffffffffffff\r\n",
 ], ids=range(7))
 def test_bytes_that_are_no_request(server, data):
     for port in (server.http_port, server.otlp_http_port, server.grpc_port, server.rpc_port):
@@ -157,7 +157,7 @@ def test_connections_that_never_finish_do_not_keep_others_out(server):
         for _ in range(100):
             for port in (server.http_port, server.otlp_http_port):
                 connection = socket.create_connection(("127.0.0.1", port), timeout=SECONDS_MAX)
-                connection.sendall(b"POST /v1/traces HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n")
+                connection.sendall(b"POST /v1/traces HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n")
                 open_ones.append(connection)
         server.assert_alive()
         ledger = Ledger(server)
@@ -182,7 +182,7 @@ def test_many_searches_at_once(server):
 
 def test_a_client_that_leaves_is_forgotten(server):
     query = urllib.parse.quote('{ .text =~ "(a|b|ab)*c" }')
-    head = f"GET /api/search?q={query} HTTP/1.1\r\nHost: x\r\n\r\n".encode()
+    head = f"GET /api/search?q={query} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
     for _ in range(50):
         raw(server.http_port, head, answer=False)
     server.assert_alive()

@@ -53,7 +53,7 @@ def connect(server, api, request, *headers):
     connection.settimeout(60)
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     connection.connect(("127.0.0.1", server.ports[api]))
-    lines = [f"{request} HTTP/1.1", "Host: clew", "X-Scope-OrgID: a", *headers]
+    lines = [f"{request} HTTP/1.1", "Host: localhost", "X-Scope-OrgID: a", *headers]
     connection.sendall("\r\n".join([*lines, "", ""]).encode())
     return connection
 

@@ -136,7 +136,7 @@ def test_a_flood_of_logs_costs_no_span(clew):
     refused = send(server, record("more"))
     assert refused.status == 429 and refused.headers["Retry-After"] and "log bytes" in refused.text
     with socket.create_connection((server.host, server.otlp_http_port)) as upload:
-        upload.sendall(b"POST /v1/logs HTTP/1.1\r\nHost: clew\r\nContent-Type: application/json\r\n"
+        upload.sendall(b"POST /v1/logs HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
                        b"Content-Length: 100\r\n\r\n{")
         wait_until(lambda: server.metric("clew_distributor_log_inflight_bytes") > 0, "the upload")
         assert messages(server) == ["x" * 2000]

@@ -113,7 +113,7 @@ def test_rules_are_tried_before_they_are_turned_on(clew, tmp_path):
 
 def test_rules_are_tried_and_proposed_through_the_api(clew, tmp_path):
     own = "keep 90% after 3d for single-tenant except errors"
-    server = clew(f"compactor.sampling.rules={json.dumps([own, 'keep none after 2h for other'])}")
+    server = clew(f"compactor.sampling.rules={json.dumps([own])}")
     ledger = Ledger(server)
     send(ledger, 1, 3, status=2)
     send(ledger, 2, 5)
@@ -231,3 +231,11 @@ def test_weights_of_senders_count(clew):
             assert server.get(f"/api/v2/traces/{trace}").json().get("weight", 1) == weight
         # From memory, then from a block.
         server.flush()
+
+
+def test_a_forecast_leaves_out_the_rules_of_other_tenants(clew):
+    own = "keep 90% after 3d for shop"
+    rules = json.dumps([own, "keep none after 2h for other"])
+    server = clew("multitenancy_enabled=true", f"compactor.sampling.rules={rules}").as_tenant("shop")
+    send(Ledger(server), 1, 3)
+    assert server.get("/api/sampling/forecast").json()["current"] == {"source": "settings", "rules": [own]}

@@ -153,6 +153,7 @@ def test_its_command_lines_work(clew, release):
     listed = run_clew("block", "list", "--json", "--addr", server.rpc_addr)
     there = {
         "MEMBER": server.rpc_addr, "QUERY": "{ status = error }", "TENANT": "single-tenant",
+        "shop": "single-tenant",
         "OBJECT": re.search(r"flush/[\w/-]+\.clew", listed.stdout)[0],
         "http://localhost:3200": server.url,
         "http://localhost:4318": f"http://{server.host}:{server.otlp_http_port}",
