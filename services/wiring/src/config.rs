@@ -550,6 +550,7 @@ mod tests {
             let error = load(yaml).unwrap_err().to_string();
             assert!(error.contains(word), "{yaml}: {error}");
         }
+        let load = |yaml: &str| load(&format!("{yaml}bucket: {{url: /mnt/shared}}\n"));
         load("metastore: {members: [\"127.0.0.1:9095\", \"b:9095\"]}\n").unwrap();
         load("roles: [querier]\nmetastore: {members: [\"dns:meta:9095\"]}\n").unwrap();
     }

@@ -89,7 +89,10 @@ mod tests {
             (vec!["rpc_addr=clew-0.internal:9095"], false),
             (vec!["rpc_addr=localhost:9095"], true),
             (vec![open, "rpc.tls.allow_plaintext=true"], true),
-            (vec![open, "roles=distributor", "metastore.members=a:1"], true),
+            (
+                vec![open, "roles=distributor", "metastore.members=a:1", "node.advertise_addr=b:1"],
+                true,
+            ),
             ([&[open][..], &files].concat(), true),
         ] {
             assert_eq!(load(&settings).check().is_ok(), expected, "{settings:?}");

@@ -150,7 +150,7 @@ impl SlowBucket {
 
     async fn search(&self, plan: &SearchPlan) -> SearchCost {
         let (sources, start) = (self.sources(), now());
-        let search = self.engine.search(&sources, plan);
+        let search = Box::pin(self.engine.search(&sources, plan));
         let outcome = self.deps.reads.run_root("tenant", search).await.unwrap();
         assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
         SearchCost {
