@@ -1,15 +1,21 @@
 """A search that runs out of time returns what the other blocks have."""
 
 import contextlib
+import functools
+import re
 import threading
 import time
 
 import pytest
 
+import jaeger_server
 import streaming
+import zipkin_server
+from assistant import Assistant
 from cluster import when_complete
 from compaction import blocks
 from faulty_store import FaultyStore
+from harness import http, run_clew
 from ledger import Ledger, request, span
 from stores import moto, s3_settings
 
@@ -52,8 +58,10 @@ class SlowBucket:
 @pytest.fixture
 def bucket(clew):
     with contextlib.closing(moto()) as store, contextlib.closing(FaultyStore(store.port)) as proxy:
-        server = clew(*s3_settings(proxy.port, "/slow"), "metastore.shards=1", "querier.query_timeout=8s",
-                      roles=["distributor", "ingester", "metastore", "querier"])
+        with_zipkin = functools.partial(zipkin_server.start, clew,
+                                        roles=["distributor", "ingester", "metastore", "querier"])
+        server = jaeger_server.start(with_zipkin, *s3_settings(proxy.port, "/slow"), "metastore.shards=1",
+                                     "querier.query_timeout=8s")
         server.errors_expected = True
         yield SlowBucket(server, proxy)
 
@@ -78,6 +86,32 @@ def test_slow_old_blocks_do_not_hide_the_newest_traces(bucket, is_split):
     with bucket.holding(0, 1):
         streamed = streaming.Client(f"{server.host}:{server.http_port}")("Search", Query="{}")
     assert [int(trace.traceID, 16) - 1 for trace in streamed[-1].traces] == [5, 4, 3, 2]
+
+
+def ask_jaeger(server, path):
+    return http("GET", f"http://127.0.0.1:{server.jaeger_ports['query']}{path}").text
+
+
+def ask_jaeger_v3(server):
+    period = "query.start_time_min={}&query.start_time_max={}".format(
+        *(time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + offset)) for offset in (-3_600, 60)))
+    return ask_jaeger(server, f"/api/v3/traces?query.service_name=shop&{period}")
+
+
+@pytest.mark.parametrize("search", [
+    pytest.param(lambda server: ask_jaeger(server, "/api/traces?service=shop"), id="jaeger"),
+    pytest.param(ask_jaeger_v3, id="jaeger-v3"),
+    pytest.param(lambda server: zipkin_server.call(server, "traces").text, id="zipkin"),
+    pytest.param(lambda server: Assistant(server, {}, prefix="").text("search_traces", {"query": "{}"}, False),
+                 id="mcp"),
+    pytest.param(lambda server: run_clew("search", "{}", "--url", server.url).stdout, id="command"),
+])
+def test_the_newest_traces_come_back_through_every_interface(bucket, search):
+    flush_six_traces(bucket, is_split=False)
+    with bucket.holding(0, 1):
+        text = search(bucket.server)
+    found = {int(number) - 1 for number in re.findall(r'(?:\b0{15,31}|"trace(?:ID|_id)": ?")(\d)\b', text)}
+    assert found == {5, 4, 3, 2}, text
 
 
 @pytest.mark.parametrize("is_split", [False, True])
