@@ -167,5 +167,9 @@ def test_its_command_lines_work(clew, release):
         if words[:2] in (["block", "show"], ["block", "verify"], ["block", "export"]) or (
                 words[0] in ("analyse", "fsck") or words[:2] == ["catalog", "list"]):
             words += ["--data-dir", str(server.data)]
+        if "CLEW_NODE_ADVERTISE_ADDR" in variables:
+            # The cluster of the guide left port 9095 open, and needs a step of the upgrade notes.
+            assert "rpc.tls" in run_clew(*words, env=variables).stderr
+            words += [f"--set=rpc.tls.{name}_file=node.pem" for name in ("ca", "cert", "key")]
         done = run_clew(*words, env=variables, text=False, timeout=120)
         assert done.returncode == 0, f"{line}\n{done.stderr.decode()}"
