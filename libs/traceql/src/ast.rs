@@ -263,11 +263,17 @@ impl GroupFallbacks {
         let mut values = group.to_vec();
         for at in (1..values.len()).rev().filter(|at| self.contains(*at)) {
             let fallback = std::mem::replace(&mut values[at], LabelValue(Static::Nil));
-            if values[at - 1].0.is_nil() {
-                values[at - 1] = fallback;
-            }
+            let own = std::mem::replace(&mut values[at - 1].0, Static::Nil);
+            values[at - 1].0 = Self::common_value(if own.is_nil() { fallback.0 } else { own });
         }
         values
+    }
+
+    /// Attributes that stand in for each other often differ in their type. `"200"` joins the group `200`.
+    pub fn common_value(value: Static) -> Static {
+        let Static::String(text) = &value else { return value };
+        let number = text.parse::<i64>().ok().filter(|number| number.to_string() == **text);
+        number.map(Static::Int).or_else(|| text.parse().ok().map(Static::Bool)).unwrap_or(value)
     }
 }
 

@@ -67,7 +67,12 @@ pub(crate) struct PipelineFilter {
 enum CompiledStage {
     Spansets(SpansetPlan),
     Scalar(CompiledScalarFilter),
-    By { label: Arc<str>, value: usize },
+    /// `alternatives` are the fields of `by(a || b)`, and empty for any other expression.
+    By {
+        label: Arc<str>,
+        value: usize,
+        alternatives: Vec<usize>,
+    },
     Coalesce,
 }
 

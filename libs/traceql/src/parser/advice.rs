@@ -1,8 +1,8 @@
-//! Suggestions for unknown identifiers.
+//! Suggestions for unknown identifiers, and for arguments that a function does not take.
 
 use std::sync::Arc;
 
-use super::Parser;
+use super::{ParseResult, Parser};
 use crate::error::ErrorAtOffset;
 use crate::field::FieldRef;
 use crate::lexer::Token;
@@ -27,6 +27,14 @@ const RESOURCE_PREFIXES: [&str; 14] = [
 ];
 
 impl Parser {
+    /// Expects the `)` after the arguments of a function. `hint` says what to write instead of more.
+    pub(super) fn close_arguments(&mut self, hint: &str) -> ParseResult<()> {
+        match self.peek_symbol() {
+            None | Some(")") => self.expect(")"),
+            Some(_) => Err(self.unexpected(&format!("`)`: {hint}"))),
+        }
+    }
+
     /// The error for the current word, which is neither a field nor a constant.
     pub(super) fn unknown_identifier_error(&self, word: &str) -> ErrorAtOffset {
         let name = self.whole_name(word);

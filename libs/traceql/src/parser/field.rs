@@ -287,11 +287,11 @@ impl Parser {
         Ok(TreeWithHeight { tree: FieldExpr::Literal(value), height: 1 })
     }
 
-    /// `(expr)` as the argument of a function.
-    pub(super) fn parse_argument(&mut self) -> ParseResult<FieldExpr> {
+    /// `(expr)` as the argument of a function. `hint` is for those who write more.
+    pub(super) fn parse_argument(&mut self, hint: &str) -> ParseResult<FieldExpr> {
         self.expect("(")?;
         let expr = self.parse_field_expr()?.tree;
-        self.expect(")")?;
+        self.close_arguments(hint)?;
         Ok(expr)
     }
 
@@ -302,7 +302,7 @@ impl Parser {
         while self.eat(",") {
             fields.push(self.parse_field_ref()?);
         }
-        self.expect(")")?;
+        self.close_arguments("select() takes fields, as in `select(.a, .b)`")?;
         Ok(fields)
     }
 }

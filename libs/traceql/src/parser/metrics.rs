@@ -12,6 +12,12 @@ use crate::value::{CompareOp, Static};
 
 const THRESHOLD_ERROR: &str = "a metrics query can only be compared with a number or a duration";
 
+const MEASURE_HINT: &str = "this function takes one field. Calculate with its results instead, as in \
+    `({} | sum_over_time(.a)) + ({} | sum_over_time(.b))`";
+
+const GROUP_HINT: &str = "series are grouped by fields, as in `by (.a, .b)`. Put a condition into the \
+    filter, as in `{ .a = \"x\" } | rate()`, or use `compare({ .a = \"x\" })`";
+
 impl Parser {
     /// A metrics function, if the next word names one.
     pub(super) fn parse_metrics_function(&mut self) -> ParseResult<Option<MetricsFunction>> {
@@ -47,7 +53,7 @@ impl Parser {
         self.advance();
         self.expect("(")?;
         let field = self.parse_field_ref()?;
-        self.expect(")")?;
+        self.close_arguments(MEASURE_HINT)?;
         Ok(function(field))
     }
 
@@ -70,7 +76,10 @@ impl Parser {
                 }
             });
         }
-        self.expect(")")?;
+        match quantiles.is_empty() {
+            true => self.close_arguments(MEASURE_HINT)?,
+            false => self.expect(")")?,
+        }
         if quantiles.is_empty() {
             return Err(self.error_here("quantile_over_time needs at least one quantile"));
         }
@@ -124,7 +133,7 @@ impl Parser {
                     break;
                 }
             }
-            self.expect(")")?;
+            self.close_arguments(GROUP_HINT)?;
         }
         let query = MetricsQuery { pipeline, function, by, fallbacks };
         self.check(offset, || check::check_metrics_query(&query))?;

@@ -139,7 +139,9 @@ impl Parser {
         let stage = match self.peek_word() {
             Some("by") => {
                 self.advance();
-                let expr = self.parse_argument()?;
+                let expr = self.parse_argument(
+                    "in a search, write one stage for each field, as in `by(.a) | by(.b)`",
+                )?;
                 self.check(offset, || check::check_group(&expr))?;
                 PipelineStage::By(expr)
             }
@@ -334,7 +336,8 @@ impl Parser {
         };
         let offset = self.offset();
         self.advance();
-        let expr = self.parse_argument()?;
+        let expr =
+            self.parse_argument("an aggregate takes one expression, as in `max(.a + .b)`")?;
         self.check(offset, || check::check_aggregate(&expr))?;
         Ok(Some(wrap(expr)))
     }

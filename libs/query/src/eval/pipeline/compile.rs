@@ -81,9 +81,17 @@ impl PipelineCompiler {
                 }),
                 ast::PipelineStage::By(expr) => {
                     self.has_groups = true;
+                    let is_field = |term: &FieldExpr| matches!(term, FieldExpr::Field(_));
+                    let alternatives = match expr {
+                        FieldExpr::Or(terms) if terms.iter().all(is_field) => {
+                            terms.iter().map(|term| self.value(term)).collect()
+                        }
+                        _ => Vec::new(),
+                    };
                     CompiledStage::By {
                         label: Arc::from(format!("by({expr})")),
                         value: self.value(expr),
+                        alternatives,
                     }
                 }
                 ast::PipelineStage::Coalesce => CompiledStage::Coalesce,

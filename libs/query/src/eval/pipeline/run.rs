@@ -5,6 +5,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use clew_traceql::EvalError;
+use clew_traceql::ast::GroupFallbacks;
 use clew_traceql::eval::calculate;
 use clew_traceql::value::{Static, compare_any};
 
@@ -63,7 +64,9 @@ pub(super) fn run_stages(
                 }
                 left
             }
-            CompiledStage::By { label, value } => group_by(label, *value, &sets, trace)?,
+            CompiledStage::By { label, value, alternatives } => {
+                group_by(label, *value, alternatives, &sets, trace)?
+            }
             CompiledStage::Coalesce => {
                 vec![Spanset { spans: union_spans(&sets), attributes: Vec::new() }]
             }
@@ -204,14 +207,26 @@ fn evaluate_scalar(
 fn group_by(
     label: &Arc<str>,
     value: usize,
+    alternatives: &[usize],
     sets: &[Spanset],
     trace: &dyn TraceSpans,
 ) -> Result<Vec<Spanset>, EvalError> {
+    let value_of = |span| {
+        for alternative in alternatives {
+            match trace.value(*alternative, span)? {
+                Static::Nil => {}
+                // Between flags, `||` keeps its usual meaning.
+                Static::Bool(_) => return trace.value(value, span),
+                found => return Ok(GroupFallbacks::common_value(found)),
+            }
+        }
+        if alternatives.is_empty() { trace.value(value, span) } else { Ok(Static::Nil) }
+    };
     let mut groups: Vec<Spanset> = Vec::new();
     for set in sets {
         let mut group_positions: HashMap<String, usize> = HashMap::new();
         for span in &set.spans {
-            let value = with_positive_zeros(&trace.value(value, *span)?);
+            let value = with_positive_zeros(&value_of(*span)?);
             let position = match group_positions.entry(group_key(&value)) {
                 Entry::Occupied(existing) => *existing.get(),
                 Entry::Vacant(new) => {
