@@ -1,6 +1,7 @@
 //! A search, parsed and compiled once: what to look up in indexes, how to evaluate a decoded trace,
 //! and what to show.
 
+mod id_search;
 mod legacy;
 mod value_selectors;
 
@@ -13,6 +14,7 @@ use clew_traceql::eval::{EventLinkCursor, Highlighter, SpanValues};
 use clew_traceql::plan::{Intrinsic, Prefilter, ScopedField, ValuePredicate};
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static, referenced_fields};
 
+pub use self::id_search::{IndexedSearch, may_look_for_id};
 pub(crate) use self::legacy::TagMatcher;
 pub use self::value_selectors::ValueSelector;
 

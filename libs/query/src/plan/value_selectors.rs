@@ -49,6 +49,11 @@ impl ValueSelector {
     }
 }
 
+/// Whether every span that passes the filter has a value that is indexed, and may be rare.
+pub(super) fn needs_rare_value(filter: &FieldExpr) -> bool {
+    of_filter(&filter.normalized()).iter().any(may_be_rare)
+}
+
 fn may_be_rare(alternatives: &Alternatives) -> bool {
     use AttributeScope::{Instrumentation, Resource};
     alternatives.iter().all(|condition| match condition {

@@ -11,7 +11,7 @@ use clew_coordinator::{QueryConfig, TenantLimit};
 use clew_model::time::SECOND_NANOS;
 use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::tempopb;
-use clew_query::{SpanPruner, ValueSelector};
+use clew_query::{SpanPruner, may_look_for_id};
 use clew_runtime::units::HumanDuration;
 
 use super::logfmt;
@@ -166,8 +166,9 @@ pub(crate) fn check_search(request: &SearchRequest, limits: &QueryConfig) -> Res
         )));
     }
     check_range(request.range, limits.search_range_max).or_else(|too_long| {
-        // Value indexes make the cost of a search for an ID nearly independent of its range.
-        match ValueSelector::all_of(&request.query).iter().any(|selector| selector.may_be_rare) {
+        // Nobody knows how old an ID is. Value indexes make the cost of most such searches nearly
+        // independent of their range, and the timeout limits the others.
+        match may_look_for_id(&request.query) {
             true => check_range(
                 request.range,
                 limits.tenant_search_range_max.unwrap_or(HumanDuration::seconds(0)),
@@ -177,7 +178,10 @@ pub(crate) fn check_search(request: &SearchRequest, limits: &QueryConfig) -> Res
     })
 }
 
-fn check_range(range: Option<TimeRange>, longest: HumanDuration) -> Result<(), ApiError> {
+pub(super) fn check_range(
+    range: Option<TimeRange>,
+    longest: HumanDuration,
+) -> Result<(), ApiError> {
     let Some(range) = range else { return Ok(()) };
     let (start, end) = (range.start.as_seconds(), range.end.as_seconds());
     if !longest.0.is_zero() && end.saturating_sub(start) > longest.0.as_secs() {

@@ -1,5 +1,7 @@
 //! Responses as messages of the Tempo API. HTTP and gRPC share this code.
 
+mod indexed_part;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +24,7 @@ use clew_traceql::{FieldRef, Intrinsic, SpanKind, SpanStatus};
 use http::StatusCode;
 use prost::Message;
 
+use self::indexed_part::or_indexed_part;
 use super::client_options::ResponseFields;
 use super::encode::INTRINSIC_NAMES;
 use super::paging::{encode_cursor, encode_resuming_cursor};
@@ -70,8 +73,11 @@ pub(crate) async fn run_search(
     SearchPolicy { partial, has_cursor, time_limit }: SearchPolicy,
     progress: &SearchProgress,
 ) -> Result<PartialResult<SearchResult>, ApiError> {
-    let mut result =
-        api.coordinator.search_within(tenants, request, progress, time_limit.as_ref()).await?;
+    let whole = api.coordinator.search_within(tenants, request, progress, time_limit.as_ref());
+    let mut result = match partial.allows_any_search() {
+        true => Box::pin(or_indexed_part(api, tenants, request, whole)).await?,
+        false => whole.await?,
+    };
     api.coordinator.mark_capped_traces(tenants, request, time_limit.as_ref(), &mut result).await;
     partial.check_search(&result.missing).inspect_err(|_| api.count_missing(&result.missing))?;
     let response = &mut result.value.response;
