@@ -26,7 +26,8 @@ pub(crate) fn check_text(text: &str) {
     };
     let query = parse(&translation.query).unwrap();
     let clauses = FieldExpr::and(translation.clauses.iter().map(|clause| {
-        assert!(text.contains(&clause.text));
+        let inside = clause.text.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+        assert!(text.contains(inside.unwrap_or(&clause.text)));
         parse(&format!("{{ {} }}", clause.expression)).unwrap().as_filter().unwrap().clone()
     }));
     assert!(!translation.stages.is_empty() || query.as_filter() == Some(&clauses), "{query}");

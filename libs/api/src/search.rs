@@ -133,6 +133,7 @@ impl ApiQuery for TranslateQuery {
 /// What a text in the search syntax means.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+#[serde(rename_all = "camelCase")]
 pub struct TranslateResponse {
     /// The whole text in TraceQL.
     pub query: String,
@@ -149,12 +150,32 @@ pub struct TranslateResponse {
     /// With `suggest`: the keys, services and environments that no span has, and similar ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub suggestions: Option<Vec<String>>,
+    /// The trace that the text names, or may name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace: Option<PastedTrace>,
+    /// If the text is the ID of a span, or may be one: its 16 hexadecimal digits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub span_id: Option<String>,
+}
+
+/// A trace ID in a pasted text, such as a `traceparent`, a link or a line of a log.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+#[serde(rename_all = "camelCase")]
+pub struct PastedTrace {
+    /// 32 hexadecimal digits.
+    pub trace_id: String,
+    /// The span that the text names along with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub span_id: Option<String>,
+    /// False if it may just as well be another ID, such as that of a request.
+    pub is_certain: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct SearchClause {
-    /// As it was written.
+    /// As it was written. Alternatives get parentheses, so that clauses can be joined with spaces.
     pub text: String,
     /// In TraceQL, as an operand of `&&`.
     pub expression: String,

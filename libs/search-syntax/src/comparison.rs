@@ -3,7 +3,7 @@
 use clew_traceql::Intrinsic;
 
 use crate::keys::is_short_key;
-use crate::lexer::{SyntaxMistake, TextKind, split_key, split_unquoted_value};
+use crate::lexer::{KEY_BYTES_MAX, SyntaxMistake, TextKind, split_key, split_unquoted_value};
 use crate::sql::split_sql_test;
 use crate::values::{
     OPERATOR_HINT, Parsed, ValueTest, skip_value, split_lucene_test, split_operator, split_test,
@@ -54,13 +54,17 @@ fn is_known_key(key: &str) -> bool {
     is_short_key(key) || key.starts_with('@') || key.trim_end_matches('.').contains('.')
 }
 
-/// A key, which SQL may put in quotes.
-fn split_column(text: &str) -> Option<(&str, &str)> {
-    let Some(quote) = text.chars().next().filter(|c| "\"`".contains(*c)) else {
-        return split_key(text, true);
-    };
-    let (key, rest) = split_key(&text[1..], false)?;
-    Some((key, rest.strip_prefix(quote)?))
+/// A key. As in SQL, one in quotes may have any characters.
+pub(crate) fn split_column(text: &str) -> Option<(&str, &str)> {
+    split_quoted_key(text).or_else(|| split_key(text, true))
+}
+
+fn split_quoted_key(text: &str) -> Option<(&str, &str)> {
+    let inside = text.strip_prefix(['"', '`'])?;
+    let quote = text.as_bytes()[0];
+    let length = inside.bytes().take(KEY_BYTES_MAX + 1).position(|byte| byte == quote)?;
+    let key = &inside[..length];
+    (!key.is_empty() && !key.ends_with('\\')).then(|| (key, &inside[length + 1..]))
 }
 
 /// Lucene's `_exists_:key`.
@@ -69,15 +73,15 @@ fn split_existence(text: &str) -> Parsed<'_, Comparison<'_>> {
         Some(rest) => (ValueTest::exists().negated(), rest),
         None => (ValueTest::exists(), text.strip_prefix("_exists_:")?),
     };
-    let (key, rest) = split_key(rest.trim_start(), true)?;
+    let (key, rest) = split_column(rest.trim_start())?;
     with_key(key, Notation::Operator, Some(Ok((test, rest))))
 }
 
 fn split_with_operator(text: &str) -> Parsed<'_, Comparison<'_>> {
     let (key, after_key) = split_column(text)?;
     // `duration:>1s` is a comparison, but `error: <nil>` is none.
-    let (key, rest) =
-        key.strip_suffix(':').map_or((key, after_key.trim_start()), |key| (key, after_key));
+    let bare = key.strip_suffix(':').filter(|_| text.starts_with(key));
+    let (key, rest) = bare.map_or((key, after_key.trim_start()), |key| (key, after_key));
     let Some((operator, operand)) = split_operator(rest) else {
         let operand = FOREIGN_OPERATORS.iter().find_map(|operator| rest.strip_prefix(operator))?;
         let rest = skip_value(operand.trim_start());
@@ -95,7 +99,9 @@ fn split_with_operator(text: &str) -> Parsed<'_, Comparison<'_>> {
 fn split_with_colon(text: &str) -> Parsed<'_, Comparison<'_>> {
     let mut scoped = Intrinsic::all().filter_map(Intrinsic::scoped_name);
     let intrinsic = scoped.find_map(|name| Some((name, text.strip_prefix(name)?)));
-    let (key, rest) = intrinsic.or_else(|| split_key(text, false))?;
+    // With double quotes, it would be a member of pasted JSON.
+    let quoted = || split_quoted_key(text).filter(|_| text.starts_with('`'));
+    let (key, rest) = intrinsic.or_else(|| split_key(text, false)).or_else(quoted)?;
     // Not a URL, a path of Windows, or a name in C++.
     let is_path =
         |rest: &str| rest.starts_with('\\') && (key.len() == 1 || !rest.starts_with("\\/"));

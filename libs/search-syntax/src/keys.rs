@@ -5,8 +5,9 @@ use clew_model::semconv::{ErrorRole, SERVICE_NAME};
 use clew_traceql::conditions::{SERVICE_FIELD, VERSION_FIELD, environment_fields};
 use clew_traceql::{AttributeScope, FieldRef, parse_field};
 
+use crate::comparison::split_column;
 use crate::levels::is_level_key;
-use crate::lexer::{split_key, split_quoted, split_while};
+use crate::lexer::{split_quoted, split_while};
 use crate::stored::AttributeNames;
 
 /// The namespaces of the semantic conventions that describe an operation or the process that runs it.
@@ -47,7 +48,7 @@ pub fn is_ambiguous_key(key: &str) -> bool {
 }
 
 fn candidate_fields(key: &str) -> Vec<FieldRef> {
-    let key = split_key(key.trim(), true).filter(|(_, rest)| rest.is_empty());
+    let key = split_column(key.trim()).filter(|(_, rest)| rest.is_empty());
     key.map(|(key, _)| fields_of_key(key, AttributeReach::Trace)).unwrap_or_default()
 }
 
@@ -115,8 +116,8 @@ pub(crate) fn known_fields(key: &str) -> Option<Vec<FieldRef>> {
     names.iter().map(|name| parse_field(name).ok()).collect()
 }
 
-/// Replaces the keys in `by (…)` and `select(…)` with the fields that `fields_of` returns. In the groups of a
-/// metrics function, these make one label.
+/// Replaces the keys in `by (…)` and `select(…)` with the fields that `fields_of` returns. In
+/// a group, these make one label.
 pub(crate) fn resolve_stage_keys(
     stages: &str,
     mut fields_of: impl FnMut(&str) -> Vec<FieldRef>,
@@ -132,20 +133,19 @@ pub(crate) fn resolve_stage_keys(
             c if is_separator(c) => rest.split_at(c.len_utf8()),
             _ => split_while(rest, |c| !is_separator(c)),
         };
-        // A name with quotes is a field already.
+        // A scope with a name in quotes is a field already.
         let is_key = is_in_list
-            && !is_separator(character)
-            && !after.starts_with('"')
-            && !resolved.ends_with('"');
+            && match character {
+                '"' => resolved.trim_end().ends_with(['(', ',']),
+                c => !is_separator(c) && !after.starts_with('"') && !resolved.ends_with('"'),
+            };
         match is_key.then(|| fields_of(part)).filter(|fields| !fields.is_empty()) {
             Some(fields) => resolved
                 .push_str(&Vec::from_iter(fields.iter().map(FieldRef::to_string)).join(separator)),
             None => resolved.push_str(part),
         }
         if !is_key && matches!(part, "by" | "select") {
-            let follows_function =
-                resolved[..resolved.len() - part.len()].trim_end().ends_with(')');
-            separator = if follows_function { " || " } else { ", " };
+            separator = if part == "by" { " || " } else { ", " };
         }
         is_in_list = matches!(part, "by" | "select") || is_in_list && part != ")";
         rest = after;

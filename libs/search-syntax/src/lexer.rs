@@ -5,11 +5,11 @@ use std::ops::Range;
 
 use clew_traceql::AttributeScope;
 
-use crate::comparison::{Comparison, split_comparison};
+use crate::comparison::{Comparison, Notation, split_comparison};
 use crate::keys::is_short_key;
 
 /// Anything longer is a word. The translation repeats a key for each reading of each value.
-const KEY_BYTES_MAX: usize = 512;
+pub(crate) const KEY_BYTES_MAX: usize = 512;
 
 /// The functions that start a stage, besides those that end with `_over_time`.
 const STAGES: [&str; 10] =
@@ -171,10 +171,14 @@ fn split_token(text: &str, text_kind: TextKind) -> (Option<TokenKind<'_>>, &str)
         return (Some(kind), rest);
     }
     let quoted = split_quoted(text);
-    // In a message, `"name" is null` has a phrase and no key.
-    let may_compare = quoted.is_none() || text_kind == TextKind::Conditions;
-    match may_compare.then(|| split_comparison(text, text_kind)).flatten() {
-        Some(Ok((comparison, rest))) => {
+    // In a message, `"name" is null` has a phrase and no key, and `"a" != "b"` may be either.
+    let is_doubtful = quoted.is_some() && text_kind == TextKind::Message;
+    match split_comparison(text, text_kind) {
+        Some(Ok((comparison, _))) if is_doubtful && comparison.notation == Notation::Prose => {}
+        Some(Ok((mut comparison, rest))) => {
+            if is_doubtful {
+                comparison.notation = Notation::Prose;
+            }
             return (Some(TokenKind::Term(Term::Comparison(comparison))), rest);
         }
         Some(Err(SyntaxMistake { hint, rest })) if text_kind == TextKind::Conditions => {

@@ -4,21 +4,28 @@
 //! Pure: a filter always has the same translation. Only the keys of groups depend on what is stored.
 
 mod comparison;
+mod ids;
 mod keys;
 mod levels;
 mod lexer;
 mod numbers;
 mod parser;
 mod readings;
+mod spellings;
 mod sql;
 mod stored;
 mod values;
 mod writer;
 
+use std::ops::Range;
+
+use clew_model::SpanId;
 use clew_traceql::{ParseError, QUERY_BYTES_MAX};
 
+pub use self::ids::TraceMention;
 pub use self::keys::{group_fields, is_ambiguous_key};
 use self::lexer::TokenizedText;
+use self::parser::ParsedText;
 pub use self::readings::Condition;
 pub use self::stored::{AttributeNames, required_environment, required_service};
 use self::writer::FilterWriter;
@@ -35,11 +42,15 @@ pub struct Translation {
     pub note: Option<String>,
     /// Whether `stages` depends on which attributes are stored.
     pub has_ambiguous_keys: bool,
+    /// The trace that the text names, or may name.
+    pub trace: Option<TraceMention>,
+    /// The span that the text may name without its trace.
+    pub span: Option<SpanId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Clause {
-    /// As it was written.
+    /// As it was written. Alternatives get parentheses, so that clauses can be joined with spaces.
     pub text: String,
     /// In TraceQL, as an operand of `&&`.
     pub expression: String,
@@ -76,7 +87,7 @@ pub fn translate(text: &str, stored: &AttributeNames) -> Result<Translation, Par
         return Err(ParseError::at(text, 0, message));
     }
     let TokenizedText { tokens, stages_start, taken_for_words } = lexer::tokenize(text);
-    let nodes = parser::parse(text, &tokens)?;
+    let ParsedText { clauses: nodes, implicit_group } = parser::parse(text, &tokens)?;
     let writer = FilterWriter::new(text, &tokens);
     let (starts, clauses): (Vec<usize>, Vec<Clause>) = writer.clauses(&nodes).into_iter().unzip();
     let mut has_ambiguous_keys = false;
@@ -102,6 +113,17 @@ pub fn translate(text: &str, stored: &AttributeNames) -> Result<Translation, Par
     }
     let as_text =
         |part| format!("Searched for `{}` as text: it is no condition.", parser::shorten(part));
-    let note = writer.note().or_else(|| taken_for_words.map(as_text));
-    Ok(Translation { query, clauses, stages, note, has_ambiguous_keys })
+    let as_group = |range: Range<usize>| {
+        let part = parser::shorten(&text[range]);
+        format!("Read `{part}` as one alternative of OR. Parentheses group it otherwise.")
+    };
+    let note = writer
+        .note()
+        .or_else(|| taken_for_words.map(as_text))
+        .or_else(|| implicit_group.map(as_group));
+    let (trace, span) = match stages.is_empty() {
+        true => (ids::mentioned_trace(text, &nodes), ids::mentioned_span(&nodes)),
+        false => (None, None),
+    };
+    Ok(Translation { query, clauses, stages, note, has_ambiguous_keys, trace, span })
 }

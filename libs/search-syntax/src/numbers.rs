@@ -3,8 +3,8 @@
 /// Any number, as [`is_number`] accepts it.
 pub(crate) const NUMBER_PATTERN: &str = r"-?(0|[1-9]\d*)(\.\d+)?";
 
-/// The most digits of a whole number. Longer ones may overflow.
-pub(crate) const DIGITS_MAX: usize = 18;
+/// The most digits of a whole number, which has 64 bits.
+pub(crate) const DIGITS_MAX: usize = 19;
 
 /// Whether TraceQL reads the text as the same number. `007` is a name.
 pub(crate) fn is_number(text: &str) -> bool {
@@ -13,7 +13,7 @@ pub(crate) fn is_number(text: &str) -> bool {
     let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     is_digits(whole)
         && is_digits(fraction)
-        && whole.len() <= DIGITS_MAX
+        && (whole.parse::<i64>().is_ok() || text.parse::<i64>().is_ok())
         && (whole == "0" || !whole.starts_with('0'))
 }
 
@@ -53,6 +53,7 @@ pub(crate) fn ranges_with_prefix(prefix: &str, digits_max: usize) -> Vec<(u64, u
     let scales =
         (0..).map(|zeros| 10u64.pow(zeros)).take((digits_max + 1).saturating_sub(prefix.len()));
     first.map_or_else(Vec::new, |first| {
-        scales.map(|scale| (first * scale, (first + 1) * scale)).collect()
+        let ranges = scales.map(|scale| (first * scale, (first + 1) * scale));
+        ranges.filter(|(_, end)| i64::try_from(*end).is_ok()).collect()
     })
 }

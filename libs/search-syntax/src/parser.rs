@@ -1,4 +1,4 @@
-//! From tokens to a tree. `NOT` binds most tightly, then `OR`, then `AND`.
+//! From tokens to a tree. As in SQL, `NOT` binds most tightly, then `AND`, then `OR`. A space means `AND`.
 
 use std::ops::Range;
 
@@ -27,11 +27,17 @@ pub(crate) enum NodeKind<'a> {
     Any(Vec<Node<'a>>),
 }
 
-/// The clauses of the text.
+pub(crate) struct ParsedText<'a> {
+    /// All of them must hold.
+    pub(crate) clauses: Vec<Node<'a>>,
+    /// An operand of `OR` whose terms are only joined by spaces. Some products read that otherwise.
+    pub(crate) implicit_group: Option<Range<usize>>,
+}
+
 pub(crate) fn parse<'a>(
     text: &'a str,
     tokens: &'a [Token<'a>],
-) -> Result<Vec<Node<'a>>, ParseError> {
+) -> Result<ParsedText<'a>, ParseError> {
     let mut values = 0;
     for Token { kind, range } in tokens {
         let not_understood =
@@ -51,7 +57,9 @@ pub(crate) fn parse<'a>(
         return Err(ParseError::at(text, range.start, problem));
     }
     let may_be_message = tokens.iter().any(Token::is_word);
-    Parser { text, tokens, may_be_message }.parse_all(0)
+    let mut parser = Parser { text, tokens, may_be_message, implicit_group: None };
+    let clauses = parser.parse_any(0)?;
+    Ok(ParsedText { clauses, implicit_group: parser.implicit_group })
 }
 
 /// The beginning of a text, for a message.
@@ -68,6 +76,14 @@ struct Parser<'a> {
     tokens: &'a [Token<'a>],
     /// A pasted message may have stray operators and parentheses.
     may_be_message: bool,
+    implicit_group: Option<Range<usize>>,
+}
+
+/// Several nodes as one.
+fn join<'a>(mut nodes: Vec<Node<'a>>, kind: fn(Vec<Node<'a>>) -> NodeKind<'a>) -> Option<Node<'a>> {
+    let [first, .., last] = &nodes[..] else { return nodes.pop() };
+    let range = first.range.start..last.range.end;
+    Some(Node { kind: kind(nodes), range })
 }
 
 impl<'a> Parser<'a> {
@@ -86,39 +102,56 @@ impl<'a> Parser<'a> {
         Err(ParseError::at(self.text, token.range.start, message))
     }
 
+    /// The nodes that must all hold. With `OR`, that is a single one.
+    fn parse_any(&mut self, depth: usize) -> Result<Vec<Node<'a>>, ParseError> {
+        let mut alternatives = vec![self.parse_all(depth)?];
+        while let Some(operator) = self.eat(&TokenKind::Or) {
+            let next = self.parse_all(depth)?;
+            if next.is_empty() || alternatives[0].is_empty() {
+                self.check_stray(operator, "needs a condition on each side")?;
+            }
+            alternatives.push(next);
+        }
+        alternatives.retain(|nodes| !nodes.is_empty());
+        if alternatives.len() < 2 {
+            return Ok(alternatives.pop().unwrap_or_default());
+        }
+        let mut operands = Vec::new();
+        for nodes in alternatives {
+            let is_space = |pair: &[Node<'a>]| {
+                self.text[pair[0].range.end..pair[1].range.start].trim().is_empty()
+            };
+            let is_implicit = nodes.windows(2).any(is_space);
+            let Some(operand) = join(nodes, NodeKind::All) else { continue };
+            if is_implicit {
+                self.implicit_group.get_or_insert(operand.range.clone());
+            }
+            operands.push(operand);
+        }
+        Ok(Vec::from_iter(join(operands, NodeKind::Any)))
+    }
+
     fn parse_all(&mut self, depth: usize) -> Result<Vec<Node<'a>>, ParseError> {
         let mut nodes = Vec::new();
         while let Some((token, rest)) = self.tokens.split_first() {
-            let has_right_side = rest.first().is_some_and(|next| next.kind != TokenKind::Close);
+            let has_right_side = rest
+                .first()
+                .is_some_and(|next| !matches!(next.kind, TokenKind::Close | TokenKind::Or));
             match token.kind {
+                TokenKind::Or => break,
                 TokenKind::Close if depth > 0 => break,
                 TokenKind::Close => self.check_stray(token, "has no `(`")?,
                 TokenKind::And if !nodes.is_empty() && has_right_side => {}
-                TokenKind::And | TokenKind::Or => {
-                    self.check_stray(token, "needs a condition on each side")?
-                }
+                TokenKind::And => self.check_stray(token, "needs a condition on each side")?,
                 TokenKind::Malformed(_) | TokenKind::StraySymbol => {}
                 TokenKind::Open | TokenKind::Not | TokenKind::Term(_) => {
-                    nodes.extend(self.parse_any(depth)?);
+                    nodes.extend(self.parse_operand(depth)?);
                     continue;
                 }
             }
             self.tokens = rest;
         }
         Ok(nodes)
-    }
-
-    fn parse_any(&mut self, depth: usize) -> Result<Option<Node<'a>>, ParseError> {
-        let mut nodes = Vec::from_iter(self.parse_operand(depth)?);
-        while let Some(operator) = self.eat(&TokenKind::Or) {
-            match self.parse_operand(depth)? {
-                Some(node) => nodes.push(node),
-                None => self.check_stray(operator, "needs a condition on each side")?,
-            }
-        }
-        let [first, .., last] = &nodes[..] else { return Ok(nodes.pop()) };
-        let range = first.range.start..last.range.end;
-        Ok(Some(Node { kind: NodeKind::Any(nodes), range }))
     }
 
     fn parse_operand(&mut self, depth: usize) -> Result<Option<Node<'a>>, ParseError> {
@@ -138,7 +171,7 @@ impl<'a> Parser<'a> {
                 .parse_operand(depth + 1)?
                 .map(|inner| (inner.range.end, NodeKind::Not(Box::new(inner)))),
             _ => {
-                let (nodes, close) = (self.parse_all(depth + 1)?, self.eat(&TokenKind::Close));
+                let (nodes, close) = (self.parse_any(depth + 1)?, self.eat(&TokenKind::Close));
                 if close.is_none() {
                     self.check_stray(token, "is not closed")?;
                 }

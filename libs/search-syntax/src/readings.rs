@@ -2,13 +2,15 @@
 
 use clew_model::logs::LEVEL;
 use clew_model::semconv::ErrorRole;
-use clew_traceql::conditions::{SERVICE_FIELD, all_of, any_of, escape_regex};
+use clew_traceql::conditions::{SERVICE_FIELD, all_of, any_of};
 use clew_traceql::{AttributeScope, FieldRef, Intrinsic, SpanKind, SpanStatus, Static, ValueType};
 
 use crate::comparison::{Comparison, Notation, time_unit};
+use crate::ids::{TraceMention, is_span_key, names_trace, span_id};
 use crate::keys::{AttributeReach, fields_of_key, known_fields};
 use crate::levels::{is_level_key, level_readings};
 use crate::numbers::{DIGITS_MAX, NUMBER_PATTERN, above_pattern, is_number, ranges_with_prefix};
+use crate::spellings::{other_cases, part_pattern};
 use crate::values::{ComparedValue, ValueTest};
 
 /// The parts of a comparison in TraceQL.
@@ -129,13 +131,28 @@ impl Comparison<'_> {
         if let Some(condition) = self.error_flag(operator, value) {
             return vec![vec![condition]];
         }
-        let literal =
-            || fields.iter().flat_map(|field| self.field_readings(field, operator, value));
+        let id = self.id_reading(operator, value);
+        let literal = || {
+            let own = fields.iter().flat_map(|field| self.field_readings(field, operator, value));
+            id.iter().cloned().chain(own.filter(|reading| Some(reading) != id.as_ref()))
+        };
         match self.compare_levels(fields, operator, value) {
             Some(levels) if operator == "=" => literal().chain(levels).collect(),
             Some(levels) => levels,
             None => literal().collect(),
         }
+    }
+
+    /// `spanId=…` and `traceparent=00-…` name a span or a trace, but may also be attributes.
+    fn id_reading(&self, operator: &'static str, value: &ComparedValue) -> Option<Reading> {
+        let (intrinsic, id) = match operator {
+            "=" if is_span_key(self.key) => (Intrinsic::SpanId, span_id(&value.text)?.to_string()),
+            "=" if names_trace(self.key) => {
+                (Intrinsic::TraceId, TraceMention::parse(&value.text)?.trace.to_string())
+            }
+            _ => return None,
+        };
+        Some(vec![Condition::new(&FieldRef::intrinsic(intrinsic), operator, Static::string(&id))])
     }
 
     /// `level>=warn`, and Datadog's `status:warn`.
@@ -229,7 +246,14 @@ fn value_readings(field: &FieldRef, operator: &'static str, value: &ComparedValu
     };
     let is_text = field.value_type() == ValueType::String || field.to_string() == SERVICE_FIELD;
     let lower = text.to_lowercase();
-    if value.is_quoted || operator.ends_with('~') {
+    let cases = if is_text { Vec::new() } else { other_cases(text) };
+    if !cases.is_empty() && matches!(operator, "=" | "!=") {
+        let each = [text]
+            .into_iter()
+            .chain(cases.iter().map(String::as_str))
+            .map(|text| string(operator, text));
+        if is_equal { each.collect() } else { vec![each.flatten().collect()] }
+    } else if value.is_quoted || operator.ends_with('~') {
         vec![string(operator, text)]
     } else if !matches!(operator, "=" | "!=") || field.value_type() == ValueType::Number {
         if is_text || !is_number(text) {
@@ -246,7 +270,7 @@ fn value_readings(field: &FieldRef, operator: &'static str, value: &ComparedValu
         let is_http_code = ErrorRole::HttpCode.attributes().any(|name| name == field.key());
         let digits_max = if is_http_code || field.key() == "status" { 3 } else { DIGITS_MAX };
         let prefix = text.strip_suffix('*').filter(|_| is_equal && !is_text).unwrap_or_default();
-        let as_text = pattern(Vec::from_iter(text.split('*').map(escape_regex)).join(".*"));
+        let as_text = pattern(Vec::from_iter(text.split('*').map(part_pattern)).join(".*"));
         [as_text]
             .into_iter()
             .chain(ranges_with_prefix(prefix, digits_max).into_iter().map(between))

@@ -1,9 +1,8 @@
 //! Reads the comparisons that SQL writes with a keyword, such as `key NOT IN (a, b)`.
 
-use clew_traceql::conditions::escape_regex;
-
 use crate::lexer::{SyntaxMistake, TextKind, split_while};
 use crate::numbers::is_number;
+use crate::spellings::part_pattern;
 use crate::values::{
     ComparedValue, Parsed, ValueTest, numbers_with_places, skip_value, split_alternatives,
     split_value,
@@ -26,7 +25,7 @@ pub(crate) fn split_sql_test(
     let has_capitals = !text[..text.len() - rest.len()].contains(char::is_lowercase);
     let skip = |word: &str| split_keyword(rest).filter(|next| next.0 == word).map(|next| next.1);
     let matching = |text, before: &str, after: &str| {
-        let pattern = |value: &str| format!("{before}{}{after}", escape_regex(value));
+        let pattern = |value: &str| format!("{before}{}{after}", part_pattern(value));
         split_operand(text, |value| ValueTest::matches(pattern(value)))
     };
     let (test, hint) = match keyword.as_str() {
@@ -103,7 +102,7 @@ fn like(flags: &str, pattern: &str) -> ValueTest {
         regex += &match (character, escaped) {
             ('%', _) => ".*".to_owned(),
             ('_', _) => ".".to_owned(),
-            _ => escape_regex(&escaped.unwrap_or(character).to_string()),
+            _ => part_pattern(&escaped.unwrap_or(character).to_string()),
         };
     }
     // `5%` and `5__` are also meant for attributes that are numbers.

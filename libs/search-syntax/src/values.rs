@@ -269,8 +269,16 @@ fn split_brackets(text: &str) -> Option<(&str, &str)> {
     None
 }
 
+/// A value may also stand in backticks, as in TraceQL.
+fn split_quoted_value(text: &str) -> Option<(String, &str)> {
+    split_quoted(text).or_else(|| {
+        let (content, rest) = text.strip_prefix('`')?.split_once('`')?;
+        ends_value(rest).then(|| (content.to_owned(), rest))
+    })
+}
+
 pub(crate) fn split_value(text: &str) -> Option<(ComparedValue, &str)> {
-    if let Some((text, rest)) = split_quoted(text) {
+    if let Some((text, rest)) = split_quoted_value(text) {
         return Some((ComparedValue::quoted(text), rest));
     }
     let (bare, rest) = split_unquoted_value(text);
@@ -326,20 +334,28 @@ enum BooleanOperator {
     Implicit,
 }
 
-/// Operands in parentheses. Products disagree on the precedence of `AND` and `OR`, so a group may
-/// only have one of them.
+/// Operands in parentheses. `AND` binds more tightly than `OR`. A mere space cannot be mixed with
+/// either, because here it may mean both.
 fn split_group(text: &str, depth: usize) -> Option<(ValueTest, &str)> {
     let mut rest = text.strip_prefix('(')?;
-    let (mut tests, mut connective) = (Vec::new(), None);
+    let (mut alternatives, mut tests, mut is_implicit) = (Vec::new(), Vec::new(), None);
     loop {
         let (test, after) = split_operand(rest.trim_start(), depth + 1)?;
         tests.push(test);
         if let Some(after) = after.trim_start().strip_prefix(')') {
-            return Some((combine(tests, connective)?, after));
+            if is_implicit == Some(true) {
+                return Some((combine_implicit(tests), after));
+            }
+            alternatives.push(combine(tests, ValueTest::All)?);
+            return Some((combine(alternatives, ValueTest::Any)?, after));
         }
         let (next, after) = split_connective(after)?;
-        if *connective.get_or_insert(next) != next {
+        let is_space = next == BooleanOperator::Implicit;
+        if *is_implicit.get_or_insert(is_space) != is_space {
             return None;
+        }
+        if next == BooleanOperator::Or {
+            alternatives.push(combine(std::mem::take(&mut tests), ValueTest::All)?);
         }
         rest = after;
     }
@@ -357,24 +373,21 @@ fn split_connective(text: &str) -> Option<(BooleanOperator, &str)> {
     }
 }
 
-fn combine(mut tests: Vec<ValueTest>, connective: Option<BooleanOperator>) -> Option<ValueTest> {
-    Some(match connective {
-        None => tests.pop()?,
-        Some(BooleanOperator::Or) => ValueTest::Any(tests),
-        Some(BooleanOperator::And) => ValueTest::All(tests),
-        // As in Lucene, `(a b)` is either value, and `(>=1 <5 -c)` requires everything.
-        Some(BooleanOperator::Implicit) => {
-            let is_alternative = |test: &ValueTest| {
-                matches!(test, ValueTest::Compare("=", _) | ValueTest::Range(_) | ValueTest::Any(_))
-            };
-            let (any, mut all): (Vec<_>, Vec<_>) = tests.into_iter().partition(is_alternative);
-            if all.is_empty() {
-                return Some(ValueTest::Any(any));
-            }
-            all.extend((!any.is_empty()).then_some(ValueTest::Any(any)));
-            ValueTest::All(all)
-        }
-    })
+fn combine(mut tests: Vec<ValueTest>, join: fn(Vec<ValueTest>) -> ValueTest) -> Option<ValueTest> {
+    if tests.len() > 1 { Some(join(tests)) } else { tests.pop() }
+}
+
+/// As in Lucene, `(a b)` is either value, and `(>=1 <5 -c)` requires everything.
+fn combine_implicit(tests: Vec<ValueTest>) -> ValueTest {
+    let is_alternative = |test: &ValueTest| {
+        matches!(test, ValueTest::Compare("=", _) | ValueTest::Range(_) | ValueTest::Any(_))
+    };
+    let (any, mut all): (Vec<_>, Vec<_>) = tests.into_iter().partition(is_alternative);
+    if all.is_empty() {
+        return ValueTest::Any(any);
+    }
+    all.extend((!any.is_empty()).then_some(ValueTest::Any(any)));
+    ValueTest::All(all)
 }
 
 fn split_operand(text: &str, depth: usize) -> Option<(ValueTest, &str)> {
@@ -411,7 +424,7 @@ fn split_operand(text: &str, depth: usize) -> Option<(ValueTest, &str)> {
 /// A value between brackets. Another bracket ends it, so that no text is read more than a few times.
 fn split_element(text: &str) -> Option<(ComparedValue, &str)> {
     let text = text.trim_start();
-    if let Some((text, rest)) = split_quoted(text) {
+    if let Some((text, rest)) = split_quoted_value(text) {
         return Some((ComparedValue::quoted(text), rest));
     }
     let is_inside = |c: char| !c.is_whitespace() && !",()[]".contains(c);

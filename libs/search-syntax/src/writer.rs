@@ -9,11 +9,13 @@ use clew_traceql::conditions::{all_of, any_of, escape_regex};
 use clew_traceql::{PATTERNS_MAX, Static};
 
 use crate::Clause;
+use crate::ids::from_header;
 use crate::keys::AttributeReach;
 use crate::lexer::{Term, Token, TokenKind, trim_punctuation};
 use crate::numbers::is_number;
 use crate::parser::{Node, NodeKind};
 use crate::readings::{ClauseContext, Condition};
+use crate::spellings::url_spelling;
 use crate::values::unescaped_characters;
 
 /// Of a long message, only this many words are searched for. That leaves room for other patterns.
@@ -68,7 +70,9 @@ impl<'a> FilterWriter<'a> {
         let mut seen = BTreeSet::new();
         let clause = |node: &Node<'a>| {
             let expression = self.write(node, context).filter(|new| seen.insert(new.clone()))?;
-            let text = self.text[node.range.clone()].to_owned();
+            let text = &self.text[node.range.clone()];
+            let is_any = matches!(node.kind, NodeKind::Any(_));
+            let text = if is_any { format!("({text})") } else { text.to_owned() };
             Some((
                 node.range.start,
                 Clause { text, expression, condition: self.condition(node, context) },
@@ -138,14 +142,20 @@ impl<'a> FilterWriter<'a> {
         if word.is_some_and(|word| self.words.iter().take(WORDS_MAX).all(|kept| *kept != word)) {
             return None;
         }
-        Some(match term {
-            Term::Phrase(text) => vec![phrase(text)],
+        let header = from_header(trim_punctuation(&self.text[range.clone()]));
+        let trace = header.map(|found| format!("trace:id = \"{}\"", found.trace));
+        let readings = match term {
+            Term::Phrase(text) => [phrase(text)]
+                .into_iter()
+                .chain(url_spelling(text).as_deref().map(phrase))
+                .collect(),
             Term::Word(word) => self.word_alternatives(word, context),
             Term::Comparison(comparison) => {
                 let all = comparison.alternatives(&comparison.test, context);
                 all.into_iter().chain(word.map(phrase)).collect()
             }
-        })
+        };
+        Some(trace.into_iter().chain(readings).collect())
     }
 
     /// A word may also be an ID, a number or a pattern.
@@ -172,7 +182,10 @@ impl<'a> FilterWriter<'a> {
         }
         let unescaped =
             String::from_iter(unescaped_characters(word).map(|(character, _)| character));
-        all.extend((unescaped != word).then(|| phrase(&unescaped)));
+        // A query has room for two phrases for each word.
+        let other =
+            Some(unescaped).filter(|unescaped| unescaped != word).or_else(|| url_spelling(word));
+        all.extend(other.as_deref().map(phrase));
         all
     }
 }

@@ -8,6 +8,8 @@ mod dialects;
 mod fuzz;
 #[path = "translations/meanings.rs"]
 mod meanings;
+#[path = "translations/pasted_ids.rs"]
+mod pasted_ids;
 
 use clew_search_syntax::{AttributeNames, Condition, Translation, translate};
 use clew_traceql::parse;
@@ -49,7 +51,7 @@ fn mistakes_are_refused_at_their_position() {
         ("é=1 duration>soon b=2", 5, "cannot be compared"),
         ("slow name=~[ b=2", 6, "regular expression"),
         ("a=1 service:(cart OR", 5, "`service:(cart OR` is not understood: write several values"),
-        ("code:(1 OR 2 AND 3)", 1, "write several values"),
+        ("code:(1 OR 2 3)", 1, "write several values"),
         ("code:[400..499]", 1, "[1 TO 5]"),
         ("code:[400 499] a=1", 1, "`code:[400 499]` is not understood"),
         ("code>(1 OR 2)", 1, "write several values"),
@@ -80,6 +82,18 @@ fn a_long_message_is_shortened_and_says_so() {
 fn a_malformed_condition_among_words_is_text_and_says_so() {
     let note = translated("timeout service:(cart OR").note;
     assert_eq!(note.unwrap(), "Searched for `service:(cart OR` as text: it is no condition.");
+}
+
+#[test]
+fn alternatives_stay_together_when_a_clause_is_added() {
+    assert_eq!(translated("a=1 OR b=2").clauses[0].text, "(a=1 OR b=2)");
+}
+
+#[test]
+fn a_space_beside_or_says_how_it_is_read() {
+    assert!(translated("slow a=1 OR b=2").note.unwrap().starts_with("Read `slow a=1` as one"));
+    assert_eq!(translated("slow AND a=1 OR b=2").note, None);
+    assert_eq!(translated("slow (a=1 OR b=2)").note, None);
 }
 
 #[test]

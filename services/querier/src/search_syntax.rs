@@ -4,12 +4,14 @@ use clew_analysis::TenantReader;
 use clew_analysis::services::suggest;
 use clew_api::ScopeQuery;
 use clew_api::params::{DEFAULT_LOOKBACK, TimeRangeParams};
-use clew_api::search::{SearchClause, SearchCondition, TranslateQuery, TranslateResponse};
+use clew_api::search::{
+    PastedTrace, SearchClause, SearchCondition, TranslateQuery, TranslateResponse,
+};
 use clew_coordinator::PartialResult;
 use clew_coordinator::request::{TagNamesQuery, TagScope};
 use clew_model::{TenantId, TimeRange};
 use clew_search_syntax::{
-    AttributeNames, Clause, Condition, Translation, group_fields, is_ambiguous_key,
+    AttributeNames, Clause, Condition, TraceMention, Translation, group_fields, is_ambiguous_key,
     required_environment, required_service,
 };
 use clew_traceql::{AttributeScope, tag_filter};
@@ -49,7 +51,7 @@ impl QueryHandler for TranslateQuery {
         if let Some(exact) = stored.as_ref().and_then(|stored| translate(&text, stored).ok()) {
             translation = exact;
         }
-        let Translation { query, clauses, stages, note, .. } = translation;
+        let Translation { query, clauses, stages, note, trace, span, .. } = translation;
         let mut suggestions = None;
         if let Some(filter) = tag_filter(&query).filter(|_| suggests) {
             let names = (required_service(&filter), required_environment(&filter));
@@ -61,7 +63,9 @@ impl QueryHandler for TranslateQuery {
         let fields = group_fields(&text, &stored.unwrap_or_default());
         let field = fields.first().map(ToString::to_string);
         let clauses = clauses.into_iter().map(encode_clause).collect();
-        let value = TranslateResponse { query, clauses, stages, field, note, suggestions };
+        let (trace, span_id) = (trace.map(encode_trace), span.map(|span| span.to_string()));
+        let value =
+            TranslateResponse { query, clauses, stages, field, note, suggestions, trace, span_id };
         Ok(PartialResult { value, missing: Default::default() })
     }
 }
@@ -118,4 +122,9 @@ fn encode_clause(Clause { text, expression, condition }: Clause) -> SearchClause
         value,
     };
     SearchClause { text, expression, condition: condition.map(encode) }
+}
+
+fn encode_trace(TraceMention { trace, span, is_certain }: TraceMention) -> PastedTrace {
+    let span_id = span.map(|span| span.to_string());
+    PastedTrace { trace_id: trace.to_string(), span_id, is_certain }
 }

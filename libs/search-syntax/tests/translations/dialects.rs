@@ -106,7 +106,14 @@ impl QueryPrinter {
                 self.pick([format!("({left} AND {right})"), format!("({other})")])
             }
             SpanPredicate::Or(both) => {
-                let [left, right] = both.each_ref().map(|inner| self.print(inner));
+                let [left, right] = both.each_ref().map(|inner| match inner {
+                    // `AND` binds more tightly, so it needs no parentheses here.
+                    SpanPredicate::And(_) => {
+                        let text = self.print(inner);
+                        text[1..text.len() - 1].to_owned()
+                    }
+                    _ => self.print(inner),
+                });
                 let other = if is_sql { "or" } else { "||" };
                 self.pick([format!("({left} OR {right})"), format!("({left} {other} {right})")])
             }

@@ -156,6 +156,48 @@ fn what_is_shown_can_be_pasted() {
     }
 }
 
+#[test]
+fn integers_of_64_bits_are_numbers() {
+    let id = 1_790_000_000_000_000_123;
+    let [hit, miss] = [id, id - 1].map(|id| span("message.id", Static::Int(id)));
+    for text in ["message.id=#", "message.id:#", "message.id IN (1, #)", "message.id>=#", "#"] {
+        let text = text.replace('#', &id.to_string());
+        assert_eq!([finds(&text, &hit), finds(&text, &miss)], [true, false], "{text}");
+    }
+    assert!(finds("message.id=179*", &hit));
+    for extreme in [i64::MIN, i64::MAX] {
+        assert!(finds(&format!("n={extreme}"), &span("n", Static::Int(extreme))));
+    }
+    assert!(finds("n=18446744073709551615", &span("n", Static::string("18446744073709551615"))));
+}
+
+#[test]
+fn a_key_in_quotes_may_have_any_characters() {
+    let [hit, miss] = ["x", "y"].map(|value| span("first name", Static::string(value)));
+    for text in
+        [r#""first name" = "x""#, "`first name`=x", "`first name`:x", r#""first name" IN (x, z)"#]
+    {
+        assert_eq!([finds(text, &hit), finds(text, &miss)], [true, false], "{text}");
+    }
+}
+
+#[test]
+fn a_value_is_found_in_its_other_spellings() {
+    let uuid = "0b5f1c9e-7d2a-4e61-9c3b-5a8f2e4d6c10";
+    for (typed, stored) in
+        [(uuid.to_uppercase(), uuid.to_owned()), (uuid.to_owned(), uuid.to_uppercase())]
+    {
+        let span = span("request.id", Static::string(&stored));
+        assert!(finds(&format!("request.id={typed}"), &span), "{typed}");
+        assert!(!finds(&format!("request.id!={typed}"), &span), "{typed}");
+    }
+    let url = span("url.full", Static::string("https://shop.test/?to=ann%2Bx%40example.org&a=1"));
+    for text in ["A", r#""A""#, "url.full=*A*", "url.full LIKE '%A%'"] {
+        assert!(finds(&text.replace('A', "ann+x@example.org"), &url), "{text}");
+    }
+    assert!(finds("ann%2bx%40example.org", &span("to", Static::string("ann+x@example.org"))));
+}
+
 fn stored() -> AttributeNames {
     let names = [
         (AttributeScope::Resource, "deployment.environment"),

@@ -32,5 +32,11 @@ export async function fieldOfKey(key: string, signal?: AbortSignal): Promise<str
   return (await translate(key, signal, true).catch(() => undefined))?.field ?? fieldName('', key);
 }
 
+/** The trace in a text that is meant to name one: an ID of any length, a header or a link. */
+export async function traceIdOf(text: string, signal?: AbortSignal): Promise<string | undefined> {
+  if (/^[0-9a-f]{1,32}$/i.test(text)) return text.toLowerCase().padStart(32, '0');
+  return (await translate(text, signal).catch(() => undefined))?.trace?.traceId;
+}
+
 /** An attribute of the span as one of any span of the trace. Other fields stay as they are. */
 export const onAnySpan = (field: string) => field.replace(/^(span)?\.(?!\*$)/, 'any.');
