@@ -9,7 +9,7 @@ use reqwest::Method;
 use crate::api_client::ApiClient;
 use crate::cli::{ApiArgs, ComparisonArgs, absolute_range, parse_time};
 use crate::query::{QueryCommandError, QueryReport};
-use crate::terminal::format_pretty_json;
+use crate::terminal::{escape_lines, format_pretty_json};
 
 /// The window and the baseline.
 pub(crate) fn resolve_periods(args: &ComparisonArgs) -> Result<ComparisonQuery, QueryCommandError> {
@@ -38,6 +38,9 @@ pub(crate) async fn fetch_report<Q: ApiQuery>(
         let advice = RequiredPort::API.advice();
         let message = format!("this server has no {path}; it needs a newer version, or {advice}");
         return Err(client.with_address(&message).into());
+    }
+    if response.status == 400 {
+        return Err(QueryCommandError::Invalid(escape_lines(&response.text())));
     }
     let text = match is_json {
         true => format_pretty_json(&client.decode(&response)?),

@@ -8,7 +8,7 @@ use reqwest::Method;
 
 use crate::api_client::ApiClient;
 use crate::cli::ExplainArgs;
-use crate::query::{QueryCommandError, QueryReport, is_metrics_query};
+use crate::query::{QueryCommandError, QueryReport, is_metrics_query, to_traceql};
 use crate::terminal::escape_lines;
 
 /// The title of a column in the table of steps, and its values.
@@ -30,10 +30,11 @@ const COLUMNS: [StepColumn; 9] = [
 pub async fn run(args: ExplainArgs) -> Result<QueryReport, QueryCommandError> {
     let range = args.range.resolve(Clock::system().now_unix(), QueryCommandError::Failed)?;
     let client = ApiClient::new(&args.api)?;
+    let query = to_traceql(&args.api, &args.query, &range.parameters()).await?;
     let mut parameters =
-        vec![("explain".to_owned(), "true".to_owned()), ("q".to_owned(), args.query.clone())];
+        vec![("explain".to_owned(), "true".to_owned()), ("q".to_owned(), query.clone())];
     parameters.extend(clew_api::to_parameters(&args.scope.to_query()));
-    let (explanation, found, partial) = if is_metrics_query(&args.query) == Some(true) {
+    let (explanation, found, partial) = if is_metrics_query(&query) == Some(true) {
         parameters.extend(range.parameters());
         let request = client.request(Method::GET, "/api/metrics/query_range", &parameters);
         let MetricsRangeResponse { explain, series, partial, .. } = client.fetch(request).await?;

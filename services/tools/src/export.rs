@@ -19,7 +19,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::api_client::{ApiClient, describe_error};
 use crate::cli::{CommandRange, ExportArgs};
-use crate::query::QueryCommandError;
+use crate::query::{QueryCommandError, to_traceql};
 use crate::terminal::TerminalEscaper;
 
 /// Maximum length of an error message from the server, in bytes.
@@ -31,9 +31,13 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// A message for users.
-pub async fn run(args: ExportArgs, out: &mut dyn FnMut(&[u8])) -> Result<(), QueryCommandError> {
+pub async fn run(
+    mut args: ExportArgs,
+    out: &mut dyn FnMut(&[u8]),
+) -> Result<(), QueryCommandError> {
     let range =
         args.range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?.closed()?;
+    args.query = to_traceql(&args.api, &args.query, &range.parameters()).await?;
     let path = args.output.as_deref().filter(|path| *path != Path::new("-"));
     let format = choose_format(&args, path)?;
     let Some(path) = path else {

@@ -11,8 +11,11 @@ pub mod trace;
 use std::io;
 
 use clew_api::PartialNotice;
+use clew_runtime::Clock;
 use clew_traceql::ast::QueryBody;
 
+use self::client::QueryClient;
+use crate::cli::ApiArgs;
 use crate::terminal::{escape, print_note};
 
 /// Why a command did not print its whole result.
@@ -92,4 +95,22 @@ fn report_status(partial: &PartialNotice) -> ResultStatus {
 /// `None` if the query is invalid. The server then says what is wrong with it.
 pub(crate) fn is_metrics_query(query: &str) -> Option<bool> {
     clew_traceql::parse(query).ok().map(|query| matches!(query.body, QueryBody::Metrics(_)))
+}
+
+/// What was typed, in TraceQL. All commands that read take the syntax of `clew search`.
+pub(crate) async fn to_traceql(
+    api: &ApiArgs,
+    text: &str,
+    range: &[(String, String)],
+) -> Result<String, QueryCommandError> {
+    QueryClient::new(api, Clock::system())?.translate(text, range).await
+}
+
+/// The same for an option that selects spans.
+pub(crate) async fn filter_to_traceql(
+    api: &ApiArgs,
+    text: Option<&str>,
+) -> Result<Option<String>, QueryCommandError> {
+    let Some(text) = text else { return Ok(None) };
+    to_traceql(api, text, &[]).await.map(Some)
 }

@@ -10,7 +10,7 @@ use super::{ApiArgs, CallerArgs, LoginArgs, ScopeArgs, ServerArgs, TimeRangeArgs
 /// A query to explain.
 #[derive(Debug, Clone, Args)]
 pub struct ExplainArgs {
-    /// The TraceQL query
+    /// TraceQL, or words and conditions
     pub(crate) query: String,
     #[command(flatten)]
     pub(crate) api: ApiArgs,
@@ -50,7 +50,7 @@ pub struct ComparisonArgs {
 /// What to diagnose.
 #[derive(Debug, Clone, Args)]
 pub struct DiagnoseArgs {
-    /// Only requests that match this TraceQL query
+    /// Only requests that match this query, as for `clew search`
     #[arg(long, value_name = "QUERY", conflicts_with = "service")]
     pub(crate) query: Option<String>,
     /// Only the bad requests of this SLO
@@ -82,7 +82,7 @@ pub struct OperationsArgs {
 /// Which failures to show.
 #[derive(Debug, Clone, Args)]
 pub struct ErrorsArgs {
-    /// Only failures in traces that match this TraceQL query
+    /// Only failures in traces that match this query, as for `clew search`
     #[arg(long, value_name = "QUERY")]
     pub(crate) query: Option<String>,
     /// Number of groups to show

@@ -10,7 +10,7 @@ use super::{ApiArgs, ScopeArgs, TimeRangeArgs};
 #[derive(Debug, Args)]
 #[command(after_help = "A time range selects the spans that start in it, and excludes its end.")]
 pub struct ExportArgs {
-    /// The TraceQL query; fields in select() become columns
+    /// TraceQL, or words and conditions; fields in select() become columns
     pub(crate) query: String,
     /// The file to write; default: standard output
     #[arg(short, long, value_name = "FILE")]

@@ -1,6 +1,7 @@
-//! A trace on the command line: its ID, or a link to it in the web UI.
+//! A trace on the command line: its ID, a header such as `traceparent`, or a link to it in the web UI.
 
 use clew_model::TraceId;
+use clew_search_syntax::TraceMention;
 use reqwest::Url;
 
 use super::connection::{ApiArgs, DEFAULT_URL, TENANT_VARIABLE, has_value};
@@ -8,7 +9,7 @@ use super::connection::{ApiArgs, DEFAULT_URL, TENANT_VARIABLE, has_value};
 #[derive(Debug, Clone)]
 pub(crate) struct TraceReference {
     pub(crate) id: TraceId,
-    /// The span that a link selects.
+    /// The span that a link or a header selects.
     pub(crate) span: Option<String>,
     server: Option<String>,
     tenant: Option<String>,
@@ -20,12 +21,8 @@ impl TraceReference {
             if text.contains("://") {
                 return Err("a link to a trace ends in #/trace/ID".to_owned());
             }
-            return Ok(TraceReference {
-                id: parse_id(text)?,
-                span: None,
-                server: None,
-                tenant: None,
-            });
+            let (id, span) = parse_id(text)?;
+            return Ok(TraceReference { id, span, server: None, tenant: None });
         };
         let (id, query) = rest.split_once('?').unwrap_or((rest, ""));
         let mut url = Url::parse(server).map_err(|error| format!("invalid link: {error}"))?;
@@ -34,7 +31,7 @@ impl TraceReference {
             url.query_pairs().find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
         };
         Ok(TraceReference {
-            id: parse_id(id)?,
+            id: parse_id(id)?.0,
             span: parameter("span").map(|span| format!("{span:0>16}")),
             server: Some(server.to_owned()),
             tenant: parameter("tenant"),
@@ -60,10 +57,14 @@ impl TraceReference {
     }
 }
 
-/// Logs also have IDs with `0x`, or in the form of a UUID.
-fn parse_id(text: &str) -> Result<TraceId, String> {
-    let digits = text.trim().trim_start_matches("0x").replace('-', "");
-    TraceId::parse_padded(&digits).map_err(|error| error.to_string())
+/// The trace, and the span that a header names along with it.
+fn parse_id(text: &str) -> Result<(TraceId, Option<String>), String> {
+    match TraceMention::parse(text) {
+        Some(found) => Ok((found.trace, found.span.map(|span| span.to_string()))),
+        None => TraceId::parse_padded(text.trim())
+            .map(|id| (id, None))
+            .map_err(|error| error.to_string()),
+    }
 }
 
 #[cfg(test)]
