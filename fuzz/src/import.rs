@@ -10,7 +10,11 @@ use crate::seeds;
 
 /// Every batch is a valid request with the spans that it counts, and a file without spans says why.
 pub(crate) fn check(mut data: &[u8]) {
-    let limits = ImportLimits { record_bytes_max: 1 << 12, decompressed_bytes_max: 1 << 20 };
+    let limits = ImportLimits {
+        record_bytes_max: 1 << 12,
+        decompressed_bytes_max: 1 << 20,
+        allows_parquet: false,
+    };
     let scan_limits = ScanLimits { depth_max: VALUE_DEPTH_MAX, ..ScanLimits::default() };
     let mut spans = 0;
     let report = read_trace_file(&mut data, limits, TimeShift(-1_000), &|| false, &mut |batch| {
@@ -40,6 +44,11 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         r#"{"name":"get","context":{"trace_id":"0xa1","span_id":"0xb2","trace_state":"['{key=a, value=1}']"},
             "kind":"SpanKind.SERVER","start_time":"2026-01-01T00:00:00.5Z","status":{"status_code":"OK"},
             "attributes":{"a":[NaN]},"events":[{"name":"e"}],"links":[],"resource":{"attributes":{}}}"#,
+        r#"{"any":{"resourceSpans":[]}} {"trace_id":"a1","span_id":"b2","name":"get","start":"2026-01-01T00:00:00Z",
+            "duration_nanos":2,"attributes":{"a":[1]},"events":[{"time_unix_nano":1}],"links":[{"span_id":"c"}]}"#,
+        r#"{"meta":[{"name":"TraceId"},{"name":"SpanId"},{"name":"SpanName"},{"name":"Timestamp"},{"name":"Duration"}],
+            "data":[["a1","b2","get","2026-01-01 00:00:00.5","2"]]}"#,
+        "Timestamp\tTraceId\tSpanId\tSpanName\tDuration\tEvents.Name\tEvents.Attributes\n1\ta1\tb2\tg\\t\t2\t['e']\t[{'a':'\\''}]",
         "sep=;\r\ntraceID;spanID;operationName;startTime;duration;tags\r\na1;b2;get;1.5;2;\"[{\"\"key\"\":1}]\"",
     ];
     let mut seeds: Vec<Vec<u8>> = texts.map(Vec::from).into();

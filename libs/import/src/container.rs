@@ -9,7 +9,7 @@ use flate2::read::MultiGzDecoder;
 use crate::collector::{FilePosition, SpanCollector};
 use crate::encoding::{Utf8Transcoder, WideEncoding};
 use crate::error::ReadError;
-use crate::{grafana, json, protobuf};
+use crate::{json, protobuf, table};
 
 /// The bytes by which a format is recognised.
 const HEAD_BYTES: u64 = 1_024;
@@ -24,7 +24,8 @@ const ZSTD_WINDOW_LOGS: (u32, u32) = (23, 27);
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 pub(crate) const UNKNOWN_FORMAT: &str = "the format is unknown: use OTLP in JSON or protobuf, the \
-    output of the console exporters of Python and Go, or a download from Tempo, Grafana, Jaeger or Zipkin";
+    output of the console exporters of Python and Go, a download from Tempo, Grafana, Jaeger or Zipkin, \
+    or a table of `clew export` or ClickHouse with the names of its columns";
 
 /// Begins the colours in a log.
 const ESCAPE: u8 = 0x1b;
@@ -35,7 +36,8 @@ enum FileLayer {
     LengthPrefixed,
     WideText(WideEncoding),
     Json,
-    GrafanaCsv,
+    Csv,
+    Parquet,
     Protobuf,
 }
 
@@ -84,7 +86,8 @@ fn read_layer(
         }
         FileLayer::LengthPrefixed => read_messages(&mut input, depth + 1, decompressed, collector),
         FileLayer::Json => json::read_documents(&mut input, collector),
-        FileLayer::GrafanaCsv => grafana::read_csv(&mut input, collector),
+        FileLayer::Csv => table::read_csv(&mut input, collector),
+        FileLayer::Parquet => table::read_parquet(&mut input, collector),
         FileLayer::Protobuf => protobuf::read_request(&mut input, collector),
     }
 }
@@ -100,9 +103,7 @@ fn detect_layer(head: &[u8]) -> Result<FileLayer, &'static str> {
     match head {
         [0x1f, 0x8b, ..] => Ok(FileLayer::Gzip),
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Ok(FileLayer::Zstd),
-        [b'P', b'A', b'R', b'1', ..] => {
-            Err("Parquet cannot be imported: use `clew export --format otlp-proto`")
-        }
+        [b'P', b'A', b'R', b'1', ..] => Ok(FileLayer::Parquet),
         [b'P', b'K', 3, 4, ..] => Err("it is a ZIP archive: extract its files first"),
         [b'B', b'Z', b'h', ..] | [0xfd, b'7', b'z', b'X', b'Z', ..] => {
             Err("only gzip and zstd are supported: decompress it first")
@@ -115,7 +116,7 @@ fn detect_layer(head: &[u8]) -> Result<FileLayer, &'static str> {
         }
         [b'\n', ..] if !is_text => Ok(FileLayer::Protobuf),
         _ if json::is_json(text) => Ok(FileLayer::Json),
-        _ if grafana::is_csv(text) => Ok(FileLayer::GrafanaCsv),
+        _ if table::is_csv(text) => Ok(FileLayer::Csv),
         _ if text.starts_with(b"<") => Err("it is a web page or XML, such as a login page"),
         // A log, or a file that was cut in the middle of a line.
         _ if is_text => Ok(FileLayer::Json),

@@ -1,15 +1,15 @@
-//! Grafana's data frames of traces: tables with a row per span, in JSON or CSV.
+//! Grafana's data frames of traces: tables with a row per span, in JSON or as a [table](crate::table) in CSV.
 
-mod csv_file;
 mod row;
 
 use std::collections::BTreeMap;
 
-pub(crate) use self::csv_file::{is_csv, read_csv};
-use self::row::{COLUMNS, FrameRow};
+use self::row::FrameRow;
+pub(crate) use self::row::SIGNATURE;
 use crate::collector::SpanCollector;
 use crate::error::ReadError;
 use crate::json::raw::RawJson;
+use crate::table::TableRow;
 
 const FORMAT: &str = "Grafana data frame";
 
@@ -26,7 +26,7 @@ pub(crate) fn read_frame(
     for field in fields.elements() {
         let values = separate.next().or_else(|| field.get("values"));
         let name = field.get("name").and_then(RawJson::as_name);
-        if let Some((name, values)) = name.and_then(find_column).zip(values) {
+        if let Some((name, values)) = name.and_then(|name| SIGNATURE.find_key(name)).zip(values) {
             columns.insert(name, values.elements());
         }
     }
@@ -41,13 +41,8 @@ pub(crate) fn read_frame(
             return Ok(());
         }
         let row = cells.into_iter().map(|(name, cell)| Ok((name, cell.parse()?)));
-        add_row(FORMAT, row.collect::<Result<_, String>>().map(FrameRow), collector)?;
+        add_row(FORMAT, row.collect::<Result<_, String>>().map(TableRow), collector)?;
     }
-}
-
-fn find_column(name: &str) -> Option<&'static str> {
-    let name = name.replace([' ', '_', '"'], "");
-    COLUMNS.into_iter().find(|known| known.eq_ignore_ascii_case(&name))
 }
 
 /// Whether a frame is a trace. The table of a search has IDs, too, but no operations.
@@ -55,11 +50,11 @@ fn has_spans(has_column: impl Fn(&str) -> bool) -> bool {
     has_column("operationName") && (has_column("traceID") || has_column("spanID"))
 }
 
-fn add_row(
+pub(crate) fn add_row(
     format: &'static str,
-    row: Result<FrameRow, String>,
+    row: Result<TableRow, String>,
     collector: &mut SpanCollector<'_>,
 ) -> Result<(), ReadError> {
-    let request = row.and_then(|row| row.to_otlp(collector));
+    let request = row.and_then(|row| FrameRow(row).to_otlp(collector));
     collector.add_span(format, request)
 }

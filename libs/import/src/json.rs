@@ -17,15 +17,21 @@ use std::io::Read;
 
 use clew_model::otlp::Signal;
 
+use self::plain::as_list;
+use self::raw::{RawJson, VALUE_BYTES_MAX, parse_value};
 use self::record::JsonRecord;
 use self::scanner::{JsonScanner, is_comment};
 use crate::collector::SpanCollector;
 use crate::container::UNKNOWN_FORMAT;
 use crate::encoding::{NOT_UTF8, decode_text};
 use crate::error::ReadError;
+use crate::table::{TableLayout, TableRow};
 
 /// How deeply arrays and wrappers may be nested around records.
 const DEPTH_MAX: u32 = 16;
+
+/// Further columns of a table are left out. Every row is compared with their names.
+const COLUMNS_MAX: usize = 300;
 
 /// Whether `text` starts with a document, apart from comments, or has nothing else.
 pub(crate) fn is_json(text: &[u8]) -> bool {
@@ -115,6 +121,8 @@ impl JsonReader<'_, '_, '_> {
         let (line, mut record) = (self.scanner.line, JsonRecord::default());
         while let Some(key) = self.scanner.next_key()? {
             match (&*normalize_key(&key), self.scanner.peek()?) {
+                // ClickHouse's `JSONCompact` has the names of its columns apart from the rows.
+                ("data", b'[') if record.members.contains_key("meta") => self.read_rows(&record.members["meta"], depth)?,
                 ("resourcespans" | "batches", b'[') => self.read_resources(Signal::Traces)?,
                 ("resourcelogs", b'[') => self.read_resources(Signal::Logs)?,
                 ("scopespans" | "instrumentationlibraryspans", b'[') => {
@@ -134,6 +142,8 @@ impl JsonReader<'_, '_, '_> {
                         self.read_value(depth + 1)?;
                     }
                 }
+                // Any other API that wraps OTLP, under whatever key.
+                (name, b'{' | b'[') if name != "resource" && self.scanner.is_at_otlp_wrapper() => self.read_value(depth + 1)?,
                 (name, _) => {
                     let room = self.collector.limits.record_bytes_max.saturating_sub(record.bytes());
                     let value = match JsonRecord::is_other_signal(name) {
@@ -150,6 +160,36 @@ impl JsonReader<'_, '_, '_> {
         self.is_log |= python::is_span(&record.members) || go::is_span(&record.members);
         self.collector.position.line = line;
         record.convert(self.collector)
+    }
+
+    /// Reads an array of records, or of rows whose cells are those of the `columns`.
+    fn read_rows(&mut self, columns: &str, depth: u32) -> Result<(), ReadError> {
+        let columns = RawJson::new(columns).into_iter().flat_map(RawJson::elements);
+        let names = Vec::from_iter(
+            columns
+                .map(|it| it.get("name").and_then(RawJson::as_name).unwrap_or_default())
+                .take(COLUMNS_MAX),
+        );
+        let Some((layout, _)) = TableLayout::closest(&names) else {
+            return self.read_value(depth + 1);
+        };
+        self.scanner.enter(b'[')?;
+        while self.scanner.next_element()? {
+            if self.scanner.peek()? != b'[' {
+                self.read_value(depth + 1)?;
+                continue;
+            }
+            let text = self.read_text(VALUE_BYTES_MAX)?;
+            let row = layout.check_columns(&names, self.collector).and_then(|()| {
+                let cells = parse_value(&text.ok_or("the row is too large")?)?;
+                Ok(TableRow::new(
+                    layout,
+                    names.iter().copied().zip(as_list(&cells, "a row")?.iter().cloned()),
+                ))
+            });
+            layout.add_row(row, self.collector)?;
+        }
+        Ok(())
     }
 
     /// The text of the next value, unless it is longer than `bytes_max`.

@@ -14,7 +14,9 @@ mod json;
 mod problems;
 mod protobuf;
 mod shift;
+mod signature;
 mod summary;
+mod table;
 
 use std::io::Read;
 use std::ops::ControlFlow;
@@ -33,6 +35,8 @@ pub struct ImportLimits {
     pub record_bytes_max: usize,
     /// Bytes that decompression may produce.
     pub decompressed_bytes_max: u64,
+    /// Nothing limits the memory that a Parquet file takes, so a server must not read one.
+    pub allows_parquet: bool,
 }
 
 /// What a file contained, apart from its spans.

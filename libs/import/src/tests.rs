@@ -7,8 +7,11 @@ use clew_model::wire::put_bytes_field;
 
 use super::*;
 
-const LIMITS: ImportLimits =
-    ImportLimits { record_bytes_max: 4 << 10, decompressed_bytes_max: 1 << 20 };
+const LIMITS: ImportLimits = ImportLimits {
+    record_bytes_max: 4 << 10,
+    decompressed_bytes_max: 1 << 20,
+    allows_parquet: false,
+};
 
 const START: &str =
     r#"{"resourceSpans":[{"resource":{"droppedAttributesCount":1},"scopeSpans":[{"spans":["#;

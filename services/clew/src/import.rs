@@ -36,8 +36,11 @@ use crate::status::json_response;
 /// A file is kept in memory, because shifting its timestamps reads it twice.
 const BODY_BYTES_MAX: usize = 64 << 20;
 
-const LIMITS: ImportLimits =
-    ImportLimits { record_bytes_max: 32 << 20, decompressed_bytes_max: 1 << 30 };
+const LIMITS: ImportLimits = ImportLimits {
+    record_bytes_max: 32 << 20,
+    decompressed_bytes_max: 1 << 30,
+    allows_parquet: false,
+};
 
 /// Imports that run at the same time. One tenant cannot take all slots.
 const IMPORTS_MAX: usize = 3;

@@ -26,8 +26,11 @@ use crate::cli::{ApiArgs, CallerArgs, ImportArgs};
 use crate::query::{QueryCommandError, ResultStatus};
 use crate::terminal::{escape, format_json, print_note};
 
-pub(crate) const LIMITS: ImportLimits =
-    ImportLimits { record_bytes_max: 256 << 20, decompressed_bytes_max: u64::MAX };
+pub(crate) const LIMITS: ImportLimits = ImportLimits {
+    record_bytes_max: 256 << 20,
+    decompressed_bytes_max: u64::MAX,
+    allows_parquet: true,
+};
 
 pub(crate) const RETRY_LIMITS: RetryLimits =
     RetryLimits { throttled: Duration::from_secs(3_600), unavailable: Duration::from_secs(120) };

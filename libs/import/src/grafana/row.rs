@@ -1,7 +1,5 @@
 //! A row of a data frame as an OTLP span.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use clew_model::semconv::SERVICE_NAME;
 use clew_model::translated::jaeger;
@@ -11,45 +9,46 @@ use crate::collector::SpanCollector;
 use crate::json::otlp::{pad_id, transcode_request};
 use crate::json::plain::{as_list, parse_span_kind, parse_status_code, to_key_value, to_text};
 use crate::json::raw::parse_value;
+use crate::signature::SpanSignature;
+use crate::table::TableRow;
 
 /// The columns of Grafana's `TraceSpanRow`.
-pub(super) const COLUMNS: [&str; 17] = [
-    "traceID",
-    "spanID",
-    "parentSpanID",
-    "operationName",
-    "serviceName",
-    "serviceTags",
-    "kind",
-    "statusCode",
-    "statusMessage",
-    "instrumentationLibraryName",
-    "instrumentationLibraryVersion",
-    "traceState",
-    "startTime",
-    "duration",
-    "logs",
-    "references",
-    "tags",
-];
+pub(crate) const SIGNATURE: SpanSignature = SpanSignature {
+    description: "a table of Grafana",
+    required: &["traceID", "spanID", "operationName", "startTime", "duration"],
+    optional: &[
+        "parentSpanID",
+        "serviceName",
+        "serviceTags",
+        "kind",
+        "statusCode",
+        "statusMessage",
+        "instrumentationLibraryName",
+        "instrumentationLibraryVersion",
+        "traceState",
+        "logs",
+        "references",
+        "tags",
+    ],
+};
 
 /// In milliseconds, this is the year 5138. Frames from Zipkin have their logs in microseconds.
 const MICROSECONDS_MIN: f64 = 1e14;
 
-/// The cells of a row by column. In CSV, all of them are strings.
-pub(super) struct FrameRow(pub(super) BTreeMap<&'static str, Value>);
+/// In CSV, all cells are strings.
+pub(super) struct FrameRow(pub(super) TableRow);
 
 impl FrameRow {
     /// A request with the span of this row.
     pub(super) fn to_otlp(&self, collector: &mut SpanCollector<'_>) -> Result<Bytes, String> {
         let start = to_timestamp(self.parse_number("startTime")?);
-        if let Some(time) = self.cell("startTime").as_str().filter(|time| is_rounded(time)) {
+        if let Some(time) = self.0.cell("startTime").as_str().filter(|time| is_rounded(time)) {
             let message = format_args!("startTime {time} is rounded: use the original download");
             collector.warn("rounded_time", message);
         }
         let end = start.saturating_add(round(self.parse_number("duration")? * 1e6));
-        let parent = pad_id(self.text("parentSpanID").trim(), 16);
-        let trace_id = pad_id(self.text("traceID").trim(), 32);
+        let parent = pad_id(self.0.text("parentSpanID").trim(), 16);
+        let trace_id = pad_id(self.0.text("traceID").trim(), 32);
         let mut tags = self.parse_list("tags")?;
         let kind = self.take_kind(&mut tags, collector);
         let status = self.take_status(&mut tags, collector);
@@ -60,10 +59,10 @@ impl FrameRow {
             self.parse_list("logs")?.iter().map(to_event).collect::<Result<Vec<_>, _>>()?;
         let span = json!({
             "traceId": trace_id,
-            "spanId": pad_id(self.text("spanID").trim(), 16),
+            "spanId": pad_id(self.0.text("spanID").trim(), 16),
             "parentSpanId": parent,
-            "traceState": self.text("traceState"),
-            "name": self.text("operationName"),
+            "traceState": self.0.text("traceState"),
+            "name": self.0.text("operationName"),
             "kind": kind,
             "startTimeUnixNano": start,
             "endTimeUnixNano": end,
@@ -73,16 +72,16 @@ impl FrameRow {
             "status": status,
         });
         let mut service_tags = self.parse_list("serviceTags")?;
-        let service = self.text("serviceName");
+        let service = self.0.text("serviceName");
         if !service.is_empty() && !service_tags.iter().any(|tag| tag["key"] == SERVICE_NAME) {
             service_tags.insert(0, json!({ "key": SERVICE_NAME, "value": service }));
         }
         let scope = json!({
-            "name": self.text("instrumentationLibraryName"),
-            "version": self.text("instrumentationLibraryVersion"),
+            "name": self.0.text("instrumentationLibraryName"),
+            "version": self.0.text("instrumentationLibraryVersion"),
         });
         // Redaction has to know if fields were tags, as they are in frames without this column.
-        let schema = if self.0.contains_key("statusCode") { "" } else { jaeger::SCHEMA_URL };
+        let schema = if self.0.0.contains_key("statusCode") { "" } else { jaeger::SCHEMA_URL };
         let request = json!({ "resourceSpans": [{
             "resource": { "attributes": to_attributes(&service_tags) },
             "scopeSpans": [{ "scope": scope, "spans": [span], "schemaUrl": schema }],
@@ -90,36 +89,13 @@ impl FrameRow {
         transcode_request(&request.to_string())
     }
 
-    fn cell(&self, column: &str) -> &Value {
-        self.0.get(column).unwrap_or(&Value::Null)
-    }
-
-    fn text(&self, column: &str) -> String {
-        to_text(self.cell(column))
-    }
-
     fn parse_number(&self, column: &str) -> Result<f64, String> {
-        parse_millis(self.cell(column), column)
-    }
-
-    /// An unknown value is reported and left unset, because the span is worth more than the cell.
-    fn parse_enum(
-        &self,
-        column: &str,
-        parse: fn(&Value) -> Option<u8>,
-        collector: &mut SpanCollector<'_>,
-    ) -> u8 {
-        let cell = self.cell(column);
-        parse(cell).unwrap_or_else(|| {
-            let message = format_args!("{column} {cell} is unknown, so the span has none");
-            collector.warn(&format!("unknown_{}", column.to_ascii_lowercase()), message);
-            0
-        })
+        parse_millis(self.0.cell(column), column)
     }
 
     /// CSV, and the frames of older releases, have lists as JSON in a string.
     fn parse_list(&self, column: &str) -> Result<Vec<Value>, String> {
-        let value = match self.0.get(column) {
+        let value = match self.0.0.get(column) {
             Some(Value::String(text)) if text.trim().is_empty() => Value::Null,
             Some(Value::String(text)) => parse_value(text).map_err(|error| {
                 format!("{column}: {error}: download the trace as JSON instead")
@@ -135,8 +111,8 @@ impl FrameRow {
 
     /// Frames from Jaeger and Zipkin have the kind as a tag.
     fn take_kind(&self, tags: &mut Vec<Value>, collector: &mut SpanCollector<'_>) -> u8 {
-        if self.0.contains_key("kind") {
-            return self.parse_enum("kind", parse_span_kind, collector);
+        if self.0.0.contains_key("kind") {
+            return self.0.parse_enum("kind", parse_span_kind, collector);
         }
         // A tag `kind` with a number belongs to the application.
         let is_name = |tag: &Value| to_text(tag).contains(char::is_alphabetic);
@@ -146,9 +122,9 @@ impl FrameRow {
 
     /// Frames from Jaeger and Zipkin have the status as tags.
     fn take_status(&self, tags: &mut Vec<Value>, collector: &mut SpanCollector<'_>) -> Value {
-        if self.0.contains_key("statusCode") {
-            let code = self.parse_enum("statusCode", parse_status_code, collector);
-            return json!({ "code": code, "message": self.text("statusMessage") });
+        if self.0.0.contains_key("statusCode") {
+            let code = self.0.parse_enum("statusCode", parse_status_code, collector);
+            return json!({ "code": code, "message": self.0.text("statusMessage") });
         }
         let parse = |tag: &Value| parse_status_code(tag).filter(|code| *code != 0);
         let code = take_tag(tags, &["otel.status_code"], parse);

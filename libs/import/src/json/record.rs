@@ -1,18 +1,109 @@
 //! An object that is recognised by its keys: a span of Zipkin, Python or Go, a span or a trace of Jaeger,
-//! or a data frame.
+//! a row of a table, or a data frame.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::raw::{RawJson, without_position};
+use super::raw::{RawJson, VALUE_BYTES_MAX, without_position};
 use super::{elasticsearch, go, jaeger, python};
 use crate::collector::SpanCollector;
 use crate::error::ReadError;
 use crate::grafana;
+use crate::signature::SpanSignature;
+use crate::table::{TableLayout, TableRow};
 
 /// The memory that a member takes besides its text.
 const MEMBER_OVERHEAD_BYTES: usize = 128;
+
+/// What a record may have been meant as, if no reader takes it.
+const SIGNATURES: [SpanSignature; 6] = [
+    SpanSignature {
+        description: "a span of Zipkin",
+        required: &["traceId", "id"],
+        optional: &[
+            "parentId",
+            "name",
+            "kind",
+            "timestamp",
+            "duration",
+            "localEndpoint",
+            "remoteEndpoint",
+            "annotations",
+            "tags",
+        ],
+    },
+    SpanSignature {
+        description: "a span of Jaeger",
+        required: &["traceID", "spanID", "operationName"],
+        optional: &[
+            "references",
+            "flags",
+            "startTime",
+            "duration",
+            "tags",
+            "tag",
+            "logs",
+            "process",
+            "processID",
+        ],
+    },
+    SpanSignature {
+        description: "a trace of Jaeger",
+        required: &["spans"],
+        optional: &["traceID", "processes", "warnings"],
+    },
+    SpanSignature {
+        description: "a span of Python's console exporter",
+        required: &["context", "start_time"],
+        optional: &[
+            "name",
+            "kind",
+            "parent_id",
+            "end_time",
+            "status",
+            "attributes",
+            "events",
+            "links",
+            "resource",
+        ],
+    },
+    SpanSignature {
+        description: "a span of Go's stdout exporter",
+        required: &["SpanContext", "Name"],
+        optional: &[
+            "Parent",
+            "SpanKind",
+            "StartTime",
+            "EndTime",
+            "Attributes",
+            "Events",
+            "Links",
+            "Status",
+            "Resource",
+            "ChildSpanCount",
+            "InstrumentationScope",
+        ],
+    },
+    SpanSignature {
+        description: "a span of OTLP outside of a request",
+        required: &["resourceSpans"],
+        optional: &[
+            "traceId",
+            "spanId",
+            "parentSpanId",
+            "traceState",
+            "name",
+            "kind",
+            "startTimeUnixNano",
+            "endTimeUnixNano",
+            "attributes",
+            "events",
+            "links",
+            "status",
+        ],
+    },
+];
 
 /// The members of an object that were not streamed.
 #[derive(Default)]
@@ -69,7 +160,7 @@ impl JsonRecord {
         };
         let get = |key: &str| members.get(key).copied();
         let has = |key: &str| members.contains_key(key);
-        if has("traceId") && (has("id") || has("localEndpoint")) {
+        if has("traceId") && has("id") {
             return convert_zipkin_span(&members, collector);
         }
         if let Some(spans) = get("spans").filter(|_| has("traceID") || has("processes")) {
@@ -82,15 +173,46 @@ impl JsonRecord {
             let columns = get("data").and_then(|data| data.get("values"));
             return grafana::read_frame(fields, columns, collector);
         }
-        match get("fields") {
-            Some(fields) => grafana::read_frame(fields, None, collector)?,
-            None => self.report(&members, collector),
+        if let Some(fields) = get("fields") {
+            return grafana::read_frame(fields, None, collector);
+        }
+        let names = Vec::from_iter(members.keys().copied());
+        let table =
+            TableLayout::closest(&names).filter(|(layout, _)| *layout != TableLayout::Grafana);
+        match table {
+            Some((layout, _)) if layout.signature().check(&names).is_ok() => {
+                self.convert_row(layout, &members, collector)?
+            }
+            _ => self.report(&members, table, collector),
         }
         Ok(())
     }
 
+    fn convert_row(
+        &self,
+        layout: TableLayout,
+        members: &BTreeMap<&str, RawJson<'_>>,
+        collector: &mut SpanCollector<'_>,
+    ) -> Result<(), ReadError> {
+        let row = layout
+            .check_columns(&Vec::from_iter(members.keys().copied()), collector)
+            .and_then(|()| {
+                if self.bytes > VALUE_BYTES_MAX {
+                    return Err(format!("a row has more than {VALUE_BYTES_MAX} bytes"));
+                }
+                let cells = members.iter().map(|(name, cell)| Ok((*name, cell.parse()?)));
+                Ok(TableRow::new(layout, cells.collect::<Result<Vec<_>, String>>()?))
+            });
+        layout.add_row(row, collector)
+    }
+
     /// Reports what an object without spans of its own says, or what it seems to be.
-    fn report(&self, members: &BTreeMap<&str, RawJson<'_>>, collector: &mut SpanCollector<'_>) {
+    fn report(
+        &self,
+        members: &BTreeMap<&str, RawJson<'_>>,
+        table: Option<(TableLayout, usize)>,
+        collector: &mut SpanCollector<'_>,
+    ) {
         let text = |key: &str| members.get(key).map(|value| value.text());
         let has = |key: &str| members.contains_key(key);
         let is_python_log = has("body") && has("severity_number");
@@ -110,9 +232,8 @@ impl JsonRecord {
         } else if has("traceID") && (has("rootServiceName") || has("startTimeUnixNano")) {
             let message = "this is the result of a search: download the traces themselves";
             collector.skip("search_result", 0, message);
-        } else if has("trace_id") && has("span_id") {
-            let message = "this is a row of a table: use `clew export --format otlp-json`";
-            collector.skip("unknown_format", 0, message);
+        } else if let Some(message) = missing_keys(members, table).filter(|_| !self.is_wrapper) {
+            collector.skip("missing_key", 0, message);
         } else if !self.is_wrapper && members.values().any(|value| value.text() != "null") {
             let keys = members.keys().take(5).copied().collect::<Vec<_>>().join(", ");
             let formats = "OTLP, Tempo, Grafana, Jaeger or Zipkin";
@@ -120,6 +241,18 @@ impl JsonRecord {
             collector.skip("unknown_format", 0, message);
         }
     }
+}
+
+/// Names what an object lacks to be a span in the format that it resembles most. `table` is the closest table.
+fn missing_keys(
+    members: &BTreeMap<&str, RawJson<'_>>,
+    table: Option<(TableLayout, usize)>,
+) -> Option<String> {
+    let names = Vec::from_iter(members.keys().copied());
+    let others = SIGNATURES.iter().filter_map(|it| Some((it, it.resemblance(&names)?)));
+    let table = table.map(|(layout, shared)| (layout.signature(), shared));
+    let (closest, _) = others.chain(table).max_by_key(|(_, shared)| *shared)?;
+    closest.check(&names).err()
 }
 
 fn convert_zipkin_span(

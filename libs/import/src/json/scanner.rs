@@ -25,6 +25,13 @@ const SPAN_FRAGMENTS: [&[u8]; 5] =
 /// How far to look for the first element of an array.
 const ARRAY_LOOKAHEAD: usize = 64;
 
+/// How far to look into a value for OTLP.
+const WRAPPER_LOOKAHEAD: usize = 1_024;
+
+/// How the content of an OTLP request starts, without white space.
+const OTLP_MEMBERS: [&[u8]; 3] =
+    [b"\"resourceSpans\":[", b"\"resource_spans\":[", b"\"resourceLogs\":["];
+
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 pub(super) fn is_comment(line: &[u8]) -> bool {
@@ -53,6 +60,8 @@ pub(super) struct JsonScanner<'a> {
     pub(super) is_in_log_line: bool,
     /// Whether the last error left the position at the start of a line.
     is_at_line_start: bool,
+    /// An error that occurred while looking ahead. What is before it can still be read.
+    later_error: Option<io::Error>,
 }
 
 impl<'a> JsonScanner<'a> {
@@ -66,6 +75,7 @@ impl<'a> JsonScanner<'a> {
             next_request: None,
             is_in_log_line: false,
             is_at_line_start: false,
+            later_error: None,
         }
     }
 
@@ -166,6 +176,24 @@ impl<'a> JsonScanner<'a> {
         Ok(matches!(element, [] | [b'{' | b'[' | b']' | b'"', ..]) || element.starts_with(b"null"))
     }
 
+    /// Whether the next value has an OTLP request near its start.
+    pub(super) fn is_at_otlp_wrapper(&mut self) -> bool {
+        self.later_error = self.fill(WRAPPER_LOOKAHEAD).err().or(self.later_error.take());
+        let ahead = &self.buffer[self.at..self.buffer.len().min(self.at + WRAPPER_LOOKAHEAD)];
+        let (mut state, mut end) = (ValueState::default(), 0);
+        loop {
+            let (length, stop) = state.advance(&ahead[end..]);
+            end += length;
+            let ValueStop::LineFeed = stop else { break };
+            end += 1;
+        }
+        let text =
+            Vec::from_iter(ahead[..end].iter().copied().filter(|byte| !byte.is_ascii_whitespace()));
+        (0..text.len()).any(|at| {
+            text[at] == b'"' && OTLP_MEMBERS.iter().any(|member| text[at..].starts_with(member))
+        })
+    }
+
     /// After an error, moves to the next document in a later line.
     pub(super) fn skip_damaged_document(&mut self) -> io::Result<()> {
         if !std::mem::take(&mut self.is_at_line_start) {
@@ -258,6 +286,7 @@ impl<'a> JsonScanner<'a> {
     #[inline]
     fn fill(&mut self, count: usize) -> io::Result<bool> {
         while self.buffer.len() - self.at < count {
+            self.later_error.take().map_or(Ok(()), Err)?;
             self.buffer.drain(..self.at);
             self.at = 0;
             let kept = self.buffer.len();

@@ -149,7 +149,7 @@ def test_other_formats_also_lose_only_what_is_damaged(server):
     (b'{"batches":[]}', "has no spans"),
     (b"hello", "the format is unknown"),
     (b"<!doctype html>", "web page"),
-    (b"PAR1\x15\x00", "--format otlp-proto"),
+    (b"PAR1\x15\x00", "cut off"),
     (b'{"name":"package"}', "the keys name"),
     (b'{"traces":[{"traceID":"a1","rootServiceName":"shop"}]}', "result of a search"),
     (b'{"data":null,"errors":[{"code":404,"msg":"trace not found"}]}', "trace not found"),
