@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::changes::Release;
+use crate::figure::Figure;
 use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
 
 pub const DEFAULT_QUANTILE: f64 = 0.99;
@@ -52,6 +53,9 @@ pub struct DiagnoseResponse {
     pub changed: RequestChange,
     /// The most harmful first, and those that are over last. Empty if nothing stands out.
     pub causes: Vec<CauseReport>,
+    /// The number of lesser causes that `causes` has no room for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub causes_left_out: Option<usize>,
     /// The share of the change that the causes explain.
     pub explained: f64,
     /// The result as an engineer would say it, in at most 100 characters.
@@ -275,6 +279,12 @@ pub struct CauseReport {
     /// TraceQL that finds the affected spans.
     #[serde(default)]
     pub query: String,
+    /// These spans, from the second at which the cause began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spans: Option<Figure>,
+    /// The failed or rejected requests that have one of them, to the endpoint in `headline`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_requests: Option<Figure>,
     #[serde(default)]
     pub examples: CauseExamples,
     pub slow_traces: Vec<String>,
@@ -334,6 +344,14 @@ pub struct CauseImpact {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, ts(optional))]
     pub failed: Option<u64>,
+    /// The spans of which `to` is the figure. Absent if no query selects them, as in a sample.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub spans: Option<Figure>,
+    /// For a rate, those of them that failed or were rejected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub bad_spans: Option<Figure>,
 }
 
 /// A number that describes requests.
@@ -416,6 +434,9 @@ pub struct DistinctiveValue {
     pub from_share: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to_share: Option<f64>,
+    /// The affected spans that go with this value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spans: Option<Figure>,
 }
 
 /// Which span of an affected request has an attribute.

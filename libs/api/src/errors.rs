@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::figure::Figure;
 use crate::mutes::MuteReport;
 use crate::params::LimitBounds;
 use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
@@ -115,6 +116,9 @@ pub struct ErrorGroupSummary {
     pub examples: Vec<SpanReference>,
     /// TraceQL that finds the failed spans.
     pub query: String,
+    /// `count` and `query`, with the scope and the time range.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spans: Option<Figure>,
     /// The server without spans that the failed call went to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,

@@ -3,12 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 /// The parameters that limit a request to some services.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct ScopeQuery {
     /// Only this deployment environment. `<none>` selects the services without one.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
     /// Only this `service.namespace`. `<none>` selects the services without one.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
 }
 

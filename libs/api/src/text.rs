@@ -5,6 +5,7 @@ use std::fmt;
 
 use crate::changes::Release;
 use crate::diagnose::{CauseImpact, CauseUnit, RequestMetric};
+use crate::figure::format_share;
 use crate::variant_name;
 
 /// Control characters, line separators, and the characters that reorder bidirectional text.
@@ -58,8 +59,7 @@ pub fn join_parts(parts: &[(&str, &str)], separator: &str) -> String {
 
 pub fn format_value(value: f64, unit: CauseUnit) -> String {
     match unit {
-        CauseUnit::Rate if value >= 0.1 || value == 0.0 => format!("{:.0} %", value * 100.0),
-        CauseUnit::Rate => format!("{:.1} %", value * 100.0),
+        CauseUnit::Rate => format_share(value),
         CauseUnit::Ms if value >= 10_000.0 => format!("{:.0} s", value / 1000.0),
         CauseUnit::Ms if value >= 1_000.0 => format!("{:.2} s", value / 1000.0),
         CauseUnit::Ms if value >= 10.0 => format!("{value:.0} ms"),

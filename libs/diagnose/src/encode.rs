@@ -62,6 +62,7 @@ pub fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> Diagnose
             requests: changed.requests,
         },
         causes: causes.iter().map(cause_report).collect(),
+        causes_left_out: None,
         explained: rounded(diagnosis.explained, 2),
         headline: diagnosis.headline(),
         verdict: diagnosis.verdict(),
@@ -142,6 +143,8 @@ pub fn cause_report(cause: &Cause) -> CauseReport {
         only: found.only.iter().map(distinctive_value).collect(),
         combination: found.combination,
         query: found.query.clone(),
+        spans: None,
+        failed_requests: None,
         examples: CauseExamples {
             bad: found.bad_example.map(reference),
             normal: found.normal_example.map(reference),
@@ -177,6 +180,7 @@ fn distinctive_value(only: &DistinguishingAttribute) -> DistinctiveValue {
         service: only.service.to_string(),
         from_share: only.frequency.map(|(before, _)| rounded_in(CauseUnit::Share, before)),
         to_share: only.frequency.map(|(_, now)| rounded_in(CauseUnit::Share, now)),
+        spans: None,
     }
 }
 
@@ -191,6 +195,8 @@ pub fn impact(affected: &AffectedRequests) -> CauseImpact {
         to: rounded_in(unit, affected.now),
         requests: affected.requests,
         failed: affected.failed,
+        spans: None,
+        bad_spans: None,
     }
 }
 

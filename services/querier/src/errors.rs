@@ -9,7 +9,8 @@ use clew_api::errors::{
     EntryPointCount, ErrorGroupSummary, ErrorTrend, ErrorsQuery, ErrorsResponse, GROUPS_LIMIT,
     VersionCount,
 };
-use clew_api::{PartialNotice, ScopeLabels, SpanReference};
+use clew_api::figure::Figure;
+use clew_api::{PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
 use clew_coordinator::PartialResult;
 use clew_diagnose::encode::time;
 use clew_diagnose::errors::ErrorGroup;
@@ -131,6 +132,14 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
     });
     let peer = reported.server.as_ref().map_or(&site.peer, |server| &server.name);
     let (first_seen, last_seen) = stats.seen.unwrap_or_default();
+    // The filter has the scope of the group's service.
+    let spans = Figure {
+        count: Some(round_count(stats.count())),
+        q: reported.query(request),
+        scope: ScopeQuery::default(),
+        start: u64::from(window.start) * 60,
+        end: u64::from(window.end) * 60,
+    };
     ErrorGroupSummary {
         id: format!("{:016x}", reported.id()),
         service: site.service.name.to_string(),
@@ -152,7 +161,8 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
         versions: versions.collect(),
         entry_points: entry_points.collect(),
         examples: examples.collect(),
-        query: reported.query(request),
+        query: spans.q.clone(),
+        spans: Some(spans),
         peer: (!peer.is_empty()).then(|| peer.to_string()),
         ordinary: reported.is_ordinary.then_some(true),
         mute: None,

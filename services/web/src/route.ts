@@ -1,7 +1,7 @@
 // Where the viewer is. Everything that a page shows follows from the address, so that it can be sent to a
 // colleague. It is in the part behind `#`, which makes the UI work below any path that a proxy puts it.
 import { computed, signal } from '@preact/signals';
-import type { ScopeLabels } from './generated/api.ts';
+import type { Figure, ScopeLabels } from './generated/api.ts';
 import { moment } from './moment.ts';
 import { lastRange, ownTenant, zone } from './settings.ts';
 import type { Span, Written } from './time.ts';
@@ -107,6 +107,18 @@ export function href(path: string, query: Query = {}): string {
   const parameters = new URLSearchParams();
   for (const [key, value] of Object.entries(all)) if (value) parameters.set(key, value);
   return `#/${path}?${parameters}`;
+}
+
+/** The spans of a figure: its filter, its scope and its range, and nothing of what the viewer has chosen. */
+export function figureHref({ q, environment = '', namespace = '', start, end }: Figure, view?: Query): string {
+  const [from, to] = [start, end].map(seconds => new Date(seconds * 1e3).toISOString());
+  return href('search', { ...view, q, environment, namespace, from, to });
+}
+
+/** The figure of a response that only gives the filter `q`. It was counted in the chosen scope. */
+export function figureIn(response: { start: string; end: string }, q: string): Figure {
+  const [start, end] = [Date.parse(response.start) / 1e3, Date.parse(response.end) / 1e3];
+  return { q, environment: environment.value, namespace: namespace.value, start, end };
 }
 
 /** The page of a service, database, queue or host. The link leaves the chosen scope if that excludes it. */

@@ -116,9 +116,12 @@ export function bytes(count: number): string {
   return `${power === 0 ? count : three(count / 1024 ** power)} ${BYTE_UNITS[power]}`;
 }
 
-/** A share in percent, which says `<0.1%` rather than 0 for a little. */
+/** A share in percent, which only says 0% of none, and 100% of all. */
 export function percent(share: number): string {
   if (share === 0) return '0%';
   if (share < 0.001) return '<0.1%';
-  return `${(share * 100).toFixed(share < 0.0995 ? 1 : 0)}%`;
+  // A quotient of sums may miss 1 by a rounding error.
+  const isNearlyAll = share >= 0.995 && share < 1 - 1e-9;
+  if (isNearlyAll && share > 0.999) return '>99.9%';
+  return `${(share * 100).toFixed(share < 0.0995 || isNearlyAll ? 1 : 0)}%`;
 }
