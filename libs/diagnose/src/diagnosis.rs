@@ -84,6 +84,8 @@ pub struct RequestOverview {
     pub suggestion: Option<String>,
     /// Set if the baseline is the same time on an earlier day, although the query named none.
     pub compared_days_ago: Option<u32>,
+    /// The number of lesser causes for which the result has no room.
+    pub causes_left_out: usize,
 }
 
 /// Harm, in failed requests that would be as bad.
@@ -146,6 +148,43 @@ pub(crate) struct SlowTail {
     pub(crate) share: f64,
     /// How long a typical one of them takes.
     pub(crate) ms: f64,
+}
+
+/// What users notice of a cause whose own figure does not say it: a cache that hangs makes requests
+/// fail, and the retries after a 429 make them slow.
+#[derive(Debug, Clone, PartialEq)]
+pub struct UserImpact {
+    /// The service in which the requests enter.
+    pub service: ServiceIdentity,
+    /// Empty for all of its requests. `*` may stand for IDs.
+    pub operation: Arc<str>,
+    /// The minutes that were counted.
+    pub minutes: Range<Minute>,
+    /// The share of these requests that suffers.
+    pub share: f64,
+    pub effect: UserEffect,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum UserEffect {
+    Failed,
+    Rejected,
+    /// They take longer than `limit_ms`. The other two are medians: of all before, and of these now.
+    Slow {
+        limit_ms: f64,
+        usual_ms: f64,
+        ms: f64,
+    },
+}
+
+/// The rule of an SLO, where it decides what has failed. Both are TraceQL conditions on a span.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailureRule {
+    /// The name of the SLO.
+    pub slo: String,
+    pub total: String,
+    /// It includes `total`.
+    pub bad: String,
 }
 
 /// What the callers of a service saw while it reported fewer requests.
@@ -259,6 +298,12 @@ pub struct Cause {
     /// Whether it is a delay beside a far worse one, which may have caused it. Only a watcher gets these.
     pub is_overshadowed: bool,
     pub loss: TrafficLoss,
+    pub impact: Option<UserImpact>,
+    /// A service that has sent no spans since these failures began, and that the failing calls or
+    /// visits depend on. It may be the cause's own.
+    pub stopped: Option<Arc<str>>,
+    /// Set if its failures are the requests that an SLO counts as bad, whatever their status.
+    pub rule: Option<FailureRule>,
     pub extent: CauseExtent,
     pub found: SpanEvidence,
     /// The release with which this began. The caller fills it in.
@@ -305,6 +350,9 @@ impl Cause {
             is_faint: false,
             is_overshadowed: false,
             loss: TrafficLoss::Unexplained,
+            impact: None,
+            stopped: None,
+            rule: None,
             release: None,
             extent: CauseExtent::default(),
             found: SpanEvidence::default(),
