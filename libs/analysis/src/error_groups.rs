@@ -317,7 +317,7 @@ fn rank(groups: &mut [ReportedGroup]) {
             _ if reported.is_ordinary => 3,
             ErrorTrend::New => 0,
             ErrorTrend::Rising => 1,
-            ErrorTrend::Steady | ErrorTrend::Falling => 2,
+            ErrorTrend::Steady | ErrorTrend::Falling | ErrorTrend::Rare => 2,
         };
         // Positive floats are ordered like their bits.
         (urgency, std::cmp::Reverse(reported.group.stats.count().to_bits()))

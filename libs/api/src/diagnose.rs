@@ -177,6 +177,9 @@ pub struct CauseReport {
     /// True if it ended at `until`, before the end of the time range.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<bool>,
+    /// Only in a diagnosis: true if a rule mutes it, or if it is a routine. Nobody is notified of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expected: Option<bool>,
     /// This cause in at most 100 characters.
     #[serde(default)]
     pub headline: String,
@@ -282,9 +285,9 @@ pub struct CauseReport {
     /// These spans, from the second at which the cause began.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spans: Option<Figure>,
-    /// The failed or rejected requests that have one of them, to the endpoint in `headline`.
+    /// The failed, rejected or slow requests whose share `headline` gives to this cause.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub failed_requests: Option<Figure>,
+    pub harmed_requests: Option<Figure>,
     #[serde(default)]
     pub examples: CauseExamples,
     pub slow_traces: Vec<String>,

@@ -140,6 +140,8 @@ pub enum ErrorTrend {
     Rising,
     Steady,
     Falling,
+    /// Not seen before the time range, but too few to tell whether it is new.
+    Rare,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

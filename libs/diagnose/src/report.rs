@@ -126,6 +126,7 @@ pub(crate) fn report(
         is_weighted: table.has_weights,
         suggestion: None,
         compared_days_ago: None,
+        causes_left_out: 0,
     };
     let explaining = causes.iter().filter(|of| of.about() == about && of.kind != CauseKind::Queue);
     let explained = explaining.fold(0.0, |sum, of| sum + of.exclusive_share);

@@ -25,6 +25,7 @@ export const TREND_TONES: Record<ErrorGroupSummary['trend'], Tone> = {
   rising: 'warn',
   steady: 'neutral',
   falling: 'good',
+  rare: 'neutral',
 };
 
 /** Whether it needs attention, which a muted one does not. */
