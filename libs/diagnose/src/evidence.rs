@@ -93,6 +93,8 @@ pub struct SpanEvidence {
     pub slow_span: Option<Arc<str>>,
     /// TraceQL that finds the affected spans.
     pub query: String,
+    /// The affected spans, with their numbers.
+    pub figures: crate::report::CauseFigures,
     /// The span to look at in a typical affected request.
     pub bad_example: Option<SpanLocation>,
     /// The same span in a normal request of the same kind.
@@ -132,9 +134,7 @@ pub fn add_evidence(cause: &mut Cause, sample: &EvidenceSample) {
     statements::name_statement(cause, &mut groups);
     let location = breakdown::locate_added_time(&groups);
     examples::choose_examples(cause, &groups, location.as_ref());
-    if cause.found.query.is_empty() || !finding.conditions.is_empty() {
-        cause.found.query = query::affected_query(cause, &groups, &finding);
-    }
+    query::select_spans(cause, &groups, &finding);
     cause.found.combination = finding.is_combination;
     cause.found.only = finding.attributes;
     let Some(typical) = groups.affected.first() else { return };
