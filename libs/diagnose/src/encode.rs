@@ -21,13 +21,19 @@ pub fn rounded(number: f64, digits: i32) -> f64 {
     (number * factor).round() / factor
 }
 
+/// A share that is a part stays one: it has more digits if it would otherwise be all or none.
+fn rounded_share(share: f64, digits: i32) -> f64 {
+    let is_part = |share: f64| share > 0.0 && share < 1.0;
+    let mut candidates = [digits, 4, 6].into_iter().map(|digits| rounded(share, digits));
+    candidates.find(|of| is_part(*of)).unwrap_or_else(|| rounded(share, digits))
+}
+
 fn rounded_in(unit: CauseUnit, number: f64) -> f64 {
-    let digits = match unit {
-        CauseUnit::PerMinute => 1,
-        CauseUnit::Ms | CauseUnit::Calls => 2,
-        CauseUnit::Share | CauseUnit::Rate => 4,
-    };
-    rounded(number, digits)
+    match unit {
+        CauseUnit::PerMinute => rounded(number, 1),
+        CauseUnit::Ms | CauseUnit::Calls => rounded(number, 2),
+        CauseUnit::Share | CauseUnit::Rate => rounded_share(number, 4),
+    }
 }
 
 pub fn time(minute: Minute) -> String {
@@ -63,13 +69,13 @@ pub fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> Diagnose
         },
         causes: causes.iter().map(cause_report).collect(),
         causes_left_out: Some(overview.causes_left_out).filter(|count| *count > 0),
-        explained: rounded(diagnosis.explained, 2),
+        explained: rounded_share(diagnosis.explained, 2),
         headline: diagnosis.headline(),
         verdict: diagnosis.verdict(),
         breakdown: changed.breakdown.as_ref().map(|of| ChangeBreakdown {
             services: Vec::from_iter(of.services.iter().map(|(service, share)| ServiceShare {
                 service: service.to_string(),
-                share: rounded(*share, 2),
+                share: rounded_share(*share, 2),
             })),
             unplaced: rounded(of.unplaced, 2),
         }),
@@ -111,7 +117,7 @@ pub fn cause_report(cause: &Cause) -> CauseReport {
         queue: (cause.kind == CauseKind::Queue).then(|| cause.queue.to_string()),
         ms_per_request: added_ms(cause.ms_per_request),
         exclusive_ms_per_request: added_ms(cause.exclusive_ms_per_request),
-        share: rounded(cause.share, 2),
+        share: rounded_share(cause.share, 2),
         // Rounding up could make the sum exceed 1.
         exclusive_share: Some((cause.exclusive_share * 100.0 + 1e-6).floor() / 100.0),
         affected: cause.affected.as_ref().map(impact),
@@ -141,11 +147,11 @@ pub fn cause_report(cause: &Cause) -> CauseReport {
         slow_span: found.slow_span.as_deref().map(str::to_owned),
         statement: (!found.statement.is_empty()).then(|| found.statement.clone()),
         waits_for_server: found.waits_for_server.then_some(true),
-        only: found.only.iter().map(distinctive_value).collect(),
+        only: found.only.iter().map(|only| distinctive_value(cause, only)).collect(),
         combination: found.combination,
         query: found.query.clone(),
-        spans: None,
-        harmed_requests: None,
+        spans: cause.affected_spans(),
+        harmed_requests: found.figures.harmed_requests.clone().filter(|of| of.count != Some(0)),
         examples: CauseExamples {
             bad: found.bad_example.map(reference),
             normal: found.normal_example.map(reference),
@@ -172,7 +178,7 @@ fn reference(span: SpanLocation) -> SpanReference {
     SpanReference { trace_id: span.trace_id.to_short_hex(), span_id: span.span_id.to_string() }
 }
 
-fn distinctive_value(only: &DistinguishingAttribute) -> DistinctiveValue {
+fn distinctive_value(cause: &Cause, only: &DistinguishingAttribute) -> DistinctiveValue {
     DistinctiveValue {
         attribute: only.attribute.clone(),
         value: only.value.clone(),
@@ -181,7 +187,7 @@ fn distinctive_value(only: &DistinguishingAttribute) -> DistinctiveValue {
         service: only.service.to_string(),
         from_share: only.frequency.map(|(before, _)| rounded_in(CauseUnit::Share, before)),
         to_share: only.frequency.map(|(_, now)| rounded_in(CauseUnit::Share, now)),
-        spans: None,
+        spans: cause.spans_with(&only.attribute, &only.value),
     }
 }
 
@@ -196,8 +202,8 @@ pub fn impact(affected: &AffectedRequests) -> CauseImpact {
         to: rounded_in(unit, affected.now),
         requests: affected.requests,
         failed: affected.failed,
-        spans: None,
-        bad_spans: None,
+        spans: affected.spans.clone(),
+        bad_spans: affected.bad_spans.clone(),
     }
 }
 

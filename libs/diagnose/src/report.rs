@@ -4,17 +4,22 @@ mod abbreviation;
 mod affected;
 mod evidence;
 mod extent;
+mod figures;
 mod headline;
 mod measurement;
+pub(crate) mod requests;
 mod sentences;
 mod verdict;
+mod wording;
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use clew_rollup::{Minute, OVERFLOW_NAME};
 
+pub(crate) use self::affected::ENDPOINTS_MAX;
 use self::affected::RequestGroup;
+pub use self::figures::CauseFigures;
 pub use self::headline::headline_of;
 use self::measurement::{Measurement, measure};
 use crate::account::{AccountedRequests, ChangeLedger};
@@ -48,10 +53,7 @@ const UNANSWERED_SHARE_MIN: f64 = 0.4;
 /// Without a cause, the verdict is about failures if their rate has grown by this factor.
 const FAILURE_GROWTH_MIN: f64 = 1.5;
 
-/// A site that was never healthy is mentioned from this failure rate on.
-const ALWAYS_FAILING_RATE_MIN: f64 = 0.25;
-
-/// Its failures are those of the requests if each number is at least this share of the other.
+/// The failures of a site that was never healthy are those of the requests if each number is at least this share of the other.
 const FELT_SHARE_MIN: f64 = 0.25;
 
 /// Normal traces come from at most this many steps before a fault.
@@ -211,7 +213,13 @@ pub(crate) fn describe(
     let share = share(table, candidate, all);
     let ms_per_request =
         if candidate.delays_requests() { per_request(table, candidate) } else { 0.0 };
-    let (affected, series) = affected::find_affected(table, candidate, input.now.is_none()).unzip();
+    let is_sample = input.now.is_none();
+    let (mut affected, series) = affected::find_affected(table, candidate, is_sample).unzip();
+    let mut extent = extent::measure_extent(table, candidate);
+    // No query finds the requests of a sample again.
+    for requests in affected.iter_mut().chain(&mut extent.endpoints).filter(|_| is_sample) {
+        (requests.spans, requests.bad_spans) = (None, None);
+    }
     Cause {
         namespace: Arc::clone(&identity.namespace),
         environment: Arc::clone(&identity.environment),
@@ -258,9 +266,10 @@ pub(crate) fn describe(
         loss: candidate.loss,
         found: SpanEvidence {
             is_unanswered: is_unanswered(table, candidate),
+            figures: CauseFigures { added_failures: candidate.affected, ..CauseFigures::default() },
             ..SpanEvidence::default()
         },
-        extent: extent::measure_extent(table, candidate),
+        extent,
         ..Cause::new(kind, name(Some(culprit)))
     }
 }
@@ -375,8 +384,7 @@ fn always_failing(table: &DiagnosisTable<'_>, environment: &str) -> Option<(Arc<
         .selected_sites()
         .filter(|site| *table.identity(site.service).environment == *environment);
     let failing = sites.filter_map(|site| Some((site, lasting_failures(table, site)?)));
-    let (site, failures) =
-        largest(failing.filter(|(_, of)| of.rate() >= ALWAYS_FAILING_RATE_MIN), |(_, of)| of.hits)?;
+    let (site, failures) = largest(failing, |(_, of)| of.hits)?;
     let [_, requests] = table.timeline.window().sum_steps(&table.requests(site.service).by_step);
     let is_felt = failures.hits >= FELT_SHARE_MIN * requests.errors
         && requests.errors >= FELT_SHARE_MIN * failures.hits;

@@ -1,5 +1,7 @@
 //! Fetches a sample of whole traces for each cause, from which `clew_diagnose` draws its evidence.
 
+mod figures;
+
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
@@ -17,6 +19,7 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 
+use self::figures::count_figures;
 use super::OUT_OF_TIME;
 use super::queues::QueueSample;
 use crate::minutes::time_range;
@@ -83,7 +86,25 @@ pub(super) async fn explain_all(
             }
         }
     }
-    PartialResult { value, missing }
+    let deadline = deadline.min(reader.monotonic() + reader.timeout() / 10);
+    let counts =
+        Vec::from_iter(value.into_iter().map(|of| count(reader, of, size, deadline).boxed()));
+    PartialResult { value: join_all(counts).await, missing }
+}
+
+/// If its spans cannot be counted in time, a cause keeps the figures of whole minutes.
+async fn count(
+    reader: TenantReader<'_>,
+    cause: Cause,
+    size: EvidenceSampleSize,
+    deadline: Duration,
+) -> Cause {
+    // Only the counts of failures change what is said.
+    if size == EvidenceSampleSize::QUICK && cause.kind != CauseKind::Error {
+        return cause;
+    }
+    let counted = reader.until(deadline, count_figures(reader, cause.clone()).boxed()).await;
+    counted.and_then(Result::ok).unwrap_or(cause)
 }
 
 async fn explain(

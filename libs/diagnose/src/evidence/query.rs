@@ -2,24 +2,25 @@
 
 use std::collections::BTreeMap;
 
+use clew_api::diagnose::AttributeOwner;
+use clew_api::figure::Figure;
 use clew_rollup::{OVERFLOW_NAME, RequestClass, ServiceIdentity, id_pattern};
 use clew_traceql::conditions::{any_of, equals, is_rejected, service_equals};
 use clew_traceql::{AttributeScope, Static};
 
-use super::AttributeOwner;
 use super::attributes::AttributeValue;
 use super::contrast::AttributeFinding;
 use super::observation::{CallEdge, SpanObservation, is_about_calls};
-use super::sample::{EvidenceSample, SampleGroups};
-use crate::diagnosis::{Cause, CauseKind};
+use super::sample::{EvidenceSample, SampleGroups, share, worst_per_request};
+use crate::diagnosis::{Cause, CauseKind, UserEffect};
+use crate::report::ENDPOINTS_MAX;
+use crate::report::requests::{FAILED, RequestSelector, duration_at_least, roots, to_spanset};
 
 /// Suspects take longer, or have more calls, than this percentile of the baseline.
 const SUSPECT_PERCENTILE: usize = 98;
 
-/// The query for the user starts at this percentile of the affected spans.
-const AFFECTED_PERCENTILE: usize = 10;
-
-const FAILED: &str = "status = error";
+/// The query for the user may lack this percentage of the affected spans, or have as many others.
+const TOLERATED_PERCENT: usize = 10;
 
 fn service_condition(cause: &Cause, name: &str) -> String {
     let namesakes = cause.ambiguous.iter().filter(|service| *service.name == *name);
@@ -29,15 +30,18 @@ fn service_condition(cause: &Cause, name: &str) -> String {
     }
 }
 
-/// The conditions for the spans of an operation, in which `*` stands for IDs.
-fn operation_conditions(cause: &Cause, service: &str, operation: &str) -> Vec<String> {
-    let name = match id_pattern(operation) {
+/// The condition for the spans of an operation, in which `*` stands for IDs.
+fn name_condition(operation: &str) -> Option<String> {
+    match id_pattern(operation) {
         _ if matches!(operation, "" | OVERFLOW_NAME) => None,
         Some(pattern) => Some(format!("name =~ {}", Static::string(&pattern))),
         None => Some(equals("name", operation)),
-    };
+    }
+}
+
+fn operation_conditions(cause: &Cause, service: &str, operation: &str) -> Vec<String> {
     let service = (!service.is_empty()).then(|| service_condition(cause, service));
-    service.into_iter().chain(name).collect()
+    service.into_iter().chain(name_condition(operation)).collect()
 }
 
 /// The conditions for the spans that name the requests to an endpoint.
@@ -46,12 +50,8 @@ fn root_conditions(cause: &Cause, service: &str, operation: &str) -> Vec<String>
     [service_condition(cause, service)].into_iter().chain(name).collect()
 }
 
-fn to_spanset(conditions: &[String]) -> String {
-    format!("{{ {} }}", conditions.join(" && "))
-}
-
 /// A query in its parts.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct SpanQuery {
     /// The conditions for the measured span.
     span: Vec<String>,
@@ -134,15 +134,69 @@ impl SpanQuery {
     /// Keeps the spans that look affected: they failed, or their duration or number reaches `least`.
     fn restrict(&mut self, cause: &Cause, least: Option<u64>) {
         match (cause.sampled_kind(), least) {
+            (CauseKind::Error, _) if cause.rule.is_some() && !is_about_calls(cause) => {
+                self.span.extend(cause.rule.iter().map(|rule| format!("({})", rule.bad)));
+            }
             // The caller adds the status code.
             (CauseKind::Error, _) if cause.is_rejection && !is_about_calls(cause) => {}
             (CauseKind::Error, _) => self.span.push(FAILED.to_owned()),
             (CauseKind::MoreCalls, Some(least)) => self.count_min = least,
             (CauseKind::OwnTime | CauseKind::Wait | CauseKind::Call, Some(least)) => {
-                let nanos = i64::try_from(two_digits(least)).unwrap_or(i64::MAX);
-                self.span.push(format!("duration >= {}", Static::Duration(nanos)));
+                self.span.push(duration_at_least(two_digits(least)));
             }
             _ => {}
+        }
+    }
+
+    /// Keeps the failures that have the reason which the cause names, in all operations that fail.
+    fn restrict_to_reason(&mut self, cause: &Cause) {
+        let (found, operations) = (&cause.found, &cause.extent.operations);
+        let reason = Some(found.reason_condition.clone()).filter(|of| !of.is_empty());
+        if let Some(reason) = reason.clone().filter(|_| found.reason_is_on_inner_span) {
+            let service = self.span.first().cloned();
+            self.others.push(service.into_iter().chain([reason]).collect());
+        }
+        let is_rejected_visit = cause.is_rejection && !is_about_calls(cause);
+        let own = reason.filter(|_| !found.reason_is_on_inner_span);
+        self.span.extend(own.or_else(|| is_rejected_visit.then(is_rejected)));
+        let Some(name) = name_condition(&cause.operation) else { return };
+        let others = operations.iter().filter(|of| **of != cause.operation).take(ENDPOINTS_MAX);
+        let names =
+            any_of([name.clone()].into_iter().chain(others.filter_map(|of| name_condition(of))));
+        if let Some(condition) =
+            self.span.iter_mut().chain(&mut self.server).find(|of| **of == name)
+        {
+            *condition = names;
+        }
+    }
+
+    /// Keeps the spans that go with one of some values of an attribute.
+    fn restrict_to_values(&mut self, cause: &Cause, values: &[&AttributeValue]) {
+        let Some(AttributeValue { owner, service, span, scope, .. }) = values.first() else {
+            return;
+        };
+        let condition = any_of(values.iter().map(|value| value.condition()));
+        // For additional calls, the query finds the calls, but the values are those of their visit.
+        let is_measured = match (owner, cause.sampled_kind()) {
+            (AttributeOwner::Span, CauseKind::MoreCalls) => *scope == AttributeScope::Resource,
+            (AttributeOwner::Span, _) | (AttributeOwner::Request, CauseKind::Mix) => true,
+            _ => false,
+        };
+        let of_service = service_condition(cause, service);
+        match [&mut self.span, &mut self.server].into_iter().find(|of| of.contains(&of_service)) {
+            Some(conditions) if is_measured => conditions.push(condition),
+            _ => self
+                .others
+                .push([operation_conditions(cause, service, span), vec![condition]].concat()),
+        }
+    }
+
+    /// The same without the spans that only select the trace, so that the result can be counted.
+    fn render_measured(&self) -> String {
+        let measured = if self.server.is_empty() { &self.span } else { &self.server };
+        match self.others.is_empty() {
+            true => self.render(),
+            false => format!("{} | {}", self.render(), to_spanset(measured)),
         }
     }
 
@@ -207,49 +261,70 @@ pub fn suspect_query(cause: &Cause, sample: &EvidenceSample) -> Option<String> {
     // Calls that succeed do not show whether the failed ones have a span of their server.
     seen.extend(sample.now.iter().filter(|_| cause.kind != CauseKind::Error));
     let mut query = SpanQuery::for_cause(cause, &seen);
-    let usual = searchable_percentile(&baseline, SUSPECT_PERCENTILE);
+    let usual = searchable_percentile(&worst_per_request(&baseline), SUSPECT_PERCENTILE);
     query.restrict(cause, usual.map(|usual| usual.saturating_add(1)));
     query.span.extend((cause.is_rejection && !is_about_calls(cause)).then(is_rejected));
     Some(query.render())
 }
 
-/// Finds the affected spans.
-pub(super) fn affected_query(
-    cause: &Cause,
+/// Gives a cause the queries for its affected spans: for all, and for those with each value.
+pub(super) fn select_spans(
+    cause: &mut Cause,
     groups: &SampleGroups<'_>,
     finding: &AttributeFinding<'_>,
-) -> String {
-    let mut query = SpanQuery::for_cause(cause, &groups.affected);
-    query.restrict(cause, searchable_percentile(&groups.affected, AFFECTED_PERCENTILE));
-    let failure = groups.affected.first().and_then(|first| first.failure.as_ref());
-    if cause.is_rejection {
-        let code = failure.and_then(|failure| failure.code_condition.clone());
-        query.span.extend(code.or_else(|| (!is_about_calls(cause)).then(is_rejected)));
-    } else if let Some(failure) = failure.filter(|_| cause.sampled_kind() == CauseKind::Error)
-        && let Some(field) = &failure.exception_field
-        // A type of this length may have been cut.
-        && failure.exception.len() < clew_rollup::TEXT_BYTES_MAX - 3
-    {
-        query.span.push(equals(&field.to_string(), &failure.exception));
+) {
+    if !cause.found.query.is_empty() && finding.conditions.is_empty() {
+        return;
     }
-    for values in &finding.conditions {
-        let Some(AttributeValue { owner, service, span, scope, .. }) = values.first() else {
-            continue;
-        };
-        let condition = any_of(values.iter().map(|value| value.condition()));
-        // For additional calls, the query finds the calls, but the values are those of their visit.
-        let is_measured = match (owner, cause.sampled_kind()) {
-            (AttributeOwner::Span, CauseKind::MoreCalls) => *scope == AttributeScope::Resource,
-            (AttributeOwner::Span, _) | (AttributeOwner::Request, CauseKind::Mix) => true,
-            _ => false,
-        };
-        let of_service = service_condition(cause, service);
-        match [&mut query.span, &mut query.server].into_iter().find(|of| of.contains(&of_service)) {
-            Some(conditions) if is_measured => conditions.push(condition),
-            _ => query
-                .others
-                .push([operation_conditions(cause, service, span), vec![condition]].concat()),
+    let mut query = SpanQuery::for_cause(cause, &groups.affected);
+    query.restrict(cause, searchable_percentile(&groups.affected, TOLERATED_PERCENT));
+    let is_failure = cause.sampled_kind() == CauseKind::Error;
+    if is_failure {
+        query.restrict_to_reason(cause);
+    }
+    let values = Vec::from_iter(finding.values.iter().map(|value| {
+        let mut narrow = query.clone();
+        narrow.restrict_to_values(cause, &[*value]);
+        (value.field(), value.text.to_string(), narrow.render_measured())
+    }));
+    // A value covers most of the failures, but not all. It is only needed to leave out the usual ones.
+    if !is_failure || cause.each.0 > share(TOLERATED_PERCENT, 100) * cause.each.1 {
+        for values in &finding.conditions {
+            query.restrict_to_values(cause, values);
         }
     }
-    query.render()
+    cause.found.figures.spans = Some(cause.figure(query.render_measured(), &cause.minutes));
+    (cause.found.query, cause.found.figures.values) = (query.render(), values);
+}
+
+impl Cause {
+    /// The requests whose share a headline gives for what users notice or an SLO counts: all, and the bad
+    /// ones.
+    #[allow(clippy::cast_possible_truncation, reason = "it saturates")]
+    pub fn headline_requests(&self) -> Option<[Figure; 2]> {
+        let Some(impact) = &self.impact else {
+            let (rule, site) = (self.rule.as_ref()?, SpanQuery::for_site(self, &[]).span);
+            return Some([&rule.total, &rule.bad].map(|condition| {
+                let q = to_spanset(&[&site[..], &[format!("({condition})")][..]].concat());
+                self.figure(q, &self.minutes)
+            }));
+        };
+        let has_operation = !impact.operation.is_empty();
+        let selector =
+            RequestSelector::new(&impact.service, true, &impact.operation, has_operation);
+        let bad = match impact.effect {
+            UserEffect::Failed => selector.failed(),
+            UserEffect::Rejected => selector.rejected(),
+            UserEffect::Slow { limit_ms, .. } => {
+                selector.select(&[duration_at_least((limit_ms * 1e6) as u64)])
+            }
+        };
+        Some([selector.all(), bad].map(|q| self.figure(q, &impact.minutes)))
+    }
+
+    /// Those of some `requests` that have an affected span.
+    pub fn harmed_among(&self, requests: &Figure) -> Figure {
+        let q = format!("({}) && ({}) | {}", self.found.query, requests.q, roots(&[]));
+        Figure { count: None, q, ..requests.clone() }
+    }
 }

@@ -3,8 +3,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use clew_api::figure::Figure;
 use clew_rollup::{Minute, OVERFLOW_NAME};
 
+use super::figures::uncounted;
+use super::requests::RequestSelector;
 use crate::detect::CauseCandidate;
 use crate::diagnosis::{
     AffectedRequests, CauseKind, CauseUnit, RequestMetric, RequestMetricSeries, TrafficLoss,
@@ -31,8 +34,8 @@ const ENDPOINT_REQUESTS_MIN: f64 = 10.0;
 /// Maximum number of values in a series.
 const POINTS_MAX: u32 = 120;
 
-/// Maximum number of endpoints that are listed for a cause.
-const ENDPOINTS_MAX: usize = 10;
+/// Maximum number of endpoints, and of operations, that are listed for a cause.
+pub(crate) const ENDPOINTS_MAX: usize = 10;
 
 /// A series begins at least this many minutes before the onset, so that the change is visible.
 const LEAD_MINUTES: u32 = 15;
@@ -53,6 +56,8 @@ type FigureChange = (RequestMetric, (f64, f64));
 pub(super) struct RequestGroup<'a> {
     table: &'a DiagnosisTable<'a>,
     by_step: Vec<Vec<&'a StepStats<'a>>>,
+    /// Only whole requests have one. TraceQL cannot measure the own time of a visit, or a lag.
+    selector: Option<RequestSelector>,
 }
 
 impl<'a> RequestGroup<'a> {
@@ -62,7 +67,17 @@ impl<'a> RequestGroup<'a> {
     ) -> Self {
         let mut by_step = vec![Vec::new(); table.timeline.len()];
         cells.into_iter().for_each(|cell| by_step[cell.step].push(cell));
-        RequestGroup { table, by_step }
+        RequestGroup { table, by_step, selector: None }
+    }
+
+    fn of_endpoint(table: &'a DiagnosisTable<'a>, endpoint: &'a EntryEndpoint<'a>) -> Self {
+        let identity = table.identity(endpoint.service);
+        let mut namesakes = table.services.iter().filter(|of| of.identity.name == identity.name);
+        let is_ambiguous = table.query.scope.environment.is_some() || namesakes.nth(1).is_some();
+        let is_called = !table.services[endpoint.service].callers.is_empty();
+        let selector = (*endpoint.operation != *OVERFLOW_NAME)
+            .then(|| RequestSelector::new(identity, is_ambiguous, &endpoint.operation, is_called));
+        RequestGroup { selector, ..RequestGroup::new(table, &endpoint.requests) }
     }
 
     /// A series without an onset. `None` if the window has no requests.
@@ -87,6 +102,16 @@ impl<'a> RequestGroup<'a> {
         period: &FaultPeriod,
     ) -> AffectedRequests {
         let [_, totals] = self.totals(period);
+        let minutes = self.table.timeline.minutes_of(&period.steps);
+        let counted = |q: String, count: f64| Figure {
+            count: Some(to_count(count)),
+            ..uncounted(q, &minutes)
+        };
+        let bad_spans = self.selector.as_ref().and_then(|selector| match figure {
+            RequestMetric::ErrorRate => Some(counted(selector.failed(), totals.errors)),
+            RequestMetric::RejectedRate => Some(counted(selector.rejected(), totals.rejected)),
+            _ => None,
+        });
         AffectedRequests {
             service: Arc::clone(&self.table.identity(service).name),
             operation: if operation == OVERFLOW_NAME { "" } else { operation }.into(),
@@ -95,6 +120,8 @@ impl<'a> RequestGroup<'a> {
             now,
             requests: to_count(totals.count),
             failed: (figure == RequestMetric::ErrorRate).then(|| to_count(totals.errors)),
+            spans: self.selector.as_ref().map(|selector| counted(selector.all(), totals.count)),
+            bad_spans,
         }
     }
 
@@ -213,7 +240,7 @@ pub(super) fn find_affected(
         let is_own = |of: &&EntryEndpoint<'_>| {
             of.service == cause.culprit && of.operation == cause.operation
         };
-        let requests = RequestGroup::new(table, &table.classes.iter().find(is_own)?.requests);
+        let requests = RequestGroup::of_endpoint(table, table.classes.iter().find(is_own)?);
         let change = Some((RequestMetric::PerMinute, cause.each));
         return describe(cause.culprit, &cause.operation, requests, change);
     }
@@ -228,10 +255,8 @@ pub(super) fn find_affected(
     if cause.kind == CauseKind::Mix {
         // These requests are as fast as ever. There are only more of them.
         let own = table.classes.iter().filter(|class| class.service == cause.culprit);
-        let class = RequestGroup::new(
-            table,
-            &own.clone().find(|class| class.operation == cause.operation)?.requests,
-        );
+        let endpoint = own.clone().find(|class| class.operation == cause.operation)?;
+        let class = RequestGroup::of_endpoint(table, endpoint);
         return match class.growth(RequestMetric::PerMinute, &cause.period).filter(|_| !is_sample) {
             None => describe(
                 cause.culprit,
@@ -243,7 +268,7 @@ pub(super) fn find_affected(
         };
     }
     let of_endpoint = harmed_endpoints(table, cause).pop().and_then(|(of, _)| {
-        describe(of.service, &of.operation, RequestGroup::new(table, &of.requests), None)
+        describe(of.service, &of.operation, RequestGroup::of_endpoint(table, of), None)
     });
     // Callers may tolerate the failures, or not wait for the service at all.
     of_endpoint.or_else(|| {
@@ -259,7 +284,7 @@ pub(super) fn affected_endpoints(
 ) -> Vec<AffectedRequests> {
     let worst = harmed_endpoints(table, cause).into_iter().rev().take(ENDPOINTS_MAX);
     let moved = worst.filter_map(|(of, _)| {
-        let group = RequestGroup::new(table, &of.requests);
+        let group = RequestGroup::of_endpoint(table, of);
         Some(group.describe(of.service, &of.operation, group.moved_figure(cause)?, &cause.period))
     });
     moved.collect()

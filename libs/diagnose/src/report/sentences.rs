@@ -1,15 +1,14 @@
 //! Puts one cause into words: briefly for the verdict, and with all details for its summary.
 
 use clew_api::ScopeLabels;
+pub(super) use clew_api::figure::format_share as format_percent;
 use clew_model::UnixNanos;
 use clew_model::time::{DAY_MINUTES, format_rfc3339};
 use clew_rollup::Minute;
 
-use crate::diagnosis::{Cause, CauseKind, CauseUnit, SlowTail, TrafficLoss};
+use super::headline::NAME_CHARS_MAX;
+use crate::diagnosis::{Cause, CauseKind, CauseUnit, TrafficLoss, UserEffect, UserImpact};
 use crate::evidence::AttributeOwner;
-
-/// A service is said not to answer if this share of the calls gets no answer.
-const SILENT_SHARE_MIN: f64 = 0.6;
 
 /// The number of characters of a message or a statement: in a verdict, and in a summary.
 const QUOTE_CHARS_MAX: (usize, usize) = (70, 200);
@@ -20,15 +19,6 @@ pub(super) fn format_ms(ms: f64) -> String {
         1_000.0.. => format!("{:.1} s", ms / 1000.0),
         10.0.. => format!("{ms:.0} ms"),
         _ => format!("{ms:.1} ms"),
-    }
-}
-
-pub(super) fn format_percent(share: f64) -> String {
-    let percent = share * 100.0;
-    if percent >= 10.0 || percent == 0.0 {
-        format!("{percent:.0} %")
-    } else {
-        format!("{percent:.1} %")
     }
 }
 
@@ -69,7 +59,7 @@ impl Cause {
 
     /// What happened with all that is known about it, without a full stop.
     pub fn sentence(&self) -> String {
-        let what = self.statement(self.failure_clause(QUOTE_CHARS_MAX.1));
+        let what = self.wording(&self.failure_clause(QUOTE_CHARS_MAX.1)).long;
         let (start, query) = (self.minutes.start, self.statement_clause(QUOTE_CHARS_MAX.1));
         let period = match self.is_over {
             true => self.period_clause(start),
@@ -79,7 +69,8 @@ impl Cause {
         };
         let advice = self.advice().map(|place| format!(": look at {place}")).unwrap_or_default();
         let (evidence, context) = (self.evidence_clause(), self.context_clause());
-        format!("{what}{query}{period}{evidence}{context}{advice}{}", self.release_clause())
+        let (release, effect) = (self.release_clause(), self.effect_clause());
+        format!("{what}{query}{period}{evidence}{context}{advice}{release}{effect}")
     }
 
     /// What happened around it, and may be the reason.
@@ -100,24 +91,27 @@ impl Cause {
 
     /// What happened, with the details that tell most.
     pub(super) fn brief(&self) -> String {
-        let what = self.statement(self.failure_clause(QUOTE_CHARS_MAX.0));
+        let what = self.wording(&self.failure_clause(QUOTE_CHARS_MAX.0)).long;
         // A shift on other spans may explain why calls are made, and rarely anything else.
         let is_circumstantial =
             self.kind != CauseKind::MoreCalls
                 && self.found.only.first().is_some_and(|only| {
                     only.on == AttributeOwner::Trace && only.frequency.is_some()
                 });
+        let attribute = Some(self.attribute_clause())
+            .filter(|clause| clause.len() <= QUOTE_CHARS_MAX.0 && !is_circumstantial)
+            .unwrap_or_default();
+        let object = self.subject_clause(NAME_CHARS_MAX);
         let detail = match &self.release {
             Some(release) if release.is_rollback => {
-                format!(" after the rollback to {}", release.version)
+                format!("{object} after the rollback to {}", release.version)
             }
-            Some(release) => format!(" after release {}", release.version),
+            Some(release) => format!("{object} after release {}", release.version),
+            // A statement has its table.
             None if self.kind == CauseKind::Call && !self.found.statement.is_empty() => {
-                self.statement_clause(QUOTE_CHARS_MAX.0)
+                self.statement_clause(QUOTE_CHARS_MAX.0) + &attribute
             }
-            None => Some(self.attribute_clause())
-                .filter(|clause| clause.len() <= QUOTE_CHARS_MAX.0 && !is_circumstantial)
-                .unwrap_or_default(),
+            None => object + &attribute,
         };
         what + &detail + &self.context_clause()
     }
@@ -144,153 +138,39 @@ impl Cause {
         )
     }
 
-    /// Who does what. `failure` says how spans fail.
-    pub(super) fn statement(&self, failure: String) -> String {
-        let Cause { operation, callee, queue, found, .. } = self;
-        let tense =
-            |present: &'static str, past: &'static str| if self.is_over { past } else { present };
-        let [service, caller] = self.labels();
-        let change = match self.slow_tail {
-            Some(SlowTail { share, ms }) => {
-                let (share, take) = (format_percent(share), tense("take", "took"));
-                format!("{share} of the calls {take} {}", format_ms(ms))
-            }
-            None => match (self.kind, self.unit) {
-                (CauseKind::Queue, CauseUnit::Ms) => format!("lag {} at worst", self.change()),
-                (_, CauseUnit::Ms) => {
-                    format!("mean {}{}", self.change(), self.measured_part(str::to_owned))
-                }
-                _ => self.change(),
-            },
+    /// What users notice and the cause's own figure does not say, in ever fewer words. Each begins with
+    /// a semicolon.
+    pub(super) fn impact_clauses(&self, name: impl Fn(&str) -> String) -> Vec<String> {
+        let Some(UserImpact { service, operation, share, effect, .. }) = &self.impact else {
+            return Vec::new();
         };
-        let (wait, waits, take) =
-            (tense("wait", "waited"), tense("waits", "waited"), tense("take", "took"));
-        let (fail, fails, gets) =
-            (tense("fail", "failed"), tense("fails", "failed"), tense("gets", "got"));
-        // Such as a TLS handshake, which is not the server's answer.
-        let is_in_set_up = found.slow_span.as_ref().is_some_and(|span| span != operation);
-        match self.kind {
-            CauseKind::OwnTime if !callee.is_empty() => {
-                format!(
-                    "{service} {waits} or {} longer before its call to {callee}",
-                    tense("computes", "computed")
-                )
-            }
-            CauseKind::OwnTime => format!("{service} itself {} slower", tense("got", "was")),
-            CauseKind::Wait if found.slow_span.is_some() => {
-                format!("{service} {waits} for its pool of connections to {callee}")
-            }
-            CauseKind::Wait => format!("{service} {waits} before its calls to {callee}"),
-            CauseKind::Call if found.is_unanswered && !caller.is_empty() => {
-                let (hang, time) = (tense("hang", "hung"), format_ms(self.slow_ms()));
-                format!("calls from {caller} to {service} {hang} for {time} without an answer")
-            }
-            CauseKind::Call if self.is_server_unknown => {
-                format!("the {operation} calls of {service} {take} longer")
-            }
-            CauseKind::Call if caller.is_empty() => {
-                format!("calls to and from {service} {take} longer on the way")
-            }
-            CauseKind::Call if found.waits_for_server => {
-                format!(
-                    "requests {wait} before {service} {} on them ({change})",
-                    tense("starts", "started")
-                )
-            }
-            CauseKind::Call if !self.is_traced && !is_in_set_up => {
-                format!(
-                    "{service} {} {caller} more slowly ({change})",
-                    tense("answers", "answered")
-                )
-            }
-            CauseKind::Call => format!("calls from {caller} to {service} {take} longer on the way"),
-            CauseKind::MoreCalls => {
-                let request = self.endpoint.as_ref().map_or("request", |of| &of.operation);
-                format!(
-                    "{caller} {} {service} more often for each {request} ({change})",
-                    tense("calls", "called")
-                )
-            }
-            CauseKind::Mix => format!(
-                "{operation} {} up a larger share of the requests ({change})",
-                tense("makes", "made")
+        let share = format_percent(self.found.figures.harmed_share().unwrap_or(*share));
+        let requests = match &**operation {
+            "" => format!("the requests to {}", name(&service.name)),
+            operation => format!("{} requests", name(operation)),
+        };
+        let (verb, comparison) = match *effect {
+            UserEffect::Slow { usual_ms, ms, .. } => (
+                format!("{} {}", self.tense("take", "took"), format_ms(ms)),
+                format!(" instead of {}", format_ms(usual_ms)),
             ),
-            CauseKind::Queue => {
-                let queue = match &self.other_queues[..] {
-                    _ if queue.is_empty() => "a queue".to_owned(),
-                    [] => format!("queue {queue}"),
-                    [other] => format!("queues {queue} and {other}"),
-                    [second, others @ ..] => {
-                        format!("queues {queue}, {second} and {} more", others.len())
-                    }
-                };
-                let state = match self.unit {
-                    CauseUnit::PerMinute if self.each.1 == 0.0 => {
-                        tense(", which has stopped consuming", ", which had stopped consuming")
-                    }
-                    CauseUnit::PerMinute => {
-                        tense(", which consumes fewer than are sent", ", which fell behind")
-                    }
-                    _ => "",
-                };
-                format!("messages {wait} in {queue} for consumer {service}{state} ({change})")
-            }
-            CauseKind::Traffic if self.loss == TrafficLoss::SpansMissing => {
-                let (are, succeed) = (tense("are", "were"), tense("succeed", "succeeded"));
-                format!(
-                    "spans of {service} {are} missing ({change}), although calls to it {succeed}"
-                )
-            }
-            CauseKind::Traffic if self.loss == TrafficLoss::IdleEndpoint => {
-                format!(
-                    "{operation} of {service} {} its users ({change})",
-                    tense("has lost", "lost")
-                )
-            }
-            CauseKind::Traffic if self.each.1 == 0.0 => {
-                let state = match self.loss {
-                    TrafficLoss::Refused => {
-                        tense("has vanished: calls to it fail", "was gone: calls to it failed")
-                    }
-                    TrafficLoss::NotCalled => tense("is no longer called", "was not called"),
-                    _ => tense("reports no requests", "reported no requests"),
-                };
-                format!("{service} {state} ({change})")
-            }
-            CauseKind::Traffic if caller.is_empty() => {
-                format!("{service} {gets} fewer requests ({change})")
-            }
-            CauseKind::Traffic => {
-                format!("{service} {gets} fewer requests from {caller} ({change})")
-            }
-            CauseKind::Error if !callee.is_empty() => {
-                format!("{service} {fails} in its pool of connections to {callee}{failure}")
-            }
-            CauseKind::Error if self.is_server_unknown => {
-                format!("the {operation} calls of {service} {fail}{failure}")
-            }
-            CauseKind::Error if found.is_unanswered && self.site_share < SILENT_SHARE_MIN => {
-                let (get, share) = (tense("get", "got"), format_percent(self.site_share));
-                format!(
-                    "{share} of the calls from {caller} to {service} {get} no answer, and {fail}{failure}"
-                )
-            }
-            CauseKind::Error if found.is_unanswered => {
-                format!(
-                    "{service} {} not answer {caller}, whose calls {fail}{failure}",
-                    tense("does", "did")
-                )
-            }
-            CauseKind::Error if !caller.is_empty() => {
-                format!("calls to {service} from {caller} {fail}{failure}")
-            }
-            CauseKind::Error if self.is_rejection => {
-                let requests = if operation.is_empty() { "requests" } else { operation };
-                format!("{service} {} {requests}{failure} ({change})", tense("rejects", "rejected"))
-            }
-            CauseKind::Error if operation.is_empty() => format!("{service} {fails}{failure}"),
-            CauseKind::Error => format!("{service} {fails} in {operation}{failure}"),
-        }
+            effect => (self.failure_verb(effect == UserEffect::Rejected), String::new()),
+        };
+        // Without the name of an endpoint, its share would seem to be that of all requests.
+        let unnamed = if operation.is_empty() { format!("{share} of") } else { "some".to_owned() };
+        vec![
+            format!("; {share} of {requests} {verb}{comparison}"),
+            format!("; {share} of {requests} {verb}"),
+            format!("; {unnamed} requests {verb}"),
+        ]
+    }
+
+    /// A service that has stopped, unless the wording begins with it, and what users notice.
+    pub(super) fn effect_clause(&self) -> String {
+        let stopped = self.stopped.as_ref().filter(|_| !self.has_stopped_itself());
+        let has_stopped = self.tense("has stopped", "stopped");
+        let stopped = stopped.map(|service| format!("; {service} {has_stopped} sending spans"));
+        stopped.into_iter().chain(self.impact_clauses(str::to_owned).into_iter().next()).collect()
     }
 
     /// How long a typical affected visit or call takes.

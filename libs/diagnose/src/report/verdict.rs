@@ -26,6 +26,9 @@ const VERDICT_CHARS_MAX: usize = 240;
 /// The verdict mentions a service without a cause if it has more than this share of the change.
 const UNEXPLAINED_SHARE_MIN: f64 = 0.5;
 
+/// From this rate on, failures that have no onset are all that the verdict says.
+const ALWAYS_FAILING_RATE_MIN: f64 = 0.25;
+
 impl Diagnosis {
     /// The result in at most 100 characters, without a full stop.
     pub fn headline(&self) -> String {
@@ -79,7 +82,7 @@ impl Diagnosis {
             }
             _ => first.period_clause(today),
         };
-        let verdict = format!("{}{period}{environment}", first.brief());
+        let verdict = format!("{}{period}{environment}{}", first.brief(), first.effect_clause());
         let is_worth_naming = |other: &&Cause| {
             let is_slow_and_failing = matches!(
                 (first.about(), other.about()),
@@ -105,7 +108,7 @@ impl Diagnosis {
                     || is_slow_and_failing)
         };
         let both = others.iter().find(is_worth_naming).map(|second| {
-            format!("{verdict}; {}{}", second.statement(String::new()), second.period_clause(today))
+            format!("{verdict}; {}{}", second.wording("").long, second.period_clause(today))
         });
         let both = both.filter(|both| both.chars().count() <= VERDICT_CHARS_MAX);
         both.unwrap_or(verdict) + &self.unexplained_clause()
@@ -155,14 +158,21 @@ impl Diagnosis {
     }
 
     fn change_without_cause(&self) -> String {
+        let Some((service, rate)) = &self.overview.always_failing else {
+            return self.compare_without_cause();
+        };
+        let calls = format!("{} of the calls to {service}", format_percent(*rate));
+        match *rate >= ALWAYS_FAILING_RATE_MIN && self.changed.now.is_some() {
+            true => format!("{calls} fail, and no earlier time was healthy"),
+            false => {
+                format!("{}; {calls} have been failing all along", self.compare_without_cause())
+            }
+        }
+    }
+
+    fn compare_without_cause(&self) -> String {
         let RequestChange { about, quantile, before, now, .. } = self.changed;
         let Some(now) = now else { return "there were no requests in this time".to_owned() };
-        if let Some((service, rate)) = &self.overview.always_failing {
-            return format!(
-                "{} of the calls to {service} fail, and no earlier time was healthy",
-                format_percent(*rate)
-            );
-        }
         let Some(before) = before else {
             return "there were no earlier requests to compare with".to_owned();
         };
