@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 pub use clew_api::diagnose::{CauseKind, CauseUnit, RequestMetric, Symptom};
+use clew_api::figure::Figure;
 use clew_rollup::{Minute, RequestClass, RequestKind, ServiceIdentity};
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +46,10 @@ pub struct AffectedRequests {
     pub requests: u64,
     /// How many of them failed, if the figure is their error rate.
     pub failed: Option<u64>,
+    /// These requests. `None` if no query selects them.
+    pub spans: Option<Figure>,
+    /// Those that failed or were rejected, if the figure is a rate.
+    pub bad_spans: Option<Figure>,
 }
 
 /// A figure over time.
