@@ -116,7 +116,7 @@ fn trends_do_not_need_a_baseline() {
         assert_eq!(judge(since, 1.0, step(1, 6)), (false, ErrorTrend::Rising), "{since}");
         assert_eq!(judge(since, 1.0, step(6, 1)), (false, ErrorTrend::Falling), "{since}");
         assert_eq!(judge(since, 1.0, step(50, 60)), (false, ErrorTrend::Steady), "{since}");
-        let rare = |minute| u32::from(minute % 17 == 0);
+        let rare = |minute| u32::from((minute - since) % 17 == 1);
         assert_eq!(judge(since, 1_000.0, rare), (false, ErrorTrend::Steady), "{since}");
         let cut_short = |minute| if minute == since || minute == 1_059 { 1 } else { 100 };
         assert_eq!(judge(since, 1.0, cut_short), (false, ErrorTrend::Steady), "{since}");
@@ -124,10 +124,12 @@ fn trends_do_not_need_a_baseline() {
 }
 
 #[test]
-fn one_failure_is_only_new_against_a_baseline() {
+fn a_first_failure_is_new_after_a_long_time_without_it_and_never_steady() {
     let once = |minute| u32::from(minute == 1_055);
     assert!(judge(940, 1.0, once).0);
-    assert!(!judge(1_000, 1.0, once).0);
+    assert!(judge(1_000, 1.0, once).0);
+    let early = |minute| u32::from(minute == 1_010);
+    assert_eq!(judge(1_000, 1.0, early), (false, ErrorTrend::Rare));
 }
 
 #[test]
@@ -138,6 +140,8 @@ fn a_group_is_not_new_if_it_is_known_or_rare_groups_come_and_go() {
         group(failures.into_iter().map(|(minute, message)| (minute, series(message))), 1.0);
     let new = groups.iter().filter(|group| timeline(BASELINE_START).is_new(group));
     assert_eq!(Vec::from_iter(new.map(|group| group.key)), [series("often").fingerprint]);
+    let once = groups.iter().find(|group| group.key == series("once").fingerprint).unwrap();
+    assert_eq!(timeline(BASELINE_START).rate_trend(once), ErrorTrend::Rare);
 }
 
 #[test]

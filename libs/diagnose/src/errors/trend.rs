@@ -91,7 +91,10 @@ impl ErrorTimeline {
             stats.seen.map_or(0, |(first, last)| last / MINUTE_NANOS - first / MINUTE_NANOS);
         let minutes = (stats.minutes.len() as u64 * u64::from(self.step)).min(lasted + 1);
         let independent = stats.observed.min(3 * minutes) as f64;
-        (self.has_baseline() && !group.is_sporadic)
+        // Without a baseline, the start of the window serves as one if it is the longer part.
+        let was_absent =
+            self.has_baseline() || (quiet >= self.quiet_minutes_min() && later_share <= 0.5);
+        (was_absent && !group.is_sporadic)
             || (quiet >= self.quiet_minutes_min()
                 && later_share.powf(independent) * self.multiplicity() <= LATE_START_CHANCE_MAX)
     }
@@ -114,9 +117,16 @@ impl ErrorTimeline {
         let stats = &group.stats;
         let total = stats.count() + stats.baseline_count;
         let evidence_min = EVIDENCE_MIN + 2.0 * self.multiplicity().ln();
+        // What has never occurred before is not steady, even if it may be chance.
+        let is_unseen = stats.baseline_count == 0.0
+            && !stats.is_in_history
+            && stats.minutes.first().is_some_and(|(first, _)| {
+                self.has_baseline() || self.minutes_before(*first) >= self.quiet_minutes_min()
+            });
+        let unchanged = if is_unseen { ErrorTrend::Rare } else { ErrorTrend::Steady };
         // Most groups are too rare to prove a change, even if all their failures were in one minute.
         if 2.0 * stats.observed as f64 * (self.total_minutes() as f64).ln() < evidence_min {
-            return ErrorTrend::Steady;
+            return unchanged;
         }
         // Weights add to the counts, but not to the evidence.
         let scale = stats.observed as f64 / total;
@@ -131,7 +141,7 @@ impl ErrorTimeline {
             true => self.quiet_minutes_min().min(self.baseline_minutes.max(1)),
             false => self.quiet_minutes_min(),
         };
-        let mut best = (evidence_min, ErrorTrend::Steady);
+        let mut best = (evidence_min, unchanged);
         for (minutes_before, before) in splits {
             let (minutes_after, after) = (self.total_minutes() - minutes_before, total - before);
             if minutes_before == 0 || minutes_after == 0 {

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use clew_api::diagnose::AttributeOwner;
 use clew_model::logs::SEVERITY_NUMBER;
-use clew_model::otlp::view::resource_attributes;
+use clew_model::otlp::view::{array_elements, resource_attributes};
 use clew_model::otlp::{AnyValueView, KeyValueView};
 use clew_model::semconv::{EXCEPTION_EVENTS, SERVICE_NAME};
 use clew_traceql::{AttributeScope, FieldRef, Static};
 
-use super::AttributeOwner;
 use super::tree::SpanTree;
 
 /// Maximum number of attributes that are read from a span, from its events, or from a resource.
@@ -75,6 +75,10 @@ const IGNORED_SUFFIXES: [&str; 9] = [
     "content_length_uncompressed",
 ];
 
+/// Words in the names of attributes that say who sent a request.
+const SENDER_WORDS: [&str; 8] =
+    ["customer", "tenant", "account", "user", "enduser", "org", "merchant", "client"];
+
 /// A value of an attribute, and where it was found.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AttributeValue {
@@ -120,6 +124,17 @@ impl AttributeValue {
 /// The parts of a name between its punctuation, in lower case.
 pub(super) fn words(name: &str) -> impl Iterator<Item = String> {
     name.split(|c: char| !c.is_alphanumeric()).map(str::to_lowercase)
+}
+
+pub(super) fn names_sender(value: &AttributeValue) -> bool {
+    words(&value.name).any(|word| SENDER_WORDS.contains(&&*word))
+}
+
+/// Headers are recorded as arrays, and nearly always have one element.
+fn unwrap_single(value: AnyValueView<'_>) -> AnyValueView<'_> {
+    let AnyValueView::Array(raw) = value else { return value };
+    let mut elements = array_elements(raw).map_while(Result::ok);
+    elements.next().filter(|_| elements.next().is_none()).unwrap_or(value)
 }
 
 fn restates_symptom(name: &str) -> bool {
@@ -174,6 +189,12 @@ impl<'a> AttributeReader<'a> {
         by_attribute.filter(is_telling).flatten().cloned().collect()
     }
 
+    /// The values of some other spans than the subjects and the root.
+    pub(super) fn read_neighbours(&mut self, spans: impl Iterator<Item = usize>) -> SharedValues {
+        let spans = spans.take(NEIGHBOURS_MAX);
+        spans.flat_map(|at| self.read_span(at, AttributeOwner::Trace)).collect()
+    }
+
     fn read_span(&mut self, at: usize, owner: AttributeOwner) -> SharedValues {
         if let Some(known) = self.by_span.get(&(at, owner)) {
             return known.clone();
@@ -186,7 +207,7 @@ impl<'a> AttributeReader<'a> {
         let mut values = Vec::new();
         let mut add = |scope, pairs: &mut dyn Iterator<Item = KeyValueView<'_>>| {
             for pair in pairs.take(ATTRIBUTES_MAX) {
-                let (text, is_string): (Arc<str>, bool) = match pair.value {
+                let (text, is_string): (Arc<str>, bool) = match unwrap_single(pair.value) {
                     AnyValueView::String(text) if text.len() <= TEXT_BYTES_MAX => {
                         (text.into(), true)
                     }

@@ -2,17 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use clew_api::diagnose::AttributeOwner;
 use clew_model::semconv::{ENVIRONMENT_ATTRIBUTES, SERVICE_VERSION};
 use clew_traceql::AttributeScope;
 use clew_traceql::conditions::{VERSION_FIELD, environment_fields};
 
-use super::attributes::{AttributeValue, words};
+use super::attributes::{AttributeValue, names_sender, words};
+use super::effects::find_effects;
+use super::findings::DistinguishingAttribute;
 use super::observation::SpanObservation;
 use super::sample::{
-    EvidenceSample, SampleGroups, any_per_request, percentile, share, worst_per_request,
+    EvidenceSample, GROWTH_MIN, REQUESTS_MIN, SampleGroups, any_per_request, median, share,
+    worst_per_request,
 };
 use super::table::{AttributeAssociation, ContrastTable, ValueColumn};
-use super::{AttributeOwner, DistinguishingAttribute};
 use crate::diagnosis::CauseKind;
 use crate::stats::to_f64;
 use crate::stats::{ContingencyTable, p_value};
@@ -47,12 +50,6 @@ const VALUES_MAX: usize = 5;
 /// If this share of the requests is affected, too few may be normal, and the baseline is compared.
 const MOSTLY_AFFECTED: f64 = 0.6;
 
-/// A median or a share that has grown by this factor has changed.
-const GROWTH_MIN: f64 = 1.5;
-
-/// With fewer requests, a group has no median.
-const REQUESTS_MIN: usize = 5;
-
 /// Attributes that help most to locate a fault, in this order. All others come after them.
 const PREFERRED_ATTRIBUTES: [&str; 9] = [
     SERVICE_VERSION,
@@ -69,17 +66,13 @@ const PREFERRED_ATTRIBUTES: [&str; 9] = [
 /// The positions of those among them that name one machine or process.
 const INSTANCE_RANKS: std::ops::Range<usize> = 1..5;
 
-/// Words in the names of attributes that say who sent a request.
-const SENDER_WORDS: [&str; 8] =
-    ["customer", "tenant", "account", "user", "enduser", "org", "merchant", "client"];
-
 /// The values that explain which requests are affected.
 #[derive(Debug, Default)]
 pub(super) struct AttributeFinding<'a> {
     /// A request has one value of each of these lists. Empty if nothing was found.
     pub(super) conditions: Vec<Vec<&'a AttributeValue>>,
     /// The same values, followed by others that mark the same requests.
-    values: Vec<&'a AttributeValue>,
+    pub(super) values: Vec<&'a AttributeValue>,
     /// Their descriptions.
     pub(super) attributes: Vec<DistinguishingAttribute>,
     pub(super) is_combination: bool,
@@ -118,9 +111,14 @@ pub(super) fn find_attributes<'a>(
         }
         _ => {
             let (before, now) = (comparable(&sample.baseline), comparable(&sample.now));
+            let has_grown = |value: &AttributeValue| {
+                changed_frequency(value, &before, &now).is_some_and(|(before, now)| now > before)
+            };
+            let effects = find_effects(&affected, sample, &has_grown);
             let search = |controls: &[&'a SpanObservation],
                           keep: &dyn Fn(&AttributeValue) -> bool| {
-                let table = ContrastTable::new(&affected, controls, true, keep);
+                let keep = |value: &AttributeValue| keep(value) && !effects.contains(value);
+                let table = ContrastTable::new(&affected, controls, true, &keep);
                 let finding = ValueSearch { table, coverage_min: COVERAGE_MIN }.run();
                 let is_found = !finding.conditions.is_empty();
                 (is_found && explains_change(&finding, groups, sample)).then_some(finding)
@@ -147,10 +145,6 @@ fn is_not_other_resource(value: &AttributeValue) -> bool {
     value.owner == AttributeOwner::Span || value.scope != AttributeScope::Resource
 }
 
-fn names_sender(value: &AttributeValue) -> bool {
-    words(&value.name).any(|word| SENDER_WORDS.contains(&&*word))
-}
-
 /// A value may go with slow requests at all times, like a large order. It only explains the change
 /// if such requests became slower or more frequent, while the others stayed as they were.
 fn explains_change(
@@ -173,8 +167,7 @@ fn explains_change(
         let [before, now] = [&sample.baseline, &sample.now].map(|group| {
             let group = groups.comparable(group).into_iter();
             let group = group.filter(|each| finding.covers(each) == is_covered);
-            let mut values = Vec::from_iter(group.map(|each| each.value));
-            percentile(&mut values, 50).filter(|_| values.len() >= REQUESTS_MIN)
+            median(group.map(|each| each.value))
         });
         Some(now? / before.filter(|before| *before > 0.0)?)
     };

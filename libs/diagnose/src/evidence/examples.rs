@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::SpanLocation;
 use super::breakdown::AddedTime;
+use super::findings::SpanLocation;
 use super::observation::{RequestStratum, SpanObservation};
 use super::sample::{SampleGroups, worst_per_request};
 use crate::diagnosis::{Cause, CauseKind};

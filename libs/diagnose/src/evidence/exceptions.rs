@@ -3,16 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_model::SpanId;
-use clew_model::semconv::{
-    CountingRules, ErrorDescription, ErrorField, ErrorValue, LogRecordDigest, SpanError,
-    SpanErrorDigest, is_connect_name, message_template,
-};
-use clew_rollup::{RollupBuilder, truncate_text};
+use clew_model::semconv::{ErrorDescription, is_connect_name};
+use clew_rollup::truncate_text;
+use clew_traceql::conditions::all_of;
 
+use super::failure::{RECORDS_MAX, SpanFailure};
 use super::observation::SpanObservation;
 use super::sample::{EvidenceSample, SampleGroups, percentile, share, worst_per_request};
-use super::tree::SpanTree;
 use crate::diagnosis::{Cause, CauseKind, EndpointName};
 use crate::stats::{NANOS_PER_MS, to_f64};
 use crate::thresholds::TIMEOUT_MS_MIN;
@@ -26,8 +23,6 @@ const LOGGED_SHARE_MIN: f64 = 0.4;
 /// No more than this share of the other requests may log it.
 const NORMALLY_LOGGED_SHARE_MAX: f64 = 0.02;
 
-const TIMEOUT_WORDS: [&str; 4] = ["timeout", "timed out", "timedout", "deadline"];
-
 /// Most spans that time out are within this factor of each other. The second is for calls whose
 /// failure does not mention a timeout.
 const TIMEOUT_SPREAD: (f64, f64) = (1.25, 1.02);
@@ -38,121 +33,6 @@ const TIMEOUTS_MIN: usize = 4;
 /// Calls are retried if this share of the failed ones is repeated, and at most the second share of
 /// the others.
 const REPEATED_SHARES: (f64, f64) = (0.4, 0.15);
-
-/// Maximum number of log records of a visit that are read, and that are kept.
-const RECORDS_MAX: (usize, usize) = (200, 12);
-
-/// The log records of the visit of a span, the most telling first.
-pub(super) fn logged_records(
-    tree: &SpanTree<'_>,
-    at: usize,
-) -> Vec<(LogRecordDigest, ErrorDescription)> {
-    let events =
-        tree.visit(at).iter().flat_map(|at| tree.spans[*at].view.events().map_while(Result::ok));
-    let mut records = Vec::from_iter(
-        events
-            .filter_map(|event| LogRecordDigest::describe(&event, CountingRules::LATEST))
-            .take(RECORDS_MAX.0),
-    );
-    records.sort_by_key(|(digest, _)| std::cmp::Reverse(*digest));
-    records.dedup_by(|a, b| a.1.fingerprint == b.1.fingerprint);
-    records.truncate(RECORDS_MAX.1);
-    records
-}
-
-/// How a span failed. Unknown texts are empty.
-#[derive(Debug, Clone)]
-pub(super) struct SpanFailure {
-    pub(super) exception: Arc<str>,
-    /// The attribute of the failed span itself that has the exception.
-    pub(super) exception_field: Option<ErrorField>,
-    /// The TraceQL condition for its status code.
-    pub(super) code_condition: Option<String>,
-    /// The span that recorded the exception.
-    pub(super) span_id: SpanId,
-    message: Arc<str>,
-    /// The type and the message of the innermost exception that it wraps.
-    root_cause: Option<(Arc<str>, Arc<str>)>,
-    frame: Option<String>,
-    status: Arc<str>,
-    code: Arc<str>,
-    nanos: u64,
-    is_call: bool,
-}
-
-impl SpanFailure {
-    /// Reads a failed span. If it has no exception, one of the `inner` spans may.
-    pub(super) fn read(
-        tree: &SpanTree<'_>,
-        at: usize,
-        inner: impl Iterator<Item = usize>,
-    ) -> SpanFailure {
-        let span = &tree.spans[at];
-        let mut failed = std::iter::once(at).chain(inner.filter(|at| tree.spans[*at].failed()));
-        let error = |at: usize| SpanError::read(&tree.spans[at].view);
-        let thrower = failed.find(|at| error(*at).exception().is_some()).unwrap_or(at);
-        let thrown = error(thrower);
-        let exception = thrown.exception();
-        let text = |value: Option<ErrorValue<'_>>| {
-            value.map_or_else(Arc::default, |value| Arc::<str>::from(truncate_text(&value.text)))
-        };
-        let code = error(at).status_code().map(|code| match code.text.parse::<u16>() {
-            Ok(400..600) => ErrorValue { text: format!("HTTP {}", code.text).into(), ..code },
-            _ => code,
-        });
-        let code_condition = code.as_ref().and_then(|code| {
-            Some(format!("{} = {}", code.field, RollupBuilder::scalar(code.stored)?))
-        });
-        let mut failure = SpanFailure {
-            code_condition,
-            code: text(code),
-            exception_field: exception.as_ref().map(|of| of.field).filter(|_| thrower == at),
-            root_cause: thrown.root_cause().map(|(class, message)| {
-                (truncate_text(class).into(), truncate_text(message).into())
-            }),
-            frame: thrown.describe().locations.into_iter().next(),
-            exception: text(exception),
-            span_id: tree.spans[thrower].id(),
-            message: text(thrown.message().filter(|of| of.field != ErrorField::StatusMessage)),
-            status: match span.view.status_message {
-                "" => text(error(at).status_code()),
-                message => truncate_text(message).into(),
-            },
-            nanos: span.period.nanos(),
-            is_call: span.is_call(),
-        };
-        if failure.exception.is_empty()
-            && let Some((digest, record)) = logged_records(tree, at).into_iter().next()
-            && let Some(exception) = record.error_type
-            && SpanErrorDigest::describe(&span.view, CountingRules::LATEST)
-                .0
-                .yields_to(&digest, false)
-        {
-            (failure.exception, failure.message) =
-                (exception.into(), truncate_text(&record.message).into());
-            failure.frame = record.locations.into_iter().next();
-        }
-        failure
-    }
-
-    /// The type, or without one the status, which may have IDs in it.
-    fn kind(&self) -> String {
-        match &*self.exception {
-            "" => format!("{} {}", self.code, message_template(&self.status)),
-            exception => exception.to_owned(),
-        }
-    }
-
-    /// The message without the numbers that vary from one failure to the next.
-    fn message_pattern(&self) -> String {
-        message_template(&self.message)
-    }
-
-    fn mentions_timeout(&self) -> bool {
-        let text = format!("{} {} {}", self.exception, self.message, self.status).to_lowercase();
-        TIMEOUT_WORDS.iter().any(|word| text.contains(word))
-    }
-}
 
 /// Failed observations, each with its weight in the failure rate of its period.
 struct PeriodFailures<'a> {
@@ -234,6 +114,9 @@ pub(super) fn describe_failures<'a>(
     found.frame.clone_from(&typical.frame);
     found.status = typical.status.to_string();
     found.code = typical.code.to_string();
+    found.reason.clone_from(&typical.reason);
+    found.reason_condition = reason_condition(typical, &failures, &groups.affected);
+    found.reason_is_on_inner_span = typical.is_on_inner_span;
     if found.exception.is_empty() && found.message.is_empty() {
         found.message = telling_message(&requests, &groups.comparable_normal()).unwrap_or_default();
     }
@@ -249,6 +132,27 @@ pub(super) fn describe_failures<'a>(
         || (repeated(&failures) >= REPEATED_SHARES.0
             && repeated(&groups.comparable_normal()) <= REPEATED_SHARES.1);
     groups.affected = failures;
+}
+
+/// TraceQL that tells the `kept` failures from the rest of `all`. The message only counts if the type
+/// does not suffice.
+fn reason_condition(
+    typical: &SpanFailure,
+    kept: &[&SpanObservation],
+    all: &[&SpanObservation],
+) -> String {
+    let with_type = |group: &[&SpanObservation]| {
+        let failures = group.iter().filter_map(|each| each.failure.as_ref());
+        let has_type = |of: &&SpanFailure| {
+            typical.type_condition.is_none() || of.type_condition == typical.type_condition
+        };
+        failures.filter(has_type).count()
+    };
+    let message = typical.message_condition.clone().filter(|_| with_type(kept) < with_type(all));
+    match Vec::from_iter(typical.type_condition.clone().into_iter().chain(message)) {
+        conditions if conditions.is_empty() => String::new(),
+        conditions => all_of(conditions),
+    }
 }
 
 /// Fills in how long calls wait that get no answer.

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use clew_api::diagnose::AttributeOwner;
 use clew_model::semconv::HOST_ATTRIBUTES;
 
-use super::AttributeOwner;
 use super::observation::SpanObservation;
 use super::sample::share;
 use crate::diagnosis::{Cause, CauseKind};

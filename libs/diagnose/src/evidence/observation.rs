@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use clew_api::diagnose::AttributeOwner;
 use clew_model::Trace;
 use clew_model::otlp::view::kind;
 use clew_model::semconv::ErrorDescription;
-use clew_rollup::{OVERFLOW_NAME, RollupOptions, without_ids};
-
+use clew_rollup::{OVERFLOW_NAME, RollupOptions, stands_for, without_ids};
 use clew_traceql::AttributeScope;
 
 use super::attributes::{AttributeReader, AttributeValue};
-use super::breakdown::{TimeSlice, own_time_slices, transit_slices};
-use super::exceptions::{SpanFailure, logged_records};
-use super::statements::read_statement;
+use super::failure::{SpanFailure, logged_records};
+use super::findings::SpanLocation;
+use super::slices::{TimeSlice, own_time_slices, transit_slices};
+use super::sql::{statement_start, table_names};
 use super::tree::SpanTree;
-use super::{AttributeOwner, SpanLocation};
-use crate::diagnosis::{Cause, CauseKind};
+use crate::diagnosis::{Cause, CauseKind, CauseUnit};
 use crate::stats::to_f64;
 
 /// Maximum number of visits or calls that are measured in a trace, and that are kept of these.
@@ -63,10 +63,16 @@ pub struct SpanObservation {
     pub(super) request_nanos: u64,
     pub(super) namespace: Arc<str>,
     pub(super) statement: Option<Arc<str>>,
+    /// The tables that the statement names.
+    pub(super) tables: Vec<Arc<str>>,
+    /// How often its visit ran each step, in the order of their first runs. Only for additional calls.
+    pub(super) steps: Vec<(Arc<str>, u64)>,
     /// What its visit logged, the most severe first. Only for failures of visits.
     pub(super) logs: Vec<ErrorDescription>,
     /// Sorted.
     pub(super) attributes: Vec<Arc<AttributeValue>>,
+    /// The values of the spans that had ended well before it failed.
+    pub(super) before_failure: Vec<Arc<AttributeValue>>,
     pub(super) slices: Vec<TimeSlice>,
     pub(super) edge: Option<CallEdge>,
     pub(super) failure: Option<SpanFailure>,
@@ -91,13 +97,24 @@ impl SpanObservation {
         let share = |value: &Arc<AttributeValue>| value.bytes() / Arc::strong_count(value) + 16;
         let attributes: usize = self.attributes.iter().map(share).sum();
         let logs: usize = self.logs.iter().map(|record| 512 + record.message.len()).sum();
-        (2048 + attributes + logs + self.slices.len() * 256) as u64
+        let parts = self.slices.len() + self.steps.len() + self.tables.len();
+        (3072 + attributes + logs + parts * 256 + self.before_failure.len() * 8) as u64
+    }
+}
+
+impl Cause {
+    /// The kind that decides what is measured. A consumer that has stopped has no lag to measure.
+    pub(super) fn sampled_kind(&self) -> CauseKind {
+        match (self.kind, self.unit) {
+            (CauseKind::Queue, CauseUnit::PerMinute) => CauseKind::Traffic,
+            (kind, _) => kind,
+        }
     }
 }
 
 /// Whether the operation of a cause, in which `*` may stand for IDs, covers a name.
 fn is_operation(operation: &str, name: &str) -> bool {
-    matches!(operation, "" | OVERFLOW_NAME) || operation == name || operation == without_ids(name)
+    matches!(operation, "" | OVERFLOW_NAME) || stands_for(operation, name)
 }
 
 /// Whether the cause is about calls, as opposed to visits.
@@ -139,10 +156,10 @@ pub fn observe(
     let step = measured.len().div_ceil(OBSERVATIONS_MAX).max(1);
     let mut reader = AttributeReader::new(&tree);
     let mut kept = Vec::new();
-    for (number, (at, observation)) in measured.into_iter().enumerate() {
+    for (number, (at, mut observation)) in measured.into_iter().enumerate() {
         if number % step == 0 || Some(at) == worst {
-            let attributes = observer.attributes(at, &mut reader);
-            kept.push(SpanObservation { attributes, ..observation });
+            observer.read_attributes(at, &mut reader, &mut observation);
+            kept.push(observation);
         }
     }
     kept
@@ -182,7 +199,8 @@ impl TraceObserver<'_> {
 
     fn calls(&self) -> Vec<usize> {
         let TraceObserver { cause, tree } = *self;
-        let calls = (0..tree.spans.len()).filter(|at| tree.spans[*at].is_call());
+        let calls =
+            (0..tree.spans.len()).filter(|at| tree.spans[*at].is_call() && !tree.wraps_query(*at));
         let goes_to_service = |at: &usize| *tree.call_target(*at).0 == *cause.service;
         // A call without an answer goes by the name of its own span.
         let is_named = |at: &usize| {
@@ -220,6 +238,7 @@ impl TraceObserver<'_> {
             .as_ref()
             .filter(|_| cause.kind != CauseKind::Error)
             .map_or(span.name(), |edge| &edge.operation);
+        let statement = edge.as_ref().and_then(|_| tree.statement(at));
         let mut observation = SpanObservation {
             location: tree.location(at),
             stratum: RequestStratum {
@@ -233,7 +252,10 @@ impl TraceObserver<'_> {
             request_failed: root.failed(),
             request_nanos: root.period.nanos(),
             namespace: Arc::clone(&span.identity.namespace),
-            statement: edge.as_ref().and_then(|_| read_statement(tree, at)),
+            statement: statement.map(statement_start),
+            tables: statement.map(table_names).unwrap_or_default(),
+            steps: Vec::new(),
+            before_failure: Vec::new(),
             logs: Vec::new(),
             attributes: Vec::new(),
             slices: Vec::new(),
@@ -276,10 +298,12 @@ impl TraceObserver<'_> {
         }
     }
 
-    /// The calls of a visit to the service of the cause. Of nested spans, the outermost counts.
+    /// The calls of a visit to the service of the cause. Of nested spans, the outermost counts, but for
+    /// layers of one query.
     fn calls_of_visit(&self, entry: usize) -> Vec<usize> {
         let TraceObserver { cause, tree } = *self;
-        let is_counted = |at: usize| *tree.wait_target(at).0 == *cause.service;
+        let is_counted =
+            |at: usize| *tree.wait_target(at).0 == *cause.service && !tree.wraps_query(at);
         let is_nested = |at: usize| {
             let parent = tree.spans[at].parent;
             parent.is_some_and(|parent| tree.spans[parent].is_call() && is_counted(parent))
@@ -298,11 +322,34 @@ impl TraceObserver<'_> {
             .iter()
             .filter(is_named)
             .nth(calls.iter().filter(is_named).count() / 2)
-            .and_then(|at| read_statement(tree, *at));
+            .and_then(|at| tree.statement(*at))
+            .map(statement_start);
+        observation.steps = self.count_steps(entry);
         if let Some(&failed) = calls.iter().find(|at| tree.spans[**at].failed()) {
             observation.failure = Some(SpanFailure::read(tree, failed, tree.servers(failed)));
             observation.is_repeated = self.is_repeated(failed);
         }
+    }
+
+    /// The steps of a visit are its internal spans, and the operations that it asks other services for.
+    fn count_steps(&self, entry: usize) -> Vec<(Arc<str>, u64)> {
+        let TraceObserver { cause, tree } = *self;
+        let mut steps: Vec<(Arc<str>, u64)> = Vec::new();
+        for &at in tree.visit(entry).iter().filter(|at| **at != entry) {
+            let span = &tree.spans[at];
+            let is_internal = span.view.kind != kind::CLIENT && !span.is_call() && !span.is_connect;
+            let servers = tree.servers(at).map(|server| &tree.spans[server]);
+            let others = servers.filter(|server| *server.service != *cause.service);
+            for step in is_internal.then_some(span).into_iter().chain(others) {
+                let name = without_ids(step.name());
+                match steps.iter().position(|(known, _)| **known == *name) {
+                    Some(known) => steps[known].1 += 1,
+                    None if steps.len() < MEASURED_MAX => steps.push((name.into(), 1)),
+                    None => {}
+                }
+            }
+        }
+        steps
     }
 
     /// Returns `None` for a failure that began further down.
@@ -350,7 +397,12 @@ impl TraceObserver<'_> {
         span.is_call() && tree.visit(call).iter().any(is_later)
     }
 
-    fn attributes(&self, at: usize, reader: &mut AttributeReader<'_>) -> Vec<Arc<AttributeValue>> {
+    fn read_attributes(
+        &self,
+        at: usize,
+        reader: &mut AttributeReader<'_>,
+        observation: &mut SpanObservation,
+    ) {
         let TraceObserver { cause, tree } = *self;
         let mut subjects = vec![at];
         if is_about_calls(cause) {
@@ -364,17 +416,36 @@ impl TraceObserver<'_> {
         };
         let is_other = |other: &usize| {
             counted.binary_search(other).is_err()
+                && !tree.wraps_query(*other)
                 && !(tree.spans[at].is_call()
                     && tree.spans[*other].view.name == tree.spans[at].view.name)
         };
         let visit = tree.visit(at).iter().copied().filter(is_other);
         let visit = visit.flat_map(|other| std::iter::once(other).chain(tree.servers(other)));
-        let ancestors = || tree.ancestors(at).take(ANCESTORS_MAX);
+        // However deep the span is, the entries of the services above it say who is asking.
+        let far = tree.ancestors(at).skip(ANCESTORS_MAX).filter(|other| tree.is_entry(*other));
+        let ancestors = Vec::from_iter(tree.ancestors(at).take(ANCESTORS_MAX).chain(far));
         // Middleware records who the user is on a span beside the path.
-        let above = ancestors()
-            .filter(|other| tree.is_entry(*other) && *other != tree.spans[at].entry)
-            .flat_map(|entry| tree.visit(entry));
+        let above = ancestors
+            .iter()
+            .filter(|other| tree.is_entry(**other) && **other != tree.spans[at].entry)
+            .flat_map(|entry| tree.visit(*entry));
         let beside = above.copied().filter(|at| !tree.spans[*at].is_call());
-        reader.read(&subjects, self.root(at), ancestors().chain(visit).chain(beside))
+        // What begins after a failure handles it, like a rollback or a fallback.
+        let failed_at = observation.failure.as_ref().map(|failure| failure.end);
+        let is_in_time = |other: &usize| {
+            !ancestors.contains(other)
+                && failed_at.is_none_or(|end| tree.spans[*other].period.start < end)
+        };
+        let others = Vec::from_iter(visit.chain(beside).filter(is_in_time).take(MEASURED_MAX));
+        let neighbours = ancestors.iter().chain(&others).copied();
+        observation.attributes = reader.read(&subjects, self.root(at), neighbours);
+        if let Some(end) = failed_at {
+            let earlier = others.iter().copied().filter(|other| {
+                let span = &tree.spans[*other];
+                span.period.end < end && !span.failed() && !subjects.contains(other)
+            });
+            observation.before_failure = reader.read_neighbours(earlier);
+        }
     }
 }

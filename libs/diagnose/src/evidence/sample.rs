@@ -6,7 +6,7 @@ use clew_model::TraceId;
 
 use super::observation::{RequestStratum, SpanObservation};
 use crate::diagnosis::{Cause, CauseKind};
-use crate::stats::to_f64;
+use crate::stats::{NANOS_PER_MS, to_f64};
 
 /// The quantiles of the baseline, in percent, above which a value may count as affected. The lower
 /// ones are for a slow case that has always existed, such as a cache miss, and became frequent.
@@ -22,14 +22,17 @@ const TOLERANCE: f64 = 1.1;
 /// With fewer values in the baseline of a stratum, those of all strata are used.
 const STRATUM_VALUES_MIN: usize = 6;
 
-/// The typical excess is reached by at least this many requests, so that no outlier sets it.
-const TYPICAL_REQUESTS_MIN: usize = 5;
-
 /// A value with less than this fraction of the typical excess belongs to the usual tail.
 const EXCESS_FRACTION_MIN: f64 = 0.3;
 
 /// With this many affected requests, no more are searched for.
 const AFFECTED_ENOUGH: usize = 60;
+
+/// A median or a share that has grown by this factor has changed.
+pub(super) const GROWTH_MIN: f64 = 1.5;
+
+/// With fewer requests, a group has no median.
+pub(super) const REQUESTS_MIN: usize = 5;
 
 /// The observations for one cause. No trace is in two of the lists of one period.
 #[derive(Debug, Clone, Default)]
@@ -62,6 +65,18 @@ pub(super) fn percentile(values: &mut [f64], percent: usize) -> Option<f64> {
 
 fn sorted_percentile(values: &[f64], percent: usize) -> Option<f64> {
     values.get((values.len() * percent / 100).min(values.len().checked_sub(1)?)).copied()
+}
+
+/// `None` if there are too few values.
+pub(super) fn median(values: impl IntoIterator<Item = f64>) -> Option<f64> {
+    let mut values = Vec::from_iter(values);
+    percentile(&mut values, 50).filter(|_| values.len() >= REQUESTS_MIN)
+}
+
+/// The median duration of the requests that some observations belong to.
+pub(super) fn median_request_ms(observations: &[&SpanObservation]) -> Option<f64> {
+    let whole = worst_per_request(observations).into_iter().filter(|each| each.is_complete);
+    median(whole.map(|each| to_f64(each.request_nanos) / NANOS_PER_MS))
 }
 
 pub(super) fn share(part: usize, whole: usize) -> f64 {
@@ -157,7 +172,8 @@ impl<'a> UsualValues<'a> {
             rest -= excess;
             rest <= 0.0
         });
-        excesses.get(middle.unwrap_or(0).max(TYPICAL_REQUESTS_MIN - 1)).copied().unwrap_or(0.0)
+        // Several requests must reach it, so that no outlier sets it.
+        excesses.get(middle.unwrap_or(0).max(REQUESTS_MIN - 1)).copied().unwrap_or(0.0)
     }
 }
 

@@ -1,31 +1,17 @@
-//! Finds the query that a cause in a database is about. The names of spans rarely tell them apart.
+//! Finds the query and the table that a cause in a database is about. The names of spans rarely tell them apart.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_model::otlp::AnyValueView;
-use clew_model::semconv::STATEMENT_ATTRIBUTES;
 use clew_rollup::without_ids;
 
 use super::observation::SpanObservation;
-use super::sample::SampleGroups;
-use super::tree::SpanTree;
-use crate::diagnosis::Cause;
+use super::sample::{GROWTH_MIN, REQUESTS_MIN, SampleGroups, share};
+use crate::diagnosis::{Cause, CauseKind};
 use crate::stats::largest;
 
 /// A statement is named if it has this share of what the affected calls added.
 const STATEMENT_SHARE_MIN: f64 = 0.4;
-
-const STATEMENT_CHARS_MAX: usize = 1_000;
-
-pub(super) fn read_statement(tree: &SpanTree<'_>, call: usize) -> Option<Arc<str>> {
-    tree.spans[call].view.attributes().map_while(Result::ok).find_map(|pair| match pair.value {
-        AnyValueView::String(text) if STATEMENT_ATTRIBUTES.contains(&pair.key) => {
-            Some(String::from_iter(text.chars().take(STATEMENT_CHARS_MAX)).into())
-        }
-        _ => None,
-    })
-}
 
 /// If one statement has most of what the cause added, only its calls count as affected.
 pub(super) fn name_statement(cause: &mut Cause, groups: &mut SampleGroups<'_>) {
@@ -41,5 +27,31 @@ pub(super) fn name_statement(cause: &mut Cause, groups: &mut SampleGroups<'_>) {
     {
         cause.found.statement = calls[0].statement.as_deref().unwrap_or_default().to_owned();
         groups.affected = calls;
+    }
+}
+
+/// A lock slows down different statements on one table. If the whole database is slow, no table is
+/// named, however busy it is.
+pub(super) fn name_table(cause: &mut Cause, groups: &SampleGroups<'_>) {
+    let mut by_table = BTreeMap::<&Arc<str>, f64>::new();
+    for call in groups.affected.iter().filter(|_| cause.kind == CauseKind::Call) {
+        call.tables.iter().for_each(|table| *by_table.entry(table).or_default() += call.value);
+    }
+    let Some((table, added)) = largest(by_table, |(_, added)| *added) else { return };
+    let all: f64 = groups.affected.iter().map(|call| call.value).sum();
+    // The share that is slow, and the number, of the calls with the table or of those without it.
+    let slow = |has_table: bool| {
+        let [affected, normal] = [&groups.affected, &groups.normal]
+            .map(|calls| calls.iter().filter(|of| of.tables.contains(table) == has_table).count());
+        (share(affected, affected + normal), affected + normal)
+    };
+    let ((own, _), (others, other_calls)) = (slow(true), slow(false));
+    // The sample has one operation, which may have no other table. Then the sums decide.
+    let stands_out = match other_calls >= REQUESTS_MIN {
+        true => own >= GROWTH_MIN * GROWTH_MIN * others,
+        false => cause.is_diluted || cause.extent.operations.len() <= 1,
+    };
+    if stands_out && added >= (1.0 - STATEMENT_SHARE_MIN) * all {
+        cause.found.table = table.to_string();
     }
 }

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_model::otlp::SpanView;
 use clew_model::otlp::view::{kind, status};
-use clew_model::semconv::ResourceAttributes;
+use clew_model::otlp::{AnyValueView, SpanView};
+use clew_model::semconv::{ResourceAttributes, STATEMENT_ATTRIBUTES};
 use clew_model::trace::SpanRecord;
 use clew_model::{SpanId, TimeInterval, Trace, TraceId};
 use clew_rollup::{
     IdlePeriods, RequestClass, RollupOptions, ServiceIdentity, TraceRoles, truncate_text,
 };
 
-use super::SpanLocation;
+use super::findings::SpanLocation;
 
 /// Maximum number of nested client spans that stand for one call.
 const WRAPPERS_MAX: usize = 4;
@@ -231,6 +231,22 @@ impl<'a> SpanTree<'a> {
             Some(server) => (server.service, truncate_text(server.view.name)),
             None => (&self.spans[at].peer, truncate_text(self.spans[at].view.name)),
         }
+    }
+
+    /// The text of a call to a database.
+    pub(crate) fn statement(&self, call: usize) -> Option<&str> {
+        self.spans[call].view.attributes().map_while(Result::ok).find_map(|pair| match pair.value {
+            AnyValueView::String(text) if STATEMENT_ATTRIBUTES.contains(&pair.key) => Some(text),
+            _ => None,
+        })
+    }
+
+    /// Whether a span only repeats the query of a driver below it, as that of a query builder does.
+    /// The inner one counts, as in rollups.
+    pub(crate) fn wraps_query(&self, at: usize) -> bool {
+        let is_query = |at: usize| self.spans[at].is_call() && self.statement(at).is_some();
+        let children = &self.spans[at].children;
+        !children.is_empty() && is_query(at) && children.iter().any(|child| is_query(*child))
     }
 
     /// Whether two calls go to the same place. One that timed out may have no span of the server.

@@ -2,8 +2,10 @@
 
 use clew_model::semconv::{SERVICE_VERSION, STATEMENT_ATTRIBUTES, message_headline};
 
+pub(super) use super::abbreviation::shorten;
+use super::abbreviation::{abbreviate_message, abbreviate_name};
 use super::sentences::{format_ms, format_percent};
-use crate::diagnosis::{Cause, CauseKind};
+use crate::diagnosis::{Cause, CauseKind, CauseUnit};
 use crate::evidence::{AttributeOwner, DistinguishingAttribute};
 
 /// What the summary calls well-known attributes, such as `pod` for `k8s.pod.name`.
@@ -33,6 +35,11 @@ impl DistinguishingAttribute {
         self.attribute.split_once('.').map_or(&self.attribute, |(_, name)| name)
     }
 
+    /// A header goes by its own name.
+    fn short_name(&self) -> &str {
+        self.name().trim_matches('"').trim_start_matches("http.request.header.")
+    }
+
     pub(super) fn noun(&self) -> Option<&'static str> {
         let is_resource = self.attribute.starts_with("resource.");
         let known = ATTRIBUTE_NOUNS.iter().find(|(name, _)| is_resource && *name == self.name());
@@ -53,20 +60,14 @@ pub(super) fn class_name(exception: &str) -> &str {
     exception.rsplit(['.', '\\']).next().unwrap_or_default()
 }
 
-pub(super) fn shorten(text: &str, chars_max: usize) -> String {
-    let line = Vec::from_iter(text.split_whitespace()).join(" ");
-    match line.char_indices().nth(chars_max) {
-        Some((end, _)) => format!("{}...", &line[..end]),
-        None => line,
-    }
-}
-
 impl Cause {
     pub(crate) fn evidence_clause(&self) -> String {
         let root = self.found.root_cause.as_ref().filter(|_| self.kind == CauseKind::Error);
         let root = root.map(|(class, message)| {
-            let (class, message) =
-                (class_name(class), shorten(&message_headline(message), 2 * MESSAGE_CHARS_MAX));
+            let (class, message) = (
+                class_name(class),
+                abbreviate_message(&message_headline(message), 2 * MESSAGE_CHARS_MAX),
+            );
             if message.is_empty() {
                 format!(", caused by {class}")
             } else {
@@ -77,13 +78,120 @@ impl Cause {
             root.unwrap_or_default(),
             self.retry_clause(),
             self.time_clause(),
+            self.step_phrase(usize::MAX).map(|step| format!(", as {step}")).unwrap_or_default(),
             self.attribute_clause(),
+            self.cohort_clause(),
         ];
         clauses.concat()
     }
 
+    /// Such as `search runs 6 times instead of once`.
+    fn step_phrase(&self, chars_max: usize) -> Option<String> {
+        let step = self.found.repeated_step.as_ref()?;
+        let runs = if self.is_over { "ran" } else { "runs" };
+        let usual = match step.before {
+            ..1.0 => String::new(),
+            ..2.0 => " instead of once".to_owned(),
+            before => format!(" instead of {before:.0}"),
+        };
+        Some(format!(
+            "{} {runs} {:.0} times{usual}",
+            abbreviate_name(&step.name, chars_max),
+            step.now
+        ))
+    }
+
+    /// The table or the repeated step, for a headline.
+    pub(super) fn subject_clause(&self, chars_max: usize) -> String {
+        match (&*self.found.table, self.step_phrase(chars_max)) {
+            (_, Some(step)) => format!(": {step}"),
+            ("", None) => String::new(),
+            (table, None) => format!(" on table {}", shorten(table, chars_max)),
+        }
+    }
+
+    fn cohort_clause(&self) -> String {
+        let requests = self.found.cohort.map(|cohort| cohort.request_ms);
+        let slower = requests.filter(|_| !self.attribute_clause().is_empty());
+        slower
+            .map(|ms| format!("; these requests {}", self.duration_phrase(ms)))
+            .unwrap_or_default()
+    }
+
+    /// Such as `take 1.5 s instead of 40 ms`.
+    fn duration_phrase(&self, (before, now): (f64, f64)) -> String {
+        let take = if self.is_over { "took" } else { "take" };
+        format!("{take} {} instead of {}", format_ms(now), format_ms(before))
+    }
+
+    /// Headlines with the latency of a slow cohort, the most telling first. `calls` names the visits or
+    /// calls of the cause.
+    pub(super) fn cohort_subjects(
+        &self,
+        service: &str,
+        calls: &str,
+        chars_max: usize,
+    ) -> Vec<String> {
+        let cohort = self.found.cohort.filter(|_| self.unit == CauseUnit::Ms);
+        let (Some(cohort), Some(first)) = (cohort, self.telling_values().next()) else {
+            return Vec::new();
+        };
+        let is_alternative = |other: &&DistinguishingAttribute| other.attribute == first.attribute;
+        let alternatives = self.found.only.iter().filter(is_alternative).count();
+        if self.found.combination || self.found.is_unanswered || alternatives > 1 {
+            return Vec::new();
+        }
+        let value = shorten(&first.value, chars_max);
+        let who = match first.noun() {
+            Some(noun) => format!("on {noun} {value}"),
+            None => format!("for {} = {value}", first.short_name()),
+        };
+        let slow = self.duration_phrase(cohort.request_ms);
+        let of_requests = format!("requests {who} {slow}, because of {service}");
+        // Only for a server without spans is the measured time that of the whole call.
+        let of_calls = (self.kind == CauseKind::Call && !self.is_traced)
+            .then(|| format!("{calls} {} {who}", self.duration_phrase(cohort.each)));
+        of_calls.into_iter().chain([of_requests]).collect()
+    }
+
+    /// Why spans fail, for a headline. The most telling wording is first.
+    pub(super) fn failure_reasons(&self, chars_max: usize) -> Vec<String> {
+        let found = &self.found;
+        if !found.reason.is_empty() {
+            let without_code = found.reason.split_once(" (").map(|(name, _)| name.to_owned());
+            return [found.reason.clone()].into_iter().chain(without_code).collect();
+        }
+        let (exception, message) = match &found.root_cause {
+            Some((class, message)) => (class, message),
+            None if found.message.is_empty() => (&found.exception, &found.status),
+            None => (&found.exception, &found.message),
+        };
+        let name = match (found.timeout_ms, class_name(exception)) {
+            (Some(ms), _) if found.root_cause.is_none() => {
+                format!("timeout after {}", format_ms(ms))
+            }
+            (_, "") => found.code.clone(),
+            _ if found.is_unanswered && !found.code.is_empty() => found.code.clone(),
+            (_, class) => shorten(class, chars_max),
+        };
+        let message = Some(message_headline(message)).filter(|text| !name.contains(text.as_str()));
+        match message.map(|text| format!("\"{}\"", abbreviate_message(&text, chars_max))) {
+            Some(quoted) if name.is_empty() => vec![quoted],
+            Some(quoted) => vec![format!("{name} {quoted}"), name],
+            None => Vec::from_iter(Some(name).filter(|name| !name.is_empty())),
+        }
+    }
+
     /// Such as ` with HTTP 429`.
     pub(super) fn failure_clause(&self, chars_max: usize) -> String {
+        let (clause, reason) = (self.exception_clause(chars_max), &self.found.reason);
+        match clause.to_lowercase().contains(&reason.to_lowercase()) {
+            true => clause,
+            false => format!("{clause}: {reason}"),
+        }
+    }
+
+    fn exception_clause(&self, chars_max: usize) -> String {
         let found = &self.found;
         // Whatever a client throws then only wraps the code.
         if found.is_unanswered && !found.code.is_empty() {
@@ -93,7 +201,10 @@ impl Cause {
             message_headline(if found.message.is_empty() { &found.status } else { &found.message });
         // Statuses often begin with the name of the exception, which is shown anyway.
         let class = class_name(&found.exception);
-        let text = shorten(text.strip_prefix(&format!("{class}: ")).unwrap_or(&text), chars_max);
+        let text = abbreviate_message(
+            text.strip_prefix(&format!("{class}: ")).unwrap_or(&text),
+            chars_max,
+        );
         let shows_code = class.is_empty() || (!self.caller.is_empty() && class != found.code);
         let names = [class, if shows_code { &found.code } else { "" }];
         match Vec::from_iter(names.into_iter().filter(|name| !name.is_empty())).join(", ") {
@@ -143,17 +254,21 @@ impl Cause {
         span.map(|span| format!(", in the span \"{span}\"")).unwrap_or_default()
     }
 
-    pub(super) fn attribute_clause(&self) -> String {
-        let only = &self.found.only;
-        // The sentence already names a server without spans, and a statement.
-        let mut telling = only.iter().filter(|only| {
+    /// The sentence already names a server without spans, and a statement.
+    fn telling_values(&self) -> impl Iterator<Item = &DistinguishingAttribute> {
+        self.found.only.iter().filter(move |only| {
             self.found.combination
                 || (*only.value != *self.service
                     && *only.value != *self.callee
+                    && *only.value != *self.found.table
                     && (self.found.statement.is_empty()
                         || !STATEMENT_ATTRIBUTES.contains(&only.name())))
-        });
-        let Some(first) = telling.next() else { return String::new() };
+        })
+    }
+
+    pub(super) fn attribute_clause(&self) -> String {
+        let only = &self.found.only;
+        let Some(first) = self.telling_values().next() else { return String::new() };
         let owner = match first.noun() {
             Some(_) if first.service != self.service => format!(" of {}", first.service),
             _ => String::new(),
