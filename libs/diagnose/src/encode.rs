@@ -62,6 +62,7 @@ pub fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> Diagnose
             requests: changed.requests,
         },
         causes: causes.iter().map(cause_report).collect(),
+        causes_left_out: Some(overview.causes_left_out).filter(|count| *count > 0),
         explained: rounded(diagnosis.explained, 2),
         headline: diagnosis.headline(),
         verdict: diagnosis.verdict(),
@@ -98,6 +99,7 @@ pub fn cause_report(cause: &Cause) -> CauseReport {
         since: time(cause.minutes.start),
         until: time(cause.minutes.end),
         ended: cause.is_over.then_some(true),
+        expected: None,
         headline: cause.headline(),
         summary: cause.sentence(),
         requests_hit: Some(cause.requests_hit()),
@@ -142,6 +144,8 @@ pub fn cause_report(cause: &Cause) -> CauseReport {
         only: found.only.iter().map(distinctive_value).collect(),
         combination: found.combination,
         query: found.query.clone(),
+        spans: None,
+        harmed_requests: None,
         examples: CauseExamples {
             bad: found.bad_example.map(reference),
             normal: found.normal_example.map(reference),
@@ -177,6 +181,7 @@ fn distinctive_value(only: &DistinguishingAttribute) -> DistinctiveValue {
         service: only.service.to_string(),
         from_share: only.frequency.map(|(before, _)| rounded_in(CauseUnit::Share, before)),
         to_share: only.frequency.map(|(_, now)| rounded_in(CauseUnit::Share, now)),
+        spans: None,
     }
 }
 
@@ -191,6 +196,8 @@ pub fn impact(affected: &AffectedRequests) -> CauseImpact {
         to: rounded_in(unit, affected.now),
         requests: affected.requests,
         failed: affected.failed,
+        spans: None,
+        bad_spans: None,
     }
 }
 
