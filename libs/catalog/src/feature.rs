@@ -16,7 +16,7 @@
 //! | 6 | block format 3; blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2; [`crate::PutIncident`] |
 //! | 7 | sampling counts a trace with parts in several blocks as a whole; deletions that keep the texts of incidents; the counting rules V3; [`crate::SetMute`] |
 //! | 8 | blocks say whether their spans without a parent ID are roots; metrics queries find split traces by the spans that count; routines among a tenant's incidents; recurring mute rules; the counting rules V4 |
-//! | 9 | the name by which senders call the single tenant; [`crate::ConfirmErased`]; log records keep the flag `sampled`, and dropped ones leave a mark |
+//! | 9 | the name by which senders call the single tenant; [`crate::ConfirmErased`]; log records keep the flag `sampled`, and dropped ones leave a mark; the counting rules V5 |
 
 use clew_model::semconv::CountingRules;
 
@@ -105,10 +105,16 @@ impl FeatureLevel {
     /// Log records keep the flag `sampled`, and dropped ones leave a mark. Earlier releases would
     /// ignore the flag, and show the mark as a record.
     pub const DROPPED_LOG_MARKS: FeatureLevel = FeatureLevel(9);
+    /// A change of an SLO or of sampling rules can name the version that it replaces.
+    pub const CONDITIONAL_SETTINGS: FeatureLevel = FeatureLevel(9);
+    /// Every node knows version 5 of the counting rules.
+    pub const COUNTING_RULES_V5: FeatureLevel = FeatureLevel(9);
 
     /// The latest rules by which all nodes of a cluster at this level can count spans.
     pub fn counting_rules(self) -> CountingRules {
-        if self >= FeatureLevel::COUNTING_RULES_V4 {
+        if self >= FeatureLevel::COUNTING_RULES_V5 {
+            CountingRules::V5
+        } else if self >= FeatureLevel::COUNTING_RULES_V4 {
             CountingRules::V4
         } else if self >= FeatureLevel::COUNTING_RULES_V3 {
             CountingRules::V3

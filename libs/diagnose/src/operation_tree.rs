@@ -10,7 +10,7 @@ use std::sync::Arc;
 use clew_api::operation_tree::{OperationFigures, OperationNode};
 use clew_model::Trace;
 use clew_model::otlp::view::kind;
-use clew_rollup::{RollupOptions, ServiceScope, without_ids};
+use clew_rollup::{RollupOptions, ServiceScope, stands_for, without_ids};
 
 use self::critical_path::critical_nanos;
 use crate::encode::rounded;
@@ -97,7 +97,7 @@ impl OperationTree {
             span.identity.name == service
                 && (!period.is_served || matches!(span.view.kind, kind::SERVER | kind::CONSUMER))
                 && scope.contains(&span.identity)
-                && (*span.name() == *operation || *without_ids(span.name()) == *operation)
+                && stands_for(&operation, span.name())
         };
         let requests = (0..tree.spans.len()).filter(|at| {
             let span = &tree.spans[*at];

@@ -30,7 +30,10 @@ pub use purpose::{
     MYSQL_QUERY_PREFIX, QUERY_PART_NAMES, SpanPurpose, is_connect_name, is_health_check,
     is_health_check_pattern, is_http_method, names_endpoint,
 };
-pub use rejection::{HTTP_REJECTIONS, RPC_REJECTIONS, is_rejection_type};
+pub use rejection::{
+    HTTP_REJECTIONS, JSON_RPC_INTERNAL_ERROR, RPC_REJECTIONS, is_rejection_text, is_rejection_type,
+    rpc_rejection_names,
+};
 pub use resource::{
     ENVIRONMENT_ATTRIBUTES, HOST_ATTRIBUTES, ResourceAttributes, SERVICE_NAME, SERVICE_NAMESPACE,
     SERVICE_VERSION, VERSION_ATTRIBUTES, VersionAttribute, version,

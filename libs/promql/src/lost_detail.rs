@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_rollup::{NamePrecision, OVERFLOW_NAME, RollupSeries, without_ids};
+use clew_rollup::{NamePrecision, OVERFLOW_NAME, RollupSeries, stored_pattern};
 
 use crate::histogram::BUCKET_LABEL;
 use crate::labels::NAME;
@@ -54,7 +54,7 @@ impl LostDetail {
             RollupSeries::Operation { service, name, detail, .. } => {
                 let may_stand_for_selected = || {
                     let selected = demand.selector.values(SPAN_NAME);
-                    selected.is_none_or(|all| all.iter().any(|one| without_ids(one) == **name))
+                    selected.is_none_or(|all| all.iter().any(|one| stored_pattern(one) == **name))
                 };
                 match detail.precision {
                     NamePrecision::Exact => {}

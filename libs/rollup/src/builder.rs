@@ -8,6 +8,7 @@ mod counter;
 pub(crate) mod dimension_cache;
 pub(crate) mod failures;
 pub(crate) mod idle;
+mod layers;
 mod messages;
 mod names;
 mod origins;
@@ -33,7 +34,7 @@ use crate::cells::SeriesCells;
 use crate::families::SeriesFamily;
 use crate::histogram::DurationHistogram;
 use crate::identity::{RequestKind, qualifier, split_qualifier};
-use crate::ids::without_ids;
+use crate::ids::stored_pattern;
 use crate::interner::Interner;
 use crate::keys::{SeriesKey, SeriesShape};
 use crate::minute::{Minute, to_minute};
@@ -200,7 +201,7 @@ impl RollupBuilder {
         // Truncate the name first, because an index has no more than that.
         let name = truncate_text(name);
         if self.options.replace_ids {
-            self.intern_text(&without_ids(name))
+            self.intern_text(&stored_pattern(name))
         } else {
             self.intern_text(name)
         }
@@ -310,17 +311,8 @@ impl RollupBuilder {
             }
         });
         let (cell, trace, minute) = ((step, series), self.trace, to_minute(time));
-        let (outcome, is_classified) = (outcome.into(), self.trace_rules >= CountingRules::V4);
-        self.cells.add(SeriesEvent {
-            cell,
-            trace,
-            minute,
-            nanos,
-            bytes,
-            outcome,
-            is_classified,
-            bucket,
-        });
+        let (outcome, rules) = (outcome.into(), self.trace_rules);
+        self.cells.add(SeriesEvent { cell, trace, minute, nanos, bytes, outcome, rules, bucket });
     }
 
     /// Calls `count` with the times at which an event counts.

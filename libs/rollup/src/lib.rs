@@ -59,7 +59,7 @@ pub use families::{FamilySet, SeriesFamily};
 pub use filter::{MatchCount, RollupFilter};
 pub use histogram::DurationHistogram;
 pub use identity::{RequestClass, RequestKind, ServiceIdentity, ServiceScope};
-pub use ids::{id_pattern, without_ids};
+pub use ids::{id_pattern, stands_for, stored_pattern, without_ids};
 pub use interner::Interner;
 pub use minute::{MINUTE_NANOS, Minute, to_minute};
 pub use options::{RollupFormat, RollupOptions};

@@ -34,8 +34,8 @@ pub struct UninstrumentedPeer {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SpanTraits {
     pub purpose: SpanPurpose,
-    /// For a call to a database, the hash of the name of its instrumentation scope. 0 if that has
-    /// none.
+    /// For a call to a database, and from V5 on to an address, the hash of the name of its
+    /// instrumentation scope. 0 if that has none.
     pub library: u32,
     /// The route of a server span.
     pub route: Option<StringId>,
@@ -86,6 +86,10 @@ impl RollupSpan {
 
     pub(crate) const fn failed(&self) -> bool {
         self.status == ERROR
+    }
+
+    pub(crate) const fn overlaps(&self, other: &RollupSpan) -> bool {
+        self.start <= other.end() && other.start <= self.end()
     }
 
     pub(crate) const fn end(&self) -> u64 {

@@ -14,6 +14,9 @@ pub struct SeriesStats {
     /// How many were counted by rules that know rejections. Only for visits. It tells a rise in
     /// rejections from an upgrade.
     pub classified: u64,
+    /// How many of those were counted by the rules from V5 on, which know more rejections and count
+    /// fewer calls.
+    pub since_v5: u64,
     /// Size of the spans encoded as OTLP. Only for operations and usage. In older blocks, this is
     /// based on the mean of many spans.
     pub bytes: u64,
@@ -67,6 +70,7 @@ impl SeriesStats {
         self.errors = self.errors.saturating_add(other.errors);
         self.rejected = self.rejected.saturating_add(other.rejected);
         self.classified = self.classified.saturating_add(other.classified);
+        self.since_v5 = self.since_v5.saturating_add(other.since_v5);
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.repeated = self.repeated.saturating_add(other.repeated);
         self.nanos = self.nanos.saturating_add(other.nanos);
@@ -87,11 +91,13 @@ impl SeriesStats {
         };
         let [errors, bytes, repeated, nanos] =
             [part.errors, part.bytes, part.repeated, part.nanos].map(share);
-        let [rejected, classified] = [part.rejected, part.classified].map(share);
+        let [rejected, classified, since_v5] =
+            [part.rejected, part.classified, part.since_v5].map(share);
         for stats in [&mut *self, part] {
             stats.count = stats.count.saturating_sub(common);
             stats.rejected = stats.rejected.saturating_sub(rejected).min(stats.count);
             stats.classified = stats.classified.saturating_sub(classified).min(stats.count);
+            stats.since_v5 = stats.since_v5.saturating_sub(since_v5).min(stats.count);
             stats.bytes = stats.bytes.saturating_sub(bytes);
             stats.repeated = stats.repeated.saturating_sub(repeated);
         }

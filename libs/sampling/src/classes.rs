@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use clew_model::time::HOUR_NANOS;
-use clew_rollup::without_ids;
+use clew_rollup::stored_pattern;
 
 use crate::facts::WholeTraceFacts;
 
@@ -43,7 +43,7 @@ impl TraceClass {
         (service, facts.errors, count).hash(&mut pattern);
         (service, facts.errors).hash(&mut operation);
         let mut service_hour = DefaultHasher::new();
-        (without_ids(service), facts.start / HOUR_NANOS).hash(&mut service_hour);
+        (stored_pattern(service), facts.start / HOUR_NANOS).hash(&mut service_hour);
         #[allow(clippy::cast_possible_truncation, reason = "a part of a hash is a hash")]
         let (service, pattern) = (service_hour.finish() as u32, pattern.finish() as u32);
         Some(TraceClass { service, pattern, operation: operation.finish() })
@@ -57,7 +57,7 @@ fn split_name(name: &str) -> impl Iterator<Item = Cow<'_, str>> {
     let segments = words.flat_map(|word| word.split('/')).filter(|segment| !segment.is_empty());
     segments.map(|segment| match segment.contains('@') || segment.contains("%40") {
         true => Cow::Borrowed("*"),
-        false => without_ids(segment),
+        false => stored_pattern(segment),
     })
 }
 

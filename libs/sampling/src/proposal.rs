@@ -12,7 +12,7 @@ use std::time::Duration;
 use clew_model::logs::{ERROR_SEVERITY, SEVERITY_NUMBER};
 use clew_model::semconv::ErrorRole;
 use clew_redaction::find_secret;
-use clew_rollup::{RequestClass, id_pattern, without_ids};
+use clew_rollup::{RequestClass, id_pattern, stands_for};
 use clew_traceql::Static;
 use clew_traceql::conditions::{all_of, equals, service_equals};
 
@@ -29,7 +29,7 @@ const PROTECTING_BYTES_MAX: usize = 3 << 10;
 const RULES_BYTES_MAX: usize = 15 << 10;
 
 /// What a `*` in an operation matches: itself, a number, or a word with at least four digits. It must
-/// match no word that [`without_ids`] leaves alone, because that names another endpoint.
+/// match no word that [`clew_rollup::stored_pattern`] leaves alone, because that names another endpoint.
 const ID_PATTERN: &str = "([*]|[0-9]+|([a-zA-Z-]*[0-9]){4,}[a-zA-Z-]*)";
 
 /// The condition for spans that no chain of parents connects to a root.
@@ -243,7 +243,7 @@ impl TraceSample<'_> {
         }
         let has_its_name = |at: &usize| {
             let name = self.traces[*at].summary.root_name.as_deref();
-            name.is_some_and(|name| without_ids(name) == **operation)
+            name.is_some_and(|name| stands_for(operation, name))
         };
         let is_named_by_root =
             root_service.as_ref() == Some(service) && own.positions.iter().all(has_its_name);

@@ -1,8 +1,11 @@
 //! Writes conditions of span filters as text, with the attribute names of
 //! [`clew_model::semconv`]. Every result can be an operand of `&&`.
 
+use std::ops::RangeInclusive;
+
 use clew_model::semconv::{
-    CountingRules, ENVIRONMENT_ATTRIBUTES, HTTP_REJECTIONS, PeerRole, RPC_REJECTIONS,
+    CountingRules, ENVIRONMENT_ATTRIBUTES, HTTP_REJECTIONS, JSON_RPC_INTERNAL_ERROR, PeerRole,
+    RPC_REJECTIONS, rpc_rejection_names,
 };
 
 use crate::value::Static;
@@ -78,17 +81,29 @@ pub fn peer_fields(roles: &[PeerRole], rules: CountingRules) -> Vec<String> {
 
 /// A span has the status code of a rejection, as a number or as a string.
 pub fn is_rejected() -> String {
-    let has_code = |role, numbers: &[u16], names: &[&str]| {
-        let texts = numbers.iter().map(u16::to_string).chain(names.iter().map(|&name| name.into()));
-        let pattern = Static::string(&format!("(?i){}", Vec::from_iter(texts).join("|")));
+    let has_code = |role, numbers: &[RangeInclusive<u16>], pattern: &str| {
+        let pattern = Static::string(pattern);
         Vec::from_iter(peer_fields(&[role], CountingRules::LATEST).iter().flat_map(|field| {
-            let as_numbers = numbers.iter().map(move |number| format!("{field} = {number}"));
+            let as_numbers = numbers.iter().map(move |range| match (range.start(), range.end()) {
+                (first, last) if first == last => format!("{field} = {first}"),
+                (first, last) => format!("{field} >= {first} && {field} <= {last}"),
+            });
             as_numbers.chain([format!("{field} =~ {pattern}")])
         }))
     };
-    let http = has_code(PeerRole::HttpStatus, &HTTP_REJECTIONS, &[]);
-    let (numbers, names) = (RPC_REJECTIONS.map(|of| of.0), RPC_REJECTIONS.map(|of| of.1));
-    any_of([http, has_code(PeerRole::RpcStatus, &numbers, &names)].concat())
+    let http = has_code(PeerRole::HttpStatus, &[HTTP_REJECTIONS], "4[0-9][0-9]");
+    let numbers = RPC_REJECTIONS.into_iter().flatten().map(|code| code.to_string());
+    let texts = Vec::from_iter(numbers.chain(rpc_rejection_names().map(str::to_owned)));
+    let rpc = has_code(PeerRole::RpcStatus, &RPC_REJECTIONS, &format!("(?i){}", texts.join("|")));
+    let fields = peer_fields(&[PeerRole::JsonRpcError], CountingRules::LATEST);
+    let json_rpc = fields.iter().flat_map(|field| {
+        let internal = JSON_RPC_INTERNAL_ERROR;
+        [
+            format!("{field} != 0 && {field} != {internal}"),
+            format!(r#"{field} =~ "-?[1-9][0-9]*" && {field} != "{internal}""#),
+        ]
+    });
+    any_of(http.into_iter().chain(rpc).chain(json_rpc))
 }
 
 /// The port of a URL, if it has one, for [`url_has_host`].
@@ -127,6 +142,11 @@ mod tests {
         for field in errors.map(|field| field.to_string()).chain(peers) {
             assert!(crate::parse(&format!("{{ {} }}", equals(&field, "a\"b"))).is_ok(), "{field}");
         }
+    }
+
+    #[test]
+    fn the_condition_for_rejections_is_valid() {
+        assert!(crate::parse(&format!("{{ {} }}", is_rejected())).is_ok());
     }
 
     #[test]

@@ -128,8 +128,12 @@ impl ErrorScan<'_> {
             return Ok(Vec::new());
         }
         let ids = candidates.keys().map(|example| example.trace_id).collect();
-        let previous = options.with_rules(CountingRules::V2);
-        let extract = move |trace: &Trace| locate_failures(trace, &previous).unwrap_or_default();
+        // The last rules before each change of fingerprints.
+        let previous = [CountingRules::V2, CountingRules::V4].map(|of| options.with_rules(of));
+        let extract = move |trace: &Trace| {
+            let locate = |options| locate_failures(trace, options).unwrap_or_default();
+            Vec::from_iter(previous.iter().flat_map(locate))
+        };
         let found = self
             .reader
             .scan_traces_with_logs(ids, time_range(&self.request.window), extract)

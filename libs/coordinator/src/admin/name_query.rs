@@ -13,7 +13,7 @@ use clew_traceql::conditions::{
 };
 use clew_traceql::{FieldRef, Static};
 
-/// What [`clew_rollup::without_ids`] replaces with `*`, and `*` itself, as a regular expression.
+/// What [`clew_rollup::stored_pattern`] replaces with `*`, and `*` itself, as a regular expression.
 const ID_PATTERN: &str = r"(?:\*|[0-9]+|(?:[A-Za-z-]*[0-9]){4}[0-9A-Za-z-]*|[0-9A-Fa-f-]{8,})";
 
 /// A TraceQL query for the spans that can bring a name into a rollup.

@@ -36,6 +36,8 @@ const ERROR_ATTRIBUTES: &[(&str, ErrorRole)] = &[
     ("rpc.grpc.status_code", GrpcCode),
     ("rpc.response.status_code", StatusCode),
     (RPC_STATUS_CODE, StatusCode),
+    (CONNECT_CODE, StatusCode),
+    (JSON_RPC_CODE, StatusCode),
     ("db.response.status_code", StatusCode),
     ("http.response.status_code", HttpCode),
     ("http.status_code", HttpCode),
@@ -43,6 +45,10 @@ const ERROR_ATTRIBUTES: &[(&str, ErrorRole)] = &[
 
 /// It is read from the rules [`V4`](CountingRules::V4) on.
 const RPC_STATUS_CODE: &str = "rpc.status_code";
+
+/// These two are read from the rules [`V5`](CountingRules::V5) on.
+const CONNECT_CODE: &str = "rpc.connect_rpc.error_code";
+const JSON_RPC_CODE: &str = "rpc.jsonrpc.error_code";
 
 /// The fields of OpenTracing's error log, and the body of a log record. On a span, these names may
 /// mean anything.
@@ -70,7 +76,7 @@ const UNKNOWN_TYPE: &str = "_OTHER";
 const HTTP_PREFIX: &str = "HTTP ";
 
 /// The names of the status codes of gRPC, from code 1 on. Newer conventions record the name.
-const GRPC_CODES: [&str; 16] = [
+pub(super) const GRPC_CODES: [&str; 16] = [
     "CANCELLED",
     "UNKNOWN",
     "INVALID_ARGUMENT",
@@ -278,6 +284,11 @@ impl<'a> SpanError<'a> {
             let stored = match field {
                 ErrorField::Event(name) => self.event.get(name)?,
                 ErrorField::Span(RPC_STATUS_CODE) if self.rules < CountingRules::V4 => return None,
+                ErrorField::Span(CONNECT_CODE | JSON_RPC_CODE)
+                    if self.rules < CountingRules::V5 =>
+                {
+                    return None;
+                }
                 ErrorField::Span(name) => self.span.get(name)?,
                 ErrorField::StatusMessage => AnyValueView::String(self.status_message),
             };

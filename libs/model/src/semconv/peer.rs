@@ -4,17 +4,17 @@
 use std::borrow::Cow;
 
 use PeerRole::{
-    Address, BatchSize, ConnectionString, Database, DatabaseSystem, HttpStatus, MessagingOperation,
-    MessagingSystem, Path, Port, Queue, QueueTemplate, Route, RpcMethod, RpcService, RpcStatus,
-    Service, SocketAddress, SocketPort, Statement, TemporaryFlag, Url,
+    Address, BatchSize, ConnectionString, Database, DatabaseSystem, HttpStatus, JsonRpcError,
+    MessagingOperation, MessagingSystem, Path, Port, Queue, QueueTemplate, Route, RpcMethod,
+    RpcService, RpcStatus, Service, SocketAddress, SocketPort, Statement, TemporaryFlag, Url,
 };
 
-use super::CountingRules::{self, V0, V1, V2, V3, V4};
+use super::CountingRules::{self, V0, V1, V2, V3, V4, V5};
 use super::address::{
     LOCAL_HOSTS, authority, indexed_prefix, jdbc_database, join_authority, split_authority,
 };
 use super::purpose::{is_catch_all, is_health_check};
-use super::rejection::{is_http_rejection, is_rpc_rejection};
+use super::rejection::{http_rejection, json_rpc_rejection, rpc_rejection};
 use crate::otlp::{AnyValueView, SpanView};
 
 /// The span attributes that say where a call goes, and how it was answered. Within a role, earlier ones have priority. A
@@ -67,6 +67,9 @@ pub const PEER_ATTRIBUTES: &[PeerAttribute] = &[
     attribute("rpc.status_code", RpcStatus, V4),
     attribute("rpc.response.status_code", RpcStatus, V4),
     attribute("rpc.grpc.status_code", RpcStatus, V4),
+    attribute("rpc.connect_rpc.error_code", RpcStatus, V5),
+    attribute("grpc.status_code", RpcStatus, V5),
+    attribute("rpc.jsonrpc.error_code", JsonRpcError, V5),
 ];
 
 /// The system whose consumers append their queue to the destination `exchange:key`.
@@ -74,9 +77,6 @@ pub const RABBITMQ: &str = "rabbitmq";
 
 /// Stands for the paths of all health checks.
 const HEALTH_CHECK_PATH: &str = "/health";
-
-/// Stands for the status codes of all rejections.
-const REJECTED: &str = "rejected";
 
 /// The name of all temporary queues, as in the semantic conventions.
 pub const TEMPORARY_QUEUE: &str = "(temporary)";
@@ -123,8 +123,9 @@ pub enum PeerRole {
     ConnectionString,
     /// Only the service in a qualified name such as `shop.Cart/Get` counts.
     RpcMethod,
-    /// These two only count if they are a [rejection](super::HTTP_REJECTIONS).
+    /// These three only count if they are a [rejection](super::HTTP_REJECTIONS).
     HttpStatus,
+    JsonRpcError,
     RpcStatus,
 }
 
@@ -133,7 +134,7 @@ impl PeerRole {
     pub const QUEUE_NAMES: [PeerRole; 3] = [QueueTemplate, Queue, MessagingSystem];
 
     /// The roles that tell whether a request was rejected. Both clients and servers have them.
-    pub const STATUS_CODES: [PeerRole; 2] = [HttpStatus, RpcStatus];
+    pub const STATUS_CODES: [PeerRole; 3] = [HttpStatus, RpcStatus, JsonRpcError];
 
     const COUNT: usize = RpcStatus as usize + 1;
 
@@ -207,8 +208,9 @@ impl PeerAttribute {
             (Port | SocketPort | BatchSize, AnyValueView::Int(number)) => {
                 return Some(number.to_string().into());
             }
-            (HttpStatus, code) => is_http_rejection(code).then_some(REJECTED)?,
-            (RpcStatus, code) => is_rpc_rejection(code).then_some(REJECTED)?,
+            (HttpStatus, code) => http_rejection(code)?,
+            (JsonRpcError, code) => json_rpc_rejection(code)?,
+            (RpcStatus, code) => rpc_rejection(code)?,
             (RpcMethod, AnyValueView::String(method)) => {
                 let (service, _) =
                     indexed_prefix(method).trim_start_matches('/').split_once('/')?;

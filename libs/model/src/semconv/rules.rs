@@ -3,7 +3,7 @@
 /// A version of the rules that turn spans into the series of rollups.
 ///
 /// Traces are subtracted from stored rollups by counting them again, so a released version never
-/// changes. V0 to V3 are released: a new rule belongs to V4, unless it can be applied
+/// changes. V0 to V4 are released: a new rule belongs to V5, unless it can be applied
 /// when sums are read. The feature level of a cluster decides which version it writes. The numbers
 /// are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -21,15 +21,19 @@ pub enum CountingRules {
     /// Counts rejections, and knows more requests that no user waits for. A request may wait for a
     /// task, and a call has the weight of its client. Reads the names of semantic conventions 1.45.
     V4 = 4,
+    /// Layers of client spans are one call. Every 4xx is a rejection, as are the like codes of more
+    /// RPC frameworks. A call that was cancelled because another one failed is no failure of its own.
+    V5 = 5,
 }
 
 impl CountingRules {
-    pub const ALL: [CountingRules; 5] = [
+    pub const ALL: [CountingRules; 6] = [
         CountingRules::V0,
         CountingRules::V1,
         CountingRules::V2,
         CountingRules::V3,
         CountingRules::V4,
+        CountingRules::V5,
     ];
     pub const LATEST: CountingRules = CountingRules::ALL[CountingRules::ALL.len() - 1];
 

@@ -45,6 +45,7 @@ fn every_peer_attribute_counts_from_its_rules_on() {
             PeerRole::MessagingOperation
             | PeerRole::HttpStatus
             | PeerRole::RpcStatus
+            | PeerRole::JsonRpcError
             | PeerRole::BatchSize
             | PeerRole::Statement
             | PeerRole::Route

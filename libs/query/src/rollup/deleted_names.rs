@@ -5,7 +5,8 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use clew_rollup::{
-    RequestClass, Rollup, RollupSeries, SeriesDetail, ServiceIdentity, TEXT_BYTES_MAX, without_ids,
+    RequestClass, Rollup, RollupSeries, SeriesDetail, ServiceIdentity, TEXT_BYTES_MAX,
+    stored_pattern,
 };
 
 /// What takes the place of a deleted name.
@@ -90,7 +91,7 @@ impl DeletedNames {
             true => Arc::from(DELETED_NAME),
             false => Arc::clone(name),
         };
-        let operation = |name: &Arc<str>| match replaces_ids && is_deleted(&without_ids(name)) {
+        let operation = |name: &Arc<str>| match replaces_ids && is_deleted(&stored_pattern(name)) {
             true => Arc::from(DELETED_NAME),
             false => text(name),
         };

@@ -10,7 +10,7 @@ use clew_model::otlp::view::ScopeView;
 use clew_model::otlp::{AnyValueView, sender_weight};
 use clew_model::semconv::{
     CountingRules, PEER_ATTRIBUTES, PeerName, PeerRole, ResourceAttributes, SpanPurpose,
-    TEMPORARY_QUEUE,
+    TEMPORARY_QUEUE, is_rejection_text,
 };
 use clew_traceql::{AttributeScope, Static};
 
@@ -18,7 +18,7 @@ use super::RollupBuilder;
 use super::dimension_cache::{DimensionCache, InternedValue};
 use crate::dimensions::{DEFAULT_DIMENSIONS, encode_value, put_entry, put_weight};
 use crate::families::SeriesFamily;
-use crate::ids::without_ids;
+use crate::ids::stored_pattern;
 use crate::selection::service_hash;
 use crate::series::ConnectionType;
 use crate::span::{CLIENT, RollupSpan, SERVER, ServiceId, StringId, UninstrumentedPeer};
@@ -298,15 +298,15 @@ impl RollupBuilder {
     #[inline]
     fn set_traits(&self, span: &mut RollupSpan, attributes: &AttributeColumns, number: usize) {
         let (rules, traits) = (self.options.rules, &mut span.traits);
+        let columns = PeerRole::STATUS_CODES.into_iter().flat_map(|role| role.positions(rules));
+        let mut codes = columns.filter_map(|column| attributes.get(column, number).text());
         traits.is_rejected = matches!(span.kind, SERVER | CLIENT)
-            && PeerRole::STATUS_CODES
-                .iter()
-                .any(|of| attributes.first(*of, rules, number).is_some());
+            && codes.any(|code| is_rejection_text(self.resolve_text(code), rules));
         match span.peer.map(|peer| peer.connection) {
             Some(ConnectionType::Database) => {
                 traits.library = attributes.libraries.get(number).copied().unwrap_or(0);
                 // The result must be the same whether or not IDs in the name were replaced.
-                let has_no_ids = |name: &str| !name.contains('*') && without_ids(name) == name;
+                let has_no_ids = |name: &str| !name.contains('*') && stored_pattern(name) == name;
                 if attributes.is_named_after_database(number, span.name)
                     && attributes.first(PeerRole::Statement, rules, number).is_some()
                     && has_no_ids(self.resolve_text(span.name))
@@ -318,6 +318,9 @@ impl RollupBuilder {
                 let text =
                     |column| Some(&**self.resolve_text(attributes.get(column, number).text()?));
                 traits.purpose = SpanPurpose::from_messaging(text, span.kind == CLIENT, rules);
+            }
+            Some(ConnectionType::Virtual) if span.kind == CLIENT && rules >= CountingRules::V5 => {
+                traits.library = attributes.libraries.get(number).copied().unwrap_or(0);
             }
             None if span.kind == SERVER => {
                 traits.route = attributes.first(PeerRole::Route, rules, number);

@@ -11,6 +11,7 @@ use clew_model::semconv::{
 };
 
 use super::RollupBuilder;
+use super::layers::calls_of_several_libraries;
 use super::names::NameCategory;
 use crate::selection::service_hash;
 use crate::series::ConnectionType;
@@ -27,6 +28,8 @@ pub(super) struct NormalizedTrace {
     pub(super) connects: Vec<usize>,
     /// Spans that repeat a query, each with the sibling that counts instead.
     pub(super) duplicates: Vec<(usize, usize)>,
+    /// Client spans that only carried a call, each with the span of the server that answered it.
+    pub(super) transports: Vec<(usize, usize)>,
     queries: Vec<usize>,
     open: Vec<usize>,
 }
@@ -36,6 +39,7 @@ impl RollupBuilder {
         sent.clone_into(&mut trace.spans);
         trace.connects.clear();
         trace.duplicates.clear();
+        trace.transports.clear();
         trace.queries.clear();
         if self.trace_rules < CountingRules::V2 {
             return;
@@ -88,8 +92,15 @@ impl RollupBuilder {
         if is_v3 {
             self.remove_own_peers(&mut trace.spans);
         }
+        let is_v5 = self.trace_rules >= CountingRules::V5;
+        if is_v5 {
+            trace.queries.extend(calls_of_several_libraries(&trace.spans));
+        }
         self.remove_duplicates(sent, trace);
         trace.remove_connects(sent);
+        if is_v5 {
+            self.remove_transports(trace);
+        }
         if has_messaging_steps {
             normalize_messaging(sent, &mut trace.spans);
         }
@@ -167,6 +178,10 @@ impl RollupBuilder {
         let [outer_name, inner_name] = [outer, inner].map(|span| &**self.resolve_text(span.name));
         match (outer.traits.library, inner.traits.library) {
             _ if outer.end() < inner.end() => false,
+            // Two libraries may well call one address at once, but hardly for the same time.
+            _ if outer.has_connection(ConnectionType::Virtual) && inner.nanos < outer.nanos / 2 => {
+                false
+            }
             // Without scopes, only the names show two libraries: `SELECT shop` and `SELECT`.
             (0, 0) => outer.peer.is_some_and(|peer| {
                 outer_name.split_once(' ') == Some((inner_name, &**self.resolve_text(peer.name)))

@@ -3,6 +3,7 @@
 //! With many services, the cell of an event is rarely in the CPU cache. So events are added in
 //! batches, by short loops in which the processor can wait for several cells at once.
 
+use clew_model::semconv::CountingRules;
 use hashbrown::HashSet;
 
 use super::InternedSeries;
@@ -61,8 +62,8 @@ pub(super) struct SeriesEvent {
     pub(super) nanos: u64,
     pub(super) bytes: u64,
     pub(super) outcome: EventOutcome,
-    /// Whether the rules of its trace know rejections.
-    pub(super) is_classified: bool,
+    /// Those of its trace.
+    pub(super) rules: CountingRules,
     /// `None` if its family is counted without histograms.
     pub(super) bucket: Option<u16>,
 }
@@ -121,9 +122,11 @@ impl CellCounter {
         for (number, event) in numbers.iter().zip(&*batch) {
             let stats = &mut cells[*number as usize].stats;
             stats.add_to_totals(event.nanos, event.outcome.failed, event.bytes);
-            if event.is_classified {
+            if event.rules >= CountingRules::V4 {
+                let is_visit = event.cell.1.family() == SeriesFamily::OwnTimes;
                 stats.rejected += u64::from(event.outcome.rejected);
-                stats.classified += u64::from(event.cell.1.family() == SeriesFamily::OwnTimes);
+                stats.classified += u64::from(is_visit);
+                stats.since_v5 += u64::from(is_visit && event.rules >= CountingRules::V5);
             }
         }
         for (number, event) in numbers.iter().zip(&*batch) {

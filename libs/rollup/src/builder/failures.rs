@@ -52,7 +52,7 @@ impl RollupBuilder {
         if !self.needs_error_details(spans) {
             return Vec::new();
         }
-        let origins = self.find_origins(spans, &errors.failed, &self.walk.normalized.duplicates);
+        let origins = self.find_origins(spans, &errors.failed, &self.walk.normalized);
         let records = self.choose_records(&origins, ids, errors);
         let mut is_answered = vec![false; spans.len()];
         let servers = (0..spans.len()).filter(|at| spans[*at].kind == SERVER);

@@ -3,11 +3,15 @@
 use clew_model::semconv::CONNECTION_STEP_NAMES;
 
 use super::RollupBuilder;
+use super::calls::NormalizedTrace;
 use crate::failures::FailedSpan;
 use crate::span::{CONSUMER, INTERNAL, RollupParent, RollupSpan, SERVER};
 
 /// Node rounds the start of a span down to this, which moves its end as well.
 const CLOCK_STEP_NANOS: u64 = 1_000_000;
+
+/// A failed call may end this long after a parallel one that was cancelled because of it.
+const CANCELLATION_SLACK_NANOS: u64 = 10_000_000;
 
 pub(super) fn parent_of(spans: &[RollupSpan], at: usize) -> Option<usize> {
     match spans[at].parent {
@@ -17,16 +21,16 @@ pub(super) fn parent_of(spans: &[RollupSpan], at: usize) -> Option<usize> {
 }
 
 impl RollupBuilder {
-    /// The failed spans that no other one explains. `duplicates` has pairs of spans for one query.
+    /// The failed spans that no other one explains.
     pub(super) fn find_origins<'a>(
         &self,
         spans: &[RollupSpan],
         failed: &'a [FailedSpan],
-        duplicates: &[(usize, usize)],
+        trace: &NormalizedTrace,
     ) -> Vec<&'a FailedSpan> {
         let mut origins = Vec::from_iter(failed.iter().filter(|span| span.position < spans.len()));
         let mut is_repeated = vec![false; spans.len()];
-        for (outer, inner) in duplicates {
+        for (outer, inner) in trace.duplicates.iter().chain(&trace.transports) {
             is_repeated[*outer] = spans[*inner].failed();
         }
         // The end and the start of the last failed call directly below each span.
@@ -44,6 +48,7 @@ impl RollupBuilder {
         });
         let is_explained = mark_ancestors(spans, origins.iter().map(|span| span.position));
         origins.retain(|span| !is_explained[span.position]);
+        remove_cancelled(spans, &mut origins);
         origins
     }
 
@@ -71,6 +76,19 @@ impl RollupBuilder {
             && parent.failed()
             && (failed.error.is_response || call.is_some_and(encloses))
     }
+}
+
+/// Removes the spans that were cancelled because another one failed while they ran.
+fn remove_cancelled(spans: &[RollupSpan], origins: &mut Vec<&FailedSpan>) {
+    let causes = origins.iter().filter(|origin| !origin.error.is_cancelled);
+    let mut ends = Vec::from_iter(causes.map(|origin| spans[origin.position].end()));
+    ends.sort_unstable();
+    origins.retain(|origin| {
+        let span = &spans[origin.position];
+        let next = ends.get(ends.partition_point(|end| *end < span.start));
+        !origin.error.is_cancelled
+            || next.is_none_or(|end| *end > span.end().saturating_add(CANCELLATION_SLACK_NANOS))
+    });
 }
 
 /// For each span, whether one of these failures reaches it from below.

@@ -36,6 +36,8 @@ const PLAIN_SUMS: u8 = 0x80;
 const DISTANCES: u8 = 0x40;
 /// Only the rules from V4 on count these, so earlier releases are never sent such a part.
 const REJECTIONS: u8 = 0x20;
+/// The same for visits that were counted by the rules from V5 on.
+const VISITS_SINCE_V5: u8 = 0x10;
 
 #[derive(Clone, Copy)]
 pub(super) struct PartEncoding {
@@ -98,6 +100,9 @@ struct StatsColumns {
     unclassified: Vec<u8>,
     /// Whether the last two columns are written.
     has_rejections: bool,
+    /// The visits that are not counted [by the rules V5](SeriesStats::since_v5), and whether any are.
+    before_v5: Vec<u8>,
+    has_v5: bool,
     /// The sum of durations, or its difference from the estimate of the histogram.
     nanos: Vec<u8>,
     /// The first bucket of each histogram plus one, or 0 if it equals the previous one. That is the
@@ -142,7 +147,9 @@ impl StatsColumns {
             return;
         }
         let flag = |flag: u8, is_set: bool| if is_set { flag } else { 0 };
-        let flags = flag(PLAIN_SUMS, has_plain_sums) | flag(REJECTIONS, self.has_rejections);
+        let flags = flag(PLAIN_SUMS, has_plain_sums)
+            | flag(REJECTIONS, self.has_rejections)
+            | flag(VISITS_SINCE_V5, self.has_v5);
         let columns = self.in_order();
         out.push(family.number() | DISTANCES | flags);
         put_varint(out, u64::from(step));
@@ -170,6 +177,8 @@ impl StatsColumns {
             put_varint(&mut self.rejected, stats.rejected);
             if encoding.family == SeriesFamily::OwnTimes {
                 put_varint(&mut self.unclassified, total.saturating_sub(stats.classified));
+                put_varint(&mut self.before_v5, total.saturating_sub(stats.since_v5));
+                self.has_v5 |= stats.since_v5 > 0;
             }
         }
         let estimate = match encoding.format {
@@ -197,6 +206,9 @@ impl StatsColumns {
             self.more.append(&mut self.rejected);
             self.more.append(&mut self.unclassified);
         }
+        if self.has_v5 {
+            self.more.append(&mut self.before_v5);
+        }
         let StatsColumns { minutes, series, counts, errors, more, nanos, lowest, widths, .. } =
             self;
         let histograms = self.histograms.finish();
@@ -223,7 +235,7 @@ impl<'a> RollupPart<'a> {
         let (kind, step) = (input.u8()?, input.varint()?);
         let (length, first) = (input.count(1)?, input.count(1)?);
         let (minutes, stats) = input.take(length)?.split_at_checked(first).ok_or(SHORT)?;
-        let family = kind & !(PLAIN_SUMS | DISTANCES | REJECTIONS);
+        let family = kind & !(PLAIN_SUMS | DISTANCES | REJECTIONS | VISITS_SINCE_V5);
         Ok(RollupPart { family, step, kind, format, minutes, stats })
     }
 
@@ -325,6 +337,7 @@ struct UnpackedPart<'a> {
     exemplars: Vec<FailureExemplars>,
     rejected: Vec<u64>,
     unclassified: Vec<u64>,
+    before_v5: Vec<u64>,
     nanos: Vec<u64>,
     /// `None` if neither they nor their estimates are needed.
     histograms: Option<HistogramReader<'a>>,
@@ -344,6 +357,7 @@ impl<'a> UnpackedPart<'a> {
         let has_repeated = matches!(family, SeriesFamily::OwnTimes | SeriesFamily::Gaps);
         let has_rejections = part.kind & REJECTIONS != 0;
         let has_classified = has_rejections && family == SeriesFamily::OwnTimes;
+        let has_v5 = part.kind & VISITS_SINCE_V5 != 0;
         let wants_histograms = selection.histograms.contains(family);
         Ok(UnpackedPart {
             series: read_column(&mut input, count)?,
@@ -356,6 +370,7 @@ impl<'a> UnpackedPart<'a> {
                 .collect::<Result<_, _>>()?,
             rejected: read_column(&mut input, if has_rejections { count } else { 0 })?,
             unclassified: read_column(&mut input, if has_classified { count } else { 0 })?,
+            before_v5: read_column(&mut input, if has_v5 { count } else { 0 })?,
             nanos: read_column(&mut input, count)?,
             histograms: (wants_histograms || !has_plain_sums)
                 .then(|| HistogramReader::new(input, count, part.kind & DISTANCES != 0))
@@ -400,6 +415,7 @@ impl<'a> UnpackedPart<'a> {
         stats.repeated = self.repeated.get(at).copied().unwrap_or(0);
         stats.rejected = self.rejected.get(at).copied().unwrap_or(0);
         stats.classified = self.unclassified.get(at).map_or(0, |rest| count.saturating_sub(*rest));
+        stats.since_v5 = self.before_v5.get(at).map_or(0, |rest| count.saturating_sub(*rest));
         if let Some(exemplars) = self.exemplars.get_mut(at) {
             stats.exemplars = std::mem::take(exemplars);
         }

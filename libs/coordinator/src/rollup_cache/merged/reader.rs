@@ -23,7 +23,7 @@ use crate::rollup_cache::store::{DAMAGED, StoredRollup};
 /// The families that merged rollups have in full.
 pub(crate) fn merged_families(options: &RollupOptions) -> FamilySet {
     match options.rules {
-        CountingRules::V3 | CountingRules::V4 => FamilySet::ALL,
+        rules if rules >= CountingRules::V3 => FamilySet::ALL,
         CountingRules::V2 => {
             FamilySet::ALL.without(SeriesFamily::OwnTimes).without(SeriesFamily::Gaps)
         }

@@ -16,6 +16,13 @@ const WARNING_SEVERITY: i64 = 13;
 /// Marks the spans in which ASGI servers send a response.
 const ASGI_EVENT: &str = "asgi.event.type";
 
+/// What the type of an error contains, in lower case, if the caller has lost interest.
+const CANCELLATION_TYPES: [&str; 4] = ["cancel", "aborterror", "interruptedexception", "http 499"];
+
+/// The same for messages, which Go and Node have instead of a telling type.
+const CANCELLATION_MESSAGES: [&str; 4] =
+    ["context cancel", "operation was cancel", "operation was aborted", "request cancel"];
+
 /// A failure, in the span where it began.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TraceFailure {
@@ -38,6 +45,8 @@ pub struct SpanErrorDigest {
     is_call: bool,
     /// Whether it is an internal span that says no more than the status of a response.
     pub is_response: bool,
+    /// Whether its caller has cancelled it. From the rules V5 on.
+    pub is_cancelled: bool,
 }
 
 /// What counting needs of a log record. Of two, the greater says more about a failure.
@@ -92,6 +101,16 @@ impl LogRecordDigest {
     }
 }
 
+fn is_cancellation(error: &ErrorDescription) -> bool {
+    let error_type = error.error_type.as_deref().unwrap_or_default().to_ascii_lowercase();
+    let message = error.message.to_ascii_lowercase();
+    let is_timeout = message.contains("timeout") || message.contains("deadline");
+    !is_timeout
+        && (CANCELLATION_TYPES.iter().any(|part| error_type.contains(part))
+            || matches!(message.as_str(), "canceled" | "cancelled")
+            || CANCELLATION_MESSAGES.iter().any(|part| message.contains(part)))
+}
+
 impl SpanErrorDigest {
     /// Reads what a span says itself, without log records.
     pub fn describe(
@@ -110,6 +129,7 @@ impl SpanErrorDigest {
             is_response: is_internal
                 && description.source == ErrorSource::Status
                 && (error.http_code().is_some() || error.span.get(ASGI_EVENT).is_some()),
+            is_cancelled: rules >= CountingRules::V5 && is_cancellation(&description),
         };
         (digest, description)
     }

@@ -174,6 +174,24 @@ fn a_rejection_counts_once_where_it_began() {
 }
 
 #[test]
+fn later_rules_know_more_rejections_and_say_so() {
+    for code in [
+        "http.response.status_code=400",
+        "http.status_code=422",
+        "rpc.grpc.status_code=3",
+        "rpc.connect_rpc.error_code=unauthenticated",
+        "rpc.jsonrpc.error_code=-32602",
+    ] {
+        for (rules, expected) in [(CountingRules::V4, 0), (CountingRules::V5, 1)] {
+            let stored = count(&[("web", "Get", SERVER, code)], 0, rules).encode();
+            let rollup = Rollup::decode(&stored, &RollupSelection::STORED).unwrap();
+            assert_eq!(sum(&rollup, SeriesFamily::OwnTimes, |of| of.rejected), expected, "{code}");
+            assert_eq!(sum(&rollup, SeriesFamily::OwnTimes, |of| of.since_v5), expected);
+        }
+    }
+}
+
+#[test]
 fn a_request_of_minutes_is_long_running_unless_it_fails() {
     for (status, kind) in [(0, RequestKind::LongRunning), (ERROR, RequestKind::User)] {
         let rollup = count_changed(&PROXIED[2..3], |_, spans| {

@@ -239,6 +239,87 @@ fn http_requests_below_a_database_span_are_one_database_call() {
     assert_eq!(found["find: shop to elasticsearch search"], (1, 0, 30));
 }
 
+/// The context travels in the messages of the protocol, so the server is not below the HTTP request.
+const LAYERS: [Row; 5] = [
+    ("agent", "chat", kind::SERVER, None, 0, 100),
+    ("agent", "tools/call", kind::CLIENT, Some(0), 10, 90),
+    ("agent", "send", kind::CLIENT, Some(1), 11, 89),
+    ("kb", "search", kind::SERVER, Some(2), 60, 80),
+    ("agent", "POST", kind::CLIENT, Some(2), 50, 85),
+];
+
+fn post_to_host(builder: &mut RollupBuilder, spans: &mut [RollupSpan]) {
+    let post = builder.intern_text("POST");
+    for span in spans.iter_mut().filter(|span| span.name == post) {
+        set_peer(builder, span, ConnectionType::Virtual, "kb.local");
+    }
+}
+
+#[test]
+fn layers_of_client_spans_are_one_call() {
+    let found = count(&LAYERS, post_to_host);
+    assert_eq!(edges(&found), [("agent to kb Direct", 1)]);
+    assert_eq!(found["chat: agent to kb search"], (1, 0, 58));
+    assert_eq!(found["kb at kb.local"].0, 1);
+    let mut rows = LAYERS.to_vec();
+    rows.push(("kb", "POST /mcp", kind::SERVER, Some(4), 55, 82));
+    assert_eq!(edges(&count(&rows, post_to_host)), [("agent to kb Direct", 1)]);
+}
+
+#[test]
+fn released_rules_still_count_each_layer() {
+    let options = crate::RollupOptions::DEFAULT.with_rules(CountingRules::V4);
+    let mut builder = RollupBuilder::new(RollupSelection::ALL).with_options(options);
+    let mut spans = spans(&mut builder, &LAYERS);
+    post_to_host(&mut builder, &mut spans);
+    builder.add_trace(&spans);
+    let expected = [("agent to kb Direct", 1), ("agent to kb.local Virtual", 1)];
+    assert_eq!(edges(&shown(&builder.take())), expected);
+}
+
+#[test]
+fn retries_below_one_client_span_are_several_calls() {
+    let mut rows = LAYERS.to_vec();
+    rows.extend([12, 30].map(|start| ("agent", "POST", kind::CLIENT, Some(2), start, start + 5)));
+    let found = count(&rows, |builder, spans| {
+        post_to_host(builder, spans);
+        spans[5..].iter_mut().for_each(|span| span.status = ERROR);
+    });
+    assert_eq!(edges(&found), [("agent to kb Direct", 1), ("agent to kb.local Virtual", 2)]);
+    assert_eq!(found["agent to kb.local Virtual Client"], (2, 2, 10));
+    rows.extend([13, 31].map(|start| ("kb", "search", kind::SERVER, Some(2), start, start + 2)));
+    assert_eq!(edges(&count(&rows, post_to_host)), [("agent to kb Direct", 3)]);
+}
+
+#[test]
+fn a_call_to_another_address_is_not_the_transport() {
+    let mut rows = LAYERS;
+    rows[4] = ("agent", "token", kind::CLIENT, Some(2), 12, 30);
+    let found = count(&rows, |builder, spans| {
+        set_peer(builder, &mut spans[2], ConnectionType::Virtual, "kb.local");
+        set_peer(builder, &mut spans[4], ConnectionType::Virtual, "login");
+    });
+    assert_eq!(edges(&found), [("agent to kb Direct", 1), ("agent to login Virtual", 1)]);
+}
+
+#[test]
+fn siblings_from_two_libraries_are_one_call_if_they_take_the_same_time() {
+    for (end, calls) in [(88, 1), (20, 2)] {
+        let rows = [
+            ("agent", "answer", kind::SERVER, None, 0, 100),
+            ("agent", "openai.chat", kind::CLIENT, Some(0), 10, 90),
+            ("agent", "POST", kind::CLIENT, Some(0), 12, end),
+        ];
+        let found = count(&rows, |builder, spans| {
+            for (span, scope) in spans[1..].iter_mut().zip(["openai", "httpx"]) {
+                set_peer(builder, span, ConnectionType::Virtual, "api");
+                span.traits.library = crate::service_hash(scope);
+            }
+        });
+        assert_eq!(edges(&found), [("agent to api Virtual", calls)]);
+    }
+}
+
 #[test]
 fn a_consumer_in_a_trace_of_its_own_is_called_by_its_queue() {
     let rows = [
