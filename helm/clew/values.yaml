@@ -86,7 +86,7 @@ incidents:
   enabled: true
   # -- URLs of the Alertmanager that gets an alert for each incident, one for each of its members.
   alertmanagers: []
-  # -- Each tenant's quota for pinned traces and incidents, such as `1GiB`. Empty: nothing can be pinned.
+  # -- Each tenant's quota for pinned traces and incidents, such as `1GiB`. Empty: 256 MiB. 0: nothing can be pinned.
   pinnedBytesMax: ""
   # -- Receivers that are limited by `tenants`, `environments`, `owners` and `severities`. Each has a
   # `name`, and one of `alertmanagers`, `webhookUrlKey`, `slackUrlKey`, `teamsUrlKey` and

@@ -87,7 +87,7 @@
 {{- with .Values.incidents -}}
 {{- if eq (toString .enabled) "false" }}{{ $_ := set $incidents "enabled" false }}{{ end -}}
 {{- with .alertmanagers }}{{ $_ := set $incidents "alertmanagers" . }}{{ end -}}
-{{- with .pinnedBytesMax }}{{ $_ := set $incidents "pinned_bytes_max" . }}{{ end -}}
+{{- if or .pinnedBytesMax (eq (toString .pinnedBytesMax) "0") }}{{ $_ := set $incidents "pinned_bytes_max" .pinnedBytesMax }}{{ end -}}
 {{- with .mutes }}{{ $_ := set $incidents "mutes" . }}{{ end -}}
 {{- $receivers := list -}}
 {{- range $given := .receivers -}}

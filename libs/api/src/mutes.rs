@@ -151,6 +151,9 @@ pub struct MuteRequest {
     /// The time from `start`, such as `2h`, instead of `end`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub duration: Option<String>,
+    /// The zone of a `start` or `end` without an offset. By default, that of `recurrence`, or UTC.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
     #[serde(default, deserialize_with = "null_as_empty")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recurrence: Option<MuteRecurrence>,
@@ -165,6 +168,16 @@ pub struct MuteRequest {
     pub comment: Option<String>,
 }
 
+/// A time during which a recurring rule applies.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct MutePeriod {
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub start: String,
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub end: String,
+}
+
 /// A rule by which nobody is notified of something.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
@@ -177,6 +190,9 @@ pub struct MuteReport {
     pub end: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recurrence: Option<MuteRecurrence>,
+    /// Only in `/api/mutes`: the present or next period of a recurring rule, if one is left.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_period: Option<MutePeriod>,
     pub until_worse: bool,
     /// Empty if it is not known.
     pub author: String,

@@ -73,6 +73,12 @@ pub struct CurrentSamplingRules {
     pub rules: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_per_day: Option<NumberOrText>,
+    /// For rules that were set by API: their version, for `If-Match`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub etag: Option<String>,
+    /// For rules that were set by API: those in the settings, which apply again once they are removed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overridden_rules: Option<Vec<String>>,
 }
 
 /// Rules that were set by API take the place of those in the settings.

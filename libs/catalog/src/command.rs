@@ -27,6 +27,7 @@ use crate::outcome::{
     LiftQuarantineOutcome, OpenLogOutcome, PlacementOutcome, QuarantineOutcome,
 };
 use crate::sampling::TenantSampling;
+use crate::setting_version::SettingVersion;
 use crate::shard::ShardLeadership;
 
 /// The version of the command encoding that this release writes. It grows when an older release
@@ -357,6 +358,8 @@ pub struct SetSlo {
     pub tenant: TenantId,
     pub name: String,
     pub document: String,
+    /// If set, the command is refused unless the SLO still has this version.
+    pub replaces: Option<SettingVersion>,
 }
 
 /// Overrides the configured sampling rules of a tenant. `None` removes the override.
@@ -364,6 +367,8 @@ pub struct SetSlo {
 pub struct SetSampling {
     pub tenant: TenantId,
     pub sampling: Option<TenantSampling>,
+    /// If set, the command is refused unless the rules still have this version.
+    pub replaces: Option<SettingVersion>,
 }
 
 /// Raises the feature level. A level that the cluster has already reached changes nothing. Only
@@ -495,6 +500,10 @@ impl CatalogCommand {
             CatalogCommand::AcquireLease(_) => FeatureLevel::LEASES,
             CatalogCommand::SetTenantLimits(_) => FeatureLevel::TENANT_LIMITS,
             CatalogCommand::SetTenantAlias(_) => FeatureLevel::TENANT_ALIAS,
+            CatalogCommand::SetSlo(SetSlo { replaces: Some(_), .. })
+            | CatalogCommand::SetSampling(SetSampling { replaces: Some(_), .. }) => {
+                FeatureLevel::CONDITIONAL_SETTINGS
+            }
             CatalogCommand::SetSlo(_) => FeatureLevel::SLO_API,
             CatalogCommand::RecordSlo(_) => FeatureLevel::SLO_RECORDS,
             CatalogCommand::SetSampling(_) => FeatureLevel::SAMPLING_API,

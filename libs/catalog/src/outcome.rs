@@ -235,6 +235,9 @@ pub enum CommandError {
         /// The catalog's revision.
         revision: u64,
     },
+    /// The command replaces a version of a setting that is no longer the current one.
+    #[error("someone else has just changed this: read it again")]
+    Outdated,
     /// The outcome belongs to another kind of command.
     #[error("internal error: the metastore responded with the outcome of a different command")]
     Mismatched,
@@ -250,6 +253,7 @@ impl CommandError {
             CommandError::Malformed | CommandError::Invalid { .. } => ErrorKind::Invalid,
             CommandError::UnknownNode | CommandError::UnknownReplica { .. } => ErrorKind::NotFound,
             CommandError::Full { .. } => ErrorKind::Overloaded,
+            CommandError::Outdated => ErrorKind::Conflict,
             CommandError::Replayed { .. } | CommandError::Mismatched => ErrorKind::Internal,
         }
     }

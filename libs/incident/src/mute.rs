@@ -2,18 +2,19 @@
 
 mod recurrence;
 
+use std::ops::Range;
 use std::time::Duration;
 
 use clew_api::ScopeQuery;
-use clew_api::mutes::{MuteFilter, MuteRecurrence, MuteReport, MuteRequest, matches_pattern};
+use clew_api::mutes::{MuteFilter, MutePeriod, MuteRecurrence, MuteReport, MuteRequest, matches_pattern};
 use clew_api::text::is_control;
 use clew_diagnose::HarmLevel;
 use clew_model::UnixNanos;
-use clew_model::time::{format_rfc3339, parse_duration, parse_timestamp};
+use clew_model::time::{format_rfc3339, parse_duration};
 use clew_rollup::{ServiceIdentity, TEXT_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 
-use self::recurrence::WeeklySchedule;
+use self::recurrence::{WeeklySchedule, find_time_zone, parse_in_zone};
 use crate::IncidentId;
 
 const DAY_SECONDS: u64 = 86_400;
@@ -64,6 +65,10 @@ pub struct MuteSubject<'a> {
     pub owner: Option<&'a str>,
 }
 
+fn format_seconds(seconds: u64) -> String {
+    format_rfc3339(UnixNanos::from_seconds(seconds))
+}
+
 fn check_text(name: &str, text: &str, bytes_max: usize) -> Result<(), MuteError> {
     if text.len() > bytes_max || text.contains(is_control) {
         return Err(MuteError(format!(
@@ -98,14 +103,21 @@ impl MuteRule {
     /// # Errors
     /// If a text is too long, or the request has no valid end.
     pub fn new(id: String, request: MuteRequest, now: UnixNanos) -> Result<MuteRule, MuteError> {
-        let MuteRequest { filter, start, end, duration, recurrence, until_worse, author, comment } =
+        let MuteRequest { filter, start, end, duration, time_zone, recurrence, until_worse, author, comment } =
             request;
         let (author, comment) = (author.unwrap_or_default(), comment.unwrap_or_default());
         check_text("author", &author, TEXT_BYTES_MAX)?;
         check_text("comment", &comment, COMMENT_BYTES_MAX)?;
+        let recurrence = recurrence.map(WeeklySchedule::try_from).transpose()?;
+        let zone = match (time_zone, &recurrence) {
+            (None, Some(schedule)) => schedule.time_zone().clone(),
+            (name, _) => find_time_zone(name.as_deref()).ok_or_else(|| {
+                MuteError("invalid time_zone: use an IANA name such as Europe/Berlin".to_owned())
+            })?,
+        };
         let time = |name: &str, text: &str| {
             let advice = "use a time such as 2026-01-31T12:00:00Z";
-            parse_timestamp(text).map_err(|_| MuteError(format!("invalid {name}: {advice}")))
+            parse_in_zone(text, &zone).ok_or_else(|| MuteError(format!("invalid {name}: {advice}")))
         };
         let start = start.map_or(Ok(now), |start| time("start", &start))?;
         let until_worse = until_worse == Some(true);
@@ -128,7 +140,7 @@ impl MuteRule {
             filter: check_filter(filter)?,
             start,
             end,
-            recurrence: recurrence.map(WeeklySchedule::try_from).transpose()?,
+            recurrence,
             tolerated_harm: until_worse.then(HarmLevel::default),
             author,
             comment,
@@ -137,11 +149,26 @@ impl MuteRule {
     }
 
     /// # Errors
-    /// If it is over, or ends too late.
+    /// If it is over, ends too late, or ends before its recurrence applies.
     pub fn check_end(&self, now: UnixNanos) -> Result<(), MuteError> {
         let allowed = now.as_seconds() + 1..=now.as_seconds() + END_DAYS_MAX * DAY_SECONDS;
         let message = || format!("invalid end: it must be within the next {END_DAYS_MAX} days");
-        allowed.contains(&self.end).then_some(()).ok_or_else(|| MuteError(message()))
+        allowed.contains(&self.end).then_some(()).ok_or_else(|| MuteError(message()))?;
+        match self.scheduled_period(now).filter(|period| period.start >= self.end) {
+            None => Ok(()),
+            Some(period) => {
+                let [end, first] = [self.end, period.start].map(format_seconds);
+                Err(MuteError(format!(
+                    "the rule would never apply: it ends at {end}, and its first period begins at \
+                     {first}. Give it a later end or a longer duration"
+                )))
+            }
+        }
+    }
+
+    /// The present or next period of the recurrence, even if the rule ends before it.
+    fn scheduled_period(&self, now: UnixNanos) -> Option<Range<u64>> {
+        self.recurrence.as_ref()?.next_period(now.as_seconds().max(self.start))
     }
 
     /// When it can no longer apply to anything.
@@ -197,14 +224,25 @@ impl MuteRule {
         })
     }
 
+    /// With the present or next period of a recurring rule.
+    pub fn to_report_at(&self, now: UnixNanos) -> MuteReport {
+        let next_period = (self.scheduled_period(now))
+            .map(|period| [period.start.max(self.start), period.end.min(self.end)])
+            .filter(|[start, end]| start < end)
+            .map(|times| times.map(format_seconds))
+            .map(|[start, end]| MutePeriod { start, end });
+        MuteReport { next_period, ..self.to_report() }
+    }
+
     pub fn to_report(&self) -> MuteReport {
-        let [start, end] = [self.start, self.end].map(UnixNanos::from_seconds).map(format_rfc3339);
+        let [start, end] = [self.start, self.end].map(format_seconds);
         MuteReport {
             id: self.id.clone(),
             filter: self.filter.clone(),
             start,
             end,
             recurrence: self.recurrence.clone().map(MuteRecurrence::from),
+            next_period: None,
             until_worse: self.tolerated_harm.is_some(),
             author: self.author.clone(),
             comment: self.comment.clone(),
@@ -278,6 +316,42 @@ mod tests {
         assert_eq!(Vec::from_iter((0..96).filter(|hour| rule.is_active(time(hour)))), [25, 49]);
         assert_eq!(serde_json::from_value::<MuteRule>(json!(rule)).unwrap(), rule);
         assert!(rule.to_report().describe().starts_with("09:00-10:00 UTC every day until "));
+    }
+
+    #[test]
+    fn a_recurring_rule_needs_a_period_and_names_the_next() {
+        let recurrence = json!({"start_time": "14:00", "end_time": "15:00"});
+        let lasting = |time| parse(json!({"filter": {}, "duration": time, "recurrence": recurrence}));
+        let error = lasting("6h").unwrap_err();
+        assert!(error.contains("first period begins at 2027-01-15T14:00:00Z"), "{error}");
+        let rule = lasting("1830m").unwrap();
+        let next = |hours: u64| {
+            let now = NOW.saturating_add(Duration::from_secs(hours * 3_600));
+            rule.to_report_at(now).next_period.map(|period| period.start + " " + &period.end)
+        };
+        assert_eq!(next(0).unwrap(), "2027-01-15T14:00:00Z 2027-01-15T15:00:00Z");
+        assert_eq!(next(6), next(0));
+        assert_eq!(next(7).unwrap(), "2027-01-16T14:00:00Z 2027-01-16T14:30:00Z");
+        assert_eq!(next(31), None);
+    }
+
+    #[test]
+    fn a_time_without_an_offset_is_in_the_zone_of_the_rule() {
+        let zone = "Australia/Sydney";
+        let recurrence = json!({"start_time": "22:00", "end_time": "23:00", "time_zone": zone});
+        for (start, expected) in [
+            ("2027-01-20T22:00:00", "2027-01-20T11:00:00Z"),
+            ("2027-01-20T22:00", "2027-01-20T11:00:00Z"),
+            ("2027-01-20", "2027-01-19T13:00:00Z"),
+            ("2027-01-20T22:00:00Z", "2027-01-20T22:00:00Z"),
+            ("2027-01-20T22:00:00+01:00", "2027-01-20T21:00:00Z"),
+            ("1800000000", "2027-01-15T08:00:00Z"),
+        ] {
+            for (key, value) in [("time_zone", json!(zone)), ("recurrence", recurrence.clone())] {
+                let rule = parse(json!({"filter": {}, "start": start, "duration": "1d", key: value}));
+                assert_eq!(rule.unwrap().to_report().start, expected);
+            }
+        }
     }
 
     #[test]

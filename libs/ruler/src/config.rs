@@ -66,7 +66,7 @@ pub struct IncidentsConfig {
     /// The environments in which the severity is never more than `ticket`, in any letter case.
     pub ticket_environments: Vec<String>,
     /// Each tenant's quota for traces and incidents that are pinned beyond retention. 0: nothing
-    /// can be pinned.
+    /// can be pinned, so no span outlives the retention.
     pub pinned_bytes_max: ByteSize,
 }
 
@@ -85,7 +85,7 @@ impl Default for IncidentsConfig {
             ticket_environments: ["dev", "development", "test", "qa", "stage", "staging"]
                 .map(str::to_owned)
                 .into(),
-            pinned_bytes_max: ByteSize(0),
+            pinned_bytes_max: ByteSize::mebi(256),
         }
     }
 }

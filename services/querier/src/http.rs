@@ -7,6 +7,7 @@ pub(crate) mod freshness;
 pub(crate) mod header_choice;
 pub(crate) mod limiter;
 pub(crate) mod partial;
+pub(crate) mod precondition;
 pub(crate) mod query;
 pub(crate) mod query_string;
 pub(crate) mod reserved_body;

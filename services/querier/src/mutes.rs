@@ -54,7 +54,8 @@ async fn list_or_add(State(api): State<Arc<QuerierState>>, head: Parts, body: By
                 let (mut rules, now) = (api.ruler.mutes(&tenant).await?, api.deps.clock.now_unix());
                 rules.retain(|rule| now.as_seconds() < rule.end);
                 rules.sort_by_key(|rule| rule.end);
-                serialize_json(&MuteList { mutes: rules.iter().map(MuteRule::to_report).collect() })
+                let mutes = rules.iter().map(|rule| rule.to_report_at(now)).collect();
+ serialize_json(&MuteList { mutes })
             }
             Method::POST => {
                 let mut request: MuteRequest =
@@ -69,7 +70,7 @@ async fn list_or_add(State(api): State<Arc<QuerierState>>, head: Parts, body: By
                     _ => Some("cannot check now whether the filter matches a service".to_owned()),
                 };
                 let warnings = warning.map(|warning| vec![warning]);
-                serialize_json(&MuteReport { warnings, ..rule.to_report() })
+                serialize_json(&MuteReport { warnings, ..rule.to_report_at(api.deps.clock.now_unix()) })
             }
             _ => Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET or POST")),
         }

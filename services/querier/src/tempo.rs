@@ -8,6 +8,7 @@ pub(crate) mod handlers;
 mod info;
 mod logfmt;
 pub(crate) mod metrics_params;
+pub(crate) mod not_found;
 mod outline;
 mod paging;
 pub(crate) mod params;

@@ -53,6 +53,7 @@ async fn add(args: NewMuteArgs) -> Result<String, String> {
         start: args.start,
         end: args.end,
         duration: args.duration,
+        time_zone: args.time_zone.clone().filter(|_| args.between.is_none()),
         recurrence: args.between.map(|(start_time, end_time)| MuteRecurrence {
             start_time,
             end_time,
@@ -72,12 +73,19 @@ async fn add(args: NewMuteArgs) -> Result<String, String> {
         print_note(&format!("warning: {}", escape(warning)));
     }
     let (id, filter) = (&added.id, added.filter.describe());
-    Ok(escape(&format!("rule {id} mutes {filter} {}", added.describe())) + "\n")
+    let next = next_period(&added).map(|period| format!("{period}\n")).unwrap_or_default();
+    Ok(escape(&format!("rule {id} mutes {filter} {}", added.describe())) + "\n" + &next)
+}
+
+fn next_period(rule: &MuteReport) -> Option<String> {
+    let period = rule.next_period.as_ref()?;
+    Some(escape(&format!("next period: {} to {}", period.start, period.end)))
 }
 
 fn table_row(rule: &MuteReport) -> [String; 6] {
     let end = format!("{}{}", rule.end, if rule.until_worse { ", or worse" } else { "" });
     let times = rule.recurrence.as_ref().map(|of| format!(", {}", of.describe()));
-    let filter = rule.filter.describe() + &times.unwrap_or_default();
+    let next = next_period(rule).map(|period| format!(" ({period})"));
+    let filter = rule.filter.describe() + &times.unwrap_or_default() + &next.unwrap_or_default();
     [&rule.id, &filter, &rule.start, &end, &rule.author, &rule.comment].map(|cell| escape(cell))
 }

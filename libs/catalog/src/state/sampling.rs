@@ -7,6 +7,7 @@ use super::CatalogState;
 use crate::command::SetSampling;
 use crate::outcome::{CommandError, CommandOutcome};
 use crate::sampling::{TenantSampling, VersionedSampling};
+use crate::setting_version::SettingVersion;
 
 /// Maximum size in bytes of all rules of a tenant.
 pub const SAMPLING_BYTES_MAX: usize = 16 << 10;
@@ -22,7 +23,14 @@ impl CatalogState {
         &mut self,
         command: SetSampling,
     ) -> Result<CommandOutcome, CommandError> {
-        let SetSampling { tenant, sampling } = command;
+        let SetSampling { tenant, sampling, replaces } = command;
+        let version = |of: Option<&TenantSampling>| {
+            of.map_or(SettingVersion::UNSET, |of| {
+                SettingVersion::of_sampling(&of.rules, of.bytes_per_day)
+            })
+        };
+        version(self.sampling.get(&tenant).map(|own| &own.sampling))
+            .check_change(replaces, version(sampling.as_ref()))?;
         let Some(sampling) = sampling else {
             let removed = self.sampling.remove(&tenant);
             self.record_settings_change(removed.is_some());

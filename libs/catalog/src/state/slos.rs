@@ -6,6 +6,7 @@ use super::CatalogState;
 use super::members::limit_error;
 use crate::command::SetSlo;
 use crate::outcome::{CommandError, CommandOutcome};
+use crate::setting_version::SettingVersion;
 
 /// Maximum number of SLOs of a tenant.
 pub const TENANT_SLOS_MAX: usize = 200;
@@ -22,7 +23,7 @@ pub const SLO_BYTES_MAX: usize = 4 << 10;
 
 impl CatalogState {
     pub(super) fn set_slo(&mut self, command: SetSlo) -> Result<CommandOutcome, CommandError> {
-        let SetSlo { tenant, name, document } = command;
+        let SetSlo { tenant, name, document, replaces } = command;
         let invalid = |reason: String| Err(CommandError::Invalid { reason });
         if name.is_empty() || name.len() > SLO_NAME_BYTES_MAX {
             return invalid(format!(
@@ -33,6 +34,8 @@ impl CatalogState {
             return invalid(format!("an SLO must have {SLO_BYTES_MAX} bytes or less"));
         }
         let key = (tenant, name);
+        let stored = SettingVersion::of_slo(self.slos.get(&key).map_or("", String::as_str));
+        stored.check_change(replaces, SettingVersion::of_slo(&document))?;
         if document.is_empty() {
             let removed = self.slos.remove(&key);
             self.record_settings_change(removed.is_some());

@@ -65,6 +65,7 @@ outcomes! {
     90 => Generation(GenerationOutcome::Added { generation }), 2: generation;
     91 => Generation(GenerationOutcome::Conflict { newest }), 2: newest;
     92 => Generation(GenerationOutcome::AlreadyAdded { generation }), 2: generation;
+    99 => Refused(CommandError::Outdated);
     100 => Refused(CommandError::Unsupported { version }), 2: version;
     101 => Refused(CommandError::Malformed);
     102 => Refused(CommandError::Invalid { reason }), 4: reason;
@@ -141,6 +142,7 @@ mod tests {
             CommandError::Full { what: "nodes".to_owned(), limit: 5 },
             CommandError::Replayed { revision: 6 },
             CommandError::Mismatched,
+            CommandError::Outdated,
             CommandError::NotYet { needs: FeatureLevel(3), level: FeatureLevel(2) },
         ];
         let outcomes = [

@@ -13,6 +13,7 @@ use crate::ids::{
     ClusterId, DeletionId, DiskId, Incarnation, JobId, LogPosition, ReplicaId, RequestId,
 };
 use crate::member::{NodeState, RoleSet};
+use crate::setting_version::SettingVersion;
 
 impl WireField for u64 {
     fn put(&self, out: &mut MessageWriter, number: u32) {
@@ -147,6 +148,7 @@ stored! {
     Duration as u64, "duration",
         |time| time.as_nanos().try_into().unwrap_or(u64::MAX),
         |nanos| Some(Duration::from_nanos(nanos));
+    SettingVersion as u64, "version", |version| version.0, |n| Some(SettingVersion(n));
     Incarnation as u64, "incarnation", |id| id.0, |n| Some(Incarnation(n));
     ReplicaId as u64, "replica", |id| id.0, |n| Some(ReplicaId(n));
     JobId as u64, "job", |id| id.0, |n| Some(JobId(n));

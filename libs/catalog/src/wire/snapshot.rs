@@ -271,7 +271,7 @@ mod slos {
 
     pub(super) fn put(out: &mut MessageWriter, number: u32, slos: &SloDocumentMap) {
         for ((tenant, name), document) in slos.clone() {
-            SetSlo { tenant, name, document }.put(out, number);
+            SetSlo { tenant, name, document, replaces: None }.put(out, number);
         }
     }
 

@@ -25,12 +25,12 @@ messages! {
     }
     SetTenantLimits { 1: tenant, 2: limits with inline }
     SetTenantAlias { 1: alias, 2: replaces }
-    SetSlo { 1: tenant, 2: name, 3: document }
+    SetSlo { 1: tenant, 2: name, 3: document, 4: replaces }
     RecordSlo { 1: tenant, 2: key with fixed, 3: record, 4: revision }
     SloRecord { 3: bytes, 5: written_at }
     // Shares its field numbers with the next two messages.
     TenantSampling { 2: rules, 3: ages with packed, 4: bytes_per_day }
-    SetSampling { 1: tenant, 5: sampling with unless_removed }
+    SetSampling { 1: tenant, 5: sampling with unless_removed, 7: replaces }
     VersionedSampling { 2: sampling with inline, 6: since }
 }
 

@@ -221,13 +221,14 @@ fn only_a_setting_that_changes_asks_for_a_backup() {
         tenant: tenant(),
         name: "a".to_owned(),
         document: document.to_owned(),
+        replaces: None,
     };
     let mut state = catalog(5);
     for command in [
         SetTenant { tenant: tenant(), settings }.into_command(),
         SetTenant { tenant: tenant(), settings: TenantSettings::default() }.into_command(),
-        SetSampling { tenant: tenant(), sampling: Some(TenantSampling::default()) }.into_command(),
-        SetSampling { tenant: tenant(), sampling: None }.into_command(),
+        SetSampling { tenant: tenant(), sampling: Some(TenantSampling::default()), replaces: None }.into_command(),
+        SetSampling { tenant: tenant(), sampling: None, replaces: None }.into_command(),
         SetTenantLimits { tenant: tenant(), limits }.into_command(),
         SetTenantLimits { tenant: tenant(), limits: TenantLimits::default() }.into_command(),
         slo("{}").into_command(),

@@ -304,7 +304,7 @@ fn slos_stay_until_they_or_their_tenant_are_removed() {
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
     let set = |name: &str, document: &str| {
         let (name, document) = (name.to_owned(), document.to_owned());
-        CatalogCommand::SetSlo(SetSlo { tenant: tenant.clone(), name, document })
+        CatalogCommand::SetSlo(SetSlo { tenant: tenant.clone(), name, document, replaces: None })
     };
     let names = |state: &CatalogState| -> Vec<String> {
         CatalogState::decode(&state.encode())
@@ -346,12 +346,55 @@ fn slos_stay_until_they_or_their_tenant_are_removed() {
 }
 
 #[test]
+fn a_change_does_not_overwrite_a_version_that_it_has_not_seen() {
+    use clew_catalog::SettingVersion;
+
+    let tenant = clew_model::TenantId::parse("anvil").unwrap();
+    // An empty text stands for no setting.
+    let slo = |from: &str, to: &str| {
+        let (name, replaces) = ("a".to_owned(), Some(SettingVersion::of_slo(from)));
+        let document = to.to_owned();
+        CatalogCommand::SetSlo(SetSlo { tenant: tenant.clone(), name, document, replaces })
+    };
+    let sampling = |from: &str, to: &str| {
+        let replaces = Some(match from {
+            "" => SettingVersion::UNSET,
+            _ => SettingVersion::of_sampling(&[from.to_owned()], None),
+        });
+        let rules = TenantSampling { rules: vec![to.to_owned()], ..Default::default() };
+        let sampling = (!to.is_empty()).then_some(rules);
+        CatalogCommand::SetSampling(SetSampling { tenant: tenant.clone(), sampling, replaces })
+    };
+    for change in [&slo as &dyn Fn(&str, &str) -> CatalogCommand, &sampling] {
+        let mut state = new_cluster();
+        apply(&mut state, &raise(8));
+        let too_early = apply(&mut state, &change("", "a"));
+        assert!(matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })));
+        apply(&mut state, &raise(9));
+        let (set, outdated) =
+            (CommandOutcome::TenantSet, CommandOutcome::Refused(CommandError::Outdated));
+        for (from, to, expected) in [
+            ("", "a", &set),
+            ("", "a", &set),
+            ("", "b", &outdated),
+            ("a", "b", &set),
+            ("a", "c", &outdated),
+            ("a", "", &outdated),
+            ("b", "", &set),
+            ("b", "c", &outdated),
+        ] {
+            assert_eq!(&apply(&mut state, &change(from, to)), expected, "{from:?} to {to:?}");
+        }
+    }
+}
+
+#[test]
 fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
     let mut state = new_cluster();
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
     let rules = |rule: &str| TenantSampling { rules: vec![rule.to_owned()], ..Default::default() };
     let set = |sampling: Option<TenantSampling>| {
-        CatalogCommand::SetSampling(SetSampling { tenant: tenant.clone(), sampling })
+        CatalogCommand::SetSampling(SetSampling { tenant: tenant.clone(), sampling, replaces: None })
     };
     let known = |state: &CatalogState| -> Vec<TenantSampling> {
         CatalogState::decode(&state.encode())

@@ -272,6 +272,7 @@ fn since_level_4() -> Vec<(UnixNanos, CatalogCommand)> {
             tenant: TenantId::parse("anvil").unwrap(),
             name: "errors".to_owned(),
             document: r#"{"service":"shop","target":99.9}"#.to_owned(),
+            replaces: None,
         }),
         CatalogCommand::SetSampling(SetSampling {
             tenant: TenantId::parse("anvil").unwrap(),
@@ -282,6 +283,7 @@ fn since_level_4() -> Vec<(UnixNanos, CatalogCommand)> {
                 ages: vec![Duration::from_secs(6 * 3_600)],
                 bytes_per_day: Some(50 << 30),
             }),
+            replaces: None,
         }),
         CatalogCommand::RecordSlo(RecordSlo {
             tenant: TenantId::parse("anvil").unwrap(),

@@ -135,7 +135,7 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
             CatalogCommand::SetTenantLimits(SetTenantLimits { tenant: tenant(owner), limits })
         }),
         1 => (0..3usize, "[ab]", "[{}]{0,2}").prop_map(|(owner, name, document)| {
-            CatalogCommand::SetSlo(SetSlo { tenant: tenant(owner), name, document })
+            CatalogCommand::SetSlo(SetSlo { tenant: tenant(owner), name, document, replaces: None })
         }),
         1 => (0..3usize, prop::option::of(0..40u64)).prop_map(|(owner, hours)| {
             let rules = |hours| TenantSampling {
@@ -143,7 +143,7 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
                 ages: vec![Duration::from_secs(3_600 * hours)],
                 bytes_per_day: None,
             };
-            CatalogCommand::SetSampling(SetSampling { tenant: tenant(owner), sampling: hours.map(rules) })
+            CatalogCommand::SetSampling(SetSampling { tenant: tenant(owner), sampling: hours.map(rules), replaces: None })
         }),
         2 => (key.clone(), 0..3usize).prop_map(|(object, owner)| {
             CatalogCommand::LiftQuarantine(LiftQuarantine { object, tenant: tenant(owner) })

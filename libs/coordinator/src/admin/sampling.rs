@@ -1,6 +1,6 @@
 //! Sampling rules that were set by API. The metastore keeps them, and compactors apply them.
 
-use clew_catalog::{FeatureLevel, SetSampling, TenantSampling};
+use clew_catalog::{FeatureLevel, SetSampling, SettingVersion, TenantSampling};
 use clew_model::TenantId;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{SamplingRequest, SamplingResponse};
@@ -33,8 +33,18 @@ impl QueryCoordinator {
         &self,
         tenant: &TenantId,
         sampling: Option<TenantSampling>,
+        replaces: Option<SettingVersion>,
     ) -> Result<(), ServiceError> {
-        let request = SetSampling { tenant: tenant.clone(), sampling };
+        let replaces = self.if_catalog_checks(replaces);
+        let request = SetSampling { tenant: tenant.clone(), sampling, replaces };
         self.propose(request, "sampling_refused").await
+    }
+
+    /// During an upgrade, the caller's own comparison with the version that it has read must do.
+    pub(super) fn if_catalog_checks(
+        &self,
+        replaces: Option<SettingVersion>,
+    ) -> Option<SettingVersion> {
+        replaces.filter(|_| self.context.router.feature_level() >= FeatureLevel::CONDITIONAL_SETTINGS)
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clew_catalog::{DeletionId, FeatureLevel, RecordSlo, SetSlo};
+use clew_catalog::{DeletionId, FeatureLevel, RecordSlo, SetSlo, SettingVersion};
 use clew_model::TenantId;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
@@ -96,8 +96,10 @@ impl QueryCoordinator {
         tenant: &TenantId,
         name: &str,
         document: String,
+        replaces: Option<SettingVersion>,
     ) -> Result<(), ServiceError> {
-        let request = SetSlo { tenant: tenant.clone(), name: name.to_owned(), document };
+        let replaces = self.if_catalog_checks(replaces);
+        let request = SetSlo { tenant: tenant.clone(), name: name.to_owned(), document, replaces };
         self.propose(request, "slo_refused").await
     }
 }

@@ -1,14 +1,16 @@
 //! The times of day and the weekdays at which a recurring mute rule applies.
 
+use std::ops::Range;
+
 use clew_api::mutes::MuteRecurrence;
 use clew_model::UnixNanos;
-use jiff::Timestamp;
+use clew_model::time::{DAY_MINUTES, parse_timestamp};
+use jiff::civil::{Date, Time};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::MuteError;
-
-const DAY_MINUTES: u32 = 24 * 60;
 
 const WEEKDAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
@@ -48,6 +50,27 @@ fn parse_weekdays(texts: &[String]) -> Option<[bool; 7]> {
     weekdays.contains(&true).then_some(weekdays)
 }
 
+/// UTC if there is no name.
+pub(super) fn find_time_zone(name: Option<&str>) -> Option<TimeZone> {
+    // Unlike the database of the system, the bundled one is the same on every node.
+    name.map_or(Some(TimeZone::UTC), |name| TimeZoneDatabase::bundled().get(name.trim()).ok())
+}
+
+fn to_timestamp(seconds: u64) -> Option<Timestamp> {
+    Timestamp::from_second(i64::try_from(seconds).ok()?).ok()
+}
+
+/// Like [`parse_timestamp`], but a date or time without an offset is on the wall clock of `zone`.
+pub(super) fn parse_in_zone(text: &str, zone: &TimeZone) -> Option<UnixNanos> {
+    let as_utc = |suffix| parse_timestamp(&format!("{}{suffix}", text.trim())).ok();
+    let Some(as_utc) = ["Z", ":00Z", "T00:00:00Z"].into_iter().find_map(as_utc) else {
+        return parse_timestamp(text).ok();
+    };
+    let wall_clock = TimeZone::UTC.to_datetime(to_timestamp(as_utc.as_seconds())?);
+    let seconds = zone.to_timestamp(wall_clock).ok()?.as_second();
+    u64::try_from(seconds).ok().map(UnixNanos::from_seconds)
+}
+
 impl TryFrom<MuteRecurrence> for WeeklySchedule {
     type Error = MuteError;
 
@@ -63,10 +86,8 @@ impl TryFrom<MuteRecurrence> for WeeklySchedule {
             .ok_or_else(|| invalid("end_time", "a time up to 24:00 that is not the start"))?;
         let weekdays = (given.weekdays.as_deref().map_or(Some([true; 7]), parse_weekdays))
             .ok_or_else(|| invalid("weekdays", "days such as saturday or monday:friday"))?;
-        // Unlike the database of the system, the bundled one is the same on every node.
-        let find = |name: &str| TimeZoneDatabase::bundled().get(name.trim());
-        let time_zone = (given.time_zone.as_deref().map_or(Ok(TimeZone::UTC), find))
-            .map_err(|_| invalid("time_zone", "an IANA name such as Europe/Berlin"))?;
+        let time_zone = find_time_zone(given.time_zone.as_deref())
+            .ok_or_else(|| invalid("time_zone", "an IANA name such as Europe/Berlin"))?;
         Ok(WeeklySchedule { start, end, weekdays, time_zone })
     }
 }
@@ -87,8 +108,35 @@ impl From<WeeklySchedule> for MuteRecurrence {
 }
 
 impl WeeklySchedule {
+    pub(super) fn time_zone(&self) -> &TimeZone {
+        &self.time_zone
+    }
+
+    /// The first period that ends after a time. All are in seconds since 1970.
+    pub(super) fn next_period(&self, after: u64) -> Option<Range<u64>> {
+        let today = self.time_zone.to_datetime(to_timestamp(after)?).date();
+        let days = std::iter::successors(today.yesterday().ok(), |day| day.tomorrow().ok());
+        // Summer time can skip the only period of a week.
+        days.take(2 + 2 * WEEKDAYS.len())
+            .filter_map(|day| self.period_of(day))
+            .find(|period| period.end > after.max(period.start))
+    }
+
+    fn period_of(&self, day: Date) -> Option<Range<u64>> {
+        let at = |minutes: u32| {
+            let midnight = day.to_datetime(Time::midnight());
+            let time = midnight.checked_add(SignedDuration::from_mins(i64::from(minutes))).ok()?;
+            u64::try_from(self.time_zone.to_timestamp(time).ok()?.as_second()).ok()
+        };
+        if !self.weekdays[usize::from(day.weekday().to_monday_zero_offset().unsigned_abs())] {
+            return None;
+        }
+        let end = if self.start < self.end { self.end } else { self.end + DAY_MINUTES };
+        Some(at(self.start)?..at(end)?)
+    }
+
     pub(super) fn contains(&self, time: UnixNanos) -> bool {
-        let Ok(Ok(time)) = i64::try_from(time.as_seconds()).map(Timestamp::from_second) else {
+        let Some(time) = to_timestamp(time.as_seconds()) else {
             return false;
         };
         let local = self.time_zone.to_datetime(time);
@@ -106,7 +154,6 @@ impl WeeklySchedule {
 
 #[cfg(test)]
 mod tests {
-    use clew_model::time::parse_timestamp;
     use serde_json::{Value, json};
 
     use super::*;
@@ -121,6 +168,8 @@ mod tests {
                 [*is_inside; 2],
                 "{time}"
             );
+            let period = schedule.next_period(parsed.as_seconds()).unwrap();
+            assert_eq!(period.contains(&parsed.as_seconds()), *is_inside, "{time}");
         }
     }
 

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clew_analysis::TenantReader;
-use clew_analysis::services::list_services;
+use clew_analysis::services::{list_calls, list_services};
 use clew_api::ScopeQuery;
 use clew_api::incidents::AlertSeverity;
 use clew_api::mutes::matches_pattern;
 use clew_api::receivers::{ReceiverList, ReceiverReport};
 use clew_incident::MuteRule;
 use clew_model::TenantId;
-use clew_rollup::ServiceIdentity;
+use clew_rollup::{ServiceIdentity, ServiceScope};
 use clew_runtime::ServiceError;
 
 use super::receiver::{NotificationRoute, SLO_ALERTMANAGER};
@@ -44,11 +44,6 @@ fn receiver_warnings(receiver: &ReceiverConfig, services: &ServiceOwners) -> Vec
             .extend(unmatched.map(|of| format!("receiver {name}: the {field} {of:?} {NO_MATCH}")));
     }
     warnings
-}
-
-fn mute_warning(rule: &MuteRule, services: &ServiceOwners) -> Option<String> {
-    let is_matched = services.iter().any(|(service, owner)| rule.may_match(service, owner));
-    (!is_matched).then(|| format!("mute rule {}: {} {NO_MATCH}", rule.id, rule.filter.describe()))
 }
 
 fn unrouted_warnings(
@@ -117,7 +112,34 @@ impl Ruler {
             return Ok(None);
         }
         let services = Box::pin(self.recent_services(tenant, rule.filter.owner.is_some())).await?;
-        Ok(mute_warning(rule, &services))
+        Ok(Box::pin(self.unmatched_mutes(tenant, std::slice::from_ref(rule), &services)).await?.pop())
+    }
+
+    /// Databases, queues and hosts send no spans, but are the causes of incidents, too.
+    async fn unmatched_mutes(
+        &self,
+        tenant: &TenantId,
+        rules: &[MuteRule],
+        services: &ServiceOwners,
+    ) -> Result<Vec<String>, ServiceError> {
+        let mut rules = Vec::from_iter(rules);
+        rules.retain(|rule| !services.iter().any(|(service, owner)| rule.may_match(service, owner)));
+        if !rules.is_empty() {
+            let reader = TenantReader::new(&self.coordinator, std::slice::from_ref(tenant));
+            let all = ServiceScope::ALL;
+            for call in Box::pin(list_calls(reader, self.last_day(), None, &all)).await?.value {
+                for (peer, service) in [(&call.server, &call.client), (&call.client, &call.server)] {
+                    let Some(owner) = services.get(service).filter(|_| !services.contains_key(peer))
+                    else {
+                        continue;
+                    };
+                    rules.retain(|rule| !rule.may_match(peer, owner) && !rule.may_match(peer, ""));
+                }
+            }
+        }
+        let warning =
+            |rule: &MuteRule| format!("mute rule {}: {} {NO_MATCH}", rule.id, rule.filter.describe());
+        Ok(rules.into_iter().map(warning).collect())
     }
 
     /// Logs the filters that match nothing, and the pages that no receiver would take.
@@ -160,7 +182,7 @@ impl Ruler {
         for receiver in receivers.iter().filter(|of| !(named_only && of.tenants.is_empty())) {
             warnings.extend(receiver_warnings(receiver, &services));
         }
-        warnings.extend(mutes.iter().filter_map(|rule| mute_warning(rule, &services)));
+        warnings.extend(Box::pin(self.unmatched_mutes(tenant, &mutes, &services)).await?);
         if !receivers.is_empty() {
             warnings.extend(unrouted_warnings(config, tenant, &receivers, &services));
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_catalog::SettingVersion;
 use clew_model::TenantId;
 use clew_proto::metastore::v1::StoredSlo;
 use clew_runtime::ServiceError;
@@ -113,7 +114,7 @@ impl Ruler {
         self.config.multitenancy_enabled || tenant == TenantId::single().as_str()
     }
 
-    /// The document of an SLO that was set by API.
+    /// The document of an SLO that was set by API, and its version.
     ///
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
@@ -121,14 +122,14 @@ impl Ruler {
         &self,
         tenant: &TenantId,
         name: &str,
-    ) -> Result<Option<Value>, ServiceError> {
+    ) -> Result<Option<(Value, SettingVersion)>, ServiceError> {
         let stored = self.coordinator.stored_slos().await?;
         let found = stored.iter().find(|slo| slo.tenant == tenant.as_str() && slo.name == name);
-        Ok(found.map(stored_document))
+        Ok(found.map(|slo| (stored_document(slo), SettingVersion::of_slo(&slo.document))))
     }
 
-    /// Sets an SLO, or removes it if there is none. This querier uses it immediately, the others
-    /// after a few seconds.
+    /// Sets an SLO, or removes it if there is none, and returns its new version. This querier uses it
+    /// immediately, the others after a few seconds.
     ///
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable, or there are too many SLOs.
@@ -137,12 +138,14 @@ impl Ruler {
         tenant: &TenantId,
         name: &str,
         document: Option<&Value>,
-    ) -> Result<(), ServiceError> {
+        replaces: Option<SettingVersion>,
+    ) -> Result<SettingVersion, ServiceError> {
         let document = document.map(Value::to_string).unwrap_or_default();
-        self.coordinator.store_slo(tenant, name, document).await?;
+        let version = SettingVersion::of_slo(&document);
+        self.coordinator.store_slo(tenant, name, document, replaces).await?;
         let mut loaded = self.slos.loaded.lock();
         (loaded.read_at, loaded.changes) = (None, loaded.changes + 1);
-        Ok(())
+        Ok(version)
     }
 
     /// Whether a file has an SLO with this service and name.

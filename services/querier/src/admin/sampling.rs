@@ -8,8 +8,9 @@ use axum::extract::State;
 use axum::response::Response;
 use clew_api::NumberOrText;
 use clew_api::sampling::SamplingRules;
-use clew_catalog::TenantSampling;
+use clew_catalog::{SettingVersion, TenantSampling};
 use clew_net::http_server::ConnectionId;
+use clew_proto::metastore::v1::SamplingResponse;
 use clew_query::SearchPlan;
 use clew_runtime::units::{ByteSize, HumanDuration};
 use clew_sampling::SamplingRuleSet;
@@ -19,11 +20,18 @@ use serde_json::Value;
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
 use crate::http::error::ApiError;
+use crate::http::precondition::{change_error, check_precondition, with_etag};
 use crate::http::response::serialize_json;
 use crate::http::tenant::single_tenant;
 use crate::state::QuerierState;
 
 pub(super) const SEVERAL_TENANTS: &str = "sampling rules are for one tenant";
+
+const THE_RULES: &str = "the sampling rules";
+
+pub(super) fn version_of(stored: &SamplingResponse) -> SettingVersion {
+    SettingVersion::of_sampling(&stored.rules, stored.bytes_per_day)
+}
 
 /// The rules of a request, and their budget.
 pub(super) fn parse_body(body: Value) -> Result<(Vec<String>, Option<ByteSize>), ApiError> {
@@ -59,9 +67,14 @@ pub(crate) async fn handle_sampling(
             if !sampling.ages.is_empty() {
                 check_deletions_enabled(&api, "these rules remove traces")?;
             }
-            api.coordinator.set_sampling(&tenant, Some(sampling)).await?;
+            let stored = api.coordinator.sampling(&tenant).await?;
+            let stored = stored.as_ref().map_or(SettingVersion::UNSET, version_of);
+            let replaces = check_precondition(&headers, stored, THE_RULES)?;
+            let version = SettingVersion::of_sampling(&sampling.rules, sampling.bytes_per_day);
+            let set = api.coordinator.set_sampling(&tenant, Some(sampling), replaces).await;
+            set.map_err(change_error)?;
             tracing::info!(%tenant, peer, rules = document.rules.len(), "sampling rules were set by API");
-            return serialize_json(&document);
+            return Ok(with_etag(serialize_json(&document)?, version));
         }
         if method != Method::GET && method != Method::DELETE {
             return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE"));
@@ -70,13 +83,18 @@ pub(crate) async fn handle_sampling(
             let message = "no sampling rules were set by API: those in compactor.sampling apply";
             ApiError::new(StatusCode::NOT_FOUND, message)
         })?;
-        if method == Method::DELETE {
-            // Only the compactors know what their settings would remove.
-            check_deletions_enabled(&api, "the rules in compactor.sampling would apply again")?;
-            api.coordinator.set_sampling(&tenant, None).await?;
-            tracing::info!(%tenant, peer, "sampling rules were removed by API");
+        let version = version_of(&known);
+        let response =
+            serialize_json(&build_response(known.rules, known.bytes_per_day.map(ByteSize)))?;
+        if method == Method::GET {
+            return Ok(with_etag(response, version));
         }
-        serialize_json(&build_response(known.rules, known.bytes_per_day.map(ByteSize)))
+        // Only the compactors know what their settings would remove.
+        check_deletions_enabled(&api, "the rules in compactor.sampling would apply again")?;
+        let replaces = check_precondition(&headers, version, THE_RULES)?;
+        api.coordinator.set_sampling(&tenant, None, replaces).await.map_err(change_error)?;
+        tracing::info!(%tenant, peer, "sampling rules were removed by API");
+        Ok(response)
     })
     .await
 }

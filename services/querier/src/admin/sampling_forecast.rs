@@ -14,10 +14,11 @@ use clew_runtime::units::ByteSize;
 use clew_sampling::SamplingRuleSet;
 use http::{HeaderMap, Method, StatusCode, Uri};
 
-use super::sampling::{SEVERAL_TENANTS, check_rules, parse_body};
+use super::sampling::{SEVERAL_TENANTS, check_rules, parse_body, version_of};
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
 use crate::http::error::ApiError;
+use crate::http::precondition::format_etag;
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
 use crate::http::tenant::single_tenant;
@@ -73,15 +74,24 @@ async fn current_rules(
     api: &QuerierState,
     tenant: &TenantId,
 ) -> Result<CurrentSamplingRules, ApiError> {
-    let (source, rules, budget) = match api.coordinator.sampling(tenant).await? {
-        Some(own) => (SamplingRulesSource::Api, own.rules, own.bytes_per_day.unwrap_or(0)),
-        None => {
-            let settings = &api.config.compactor;
-            let all = SamplingRuleSet::parse(&settings.sampling_rules).unwrap_or_default();
-            let rules = all.for_tenant(tenant).iter().map(ToString::to_string).collect();
-            (SamplingRulesSource::Settings, rules, settings.bytes_per_day)
-        }
-    };
-    let bytes_per_day = (budget > 0).then(|| NumberOrText::Text(ByteSize(budget).to_string()));
-    Ok(CurrentSamplingRules { source, rules, bytes_per_day })
+    let settings = &api.config.compactor;
+    let all = SamplingRuleSet::parse(&settings.sampling_rules).unwrap_or_default();
+    let configured = all.for_tenant(tenant).iter().map(ToString::to_string).collect();
+    let budget = |bytes: u64| (bytes > 0).then(|| NumberOrText::Text(ByteSize(bytes).to_string()));
+    Ok(match api.coordinator.sampling(tenant).await? {
+        Some(own) => CurrentSamplingRules {
+            source: SamplingRulesSource::Api,
+            etag: Some(format_etag(version_of(&own))),
+            bytes_per_day: own.bytes_per_day.and_then(budget),
+            rules: own.rules,
+            overridden_rules: Some(configured),
+        },
+        None => CurrentSamplingRules {
+            source: SamplingRulesSource::Settings,
+            rules: configured,
+            bytes_per_day: budget(settings.bytes_per_day),
+            etag: None,
+            overridden_rules: None,
+        },
+    })
 }

@@ -14,6 +14,7 @@ use clew_api::slos::{
     SloFilters, SloHealth, SloReport, SloSource, SloWindow, SlosQuery, SlosResponse,
 };
 use clew_api::{PartialNotice, ScopeLabels};
+use clew_catalog::SettingVersion;
 use clew_coordinator::PartialResult;
 use clew_diagnose::encode::time;
 use clew_model::TenantId;
@@ -25,6 +26,7 @@ use http::{HeaderMap, Method, StatusCode};
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
 use crate::http::error::ApiError;
+use crate::http::precondition::{change_error, check_precondition, with_etag};
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
@@ -78,38 +80,42 @@ pub(crate) async fn handle_slo(
 ) -> Response {
     run_limited(&api, "slo", &headers, async {
         let tenant = single_tenant(&headers, &api.config, "an SLO must belong to a single tenant")?;
-        let document = match method {
-            Method::PUT => {
-                let (slo, mut document) = clew_slo::read_one(&name, &parse_document(&body, "the SLO is")?)
-                    .map_err(|error| ApiError::bad_request(error.to_string()))?;
-                if api.ruler.is_in_files(&tenant, &slo).await {
-                    let Slo { service, name, .. } = slo;
-                    let message = format!(
-                        "the file in querier.slo.path has an SLO {name:?} of the service {service:?}: \
-                         change it there, or use another name"
-                    );
-                    return Err(ApiError::new(StatusCode::CONFLICT, message));
-                }
-                api.ruler.set_slo(&tenant, &name, Some(&document)).await?;
-                tracing::info!(%tenant, name, "SLO set by API");
-                if !slo.notes.is_empty() {
-                    document["warnings"] = slo.notes.into();
-                }
-                document
+        if ![Method::GET, Method::PUT, Method::DELETE].contains(&method) {
+            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE"));
+        }
+        let what = format!("the SLO {name:?}");
+        if method == Method::PUT {
+            let (slo, mut document) = clew_slo::read_one(&name, &parse_document(&body, "the SLO is")?)
+                .map_err(|error| ApiError::bad_request(error.to_string()))?;
+            if api.ruler.is_in_files(&tenant, &slo).await {
+                let Slo { service, name, .. } = slo;
+                let message = format!(
+                    "the file in querier.slo.path has an SLO {name:?} of the service {service:?}: \
+                     change it there, or use another name"
+                );
+                return Err(ApiError::new(StatusCode::CONFLICT, message));
             }
-            Method::GET | Method::DELETE => {
-                let document = api.ruler.stored_slo(&tenant, &name).await?.ok_or_else(|| {
-                    let message = format!("there is no SLO {name:?} that was set by API");
-                    ApiError::new(StatusCode::NOT_FOUND, message)
-                })?;
-                if method == Method::DELETE {
-                    api.ruler.set_slo(&tenant, &name, None).await?;
-                    tracing::info!(%tenant, name, "SLO removed by API");
-                }
-                document
+            let stored = api.ruler.stored_slo(&tenant, &name).await?;
+            let stored = stored.map_or(SettingVersion::UNSET, |(_, version)| version);
+            let replaces = check_precondition(&headers, stored, &what)?;
+            let version = api.ruler.set_slo(&tenant, &name, Some(&document), replaces).await;
+            let version = version.map_err(change_error)?;
+            tracing::info!(%tenant, name, "SLO set by API");
+            if !slo.notes.is_empty() {
+                document["warnings"] = slo.notes.into();
             }
-            _ => return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE")),
-        };
+            return Ok(with_etag(serialize_json(&document)?, version));
+        }
+        let (document, version) = api.ruler.stored_slo(&tenant, &name).await?.ok_or_else(|| {
+            let message = format!("there is no SLO {name:?} that was set by API");
+            ApiError::new(StatusCode::NOT_FOUND, message)
+        })?;
+        if method == Method::GET {
+            return Ok(with_etag(serialize_json(&document)?, version));
+        }
+        let replaces = check_precondition(&headers, version, &what)?;
+        api.ruler.set_slo(&tenant, &name, None, replaces).await.map_err(change_error)?;
+        tracing::info!(%tenant, name, "SLO removed by API");
         serialize_json(&document)
     })
     .await

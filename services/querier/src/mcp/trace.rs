@@ -15,6 +15,7 @@ use super::report::ToolReport;
 use super::tokens::shorten_name;
 use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
+use crate::tempo::not_found::trace_not_found;
 
 /// By their numbers in OTLP.
 pub(super) const KIND_NAMES: [&str; 6] =
@@ -44,7 +45,17 @@ pub(super) async fn describe_traces<const N: usize>(
             }
             api.count_missing(&missing);
             call.partial.check(&missing)?;
-            *trace = value.trace.ok_or_else(|| not_found(id, missing.message()))?;
+            *trace = match (value.trace, missing.message()) {
+                (Some(found), _) => found,
+                (None, Some(why)) => {
+                    return Err(ApiError::unavailable(format!("cannot read trace {id}: {why}")));
+                }
+                (None, None) => {
+                    let mut error = trace_not_found(api, tenants, &id.to_string()).await;
+                    error.message += ". search_traces finds others";
+                    return Err(error);
+                }
+            };
             reservations.extend(value.reservations);
             notes.extend(missing.message().as_deref().map(incomplete_note));
             notes.extend(value.logs_notice.as_deref().map(incomplete_note));
@@ -62,18 +73,6 @@ pub(super) async fn describe_traces<const N: usize>(
         Ok(api.coordinator.compute(compute).await??.with_notes(notes))
     };
     run_admitted(api, route, tenants, Box::pin(query), |_| StatusCode::OK.as_u16()).await
-}
-
-fn not_found(id: TraceId, missing: Option<String>) -> ApiError {
-    match missing {
-        Some(missing) => ApiError::unavailable(format!("cannot read trace {id}: {missing}")),
-        None => ApiError::new(
-            StatusCode::NOT_FOUND,
-            format!(
-                "trace {id} not found: it may have expired, or been dropped by sampling. search_traces finds others"
-            ),
-        ),
-    }
 }
 
 pub(super) fn span_not_found(trace: &Trace, id: SpanId) -> ApiError {

@@ -12,6 +12,7 @@ use clew_model::{TraceId, UnixNanos};
 use http::{HeaderMap, Method, StatusCode};
 
 use super::encode::{DiffSide, diff_json};
+use super::not_found::trace_not_found;
 use super::params;
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
@@ -56,7 +57,12 @@ pub(crate) async fn diff_traces(
         let base = parse_target(&request.base, "base", now)?;
         let compare = parse_target(&request.compare, "compare", now)?;
         let whole = async |named: &DiffTarget, id: TraceId| {
-            require_complete(&named.trace_id, api.coordinator.trace(&tenants, id, None, None).await?)
+            let found = api.coordinator.trace(&tenants, id, None, None).await?;
+            let found = require_complete(&named.trace_id, found)?;
+            if found.trace.is_none() {
+                return Err(trace_not_found(&api, &tenants, &named.trace_id).await);
+            }
+            Ok(found)
         };
         let base = whole(&request.base, base).await?;
         let compare = whole(&request.compare, compare).await?;
@@ -85,9 +91,6 @@ fn require_complete(
     if let Some(lacks) = lacks {
         let text = format!("{lacks}, so trace {id} is incomplete");
         return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, text));
-    }
-    if value.trace.is_none() {
-        return Err(ApiError::new(StatusCode::NOT_FOUND, format!("trace {id} not found")));
     }
     Ok(value)
 }

@@ -21,6 +21,7 @@ use super::encode::{
     trace_v2_protobuf, values_v1, values_v2,
 };
 use super::grpc::StreamCaller;
+use super::not_found::trace_not_found;
 use super::responses::{self, MetricsResult, SearchPolicy};
 use super::sse::{search_events, wants_events};
 use super::streaming_body::{BodyEncoding, search_body, series_body};
@@ -40,7 +41,7 @@ const JSON_GROWTH: u64 = 4;
 
 /// What all requests have in common.
 pub(crate) struct RequestContext {
-    tenants: Vec<TenantId>,
+    pub(super) tenants: Vec<TenantId>,
     pub(crate) parameters: QueryParams,
     protobuf: bool,
     fields: ResponseFields,
@@ -87,7 +88,7 @@ pub(crate) async fn trace_v1(
             // exist".
             return match missing.causes() {
                 Some(message) => Err(ApiError::unavailable(message)),
-                None => Err(ApiError::new(StatusCode::NOT_FOUND, "")),
+                None => Err(trace_not_found(&api, &context.tenants, &id).await),
             };
         };
         let bytes = traces_bytes(std::slice::from_ref(&trace));

@@ -20,6 +20,7 @@ use clew_query::{LoggedEvent, TraceOutline, list_logs};
 use http::{HeaderMap, StatusCode, Uri};
 
 use super::handlers::{RequestContext, find_trace};
+use super::not_found::trace_not_found;
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
@@ -55,12 +56,10 @@ pub(crate) async fn trace_outline(
             missing.add("trace_too_large", "trace".to_owned(), why);
         }
         let Some(trace) = value.trace else {
-            let why = missing.message();
-            let status = match why {
-                Some(_) => StatusCode::SERVICE_UNAVAILABLE,
-                None => StatusCode::NOT_FOUND,
-            };
-            return Err(ApiError::new(status, why.unwrap_or_else(|| "trace not found".to_owned())));
+            return Err(match missing.message() {
+                Some(why) => ApiError::new(StatusCode::SERVICE_UNAVAILABLE, why),
+                None => trace_not_found(&api, &context.tenants, &id).await,
+            });
         };
         let (message, weight) = (missing.message(), value.weight);
         let expected = SPAN_BYTES * trace.spans.len().min(limit) as u64;

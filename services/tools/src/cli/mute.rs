@@ -39,6 +39,7 @@ pub(crate) enum MuteCommand {
 #[command(
     group(ArgGroup::new("filter").args(FILTERS).arg("all").required(true).multiple(true)),
     group(ArgGroup::new("length").args(["duration", "end", "until_worse"]).required(true).multiple(true)),
+    group(ArgGroup::new("times").args(["between", "start", "end"]).multiple(true)),
     after_help = "All of the given filters must match. Services, owners, environments and namespaces ignore letter case, and * in them stands for any text."
 )]
 pub(crate) struct NewMuteArgs {
@@ -65,7 +66,7 @@ pub(crate) struct NewMuteArgs {
     /// How long the rule lasts, such as 2h
     #[arg(long = "for", value_name = "DURATION", conflicts_with = "end")]
     pub(crate) duration: Option<String>,
-    /// When it begins, such as 2026-01-31T22:00:00Z [default: now]
+    /// When it begins, such as 2026-01-31T22:00 [default: now]
     #[arg(long, value_name = "TIME")]
     pub(crate) start: Option<String>,
     /// When it ends
@@ -77,8 +78,8 @@ pub(crate) struct NewMuteArgs {
     /// Only on these days, such as monday:friday or sat,sun
     #[arg(long, value_name = "DAYS", value_delimiter = ',', requires = "between")]
     pub(crate) weekdays: Option<Vec<String>>,
-    /// The time zone of --between, such as Europe/Berlin [default: UTC]
-    #[arg(long, value_name = "NAME", requires = "between")]
+    /// The time zone of --between, --start and --end, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "NAME", requires = "times")]
     pub(crate) time_zone: Option<String>,
     /// Notify if the harm doubles. Without --for and --end, the rule lasts a week
     #[arg(long)]
