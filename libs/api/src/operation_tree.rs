@@ -17,7 +17,7 @@ pub struct OperationTreeQuery {
     pub comparison: ComparisonQuery,
     #[serde(flatten)]
     pub scope: ScopeQuery,
-    /// The service that handles the requests.
+    /// The service that handles the requests. `<none>` selects the spans without one.
     pub service: String,
     /// The name of its spans. By default, that of the requests which take most time in all.
     pub operation: Option<String>,

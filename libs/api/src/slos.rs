@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::figure::format_percentage;
 use crate::{ApiQuery, NumberOrText, PartialNotice, ScopeLabels, ScopeQuery};
 
 /// Get the state of all SLOs
@@ -109,7 +110,7 @@ pub enum SloHealth {
 /// Says how much of an error budget is left, given as a share that is negative if it is overspent.
 pub fn describe_budget(left: f64, decimals: usize) -> String {
     match left {
-        0.0.. => format!("{:.decimals$} % of the error budget is left", left * 100.0),
+        0.0.. => format!("{} % of the error budget is left", format_percentage(left, decimals)),
         -1.0.. => "the error budget is used up".to_owned(),
         _ => format!("the error budget is used up {:.1} times over", 1.0 - left),
     }

@@ -20,7 +20,7 @@ pub struct UsageQuery {
     pub range: TimeRangeParams,
     #[serde(flatten)]
     pub scope: ScopeQuery,
-    /// Only this service.
+    /// Only this service. `<none>` selects the spans without one.
     pub service: Option<String>,
     /// The maximum length of each list.
     #[cfg_attr(test, schemars(range(min = 1, max = USAGE_LIMIT.max), extend("default" = USAGE_LIMIT.default)))]

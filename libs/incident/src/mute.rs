@@ -6,7 +6,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use clew_api::ScopeQuery;
-use clew_api::mutes::{MuteFilter, MutePeriod, MuteRecurrence, MuteReport, MuteRequest, matches_pattern};
+use clew_api::mutes::{
+    MuteFilter, MutePeriod, MuteRecurrence, MuteReport, MuteRequest, matches_pattern,
+};
 use clew_api::text::is_control;
 use clew_diagnose::HarmLevel;
 use clew_model::UnixNanos;
@@ -103,8 +105,17 @@ impl MuteRule {
     /// # Errors
     /// If a text is too long, or the request has no valid end.
     pub fn new(id: String, request: MuteRequest, now: UnixNanos) -> Result<MuteRule, MuteError> {
-        let MuteRequest { filter, start, end, duration, time_zone, recurrence, until_worse, author, comment } =
-            request;
+        let MuteRequest {
+            filter,
+            start,
+            end,
+            duration,
+            time_zone,
+            recurrence,
+            until_worse,
+            author,
+            comment,
+        } = request;
         let (author, comment) = (author.unwrap_or_default(), comment.unwrap_or_default());
         check_text("author", &author, TEXT_BYTES_MAX)?;
         check_text("comment", &comment, COMMENT_BYTES_MAX)?;
@@ -321,7 +332,8 @@ mod tests {
     #[test]
     fn a_recurring_rule_needs_a_period_and_names_the_next() {
         let recurrence = json!({"start_time": "14:00", "end_time": "15:00"});
-        let lasting = |time| parse(json!({"filter": {}, "duration": time, "recurrence": recurrence}));
+        let lasting =
+            |time| parse(json!({"filter": {}, "duration": time, "recurrence": recurrence}));
         let error = lasting("6h").unwrap_err();
         assert!(error.contains("first period begins at 2027-01-15T14:00:00Z"), "{error}");
         let rule = lasting("1830m").unwrap();
@@ -348,7 +360,8 @@ mod tests {
             ("1800000000", "2027-01-15T08:00:00Z"),
         ] {
             for (key, value) in [("time_zone", json!(zone)), ("recurrence", recurrence.clone())] {
-                let rule = parse(json!({"filter": {}, "start": start, "duration": "1d", key: value}));
+                let rule =
+                    parse(json!({"filter": {}, "start": start, "duration": "1d", key: value}));
                 assert_eq!(rule.unwrap().to_report().start, expected);
             }
         }

@@ -71,8 +71,12 @@ impl RestoreScenario<'_> {
         self.set_retention(Duration::ZERO).await?;
         let exemption =
             TenantSampling { rules: vec!["keep all".to_owned()], ..TenantSampling::default() };
-        self.apply(SetSampling { tenant: tenant_id(SAMPLED_TENANT)?, sampling: Some(exemption), replaces: None })
-            .await?;
+        self.apply(SetSampling {
+            tenant: tenant_id(SAMPLED_TENANT)?,
+            sampling: Some(exemption),
+            replaces: None,
+        })
+        .await?;
         let changed =
             self.cluster.with_newest_catalog(|state| state.settings_revision()).unwrap_or_default();
         for tenant in [RETAINED, SAMPLED_TENANT] {

@@ -6,7 +6,7 @@ use clew_model::logs::{LEVEL, MESSAGE, SEVERITY_NUMBER};
 use clew_model::semconv::{ENVIRONMENT_ATTRIBUTES, ErrorRole, peer_attribute_position};
 use clew_redaction::{SecretKind, find_secret, quote_name};
 use clew_rollup::{AttributeOwner, OVERFLOW_NAME, TEXT_BYTES_MAX, id_pattern};
-use clew_traceql::conditions::{SERVICE_FIELD, any_of, equals, service_equals};
+use clew_traceql::conditions::{equals, service_equals};
 use clew_traceql::{AttributeScope, FieldRef, Static};
 
 use crate::totals::AttributeKey;
@@ -117,8 +117,7 @@ fn is_quotable(name: &str) -> bool {
 }
 
 pub(crate) fn service_condition(name: &str) -> Option<String> {
-    let absent = name.is_empty().then(|| format!("{SERVICE_FIELD} = nil"));
-    is_quotable(name).then(|| any_of(absent.into_iter().chain([service_equals(name)])))
+    is_quotable(name).then(|| service_equals(name))
 }
 
 /// Each `*` stands for one word.

@@ -18,7 +18,7 @@ use crate::comparison::{ComparedPeriods, parse_comparison};
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
-use crate::scope::resolve_scope;
+use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
 
 impl QueryHandler for ChangesQuery {
@@ -41,7 +41,7 @@ impl QueryHandler for ChangesQuery {
         let request = ChangesRequest {
             window,
             baseline,
-            service: self.service,
+            service: self.service.as_deref().map(resolve_service),
             scope: resolve_scope(&self.scope)?,
             has_only_releases: self.releases_only == Some(true),
             is_hourly: self.hourly == Some(true),

@@ -21,7 +21,7 @@ use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::http::results_cache::{CacheableResult, ResultKey};
-use crate::scope::resolve_scope;
+use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
 
 impl QueryHandler for DiagnoseQuery {
@@ -130,7 +130,7 @@ fn resolve(
             baseline,
             about,
             quantile,
-            service,
+            service: service.as_deref().map(resolve_service),
             scope,
             ..DiagnosisQuery::new(window)
         },

@@ -55,7 +55,7 @@ async fn list_or_add(State(api): State<Arc<QuerierState>>, head: Parts, body: By
                 rules.retain(|rule| now.as_seconds() < rule.end);
                 rules.sort_by_key(|rule| rule.end);
                 let mutes = rules.iter().map(|rule| rule.to_report_at(now)).collect();
- serialize_json(&MuteList { mutes })
+                serialize_json(&MuteList { mutes })
             }
             Method::POST => {
                 let mut request: MuteRequest =
@@ -70,7 +70,10 @@ async fn list_or_add(State(api): State<Arc<QuerierState>>, head: Parts, body: By
                     _ => Some("cannot check now whether the filter matches a service".to_owned()),
                 };
                 let warnings = warning.map(|warning| vec![warning]);
-                serialize_json(&MuteReport { warnings, ..rule.to_report_at(api.deps.clock.now_unix()) })
+                serialize_json(&MuteReport {
+                    warnings,
+                    ..rule.to_report_at(api.deps.clock.now_unix())
+                })
             }
             _ => Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET or POST")),
         }

@@ -10,7 +10,7 @@ use crate::comparison::{ComparedPeriods, parse_comparison};
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
-use crate::scope::resolve_scope;
+use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
 
 impl QueryHandler for OperationTreeQuery {
@@ -41,7 +41,7 @@ impl QueryHandler for OperationTreeQuery {
             baseline: baseline
                 .or((self.compare == Some(true) && !before.is_empty()).then_some(before)),
             window,
-            service: truncate_text(&self.service).to_owned(),
+            service: resolve_service(&self.service),
             scope: resolve_scope(&self.scope)?,
             operation: self.operation.map(|name| truncate_text(&name).to_owned()),
             is_slowest: self.slowest == Some(true),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use clew_api::ScopeQuery;
-use clew_rollup::{ServiceScope, TEXT_BYTES_MAX};
+use clew_rollup::{ServiceScope, TEXT_BYTES_MAX, truncate_text};
 use clew_traceql::ast::{MetricsExpr, Pipeline, PipelineStage, QueryBody, SpansetExpr};
 use clew_traceql::{FieldExpr, Query, tag_filter};
 
@@ -19,6 +19,11 @@ pub(crate) fn resolve_scope(query: &ScopeQuery) -> Result<ServiceScope, ApiError
         environment: query.environment.as_deref().map(label),
         namespace: query.namespace.as_deref().map(label),
     })
+}
+
+/// The name that rollups have for a service. `<none>` stands for the spans without one.
+pub(crate) fn resolve_service(name: &str) -> String {
+    if name == ScopeQuery::NONE { String::new() } else { truncate_text(name).to_owned() }
 }
 
 /// Limits the spans that a query matches to a scope. The spans that they are related to, as `a` in

@@ -30,18 +30,19 @@ fn format_tree(tree: &OperationTreeResponse) -> String {
     if !tree.nodes.is_empty() {
         lines.push(format!("{} {}", tree.service, tree.operation));
         lines.push(format_sample("now", &tree.sample));
-        lines.extend(tree.baseline.iter().map(|sample| format_sample("before", sample)));
-        let before = if tree.baseline.is_some() {
-            format!("{:>10}{:>8}", "before", "before")
-        } else {
-            String::new()
-        };
+        let has_baseline = tree.baseline.as_ref().is_some_and(|sample| sample.requests > 0);
+        lines.extend(tree.baseline.iter().map(|sample| match has_baseline {
+            true => format_sample("before", sample),
+            false => "before: no requests to compare with".to_owned(),
+        }));
+        let before =
+            if has_baseline { format!("{:>10}{:>8}", "before", "before") } else { String::new() };
         lines.push(String::new());
         lines.push(format!(
             "{:>6}{:>10}{:>8}{:>10}{before}  operation",
             "path", "waited", "calls", "mean"
         ));
-        lines.extend(tree.nodes.iter().map(|node| format_node(node, tree.baseline.is_some())));
+        lines.extend(tree.nodes.iter().map(|node| format_node(node, has_baseline)));
         lines.push(String::new());
         lines.push(
             "path and waited: the time that a request waits for these spans themselves.".to_owned(),

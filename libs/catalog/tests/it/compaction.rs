@@ -725,7 +725,8 @@ fn merged_objects_are_sampled_once_for_each_age() {
     assert_eq!((plan(&model, 11), plan(&model, 80).is_some()), (None, true));
     // New rules also apply to older traces.
     let sampling = TenantSampling { ages: vec![hours(3)], ..TenantSampling::default() };
-    let set = |sampling| SetSampling { tenant: tenant(0), sampling: Some(sampling), replaces: None };
+    let set =
+        |sampling| SetSampling { tenant: tenant(0), sampling: Some(sampling), replaces: None };
     model.apply(set(sampling));
     assert!(plan(&model, 11).is_some());
 }

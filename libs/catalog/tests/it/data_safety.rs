@@ -227,7 +227,8 @@ fn only_a_setting_that_changes_asks_for_a_backup() {
     for command in [
         SetTenant { tenant: tenant(), settings }.into_command(),
         SetTenant { tenant: tenant(), settings: TenantSettings::default() }.into_command(),
-        SetSampling { tenant: tenant(), sampling: Some(TenantSampling::default()), replaces: None }.into_command(),
+        SetSampling { tenant: tenant(), sampling: Some(TenantSampling::default()), replaces: None }
+            .into_command(),
         SetSampling { tenant: tenant(), sampling: None, replaces: None }.into_command(),
         SetTenantLimits { tenant: tenant(), limits }.into_command(),
         SetTenantLimits { tenant: tenant(), limits: TenantLimits::default() }.into_command(),

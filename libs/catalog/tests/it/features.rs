@@ -394,7 +394,11 @@ fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
     let rules = |rule: &str| TenantSampling { rules: vec![rule.to_owned()], ..Default::default() };
     let set = |sampling: Option<TenantSampling>| {
-        CatalogCommand::SetSampling(SetSampling { tenant: tenant.clone(), sampling, replaces: None })
+        CatalogCommand::SetSampling(SetSampling {
+            tenant: tenant.clone(),
+            sampling,
+            replaces: None,
+        })
     };
     let known = |state: &CatalogState| -> Vec<TenantSampling> {
         CatalogState::decode(&state.encode())

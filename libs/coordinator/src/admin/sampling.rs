@@ -45,6 +45,7 @@ impl QueryCoordinator {
         &self,
         replaces: Option<SettingVersion>,
     ) -> Option<SettingVersion> {
-        replaces.filter(|_| self.context.router.feature_level() >= FeatureLevel::CONDITIONAL_SETTINGS)
+        replaces
+            .filter(|_| self.context.router.feature_level() >= FeatureLevel::CONDITIONAL_SETTINGS)
     }
 }

@@ -112,7 +112,9 @@ impl Ruler {
             return Ok(None);
         }
         let services = Box::pin(self.recent_services(tenant, rule.filter.owner.is_some())).await?;
-        Ok(Box::pin(self.unmatched_mutes(tenant, std::slice::from_ref(rule), &services)).await?.pop())
+        Ok(Box::pin(self.unmatched_mutes(tenant, std::slice::from_ref(rule), &services))
+            .await?
+            .pop())
     }
 
     /// Databases, queues and hosts send no spans, but are the causes of incidents, too.
@@ -123,13 +125,16 @@ impl Ruler {
         services: &ServiceOwners,
     ) -> Result<Vec<String>, ServiceError> {
         let mut rules = Vec::from_iter(rules);
-        rules.retain(|rule| !services.iter().any(|(service, owner)| rule.may_match(service, owner)));
+        rules
+            .retain(|rule| !services.iter().any(|(service, owner)| rule.may_match(service, owner)));
         if !rules.is_empty() {
             let reader = TenantReader::new(&self.coordinator, std::slice::from_ref(tenant));
             let all = ServiceScope::ALL;
             for call in Box::pin(list_calls(reader, self.last_day(), None, &all)).await?.value {
-                for (peer, service) in [(&call.server, &call.client), (&call.client, &call.server)] {
-                    let Some(owner) = services.get(service).filter(|_| !services.contains_key(peer))
+                for (peer, service) in [(&call.server, &call.client), (&call.client, &call.server)]
+                {
+                    let Some(owner) =
+                        services.get(service).filter(|_| !services.contains_key(peer))
                     else {
                         continue;
                     };
@@ -137,8 +142,9 @@ impl Ruler {
                 }
             }
         }
-        let warning =
-            |rule: &MuteRule| format!("mute rule {}: {} {NO_MATCH}", rule.id, rule.filter.describe());
+        let warning = |rule: &MuteRule| {
+            format!("mute rule {}: {} {NO_MATCH}", rule.id, rule.filter.describe())
+        };
         Ok(rules.into_iter().map(warning).collect())
     }
 

@@ -85,8 +85,9 @@ pub(crate) async fn handle_slo(
         }
         let what = format!("the SLO {name:?}");
         if method == Method::PUT {
-            let (slo, mut document) = clew_slo::read_one(&name, &parse_document(&body, "the SLO is")?)
-                .map_err(|error| ApiError::bad_request(error.to_string()))?;
+            let (slo, mut document) =
+                clew_slo::read_one(&name, &parse_document(&body, "the SLO is")?)
+                    .map_err(|error| ApiError::bad_request(error.to_string()))?;
             if api.ruler.is_in_files(&tenant, &slo).await {
                 let Slo { service, name, .. } = slo;
                 let message = format!(

@@ -22,7 +22,7 @@ pub(crate) async fn trace_not_found(
     let elsewhere =
         if api.config.multitenancy_enabled { ", or belong to another tenant" } else { "" };
     let message = format!(
-        "trace {id} not found: it may have expired{like}, been dropped by sampling or deleted, \
+        "trace not found: {id} may have expired{like}, been dropped by sampling or deleted, \
          or not have arrived yet{elsewhere}"
     );
     ApiError::new(StatusCode::NOT_FOUND, message)

@@ -45,7 +45,8 @@ pub async fn run(trace: TraceArgs, out: &mut dyn Write) -> Result<ResultStatus, 
         let TraceResponse { trace: otlp, partial, .. } = read_as(&response)?;
         if otlp["resourceSpans"].as_array().is_none_or(Vec::is_empty) {
             let cause = partial.missing().map(|parts| format!(": {}", escape(parts)));
-            let cause = cause.unwrap_or_default();
+            let unknown = ": it may have expired, been dropped or deleted, or not have arrived yet";
+            let cause = cause.as_deref().unwrap_or(unknown);
             return Err(QueryCommandError::Failed(format!("trace not found{cause}")));
         }
         writeln!(out, "{}", format_json(&response))?;

@@ -178,7 +178,7 @@ def test_an_id_may_be_short_and_upper_case(server, form):
 def test_an_unknown_trace_is_404_on_v1_and_empty_on_v2(server):
     for unknown in ["1234", "f" * 32]:
         v1 = server.get(f"/api/traces/{unknown}")
-        assert (v1.status, v1.body) == (404, b"")
+        assert v1.status == 404 and v1.text.startswith("trace not found: ") and "may have expired" in v1.text
         assert server.get(f"/api/traces/{unknown}", headers=PROTOBUF).status == 404
         v2 = server.get(f"/api/v2/traces/{unknown}")
         assert v2.status == 200
