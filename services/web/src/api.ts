@@ -2,20 +2,30 @@
 
 import { adminToken, askForToken, wantsAdminToken } from './admin-token.ts';
 import { maxAge, requireFreshResults } from './freshness.ts';
-import type { MetricsRangeResponse, SearchResponse } from './generated/api.ts';
+import type { MatchedTrace, MetricsRangeResponse, SearchResponse } from './generated/api.ts';
 import { tenant } from './route.ts';
 import { scopeQuery } from './scope.ts';
 import type { Span } from './time.ts';
 
 export type Parameters = Record<string, string | string[] | number | boolean | undefined>;
 
+const RANGE_LIMIT = /exceeds ([^(]+) \((\w+_range_max)\)/;
+const UNIT_MS: Record<string, number> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
+
 /** An answer that is an error. */
 export class Refusal extends Error {
+  /** If the time range is too long: the longest that is allowed, in milliseconds. */
+  readonly rangeMax: number | undefined;
+
   constructor(
     readonly status: number,
     message: string,
   ) {
-    super(message);
+    const [, longest, setting] = RANGE_LIMIT.exec(message) ?? [];
+    super(longest ? `This can cover at most ${longest} (${setting}). Choose a shorter time range.` : message);
+    const parts = [...(longest ?? '').matchAll(/(\d+)(ms|[smhdw])/g)];
+    this.rangeMax =
+      parts.reduce((sum, [, n, unit = '']) => sum + Number(n) * (UNIT_MS[unit] ?? 0), 0) || undefined;
   }
 
   /** Where in a TraceQL query the error is, both counted from 1. */
@@ -43,6 +53,8 @@ export interface Options {
   method?: string;
   /** JSON, or a file. */
   body?: string | Blob;
+  /** The `ETag` of what a change replaces, or `null` if there must be nothing yet. Otherwise it fails with 412. */
+  replaces?: string | null | undefined;
 }
 
 /** The response to a request; throws a `Refusal` unless it is a success. Asks for the admin token if need be. */
@@ -79,6 +91,8 @@ async function send(url: string, options: Options & { tenant: string }, token: s
   if (/[^ -~]/.test(tenantName))
     throw new Refusal(400, `the tenant “${tenantName}” has an unsupported character`);
   if (tenantName) headers['x-scope-orgid'] = tenantName;
+  if (options.replaces) headers['if-match'] = options.replaces;
+  if (options.replaces === null) headers['if-none-match'] = '*';
   if (options.body !== undefined) {
     headers['content-type'] = options.body instanceof Blob ? 'application/octet-stream' : 'application/json';
   }
@@ -104,6 +118,57 @@ export async function json<T>(path: string, parameters: Parameters = {}, options
 export function seconds(range: Span): { start: number; end: number } {
   return { start: Math.floor(range.from / 1e3), end: Math.ceil(range.to / 1e3) };
 }
+
+/** Enough for the longest window of an SLO, at the default limit of searches. */
+const PARTS_MAX = 13;
+
+/**
+ * The result of `load` for a range. If the server finds that too long, those for its parts, one after
+ * another. `load` gets what there is so far, and returns `undefined` if that is enough.
+ */
+export async function inParts<T>(
+  range: Span,
+  load: (part: Span, soFar: T[]) => Promise<T | undefined>,
+  order: 'asc' | 'desc' = 'desc',
+): Promise<T[]> {
+  const results: T[] = [];
+  const loadAll = async (parts: Span[]) => {
+    for (const part of parts) {
+      const result = await load(part, results);
+      if (result === undefined) break;
+      results.push(result);
+    }
+    return results;
+  };
+  return loadAll([range]).catch(error => {
+    const length = error instanceof Refusal && error.rangeMax;
+    const { start, end } = seconds(range);
+    const count = length ? Math.ceil(((end - start) * 1e3) / length) : Infinity;
+    if (!length || count > PARTS_MAX) throw error;
+    const parts = Array.from({ length: count }, (_, at) => ({
+      from: Math.max(start * 1e3, end * 1e3 - (at + 1) * length),
+      to: end * 1e3 - at * length,
+    }));
+    return loadAll(order === 'asc' ? parts.reverse() : parts);
+  });
+}
+
+/** The newest traces of a search, in a range of any length. */
+export async function newestTraces(parameters: Parameters, limit: number, range: Span, signal?: AbortSignal) {
+  const tracesOf = (parts: SearchResponse[]) => distinctTraces(parts.flatMap(part => part.traces));
+  const parts = await inParts<SearchResponse>(range, async (part, soFar) => {
+    const missing = limit - tracesOf(soFar).length;
+    const all = { ...parameters, ...seconds(part), limit: missing };
+    return missing > 0 ? json<SearchResponse>('api/search', all, { signal }) : undefined;
+  });
+  const incomplete: Incomplete | undefined = parts.find(({ status }) => status === 'PARTIAL');
+  return { ...incomplete, traces: tracesOf(parts) };
+}
+
+/** A trace on the border of two parts of a range is found in both. */
+export const distinctTraces = (traces: MatchedTrace[]) => [
+  ...new Map(traces.map(trace => [trace.traceID, trace])).values(),
+];
 
 /** A route that analyses a range, within the chosen scope. Its result may be shared with other viewers. */
 export function analysis<T>(

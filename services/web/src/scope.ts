@@ -14,6 +14,9 @@ const valuesOf = (label: keyof ScopeLabels) =>
 export const environments = valuesOf('environment');
 export const namespaces = valuesOf('namespace');
 
+/** The parameters of an address that choose no environment and no namespace. */
+export const ALL_SCOPES = { environment: '', namespace: '', env: undefined };
+
 /** The chosen scope, as parameters of a request. */
 export function scopeQuery() {
   return { environment: environment.value || undefined, namespace: namespace.value || undefined };

@@ -2,7 +2,7 @@
 import { type Signal, signal } from '@preact/signals';
 import { json } from '../api.ts';
 import type { ImportResponse, TracePreview } from '../generated/api.ts';
-import { go, tenant } from '../route.ts';
+import { go, refreshed, tenant } from '../route.ts';
 
 /** The server's limit. Browsers show no response that comes before the end of the upload. */
 const FILE_MEBIBYTES_MAX = 64;
@@ -45,6 +45,8 @@ export function retry(entry: FileImport): void {
 function enqueue(entry: FileImport): void {
   queue = queue.then(async () => {
     entry.outcome.value = await upload(entry).catch((error: Error) => error);
+    // What the page has said about a tenant without traces is no longer true.
+    if (!(entry.outcome.value instanceof Error)) refreshed.value++;
   });
 }
 

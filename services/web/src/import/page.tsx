@@ -1,4 +1,5 @@
 // Imports files of traces, and shows what became of each.
+import { once } from '../action.ts';
 import { Refusal } from '../api.ts';
 import type { ImportProblem, ImportResponse } from '../generated/api.ts';
 import { href, type Query } from '../route.ts';
@@ -73,7 +74,7 @@ function ImportFailure({ entry, error }: { entry: FileImport; error: Error }) {
           {lacksTenant ? 'Select the tenant that gets these traces, and try again.' : error.message}
         </span>
         {error instanceof Refusal && (
-          <button type="button" onClick={() => retry(entry)}>
+          <button type="button" onClick={once(() => retry(entry))}>
             Try again
           </button>
         )}

@@ -4,27 +4,12 @@ import { tenant } from '../route.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
 import { When } from '../when.tsx';
-import { MuteButton, UnmuteButton } from './button.tsx';
+import { MuteButton, NextPeriod, UnmuteButton } from './button.tsx';
 import { describeFilter, describeRecurrence, hasBegun, loadMutes } from './mutes.ts';
-
-const FIELDS = { service: 'Service', environment: 'Environment', owner: 'Owner' };
 
 export function MutesCard() {
   const { value: rules, error } = useLoad(tenant.value, loadMutes);
-  const add = (
-    <MuteButton label="Add a rule" title="Mute what matches" filter={{}}>
-      {Object.entries(FIELDS).map(([name, label]) => (
-        <label key={name}>
-          {label}
-          <input type="text" name={name} placeholder="All" />
-        </label>
-      ))}
-      <label>
-        Start in UTC, if not now
-        <input type="datetime-local" name="start" />
-      </label>
-    </MuteButton>
-  );
+  const add = <MuteButton label="Add a rule" title="Mute what matches" />;
   return (
     <Card title="Mute rules" hint={rules?.length === 0 && 'none'} actions={add} flush>
       {error && <Failure error={error} />}
@@ -42,6 +27,7 @@ export function MutesCard() {
                 )}
                 until <When at={Date.parse(rule.end)} />
                 {rule.until_worse && ', or until it gets worse'}
+                <NextPeriod rule={rule} />
                 {rule.author && ` · ${rule.author}`}
                 {rule.comment && ` · ${rule.comment}`}
               </small>

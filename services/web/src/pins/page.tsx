@@ -1,5 +1,5 @@
 // The pinned traces and incidents of the tenant, and its quota.
-import { useSignal } from '@preact/signals';
+import { once, useAction } from '../action.ts';
 import { json } from '../api.ts';
 import type { PinList, PinSummary } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
@@ -50,22 +50,16 @@ export function PinsPage() {
 
 function PinRow({ pin }: { pin: PinSummary }) {
   const { kind, id } = pin;
-  const failure = useSignal('');
-  const remove = () =>
-    unpin(kind, id).then(
-      () => refreshed.value++,
-      (error: Error) => {
-        failure.value = error.message;
-      },
-    );
+  const { run, isBusy, problem } = useAction();
+  const remove = () => unpin(kind, id).then(() => refreshed.value++);
   return (
     <tr>
       <td>
         <Badge>{kind}</Badge>{' '}
         <a href={href(`${kind === 'trace' ? 'trace' : 'incidents'}/${id}`)}>{pin.title || id}</a>
-        {failure.value && (
+        {problem && (
           <p class="notice bad" role="alert">
-            {failure.value}
+            {problem}
           </p>
         )}
       </td>
@@ -74,7 +68,7 @@ function PinRow({ pin }: { pin: PinSummary }) {
       </td>
       <td class="nowrap">{bytes(pin.bytes)}</td>
       <td>
-        <button type="button" onClick={remove}>
+        <button type="button" disabled={isBusy} onClick={once(() => run(remove))}>
           Unpin
         </button>
       </td>

@@ -1,6 +1,6 @@
 // What `/api/sampling/forecast` answers, and how it is worded.
 import { json, seconds } from '../api.ts';
-import type { SamplingForecast, SamplingRules } from '../generated/api.ts';
+import type { CurrentSamplingRules, SamplingForecast, SamplingRules } from '../generated/api.ts';
 import type { Span } from '../time.ts';
 
 /** The rules that a forecast is for. Without a field, these are the current ones. */
@@ -22,8 +22,15 @@ export function loadForecast(
 /** The budget stays as it is, because rules with `keep some` need it. */
 export function applyRules({ rules, current }: SamplingForecast): Promise<SamplingRules> {
   const body = JSON.stringify({ rules, bytes_per_day: current.bytes_per_day });
-  return json('api/sampling', {}, { method: 'PUT', body });
+  return json('api/sampling', {}, { method: 'PUT', body, replaces: versionOf(current) });
 }
+
+/** Removes the rules that were set by API. */
+export function removeRules(current: CurrentSamplingRules): Promise<SamplingRules> {
+  return json('api/sampling', {}, { method: 'DELETE', replaces: versionOf(current) });
+}
+
+export const versionOf = ({ source, etag }: CurrentSamplingRules) => (source === 'api' ? etag : null);
 
 /** A rule on each line, apart from empty lines and comments. */
 export function splitRules(text: string): string[] {

@@ -5,8 +5,8 @@ import { useLoad, useRange } from '../load.ts';
 import { href } from '../route.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
-import { ApplyRules } from './apply.tsx';
-import { areEqual, type ForecastSubject, loadForecast, splitRules } from './forecast.ts';
+import { ApplyRules, ConfiguredRules } from './apply.tsx';
+import { areEqual, type ForecastSubject, loadForecast, splitRules, versionOf } from './forecast.ts';
 import { ForecastResult } from './result.tsx';
 
 const TARGETS: [percent: number, label: string][] = [
@@ -22,6 +22,8 @@ export function SamplingPage() {
   const current = useSignal<CurrentSamplingRules | undefined>(undefined);
   const [draft, isApplied] = [useSignal<string | undefined>(undefined), useSignal(false)];
   const attempts = useSignal(0);
+  // The version of the rules that were current when the viewer began to edit.
+  const base = useSignal<string | null | undefined>(undefined);
   const {
     value: found,
     error,
@@ -29,6 +31,8 @@ export function SamplingPage() {
   } = useLoad(JSON.stringify([attempts.value, range]), async signal => {
     const forecast = await loadForecast(subject.value, range, signal);
     current.value = forecast.current;
+    const isUntouched = Object.keys(subject.value).length === 0 && draft.value === undefined;
+    if (isUntouched || base.value === undefined) base.value = versionOf(forecast.current);
     return forecast;
   });
   const text = draft.value ?? found?.rules.join('\n') ?? '';
@@ -37,6 +41,10 @@ export function SamplingPage() {
     draft.value = next.rules && text;
     isApplied.value = false;
     attempts.value++;
+  };
+  const onApplied = () => {
+    show({});
+    isApplied.value = true;
   };
   // Only what was tried can be applied.
   const tried = found && !loading && areEqual(splitRules(text), found.rules) ? found : undefined;
@@ -55,6 +63,9 @@ export function SamplingPage() {
         </output>
       )}
       {current.value && <CurrentRules current={current.value} />}
+      {current.value && (
+        <ConfiguredRules key={current.value.etag} current={current.value} onApplied={onApplied} />
+      )}
       <Card title="Try rules" hint="this removes nothing">
         <div class="sampling-editor">
           <div class="toolbar">
@@ -115,10 +126,8 @@ export function SamplingPage() {
           {!isCurrent && (
             <ApplyRules
               found={tried}
-              onApplied={() => {
-                show({});
-                isApplied.value = true;
-              }}
+              haveChanged={versionOf(tried.current) !== base.value}
+              onApplied={onApplied}
             />
           )}
         </>

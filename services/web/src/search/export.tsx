@@ -2,6 +2,7 @@
 
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
+import { once } from '../action.ts';
 import { request, seconds } from '../api.ts';
 import { scopeQuery } from '../scope.ts';
 import { Icon } from '../shell/icon.tsx';
@@ -18,7 +19,8 @@ const FORMATS = [
 /** The browser holds the whole file until it is complete. */
 const BYTES_MAX = 2 ** 30;
 
-export function Export({ query, range }: { query: string; range: Span }) {
+/** Without a range, it exports from everything that is stored. */
+export function Export({ query, range }: { query: string; range: Span | undefined }) {
   const wholeTraces = useSignal(false);
   const received = useSignal<number | undefined>(undefined);
   const failure = useSignal('');
@@ -34,7 +36,7 @@ export function Export({ query, range }: { query: string; range: Span }) {
       const parameters = {
         q: query || '{}',
         ...scopeQuery(),
-        ...seconds(range),
+        ...(range && seconds(range)),
         format,
         whole_traces: String(wholeTraces.value),
       };
@@ -42,7 +44,10 @@ export function Export({ query, range }: { query: string; range: Span }) {
       const file = await readAll(response, count => {
         received.value = count;
       });
-      save(file, `spans-${new Date(range.to).toISOString().replace(/[-:]|\.\d+/g, '')}.${extension}`);
+      save(
+        file,
+        `spans-${new Date(range?.to ?? Date.now()).toISOString().replace(/[-:]|\.\d+/g, '')}.${extension}`,
+      );
     } catch (error) {
       if (!abort.signal.aborted) failure.value = (error as Error).message;
       abort.abort();
@@ -59,14 +64,14 @@ export function Export({ query, range }: { query: string; range: Span }) {
     <Popover label={label} title="Export" class="small">
       {() => (
         <div class="search-export">
-          <p>All matching spans in the time range, not only those listed.</p>
+          <p>All matching spans {range ? 'in the time range' : 'of any time'}, not only those listed.</p>
           <div class="toolbar">
             {FORMATS.map(({ format, title, extension }) => (
               <button
                 type="button"
                 key={format}
                 disabled={received.value !== undefined}
-                onClick={() => download(format, extension)}
+                onClick={once(() => download(format, extension))}
               >
                 {title}
               </button>

@@ -4,7 +4,7 @@ import { Refusal } from '../api.ts';
 import { change, href, place, type Query } from '../route.ts';
 import { Skeleton, Tabs } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
-import { Failure } from '../shell/notices.tsx';
+import { Failure, ScopeNotice } from '../shell/notices.tsx';
 import { type Condition, groupConditions } from '../traceql/conditions.ts';
 import { Coloured, Editor } from '../traceql/editor.tsx';
 import { metricsCalls, withGrouping } from '../traceql/metrics.ts';
@@ -12,13 +12,14 @@ import { useCached, usePinnedRange } from './cache.ts';
 import { Charts } from './charts.tsx';
 import { Facets } from './facets.tsx';
 import { fieldsParameter } from './fields.ts';
+import { rangeOfMatches } from './found.ts';
 import { type Box, readBox, timeRangeOf } from './heat.ts';
 import { addConditions, EMPTY_INPUT, type SpanSelection, selectionText, useInput } from './input.ts';
 import { open } from './open.ts';
 import { loadMetrics } from './series.ts';
 import type { TracesLink } from './series-table.tsx';
 import { SpanTable } from './span-table.tsx';
-import { Traces, useTraceSearch } from './traces.tsx';
+import { searchesEverything, Traces, useTraceSearch } from './traces.tsx';
 import { chartQuery, VIEWS, type View, viewOf } from './views.ts';
 import { Welcome } from './welcome.tsx';
 
@@ -38,11 +39,17 @@ export function SearchPage() {
   const view = isMetrics ? undefined : viewOf(parameters.get('view'));
   const by = isMetrics ? (metricsCalls(query)[0]?.by ?? []) : fieldsParameter('by');
   const box = view === 'traces' ? readBox(parameters.get('box')) : undefined;
-  const range = usePinnedRange(text);
+  const chosenRange = usePinnedRange(text);
+  // Counts and charts need a range. When everything is searched, it is that of the matches.
+  const allTime = searchesEverything() && !isMetrics;
+  const matches = useCached(allTime && input ? ['range', query] : undefined, async abort => ({
+    range: await rangeOfMatches(query, abort),
+  }));
+  const range = matches.value?.range ?? chosenRange;
   const isList = view === 'traces' || view === 'spans';
   const metricsQuery = isList || !input ? undefined : view ? chartQuery(query, view, by) : query;
   const only = parameters.get('series');
-  const found = useTraceSearch(query, range, box, view === 'traces' && input !== undefined);
+  const found = useTraceSearch(query, chosenRange, box, view === 'traces' && input !== undefined);
   const metrics = useCached(metricsQuery ? ['metrics', metricsQuery, range, only] : undefined, abort =>
     loadMetrics(metricsQuery ?? '', range, only, abort),
   );
@@ -55,10 +62,12 @@ export function SearchPage() {
   // Kept during a refresh, which would otherwise take the command away while somebody copies it.
   const isEmpty = useRef(false);
   if (!found.loading) isEmpty.current = found.value?.traces.length === 0;
-  if (isEmpty.current && typed === '' && view === 'traces' && !box) return <Welcome />;
+  const hasNoTraces = isEmpty.current && typed === '' && view === 'traces' && !box;
 
-  const select = (next: SpanSelection, others: Query = {}) =>
-    change({ ...RESET, ...others, q: `${selectionText(next) || (stages && '{}')} ${stages}`.trim() });
+  const select = (next: SpanSelection, others: Query = {}) => {
+    const q = `${selectionText(next) || (stages && '{}')} ${stages}`.trim();
+    change({ ...RESET, ...others, q, everywhere: allTime ? q : undefined });
+  };
   const show = (next: View) =>
     change({
       ...RESET,
@@ -77,16 +86,22 @@ export function SearchPage() {
     const q = selectionText(
       addConditions(selection ?? [], ...conditions, ...(view === 'errors' ? [FAILED] : [])),
     );
-    return href('search', { q, sort: view === 'latency' ? 'duration' : undefined });
+    return href('search', {
+      q,
+      everywhere: allTime ? q : undefined,
+      sort: view === 'latency' ? 'duration' : undefined,
+    });
   };
   return (
     <div class="page search">
       <div>
         <Editor value={typed} error={refusal} onSubmit={open} />
-        {input && !refusal && <Translation {...{ text, ran, note, box }} />}
+        {input && !refusal && !hasNoTraces && <Translation {...{ text, ran, note, box }} />}
       </div>
+      <ScopeNotice />
+      {hasNoTraces && <Welcome />}
       {!input && !refusal && (inputError ? <Failure error={inputError} /> : <Skeleton lines={6} />)}
-      {input && !refusal && (
+      {input && !refusal && !hasNoTraces && (
         <div class={selection === undefined ? 'search-main' : 'search-columns'} aria-busy={text !== typed}>
           {selection !== undefined && (
             <Facets

@@ -13,19 +13,20 @@ import { FieldPicker } from './field-picker.tsx';
 import { fieldsParameter, titleOf } from './fields.ts';
 import { countOf } from './metrics.ts';
 import { cellText, loadSpans, type SpanRow } from './spans.ts';
+import { BackToRange, searchesEverything } from './traces.tsx';
 
 const DEFAULT_COLUMNS = [SERVICE_FIELD, 'name', 'status'];
 const PAGE_SIZE = 50;
 const LIMIT_MAX = 500;
 
 export function SpanTable({ query, range }: { query: string; range: Span }) {
-  const parameters = place.value.query;
+  const [parameters, allTime] = [place.value.query, searchesEverything()];
   const columns = [...new Set(fieldsParameter('columns', DEFAULT_COLUMNS))];
   const order = parameters.get('order') === 'asc' ? 'asc' : 'desc';
   const limit = Math.min(LIMIT_MAX, Math.max(1, Math.floor(Number(parameters.get('limit'))) || PAGE_SIZE));
   const { value, error, loading, isStale } = useCached(
-    ['spans', query, range, order, columns, limit],
-    abort => loadSpans({ query, range, order }, columns, limit, abort),
+    ['spans', query, allTime || range, order, columns, limit],
+    abort => loadSpans({ query, range, order, allTime }, columns, limit, abort),
   );
   const rows = value?.rows ?? [];
   const status = value?.hasMore
@@ -33,13 +34,16 @@ export function SpanTable({ query, range }: { query: string; range: Span }) {
     : countOf(rows.length, 'span');
   return (
     <Card
-      title="Spans"
+      title={allTime ? 'Spans of any time' : 'Spans'}
       hint={!error && <span role="status">{loading ? 'Searching…' : status}</span>}
       actions={
-        <Export
-          query={columns.length > 0 ? pipe(query, `select(${columns.join(', ')})`) : query}
-          range={range}
-        />
+        <>
+          {allTime && <BackToRange />}
+          <Export
+            query={columns.length > 0 ? pipe(query, `select(${columns.join(', ')})`) : query}
+            range={allTime ? undefined : range}
+          />
+        </>
       }
       flush
     >

@@ -1,8 +1,8 @@
 // The slowest or fastest spans of a search. They are all in the traces that rank first by their spans.
-import { type Incomplete, json, seconds, textOf } from '../api.ts';
+import { distinctTraces, type Incomplete, inParts, json, seconds, textOf } from '../api.ts';
 import type { MatchedSpan, MatchedTrace, SearchResponse } from '../generated/api.ts';
 import { scopeQuery } from '../scope.ts';
-import { duration } from '../time.ts';
+import { duration, type Span } from '../time.ts';
 import { isComplete, pipe } from '../traceql/syntax.ts';
 import type { SearchRequest } from './found.ts';
 import { incompleteOf, labelOf } from './metrics.ts';
@@ -40,7 +40,7 @@ export function rankSpans(response: SearchResponse, order: Order, limit: number)
 }
 
 export async function loadSpans(
-  { query, range, order }: Omit<SearchRequest, 'sort'>,
+  { query, range, order, allTime }: Omit<SearchRequest, 'sort'>,
   columns: string[],
   limit: number,
   signal: AbortSignal,
@@ -48,15 +48,20 @@ export async function loadSpans(
   const search = query || '{}';
   // An error in an unfinished query would otherwise be about the added stage.
   const q = isComplete(search) && columns.length > 0 ? pipe(search, `select(${columns.join(', ')})`) : search;
-  const parameters = { q, sort: 'span_duration', order, limit, ...scopeQuery(), ...seconds(range) };
-  const load = (spss: number) => json<SearchResponse>('api/search', { ...parameters, spss }, { signal });
-  const response = await load(Math.min(limit, SPANS_PER_TRACE_MAX)).catch(error => {
-    // Only the refusal tells that an operator has lowered the limit.
-    const allowed = /exceeds max spss (\d+)/.exec(String(error));
-    if (!allowed) throw error;
-    return load(Number(allowed[1]));
-  });
-  return rankSpans(response, order, limit);
+  const parameters = { q, sort: 'span_duration', order, limit, ...scopeQuery() };
+  const load = (part: Span, spss: number) =>
+    json<SearchResponse>('api/search', { ...parameters, ...(!allTime && seconds(part)), spss }, { signal });
+  const parts = await inParts(range, part =>
+    load(part, Math.min(limit, SPANS_PER_TRACE_MAX)).catch(error => {
+      // Only the refusal tells that an operator has lowered the limit.
+      const allowed = /exceeds max spss (\d+)/.exec(String(error));
+      if (!allowed) throw error;
+      return load(part, Number(allowed[1]));
+    }),
+  );
+  const traces = distinctTraces(parts.flatMap(part => part.traces));
+  const unfinished = parts.find(part => part.nextCursor);
+  return rankSpans({ metrics: {}, ...unfinished, ...incompleteOf(...parts), traces }, order, limit);
 }
 
 /** The fields that a response has outside of the attributes of a span. */

@@ -14,7 +14,7 @@ import { isComplete, pipe, quote } from '../traceql/syntax.ts';
 import { type Cached, requestKey, useCached } from './cache.ts';
 import { ComparisonCard } from './comparison.tsx';
 import { Export } from './export.tsx';
-import { type SearchRequest, SORTS, search } from './found.ts';
+import { type FoundTraces, type SearchRequest, SORTS, search } from './found.ts';
 import { type Box, durationsOf, heatOf, ROOT_SPANS, timeRangeOf, written } from './heat.ts';
 import { HEATMAP_HEIGHT, Heatmap } from './heatmap.tsx';
 import { acrossSpans, type Input } from './input.ts';
@@ -28,9 +28,23 @@ const WEEK = 7 * 864e5;
 /** What is compared if the query is empty: the work of each service, which has its version and pod. */
 const ENTRY_SPANS = '{ kind = server || kind = consumer || nestedSetParent < 0 }';
 
-export interface TraceSearch extends Cached<SearchResponse> {
+export interface TraceSearch extends Cached<FoundTraces> {
   request: SearchRequest;
   limit: number;
+}
+
+/** The address repeats the text, so that the next one that is typed is searched within the range again. */
+export function searchesEverything(): boolean {
+  const { query } = place.value;
+  return Boolean(query.get('q')) && query.get('everywhere') === query.get('q');
+}
+
+export function BackToRange() {
+  return (
+    <button type="button" onClick={() => change({ everywhere: undefined })}>
+      Back to the time range
+    </button>
+  );
 }
 
 /** Runs the search with the box, order and length that the address asks for, if it is `enabled`. */
@@ -46,8 +60,7 @@ export function useTraceSearch(
     range: box ?? range,
     sort: SORTS.find(sort => sort === parameters.get('sort')) ?? 'start',
     order: parameters.get('order') === 'asc' ? 'asc' : 'desc',
-    // The address names the query, so that the next search is within the range again.
-    ...(query !== '' && !box && parameters.get('everywhere') === query && { allTime: true }),
+    ...(!box && searchesEverything() && { allTime: true }),
   };
   const limit = Math.min(LIMIT_MAX, Math.max(1, Math.floor(Number(parameters.get('limit'))) || PAGE_SIZE));
   // An error in an unfinished query would otherwise be about the added stage.
@@ -55,9 +68,9 @@ export function useTraceSearch(
     ? pipe(request.query, `select(${SERVICE_FIELD}, name, statusMessage)`)
     : request.query;
   const key = requestKey(['search', request]);
-  const last = useRef<{ key: string; response: SearchResponse } | undefined>(undefined);
+  const last = useRef<{ key: string; response: FoundTraces } | undefined>(undefined);
   const earlier = last.current?.key === key ? last.current.response : undefined;
-  const found = useCached<SearchResponse>(enabled ? [key, limit] : undefined, (abort, soFar) =>
+  const found = useCached<FoundTraces>(enabled ? [key, limit] : undefined, (abort, soFar) =>
     search({ ...request, query: sent }, limit, earlier, abort, soFar),
   );
   if (found.value && !found.loading) last.current = { key, response: found.value };
@@ -187,14 +200,14 @@ function List({ found }: { found: TraceSearch }) {
     queryInstant(unweighted(query, 'count_over_time()'), range, abort, estimate),
   );
   const traces = value?.traces ?? [];
-  const hasMore = value?.nextCursor !== undefined || (loading && limit > PAGE_SIZE);
+  const hasMore = value?.hasMore || (loading && limit > PAGE_SIZE);
   const matches = Number(total.value?.series[0]?.value ?? 0);
   const counted = total.value?.estimated
     ? `${shownCount(matches, true)} spans`
     : countOf(matches, 'matching span');
   const spans = !allTime && total.value && !total.isStale && counted;
   const status = [
-    loading ? progressOf(value) : `${value?.nextCursor ? 'First ' : ''}${countOf(traces.length, 'trace')}`,
+    loading ? progressOf(value) : `${value?.hasMore ? 'First ' : ''}${countOf(traces.length, 'trace')}`,
     spans && `${total.value?.status ? 'at least ' : ''}${spans} in all`,
   ];
   return (
@@ -202,13 +215,10 @@ function List({ found }: { found: TraceSearch }) {
       title={allTime ? 'Traces of any time' : 'Traces'}
       hint={<span role="status">{status.filter(Boolean).join(' · ')}</span>}
       actions={
-        allTime ? (
-          <button type="button" onClick={() => change({ everywhere: undefined })}>
-            Back to the time range
-          </button>
-        ) : (
-          <Export query={query} range={range} />
-        )
+        <>
+          {allTime && <BackToRange />}
+          <Export query={query} range={allTime ? undefined : range} />
+        </>
       }
       flush
     >
@@ -280,7 +290,7 @@ function NoTraces({
             </button>
           )}
           {!allTime && query !== '' && (
-            <button type="button" onClick={() => change({ everywhere: query })}>
+            <button type="button" onClick={() => change({ everywhere: text })}>
               Search everything stored
             </button>
           )}

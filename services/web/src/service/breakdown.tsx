@@ -5,11 +5,12 @@ import type { ServiceNodeId } from '../generated/api.ts';
 import { formatLatency } from '../map/format.ts';
 import { errorRateOf } from '../map/graph.ts';
 import { NodeName } from '../map/node-name.tsx';
-import { change, href, place } from '../route.ts';
+import { change, figureHref, place } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
 import { Card } from '../shell/components.tsx';
 import { formatRate } from '../time.ts';
 import { allOf } from '../traceql/compose.ts';
+import { figureOf, type Subject } from './subject.ts';
 import { ErrorRate, useRowLimit } from './table.tsx';
 
 export interface Group {
@@ -43,7 +44,7 @@ interface Props {
   hint?: string | false | undefined;
   filter?: string;
   groups: Group[];
-  seconds: number;
+  subject: Subject;
   rankBy?: 'requests' | 'p99';
   /** Whether names are code, which may take several lines. */
   isCode?: boolean;
@@ -52,7 +53,7 @@ interface Props {
 }
 
 export function BreakdownCard(props: Props) {
-  const { title, heading, hint, filter = '', seconds, rankBy = 'requests', isCode, children } = props;
+  const { title, heading, hint, filter = '', subject, rankBy = 'requests', isCode, children } = props;
   const parameter = heading.toLowerCase();
   const columns = Object.keys(COLUMNS) as Column[];
   const order = columns.find(column => column === place.value.query.get(parameter)) ?? rankBy;
@@ -91,13 +92,13 @@ export function BreakdownCard(props: Props) {
           <tbody>
             {rows.map(group => {
               const search = (condition = '', view?: string) =>
-                href('search', { q: `{ ${allOf(group.condition, condition, filter)} }`, view });
+                figureHref(figureOf(subject, allOf(group.condition, condition, filter)), { view });
               return (
                 <tr key={group.key}>
                   <td>{nameOf(group, search('', rankBy === 'p99' ? 'spans' : undefined))}</td>
                   <td class="number">
                     <a href={search()} title={`${exactCount(group.requests)} in all. Show their traces`}>
-                      {formatRate(group.requests / seconds)}
+                      {formatRate(group.requests / subject.seconds)}
                     </a>
                   </td>
                   <td class="number">

@@ -4,12 +4,12 @@ import { GroupDetails, GroupSummary } from '../errors/page.tsx';
 import { useLoad } from '../load.ts';
 import { href, place } from '../route.ts';
 import { Card } from '../shell/components.tsx';
-import { exactScope, linkScope, type Subject } from './subject.ts';
+import { exactScope, linkScope, nameParameter, type Subject } from './subject.ts';
 import { LoadState, useRowLimit } from './table.tsx';
 
 export function ErrorGroupsCard({ subject }: { subject: Subject }) {
   const { kind, name, range } = subject;
-  const filter = kind === 'service' ? { service: name } : { peer: name };
+  const filter = kind === 'service' ? { service: nameParameter(subject) } : { peer: name };
   const scope = { ...filter, ...exactScope(subject) };
   const load = useLoad(subject, signal => loadErrorGroups(scope, range, signal), { refresh: false });
   const found = load.value;

@@ -1,57 +1,44 @@
 // Slow and failed spans, each with a link into its trace.
-import { json, seconds, textOf } from '../api.ts';
-import type { SearchResponse } from '../generated/api.ts';
+import { newestTraces, textOf } from '../api.ts';
 import { STATEMENT } from '../generated/attributes.ts';
 import { useLoad } from '../load.ts';
-import { href } from '../route.ts';
+import { figureHref, href } from '../route.ts';
+import { serviceLabel } from '../scope.ts';
 import { Card } from '../shell/components.tsx';
-import { duration, type Span } from '../time.ts';
+import { duration } from '../time.ts';
 import { allOf, inScope } from '../traceql/compose.ts';
 import { Since } from '../when.tsx';
-import type { Subject } from './subject.ts';
+import { figureOf, type Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
 
 const EXAMPLES = 4;
 /** Percentiles are accurate to 1 %, so the span that sets one may be slightly faster. */
 const PERCENTILE_TOLERANCE = 0.98;
 
-export function Examples({ subject: { filter, range, failures, percentiles } }: { subject: Subject }) {
+export function Examples({ subject }: { subject: Subject }) {
+  const { failures, percentiles } = subject;
   const slow = `duration >= ${Math.floor((percentiles?.p99_ms ?? 0) * PERCENTILE_TOLERANCE * 1e3)}us`;
   return (
     <div class="card-grid service-pair">
-      <ExampleCard title="Slow examples" hint="at p99 or above" filter={allOf(slow, filter)} range={range} />
-      {failures > 0 && (
-        <ExampleCard title="Failed examples" filter={allOf('status = error', filter)} range={range} />
-      )}
+      <ExampleCard title="Slow examples" hint="at p99 or above" condition={slow} subject={subject} />
+      {failures > 0 && <ExampleCard title="Failed examples" condition="status = error" subject={subject} />}
     </div>
   );
 }
 
-function ExampleCard({
-  title,
-  hint,
-  filter,
-  range,
-}: {
+interface CardProps {
   title: string;
   hint?: string;
-  filter: string;
-  range: Span;
-}) {
-  const q = `{ ${filter} }`;
+  condition: string;
+  subject: Subject;
+}
+
+function ExampleCard({ title, hint, condition, subject }: CardProps) {
+  const figure = figureOf(subject, allOf(condition, subject.filter));
+  const q = `${figure.q} | select(name, ${inScope('span', STATEMENT).join(', ')})`;
   const load = useLoad(
-    JSON.stringify([q, range]),
-    signal =>
-      json<SearchResponse>(
-        'api/search',
-        {
-          q: `${q} | select(name, ${inScope('span', STATEMENT).join(', ')})`,
-          ...seconds(range),
-          limit: EXAMPLES,
-          spss: 1,
-        },
-        { signal },
-      ),
+    JSON.stringify([q, subject.range]),
+    signal => newestTraces({ q, spss: 1 }, EXAMPLES, subject.range, signal),
     { refresh: false },
   );
   const examples = (load.value?.traces ?? []).flatMap(trace => {
@@ -60,7 +47,7 @@ function ExampleCard({
   });
   examples.sort((a, b) => Number(b.span.durationNanos) - Number(a.span.durationNanos));
   return (
-    <Card title={title} hint={hint} actions={<a href={href('search', { q })}>All traces</a>} flush>
+    <Card title={title} hint={hint} actions={<a href={figureHref(figure)}>All traces</a>} flush>
       <LoadState load={load} none={examples.length === 0 && 'No such trace is stored.'} />
       <ul class="item-list">
         {examples.map(({ trace, span }) => (
@@ -72,7 +59,8 @@ function ExampleCard({
                 </b>
                 <span class="cut faint">
                   <Since time={new Date(Number(span.startTimeUnixNano) / 1e6).toISOString()} />
-                  {trace.rootTraceName && ` · ${trace.rootServiceName} ${trace.rootTraceName}`}
+                  {trace.rootTraceName &&
+                    ` · ${serviceLabel(trace.rootServiceName ?? '')} ${trace.rootTraceName}`}
                 </span>
               </span>
               <b class="item-figure">{duration(Number(span.durationNanos))}</b>

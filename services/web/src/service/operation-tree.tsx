@@ -2,12 +2,13 @@
 import { analysis } from '../api.ts';
 import type { OperationNode, OperationTreeResponse, RequestSample } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
-import { change, href, place } from '../route.ts';
+import { change, figureHref, place, serviceHref } from '../route.ts';
+import { environmentOf } from '../scope.ts';
 import { exactCount } from '../search/metrics.ts';
 import { Card, ServiceName } from '../shell/components.tsx';
 import { duration, percent } from '../time.ts';
-import { allOf, equals, SERVICE_FIELD } from '../traceql/compose.ts';
-import { exactScope, type Subject } from './subject.ts';
+import { allOf, equals, ofService } from '../traceql/compose.ts';
+import { exactScope, figureOf, nameParameter, type Subject } from './subject.ts';
 import { LoadState, useRowLimit } from './table.tsx';
 
 /** Deeper levels would leave no room for their names. */
@@ -19,7 +20,7 @@ const formatMs = (ms: number) => duration(ms * 1e6);
 export function OperationTreeCard({ subject }: { subject: Subject }) {
   const { query } = place.value;
   const parameters = {
-    service: subject.name,
+    service: nameParameter(subject),
     operation: query.get('endpoint') ?? undefined,
     slowest: query.has('slowest') ? 'true' : undefined,
     compare: query.has('before') ? 'true' : undefined,
@@ -42,7 +43,7 @@ export function OperationTreeCard({ subject }: { subject: Subject }) {
         load={load}
         none={tree?.nodes.length === 0 && (tree.suggestion ?? 'No requests in this time range.')}
       />
-      {tree && tree.nodes.length > 0 && <Tree tree={tree} />}
+      {tree && tree.nodes.length > 0 && <Tree tree={tree} subject={subject} />}
     </Card>
   );
 }
@@ -89,11 +90,14 @@ function Controls({ subject: { operations = [] }, operation }: { subject: Subjec
   );
 }
 
-function Tree({ tree }: { tree: OperationTreeResponse }) {
+function Tree({ tree, subject }: { tree: OperationTreeResponse; subject: Subject }) {
   const [rows, more] = useRowLimit(tree.nodes, FIRST_ROWS);
-  const hasBaseline = tree.baseline !== undefined;
+  const hasBaseline = Boolean(tree.baseline?.requests);
   return (
     <>
+      {tree.baseline && !hasBaseline && (
+        <p class="faint service-none">The previous period has no requests to compare with.</p>
+      )}
       <table class={`service-table operation-tree ${hasBaseline ? 'compared' : ''}`}>
         <thead>
           <tr>
@@ -111,7 +115,7 @@ function Tree({ tree }: { tree: OperationTreeResponse }) {
         </thead>
         <tbody>
           {rows.map((node, at) => (
-            <Row key={at} node={node} hasBaseline={hasBaseline} />
+            <Row key={at} {...{ node, subject, hasBaseline }} />
           ))}
         </tbody>
       </table>
@@ -123,20 +127,30 @@ function Tree({ tree }: { tree: OperationTreeResponse }) {
   );
 }
 
-function Row({ node, hasBaseline }: { node: OperationNode; hasBaseline: boolean }) {
+function Row({
+  node,
+  subject,
+  hasBaseline,
+}: {
+  node: OperationNode;
+  subject: Subject;
+  hasBaseline: boolean;
+}) {
   const { service, operation, callee, depth, baseline } = node;
   const before = (text: string) => hasBaseline && <small>{text} → </small>;
   // A `*` stands for IDs, so no span has that name.
-  const spans = allOf(
-    equals(SERVICE_FIELD, service),
-    operation.includes('*') ? '' : equals('name', operation),
-  );
+  const spans = allOf(ofService(service), operation.includes('*') ? '' : equals('name', operation));
+  // The services that it calls are in its environment, but may have other namespaces.
+  const isOwn = service === subject.name;
+  const figure = { ...figureOf(subject, spans), ...(!isOwn && { namespace: '' }) };
   return (
     <tr>
       <td>
         <span class="service-label" style={{ paddingLeft: `${Math.min(depth, INDENTS_MAX) * 12}px` }}>
-          <ServiceName name={service} />{' '}
-          <a href={href('search', { q: `{ ${spans} }`, view: 'spans' })} title={operation}>
+          <a href={serviceHref(service, isOwn ? subject : environmentOf(subject))}>
+            <ServiceName name={service} plain />
+          </a>{' '}
+          <a href={figureHref(figure, { view: 'spans' })} title={operation}>
             {operation || 'unnamed'}
           </a>
           {callee && <small> → {callee}</small>}

@@ -9,7 +9,7 @@ import { exactScope, type Subject } from './subject.ts';
 
 /** Undefined while it loads, and if there is none. */
 export function useOwner(subject: Subject | undefined): string | undefined {
-  const service = subject?.kind === 'service' ? subject : undefined;
+  const service = subject?.kind === 'service' && subject.name ? subject : undefined;
   const { value } = useLoad(service, async signal => {
     if (!service) return undefined;
     const query = { service: service.name, ...exactScope(service) };

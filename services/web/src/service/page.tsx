@@ -15,13 +15,13 @@ import {
   parseKind,
 } from '../map/graph.ts';
 import { MuteButton } from '../mutes/button.tsx';
-import { change, href, place, scopeKey, setRange } from '../route.ts';
+import { change, figureHref, href, place, scopeKey, setRange } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Card, PageHeader, Skeleton, Tabs } from '../shell/components.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import type { Span } from '../time.ts';
 import { LogsButton } from '../trace/logs-button.tsx';
-import { allOf, equals, SERVICE_FIELD } from '../traceql/compose.ts';
+import { allOf, equals, ofService } from '../traceql/compose.ts';
 import { BreakdownCard } from './breakdown.tsx';
 import { ErrorGroupsCard } from './error-groups.tsx';
 import { Examples } from './examples.tsx';
@@ -35,7 +35,7 @@ import { OwnerLink, ServiceMutes, useOwner } from './ownership.tsx';
 import { ReleaseCard } from './release-card.tsx';
 import { loadReleases } from './releases.ts';
 import { StatementsCard } from './statements-card.tsx';
-import { exactScope, linkScope, type Subject } from './subject.ts';
+import { exactScope, figureOf, linkScope, nameParameter, type Subject } from './subject.ts';
 
 const DAY_MS = 864e5;
 
@@ -120,15 +120,15 @@ function describe({ kind, unit }: Subject): string {
 
 function Links({ subject }: { subject: Subject }) {
   const { kind, name, filter } = subject;
-  const spans = kind === 'service' ? equals(SERVICE_FIELD, name) : filter;
+  const spans = kind === 'service' ? ofService(name) : filter;
   const scope = linkScope(subject);
   const search = (condition = '', about?: string) =>
-    href('search', { q: `{ ${allOf(condition, spans)} }`, about, ...scope });
+    figureHref(figureOf(subject, allOf(condition, spans)), { about });
   return (
     <>
       <a
         class="button primary"
-        href={href('diagnose', { service: kind === 'queue' ? undefined : name, ...scope })}
+        href={href('diagnose', { service: kind === 'queue' ? undefined : nameParameter(subject), ...scope })}
       >
         {kind === 'queue' ? 'Diagnose' : 'Why is it slow, or failing?'}
       </a>
@@ -141,7 +141,7 @@ function Links({ subject }: { subject: Subject }) {
       <a class="button" href={search('', 'slow')}>
         What is slow?
       </a>
-      <a class="button" href={href('map', focusQuery(subject))}>
+      <a class="button" href={href('map', { ...focusQuery(subject), environment: scope.environment })}>
         Show on map
       </a>
       {kind === 'service' && (
@@ -188,7 +188,7 @@ function ServiceSections({ subject, histories }: SectionProps) {
   const { name, range } = subject;
   const changes = useLoad(
     subject,
-    signal => loadReleases({ service: name, ...exactScope(subject) }, range, signal),
+    signal => loadReleases({ service: nameParameter(subject), ...exactScope(subject) }, range, signal),
     {
       refresh: false,
     },
@@ -217,7 +217,8 @@ function ServiceSections({ subject, histories }: SectionProps) {
   );
 }
 
-function OperationsCard({ subject: { operations = [], filter, seconds } }: { subject: Subject }) {
+function OperationsCard({ subject }: { subject: Subject }) {
+  const { operations = [], filter } = subject;
   const groups = operations.map(operation => ({
     ...operation,
     key: operation.name,
@@ -226,7 +227,7 @@ function OperationsCard({ subject: { operations = [], filter, seconds } }: { sub
     p99: (operation.p99_ms ?? NaN) / 1e3,
     isFailing: isFailing(operation),
   }));
-  return <BreakdownCard title="Operations" heading="Operation" {...{ filter, groups, seconds }} />;
+  return <BreakdownCard title="Operations" heading="Operation" {...{ subject, filter, groups }} />;
 }
 
 /** The services at one end of the edges of a peer. */
@@ -241,7 +242,7 @@ function EdgesCard({ heading, end, subject }: { heading: string; end: 'from' | '
     p99: (edge.percentiles?.p99_ms ?? NaN) / 1e3,
     isFailing: isFailing(edge),
   }));
-  return <BreakdownCard title={`${heading}s`} heading={heading} groups={groups} seconds={subject.seconds} />;
+  return <BreakdownCard title={`${heading}s`} heading={heading} {...{ subject, groups }} />;
 }
 
 function PeerSections({ subject, histories }: SectionProps) {

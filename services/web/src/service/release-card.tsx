@@ -6,7 +6,7 @@ import { change, href, place } from '../route.ts';
 import { scopeOf } from '../scope.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { percent, short } from '../time.ts';
-import { allOf, equals, SERVICE_FIELD } from '../traceql/compose.ts';
+import { allOf, equals, ofService } from '../traceql/compose.ts';
 import { Since } from '../when.tsx';
 import { badgeOf } from './releases.ts';
 import { useRowLimit } from './table.tsx';
@@ -65,7 +65,7 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
   );
   const search = (operation: string) =>
     href('search', {
-      q: `{ ${allOf(equals(SERVICE_FIELD, service), equals(attribute, version), equals('name', operation))} }`,
+      q: `{ ${allOf(ofService(service), equals(attribute, version), equals('name', operation))} }`,
       ...scopeOf(release),
     });
   return (

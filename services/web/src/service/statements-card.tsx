@@ -5,7 +5,7 @@ import { isFailing } from '../map/graph.ts';
 import { change, place } from '../route.ts';
 import { BreakdownCard } from './breakdown.tsx';
 import { GROUPS_MAX, loadStatements, type Statement } from './statements.ts';
-import { countInUnit, type Subject } from './subject.ts';
+import { countedRange, countInUnit, type Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
 
 /** The spans of more calls are only read if the viewer asks for it. */
@@ -20,7 +20,8 @@ function isCounted({ operation }: Statement, { operations = [] }: Subject): bool
 }
 
 export function StatementsCard({ subject }: { subject: Subject }) {
-  const { filter, range, requests, unit } = subject;
+  const { filter, requests, unit } = subject;
+  const range = countedRange(subject);
   const isWanted = requests <= AUTOMATIC_CALLS_MAX || place.value.query.has('statements');
   const load = useLoad(isWanted ? subject : undefined, signal => loadStatements(filter, range, signal), {
     refresh: false,
@@ -35,8 +36,7 @@ export function StatementsCard({ subject }: { subject: Subject }) {
       hint={load.value?.isTruncated && `the ${GROUPS_MAX} slowest`}
       rankBy="p99"
       isCode
-      seconds={(range.to - range.from) / 1e3}
-      {...{ filter, groups }}
+      {...{ subject, filter, groups }}
     >
       {isWanted ? (
         <LoadState load={load} none={groups.length === 0 && 'None in this time range.'} />

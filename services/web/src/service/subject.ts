@@ -1,8 +1,9 @@
 // What a name stands for: a service, or a database, queue or host that is known from the spans of its callers.
-import type { TrafficUnit } from '../generated/api.ts';
+import { seconds } from '../api.ts';
+import type { Figure, TrafficUnit } from '../generated/api.ts';
 import type { GraphNode } from '../map/graph.ts';
 import { NONE } from '../route.ts';
-import { scopeOf } from '../scope.ts';
+import { scopeOf, scopeQuery } from '../scope.ts';
 import { exactCount } from '../search/metrics.ts';
 import type { Span } from '../time.ts';
 
@@ -28,3 +29,21 @@ export function linkScope(subject: Subject) {
 export function exactScope({ kind, environment, namespace }: Subject) {
   return { environment: environment || NONE, ...(kind === 'service' && { namespace: namespace || NONE }) };
 }
+
+/** How a request names it. An empty name would mean all services. */
+export const nameParameter = ({ name }: Subject) => name || NONE;
+
+/** Its figures are counted in whole minutes. */
+export const countedRange = ({ range: { from, to } }: Subject): Span => ({
+  from: Math.floor(from / 6e4) * 6e4,
+  to: Math.ceil(to / 6e4) * 6e4,
+});
+
+/** The spans of it that a filter selects. */
+export function figureOf(subject: Subject, filter: string): Figure {
+  const { environment = '', namespace = '' } = { ...scopeQuery(), ...definedScope(subject) };
+  return { q: `{ ${filter} }`, environment, namespace, ...seconds(countedRange(subject)) };
+}
+
+const definedScope = (subject: Subject) =>
+  Object.fromEntries(Object.entries(linkScope(subject)).filter(([, name]) => name));

@@ -3,9 +3,10 @@ import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { type Incomplete, Refusal } from '../api.ts';
-import { refreshed, tenant } from '../route.ts';
-import { expiredUntil } from '../scope.ts';
+import { change, environment, namespace, refreshed, span, tenant, written } from '../route.ts';
+import { ALL_SCOPES, expiredUntil } from '../scope.ts';
 import { session } from '../session.ts';
+import { period } from '../time.ts';
 import { Since } from '../when.tsx';
 import { TenantForm } from './tenant.tsx';
 
@@ -71,7 +72,14 @@ export function Failure({ error }: { error: Error }) {
   return <RequestFailure error={error} />;
 }
 
+function shortenRange(length: number): void {
+  const end = Math.floor(span().to / 1e3);
+  const fixed = { from: String(end - length / 1e3), to: String(end) };
+  change(written.value.to === 'now' ? { from: `now-${period(length / 1e3)}` } : fixed);
+}
+
 function RequestFailure({ error }: { error: Error }) {
+  const rangeMax = error instanceof Refusal ? error.rangeMax : undefined;
   // An outage has many wordings, and none that the viewer could act on.
   const isOutage = error instanceof Refusal && [503, 504].includes(error.status);
   const { ref, isRepeated } = useRepetition<HTMLDivElement>(isOutage ? 'outage' : error.message);
@@ -89,9 +97,15 @@ function RequestFailure({ error }: { error: Error }) {
       ) : (
         <span>{error.message}</span>
       )}
-      <button type="button" onClick={() => refreshed.value++}>
-        Try again
-      </button>
+      {rangeMax ? (
+        <button type="button" onClick={() => shortenRange(rangeMax)}>
+          Show the last {period(rangeMax / 1e3)}
+        </button>
+      ) : (
+        <button type="button" onClick={() => refreshed.value++}>
+          Try again
+        </button>
+      )}
     </div>
   );
 }
@@ -136,6 +150,21 @@ export function ExpiryNotice() {
         Services, calls and errors are still counted, by whole hours. Traces, attributes and error messages
         are gone.
       </span>
+    </output>
+  );
+}
+
+/** The choice in the header is easy to forget, and would look like missing data. */
+export function ScopeNotice() {
+  const chosen = Object.entries({ environment: environment.value, namespace: namespace.value });
+  const names = chosen.filter(([, name]) => name).map(([label, name]) => `the ${label} “${name}”`);
+  if (names.length === 0) return null;
+  return (
+    <output class="notice" aria-label="Scope">
+      <span>Only spans of {names.join(' and ')} are searched. Others are hidden.</span>
+      <button type="button" onClick={() => change(ALL_SCOPES)}>
+        Include them
+      </button>
     </output>
   );
 }

@@ -2,6 +2,7 @@
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
+import { once } from '../action.ts';
 
 interface Props {
   label: ComponentChildren;
@@ -44,9 +45,9 @@ export function Popover({ label, title, class: kind = '', children }: Props) {
         class={kind}
         title={title}
         aria-expanded={open.value}
-        onClick={() => {
+        onClick={once(() => {
           open.value = !open.value;
-        }}
+        })}
       >
         {label}
       </button>

@@ -6,7 +6,6 @@ import type { SloReport } from '../generated/api.ts';
 import { loadIncidents } from '../incidents/incident.ts';
 import { IncidentList } from '../incidents/list.tsx';
 import { useLoad, useRange } from '../load.ts';
-import { href } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Card, Fact, PageHeader, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
@@ -14,12 +13,14 @@ import { percent, short } from '../time.ts';
 import { SloEditor } from './form.tsx';
 import { loadHistory, type SloHistory } from './history.ts';
 import {
+  badRequestsHref,
   budgetText,
   diagnosisHref,
   exactPercent,
   objectiveText,
   sloHref,
   stateOf,
+  wholeWindow,
   windowText,
 } from './slo.ts';
 
@@ -43,7 +44,7 @@ export function SloDetails({ slo }: { slo: SloReport }) {
         <a class="button" href={diagnosisHref(slo)}>
           Why?
         </a>
-        <a class="button" href={href('search', { q: slo.query.bad })}>
+        <a class="button" href={badRequestsHref(slo, wholeWindow(slo))}>
           Bad requests
         </a>
         <button type="button" disabled={isEditing.value} onClick={toggle}>
@@ -83,10 +84,7 @@ export function SloDetails({ slo }: { slo: SloReport }) {
           </Fact>
         </dl>
       </Card>
-      <Card
-        title="Over time"
-        actions={<a href={sloHref(slo, { from: `now-${period}`, to: 'now' })}>Show all {period}</a>}
-      >
+      <Card title="Over time" actions={<a href={sloHref(slo, wholeWindow(slo))}>Show all {period}</a>}>
         {history.error && <Failure error={history.error} />}
         {history.value ? (
           <HistoryCharts history={history.value} />

@@ -1,6 +1,7 @@
 // Creates, changes and deletes an SLO. The server checks the values, and who may do this.
 import { useSignal } from '@preact/signals';
-import { json, Refusal, request } from '../api.ts';
+import { once, useAction } from '../action.ts';
+import { type Options, Refusal, request } from '../api.ts';
 import type { SloDefinition, SloReport } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { environment, href, NONE, namespace, refreshed } from '../route.ts';
@@ -8,7 +9,7 @@ import { environments, namespaces } from '../scope.ts';
 import { Card, Skeleton } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
 import { Preview } from './preview.tsx';
-import { sloHref } from './slo.ts';
+import { definitionPath, loadDefinition, serviceOf, sloHref } from './slo.ts';
 import { useSuggestions } from './suggestions.ts';
 
 type FieldName = Exclude<keyof SloDefinition, 'warnings'>;
@@ -40,31 +41,31 @@ const PREVIEW_FIELDS: FieldName[] = [
   'target',
 ];
 
-const pathOf = (name: string) => `api/slos/${encodeURIComponent(name)}`;
-
-/** Undefined unless an SLO of this name was set by API. */
-function loadDefinition(name: string, signal?: AbortSignal): Promise<SloDefinition | undefined> {
-  return json<SloDefinition>(pathOf(name), {}, { signal }).catch((error: Error) => {
-    if (error instanceof Refusal && error.status === 404) return undefined;
-    throw error;
-  });
-}
-
 export function SloEditor({ slo, onClose }: { slo: SloReport; onClose: () => void }) {
-  const { value, error, loading } = useLoad(slo.name, signal => loadDefinition(slo.name, signal));
+  // A refresh would bring a newer version than the one that the form shows.
+  const { value, error, loading } = useLoad(slo.name, signal => loadDefinition(slo.name, signal), {
+    refresh: false,
+  });
   if (error) return <Failure error={error} />;
-  if (value && String(value.service ?? value.name) === slo.service)
-    return <SloForm stored={value} onClose={onClose} />;
+  if (value && serviceOf(value.definition) === slo.service)
+    return <SloForm stored={value.definition} etag={value.etag} onClose={onClose} />;
   if (loading) return <Skeleton />;
   return (
     <p class="notice">
-      This SLO is defined in a file (querier.slo.path, or the chart's values). Change it there.
+      This SLO is defined in a file (querier.slo.path, or the chart's values), unless someone has just deleted
+      it. Change it there.
     </p>
   );
 }
 
-/** Without `stored`, it creates an SLO. */
-export function SloForm({ stored, onClose }: { stored?: SloDefinition; onClose: () => void }) {
+interface FormProps {
+  /** Without it, the form creates an SLO. */
+  stored?: SloDefinition;
+  etag?: string | undefined;
+  onClose: () => void;
+}
+
+export function SloForm({ stored, etag, onClose }: FormProps) {
   const chosen = (value: string) => (value === NONE ? '' : value);
   const draft = useSignal<SloDefinition>(
     stored ?? {
@@ -74,7 +75,7 @@ export function SloForm({ stored, onClose }: { stored?: SloDefinition; onClose: 
       namespace: chosen(namespace.value),
     },
   );
-  const status = useSignal<{ isBusy?: boolean; problem?: string }>({});
+  const { run, isBusy, problem } = useAction();
   const text = (field: FieldName) => String(draft.value[field] ?? '');
   const fields = Object.keys(FIELDS) as FieldName[];
   const filled = (names: FieldName[]): Record<string, string> =>
@@ -86,29 +87,29 @@ export function SloForm({ stored, onClose }: { stored?: SloDefinition; onClose: 
     namespace: namespaces.value.filter(chosen),
   };
 
-  const apply = async (send: () => Promise<unknown>, destination: string) => {
-    status.value = { isBusy: true };
-    try {
-      await send();
-    } catch (error) {
-      status.value = { problem: (error as Error).message };
-      return;
-    }
-    onClose();
+  const apply = async (options: Options, destination: string) => {
+    await request(definitionPath(name), {}, { ...options, replaces: stored ? etag : null }).catch(error => {
+      if (!(error instanceof Refusal && error.status === 412)) throw error;
+      throw new Error(
+        stored
+          ? 'Someone else has changed or deleted this SLO since you began, so nothing was saved. Cancel to see it.'
+          : `There already is an SLO “${name}”.`,
+      );
+    });
     location.hash = destination;
+    close();
+  };
+  const close = () => {
+    onClose();
     refreshed.value++;
   };
   const save = (event: Event) => {
     event.preventDefault();
-    const send = async () => {
-      if (!stored && (await loadDefinition(name))) throw new Error(`There already is an SLO “${name}”.`);
-      await request(pathOf(name), {}, { method: 'PUT', body: JSON.stringify({ ...filled(fields), name }) });
-    };
-    apply(send, sloHref({ name, service: text('service').trim() || name }));
+    const body = JSON.stringify({ ...filled(fields), name });
+    run(() => apply({ method: 'PUT', body }, sloHref({ name, service: text('service').trim() || name })));
   };
   const remove = () => {
-    if (confirm(`Delete the SLO “${name}”?`))
-      apply(() => request(pathOf(name), {}, { method: 'DELETE' }), href('slos'));
+    if (confirm(`Delete the SLO “${name}”?`)) run(() => apply({ method: 'DELETE' }, href('slos')));
   };
   const input = (field: FieldName) => (
     <div key={field} class="slo-field">
@@ -147,20 +148,20 @@ export function SloForm({ stored, onClose }: { stored?: SloDefinition; onClose: 
           <div class="slo-fields">{fields.filter(field => !MAIN_FIELDS.includes(field)).map(input)}</div>
         </details>
         <Preview fields={filled(PREVIEW_FIELDS)} />
-        {status.value.problem && (
+        {problem && (
           <p class="notice bad" role="alert">
-            {status.value.problem}
+            {problem}
           </p>
         )}
         <div class="toolbar">
-          <button type="submit" class="primary" disabled={status.value.isBusy || !name}>
+          <button type="submit" class="primary" disabled={isBusy || !name}>
             Save
           </button>
-          <button type="button" onClick={onClose}>
+          <button type="button" onClick={problem ? close : onClose}>
             Cancel
           </button>
           {stored && (
-            <button type="button" disabled={status.value.isBusy} onClick={remove}>
+            <button type="button" disabled={isBusy} onClick={once(remove)}>
               Delete
             </button>
           )}

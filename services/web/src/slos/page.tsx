@@ -7,13 +7,19 @@ import { PageHeader, Skeleton } from '../shell/components.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { SloDetails } from './details.tsx';
 import { SloForm } from './form.tsx';
-import { loadSlos } from './slo.ts';
+import { findSlo, loadSlos, loadWithSlo } from './slo.ts';
 import { SloTable } from './table.tsx';
 
 export function SlosPage() {
   const [name, service] = [place.value.rest[0], place.value.query.get('service')];
-  const { value: found, error, loading } = useLoad('slos', loadSlos);
-  const slo = found?.slos.find(slo => slo.name === name && (!service || slo.service === service));
+  const {
+    value: found,
+    error,
+    loading,
+  } = useLoad(JSON.stringify([name, service]), signal =>
+    name ? loadWithSlo(name, service, signal) : loadSlos(signal),
+  );
+  const slo = name ? findSlo(found, name, service) : undefined;
   const content = () => {
     if (error) return <Failure error={error} />;
     if (found && !name) return <SloList found={found} />;
@@ -22,8 +28,7 @@ export function SlosPage() {
     return (
       <Empty title={`There is no SLO “${name}”`}>
         <p>
-          It may belong to another tenant or environment, and a new one takes a few seconds to reach all
-          nodes. See <a href={href('slos')}>all SLOs</a>.
+          It may have been deleted, or belong to another tenant. See <a href={href('slos')}>all SLOs</a>.
         </p>
       </Empty>
     );

@@ -1,14 +1,54 @@
 // What `/api/slos` answers, and which of them need attention.
-import { json } from '../api.ts';
+import { json, Refusal, request } from '../api.ts';
 import { maxAge } from '../freshness.ts';
-import type { SloHealth, SloReport, SlosResponse } from '../generated/api.ts';
+import type { SloDefinition, SloHealth, SloReport, SlosResponse } from '../generated/api.ts';
 import { href, type Query } from '../route.ts';
-import { scopeQuery, serviceLabel } from '../scope.ts';
+import { ALL_SCOPES, scopeQuery, serviceLabel } from '../scope.ts';
 import type { Tone } from '../shell/components.tsx';
 import { percent, period } from '../time.ts';
 
 export function loadSlos(signal: AbortSignal): Promise<SlosResponse> {
   return json('api/slos', { ...scopeQuery(), max_age: maxAge() }, { signal });
+}
+
+export const definitionPath = (name: string) => `api/slos/${encodeURIComponent(name)}`;
+
+export interface StoredSlo {
+  definition: SloDefinition;
+  etag: string | undefined;
+}
+
+/** Undefined unless an SLO of this name was set by API. */
+export async function loadDefinition(name: string, signal: AbortSignal): Promise<StoredSlo | undefined> {
+  try {
+    const response = await request(definitionPath(name), {}, { signal });
+    return { definition: await response.json(), etag: response.headers.get('etag') ?? undefined };
+  } catch (error) {
+    if (error instanceof Refusal && error.status === 404) return undefined;
+    throw error;
+  }
+}
+
+export const serviceOf = ({ service, name }: SloDefinition) => String(service ?? name);
+
+export const findSlo = (found: SlosResponse | undefined, name: string, service: string | null) =>
+  found?.slos.find(slo => slo.name === name && (!service || slo.service === service));
+
+/** Other queriers list a new SLO only some seconds after it was saved. */
+const NEW_SLO_ATTEMPTS = 15;
+
+/** A list with this SLO if it exists, even if it was just saved or is outside the chosen scope. */
+export async function loadWithSlo(name: string, service: string | null, signal: AbortSignal) {
+  let found = await loadSlos(signal);
+  for (let attempt = 0; attempt < NEW_SLO_ATTEMPTS && !findSlo(found, name, service); attempt++) {
+    if (attempt > 0) {
+      const stored = await loadDefinition(name, signal);
+      if (!stored || (service && serviceOf(stored.definition) !== service)) break;
+      await new Promise(resolve => setTimeout(resolve, 1_000));
+    }
+    found = await json('api/slos', {}, { signal });
+  }
+  return found;
 }
 
 /** The most urgent first. */
@@ -40,12 +80,18 @@ export const sloHref = ({ name, service }: Pick<SloReport, 'name' | 'service'>, 
 export const diagnosisHref = ({ name, service }: SloReport, query: Query = {}) =>
   href('diagnose', { service, slo: name, ...query });
 
+/** The spans of the SLO's bad requests. Its filter has its scope, so the viewer's must not narrow it. */
+export const badRequestsHref = ({ query }: SloReport, range: Query = {}) =>
+  href('search', { q: query.bad, ...ALL_SCOPES, ...range });
+
 export const LAST_HOUR = { from: 'now-1h', to: 'now' };
 
 export function budgetText({ total, budgetLeft }: Pick<SloReport, 'total' | 'budgetLeft'>): string {
   if (total === 0) return '–';
   return budgetLeft < 0 ? 'used up' : percent(budgetLeft);
 }
+
+export const wholeWindow = (slo: SloReport) => ({ from: `now-${windowText(slo)}`, to: 'now' });
 
 /** Such as `30d`. */
 export const windowText = ({ windowSeconds }: SloReport) => period(windowSeconds - (windowSeconds % 60));

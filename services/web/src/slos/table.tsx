@@ -1,11 +1,11 @@
 // SLOs with what is left of their error budgets, the worst first.
 import type { SloReport, SlosResponse } from '../generated/api.ts';
-import { href } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { Lacking } from '../shell/notices.tsx';
 import { short } from '../time.ts';
 import {
+  badRequestsHref,
   budgetText,
   byConcern,
   diagnosisHref,
@@ -13,6 +13,7 @@ import {
   LAST_HOUR,
   sloHref,
   stateOf,
+  wholeWindow,
   windowText,
 } from './slo.ts';
 
@@ -45,7 +46,7 @@ export function SloTable({ found }: { found: SlosResponse }) {
 }
 
 function Row({ slo }: { slo: SloReport }) {
-  const { name, service, description, target, sli, total, budgetLeft: left, query } = slo;
+  const { name, service, description, target, sli, total, budgetLeft: left } = slo;
   const { text, tone } = stateOf(slo);
   return (
     <tr>
@@ -75,7 +76,7 @@ function Row({ slo }: { slo: SloReport }) {
       <td class="number nowrap wide">
         <a href={diagnosisHref(slo, LAST_HOUR)}>Why?</a>
         {' · '}
-        <a href={href('search', { q: query.bad })}>Bad requests</a>
+        <a href={badRequestsHref(slo, wholeWindow(slo))}>Bad requests</a>
       </td>
     </tr>
   );

@@ -1,6 +1,10 @@
 // Spans as they were sent, with all their attributes.
 import { json, type KeyValue, textOf } from '../api.ts';
-import type { TraceResponse } from '../generated/api.ts';
+import type { ScopeLabels, TraceResponse } from '../generated/api.ts';
+import { ENVIRONMENT } from '../generated/attributes.ts';
+import { firstText } from './span/values.ts';
+
+const NAMESPACE = 'service.namespace';
 
 export interface SentEvent {
   name?: string;
@@ -92,4 +96,9 @@ export async function textsOf(trace: string, abort: AbortSignal): Promise<Map<st
     texts.set(hexOf(span.spanId), text.toLowerCase());
   }
   return texts;
+}
+
+/** The environment and the namespace of a span's service. */
+export function scopeOfSpan({ resource }: Detail): Required<ScopeLabels> {
+  return { environment: firstText(resource, ENVIRONMENT), namespace: firstText(resource, [NAMESPACE]) };
 }

@@ -6,6 +6,8 @@ export const SERVICE_FIELD = `resource.${SERVICE_NAME}`;
 
 export const inScope = (scope: string, attributes: string[]) => attributes.map(name => `${scope}.${name}`);
 export const equals = (field: string, value: string) => `${field} = ${quote(value)}`;
+/** TraceQL refuses `= nil` for this field. */
+export const ofService = (name: string) => (name ? equals(SERVICE_FIELD, name) : `!(${SERVICE_FIELD} != "")`);
 export const allOf = (...conditions: string[]) => conditions.filter(Boolean).join(' && ');
 /** `&&` binds no tighter than `||` in TraceQL, so an alternative that has one needs parentheses. */
 export const anyOf = (...conditions: string[]) =>

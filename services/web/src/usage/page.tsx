@@ -6,8 +6,8 @@ import { countComplete } from '../chart/steps.ts';
 import { seriesColour } from '../colours.ts';
 import type { UsageResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
-import { change, href, place, scopeKey } from '../route.ts';
-import { scopeOf, serviceLabel } from '../scope.ts';
+import { change, href, NONE, place, scopeKey } from '../route.ts';
+import { ALL_SCOPES, scopeOf, serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
 import { Card, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Empty, Failure, Lacking, Warning } from '../shell/notices.tsx';
@@ -32,7 +32,7 @@ export function UsagePage() {
   return (
     <div class="page">
       <PageHeader
-        title={service ? `Usage of ${service}` : 'Usage'}
+        title={service ? `Usage of ${service === NONE ? 'spans without a service name' : service}` : 'Usage'}
         subtitle="What services send, as uncompressed OTLP, and what the bucket stores of it. ~ marks estimates."
       >
         <input
@@ -45,12 +45,12 @@ export function UsagePage() {
           onChange={event => change({ service: event.currentTarget.value })}
         />
         <datalist id="usage-services">
-          {[...new Set(found?.services.map(each => each.service))].map(name => (
+          {[...new Set(found?.services.map(each => each.service || NONE))].map(name => (
             <option key={name} value={name} />
           ))}
         </datalist>
         {service && (
-          <button type="button" onClick={() => change({ service: undefined })}>
+          <button type="button" onClick={() => change({ service: undefined, ...ALL_SCOPES })}>
             All services
           </button>
         )}
@@ -137,7 +137,7 @@ function Tables({ found }: { found: UsageResponse }) {
   const services = found.services.map(item => ({
     key: scopeKey(item) + item.service,
     name: (
-      <a class="cut" href={href('usage', { service: item.service, ...scopeOf(item) })}>
+      <a class="cut" href={href('usage', { service: item.service || NONE, ...scopeOf(item) })}>
         <ServiceName name={item.service} scope={item} plain />
       </a>
     ),

@@ -9,7 +9,7 @@ import {
   LOG_SEVERITY,
   LOG_UNMATCHED,
 } from '../../generated/attributes.ts';
-import { useLoad } from '../../load.ts';
+import { type Loaded, useLoad } from '../../load.ts';
 import { Badge, Fact, ServiceName, Skeleton } from '../../shell/components.tsx';
 import { Copy } from '../../shell/copy.tsx';
 import { Icon } from '../../shell/icon.tsx';
@@ -24,7 +24,7 @@ import { KINDS } from '../otlp.ts';
 import { isError, nameOf, peerOf, serviceOf, type Trace } from '../outline.ts';
 import { severityTone } from '../severity.ts';
 import { select, type View } from '../view.ts';
-import { type Detail, loadSpans, type SentEvent } from '../whole.ts';
+import { type Detail, hexOf, loadSpans, type SentEvent, scopeOfSpan } from '../whole.ts';
 import { Attributes } from './attributes.tsx';
 import { logMessage } from './events.ts';
 import { hasConversation, isMessageAttribute } from './genai.ts';
@@ -45,13 +45,19 @@ export function SpanPanel({ view, at, hasBacklinks }: SpanProps) {
   const { trace } = view;
   const isMaximised = useSignal(false);
   const kind = KINDS[trace.kind[at] ?? 0];
+  const id = trace.ids[at] ?? '';
+  const loaded = useLoad(id, abort => loadSpans(trace.id, [id], abort));
+  // Until the span has loaded, the last value is that of another.
+  const isOther = loaded.loading && !loaded.value?.some(({ span }) => hexOf(span.spanId) === id);
+  const load: Loaded<Detail[]> = isOther ? { loading: true } : loaded;
+  const scope = load.value?.[0] && scopeOfSpan(load.value[0]);
   return (
     <aside class={isMaximised.value ? 'card span-panel maximised' : 'card span-panel'} aria-label="Span">
       <header>
         <div>
           <h2 title={nameOf(trace, at)}>{nameOf(trace, at)}</h2>
           <p class="row">
-            <ServiceName name={trace.services[trace.service[at] ?? 0] ?? ''} />
+            <ServiceName name={trace.services[trace.service[at] ?? 0] ?? ''} {...(scope && { scope })} />
             {kind && <Badge>{kind}</Badge>}
           </p>
         </div>
@@ -67,15 +73,14 @@ export function SpanPanel({ view, at, hasBacklinks }: SpanProps) {
           <Icon name="close" />
         </button>
       </header>
-      <SpanBody key={trace.ids[at]} view={view} at={at} hasBacklinks={hasBacklinks} />
+      <SpanBody key={id} {...{ view, at, hasBacklinks, load }} />
     </aside>
   );
 }
 
-function SpanBody({ view, at, hasBacklinks }: SpanProps) {
+function SpanBody({ view, at, hasBacklinks, load }: SpanProps & { load: Loaded<Detail[]> }) {
   const { trace } = view;
   const id = trace.ids[at] ?? '';
-  const load = useLoad(id, abort => loadSpans(trace.id, [id], abort));
   const backlinks = useBacklinks(trace, id, hasBacklinks);
   const detail = load.value?.[0];
   return (
