@@ -1214,6 +1214,8 @@ paths:
       responses:
         "200":
           description: The definition.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/SloDefinition"}}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -1229,6 +1231,9 @@ paths:
       tags: [SLOs]
       x-permission: operate
       description: A tenant can have 200 SLOs with up to 4 KiB each.
+      parameters:
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatch"
       requestBody:
         required: true
         content:
@@ -1239,12 +1244,15 @@ paths:
       responses:
         "200":
           description: The stored definition.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/SloDefinition"}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/Error", description: A file in `querier.slo.path` has an SLO with this service and name.}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
         "413": {$ref: "#/components/responses/Error", description: The body is larger than 64 KiB.}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1254,6 +1262,8 @@ paths:
       summary: Remove an SLO that was set by API
       tags: [SLOs]
       x-permission: operate
+      parameters:
+        - $ref: "#/components/parameters/IfMatch"
       responses:
         "200":
           description: The removed definition.
@@ -1263,6 +1273,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/Error", description: No SLO of this name was set by API.}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
@@ -1352,6 +1363,8 @@ paths:
       responses:
         "200":
           description: The rules.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/SamplingRules"}}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -1367,6 +1380,9 @@ paths:
       tags: [Data]
       x-permission: operate
       description: "They also apply to stored traces. With `querier.deletions_enabled: false`, rules that remove traces get 403."
+      parameters:
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatch"
       requestBody:
         required: true
         content:
@@ -1377,11 +1393,14 @@ paths:
       responses:
         "200":
           description: The stored rules.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/SamplingRules"}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
         "413": {$ref: "#/components/responses/Error", description: The body is larger than 64 KiB.}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1392,6 +1411,8 @@ paths:
       tags: [Data]
       x-permission: operate
       description: "With `querier.deletions_enabled: false`, this gets 403."
+      parameters:
+        - $ref: "#/components/parameters/IfMatch"
       responses:
         "200":
           description: The removed rules.
@@ -1401,6 +1422,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/Error", description: No rules were set by API.}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
@@ -2245,6 +2267,16 @@ components:
         The tenant. Required with `multitenancy_enabled`, unless the credentials are for a single tenant. Queries accept
         several, as in `a|b`; exports, sampling rules, deletions and single SLOs do not.
       schema: {type: string}
+    IfMatch:
+      name: If-Match
+      in: header
+      description: The `ETag` of the version that the change replaces. If that is no longer the current one, nothing changes.
+      schema: {type: string}
+    IfNoneMatch:
+      name: If-None-Match
+      in: header
+      description: With `*`, nothing that exists is replaced.
+      schema: {type: string}
     AllowPartial:
       name: X-Clew-Allow-Partial
       in: header
@@ -2306,6 +2338,9 @@ components:
     TagLimit: {name: limit, in: query, description: The maximum number of entries; 0 for no limit., schema: {type: integer, minimum: 0}}
 
   headers:
+    ETag:
+      description: The version, for `If-Match`.
+      schema: {type: string}
     Partial: {description: "Only in incomplete responses: what is missing.", schema: {type: string}}
     CompleteUntil: {description: "Only with `max_age`: the response has all spans that were acknowledged before this time, in Unix seconds.", schema: {type: number}}
     Weight: {description: "Only for sampled traces: how many traces this one stands for.", schema: {type: integer}}

@@ -175,6 +175,7 @@ def test_an_slo_alert_has_its_own_cause_and_its_alertmanager_gets_no_incidents(
 
 def test_the_chart_gives_queriers_their_receivers() -> None:
     assert "incidents" not in settings(render(BUCKET))
+    assert "pinned_bytes_max: 0" in settings(render(merged(BUCKET, {"incidents": {"pinnedBytesMax": 0}})))
     objects = render(merged(BUCKET, {"networkPolicy": {"webhookPorts": [8443]}, "incidents": {
         "enabled": False, "alertmanagers": ["http://alertmanager:9093"], "pinnedBytesMax": "1GiB",
         "existingSecret": {"name": "hooks", "slackUrlKey": "slack"}}}))

@@ -114,7 +114,19 @@ def test_a_pin_outlives_retention_and_a_crash(process: Clew, ports: dict[str, in
     assert json.loads(command("pin", "list", "--json")) == {"pins": [], "usedBytes": 0, "quotaBytes": 100_000}
 
 
-def test_pins_need_a_quota_and_stay_within_it(process: Clew, server: Clew) -> None:
+def test_pins_work_by_default_and_a_deletion_removes_them(clew: Start) -> None:
+    server = clew(*FAST)
+    send_span(server, 1)
+    pinned = call(server, "PUT", f"/api/pins/traces/{trace_id(1)}").json()
+    assert (len(pinned["pins"]), pinned["quotaBytes"]) == (1, 256 << 20)
+    assert call(server, "POST", "/api/deletions", traceID=trace_id(1)).status < 300
+    assert server.get("/api/pins").json()["pins"] == []
+    gone = server.get(f"/api/traces/{trace_id(1)}")
+    assert gone.status == 404 and "deleted" in gone.text
+
+
+def test_pins_need_a_quota_and_stay_within_it(process: Clew, clew: Start) -> None:
+    server = clew("querier.incidents.pinned_bytes_max=0")
     send_span(server, 1)
     refused = call(server, "PUT", f"/api/pins/traces/{trace_id(1)}")
     assert refused.status == 403 and "pinned_bytes_max" in refused.text

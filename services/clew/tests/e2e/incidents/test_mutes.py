@@ -10,6 +10,7 @@ import pytest
 from cluster import wait_until
 from harness import http, run_clew
 from ledger import request, span
+from scoped_services import send_services
 from tokens import bearer, new_token
 from watched_service import WatchedService, kinds, list_incidents, wait_for_states, wait_judged
 
@@ -119,3 +120,23 @@ def test_a_rise_in_404s_is_a_finding(server: Any) -> None:
     assert cause["headline"] == "20 % of the calls from proxy to backend are rejected: HTTP 404"
     assert len(server.get("/api/search", q=cause["query"], limit=500, **window).json()["traces"]) == 10 * 12
     assert {edge["health"] for edge in server.get("/api/service-graph", **window).json()["edges"]} == {"failing"}
+
+
+def test_a_rule_may_name_a_database_and_must_have_a_period(server: Any) -> None:
+    send_services(server)
+
+    def add(*arguments: str) -> Any:
+        tenant = server.headers["x-scope-orgid"]
+        return run_clew("mute", "add", *arguments, "--url", server.url, "--tenant", tenant)
+
+    assert "warning" not in add("--service", "apple-db", "--environment", "production", "--for", "1h").stderr
+    assert "matches no service" in add("--service", "apple-db", "--environment", "staging", "--for", "1h").stderr
+
+    day = time.strftime("%Y-%m-%d", time.gmtime(time.time() + 3 * 86_400))
+    # Brisbane is ten hours ahead of UTC all year.
+    local = ("--service", "api", "--start", f"{day}T16:00:00", "--time-zone", "Australia/Brisbane")
+    never = add(*local, "--for", "2h", "--between", "22:00-23:00")
+    assert never.returncode == 1 and f"first period begins at {day}T12:00:00Z" in never.stderr
+    added = add(*local, "--for", "7d", "--between", "22:00-23:00")
+    assert f"next period: {day}T12:00:00Z to {day}T13:00:00Z" in added.stdout, added
+    assert f"until {day}T08:00:00Z" in add(*local, "--for", "2h").stdout

@@ -48,7 +48,7 @@ def send_fleet(server: Clew) -> None:
 
 @pytest.mark.parametrize("system", ["shop", "fleet"])
 def test_every_page_fits(clew: Callable[..., Clew], use: Callable[..., Any], system: str) -> None:
-    server = clew("querier.incidents.pinned_bytes_max=10MiB")
+    server = clew()
     {"shop": send_shop, "fleet": send_fleet}[system](server)
     created = http("PUT", f"{server.url}/api/slos/checkout", b"service: orders\ntarget: 99")
     assert created.status == 200, created

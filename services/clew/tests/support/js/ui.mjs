@@ -1,7 +1,7 @@
 // Scenarios of test_ui.py.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { data, here, run, settle } from './browser.mjs';
+import { data, here, run } from './browser.mjs';
 
 const chosen = page => page.locator('#chosen-span');
 const waterfall = page => page.getByRole('tree', { name: 'Spans' });
@@ -21,18 +21,15 @@ const scenarios = {
     await page.locator('.results').getByText('POST /cart').first().waitFor();
   },
 
-  /** The list of services may be older than the first span. Without a quota, its trace cannot be pinned. */
+  /** The list of services may be older than the first span. Its trace can be pinned by default. */
   async stale_home(page) {
     await page.route(/\/api\/service-health/, route => route.fulfill({ json: { seconds: 3600, services: [] } }));
     await here(page, '');
     await page.getByRole('heading', { name: 'The first spans have arrived' }).waitFor();
     await page.unrouteAll();
     await page.getByRole('region', { name: 'Services' }).getByText(/\/s$/).first().waitFor();
-    const pins = page.waitForResponse(/\/api\/pins\//);
     await here(page, `#/trace/${data.trace}`);
-    await pins;
-    await settle(page);
-    assert.equal(await page.getByRole('button', { name: 'Pin', exact: true }).count(), 0);
+    await page.getByRole('button', { name: 'Pin', exact: true }).waitFor();
   },
 
   /** A typo is shown at its place; the repaired query finds the trace. */
