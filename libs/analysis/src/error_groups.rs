@@ -29,7 +29,7 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use self::filters::SamplingStratum;
-use self::filters::{group_filter, within_traces};
+use self::filters::group_filter;
 use crate::reader::TenantReader;
 
 /// The default baseline is as long as the window, but at least this many minutes.
@@ -143,7 +143,7 @@ impl ReportedGroup {
 
     /// TraceQL that finds its spans.
     pub fn query(&self, request: &ErrorsRequest) -> String {
-        within_traces(group_filter(self), request.query.as_deref())
+        group_filter(self, request.query.as_deref())
     }
 }
 

@@ -31,11 +31,21 @@ impl UiAddress {
         link
     }
 
-    /// A link to exactly the spans of a figure.
-    pub fn spans(&self, Figure { q, scope, start, end, .. }: &Figure) -> String {
-        let [start, end] = [start, end].map(u64::to_string);
-        let own = [("q", q.as_str()), ("from", start.as_str()), ("to", end.as_str())];
-        self.page("search", &Vec::from_iter(own.into_iter().chain(scope.parameters())))
+    pub fn spans(&self, figure: &Figure) -> String {
+        figure.link(|page, parameters| self.page(page, parameters))
+    }
+}
+
+impl Figure {
+    /// A link to exactly its spans. `page` makes an address from a page and its parameters.
+    pub fn link<T>(&self, page: impl FnOnce(&str, &[(&str, &str)]) -> T) -> T {
+        let [start, end] = [self.start, self.end].map(|seconds| seconds.to_string());
+        let own = [("q", self.q.as_str()), ("from", start.as_str()), ("to", end.as_str())];
+        let mut parameters = own.to_vec();
+        for (name, value) in self.scope.parameters() {
+            parameters.push((name, value));
+        }
+        page("search", &parameters)
     }
 }
 

@@ -41,7 +41,30 @@ pub fn escape_markdown(text: &str) -> String {
             false => format!("{before}{}{after}", markdown_code(core)),
         }
     };
-    Vec::from_iter(text.split_whitespace().map(escape_word)).join(" ")
+    let (words, mut escaped) = (Vec::from_iter(text.split_whitespace()), Vec::new());
+    let mut rest = &words[..];
+    while let Some(first) = rest.first() {
+        let (phrase, others) = rest.split_at(quoted_words(rest).unwrap_or(1));
+        match phrase.iter().all(|word| escape_word(word) == **word) {
+            true => escaped.push(phrase.join(" ")),
+            false if phrase.len() == 1 => escaped.push(escape_word(first)),
+            // A space is not plain, so this makes one code span.
+            false => escaped.push(escape_word(&phrase.join(" "))),
+        }
+        rest = others;
+    }
+    escaped.join(" ")
+}
+
+/// The number of words in the quotation with which some words begin. It may have quoted names inside.
+fn quoted_words(words: &[&str]) -> Option<usize> {
+    words.first()?.trim_start_matches('(').strip_prefix('"')?;
+    let mut quotes = 0;
+    let last = words.iter().position(|word| {
+        quotes += word.matches('"').count();
+        quotes.is_multiple_of(2) && word.trim_end_matches([',', ';', ':', '.', ')']).ends_with('"')
+    });
+    last.map(|last| last + 1)
 }
 
 /// The text as one code span.
@@ -113,6 +136,11 @@ mod tests {
             ("<!channel> (@all), www.a.example", "`<!channel>` (`@all`), `www.a.example`"),
             ("![a](//b) *c* &amp;", "`![a](//b`) `*c*` `&amp`;"),
             ("a\n\n# b\x1b[2J \\", "a `#` `b\\u{1b}[2J` `\\`"),
+            (
+                r#"in "SELECT * FROM "t" WHERE "t"."id" = $1", with E ("no funds")"#,
+                r#"in `"SELECT * FROM "t" WHERE "t"."id" = $1"`, with E ("no funds")"#,
+            ),
+            ("\"open *a*", "\"open `*a*`"),
             ("`a``<b>", "``` `a``<b> ```"),
         ] {
             assert_eq!(escape_markdown(text), markdown);

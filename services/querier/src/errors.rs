@@ -23,7 +23,7 @@ use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::mutes::mark_muted_groups;
-use crate::scope::resolve_scope;
+use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
 
 /// Number of versions, and of entry points, that a group lists.
@@ -54,7 +54,7 @@ impl QueryHandler for ErrorsQuery {
             window,
             baseline,
             scope: resolve_scope(&self.scope)?,
-            service: self.service,
+            service: self.service.as_deref().map(resolve_service),
             peer: self.peer,
             query: validate_filter(self.q, &limits)?,
             limit: self.limit.unwrap_or(GROUPS_LIMIT.default).min(GROUPS_LIMIT.max),
@@ -132,11 +132,12 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
     });
     let peer = reported.server.as_ref().map_or(&site.peer, |server| &server.name);
     let (first_seen, last_seen) = stats.seen.unwrap_or_default();
-    // The filter has the scope of the group's service.
+    // The filter tells services of one name apart, so the scope only keeps the viewer in the environment.
+    let environment = request.scope.environment.as_deref().filter(|name| !name.is_empty());
     let spans = Figure {
         count: Some(round_count(stats.count())),
         q: reported.query(request),
-        scope: ScopeQuery::default(),
+        scope: ScopeQuery { environment: environment.map(str::to_owned), namespace: None },
         start: u64::from(window.start) * 60,
         end: u64::from(window.end) * 60,
     };

@@ -1,5 +1,6 @@
 //! Requests from the command line to the public ports of a cluster. Errors are messages for users.
 
+use clew_api::link::UiAddress;
 use clew_client::http::{self, BufferedResponse};
 use clew_client::port::RequiredPort;
 use clew_model::TENANT_HEADER;
@@ -121,15 +122,9 @@ pub(crate) fn ui_link(api: &ApiArgs, page: &str, parameters: &[(&str, &str)]) ->
     let Ok(mut url) = api.server.parse().map(|url| without_credentials(&url)) else {
         return String::new();
     };
-    let tenant = api.caller.tenant.as_deref().map(|tenant| ("tenant", tenant));
-    let all: Vec<_> = parameters.iter().copied().chain(tenant).collect();
     url.set_query(None);
-    let mut url = join_path(&url, "/", &all);
-    // The web UI has its parameters in the fragment.
-    let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
-    url.set_query(None);
-    url.set_fragment(Some(&format!("/{page}{query}")));
-    url.into()
+    url.set_fragment(None);
+    UiAddress { url: url.into(), tenant: api.caller.tenant.clone() }.page(page, parameters)
 }
 
 /// Parses an address that was given with the option `flag`.

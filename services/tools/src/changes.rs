@@ -4,9 +4,9 @@ use clew_api::changes::{
     ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, Release, ReleaseVerdict,
     VersionStats,
 };
+use clew_api::figure::format_percentage;
 use clew_api::{ESTIMATE_NOTE, ScopeLabels, variant_name};
 use clew_status::table::format_table;
-use reqwest::Url;
 
 use crate::api_client::ui_link;
 use crate::cli::ComparisonArgs;
@@ -43,11 +43,7 @@ pub async fn run(args: ComparisonArgs) -> Result<QueryReport, QueryCommandError>
 
 /// The page of a service in the web UI, with its name as one segment of the path.
 fn service_page(service: &str) -> String {
-    let Ok(mut url) = Url::parse("page:/service") else { return String::new() };
-    if let Ok(mut segments) = url.path_segments_mut() {
-        segments.push(service);
-    }
-    url.path().trim_start_matches('/').to_owned()
+    format!("service/{}", clew_api::link::escape(service))
 }
 
 fn format_changes(response: &ChangesResponse, link: &dyn Fn(&Release) -> String) -> String {
@@ -112,11 +108,11 @@ fn format_release(compared: &ComparedRelease, link: &dyn Fn(&Release) -> String)
         other => variant_name(other).replace('_', " "),
     };
     let mut out = format!(
-        "{what} of {service}, {} -> {}: {verdict}\n  since {}, now {:.0} % of its traffic\n",
+        "{what} of {service}, {} -> {}: {verdict}\n  since {}, now {} % of its traffic\n",
         previous.as_deref().unwrap_or("no version"),
         escape(&release.version),
         escape(&release.since),
-        compared.share * 100.0,
+        format_percentage(compared.share, 0),
     );
     let rows = Vec::from_iter(operations.iter().take(OPERATIONS_MAX).map(operation_row));
     if !rows.is_empty() {
@@ -135,8 +131,8 @@ fn operation_row(compared: &ComparedOperation) -> [String; 5] {
         format!("{} -> {}", side(&compared.old), side(&compared.new))
     };
     let error_rate = |stats: &VersionStats| {
-        let percent = 100.0 * stats.errors as f64 / stats.requests as f64;
-        (stats.requests > 0).then(|| format!("{percent:.1} %"))
+        let percent = format_percentage(stats.errors as f64 / stats.requests as f64, 1);
+        (stats.requests > 0).then(|| format!("{percent} %"))
     };
     let duration = |ms: f64| if ms < 10.0 { format!("{ms:.1} ms") } else { format!("{ms:.0} ms") };
     [

@@ -5,6 +5,7 @@ use clew_api::diagnose::{
     AttributeOwner, CauseImpact, CauseKind, CauseReport, CauseUnit, DiagnoseQuery,
     DiagnoseResponse, DistinctiveValue, FigureSeries, RequestChange, Symptom,
 };
+use clew_api::figure::format_percentage;
 use clew_api::params::TimeRangeParams;
 use clew_api::text::{format_value, join_parts};
 use clew_api::{parse_variant, to_parameters};
@@ -12,7 +13,7 @@ use clew_api::{parse_variant, to_parameters};
 use crate::api_client::ui_link;
 use crate::cli::DiagnoseArgs;
 use crate::comparison::{fetch_report, resolve_periods};
-use crate::query::{QueryCommandError, QueryReport};
+use crate::query::{QueryCommandError, QueryReport, filter_to_traceql};
 use crate::terminal::escape;
 
 /// Attribute values that are printed.
@@ -29,6 +30,7 @@ type LinkBuilder<'a> = &'a dyn Fn(&str, &[(&str, &str)]) -> String;
 /// Returns the diagnosis as text, or as the server's JSON.
 pub async fn run(diagnose: DiagnoseArgs) -> Result<QueryReport, QueryCommandError> {
     let DiagnoseArgs { query, slo, about, comparison: args } = diagnose;
+    let query = filter_to_traceql(&args.api, query.as_deref()).await?;
     let query = DiagnoseQuery {
         comparison: resolve_periods(&args)?,
         scope: args.scope.to_query(),
@@ -64,6 +66,14 @@ fn format_diagnosis(
     let (start, end) = if start.is_empty() { (since, until) } else { (start, end) };
     let range = [("from", start.as_str()), ("to", end.as_str())];
     lines.extend(format_causes(causes, &range, link));
+    if let Some(more) = response.causes_left_out {
+        let (shown, all) = (causes.len(), causes.len() + more);
+        let advice = "--service shows the others";
+        lines.extend([
+            String::new(),
+            format!("These are the worst {shown} of {all} causes; {advice}."),
+        ]);
+    }
     if causes.is_empty() && *requests > 0 {
         lines.extend([String::new(), format!("{requests} requests from {since} to {until}")]);
     }
@@ -206,7 +216,7 @@ fn format_share(cause: &CauseReport) -> Option<String> {
     };
     let ms = cause.exclusive_ms_per_request.filter(|ms| *ms > 0.0);
     let each = ms.map(|ms| format!(", {} per request", format_value(ms, CauseUnit::Ms)));
-    Some(format!("{:.0} % of the {whole}{}", share * 100.0, each.unwrap_or_default()))
+    Some(format!("{} % of the {whole}{}", format_percentage(share, 0), each.unwrap_or_default()))
 }
 
 /// The last values of a series as bars.
@@ -243,7 +253,7 @@ fn format_attribute(only: &DistinctiveValue) -> String {
     format!("{} = {}{owner} ({strength})", only.attribute, only.value)
 }
 
-/// Links to two traces to compare.
+/// Links to the affected spans, and to two traces to compare.
 fn link_rows(
     cause: &CauseReport,
     range: &[(&str, &str)],
@@ -265,7 +275,11 @@ fn link_rows(
         let parameters = Vec::from_iter(span.into_iter().chain(range.iter().copied()));
         Some((label, link(&format!("trace/{id}"), &parameters)))
     });
-    rows.collect()
+    let spans = cause.spans.iter().map(|spans| {
+        let count = spans.count.map(|count| format!("{count}: ")).unwrap_or_default();
+        ("spans", count + &spans.link(link))
+    });
+    spans.chain(rows).collect()
 }
 
 #[cfg(test)]
@@ -301,12 +315,14 @@ mod tests {
                 },
                 "only": [{ "attribute": "span.customer", "value": "c7", "lift": 0.95, "on": "request" }],
                 "examples": { "bad": { "trace_id": "a1", "span_id": "5" } },
+                "spans": { "count": 9, "q": "Q", "environment": "eu", "start": 41, "end": 300 },
                 "normal_traces": ["b1"]
             }, {
                 "service": "pay", "kind": "error", "operation": "Charge", "share": 1.0,
                 "caller": "", "change": "", "only": [], "slow_traces": [], "normal_traces": [],
                 "exception": "Declined", "message": "no\u{1b}[2J\nfunds"
             }],
+            "causes_left_out": 3,
             "verdict": "cart itself got slower; pay fails in Charge"
         });
         let expected = "\
@@ -320,6 +336,7 @@ cart itself got slower; pay fails in Charge.
    affects   web GET /cart: p50 41 ms -> 1.80 s (over 70 requests)
              ▁ ▅█ (4 min)
    mostly    span.customer = c7 on the root span (95 points more often than usual)
+   spans     9: #/search?q=Q&from=41&to=300&environment=eu
    slow      #/trace/a1?span=5&from=S&to=E
    normal    #/trace/b1?from=S&to=E
 
@@ -327,6 +344,8 @@ cart itself got slower; pay fails in Charge.
    where     Charge
    share     100 % of the new failures
    exception Declined: no\\u{1b}[2J\\nfunds
+
+These are the worst 2 of 5 causes; --service shows the others.
 
 In the browser: #/diagnose?service=web&from=S&to=E
 ";

@@ -6,7 +6,7 @@ use clew_api::{ESTIMATE_NOTE, variant_name};
 use crate::api_client::ui_link;
 use crate::cli::{ComparisonArgs, ErrorsArgs};
 use crate::comparison::{fetch_report, resolve_periods};
-use crate::query::{QueryCommandError, QueryReport};
+use crate::query::{QueryCommandError, QueryReport, filter_to_traceql};
 use crate::terminal::escape;
 
 /// Number of versions, and of entry points, that are printed for a group.
@@ -19,7 +19,8 @@ const SPARKLINE_WIDTH: usize = 32;
 const BARS: [char; 8] = ['·', '▁', '▂', '▃', '▄', '▅', '▆', '▇'];
 
 /// Returns the groups as text, or as the server's JSON.
-pub async fn run(args: ErrorsArgs) -> Result<QueryReport, QueryCommandError> {
+pub async fn run(mut args: ErrorsArgs) -> Result<QueryReport, QueryCommandError> {
+    args.query = filter_to_traceql(&args.comparison.api, args.query.as_deref()).await?;
     let query = ErrorsQuery {
         comparison: resolve_periods(&args.comparison)?,
         service: args.comparison.service.clone(),

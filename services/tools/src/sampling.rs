@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use clew_api::figure::format_percentage;
 use clew_api::sampling::{FORECAST_PATH, SamplingForecast, SamplingRules, TraceCounts};
 use clew_api::{PartialNotice, to_parameters};
 use clew_runtime::Clock;
@@ -115,7 +116,7 @@ fn format_forecast(found: &SamplingForecast, api: &ApiArgs, is_proposal: bool) -
 }
 
 fn format_tables(found: &SamplingForecast) -> Vec<String> {
-    let percent = |part: u64, all: u64| format!("{:.1}%", 100.0 * part as f64 / all.max(1) as f64);
+    let percent = |part: u64, all: u64| format_percentage(part as f64 / all.max(1) as f64, 1) + "%";
     let header = ["FROM AGE", "TRACES", "SPANS", "STORED BYTES", "FAILED", "SLOW", "RARE"];
     let mut stages = vec![header.map(str::to_owned)];
     for stage in &found.stages {
@@ -126,7 +127,7 @@ fn format_tables(found: &SamplingForecast) -> Vec<String> {
             HumanDuration(Duration::from_secs(stage.after_seconds)).to_string(),
             percent(stage.kept.traces, found.sample.traces),
             percent(stage.kept.spans, found.sample.spans),
-            format!("~{:.0}%", 100.0 * stage.stored_share),
+            format!("~{}%", format_percentage(stage.stored_share, 0)),
             of(|counts| counts.failed_traces),
             of(|counts| counts.slow_traces),
             of(|counts| counts.rare_traces),

@@ -1,5 +1,6 @@
 //! `clew slo`: lists SLOs, and tells a pipeline whether one has enough error budget left.
 
+use clew_api::figure::format_percentage;
 use clew_api::slos::{SloHealth, SloReport, SlosQuery, SlosResponse, describe_budget};
 use clew_api::{ApiQuery as _, ScopeQuery, to_parameters, variant_name};
 use clew_runtime::units::HumanDuration;
@@ -54,7 +55,7 @@ fn table_row(slo: &SloReport) -> [String; 8] {
     // Rounded down, so that only a perfect SLO shows 100 %.
     let percent = |share: f64| format!("{} %", ((share + TOLERANCE) * 1e5).floor() / 1e3);
     let budget = match slo.budget_left {
-        left @ 0.0.. => format!("{:.1} %", left * 100.0),
+        left @ 0.0.. => format!("{} %", format_percentage(left, 1)),
         _ => "used up".to_owned(),
     };
     let hour = slo.windows.iter().find(|window| window.window == "1h" && window.total > 0);

@@ -1,5 +1,6 @@
 //! `clew usage`: requests the usage, and formats it as text.
 
+use clew_api::figure::format_percentage;
 use clew_api::usage::{StoredUsage, SuggestedRule, UsageQuery, UsageResponse, UsageVolume};
 use clew_runtime::Clock;
 use clew_runtime::units::HumanDuration;
@@ -55,8 +56,9 @@ fn format_report(found: &UsageResponse, args: &UsageArgs) -> String {
     }
     lines.extend(found.stored.iter().flat_map(format_stored));
     if let Some(requests) = found.requests.as_ref().filter(|requests| requests.background > 0) {
-        let percent = 100.0 * requests.background as f64 / requests.total.max(1) as f64;
-        lines.push(format!("Health checks and polling are {percent:.1}% of the requests."));
+        let percent =
+            format_percentage(requests.background as f64 / requests.total.max(1) as f64, 1);
+        lines.push(format!("Health checks and polling are {percent}% of the requests."));
     }
     lines.extend(found.suggestion.clone());
     lines.extend(found.partial.warning().map(str::to_owned));
@@ -145,7 +147,7 @@ fn format_table<'a>(
         };
         let figures = [
             format_bytes(volume),
-            format!("{:.1}%", 100.0 * share),
+            format_percentage(share, 1) + "%",
             change,
             format_sparkline(&volume.series),
         ];

@@ -110,9 +110,13 @@ export function href(path: string, query: Query = {}): string {
 }
 
 /** The spans of a figure: its filter, its scope and its range, and nothing of what the viewer has chosen. */
-export function figureHref({ q, environment = '', namespace = '', start, end }: Figure, view?: Query): string {
-  const [from, to] = [start, end].map(seconds => new Date(seconds * 1e3).toISOString());
-  return href('search', { ...view, q, environment, namespace, from, to });
+export function figureHref(figure: Figure, view?: Query): string {
+  const { q, environment = '', namespace = '' } = figure;
+  return href('search', { ...view, q, environment, namespace, ...linkRange(figure) });
+}
+
+export function linkRange({ start, end }: Figure): Written {
+  return { from: new Date(start * 1e3).toISOString(), to: new Date(end * 1e3).toISOString() };
 }
 
 /** The figure of a response that only gives the filter `q`. It was counted in the chosen scope. */

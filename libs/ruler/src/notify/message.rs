@@ -91,6 +91,9 @@ impl IncidentMessages<'_> {
             if let Some(link) = self.link() {
                 annotations["link"] = link.into();
             }
+            if let Some(link) = self.spans_link(alert) {
+                annotations["spans"] = link.into();
+            }
             let starts_at = match first.kind {
                 IncidentEventKind::Opened => start_of(self.incident.onset),
                 _ => UnixNanos::from_seconds(first.at),
@@ -125,6 +128,7 @@ impl IncidentMessages<'_> {
             "verdict": verdict,
             "impact": self.impact(),
             "link": self.link(),
+            "spans_link": self.spans_link(alert),
             "labels": self.labels(alert),
             "faults": Vec::from_iter(faults),
             "requests_hit": requests_hit,
@@ -189,6 +193,14 @@ impl IncidentMessages<'_> {
 
     fn link(self) -> Option<String> {
         ui_link(self.config, self.tenant, &format!("incidents/{}", self.incident.id), &[])
+    }
+
+    /// A link to the spans that the cause of an alert affects.
+    fn spans_link(self, alert: &FaultAlert) -> Option<String> {
+        let fault = self.incident.fault_of(alert)?;
+        let cause = self.incident.causes.first().filter(|_| self.incident.leads(fault))?;
+        let spans = cause.spans.as_ref()?;
+        spans.link(|page, parameters| ui_link(self.config, self.tenant, page, parameters))
     }
 
     /// The headline and the verdict of an alert at an event. Only those of the incident's present first

@@ -1,8 +1,8 @@
 //! Links and texts for notifications. Whoever can send a span can choose its names and messages,
 //! so these must not turn into mentions or links.
 
+use clew_api::link::UiAddress;
 use clew_model::TenantId;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::config::RulerConfig;
 
@@ -13,14 +13,9 @@ pub(crate) fn ui_link(
     page: &str,
     parameters: &[(&str, &str)],
 ) -> Option<String> {
-    let url = Some(config.slo.ui_url.trim_end_matches('/')).filter(|url| !url.is_empty())?;
-    let tenant = config.multitenancy_enabled.then_some(("tenant", tenant.as_str()));
-    let mut link = format!("{url}/#/{page}");
-    for (position, (name, value)) in parameters.iter().copied().chain(tenant).enumerate() {
-        let separator = if position == 0 { '?' } else { '&' };
-        link += &format!("{separator}{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC));
-    }
-    Some(link)
+    let url = Some(config.slo.ui_url.clone()).filter(|url| !url.is_empty())?;
+    let tenant = config.multitenancy_enabled.then(|| tenant.as_str().to_owned());
+    Some(UiAddress { url, tenant }.page(page, parameters))
 }
 
 /// One line without tags, links, code or mentions, for a reader whose markup is unknown: Alertmanager

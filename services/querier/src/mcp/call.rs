@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use clew_api::link::UiAddress;
+pub(crate) use clew_api::link::escape;
 use clew_api::search::TranslateQuery;
 use clew_coordinator::PartialResult;
 use clew_model::TenantId;
 use http::StatusCode;
 use http::request::Parts;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
 
 use super::arguments::{TimeWindow, ToolArguments};
@@ -22,8 +23,6 @@ use crate::state::QuerierState;
 
 /// The largest response of a route that a tool reads. As a tree, it takes several times as much.
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
-
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 pub(super) struct ToolCall {
     pub(super) api: Arc<QuerierState>,
@@ -57,8 +56,11 @@ impl ToolCall {
     /// A bare condition of TraceQL gets its braces, and the search syntax is translated.
     async fn to_traceql(&self, text: &str) -> Result<String, ApiError> {
         let wrapped = format!("{{ {text} }}");
-        // A minus is a sign in TraceQL, but excludes in the search syntax.
-        if !text.starts_with('-') && clew_traceql::parse(&wrapped).is_ok() {
+        // In the search syntax, a minus excludes, and a text in quotes may be a key.
+        let has_quoted_key = text.starts_with(['"', '`'])
+            && clew_search_syntax::translate(text, &Default::default())
+                .is_ok_and(|found| found.clauses.first().is_some_and(|it| it.condition.is_some()));
+        if !text.starts_with('-') && !has_quoted_key && clew_traceql::parse(&wrapped).is_ok() {
             return Ok(wrapped);
         }
         if clew_search_syntax::is_traceql(text) {
@@ -107,12 +109,13 @@ impl ToolCall {
         if let Some(TimeWindow { start, end, .. }) = window {
             all.extend([("from", start.to_string()), ("to", end.to_string())]);
         }
-        if self.api.config.multitenancy_enabled {
-            let tenants = Vec::from_iter(self.tenants.iter().map(TenantId::as_str));
-            all.push(("tenant", tenants.join("|")));
-        }
-        let separator = if all.is_empty() { "" } else { "?" };
-        format!("{}/#/{page}{separator}{}", self.ui_url, query_string(&all))
+        let tenant = self
+            .api
+            .config
+            .multitenancy_enabled
+            .then(|| Vec::from_iter(self.tenants.iter().map(TenantId::as_str)).join("|"));
+        let all = Vec::from_iter(all.iter().map(|(name, value)| (*name, value.as_str())));
+        UiAddress { url: self.ui_url.clone(), tenant }.page(page, &all)
     }
 
     pub(super) fn scope_parameters(&self) -> Vec<(&'static str, String)> {
@@ -146,13 +149,4 @@ pub(super) fn check_size(response: &impl prost::Message) -> Result<(), ApiError>
 
 pub(super) fn incomplete_note(missing: &str) -> String {
     format!("The result is incomplete: {missing}")
-}
-
-pub(crate) fn escape(text: &str) -> String {
-    utf8_percent_encode(text, ESCAPED).to_string()
-}
-
-fn query_string(parameters: &[(&str, String)]) -> String {
-    let pairs = parameters.iter().map(|(name, value)| format!("{name}={}", escape(value)));
-    Vec::from_iter(pairs).join("&")
 }

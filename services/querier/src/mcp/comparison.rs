@@ -2,7 +2,7 @@
 //! `operation_tree`.
 
 use clew_api::changes::{ChangesQuery, ComparedRelease, PresenceEvent};
-use clew_api::diagnose::{CauseReport, DiagnoseQuery, DiagnoseResponse};
+use clew_api::diagnose::{CauseImpact, CauseReport, DiagnoseQuery, DiagnoseResponse};
 use clew_api::errors::{ErrorGroupSummary, ErrorsQuery};
 use clew_api::operation_tree::OperationTreeQuery;
 use clew_api::{ComparisonQuery, ESTIMATE_NOTE, PartialNotice, parse_variant};
@@ -59,8 +59,17 @@ pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
         .with_notes(hints))
 }
 
+/// Of its figures, it only keeps the queries of the affected spans, because they are long.
 pub(super) fn cause_row(cause: &CauseReport) -> Value {
-    without(&json!(cause), &["series", "slow_traces", "normal_traces"])
+    let mut cause = cause.clone();
+    cause.only.iter_mut().for_each(|only| only.spans = None);
+    let mut row = json!(cause);
+    row["affected"] = cause.affected.as_ref().map(impact_row).unwrap_or_default();
+    without(&row, &["series", "slow_traces", "normal_traces", "harmed_requests"])
+}
+
+pub(super) fn impact_row(impact: &CauseImpact) -> Value {
+    without(&json!(impact), &["spans", "bad_spans"])
 }
 
 pub(super) async fn list_error_groups(call: &ToolCall) -> Result<ToolReport, ApiError> {

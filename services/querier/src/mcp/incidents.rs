@@ -7,7 +7,7 @@ use clew_coordinator::{MissingSources, PartialResult};
 use serde_json::{Value, json};
 
 use super::call::ToolCall;
-use super::comparison::{cause_row, compact};
+use super::comparison::{cause_row, compact, impact_row};
 use super::report::{ReportList, ToolReport, without};
 use crate::http::error::ApiError;
 use crate::incidents::find_report;
@@ -53,7 +53,7 @@ async fn show(call: &ToolCall, id: &str) -> Result<ToolReport, ApiError> {
     Ok(ToolReport::new(without(&summary(&found), &["notes"]), link)
         .with_list(ReportList::page("causes", &found.causes, offset, cause_row))
         .with_list(ReportList::page("faults", &found.faults, offset, compact))
-        .with_list(ReportList::page("endpoints", &found.endpoints, offset, compact))
+        .with_list(ReportList::page("endpoints", &found.endpoints, offset, impact_row))
         .with_list(ReportList::page("timeline", &found.timeline, offset, compact))
         .with_notes(found.notes)
         .with_notes(["Figures are rounded estimates. Next: span_details with examples.bad."]))

@@ -1,8 +1,9 @@
 // The causes of a diagnosis or an incident: tiles to choose one, and its chart beside its evidence.
 import type { CauseReport } from '../generated/api.ts';
-import { change, href, type Query } from '../route.ts';
+import { change, figureHref, href, linkRange, type Query } from '../route.ts';
 import { scopeOf } from '../scope.ts';
 import { Badge, ServiceName } from '../shell/components.tsx';
+import { short } from '../time.ts';
 import { FigureChart } from './chart.tsx';
 import {
   causeKey,
@@ -59,33 +60,36 @@ interface CauseDetailsProps {
   isInHeadline: boolean;
   /** A tile has its change already. */
   hasTile: boolean;
-  /** The time range and scope of links, unless they are the viewer's. */
+  /** The time range and scope of the link to error groups, if the cause has no spans. */
   within?: Query;
 }
 
 export function CauseDetails({ cause, isInHeadline, hasTile, within = {} }: CauseDetailsProps) {
-  const { summary, series, affected, query, release, kind, service } = cause;
+  const { summary, series, affected, spans, release, kind, service } = cause;
   const { bad, normal } = examplesOf(cause);
   // The lag of a queue is both the change of the cause and its impact.
   const isOwnFigure = kind === 'queue';
+  // A server does not take the requests that it rejects for errors.
+  const hasErrorGroups = kind === 'error' && !(cause.rejected && !cause.caller);
+  const period = { ...within, ...(spans && linkRange(spans)) };
   return (
     <section class="card cause-details" aria-label="Evidence">
       <header>
         <h3>{summary && !isInHeadline ? sentence(summary) : 'Evidence'}</h3>
         <div class="toolbar">
-          {query && (
-            <a class="button small" href={href('search', { ...within, q: query })}>
-              Affected spans
+          {spans && (
+            <a class="button small" href={figureHref(spans)}>
+              Affected spans{spans.count !== undefined && ` (${short(spans.count)})`}
             </a>
           )}
-          {kind === 'error' && (
+          {hasErrorGroups && (
             <a
               class="button small"
               href={href(
                 'errors',
                 cause.caller
-                  ? { ...within, service: cause.caller, environment: cause.environment }
-                  : { ...within, service, ...scopeOf(cause) },
+                  ? { ...period, service: cause.caller, environment: cause.environment }
+                  : { ...period, service, ...scopeOf(cause) },
               )}
             >
               Error groups
@@ -109,11 +113,7 @@ export function CauseDetails({ cause, isInHeadline, hasTile, within = {} }: Caus
           <FigureChart series={series} release={release} end={cause.ended ? cause.until : undefined} />
         </div>
       )}
-      <Evidence
-        cause={cause}
-        within={within}
-        showsChange={!hasTile && !(isOwnFigure && series && affected)}
-      />
+      <Evidence cause={cause} showsChange={!hasTile && !(isOwnFigure && series && affected)} />
     </section>
   );
 }

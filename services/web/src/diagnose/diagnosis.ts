@@ -64,7 +64,11 @@ export function headline({ causes, headline, verdict, suggestion }: Conclusion):
 
 /** The verdict, if it says more than the headline. */
 export function verdictDetails({ causes, headline, verdict, suggestion }: Conclusion): string {
-  return suggestion || !headline || headline === verdict ? '' : capitalise(verdict, causes);
+  if (suggestion || !headline || headline === verdict) return '';
+  return capitalise(
+    verdict.startsWith(`${headline}; `) ? verdict.slice(headline.length + 2) : verdict,
+    causes,
+  );
 }
 
 export function toneOf({ kind, ended }: CauseReport) {

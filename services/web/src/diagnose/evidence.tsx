@@ -1,7 +1,9 @@
 // What speaks for a cause.
-import type { CauseReport, DistinctiveValue } from '../generated/api.ts';
-import { href, type Query, serviceHref } from '../route.ts';
+import type { ComponentChildren } from 'preact';
+import type { CauseReport, DistinctiveValue, Figure } from '../generated/api.ts';
+import { figureHref, serviceHref } from '../route.ts';
 import { environmentOf } from '../scope.ts';
+import { countOf } from '../search/metrics.ts';
 import { Fact, ServiceName } from '../shell/components.tsx';
 import { duration, percent, short } from '../time.ts';
 import { Since } from '../when.tsx';
@@ -12,14 +14,14 @@ const VALUES_MAX = 3;
 
 interface EvidenceProps {
   cause: CauseReport;
-  within: Query;
   /** Unless the page has it already. */
   showsChange: boolean;
 }
 
-export function Evidence({ cause, within, showsChange }: EvidenceProps) {
+export function Evidence({ cause, showsChange }: EvidenceProps) {
   const { service, operation, caller, callee, queue, release, affected, only } = cause;
   const failure = [...new Set([cause.exception, cause.status, cause.message])].filter(Boolean).join(': ');
+  const [failed, harmed] = [affected?.failed, cause.harmed_requests];
   const addedMs = cause.exclusive_ms_per_request;
   return (
     <dl class="fact-list">
@@ -85,7 +87,7 @@ export function Evidence({ cause, within, showsChange }: EvidenceProps) {
       {only.length > 0 && (
         <Fact label={cause.combination ? 'Only with both' : 'Mostly where'}>
           {only.slice(0, VALUES_MAX).map(common => (
-            <Value key={`${common.attribute}=${common.value}`} common={common} within={within} />
+            <Value key={`${common.attribute}=${common.value}`} common={common} />
           ))}
         </Fact>
       )}
@@ -96,24 +98,35 @@ export function Evidence({ cause, within, showsChange }: EvidenceProps) {
         </Fact>
       )}
       {affected && (
-        <Fact label={affected.failed === undefined ? 'Measured on' : 'Failed'}>
-          {affected.failed !== undefined && `${short(affected.failed)} of `}
-          {short(affected.requests)} {queue ? 'messages' : 'requests'} to {affected.service}{' '}
-          {affected.operation}
+        <Fact label={failed === undefined ? 'Measured on' : 'Failed'}>
+          {failed !== undefined && (
+            <>
+              <FigureLink of={affected.bad_spans}>{short(failed)}</FigureLink> of{' '}
+            </>
+          )}
+          <FigureLink of={affected.spans}>
+            {short(affected.requests)} {queue ? 'messages' : 'requests'}
+          </FigureLink>{' '}
+          to {affected.service} {affected.operation}
+        </Fact>
+      )}
+      {harmed?.count !== undefined && harmed.count !== failed && (
+        <Fact label="Hit by this cause">
+          <FigureLink of={harmed}>{countOf(harmed.count, 'request')}</FigureLink>
         </Fact>
       )}
     </dl>
   );
 }
 
-function Value({ common, within }: { common: DistinctiveValue; within: Query }) {
+function Value({ common }: { common: DistinctiveValue }) {
   const { attribute, value, lift, on, service, from_share: from, to_share: to } = common;
   const isShift = from !== undefined && to !== undefined;
   return (
     <div>
-      <a href={href('search', { ...within, q: `{ ${conditionOf(common)} }` })}>
+      <FigureLink of={common.spans}>
         {attribute.replace(/^(resource|span)\./, '')} = <b>{value}</b>
-      </a>{' '}
+      </FigureLink>{' '}
       <small>
         {on !== 'span' && service && `on ${service}, `}
         {isShift
@@ -124,8 +137,6 @@ function Value({ common, within }: { common: DistinctiveValue; within: Query }) 
   );
 }
 
-/** The API gives values as text, so `500` may be a number or a text. */
-function conditionOf({ attribute, value }: DistinctiveValue): string {
-  const asText = `${attribute} = ${JSON.stringify(value)}`;
-  return /^(true|false|-?\d{1,18}(\.\d+)?)$/.test(value) ? `${attribute} = ${value} || ${asText}` : asText;
+function FigureLink({ of: figure, children }: { of: Figure | undefined; children: ComponentChildren }) {
+  return figure ? <a href={figureHref(figure)}>{children}</a> : <span>{children}</span>;
 }

@@ -50,7 +50,7 @@ export function DiagnosePage() {
           <Skeleton height={240} />
         </Card>
       )}
-      {load.value && <Findings diagnosis={load.value} selectedKey={query.get('cause')} />}
+      {load.value && <Findings diagnosis={load.value} selectedKey={query.get('cause')} subject={subject} />}
     </div>
   );
 }
@@ -65,7 +65,14 @@ function Question({ service, q, slo }: Subject) {
   );
 }
 
-function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; selectedKey: string | null }) {
+interface FindingsProps {
+  diagnosis: DiagnoseResponse;
+  selectedKey: string | null;
+  subject: Subject;
+}
+
+function Findings({ diagnosis, selectedKey, subject: { service, q } }: FindingsProps) {
+  const searched = q ?? (service && `{ resource.service.name = ${JSON.stringify(service)} }`);
   const { causes, changed, series } = diagnosis;
   const linked = causes.find(cause => causeKey(cause) === selectedKey);
   const selected = linked ?? causes[0];
@@ -81,12 +88,19 @@ function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; sel
           {!selected && !diagnosis.suggestion && (
             <>
               {short(changed.requests)} requests were compared with the time before. If you know when the
-              trouble began, choose that time. You can also <a href={href('search')}>draw a box</a> around
-              slow spans to see what they have in common.
+              trouble began, choose that time. You can also{' '}
+              <a href={href('search', { q: searched })}>draw a box</a> around slow spans to see what they have
+              in common.
             </>
           )}
         </Verdict>
         <CauseTiles causes={causes} selected={selected} />
+        {diagnosis.causes_left_out && (
+          <p class="faint wrap diagnose-breakdown">
+            These are the worst {causes.length} of {causes.length + diagnosis.causes_left_out} causes.
+            Diagnose a service to see its own.
+          </p>
+        )}
         {diagnosis.breakdown && <Breakdown {...diagnosis.breakdown} />}
       </Card>
       {selected && (

@@ -2,7 +2,7 @@
 import { useSignal } from '@preact/signals';
 import { seconds } from '../api.ts';
 import { useLoad } from '../load.ts';
-import { href } from '../route.ts';
+import { figureHref } from '../route.ts';
 import { scopeQuery } from '../scope.ts';
 import { FieldPicker } from '../search/field-picker.tsx';
 import { countOf, exactCount } from '../search/metrics.ts';
@@ -40,9 +40,9 @@ export function Affected({ query, range, scope = scopeQuery() }: Props) {
   const choose = (field: string) => {
     chosen.value = onAnySpan(field);
   };
-  const [from, to] = [range.from, range.to].map(time => new Date(time).toISOString());
+  const { environment = '', namespace = '' } = scope;
   const link = (condition: Condition) =>
-    href('search', { q: narrow(query, expressionOf(condition)), ...labels, from, to });
+    figureHref({ q: narrow(query, expressionOf(condition)), environment, namespace, ...seconds(range) });
   return (
     <section class="affected" aria-label="Who was hit">
       <header class="toolbar">

@@ -1,11 +1,12 @@
 // Failures, grouped by where they began; new and rising groups first.
+import { useEffect, useRef } from 'preact/hooks';
 import { ChartOptions } from '../chart/options.tsx';
 import { Spark } from '../chart/spark.tsx';
 import { completeValues } from '../chart/steps.ts';
 import type { ErrorGroupSummary, ErrorsResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { MuteButton, MuteNotice } from '../mutes/button.tsx';
-import { change, href, place } from '../route.ts';
+import { change, figureHref, figureIn, href, place } from '../route.ts';
 import { environmentOf, scopeOf } from '../scope.ts';
 import { Badge, Card, Fact, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
@@ -125,8 +126,15 @@ function Groups({ found }: { found: ErrorsResponse }) {
 export function GroupSummary(props: { group: ErrorGroupSummary; found: ErrorsResponse; isOpen: boolean }) {
   const { group, found, isOpen } = props;
   const { id, service, operation, peer, exception_type: type, message, trend, series } = group;
+  const button = useRef<HTMLButtonElement>(null);
+  // A link may name a group far down the list. One that the viewer has just clicked stays where it is.
+  useEffect(() => {
+    if (isOpen && document.activeElement !== button.current)
+      button.current?.scrollIntoView({ block: 'center' });
+  }, [isOpen]);
   return (
     <button
+      ref={button}
       type="button"
       class="item error-summary"
       aria-expanded={isOpen}
@@ -172,6 +180,7 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
     span,
     link: href(`trace/${id}`, { span }),
   }));
+  const spans = group.spans ?? figureIn(found, group.query);
   const text = [group.exception_type, group.example_message].filter(Boolean).join(': ');
   return (
     <div class="error-details">
@@ -181,7 +190,7 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
             Open an example
           </a>
         )}
-        <a class="button" href={href('search', { q: group.query })}>
+        <a class="button" href={figureHref(spans)}>
           All failed spans
         </a>
         <a class="button" href={href('diagnose', { service, ...scopeOf(group), about: 'errors' })}>
@@ -251,7 +260,7 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
           </Fact>
         )}
       </dl>
-      <Affected query={group.query} range={{ from: Date.parse(found.start), to: Date.parse(found.end) }} />
+      <Affected query={spans.q} range={{ from: spans.start * 1e3, to: spans.end * 1e3 }} />
     </div>
   );
 }

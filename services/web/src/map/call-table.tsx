@@ -1,7 +1,8 @@
 // Calls with their rate, errors and latency; failing ones first.
 
 import type { ServiceEdge } from '../generated/api.ts';
-import { href } from '../route.ts';
+import { useRange } from '../load.ts';
+import { environment, figureHref } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
 import { ErrorRate, useRowLimit } from '../service/table.tsx';
 import { Badge } from '../shell/components.tsx';
@@ -33,6 +34,10 @@ function LagBadge({ ms }: { ms: number | undefined }) {
 
 export function CallTable({ edges, seconds, ends, hasP99, lagOf }: Props) {
   const [rows, more] = useRowLimit(edges.toSorted(compareEdges));
+  const range = useRange();
+  // Calls are counted in whole minutes, and may leave the chosen namespace.
+  const [start, end] = [Math.floor(range.from / 6e4) * 60, Math.ceil(range.to / 6e4) * 60];
+  const counted = { environment: environment.value, start, end };
   // On a phone, two names leave room for only one figure.
   const minor = ends.from && ends.to ? 'number wide' : 'number';
   return (
@@ -64,7 +69,7 @@ export function CallTable({ edges, seconds, ends, hasP99, lagOf }: Props) {
               )}
               <td class={minor}>
                 <a
-                  href={href('search', { q: `{ ${edge.filter} }`, namespace: '' })}
+                  href={figureHref({ ...counted, q: `{ ${edge.filter} }` })}
                   title={`${exactCount(edge.requests)} calls. Show their traces`}
                 >
                   {formatRate(edge.requests / seconds)}
