@@ -128,10 +128,11 @@ pub(super) fn site_filter(reported: &ReportedGroup, condition: &str) -> String {
 }
 
 /// Finds the spans of a group, in the fields in which its examples have their error.
-pub(super) fn group_filter(reported: &ReportedGroup) -> String {
+pub(super) fn group_filter(reported: &ReportedGroup, query: Option<&str>) -> String {
     let errors = || reported.failures.iter().map(|failure| &failure.error);
     let fields = errors().filter_map(|error| error.message_field);
-    build_filter(reported, errors().flat_map(type_conditions).collect(), &fields.collect())
+    let types = errors().flat_map(type_conditions).collect();
+    only_failed_spans(build_filter(reported, types, &fields.collect()), query)
 }
 
 /// Finds every span that would belong to a group, whichever conventions it follows.
@@ -139,15 +140,29 @@ pub(super) fn wide_group_filter(reported: &ReportedGroup) -> String {
     let types =
         reported.error().and_then(|error| error.error_type.as_deref()).map(all_type_conditions);
     let fields = ErrorRole::Message.fields().filter(|_| !reported.template().is_empty());
-    build_filter(reported, types.into_iter().flatten().collect(), &fields.collect())
+    let types = types.into_iter().flatten().collect();
+    join_filters(build_filter(reported, types, &fields.collect()))
 }
 
+fn join_filters((failed, logged): (String, Option<String>)) -> String {
+    Vec::from_iter([failed].into_iter().chain(logged)).join(" && ")
+}
+
+/// `&&` also returns the spans of its right side, which would be listed and counted as failures.
+fn only_failed_spans((failed, logged): (String, Option<String>), query: Option<&str>) -> String {
+    match within_traces(join_filters((failed.clone(), logged)), query) {
+        all if all == failed => all,
+        all => format!("{all} | {failed}"),
+    }
+}
+
+/// The filter for the failed spans, and one for another span if that has logged their error.
 fn build_filter(
     reported: &ReportedGroup,
     types: BTreeSet<String>,
     message_fields: &BTreeSet<ErrorField>,
-) -> String {
-    let Some(error) = reported.error() else { return site_filter(reported, FAILED) };
+) -> (String, Option<String>) {
+    let Some(error) = reported.error() else { return (site_filter(reported, FAILED), None) };
     let regex = Static::string(&message_regex(reported, error));
     let messages = Vec::from_iter(message_fields.iter().map(|field| format!("{field} =~ {regex}")));
     let (mut of_span, mut of_error) = (vec![FAILED.to_owned()], Vec::new());
@@ -158,10 +173,10 @@ fn build_filter(
     of_error.extend((!messages.is_empty()).then(|| any_of(messages)));
     of_error.extend(frame_condition(error));
     if of_error.is_empty() || !reported.failures.iter().any(|failure| failure.is_logged_elsewhere) {
-        return site_filter(reported, &all_of(of_span.into_iter().chain(of_error)));
+        return (site_filter(reported, &all_of(of_span.into_iter().chain(of_error))), None);
     }
     let logged = all_of(service_condition(reported).into_iter().chain(of_error));
-    format!("{} && {{ {logged} }}", site_filter(reported, &all_of(of_span)))
+    (site_filter(reported, &all_of(of_span)), Some(format!("{{ {logged} }}")))
 }
 
 fn message_regex(reported: &ReportedGroup, error: &ErrorDescription) -> String {

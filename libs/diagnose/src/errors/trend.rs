@@ -91,9 +91,10 @@ impl ErrorTimeline {
             stats.seen.map_or(0, |(first, last)| last / MINUTE_NANOS - first / MINUTE_NANOS);
         let minutes = (stats.minutes.len() as u64 * u64::from(self.step)).min(lasted + 1);
         let independent = stats.observed.min(3 * minutes) as f64;
-        // Without a baseline, the start of the window serves as one if it is the longer part.
-        let was_absent =
-            self.has_baseline() || (quiet >= self.quiet_minutes_min() && later_share <= 0.5);
+        // Without a baseline, the start of the window serves as one if it is the longer part. But
+        // among many groups, some rare ones always begin late.
+        let began_late = quiet >= self.quiet_minutes_min() && later_share <= 0.5;
+        let was_absent = self.has_baseline() || (began_late && self.multiplicity() <= 1.0);
         (was_absent && !group.is_sporadic)
             || (quiet >= self.quiet_minutes_min()
                 && later_share.powf(independent) * self.multiplicity() <= LATE_START_CHANCE_MAX)

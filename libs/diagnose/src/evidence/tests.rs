@@ -1,5 +1,6 @@
 //! The evidence that samples of a small shop give for known faults.
 
+mod conditions;
 mod shop;
 
 use clew_rollup::RollupOptions;
@@ -76,7 +77,7 @@ fn ten_heavy_requests_reveal_their_customer() {
     });
     assert_eq!(values(&cause), ["span.customer.id=c-1742"]);
     assert_eq!(cause.found.only[0].on, AttributeOwner::Request);
-    assert_eq!(cause.evidence_clause(), ", for customer.id = c-1742");
+    assert_eq!(cause.attribute_clause(), ", for customer.id = c-1742");
     assert_eq!(
         cause.found.query,
         "({ resource.service.name = \"orders\" && name = \"SELECT\" } | count() >= 40) && \
@@ -103,7 +104,7 @@ fn cache_misses_became_more_frequent() {
         };
         let cause = explain_seeded(1, more_queries(), &miss(1), &miss(misses));
         let expected = format!("; cache.hit = false became more frequent: 10 % -> {misses}0 %");
-        assert_eq!(cause.evidence_clause(), expected);
+        assert_eq!(cause.attribute_clause(), expected);
         assert_eq!(values(&cause), ["span.cache.hit=false"]);
         assert_eq!(cause.found.only[0].on, AttributeOwner::Trace);
     }
@@ -124,7 +125,7 @@ fn a_version_in_one_region_is_a_combination() {
             values(&cause)[..2],
             ["resource.service.version=2.3", "resource.cloud.region=eu"]
         );
-        assert_eq!(cause.evidence_clause(), ", only for version 2.3 in region eu");
+        assert_eq!(cause.attribute_clause(), ", only for version 2.3 in region eu");
     }
 }
 
@@ -136,8 +137,8 @@ fn bad_pods_are_preferred_to_their_region() {
         })
     };
     assert_eq!(values(&slow_pods(&[4])), ["resource.k8s.pod.name=orders-4"]);
-    assert_eq!(slow_pods(&[4]).evidence_clause(), ", on one pod (orders-4)");
-    assert!(slow_pods(&[4, 5]).evidence_clause().starts_with(", on 2 pods (orders-"));
+    assert_eq!(slow_pods(&[4]).attribute_clause(), ", on one pod (orders-4)");
+    assert!(slow_pods(&[4, 5]).attribute_clause().starts_with(", on 2 pods (orders-"));
     assert_eq!(values(&slow_pods(&[1, 4, 7, 10])), ["resource.cloud.region=us"]);
 }
 
@@ -151,7 +152,7 @@ fn a_rollout_is_named_while_it_lasts_and_afterwards() {
         });
         assert_eq!(values(&cause), ["resource.service.version=2.3"]);
         let expected = format!(", on version 2.3, which {state} rolled out (0 % -> ");
-        assert!(cause.evidence_clause().starts_with(&expected), "{}", cause.evidence_clause());
+        assert!(cause.attribute_clause().starts_with(&expected), "{}", cause.attribute_clause());
     }
 }
 
@@ -252,7 +253,7 @@ fn lost_traffic_names_what_is_missing() {
     let cause = explain(new_cause(CauseKind::Traffic, "", "orders", ""), |request| {
         request.pod += u64::from(request.region() == "eu");
     });
-    assert!(cause.evidence_clause().starts_with("; region eu became less frequent"), "{cause:#?}");
+    assert!(cause.attribute_clause().starts_with("; region eu became less frequent"), "{cause:#?}");
     assert!(cause.found.normal_example.is_some() && cause.found.bad_example.is_none());
 }
 
@@ -314,5 +315,5 @@ fn an_old_version_in_one_region_is_a_combination_even_on_one_pod() {
             request.own_ms[2] = 200;
         }
     });
-    assert_eq!(cause.evidence_clause(), ", only for version 2.3 in region eu");
+    assert_eq!(cause.attribute_clause(), ", only for version 2.3 in region eu");
 }

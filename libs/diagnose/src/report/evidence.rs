@@ -266,7 +266,7 @@ impl Cause {
         })
     }
 
-    pub(super) fn attribute_clause(&self) -> String {
+    pub(crate) fn attribute_clause(&self) -> String {
         let only = &self.found.only;
         let Some(first) = self.telling_values().next() else { return String::new() };
         let owner = match first.noun() {

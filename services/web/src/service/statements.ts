@@ -44,9 +44,24 @@ function identify({ labels }: InstantSeries): Pick<Group, 'key' | 'name' | 'cond
   return { key: JSON.stringify(values), name, condition: field ? conditionOf(field, name) : '' };
 }
 
-async function loadGroups(filter: string, range: Span, signal: AbortSignal) {
+/** TraceQL for the queries that meet a condition, which may be empty. */
+type Selector = (condition: string) => string;
+
+/**
+ * A query builder and its driver both report a query, and only the inner span counts. Comparing spans with each
+ * other is slow, so that is only done if there are such layers.
+ */
+async function chooseSelector(filter: string, range: Span, signal: AbortSignal): Promise<Selector> {
+  const isInner = anyOf(...inScope('parent.span', STATEMENT).map(field => `${field} != ""`));
+  const inner = await queryInstant(`{ ${allOf(filter, isInner)} } | count_over_time()`, range, signal);
+  return inner.series.some(series => Number(series.value ?? 0) > 0)
+    ? condition => `{ ${filter} } | { true } !< { ${condition || 'true'} }`
+    : condition => `{ ${allOf(filter, condition)} }`;
+}
+
+async function loadGroups(select: Selector, wanted: string, range: Span, signal: AbortSignal) {
   const load = (condition: string, aggregate: string) =>
-    queryInstant(`{ ${allOf(filter, condition)} } | ${aggregate}${BY}`, range, signal);
+    queryInstant(`${select(allOf(wanted, condition))} | ${aggregate}${BY}`, range, signal);
   const [requests, failures, quantiles] = await Promise.all([
     load('', 'count_over_time()'),
     load('status = error', 'count_over_time()'),
@@ -58,9 +73,13 @@ async function loadGroups(filter: string, range: Span, signal: AbortSignal) {
   const [p50, p99] = [0.5, 0.99].map(p => byKey(quantiles.series.filter(each => quantileOf(each) === p)));
   const groups = requests.series.map((series): Statement => {
     const group = identify(series);
+    const operation = textOf(labelOf(series.labels, 'name'));
     return {
       ...group,
-      operation: textOf(labelOf(series.labels, 'name')),
+      // An outer layer has the same statement, under another name.
+      condition:
+        group.name === operation ? group.condition : allOf(group.condition, equals('name', operation)),
+      operation,
       requests: Number(series.value ?? 0),
       failures: failed.get(group.key) ?? 0,
       p50: p50?.get(group.key) ?? NaN,
@@ -90,18 +109,19 @@ function batchesOf(conditions: string[]): string[][] {
 
 /** The slowest statements. Those with IDs in them can make millions of groups. */
 export async function loadStatements(filter: string, range: Span, signal: AbortSignal): Promise<Statements> {
+  const select = await chooseSelector(filter, range, signal);
   const top = await queryInstant(
-    `{ ${filter} } | quantile_over_time(duration, .99)${BY} | topk(${GROUPS_MAX})`,
+    `${select('')} | quantile_over_time(duration, .99)${BY} | topk(${GROUPS_MAX})`,
     range,
     signal,
   );
   if (top.series.length < GROUPS_MAX) {
-    return { ...(await loadGroups(filter, range, signal)), isTruncated: false };
+    return { ...(await loadGroups(select, '', range, signal)), isTruncated: false };
   }
   const wanted = top.series.map(series => identify(series)).filter(({ condition }) => condition);
   const parts = await Promise.all(
     batchesOf(wanted.map(({ condition }) => condition)).map(batch =>
-      loadGroups(allOf(filter, anyOf(...batch)), range, signal),
+      loadGroups(select, anyOf(...batch), range, signal),
     ),
   );
   const found = new Map(parts.flatMap(part => part.groups).map(group => [group.key, group]));

@@ -48,7 +48,16 @@ pub(super) struct Request {
     /// The first query times out after this time.
     pub(super) timeout_ms: Option<u64>,
     pub(super) exception: Option<&'static str>,
+    /// Further attributes of the entry span of `orders`.
+    pub(super) recorded: Vec<(&'static str, String)>,
+    /// The statement of each query in turn, and its duration. Each has a span of a query builder
+    /// around that of the driver.
+    pub(super) statements: Vec<(&'static str, u64)>,
+    /// The root span has the customer in a header, and in nothing else.
+    pub(super) has_header: bool,
 }
+
+const HEADER: &str = "http.request.header.tenant";
 
 pub(super) const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 
@@ -69,16 +78,25 @@ struct Span<'a> {
     period: (u64, u64),
     attributes: Vec<(&'a str, String)>,
     exception: Option<&'a str>,
+    /// Whether its parent is the span before it, and not the entry span.
+    is_nested: bool,
 }
 
 impl Span<'_> {
     fn encode(&self, trace: TraceId, dice: &mut SeededRng) -> Vec<u8> {
         let mut out = SpanWriter::new(trace.0, self.id.to_be_bytes());
-        out.parent((self.id - 1).min(3).to_be_bytes())
+        let parent = if self.is_nested { self.id - 1 } else { (self.id - 1).min(3) };
+        out.parent(parent.to_be_bytes())
             .name(self.name.as_bytes())
             .kind(self.kind)
             .times(self.period.0 * 1_000, self.period.1 * 1_000)
-            .attributes(self.attributes.iter().map(with_type));
+            .attributes(self.attributes.iter().filter(|(key, _)| *key != HEADER).map(with_type));
+        for (key, text) in self.attributes.iter().filter(|(key, _)| *key == HEADER) {
+            // An `ArrayValue` with one string.
+            let length = u8::try_from(text.len()).unwrap();
+            let array = [&[0x0a, length + 2, 0x0a, length][..], text.as_bytes()].concat();
+            out.attribute(key, AnyValueView::Array(&array));
+        }
         if let Some(exception) = self.exception {
             let message = format!("order {} is broken", dice.below(100_000));
             out.event(
@@ -146,6 +164,16 @@ impl Request {
                 None => add(&mut time, dice.around(5), span),
             }
         }
+        for (statement, ms) in &self.statements {
+            let attributes = vec![
+                ("db.name", "ordersdb".to_owned()),
+                ("db.system", "postgresql".to_owned()),
+                ("db.statement", (*statement).to_owned()),
+            ];
+            let (micros, mut outer_time) = (dice.around(*ms), time);
+            add(&mut outer_time, micros, call("raw", attributes.clone()));
+            add(&mut time, micros, Span { is_nested: true, ..call("query", attributes) });
+        }
         (spans, time + dice.around(self.own_ms[2]))
     }
 
@@ -156,7 +184,7 @@ impl Request {
         let route = ["GET /orders", "POST /checkout"][usize::from(dice.below(4) == 0)];
         let mut attributes = vec![
             ("http.route", route.to_owned()),
-            ("customer.id", format!("c-{}", self.customer)),
+            (if self.has_header { HEADER } else { "customer.id" }, format!("c-{}", self.customer)),
             ("request.id", format!("r{}", dice.below(1 << 40))),
             ("order.large", self.is_large.to_string()),
         ];
@@ -175,7 +203,7 @@ impl Request {
         let mut spans = vec![
             Span { attributes, ..outer(1, route, kind::SERVER) },
             outer(2, "GET", kind::CLIENT),
-            outer(3, "List \"all\"", kind::SERVER),
+            Span { attributes: self.recorded.clone(), ..outer(3, "List \"all\"", kind::SERVER) },
         ];
         spans.extend(steps);
         let resource = |attributes: &[(&str, String)]| {
