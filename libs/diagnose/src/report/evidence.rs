@@ -1,12 +1,13 @@
 //! Puts the evidence of a cause into words.
 
+use clew_api::diagnose::AttributeOwner;
 use clew_model::semconv::{SERVICE_VERSION, STATEMENT_ATTRIBUTES, message_headline};
 
 pub(super) use super::abbreviation::shorten;
 use super::abbreviation::{abbreviate_message, abbreviate_name};
 use super::sentences::{format_ms, format_percent};
 use crate::diagnosis::{Cause, CauseKind, CauseUnit};
-use crate::evidence::{AttributeOwner, DistinguishingAttribute};
+use crate::evidence::findings::DistinguishingAttribute;
 
 /// What the summary calls well-known attributes, such as `pod` for `k8s.pod.name`.
 const ATTRIBUTE_NOUNS: [(&str, &str); 7] = [
