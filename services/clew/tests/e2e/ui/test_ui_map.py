@@ -77,7 +77,10 @@ def test_databases_queues_and_hosts(server, use):
     slow = "SELECT " + ", ".join(f"(column_{at} * 2)" for at in range(900)) + "\nFROM stock"
     for at in range(120):
         root = traces.add("orders", ago=2 + at % 40)
-        traces.add("orders", root, kind=CLIENT, db__system="postgresql", db__namespace="stock",
+        # If the span of the query builder counted, too, it would be the slowest statement.
+        builder = traces.add("orders", root, kind=CLIENT, ms=900, db__system="postgresql", db__namespace="stock",
+                             db__query__text='SELECT * FROM "stock" WHERE id = ?')
+        traces.add("orders", builder, kind=CLIENT, db__system="postgresql", db__namespace="stock",
                    db__query__text=f'SELECT * FROM "stock" WHERE id = {at}')
         # Redis numbers its databases, so its address names it.
         traces.add("orders", root, kind=CLIENT, db__system="redis", db__namespace="0", server__address="cache")
