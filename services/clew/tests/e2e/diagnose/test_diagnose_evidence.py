@@ -27,7 +27,8 @@ def diagnose(server, fault):
                 fields = {"kind": CLIENT, "ms": took, "status": 2 * bool(message), "db__system": "postgresql",
                           "db__namespace": "shop", "db__query__text": statement}
                 builder = traces.add("app", app, name="raw", after_ms=after_ms, **fields)
-                driver = traces.add("app", builder, name="query", db__response__returned_rows=0 if message else 1, **fields)
+                rows = 0 if message else 1
+                driver = traces.add("app", builder, name="query", db__response__returned_rows=rows, **fields)
                 if message:
                     driver.events.add(name="exception", attributes=[attribute("exception.message", message)])
                 after_ms += took
