@@ -41,11 +41,7 @@ pub(super) fn logged_records(
 #[derive(Debug, Clone)]
 pub(super) struct SpanFailure {
     pub(super) exception: Arc<str>,
-    /// The attribute of the failed span itself that has the exception.
-    pub(super) exception_field: Option<ErrorField>,
-    /// The TraceQL condition for its status code.
-    pub(super) code_condition: Option<String>,
-    /// The one for its exception or, without any, for its status code.
+    /// The TraceQL condition for its exception or, without any, for its status code.
     pub(super) type_condition: Option<String>,
     /// The one for its message, whatever values that has in it.
     pub(super) message_condition: Option<String>,
@@ -94,7 +90,6 @@ impl SpanFailure {
         };
         let own_message = message.as_ref().filter(|of| of.field != ErrorField::StatusMessage);
         let mut failure = SpanFailure {
-            code_condition: code.as_ref().and_then(condition),
             type_condition: exception
                 .as_ref()
                 .or(code.as_ref())
@@ -105,7 +100,6 @@ impl SpanFailure {
                 .map(|of| template_condition(of.field, &message_template(&of.text))),
             is_on_inner_span: thrower != at,
             code: text(code.as_ref()),
-            exception_field: exception.as_ref().map(|of| of.field).filter(|_| thrower == at),
             root_cause: thrown
                 .root_cause()
                 .map(|(class, message)| (truncate_text(class).into(), keep_ends(message))),
