@@ -13,7 +13,7 @@ use clew_rollup::Minute;
 
 use crate::changes::ServiceRelease;
 use crate::diagnosis::{AffectedRequests, Cause, Diagnosis, RequestMetricSeries, TrafficLoss};
-use crate::evidence::{DistinguishingAttribute, SpanLocation};
+use crate::evidence::findings::{DistinguishingAttribute, SpanLocation};
 
 /// Rounds a number for humans. More digits would not be significant.
 pub fn rounded(number: f64, digits: i32) -> f64 {

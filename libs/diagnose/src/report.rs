@@ -4,7 +4,7 @@ mod abbreviation;
 mod affected;
 mod evidence;
 mod extent;
-mod figures;
+pub(crate) mod figures;
 mod headline;
 mod measurement;
 pub(crate) mod requests;
@@ -31,7 +31,7 @@ use crate::diagnosis::{
     Cause, CauseKind, ChangeBreakdown, Diagnosis, RequestChange, RequestMetric, RequestOverview,
     Symptom,
 };
-use crate::evidence::SpanEvidence;
+use crate::evidence::findings::SpanEvidence;
 use crate::input::DiagnosisInput;
 use crate::parallel::join;
 use crate::segments::COARSE_BASELINE_STEPS;

@@ -334,8 +334,14 @@ fn harmed_endpoints<'a>(
         let endpoint = &table.classes[class? as usize];
         let requests = cause.period.totals(&endpoint.requests);
         let scale = ratio(requests[1].count, requests[0].count);
-        let [whole, part] = [requests, cause.period.totals(&cells)]
-            .map(|[before, now]| amount(now) - scale * amount(before));
+        let own = cause.period.totals(&cells);
+        let added = |[before, now]: [SeriesTotals; 2]| amount(now) - scale * amount(before);
+        // The cells of calls only have their gaps, but an additional call costs all of its time.
+        let part = match cause.kind {
+            CauseKind::MoreCalls => (own[1].count - scale * own[0].count) * cause.delay_ms(),
+            _ => added(own),
+        };
+        let whole = added(requests);
         // The requests may suffer from another cause as well, or not notice this one. Concurrent
         // calls add less to a request than their sum, but not next to nothing.
         (scale > 0.0 && part > 0.0 && whole >= NOTICED_SHARE_MIN * part)

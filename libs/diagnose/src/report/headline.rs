@@ -1,12 +1,13 @@
 //! Says a cause as an engineer would, in a few words.
 
+use clew_api::diagnose::AttributeOwner;
+
 use super::evidence::shorten;
 use super::sentences::format_percent;
 use super::wording::short_name;
 use crate::diagnosis::{
     AffectedRequests, Cause, CauseKind, CauseUnit, EndpointName, RequestMetric,
 };
-use crate::evidence::AttributeOwner;
 use crate::thresholds::VISIBLE_GROWTH;
 
 /// The failure rate of an endpoint is only quoted if it has grown by this factor.

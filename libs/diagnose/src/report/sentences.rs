@@ -1,6 +1,7 @@
 //! Puts one cause into words: briefly for the verdict, and with all details for its summary.
 
 use clew_api::ScopeLabels;
+use clew_api::diagnose::AttributeOwner;
 pub(super) use clew_api::figure::format_share as format_percent;
 use clew_model::UnixNanos;
 use clew_model::time::{DAY_MINUTES, format_rfc3339};
@@ -8,7 +9,6 @@ use clew_rollup::Minute;
 
 use super::headline::NAME_CHARS_MAX;
 use crate::diagnosis::{Cause, CauseKind, CauseUnit, TrafficLoss, UserEffect, UserImpact};
-use crate::evidence::AttributeOwner;
 
 /// The number of characters of a message or a statement: in a verdict, and in a summary.
 const QUOTE_CHARS_MAX: (usize, usize) = (70, 200);
