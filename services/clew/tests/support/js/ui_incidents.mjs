@@ -29,7 +29,8 @@ await run({
     await card('Failed trace').getByRole('treeitem', { selected: true }).waitFor();
     await card('Who was hit').filter({ hasText: /acme\D*100.*globex\D*50/ }).waitFor();
     const spans = await page.getByRole('link', { name: 'Affected spans' }).getAttribute('href');
-    assert.equal(new URLSearchParams(spans).get('from'), data.onset);
+    // The first failure is in the second second of its minute.
+    assert.equal(Date.parse(new URLSearchParams(spans).get('from')), Date.parse(data.onset) + 1_000);
     await assertNoOverflow(page);
 
     assert.match(await copy('Copy as Markdown'), /^# 50 % of POST.*orders fails.*about 150.*## Timeline/s);
