@@ -40,14 +40,16 @@ export function Shell({ pages }: { pages: Page[] }) {
         <div class="tools">
           <TenantPicker />
           {page?.ranged && <ScopePicker />}
-          {page?.ranged && <RangePicker />}
-          {page?.ranged && (
-            <button class="icon" type="button" title="Refresh (r)" onClick={() => refreshed.value++}>
-              <Icon name="refresh" />
-            </button>
-          )}
-          {page?.ranged && <Copy text={permalink} title="Copy link with fixed times" icon="chain" />}
-          <Settings />
+          <div class="tools">
+            {page?.ranged && <RangePicker />}
+            {page?.ranged && (
+              <button class="icon" type="button" title="Refresh (r)" onClick={() => refreshed.value++}>
+                <Icon name="refresh" />
+              </button>
+            )}
+            {page?.ranged && <Copy text={permalink} title="Copy link with fixed times" icon="chain" />}
+            <Settings />
+          </div>
         </div>
         <div class={running.value > 0 ? 'progress on' : 'progress'} />
       </header>
