@@ -9,7 +9,7 @@ import { nameOf, serviceOf, type Trace } from '../trace/outline.ts';
 import { loadSpans, scopeOfSpan } from '../trace/whole.ts';
 import { allOf, equals, ofService } from '../traceql/compose.ts';
 import { expressionOf, labelCondition } from '../traceql/conditions.ts';
-import { traceIdIn } from '../traceql/trace-id.ts';
+import { traceIdOf } from '../traceql/keys.ts';
 
 /** The newest traces among which the usual one is looked for. */
 const LOOKED_AT = 100;
@@ -53,11 +53,11 @@ export function CompareWith({ trace }: { trace: Trace }) {
     <Popover title="Compare with another trace" label="Compare">
       {() => (
         <form
-          onSubmit={event => {
+          onSubmit={async event => {
             event.preventDefault();
             const text = new FormData(event.currentTarget).get('trace');
-            const found = traceIdIn(String(text));
-            if (found) open(found.trace);
+            const found = await traceIdOf(String(text).trim());
+            if (found) open(found);
             else wrong.value = 'This is not a trace ID';
           }}
         >
