@@ -10,7 +10,8 @@ use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::Cause;
 use clew_diagnose::changes::{
     ChangeTimeline, Dependency, OperationChanges, PresenceChange, ReleaseComparison,
-    ServiceOperation, ServiceRelease, ServiceTraffic, VersionTable, find_releases, operation_stats,
+    ReleaseVerdict, ServiceOperation, ServiceRelease, ServiceTraffic, VersionTable, find_releases,
+    operation_stats,
 };
 use clew_model::semconv::SERVICE_VERSION;
 use clew_model::time::HOUR_MINUTES;
@@ -376,9 +377,13 @@ impl<'a> ChangeReader<'a> {
         &mut self,
         versions: VersionTable,
     ) -> Result<ComparedReleases, ServiceError> {
-        let releases = BoundedList::new(self.find_releases(versions).await?, RELEASES_MAX);
-        let entries = self.compare_releases(releases.entries).await?;
-        Ok(BoundedList { entries, total: releases.total })
+        let (window, mut releases) =
+            (self.timeline.window.clone(), self.find_releases(versions).await?);
+        let cut = releases.split_off(releases.len().min(RELEASES_MAX));
+        let mut entries = self.compare_releases(releases).await?;
+        entries.retain(|(release, comparison)| release.matters_in(&window, comparison.verdict));
+        let others = cut.iter().filter(|of| of.matters_in(&window, ReleaseVerdict::Same)).count();
+        Ok(BoundedList { total: entries.len() + others, entries })
     }
 
     /// The releases, after spans have told the versions that rollups lack.

@@ -40,7 +40,7 @@ pub struct ChangesResponse {
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub baseline_end: String,
     pub step_seconds: u32,
-    /// The newest first.
+    /// The newest first. One that began before the range is listed while it is a canary, or is worse.
     #[cfg_attr(test, schemars(length(max = 100)))]
     pub releases: Vec<ComparedRelease>,
     pub releases_total: usize,

@@ -9,11 +9,13 @@ use crate::{Cause, CauseKind};
 const ONSET_TOLERANCE: (u32, u32) = (2, 5);
 
 impl Cause {
-    /// The service whose code could be at fault. No service chooses the requests that it gets.
-    pub const fn responsible_service(&self) -> Option<&Arc<str>> {
+    /// The service whose code could be at fault. No service chooses the requests that it gets. A
+    /// database or a host has no releases that Clew sees, and answers what its caller asks.
+    pub fn responsible_service(&self) -> Option<&Arc<str>> {
         match self.kind {
             CauseKind::Mix => None,
             CauseKind::MoreCalls => Some(&self.caller),
+            _ if !self.is_traced && !self.caller.is_empty() => Some(&self.caller),
             _ => Some(&self.service),
         }
     }

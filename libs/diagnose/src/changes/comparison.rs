@@ -9,13 +9,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 pub use clew_api::changes::ReleaseVerdict;
+use clew_model::otlp::view::status::ERROR;
 use clew_model::semconv::SERVICE_VERSION;
 use clew_rollup::{Minute, Rollup, RollupSeries, SeriesStats};
 
 use super::releases::ServiceRelease;
 use super::timeline::weight_of;
 use super::versions::is_entry_kind;
-use crate::stats::{Proportion, poisson_deviance};
+use crate::stats::{NANOS_PER_MS, Proportion, poisson_deviance};
 
 /// The accepted probability of each verdict if both versions are the same.
 const SIGNIFICANCE: f64 = 0.005;
@@ -34,11 +35,6 @@ const ERROR_GROWTH_MIN: (f64, f64) = (1.5, 0.002);
 
 /// With fewer comparable requests of either version, they are not called the same.
 const REQUESTS_MIN: u64 = 20;
-
-/// The number of the status `error` in OTLP.
-const STATUS_ERROR: u8 = 2;
-
-const NANOS_PER_MS: f64 = 1e6;
 
 /// Durations in milliseconds in ascending order, each with the number of requests that it stands for.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -168,7 +164,7 @@ pub fn operation_stats(
         let is_selected = *service == release.service
             && (is_entry_kind(*kind) || !release.has_entry_spans)
             && detail.dimensions.label_value(SERVICE_VERSION).as_deref() == Some(version);
-        is_selected.then(|| (name, *status == STATUS_ERROR, weight_of(series).to_bits()))
+        is_selected.then(|| (name, i32::from(*status) == ERROR, weight_of(series).to_bits()))
     }));
     let mut sums = BTreeMap::<_, SeriesStats>::new();
     for (_, cells) in rollup.indexed().filter(|(minute, _)| minutes.contains(minute)) {

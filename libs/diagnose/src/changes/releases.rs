@@ -7,17 +7,17 @@ use std::sync::Arc;
 use clew_model::semconv::VersionAttribute;
 use clew_rollup::{Minute, ServiceIdentity};
 
+use super::comparison::ReleaseVerdict;
 use super::timeline::{
     ChangeTimeline, ObservedTotals, ObservedTraffic, StepCounts, chance_all_inside, observe,
     sum_counts,
 };
 use super::versions::{VersionTable, VersionTraffic};
 use crate::stats::{ContingencyTable, p_value, to_count};
+use crate::thresholds::SIGNIFICANCE;
 
-/// The accepted probability that any version was absent by chance.
-const SIGNIFICANCE: f64 = 0.001;
-
-/// The same for one that replaced all others at once, or was promoted. Jobs have too few runs for more.
+/// The accepted probability of chance for a version that replaced all others at once, or was promoted.
+/// Jobs have too few runs for the usual one.
 const SIGNIFICANCE_OF_REPLACEMENT: f64 = 0.02;
 
 /// Requests come in bursts, so at most this many per step count as independent.
@@ -74,9 +74,18 @@ impl ServiceRelease {
     pub fn compared_versions(&self) -> [(&str, &Range<Minute>); 2] {
         [(&self.previous_version, &self.previous_minutes), (&self.version, &self.minutes)]
     }
+
+    /// Whether somebody who asks about a window should know of it. One that began earlier still matters
+    /// while it is compared with a version that runs beside it, as a canary is, or if it is worse.
+    pub fn matters_in(&self, window: &Range<Minute>, verdict: ReleaseVerdict) -> bool {
+        self.minutes.start >= window.start
+            || self.previous_minutes == self.minutes
+            || matches!(verdict, ReleaseVerdict::MoreErrors | ReleaseVerdict::Slower)
+    }
 }
 
-/// The releases in the window, newest first.
+/// The releases in the window, and those of the baseline right before it whose version still runs in it.
+/// The newest come first.
 pub fn find_releases(timeline: &ChangeTimeline, table: &VersionTable) -> Vec<ServiceRelease> {
     let several = table.services.iter().filter(|(_, traffic)| traffic.versions.len() > 1);
     let threshold = SIGNIFICANCE / several.clone().count().max(1) as f64;
@@ -87,10 +96,13 @@ pub fn find_releases(timeline: &ChangeTimeline, table: &VersionTable) -> Vec<Ser
         for (version, counts) in traffic.versions.iter().filter(|(name, _)| !name.is_empty()) {
             let seen = observe(counts, &total);
             let is_in_window = |at: usize| seen[at].step >= timeline.window_steps().start;
-            let mut runs = find_runs(&seen, threshold);
-            runs.retain(|run| is_in_window(run.start));
+            let (mut runs, mut earlier): (Vec<_>, Vec<_>) =
+                find_runs(&seen, threshold).into_iter().partition(|run| is_in_window(run.start));
             if runs.is_empty() {
                 runs.extend(find_promotion(&seen, threshold).filter(|run| is_in_window(run.start)));
+            }
+            if runs.is_empty() && timeline.baseline.end == timeline.window.start {
+                runs.extend(earlier.pop().filter(|run| is_in_window(run.end - 1)));
             }
             releases
                 .extend(runs.into_iter().filter_map(|run| history.release(version, &seen, run)));

@@ -122,11 +122,15 @@ fn messages_that_still_wait_are_no_new_dependency() {
 }
 
 fn releases(versions: &[(&str, StepCounts)]) -> Vec<ServiceRelease> {
+    releases_in(&timeline(), versions)
+}
+
+fn releases_in(timeline: &ChangeTimeline, versions: &[(&str, StepCounts)]) -> Vec<ServiceRelease> {
     let mut traffic = VersionTraffic::new(VersionAttribute::SERVICE_VERSION, true);
     versions.iter().for_each(|(version, counts)| traffic.add(version, true, counts.clone(), 1.0));
     let mut table = VersionTable::default();
     table.fill_in(BTreeMap::from([(ServiceIdentity::named("cart"), traffic)]));
-    find_releases(&timeline(), &table)
+    find_releases(timeline, &table)
 }
 
 fn described(versions: &[(&str, StepCounts)]) -> Vec<String> {
@@ -199,6 +203,35 @@ fn a_canary_is_compared_with_the_same_minutes() {
     assert_eq!(canary.previous_minutes, START + 40..START + 60);
     let replaced = &releases(&[("1", during(0..30, 40)), ("2", during(30..60, 40))])[0];
     assert!(replaced.previous_minutes.contains(&START));
+}
+
+#[test]
+fn a_release_before_the_window_matters_while_it_is_a_canary_or_worse() {
+    let window = START + 50..START + 60;
+    let last = ChangeTimeline::new(window.clone(), None);
+    let during = |minutes: std::ops::Range<u32>, count: u64| {
+        StepCounts::from_iter(minutes.map(|at| (last.step_at(START + at).unwrap(), count)))
+    };
+    let matters = |old, new| {
+        let found = releases_in(&last, &[("1", old), ("2", new)]);
+        assert!(found.iter().all(|of| &*of.version == "2" && of.minutes.start == START + 30));
+        [ReleaseVerdict::Same, ReleaseVerdict::Slower]
+            .map(|verdict| found.iter().any(|of| of.matters_in(&window, verdict)))
+    };
+    assert_eq!(matters(during(0..60, 36), during(30..60, 4)), [true, true]);
+    assert_eq!(matters(during(0..30, 40), during(30..60, 40)), [false, true]);
+    assert_eq!(matters(during(0..60, 36), during(30..45, 4)), [false, false]);
+}
+
+#[test]
+fn a_slow_database_began_with_the_release_of_its_caller() {
+    let release = &releases(&[("1", during(0..30, 40)), ("2", during(30..60, 40))])[0];
+    let began = |is_traced| {
+        let (caller, minutes) = ("cart".into(), START + 30..START + 60);
+        Cause { caller, minutes, is_traced, ..Cause::new(CauseKind::Call, "db".into()) }
+            .began_with(release)
+    };
+    assert_eq!([false, true].map(began), [true, false]);
 }
 
 #[test]

@@ -14,8 +14,8 @@ const VERDICT_BADGES: Record<ReleaseVerdict, [Tone, string]> = {
   more_errors: ['bad', 'more errors'],
   faster: ['good', 'faster'],
   fewer_errors: ['good', 'fewer errors'],
-  same: ['neutral', 'no change'],
-  too_few_requests: ['neutral', 'too few requests'],
+  same: ['neutral', 'no clear difference'],
+  too_few_requests: ['neutral', 'too few requests to compare'],
 };
 
 export const badgeOf = (verdict: ReleaseVerdict): [Tone, string] =>

@@ -78,3 +78,9 @@ def test_the_command_prints_releases_with_links(clew):
     assert f"{shop.server.url}/#/service/cart?from=" in done.stdout and "cart -> redis" in done.stdout
     done = run_clew("changes", "--url", shop.server.url, "--json")
     assert json.loads(done.stdout)["releases_total"] == 5
+
+
+def test_a_release_before_the_range_is_listed_while_it_is_a_canary_or_worse(server):
+    Shop(server)
+    releases = server.get("/api/changes", since="10m").json()["releases"]
+    assert {each["service"]: each["verdict"] for each in releases} == {"cart": "slower", "mail": "more_errors"}
