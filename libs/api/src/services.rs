@@ -38,7 +38,7 @@ impl ApiQuery for ServiceHealthQuery {
 pub struct ServiceHealthResponse {
     /// How much of the widened range has passed. Divide by it to get rates.
     pub seconds: f64,
-    /// Those with the most failed or slowed requests come first, then the busiest.
+    /// Those whose failures and delays do the most harm come first, then the busiest.
     pub services: Vec<ServiceHealth>,
     /// Those of `service`, in the same order. Empty without that parameter.
     pub operations: Vec<RequestHealth>,
@@ -81,7 +81,7 @@ pub struct RequestHealth {
     /// Of the whole range and accurate to 1 %, like `p99_ms`.
     pub p50_ms: Option<f64>,
     pub p99_ms: Option<f64>,
-    /// Never `lagging`, which only the service graph knows.
+    /// An operation is never `lagging`.
     pub health: Health,
     /// Set if it is slower, even if it is also failing.
     pub slowdown: Option<LatencyShift>,

@@ -10,9 +10,11 @@ mod attribute;
 pub mod changes;
 mod detect;
 mod diagnosis;
+mod earlier_days;
 pub mod encode;
 pub mod errors;
 mod evidence;
+mod harm;
 mod input;
 pub mod operation_tree;
 mod parallel;
@@ -22,26 +24,28 @@ mod segments;
 mod stats;
 mod suspects;
 mod table;
-mod thresholds;
+pub mod thresholds;
 mod watch;
 
 use clew_rollup::ServiceSet;
 pub use detect::backlog::{LagHistory, QueueBacklog, QueueEdge};
 pub use diagnosis::{
-    AffectedRequests, Cause, CauseExtent, CauseKind, CauseUnit, Diagnosis, EndpointName, HarmLevel,
-    RequestChange, RequestMetric, RequestMetricSeries, RequestOverview, Symptom, TrafficLoss,
+    AffectedRequests, Cause, CauseExtent, CauseKind, CauseUnit, Diagnosis, EndpointName,
+    FailureRule, HarmLevel, RequestChange, RequestMetric, RequestMetricSeries, RequestOverview,
+    Symptom, TrafficLoss, UserEffect, UserImpact,
 };
+pub use earlier_days::choose_earlier_days;
 pub use evidence::{
     AttributeOwner, DistinguishingAttribute, EvidenceSample, SpanEvidence, SpanLocation,
     SpanObservation, add_evidence, candidate_query, note_shared_hosts, observe, suspect_query,
 };
+pub use harm::{Harm, Urgency, delay_harm, lag_harm};
 pub use input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 pub use report::headline_of;
 pub use segments::{COARSE_STEPS_MAX, TimeSegment};
 pub use stats::is_significant_rise;
 pub use suspects::{DiagnosisSuspects, LastingFailure, VagueChange, find_suspects};
 pub use table::requests::is_background;
-pub use thresholds::HALF_FAILURE_MS;
 pub use watch::{VisitsByMinute, count_visits, find_linked_queues, screen};
 
 use crate::table::DiagnosisTable;
@@ -59,8 +63,10 @@ pub fn diagnose(
     if input.now.is_some() && !table.timeline.window().steps.is_empty() {
         candidates.extend(detect::traffic::find_idle_endpoints(table, &candidates));
     }
-    let causes = rank::rank(table, attribute::attribute(table, candidates));
-    report::report(table, input, &causes)
+    let (causes, left_out) = rank::rank(table, attribute::attribute(table, candidates));
+    let mut diagnosis = report::report(table, input, &causes);
+    diagnosis.overview.causes_left_out = left_out;
+    diagnosis
 }
 
 #[cfg(test)]

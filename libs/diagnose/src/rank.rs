@@ -1,15 +1,14 @@
 //! The third stage: orders causes by their harm to users, and leaves out what hardly matters.
 
+use std::cmp::Reverse;
+
 use crate::detect::CauseCandidate;
-use crate::diagnosis::CauseKind;
+use crate::harm::Urgency;
 use crate::stats::largest;
 use crate::table::DiagnosisTable;
 
 /// A cause that is over counts with at most this share of its harm.
 const PAST_HARM_WEIGHT: f64 = 0.02;
-
-/// A cause makes requests fail if this share of its failures reaches users.
-const FAILING_REQUESTS_SHARE_MIN: f64 = 0.4;
 
 /// A delay is plain to see if it makes an endpoint slower by this factor.
 const PLAIN_GROWTH: f64 = 1.5;
@@ -35,35 +34,27 @@ pub(crate) fn urgency(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> f64
     PAST_HARM_WEIGHT * per_minute * within / timeline.count_minutes(timeline.window().steps)
 }
 
-/// The causes that are reported: the most urgent, and those of the query's culprits.
-pub(crate) fn rank(table: &DiagnosisTable<'_>, causes: Vec<CauseCandidate>) -> Vec<CauseCandidate> {
+/// The causes that are reported: the most urgent, and those of the query's culprits. Also returns the
+/// number of those for which there is no room.
+pub(crate) fn rank(
+    table: &DiagnosisTable<'_>,
+    causes: Vec<CauseCandidate>,
+) -> (Vec<CauseCandidate>, usize) {
     let is_culprit = |cause: &CauseCandidate| {
         let ends = [cause.culprit, cause.site.service];
         ends.iter().any(|end| table.query.culprits.contains(&table.identity(*end).name))
     };
     let mut causes = rank_all(table, causes);
+    causes.retain(|cause| is_culprit(cause) || !cause.is_overshadowed);
+    let count = causes.len();
     let mut room = CAUSES_MAX.saturating_sub(causes.iter().filter(|of| is_culprit(of)).count());
     causes.retain(|cause| {
-        let takes_room = !is_culprit(cause) && !cause.is_overshadowed && room > 0;
+        let takes_room = !is_culprit(cause) && room > 0;
         room -= usize::from(takes_room);
         takes_room || is_culprit(cause)
     });
-    causes
-}
-
-/// Ranks ongoing failures of requests above backlogs of any size, because late messages are still
-/// processed eventually.
-fn put_failures_before_backlogs(table: &DiagnosisTable<'_>, causes: &mut [CauseCandidate]) {
-    let fails_requests = |cause: &CauseCandidate| {
-        cause.kind == CauseKind::Error
-            && cause.impact >= FAILING_REQUESTS_SHARE_MIN
-            && !table.timeline.is_over(&cause.period)
-    };
-    let Some(last) = causes.iter().rposition(fails_requests) else { return };
-    let Some(backlog) = causes[..last].iter().position(|cause| cause.backlog.is_some()) else {
-        return;
-    };
-    causes[backlog..=last].sort_by_key(|cause| !fails_requests(cause));
+    let left_out = count - causes.len();
+    (causes, left_out)
 }
 
 /// Orders the causes, and marks those that are overshadowed.
@@ -71,8 +62,7 @@ pub(crate) fn rank_all(
     table: &DiagnosisTable<'_>,
     mut causes: Vec<CauseCandidate>,
 ) -> Vec<CauseCandidate> {
-    causes.sort_by(|a, b| urgency(table, b).total_cmp(&urgency(table, a)));
-    put_failures_before_backlogs(table, &mut causes);
+    causes.sort_by_key(|cause| Reverse(Urgency::new(urgency(table, cause))));
     let environment = |of: &CauseCandidate| &table.identity(of.culprit).environment;
     // A fault loads its neighbours, so there are nearly always some lesser delays beside it.
     let is_overshadowed = |cause: &CauseCandidate| {

@@ -1,5 +1,5 @@
 //! The numbers that say what is significant, large or harmful. One that only tunes a single rule is next
-//! to that rule, and is named after its decision.
+//! to that rule, and is named after its decision. Health and incidents go by the public ones, too.
 
 // Significance
 
@@ -19,7 +19,7 @@ pub(crate) const CLEAR_SCORE: f64 = 6.0;
 pub(crate) const DOUBTFUL_SCORE: f64 = 2.0;
 
 /// With fewer affected traces, one odd client may be all there is to it.
-pub(crate) const TRACES_MIN: f64 = 5.0;
+pub const TRACES_MIN: f64 = 5.0;
 
 /// The same for a drastic slowdown in a few minutes of data, which has most of the traces.
 pub(crate) const DRASTIC_TRACES_MIN: f64 = 3.0;
@@ -68,8 +68,8 @@ pub(crate) const NOTICEABLE_MS: f64 = 10.0;
 /// Nobody sets a shorter timeout.
 pub(crate) const TIMEOUT_MS_MIN: f64 = 100.0;
 
-/// From this failure rate on, something that has not changed lately is still not healthy.
-pub(crate) const UNHEALTHY_RATE: f64 = 0.02;
+/// From this failure rate on, something is failing, even if it has not changed lately.
+pub const UNHEALTHY_RATE: f64 = 0.01;
 
 /// A brief rise in calls only counts if requests got slower: beyond one of these quantiles of the
 /// baseline, there are this many more of them, with this score.
@@ -81,7 +81,7 @@ pub(crate) const SLOW_REQUESTS_SCORE: f64 = 3.0;
 pub(crate) const REJECTED_RISE_MIN: f64 = 0.02;
 
 /// If more calls than this share have always been rejected, they are judged like failures.
-pub(crate) const USUAL_REJECTED_SHARE_MAX: f64 = 0.5;
+pub const USUAL_REJECTED_SHARE_MAX: f64 = 0.5;
 
 // Requests
 
@@ -103,10 +103,10 @@ pub(crate) const STORM_GROWTH: f64 = 3.0;
 // Harm, in failed requests
 
 /// A request that takes this much longer counts as half a failure, and none as more than one.
-pub const HALF_FAILURE_MS: f64 = 2_000.0;
+pub(crate) const HALF_FAILURE_MS: f64 = 2_000.0;
 
 /// The same for a message that waits longer. Nobody expects it to be handled at once.
-pub(crate) const HALF_FAILURE_LAG_MS: f64 = 10_000.0;
+pub(crate) const HALF_FAILURE_LAG_MS: f64 = 3_600_000.0;
 
 /// The weight of what users may not have noticed: a failure that a caller handled, or a request
 /// that never came.
@@ -117,12 +117,15 @@ pub(crate) const INDIRECT_HARM: f64 = 0.25;
 /// Traffic has dropped if at most this share of it is left.
 pub(crate) const REMAINING_MAX: f64 = 0.6;
 
+/// With at most this share of its traffic left, a service may be down.
+pub const OUTAGE_REMAINING_MAX: f64 = 0.2;
+
 /// The usual traffic comes from at least and at most this many steps right before a drop. A slow
 /// decline, as in the evening, is then no drop.
 pub(crate) const TRAFFIC_BASELINE_STEPS: (usize, usize) = (5, 15);
 
 /// A step with less than this share of the usual visits to all services has only stragglers.
-pub(crate) const SILENT_SHARE: f64 = 0.05;
+pub const SILENT_SHARE: f64 = 0.05;
 
 /// All traffic has stopped after this many silent minutes, in which this many visits were expected.
 pub(crate) const SILENCE_MIN: (u32, f64) = (3, 30.0);
@@ -134,6 +137,14 @@ pub(crate) const ENDPOINT_IDLE_MINUTES_MIN: f64 = 2.0;
 
 /// Requests have only moved if another endpoint has gained this share of them.
 pub(crate) const MOVED_REQUESTS_SHARE: f64 = 0.5;
+
+// Earlier days
+
+/// The present is compared with the same time so many days ago.
+pub const EARLIER_DAYS: [u32; 2] = [1, 7];
+
+/// What recurs by the day may be this many minutes early or late: an hour for summer time, and some jitter.
+pub const DAY_SLACK_MINUTES: u32 = 75;
 
 // Figures
 

@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_diagnose::errors::ErrorTrend;
+use clew_diagnose::thresholds::USUAL_REJECTED_SHARE_MAX;
 use clew_model::semconv::is_rejection_type;
 use clew_rollup::{FamilySet, RollupSelection, RollupSeries, SeriesFamily, ServiceSet};
 use clew_runtime::ServiceError;
 
 use super::{ErrorScan, ReportedGroup};
-use crate::services::ORDINARY_REJECTED_SHARE_MAX;
 
 fn may_be_ordinary(reported: &ReportedGroup) -> bool {
     let error_type = reported.error().and_then(|error| error.error_type.as_deref());
     error_type.is_some_and(is_rejection_type)
-        && matches!(reported.trend, ErrorTrend::Steady | ErrorTrend::Falling)
+        && !matches!(reported.trend, ErrorTrend::New | ErrorTrend::Rising)
 }
 
 impl ErrorScan<'_> {
@@ -51,7 +51,7 @@ impl ErrorScan<'_> {
         let mut is_occasional = BTreeMap::new();
         for ((client, _), (rejected, calls)) in edges.into_iter().filter(|(_, of)| of.0 > 0.0) {
             *is_occasional.entry(client).or_insert(true) &=
-                rejected <= ORDINARY_REJECTED_SHARE_MAX * calls;
+                rejected <= USUAL_REJECTED_SHARE_MAX * calls;
         }
         for reported in groups.iter_mut().filter(|of| may_be_ordinary(of)) {
             reported.is_ordinary = is_occasional.get(&reported.group.site.service) == Some(&true);

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use clew_api::services::{LatencyShift, TrafficUnit};
 use clew_coordinator::MissingSources;
-use clew_diagnose::is_significant_rise;
+use clew_diagnose::thresholds::{DAY_SLACK_MINUTES, EARLIER_DAYS};
+use clew_diagnose::{choose_earlier_days, is_significant_rise};
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_rollup::SeriesFamily::Operations;
 use clew_rollup::{
@@ -21,20 +22,13 @@ use clew_rollup::{
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 
-use super::thresholds::{COMPARED_QUANTILE, has_many_failures};
+use super::thresholds::{COMPARED_QUANTILE, RATE_GROWTH_MIN, has_many_failures};
 use super::totals::{TrafficTotals, is_request, named, select, weight_of};
 use super::traffic::{PeriodTraffic, RangePart, RangeTraffic, RequestCounts};
 use crate::TenantReader;
 
-/// A service's reference is the first of these days on which it had enough requests. Last week comes
-/// first, because it is the same day of the week, and yesterday may already have had the change.
-const DAYS_AGO: [u32; 2] = [7, 1];
-
 /// A longer range shows a creeping change by itself.
 const RANGE_MINUTES_MAX: usize = 6 * HOUR_MINUTES as usize;
-
-/// What recurs may be this much earlier or later: an hour for summer time, and some jitter.
-const SHIFT_MINUTES_MAX: u32 = 75;
 
 /// For the counts, and again for the histograms.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -46,7 +40,6 @@ const SPANS_MIN: f64 = 20.0;
 const LARGE_SLOWDOWN: (f64, f64) = (1.5, 100.0);
 /// The same for the mean of a suspect, which grows less if only some requests are slow.
 const SUSPECT_SLOWDOWN: (f64, f64) = (1.25, 40.0);
-const ERROR_RATE_FACTOR_MIN: f64 = 2.0;
 
 /// Fewer failures on the earlier day are chance, and no precedent.
 const PRECEDENT_FAILURES_MIN: f64 = 3.0;
@@ -104,7 +97,7 @@ impl<'a> DriftFinder<'a> {
             return None;
         }
         let reads =
-            DAYS_AGO.map(|days_ago| self.in_time(self.read_earlier_counts(days_ago).boxed()));
+            EARLIER_DAYS.map(|days_ago| self.in_time(self.read_earlier_counts(days_ago).boxed()));
         let earlier = Vec::from_iter(join_all(reads).await.into_iter().flatten());
         if earlier.is_empty() {
             return None;
@@ -137,16 +130,16 @@ impl<'a> DriftFinder<'a> {
         let (now, days) = (now?, Vec::from_iter(days.into_iter().flatten()));
         let service_count = present.services.len();
         let confirm = move || {
-            let drifts = suspects.into_iter().filter_map(|(service, days_ago)| {
+            let drifts = suspects.into_iter().filter_map(|(service, chosen)| {
                 let (unit, traffic) = now.services.get(&service)?.judged();
                 let key = (service, unit == TrafficUnit::Requests);
                 let compare = |days_ago: u32| {
                     let day = days.iter().find(|day| day.days_ago == days_ago)?;
                     day.compare(day.steps.get(&key)?, traffic, service_count)
                 };
-                // Less else has changed since yesterday, so it is the better baseline.
-                let drift = compare(days_ago)?;
-                let drift = compare(1).filter(|recent| recent.includes(&drift)).unwrap_or(drift);
+                let reference = compare(*chosen.last()?)?;
+                let drift =
+                    chosen.into_iter().filter_map(compare).find(|of| of.includes(&reference))?;
                 Some((key.0, drift))
             });
             ServiceDrifts::from_iter(drifts)
@@ -188,7 +181,7 @@ impl<'a> DriftFinder<'a> {
     ) -> Option<EarlierDay> {
         let (days_ago, same_time) = (counts.days_ago, counts.totals.minutes.clone());
         let around =
-            same_time.start.saturating_sub(SHIFT_MINUTES_MAX)..same_time.end + SHIFT_MINUTES_MAX;
+            same_time.start.saturating_sub(DAY_SLACK_MINUTES)..same_time.end + DAY_SLACK_MINUTES;
         let stored = self.reader.stored_range(&around).await.ok()?;
         let is_short = same_time.len() <= 2 * HOUR_MINUTES as usize;
         let step = stored.resolution().max(if is_short { SHORT_STEP_MINUTES } else { 15 });
@@ -205,31 +198,34 @@ impl<'a> DriftFinder<'a> {
     }
 }
 
-/// The services that look worst by their counts and sums, each with its reference day.
+/// The services that look worst by their counts and sums, each with the days that may be its baseline.
 fn choose_suspects(
     present: &TrafficTotals,
     earlier: &[EarlierCounts],
     scope: &ServiceScope,
-) -> Vec<(ServiceIdentity, u32)> {
+) -> Vec<(ServiceIdentity, Vec<u32>)> {
     let selected = present.services.iter().filter(|(service, _)| scope.contains(service));
     let mut suspects = Vec::from_iter(selected.filter_map(|(service, spans)| {
         let (unit, traffic) = spans.judged();
         let now = Some(traffic.counts()).filter(|now| now.spans >= SPANS_MIN)?;
-        let (days_ago, before) = earlier.iter().find_map(|day| {
+        // 0 if it is no worse than on that day.
+        let severity = |days_ago: u32| {
+            let day = earlier.iter().find(|day| day.days_ago == days_ago)?;
             let (earlier_unit, traffic) = day.totals.services.get(service)?.judged();
-            let before = traffic.counts();
-            (earlier_unit == unit && before.spans >= SPANS_MIN).then_some((day.days_ago, before))
-        })?;
-        let (before_ms, now_ms) = (before.figures().mean_ms?, now.figures().mean_ms?);
-        let share = fails_more(&before, &now, present.services.len()).then(|| error_rate(&now));
-        let slowdown =
-            has_grown(before_ms, now_ms, SUSPECT_SLOWDOWN).then(|| 1.0 - before_ms / now_ms);
-        let severity = share.into_iter().chain(slowdown).reduce(f64::max)?;
-        Some((severity, service, days_ago))
+            let before = Some(traffic.counts())
+                .filter(|before| earlier_unit == unit && before.spans >= SPANS_MIN)?;
+            let (before_ms, now_ms) = (before.figures().mean_ms?, now.figures().mean_ms?);
+            let share = fails_more(&before, &now, present.services.len()).then(|| error_rate(&now));
+            let slowdown =
+                has_grown(before_ms, now_ms, SUSPECT_SLOWDOWN).then(|| 1.0 - before_ms / now_ms);
+            Some(share.into_iter().chain(slowdown).fold(0.0, f64::max))
+        };
+        let chosen = choose_earlier_days(|days_ago| Some(severity(days_ago)? > 0.0));
+        Some((severity(*chosen.last()?)?, service, chosen))
     }));
     suspects.sort_by(|a, b| b.0.total_cmp(&a.0));
     suspects.truncate(SUSPECTS_MAX);
-    suspects.into_iter().map(|(_, service, days_ago)| (service.clone(), days_ago)).collect()
+    suspects.into_iter().map(|(_, service, chosen)| (service.clone(), chosen)).collect()
 }
 
 impl ServiceDrift {
@@ -272,7 +268,7 @@ impl EarlierDay {
         let Range { start, end } = self.same_time;
         let (before, now) = (sum(start / self.step * self.step..end)?, traffic.whole());
         let shifted = steps
-            .range(..=start + SHIFT_MINUTES_MAX)
+            .range(..=start + DAY_SLACK_MINUTES)
             .map(|(first, _)| *first..*first + (end - start));
         let precedents = Vec::from_iter(shifted.filter_map(sum));
         // What is over by the end of the range has not crept.
@@ -281,10 +277,10 @@ impl EarlierDay {
             .unwrap_or(&now);
 
         let has_more_failures = fails_more(&before.counts, &now.counts, service_count)
-            && error_rate(&latest.counts) * ERROR_RATE_FACTOR_MIN >= error_rate(&now.counts)
+            && error_rate(&latest.counts) * RATE_GROWTH_MIN >= error_rate(&now.counts)
             && !precedents.iter().any(|of| {
                 of.counts.failed_spans >= PRECEDENT_FAILURES_MIN
-                    && error_rate(&of.counts) * ERROR_RATE_FACTOR_MIN > error_rate(&now.counts)
+                    && error_rate(&of.counts) * RATE_GROWTH_MIN > error_rate(&now.counts)
             });
         let p90 = |traffic: &PeriodTraffic| traffic.quantile_ms(COMPARED_QUANTILE);
         let (before_ms, after_ms) = (p90(&before)?, p90(&now)?);
@@ -315,7 +311,7 @@ fn error_rate(counts: &RequestCounts) -> f64 {
 fn fails_more(before: &RequestCounts, now: &RequestCounts, service_count: usize) -> bool {
     let failed_spans = |of: &RequestCounts| (error_rate(of) * of.spans, of.spans);
     has_many_failures(now)
-        && error_rate(now) >= ERROR_RATE_FACTOR_MIN * error_rate(before)
+        && error_rate(now) >= RATE_GROWTH_MIN * error_rate(before)
         && is_significant_rise(failed_spans(before), failed_spans(now), service_count)
 }
 

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use clew_api::services::{
     Health, NodeKind, RequestHealth, ServiceEdge, ServiceNode, ServiceNodeId, TrafficUnit,
@@ -20,16 +19,13 @@ use super::edges::{NodeSelector, TrafficGraph};
 use super::filters::PeerFilters;
 use super::graph_response::{ENTRY_BYTES, GraphEdge, ServiceGraph};
 use super::health::HealthCriteria;
-use super::list::{assess, assess_operations};
+use super::list::{SPAN_READ_TIMEOUT, assess, assess_operations, failure_of};
 use super::queues::{MessageCounter, QueueTraffic, add_linked_waits};
 use super::suggestion::suggest;
 use super::thresholds::without_usual_rejections;
 use super::totals::{TrafficTotals, elapsed_seconds, named, select};
 use super::traffic::{PeriodTraffic, RangeTraffic};
 use crate::TenantReader;
-
-/// Reading spans must not hold back for long what rollups have.
-const SPAN_READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone)]
 pub struct ServiceGraphRequest {
@@ -98,14 +94,6 @@ pub async fn service_graph(
         response.value.suggestion = suggest(reader, minutes, name.as_deref(), &scope).await?;
     }
     Ok(response)
-}
-
-/// Why spans were not read. `outcome` is `None` after a timeout.
-fn failure_of(outcome: Option<Result<(), ServiceError>>) -> Option<String> {
-    match outcome {
-        Some(read) => read.err().map(|error| error.to_string()),
-        None => Some("reading their spans took too long; choose a shorter time range".to_owned()),
-    }
 }
 
 /// Reads only what the selected kind of node can have.
@@ -304,6 +292,7 @@ impl GraphReport {
                     by_name
                         .iter()
                         .map(|(name, traffic)| (&node, Some(*name), (TrafficUnit::Calls, traffic))),
+                    &self.totals.waits,
                 )
             }
         }

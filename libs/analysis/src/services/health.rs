@@ -8,16 +8,15 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use clew_api::services::{Health, LatencyShift};
-use clew_diagnose::is_significant_rise;
+use clew_diagnose::thresholds::{TRACES_MIN, UNHEALTHY_RATE};
+use clew_diagnose::{Urgency, delay_harm, is_significant_rise, lag_harm};
 use clew_model::time::HOUR_MINUTES;
 use clew_rollup::{SeriesFamily, ServiceIdentity};
 use clew_runtime::ServiceError;
 
 use super::directory::read_counts;
 use super::drift::ServiceDrifts;
-use super::thresholds::{
-    COMPARED_QUANTILE, ERROR_RATE_MIN, FAILED_SPANS_MIN, has_many_failures, proven_error_rate,
-};
+use super::thresholds::{COMPARED_QUANTILE, RATE_GROWTH_MIN, has_many_failures, proven_error_rate};
 use super::totals::TrafficTotals;
 use super::traffic::{RangePart, RangeTraffic, RequestCounts};
 use crate::TenantReader;
@@ -42,8 +41,8 @@ pub(super) struct HealthAssessment {
     pub(super) health: Health,
     pub(super) slowdown: Option<LatencyShift>,
     pub(super) lag: Option<LatencyShift>,
-    /// How many requests suffer at least.
-    affected: f64,
+    /// What its requests suffer at least, in failures that would be as bad.
+    harm: f64,
     requests: f64,
 }
 
@@ -74,7 +73,7 @@ impl HealthCriteria {
             )
         };
         let mut criteria = HealthCriteria::new(counts(all).values(), all.minutes.len());
-        if criteria.usual_error_rate_max > ERROR_RATE_MIN {
+        if criteria.usual_error_rate_max > UNHEALTHY_RATE {
             let before = all.minutes.start.saturating_sub(HOUR_MINUTES)..all.minutes.start;
             criteria.earlier =
                 counts(&read_counts(reader, before, &[SeriesFamily::Operations]).await?);
@@ -111,16 +110,17 @@ impl HealthCriteria {
         let earlier = service.and_then(|service| self.earlier.get(service));
         let is_failing = self.is_failing(counts, traffic, earlier)
             || (drift.is_some_and(|drift| drift.has_more_failures) && has_many_failures(counts));
+        let added_ms = |shift: LatencyShift, hit: f64| hit * (shift.after_ms - shift.before_ms);
         let findings = [
             is_failing.then_some((Health::Failing, counts.failures)),
-            lag.map(|(_, affected)| (Health::Lagging, affected)),
-            slowdown.as_ref().map(|(_, affected)| (Health::Slower, *affected)),
+            lag.map(|(shift, hit)| (Health::Lagging, lag_harm(hit, added_ms(shift, hit)))),
+            slowdown.map(|(shift, hit)| (Health::Slower, delay_harm(hit, added_ms(shift, hit)))),
         ];
         HealthAssessment {
             health: findings.iter().flatten().next().map_or(Health::Healthy, |(health, _)| *health),
             slowdown: slowdown.map(|(shift, _)| shift),
             lag: lag.map(|(shift, _)| shift),
-            affected: findings.iter().flatten().map(|(_, affected)| affected).sum(),
+            harm: findings.iter().flatten().map(|(_, harm)| harm).sum(),
             requests: counts.requests,
         }
     }
@@ -134,7 +134,7 @@ impl HealthCriteria {
         let has_risen = |before: &RequestCounts, now: &RequestCounts| {
             let [before, now] =
                 [before, now].map(|of| (of.failures / of.requests.max(1.0) * of.spans, of.spans));
-            now.0 * before.1 >= SLOWDOWN_FACTOR_MIN * before.0 * now.1
+            now.0 * before.1 >= RATE_GROWTH_MIN * before.0 * now.1
                 && is_significant_rise(before, now, self.services)
         };
         let within = traffic.is_some_and(|of| {
@@ -185,25 +185,26 @@ impl HealthAssessment {
     /// Marks a service whose calls get no answer, and take far longer than they usually do.
     pub(super) fn add_unanswered(&mut self, unanswered: &RequestCounts, usual_ms: Option<f64>) {
         let hang_ms = LAG_MS_MIN.max(SLOWDOWN_FACTOR_MIN.powi(4) * usual_ms.unwrap_or(0.0));
-        let hangs = unanswered.spans >= FAILED_SPANS_MIN
-            && unanswered.requests >= ERROR_RATE_MIN * self.requests
+        let hangs = unanswered.spans >= TRACES_MIN
+            && unanswered.requests >= UNHEALTHY_RATE * self.requests
             && unanswered.figures().mean_ms.is_some_and(|ms| ms >= hang_ms);
         if hangs {
             self.health = Health::Failing;
-            self.affected = self.affected.max(unanswered.requests);
+            self.harm = self.harm.max(unanswered.requests);
         }
     }
 
     /// Marks the calls to something that fails, if they have many of its failures.
     pub(super) fn add_failing_server(&mut self, counts: &RequestCounts) {
         if has_many_failures(counts) {
-            (self.health, self.affected) = (Health::Failing, counts.failures);
+            (self.health, self.harm) = (Health::Failing, counts.failures);
         }
     }
 
-    /// Those with the most requests that suffer come first, then the busiest.
+    /// Those with the most harm come first, then the busiest.
     pub(super) fn by_concern(&self, other: &HealthAssessment) -> Ordering {
-        other.affected.total_cmp(&self.affected).then(other.requests.total_cmp(&self.requests))
+        let by_harm = Urgency::new(other.harm).cmp(&Urgency::new(self.harm));
+        by_harm.then(other.requests.total_cmp(&self.requests))
     }
 }
 
@@ -248,6 +249,23 @@ mod tests {
             criteria.assess(&counts(2_000, 0), None, Some(&waits), None).health
         };
         assert_eq!([health(90, 110), health(90, 200)], [Health::Healthy, Health::Lagging]);
+    }
+
+    #[test]
+    fn a_few_failures_come_before_many_requests_that_are_a_little_slower() {
+        let criteria = HealthCriteria::default();
+        let slower = |ms: u64| {
+            let mut traffic = RangeTraffic::default();
+            for (part, ms) in [(RangePart::FirstHalf, 5), (RangePart::LastQuarter, ms)] {
+                let mut stats = SeriesStats::default();
+                (0..1_000).for_each(|_| stats.count(ms * 1_000_000, false, 0));
+                traffic.part_mut(part).add(&stats, 1.0);
+            }
+            criteria.assess(&counts(2_000, 0), Some(&traffic), None, None)
+        };
+        let failing = criteria.assess(&counts(200, 20), None, None, None);
+        let orders = [25, 3_000].map(|ms| failing.by_concern(&slower(ms)));
+        assert_eq!(orders, [Ordering::Less, Ordering::Greater]);
     }
 
     #[test]

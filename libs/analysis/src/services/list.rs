@@ -1,7 +1,8 @@
 //! Lists of services, of the operations of one, and of calls. They read only rollups.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use clew_api::PartialNotice;
 use clew_api::services::{
@@ -9,7 +10,8 @@ use clew_api::services::{
 };
 use clew_coordinator::PartialResult;
 use clew_rollup::{
-    ConnectionType, FamilySet, Minute, RollupSelection, SeriesFamily, ServiceIdentity, ServiceScope,
+    ConnectionType, FamilySet, Minute, RollupSelection, SeriesFamily, ServiceIdentity,
+    ServiceScope, ServiceSet,
 };
 use clew_runtime::ServiceError;
 
@@ -17,11 +19,15 @@ use super::directory::{ServiceDirectory, labels_of, read_counts};
 use super::drift::DriftFinder;
 use super::filters::service_filter;
 use super::health::HealthCriteria;
+use super::queues::add_linked_waits;
 use super::suggestion::suggest;
-use super::totals::{CallKey, TrafficTotals, elapsed_seconds, select};
+use super::totals::{CallKey, TrafficTotals, elapsed_seconds, named, select};
 use super::traffic::RangeTraffic;
 use crate::TenantReader;
 use crate::expiry::StoredRange;
+
+/// Reading spans must not hold back for long what rollups have.
+pub(super) const SPAN_READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone)]
 pub struct ServiceHealthRequest {
@@ -46,6 +52,13 @@ pub async fn service_health(
     let seconds = elapsed_seconds(&minutes, reader.now());
     let mut totals = TrafficTotals::new(minutes.clone(), &scope).read(reader, selection).await?;
     totals.missing.merge(missing);
+    if !totals.consumers.is_empty() {
+        let servers = ServiceSet::Named(totals.consumers.iter().cloned().collect());
+        let messages = RollupSelection { servers, ..select(&[SeriesFamily::Calls], None) };
+        totals = totals.read(reader, messages).await?;
+        let consumers = named(service.as_deref());
+        add_linked_waits_in_time(reader, &consumers, &mut totals).await;
+    }
     let all = match scope.environment.is_some() || service.is_some() {
         true => Some(read_counts(reader, minutes.clone(), &[SeriesFamily::Operations]).await?),
         false => None,
@@ -64,8 +77,8 @@ pub async fn service_health(
     };
     let respond = move || {
         let selected = || totals.services.iter().filter(|(service, _)| scope.contains(service));
-        let services =
-            assess(&criteria, selected().map(|(service, spans)| (service, None, spans.judged())));
+        let rows = selected().map(|(service, spans)| (service, None, spans.judged()));
+        let services = assess(&criteria, rows, &totals.waits);
         let with_filter = |summary: RequestHealth| ServiceHealth {
             filter: directory.restrict(service_filter(&summary.name, summary.unit), &summary.scope),
             summary,
@@ -88,6 +101,26 @@ pub async fn service_health(
     reader.compute(respond).await
 }
 
+async fn add_linked_waits_in_time(
+    reader: TenantReader<'_>,
+    consumers: &ServiceSet,
+    totals: &mut TrafficTotals,
+) {
+    let deadline = reader.monotonic() + SPAN_READ_TIMEOUT;
+    let read = reader.until(deadline, Box::pin(add_linked_waits(reader, consumers, totals))).await;
+    if let Some(why) = failure_of(read) {
+        totals.missing.add("cut", "the waits of some messages".to_owned(), why);
+    }
+}
+
+/// Why spans were not read. `outcome` is `None` after a timeout.
+pub(super) fn failure_of(outcome: Option<Result<(), ServiceError>>) -> Option<String> {
+    match outcome {
+        Some(read) => read.err().map(|error| error.to_string()),
+        None => Some("reading their spans took too long; choose a shorter time range".to_owned()),
+    }
+}
+
 /// The operations by which some services are judged.
 pub(super) fn assess_operations(
     criteria: &HealthCriteria,
@@ -100,6 +133,7 @@ pub(super) fn assess_operations(
     assess(
         criteria,
         selected.map(|((service, name), spans)| (service, Some(&**name), spans.judged())),
+        &totals.waits,
     )
 }
 
@@ -107,11 +141,13 @@ pub(super) fn assess_operations(
 pub(super) fn assess<'a>(
     criteria: &HealthCriteria,
     rows: impl Iterator<Item = (&'a ServiceIdentity, Option<&'a str>, (TrafficUnit, &'a RangeTraffic))>,
+    waits: &BTreeMap<ServiceIdentity, RangeTraffic>,
 ) -> Vec<RequestHealth> {
     let mut rows = Vec::from_iter(rows.map(|(service, name, (unit, traffic))| {
         let whole = traffic.whole();
-        let assessment =
-            criteria.assess(&whole.counts, Some(traffic), None, name.is_none().then_some(service));
+        let whole_service = name.is_none().then_some(service);
+        let waits = whole_service.and_then(|service| waits.get(service));
+        let assessment = criteria.assess(&whole.counts, Some(traffic), waits, whole_service);
         let row = RequestHealth {
             name: name.unwrap_or(&service.name).to_owned(),
             scope: labels_of(service),

@@ -1,20 +1,15 @@
 //! What the health of services and their drift both go by.
 
 use clew_diagnose::is_significant_rise;
+use clew_diagnose::thresholds::{TRACES_MIN, UNHEALTHY_RATE, USUAL_REJECTED_SHARE_MAX};
 
 use super::traffic::{RejectionTrend, RequestCounts};
-
-pub(super) const FAILED_SPANS_MIN: f64 = 5.0;
-pub(super) const ERROR_RATE_MIN: f64 = 0.01;
 
 /// Unlike the mean, it does not follow a single outlier.
 pub(super) const COMPARED_QUANTILE: f64 = 0.9;
 
-/// With a larger share of rejections, a route has probably vanished, or a credential has expired.
-pub(crate) const ORDINARY_REJECTED_SHARE_MAX: f64 = 0.5;
-
-/// A share of rejections that grows by this factor within a range is not the usual one.
-const REJECTION_GROWTH_MIN: f64 = 2.0;
+/// Failures or rejections have risen if their share has grown by this factor.
+pub(super) const RATE_GROWTH_MIN: f64 = 2.0;
 
 /// Some calls as their health is judged. Rejections only count if they are most of them, or have risen.
 pub(super) fn without_usual_rejections(
@@ -22,16 +17,16 @@ pub(super) fn without_usual_rejections(
     trend: &RejectionTrend,
 ) -> RequestCounts {
     let RejectionTrend([before, now]) = *trend;
-    let has_risen = now.0 * before.1 >= REJECTION_GROWTH_MIN * before.0 * now.1
+    let has_risen = now.0 * before.1 >= RATE_GROWTH_MIN * before.0 * now.1
         && is_significant_rise(before, now, 1);
-    match has_risen || calls.rejected > ORDINARY_REJECTED_SHARE_MAX * calls.requests {
+    match has_risen || calls.rejected > USUAL_REJECTED_SHARE_MAX * calls.requests {
         true => *calls,
         false => calls.without_failures(calls.rejected),
     }
 }
 
 pub(super) fn has_many_failures(counts: &RequestCounts) -> bool {
-    counts.failed_spans >= FAILED_SPANS_MIN && proven_error_rate(counts) >= ERROR_RATE_MIN
+    counts.failed_spans >= TRACES_MIN && proven_error_rate(counts) >= UNHEALTHY_RATE
 }
 
 /// The lower end of the 95 % Wilson interval: the error rate that so few spans still prove.

@@ -1,6 +1,6 @@
 //! Reads the traffic of services, operations and calls from rollups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -96,6 +96,8 @@ pub(super) struct TrafficTotals {
         BTreeMap<(ServiceIdentity, ServiceIdentity, Arc<str>), RangeTraffic>,
     pub(super) calls: BTreeMap<CallKey, CallTraffic>,
     pub(super) consumed: Vec<ConsumedMessages>,
+    /// The names of the services that have consumer spans.
+    pub(super) consumers: BTreeSet<Arc<str>>,
     /// How long messages waited, by their consumer.
     pub(super) waits: BTreeMap<ServiceIdentity, RangeTraffic>,
     pub(super) missing: MissingSources,
@@ -142,6 +144,7 @@ impl TrafficTotals {
             operations: BTreeMap::new(),
             calls: BTreeMap::new(),
             consumed: Vec::new(),
+            consumers: BTreeSet::new(),
             waits: BTreeMap::new(),
             missing: MissingSources::default(),
             reservation: memory_budget::new_reservation(),
@@ -224,6 +227,9 @@ impl TrafficTotals {
         let Some(weight) = weight_of(series, &mut self.missing) else { return };
         match series {
             RollupSeries::Operation { service, name, kind, .. } => {
+                if i32::from(*kind) == kind::CONSUMER {
+                    self.consumers.insert(Arc::clone(&service.name));
+                }
                 let spans = self.services.entry(service.clone()).or_default();
                 // A service that has requests is judged by these alone, so its other spans are skipped.
                 if !is_request(*kind) && spans.judged().0 == TrafficUnit::Requests {
@@ -306,7 +312,8 @@ impl TrafficTotals {
 }
 
 fn is_of_one_name(selection: &RollupSelection) -> bool {
-    [&selection.services, &selection.servers].iter().any(|set| matches!(set, ServiceSet::Named(_)))
+    matches!(selection.services, ServiceSet::Named(_))
+        || matches!(&selection.servers, ServiceSet::Named(names) if names.len() == 1)
 }
 
 /// The weight of the spans of a series, or `None` if they do not count. What limits have cost is reported.

@@ -221,7 +221,7 @@ fn a_backlog_and_its_slow_consumer_are_both_named() {
 }
 
 #[test]
-fn failing_requests_come_before_any_number_of_late_messages() {
+fn a_few_failing_requests_come_before_many_messages_that_are_minutes_late() {
     let found = diagnose_hour(|minute| {
         let (failed, lag_ms) = if minute.minute < ONSET { (0, 0) } else { (10, 200_000) };
         minute.shop(50, 50);
@@ -234,7 +234,7 @@ fn failing_requests_come_before_any_number_of_late_messages() {
     });
     let kinds = Vec::from_iter(found.causes.iter().map(|cause| cause.kind));
     assert_eq!(kinds, [CauseKind::Error, CauseKind::Queue]);
-    assert!(found.causes[0].harm < found.causes[1].harm);
+    assert!(found.causes[0].harm > found.causes[1].harm);
 }
 
 #[test]

@@ -17,9 +17,7 @@ import { loadSparklines } from './services.ts';
 
 type ServiceRow = ServiceHealth & {
   id: string;
-  /** Its place among the causes of the diagnosis, from 0. */
-  causeRank: number | undefined;
-  isLagging: boolean;
+  isCause: boolean;
 };
 
 const PAGE_SIZE = 25;
@@ -35,15 +33,10 @@ const ORDERS = new Map([
   ['p99', descending(row => row.p99_ms)],
 ]);
 
-/** The others stay in the server's order. */
-function causesFirst(a: ServiceRow, b: ServiceRow): number {
-  return (a.causeRank ?? Number.MAX_SAFE_INTEGER) - (b.causeRank ?? Number.MAX_SAFE_INTEGER);
-}
-
 interface Props {
   range: Span;
   load: Loaded<ServiceHealthResponse>;
-  /** What the diagnosis blames, in its order. */
+  /** What the diagnosis blames. */
   causes: CauseReport[];
 }
 
@@ -61,13 +54,10 @@ export function ServiceList({ range, load: { value: found, error }, causes }: Pr
       )
       .map(service => {
         const id = serviceIdOf(service.name, service);
-        const isOwn = (cause: CauseReport) => serviceIdOf(cause.service, cause) === id;
-        const rank = causes.findIndex(isOwn);
-        // Its own figures do not show that.
-        const isLagging = causes.some(cause => isOwn(cause) && cause.kind === 'queue' && !cause.ended);
-        return { ...service, id, causeRank: rank < 0 ? undefined : rank, isLagging };
+        return { ...service, id, isCause: causes.some(cause => serviceIdOf(cause.service, cause) === id) };
       });
-    return all.sort(ORDERS.get(sort) ?? causesFirst);
+    const order = ORDERS.get(sort);
+    return order ? all.sort(order) : all;
   }, [services, causes, filter, sort, owner]);
 
   const pages = Math.max(1, Math.ceil(rows.length / PAGE_SIZE));
@@ -176,7 +166,7 @@ function Pager({ page, pages }: { page: number; pages: number }) {
 
 function Row(props: { row: ServiceRow; history: History | undefined; rate: string }) {
   const { row, history, rate } = props;
-  const { name, requests, failures, slowdown, causeRank } = row;
+  const { name, requests, failures, slowdown, isCause } = row;
   const complete = (values: number[]) => values.slice(0, history?.complete || values.length);
   const failing = row.health === 'failing';
   const total = `${exactCount(requests)} ${row.unit}`;
@@ -186,9 +176,9 @@ function Row(props: { row: ServiceRow; history: History | undefined; rate: strin
         <div class="home-service">
           <ServiceName name={name} scope={row} />
           {row.owner && <small class="faint cut wide">{row.owner}</small>}
-          {causeRank !== undefined && <Badge tone="bad">likely cause</Badge>}
+          {isCause && <Badge tone="bad">likely cause</Badge>}
           {failing && <Badge tone="bad">failing</Badge>}
-          {row.isLagging && <Badge tone="warn">lagging</Badge>}
+          {row.health === 'lagging' && <Badge tone="warn">lagging</Badge>}
           {slowdown && (
             <Badge
               tone="warn"

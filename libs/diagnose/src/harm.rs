@@ -1,0 +1,163 @@
+//! The one scale of harm, on which a failed request counts as 1. Diagnoses, incidents and the health of
+//! services are all ordered by it, and incidents page by it.
+
+use crate::diagnosis::{Cause, CauseKind, CauseUnit, Symptom, UserEffect, UserImpact};
+use crate::stats::ratio;
+use crate::thresholds::{
+    HALF_FAILURE_LAG_MS, HALF_FAILURE_MS, INDIRECT_HARM, OUTAGE_REMAINING_MAX, UNHEALTHY_RATE,
+};
+
+/// The harm if so many requests take `added_ms` longer in all.
+pub fn delay_harm(requests: f64, added_ms: f64) -> f64 {
+    added_ms / (ratio(added_ms, requests) + HALF_FAILURE_MS)
+}
+
+/// The harm if so many messages wait `added_ms` longer in all.
+pub fn lag_harm(messages: f64, added_ms: f64) -> f64 {
+    added_ms / (ratio(added_ms, messages) + HALF_FAILURE_LAG_MS)
+}
+
+/// The harm for each request of the users who suffer most: those of an endpoint, or a cohort. It says what
+/// they notice, whatever the cause: calls that hang may make requests fail, and retries make them slow.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Harm {
+    pub failures: f64,
+    pub delays: f64,
+}
+
+impl Harm {
+    pub const fn new(symptom: Symptom, amount: f64) -> Harm {
+        match symptom {
+            Symptom::Errors => Harm { failures: amount, delays: 0.0 },
+            Symptom::Latency | Symptom::Traffic => Harm { failures: 0.0, delays: amount },
+        }
+    }
+
+    /// The part that shows as this symptom.
+    pub const fn of(self, symptom: Symptom) -> f64 {
+        match symptom {
+            Symptom::Errors => self.failures,
+            Symptom::Latency | Symptom::Traffic => self.delays,
+        }
+    }
+
+    /// The higher of each part.
+    #[must_use]
+    pub const fn max(self, other: Harm) -> Harm {
+        Harm { failures: self.failures.max(other.failures), delays: self.delays.max(other.delays) }
+    }
+}
+
+/// The key by which causes, incidents and services are sorted. The greatest comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Urgency(u64);
+
+impl Urgency {
+    /// From all harm in some time. Keys are only comparable if their times are equally long.
+    pub fn new(harm: f64) -> Urgency {
+        // Positive floats are ordered like their bits.
+        Urgency(if harm > 0.0 { harm.to_bits() } else { 0 })
+    }
+}
+
+impl UserImpact {
+    fn harm(&self) -> Harm {
+        match self.effect {
+            UserEffect::Failed => Harm::new(Symptom::Errors, self.share),
+            UserEffect::Rejected => Harm::new(Symptom::Errors, INDIRECT_HARM * self.share),
+            UserEffect::Slow { usual_ms, ms, .. } => {
+                Harm::new(Symptom::Latency, self.share * delay_harm(1.0, (ms - usual_ms).max(0.0)))
+            }
+        }
+    }
+}
+
+impl Cause {
+    /// Whether nearly all visits or messages have stopped.
+    pub fn has_stopped(&self) -> bool {
+        self.unit == CauseUnit::PerMinute && self.each.1 <= OUTAGE_REMAINING_MAX * self.each.0
+    }
+
+    /// Lost traffic is none, because only history tells an outage from a quiet hour.
+    pub fn harm_to_users(&self) -> Harm {
+        let own = match (self.kind, self.unit) {
+            (CauseKind::Traffic, _) => return Harm::default(),
+            (CauseKind::Queue, CauseUnit::Ms) => lag_harm(1.0, self.each.1),
+            (CauseKind::Queue, _) => f64::from(u8::from(self.has_stopped())),
+            _ => self.extent.harm.per_endpoint_request.max(self.harm_to_cohort()),
+        };
+        let impact = self.impact.as_ref().map(UserImpact::harm).unwrap_or_default();
+        Harm::new(self.about(), own).max(impact)
+    }
+
+    /// The same, but where the endpoints are unknown, the worst is assumed: that one of them depends on it.
+    pub fn possible_harm(&self) -> Harm {
+        let added = (self.each.1 - self.each.0).max(0.0);
+        let assumed = match (self.kind, self.unit) {
+            _ if self.extent.has_endpoints => 0.0,
+            (CauseKind::Error, _) => added,
+            (CauseKind::OwnTime | CauseKind::Call | CauseKind::Wait, CauseUnit::Ms) => {
+                delay_harm(1.0, added)
+            }
+            (CauseKind::MoreCalls, _) => self.extent.harm.per_request,
+            _ => 0.0,
+        };
+        self.harm_to_users().max(Harm::new(self.about(), assumed))
+    }
+
+    /// The harm for each delayed request, if the evidence shows that these have an attribute in common.
+    /// The same users then wait every time, which the mean of their endpoint hides. Otherwise 0.
+    pub fn harm_to_cohort(&self) -> f64 {
+        // A host or a version serves all users in turn.
+        let is_cohort =
+            self.found.only.first().is_some_and(|of| !of.attribute.starts_with("resource."));
+        let harm = ratio(self.extent.harm.per_request, self.extent.request_share).min(1.0);
+        // So few requests would not even count if they failed.
+        let is_rare = self.extent.harm.per_endpoint_request <= UNHEALTHY_RATE * harm;
+        if self.about() == Symptom::Latency && is_cohort && !is_rare { harm } else { 0.0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::diagnosis::HarmLevel;
+    use crate::evidence::{AttributeOwner, DistinguishingAttribute};
+
+    /// This share of the requests takes 2 s longer.
+    fn slow(share: f64, attribute: Option<&str>) -> Cause {
+        let mut cause = Cause::new(CauseKind::Call, "db".into());
+        let harm = delay_harm(share, share * 2_000.0);
+        cause.extent.harm =
+            HarmLevel { per_minute: 100.0 * harm, per_request: harm, per_endpoint_request: harm };
+        cause.extent.request_share = share;
+        cause.found.only.extend(attribute.map(|attribute| DistinguishingAttribute {
+            attribute: attribute.to_owned(),
+            value: "7".to_owned(),
+            lift: 1.0,
+            on: AttributeOwner::Trace,
+            service: "web".into(),
+            frequency: None,
+        }));
+        cause
+    }
+
+    #[test]
+    fn a_slow_cohort_is_judged_by_its_own_requests() {
+        for (share, attribute, expected) in [
+            (0.04, Some("span.customer.id"), 0.5),
+            (0.04, Some("resource.host.name"), 0.02),
+            (0.04, None, 0.02),
+            (0.004, Some("span.customer.id"), 0.002),
+        ] {
+            let Harm { failures, delays } = slow(share, attribute).harm_to_users();
+            assert!(failures == 0.0 && (delays - expected).abs() < 1e-9, "{attribute:?}: {delays}");
+        }
+    }
+
+    #[test]
+    fn urgency_follows_harm() {
+        let keys = [f64::NAN, 0.001, 0.5, 3.0, 1e9].map(Urgency::new);
+        assert!(keys.is_sorted_by(|a, b| a < b) && Urgency::new(-1.0) == keys[0]);
+    }
+}
