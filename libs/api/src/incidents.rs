@@ -167,6 +167,9 @@ pub struct FaultReport {
     /// The ID of the rule that mutes it, or did at its end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mute: Option<String>,
+    /// What that rule says, as long as it exists. Lists of incidents leave it out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub muted_by: Option<String>,
     pub headline: String,
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub onset: String,

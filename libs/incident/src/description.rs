@@ -9,13 +9,11 @@ use clew_rollup::Minute;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::{FaultDescription, TrackedFault, operations_of};
+use crate::harm::CLEARLY_WORSE;
 use crate::incident::{Incident, names_in};
 
 const CAUSES_MAX: usize = 3;
 const ENDPOINTS_MAX: usize = 10;
-
-/// Another cause only takes the lead with this many times the harm, so that the headline is stable.
-const TAKEOVER_FACTOR: f64 = 2.0;
 
 /// The verdict and the causes with messages, statements and attributes. These expire with spans.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -24,6 +22,9 @@ pub struct IncidentTexts {
     pub causes: Vec<CauseReport>,
     /// See [`Incident::diagnosed_until`].
     pub diagnosed_until: Minute,
+    /// The IDs of the traces that the texts may be taken from. A deletion reads this field by its name.
+    /// Releases up to 0.5.0 stored none, so any trace may be a source.
+    pub sources: Option<BTreeSet<String>>,
 }
 
 /// Whether people would take them for the same cause.
@@ -67,10 +68,10 @@ impl TrackedFault {
         });
         let best = explaining.min_by_key(|of| (!self.is_same(of), of.is_over == self.is_open()));
         let Some(mut cause) = best.cloned() else { return };
-        remove_texts(&mut cause);
-        if !has_names && !cause.is_over {
-            self.learn_endpoint_factor(&cause);
+        if !cause.is_over {
+            self.learn_endpoint_factor(&cause, has_names);
         }
+        remove_texts(&mut cause);
         if *self.description.service != *cause.service {
             self.owner = None;
         }
@@ -110,8 +111,11 @@ impl Incident {
     /// Describes its faults, and returns the causes that are theirs, with the leading one first.
     /// `has_names` says whether the watcher's sums have operations and endpoints.
     pub(crate) fn describe_faults(&mut self, diagnosis: &Diagnosis, has_names: bool) -> Vec<Cause> {
-        let mut causes = diagnosis.causes.clone();
-        causes.retain(|cause| self.faults.iter().any(|fault| fault.is_explained_by(cause)));
+        let explaining = Vec::from_iter(
+            self.faults.iter().flat_map(|fault| fault.explaining(&diagnosis.causes)),
+        );
+        let is_own = |cause: &&Cause| explaining.iter().any(|of| std::ptr::eq(*of, *cause));
+        let mut causes = Vec::from_iter(diagnosis.causes.iter().filter(is_own).cloned());
         causes.iter_mut().for_each(|cause| self.align(cause, diagnosis.overview.window.start));
         let mut own = Diagnosis { causes, ..diagnosis.clone() };
         self.faults.iter_mut().for_each(|fault| fault.describe(&own, has_names));
@@ -123,7 +127,7 @@ impl Incident {
         let mut seen = BTreeSet::new();
         causes.retain(|of| seen.insert((of.service.clone(), of.namespace.clone(), of.kind as u8)));
         let keeps_lead = |cause: &Cause| {
-            let is_current = !is_past(cause) && TAKEOVER_FACTOR * cause.harm >= causes[0].harm;
+            let is_current = !is_past(cause) && CLEARLY_WORSE * cause.harm >= causes[0].harm;
             self.causes.first().is_some_and(|lead| is_same_cause(lead, cause))
                 && (is_current || causes[0].is_over)
         };
@@ -160,10 +164,12 @@ impl Incident {
     /// Takes over a diagnosis that has only [its own causes](Self::describe_faults).
     pub(crate) fn describe(&mut self, mut diagnosis: Diagnosis) -> IncidentTexts {
         let diagnosed_until = diagnosis.overview.window.end;
+        let sources = diagnosis.causes.iter().flat_map(|cause| &cause.found.sources);
         let texts = IncidentTexts {
             verdict: diagnosis.verdict(),
             causes: self.reports(&diagnosis),
             diagnosed_until,
+            sources: Some(sources.map(ToString::to_string).collect()),
         };
         self.count_requests(&diagnosis);
         diagnosis.causes.iter_mut().for_each(remove_texts);

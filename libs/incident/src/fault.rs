@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use clew_api::incidents::{AlertSeverity, FaultState};
-use clew_diagnose::{Cause, CauseKind, HarmLevel, Symptom};
+use clew_diagnose::{Cause, CauseKind, Harm, HarmLevel, Symptom};
 use clew_rollup::Minute;
 use serde::{Deserialize, Serialize};
 
 use crate::figure::{FaultFigure, FigureKind};
-use crate::harm::{HarmBudget, harm_to_users, possible_harm};
+use crate::harm::HarmBudget;
 
-/// Faults at the two ends of a call begin at most this many minutes apart.
-const CASCADE_MINUTES: u32 = 2;
+/// Faults at the two ends of a call begin at most this many minutes apart. Such faults share their baseline.
+pub(crate) const CASCADE_MINUTES: u32 = 2;
 
 /// A fault in more operations than this is taken to be in all of them.
 const OPERATIONS_MAX: usize = 5;
@@ -51,8 +51,8 @@ pub struct TrackedFault {
     pub peak_harm: HarmLevel,
     /// What it did when people were last told. `None` until an event has it.
     pub announced_harm: Option<HarmLevel>,
-    /// How many times as much the worst endpoint suffers as the average request. Only a diagnosis
-    /// tells that in a tenant whose sums are totals.
+    /// How many times as much the worst endpoint or a cohort suffers as the average request, as far as
+    /// the sums do not show it. Totals have no endpoints, and only spans tell a cohort.
     pub endpoint_factor: f64,
     pub budget: HarmBudget,
     /// For lost traffic, the visits per minute in the baseline.
@@ -173,19 +173,25 @@ impl TrackedFault {
 
     /// Charges the budget for the bad minutes that it has not counted yet.
     pub(crate) fn charge(&mut self, cause: &Cause) {
-        let harm = harm_to_users(cause).max(self.endpoint_factor * cause.extent.harm.per_request);
+        let learnt = Harm::new(self.symptom, self.endpoint_factor * cause.extent.harm.per_request);
+        let harm = cause.harm_to_users().max(learnt);
         for minute in &cause.extent.bad_minutes {
             self.budget.charge(self.symptom, *minute, harm);
         }
     }
 
-    pub(crate) fn learn_endpoint_factor(&mut self, diagnosed: &Cause) {
+    /// `diagnosed` must have its evidence. `has_names` says whether the watcher's sums have endpoints.
+    pub(crate) fn learn_endpoint_factor(&mut self, diagnosed: &Cause, has_names: bool) {
         let per_request = diagnosed.extent.harm.per_request;
         if per_request > 0.0
             && self.symptom == diagnosed.about()
             && diagnosed.kind != CauseKind::Queue
         {
-            self.endpoint_factor = possible_harm(diagnosed) / per_request;
+            let harm = match has_names {
+                true => diagnosed.harm_to_cohort(),
+                false => diagnosed.possible_harm().of(self.symptom),
+            };
+            self.endpoint_factor = harm / per_request;
         }
     }
 
@@ -211,6 +217,16 @@ impl TrackedFault {
         self.is_related(cause)
             && cause.minutes.start < self.minutes.end
             && self.minutes.start < cause.minutes.end
+    }
+
+    /// The causes that describe it. Those of a neighbour only do if it has none of its own, because
+    /// otherwise they are another fault.
+    pub(crate) fn explaining<'a>(&self, causes: &'a [Cause]) -> Vec<&'a Cause> {
+        let mut found = Vec::from_iter(causes.iter().filter(|cause| self.is_explained_by(cause)));
+        if found.iter().any(|cause| self.is_same(cause)) {
+            found.retain(|cause| self.has_service_of(cause));
+        }
+        found
     }
 
     pub(crate) const fn onset_distance(&self, cause: &Cause) -> u32 {

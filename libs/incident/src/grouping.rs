@@ -1,9 +1,12 @@
 //! The rules by which faults are shown as one incident. They never decide who is told.
 
+use std::collections::BTreeSet;
+
 use clew_api::incidents::FaultState;
-use clew_diagnose::{Cause, CauseExtent, Symptom};
+use clew_diagnose::{Cause, CauseExtent, CauseKind, Symptom};
 
 use crate::fault::TrackedFault;
+use crate::harm::is_harmful;
 use crate::incident::Incident;
 
 /// A fault that comes back within this many minutes is the same one.
@@ -31,6 +34,20 @@ pub(crate) fn is_widespread(cause: &Cause, all: &[Cause]) -> bool {
     alike.count() >= WIDESPREAD_SERVICES_MIN
 }
 
+/// Whether two causes of one screening are two problems. Attribution has found that neither follows from the
+/// other. But it cannot trace every shift of load, nor every slight side effect in the same requests.
+fn are_independent(causes: [&Cause; 2]) -> bool {
+    let shifts_load = |of: &&Cause| {
+        matches!(of.kind, CauseKind::Traffic | CauseKind::Queue | CauseKind::MoreCalls)
+    };
+    let [first, second] = causes.map(|cause| {
+        BTreeSet::from_iter(cause.extent.endpoints.iter().map(|of| (&of.service, &of.operation)))
+    });
+    let hit_other_requests = !first.is_empty() && !second.is_empty() && first.is_disjoint(&second);
+    !causes.iter().any(shifts_load)
+        && (hit_other_requests || causes.iter().all(|of| is_harmful(of) && !of.is_overshadowed))
+}
+
 impl TrackedFault {
     /// Whether a cause is this fault, or its return soon after it has ended.
     pub(crate) fn is_continued_by(&self, cause: &Cause) -> bool {
@@ -38,11 +55,14 @@ impl TrackedFault {
         self.is_same(cause) && (self.is_open() || self.state == FaultState::Ended && is_soon)
     }
 
-    /// Whether a cause is this fault again, another symptom of it, or its consequence.
-    fn shares_cause_with(&self, cause: &Cause, is_widespread: bool) -> bool {
+    /// Whether a cause is this fault again, another symptom of it, or its consequence. It is one of `all`.
+    fn shares_cause_with(&self, cause: &Cause, all: &[Cause], is_widespread: bool) -> bool {
         if self.is_same(cause) {
             return self.is_continued_by(cause);
         }
+        let own = all.iter().find(|of| self.is_same(of) && self.is_explained_by(of));
+        let is_apart =
+            !self.has_service_of(cause) && own.is_some_and(|own| are_independent([own, cause]));
         let CauseExtent { upstream, downstream, .. } = &cause.extent;
         let is_on_path = upstream.iter().chain(downstream).any(|name| **name == *self.service);
         // If a caller stops calling one service, the others get a larger share of its calls.
@@ -53,20 +73,22 @@ impl TrackedFault {
         let namespaces = [&*self.namespace, &*cause.namespace];
         let coincides = self.onset_distance(cause) <= COINCIDENCE_MINUTES
             && (namespaces[0] == namespaces[1] || namespaces.contains(&""))
-            && (is_on_path || is_diverted || is_widespread && self.symptom == cause.about());
-        coincides || self.is_related(cause) && cause.minutes.start <= self.minutes.end
+            && (is_on_path && !is_apart
+                || is_diverted
+                || is_widespread && self.symptom == cause.about());
+        coincides || !is_apart && self.is_related(cause) && cause.minutes.start <= self.minutes.end
     }
 }
 
 impl Incident {
     /// Whether a cause is a part of this incident, or its return.
-    pub(crate) fn includes(&self, cause: &Cause, is_widespread: bool) -> bool {
+    pub(crate) fn includes(&self, cause: &Cause, all: &[Cause], is_widespread: bool) -> bool {
         *self.environment == *cause.environment
             && !self.is_silence()
             && !self.is_accepted()
             && self.onset < cause.minutes.end
             && self.end.is_none_or(|end| cause.minutes.start < end + FLAP_MINUTES)
-            && self.faults.iter().any(|fault| fault.shares_cause_with(cause, is_widespread))
+            && self.faults.iter().any(|fault| fault.shares_cause_with(cause, all, is_widespread))
             && (self.has_room() || self.continued_fault(cause).is_some())
     }
 

@@ -1,18 +1,19 @@
 //! Decides when a fault has done enough harm for a page: a large one at once, and a small one only if
-//! it lasts. Harm is the share of an endpoint's requests whose failure would be as bad.
+//! it lasts.
 
-use clew_diagnose::{Cause, CauseKind, CauseUnit, HALF_FAILURE_MS, HarmLevel, Symptom};
+use clew_diagnose::thresholds::UNHEALTHY_RATE;
+use clew_diagnose::{Cause, Harm, HarmLevel, Symptom};
 use clew_rollup::Minute;
 use serde::{Deserialize, Serialize};
 
-/// Messages that are this late count as half a failure.
-const HALF_FAILURE_LAG_MS: f64 = 3_600_000.0;
+/// Harm is clearly worse than another if it is greater by this factor. Less does not change a headline, end
+/// a mute or an acceptance, or call for a new diagnosis.
+pub(crate) const CLEARLY_WORSE: f64 = 2.0;
 
-/// With at most this share of its traffic left, a service may be down.
-pub(crate) const OUTAGE_REMAINING_MAX: f64 = 0.2;
+/// The present state of a fault is that of at least so many of its latest minutes.
+pub(crate) const PRESENT_MINUTES: u32 = 3;
 
-/// Harm is measured in so many minutes. Growth counts from so many standard deviations on.
-const MEASURED_MINUTES: f64 = 3.0;
+/// Growth counts from so many standard deviations on.
 const DEVIATIONS_MIN: f64 = 6.0;
 
 /// Like a burn rate alert: harm below `tolerated` never pages, and the excess adds up to `size`.
@@ -22,7 +23,7 @@ struct BudgetLimits {
 }
 
 /// 10 % of failures page in three minutes, 5 % in seven, and 2 % in half an hour.
-const FAILURE_LIMITS: BudgetLimits = BudgetLimits { tolerated: 0.01, size: 0.26 };
+const FAILURE_LIMITS: BudgetLimits = BudgetLimits { tolerated: UNHEALTHY_RATE, size: 0.26 };
 
 /// A second pages in three minutes, 300 ms in eight, and 100 ms never. Deploys and autoscaling stay
 /// below that.
@@ -35,43 +36,26 @@ const fn limits_of(symptom: Symptom) -> BudgetLimits {
     }
 }
 
-/// Whether nearly all visits or messages have stopped.
-pub(crate) fn has_stopped(cause: &Cause) -> bool {
-    cause.unit == CauseUnit::PerMinute && cause.each.1 <= OUTAGE_REMAINING_MAX * cause.each.0
+/// The share of a budget that a minute spends by one symptom. It is negative if that is tolerated.
+fn excess(harm: Harm, symptom: Symptom) -> f64 {
+    let BudgetLimits { tolerated, size } = limits_of(symptom);
+    (harm.of(symptom) - tolerated) / size
 }
 
-/// Lost traffic is none, because only history tells an outage from a quiet hour.
-pub(crate) fn harm_to_users(cause: &Cause) -> f64 {
-    match (cause.kind, cause.unit) {
-        (CauseKind::Traffic, _) => 0.0,
-        (CauseKind::Queue, CauseUnit::Ms) => cause.each.1 / (cause.each.1 + HALF_FAILURE_LAG_MS),
-        (CauseKind::Queue, _) => f64::from(u8::from(has_stopped(cause))),
-        _ => cause.extent.harm.per_endpoint_request,
-    }
-}
-
-/// The same, but where the endpoints are unknown, the worst is assumed: that one of them depends on it.
-pub(crate) fn possible_harm(cause: &Cause) -> f64 {
-    let added = (cause.each.1 - cause.each.0).max(0.0);
-    match (cause.kind, cause.unit) {
-        _ if cause.extent.has_endpoints => harm_to_users(cause),
-        (CauseKind::Error, _) => added,
-        (CauseKind::OwnTime | CauseKind::Call | CauseKind::Wait, CauseUnit::Ms) => {
-            added / (added + HALF_FAILURE_MS)
-        }
-        (CauseKind::MoreCalls, _) => cause.extent.harm.per_request,
-        _ => harm_to_users(cause),
-    }
+/// The same by the worse symptom. `None` if both are tolerated.
+fn spending(harm: Harm) -> Option<f64> {
+    Some(excess(harm, Symptom::Errors).max(excess(harm, Symptom::Latency))).filter(|of| *of > 0.0)
 }
 
 /// Whether a cause may page if it lasts.
 pub(crate) fn is_harmful(cause: &Cause) -> bool {
-    possible_harm(cause) > limits_of(cause.about()).tolerated || has_stopped(cause)
+    spending(cause.possible_harm()).is_some() || cause.has_stopped()
 }
 
 /// Whether harm has grown by `factor`, and by more than chance.
 pub(crate) fn has_grown(before: HarmLevel, now: HarmLevel, factor: f64) -> bool {
-    let by_chance = 1.0 + DEVIATIONS_MIN / (MEASURED_MINUTES * before.per_minute).max(1.0).sqrt();
+    let by_chance =
+        1.0 + DEVIATIONS_MIN / (f64::from(PRESENT_MINUTES) * before.per_minute).max(1.0).sqrt();
     now.per_request > factor.max(by_chance) * before.per_request
 }
 
@@ -94,7 +78,7 @@ impl HarmBudget {
     }
 
     /// Counts the harm of a minute, unless it was counted before. The minutes in between had none.
-    pub(crate) fn charge(&mut self, symptom: Symptom, minute: Minute, harm: f64) {
+    pub(crate) fn charge(&mut self, symptom: Symptom, minute: Minute, harm: Harm) {
         // An outage lasts until its traffic is back.
         if minute < self.counted_until || symptom == Symptom::Traffic {
             return;
@@ -103,10 +87,11 @@ impl HarmBudget {
         let leaked = f64::from(minute - self.counted_until) * tolerated;
         self.spent = (self.spent - leaked / size).max(0.0);
         self.is_exhausted &= self.spent > 0.0;
-        self.spent = (self.spent + (harm - tolerated) / size).clamp(0.0, 1.0);
+        let spending = spending(harm);
+        self.spent = (self.spent + spending.unwrap_or(excess(harm, symptom))).clamp(0.0, 1.0);
         self.is_exhausted = self.spent >= 1.0 || self.is_exhausted && self.spent > 0.0;
         self.counted_until = minute + 1;
-        if harm > tolerated {
+        if spending.is_some() {
             self.harmful_until = minute + 1;
         }
     }
@@ -114,29 +99,33 @@ impl HarmBudget {
 
 #[cfg(test)]
 mod tests {
+    use clew_diagnose::delay_harm;
+
     use super::*;
 
     #[test]
-    fn large_harm_pages_at_once_and_small_harm_only_if_it_lasts() {
-        let minutes_to_page = |symptom, harm| {
-            let mut budget = HarmBudget::default();
-            (1..=1_000).find(|minute| {
-                budget.charge(symptom, *minute, harm);
-                budget.is_exhausted
-            })
-        };
-        let failing = [0.5, 0.1, 0.05, 0.01].map(|share| minutes_to_page(Symptom::Errors, share));
-        assert_eq!(failing, [Some(1), Some(3), Some(7), None]);
-        let slow = |ms: f64| minutes_to_page(Symptom::Latency, ms / (ms + 2_000.0));
-        assert_eq!([1_000.0, 300.0, 100.0].map(slow), [Some(3), Some(8), None]);
+    fn large_harm_pages_at_once_and_small_harm_only_if_it_lasts_whatever_its_cause() {
+        for cause in [Symptom::Errors, Symptom::Latency] {
+            let minutes_to_page = |harm| {
+                let mut budget = HarmBudget::default();
+                (1..=1_000).find(|minute| {
+                    budget.charge(cause, *minute, harm);
+                    budget.is_exhausted
+                })
+            };
+            let failing = |share| minutes_to_page(Harm::new(Symptom::Errors, share));
+            assert_eq!([0.5, 0.1, 0.05, 0.01].map(failing), [Some(1), Some(3), Some(7), None]);
+            let slow = |ms| minutes_to_page(Harm::new(Symptom::Latency, delay_harm(1.0, ms)));
+            assert_eq!([1_000.0, 300.0, 100.0].map(slow), [Some(3), Some(8), None]);
+        }
     }
 
     #[test]
     fn a_page_ends_when_the_budget_is_whole_again() {
-        let mut budget = HarmBudget::exhausted(0);
-        budget.charge(Symptom::Latency, 5, 0.01);
+        let (mut budget, slight) = (HarmBudget::exhausted(0), Harm::new(Symptom::Latency, 0.01));
+        budget.charge(Symptom::Latency, 5, slight);
         assert!(budget.is_exhausted);
-        budget.charge(Symptom::Latency, 20, 0.01);
+        budget.charge(Symptom::Latency, 20, slight);
         assert!(!budget.is_exhausted);
     }
 }

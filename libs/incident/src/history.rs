@@ -5,22 +5,22 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use clew_api::incidents::RoutinePeriod;
+use clew_diagnose::thresholds::{
+    DAY_SLACK_MINUTES, EARLIER_DAYS, OUTAGE_REMAINING_MAX, SILENT_SHARE, TRACES_MIN,
+};
 use clew_diagnose::{SegmentRollup, TimeSegment};
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_rollup::{Minute, SHORT_STEP_MINUTES};
 use serde::{Deserialize, Serialize};
 
 use crate::figure::{FaultFigure, FigureKind, FigureStep, mean_of};
-use crate::harm::OUTAGE_REMAINING_MAX;
 use crate::source::WatchSource;
 
 /// A routine is one of yesterday or of last week, so the other days are only read if one of these has it.
-const FIRST_DAYS: [u32; 2] = [1, 7];
 const OTHER_DAYS: [u32; 6] = [2, 3, 4, 5, 6, 14];
 const HOURS: [u32; 3] = [1, 2, 3];
 
-/// A routine may be this many minutes early or late. The first allows for summer time.
-pub(crate) const DAY_SLACK_MINUTES: u32 = 75;
+/// An hourly routine may be this many minutes early or late.
 const HOUR_SLACK_MINUTES: u32 = 3;
 
 /// An hourly routine must leave a pause.
@@ -38,12 +38,6 @@ const COMPARED_MINUTES: u32 = HOUR_MINUTES;
 
 /// One read of history is enough to judge a change for this long.
 const FORECAST_MINUTES: u32 = 2 * HOUR_MINUTES;
-
-/// With less than this share of the usual visits, there are only stragglers.
-pub(crate) const SILENT_SHARE: f64 = 0.05;
-
-/// A precedent needs this many visits, calls or failures.
-const SAMPLES_MIN: f64 = 5.0;
 
 /// Fewer visits in a minute are not missed.
 const USUAL_VISITS_MIN: f64 = 2.0;
@@ -161,7 +155,7 @@ impl FigureChange {
         let step = near[positions.start].0.minutes.len().min(SHORT_STEP_MINUTES as usize);
         let samples = match self.figure.kind {
             FigureKind::Failures | FigureKind::Rejections => run.map(|step| step.amount).sum(),
-            _ if self.figure.is_traffic() => SAMPLES_MIN,
+            _ if self.figure.is_traffic() => TRACES_MIN,
             _ => run.map(|step| step.count).sum(),
         };
         let is_long_enough =
@@ -170,7 +164,7 @@ impl FigureChange {
         // A long fault must not excuse its own return.
         let needs_onset =
             self.is_abrupt && !self.figure.is_traffic() && (self.is_severe || ago < DAY_MINUTES);
-        (is_long_enough && samples >= SAMPLES_MIN && (has_onset || !needs_onset))
+        (is_long_enough && samples >= TRACES_MIN && (has_onset || !needs_onset))
             .then_some(Precedent { has_onset })
     }
 }
@@ -209,7 +203,7 @@ impl FigureHistory {
             let start = first.saturating_sub(hours * HOUR_MINUTES + HOUR_SLACK_MINUTES);
             self.hours = read_steps(source, &change.figure, start..change.onset, 1).await?;
         }
-        self.read_days(source, change, now, &FIRST_DAYS).await?;
+        self.read_days(source, change, now, &EARLIER_DAYS).await?;
         let has_precedent = self
             .days
             .iter()

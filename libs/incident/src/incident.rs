@@ -8,7 +8,7 @@ use std::str::FromStr;
 use clew_api::changes::Release;
 use clew_api::diagnose::{CauseImpact, CauseReport};
 use clew_api::incidents::{AlertSeverity, FaultState};
-use clew_diagnose::HarmLevel;
+use clew_diagnose::{HarmLevel, Urgency};
 use clew_model::id::from_hex;
 use clew_model::{TraceId, UnixNanos};
 use clew_rollup::{Minute, to_minute, truncate_text};
@@ -117,6 +117,9 @@ pub struct IncidentEvent {
     pub harm: HarmLevel,
     #[serde(default)]
     pub is_muted: bool,
+    /// Whether the faults of its owner were accepted, while those of others stay open.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_acceptance: bool,
     /// Who did it. Empty for the watcher.
     pub caller: String,
     /// The names that `verdict` may have.
@@ -190,6 +193,17 @@ impl Incident {
         // Releases up to 0.3.0 stored none.
         let stored = stored.filter(|headline| !headline.is_empty());
         stored.cloned().unwrap_or_else(|| clew_diagnose::headline_of(&self.verdict))
+    }
+
+    /// The key of every list of incidents, the greatest first. Open ones count by the harm that their
+    /// headline describes, so they keep their places from minute to minute. The others count by their end.
+    pub fn urgency(&self) -> impl Ord + use<> {
+        let harm = self.lead_fault().map_or(self.harm, |lead| match lead.is_silence() {
+            true => lead.harm,
+            false => lead.description.harm,
+        });
+        let open = (self.mute.is_none(), self.severity, Urgency::new(harm.per_minute));
+        (self.is_open().then_some(open), self.end, self.onset, self.id)
     }
 
     /// The fault that matters most now.
@@ -295,6 +309,7 @@ impl Incident {
             owner: fault.owner.unwrap_or_default(),
             harm: fault.harm,
             is_muted: fault.mute.is_some(),
+            is_acceptance: false,
             caller: truncate_text(caller).to_owned(),
             names,
             alerts,

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use clew_api::incidents::{RoutinePeriod, RoutineReport};
-use clew_diagnose::Symptom;
 use clew_diagnose::encode::time;
+use clew_diagnose::{Cause, Symptom};
 use clew_model::time::DAY_MINUTES;
 use clew_rollup::Minute;
 use serde::{Deserialize, Serialize};
@@ -111,6 +111,14 @@ impl RoutineLog {
             [environment, service, namespace, caller].into_iter().chain(&routine.names)
         });
         names.filter(|name| !name.is_empty()).collect()
+    }
+
+    /// Whether the cause of a diagnosis lies within the latest time of a routine.
+    pub(crate) fn includes(&self, cause: &Cause) -> bool {
+        self.find(&FaultFigure::of(cause), cause.about()).is_some_and(|routine| {
+            routine.change.onset < cause.minutes.end
+                && (routine.is_ongoing || cause.minutes.start < routine.until)
+        })
     }
 
     pub(crate) fn find(&self, figure: &FaultFigure, symptom: Symptom) -> Option<&RoutineChange> {

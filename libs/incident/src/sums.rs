@@ -14,7 +14,8 @@ pub(crate) const RECENT_MINUTES: u32 = 30;
 /// Sums that exceed their memory lose their oldest minutes, down to this many.
 const RECENT_MINUTES_MIN: usize = 12;
 
-/// Maximum number of minutes in one read, which has to fit into the memory of a query.
+/// Maximum number of minutes in one read, which has to fit into the memory of a query. History is
+/// judged in strides of this length.
 pub(crate) const READ_MINUTES: u32 = 10;
 
 /// Up to this many series in a minute, operations and endpoints are kept apart.

@@ -224,6 +224,18 @@ fn independent_faults_are_apart_and_stay_in_their_environment() {
 }
 
 #[test]
+fn a_failing_service_and_its_slow_database_are_two_incidents_although_they_begin_together() {
+    let faults = [(0..1, Failing(0.5), 5..30), (0..1, SlowDatabase, 5..15)];
+    let mut watched = WatchedSystem::new(1, &faults);
+    let mut found = watched.run_until(25).summary();
+    found.sort();
+    assert_eq!(found, ["database-0 5..15", "service-0 5.."]);
+    for Incident { causes, faults, .. } in watched.incidents() {
+        assert!(causes.len() == 1 && faults.len() == 1 && causes[0].exclusive_share <= 1.0);
+    }
+}
+
+#[test]
 fn only_faults_with_one_cause_are_one_incident() {
     let onsets = [(1, 2), (2, 2), (3, 3), (4, 4), (5, 5)];
     let effect = |number: u32| [SLOW, Failing(0.5)][number as usize % 2];

@@ -2,24 +2,23 @@
 //! events.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use clew_api::incidents::{AlertSeverity, FaultState};
-use clew_diagnose::{HarmLevel, Symptom};
+use clew_diagnose::{Cause, HarmLevel, Symptom};
 use clew_model::time::DAY_MINUTES;
 use clew_model::{UnixNanos, inject_bug};
 use clew_rollup::to_minute;
 
 use crate::alert::FaultAlert;
 use crate::fault::TrackedFault;
-use crate::harm::has_grown;
+use crate::harm::{CLEARLY_WORSE, has_grown};
 use crate::incident::{Incident, IncidentEventKind, IncidentId};
 use crate::mute::{MuteRule, MuteSubject};
+use crate::routine::RoutineLog;
 
 /// People are told again if the harm has grown by this factor since they last were.
 const WORSENED_FACTOR: f64 = 5.0;
-
-/// A fault is worse than a mute rule or an acceptance allows if its harm has grown by this factor.
-pub(crate) const TOLERATED_GROWTH_MAX: f64 = 2.0;
 
 /// Who accepts a harmless change that nobody else has.
 const WATCHER_NAME: &str = "Clew";
@@ -65,6 +64,26 @@ impl<'a> TriagePolicy<'a> {
         found?.into_iter().min_by_key(|rule| rule.end)
     }
 
+    /// Whether nobody is to be told of the cause of a diagnosis, because it is muted or a routine. If it
+    /// is a fault of one of the incidents, the triage of that fault decides.
+    pub fn expects(
+        &self,
+        cause: &Cause,
+        incidents: &[Incident],
+        routines: &RoutineLog,
+        now: UnixNanos,
+    ) -> bool {
+        let faults = incidents.iter().flat_map(|incident| &incident.faults);
+        let own = faults.filter(|fault| fault.is_same(cause) && fault.is_explained_by(cause));
+        match own.max_by_key(|fault| fault.minutes.end) {
+            Some(fault) => fault.mute.is_some(),
+            None => {
+                routines.includes(cause)
+                    || self.find_mute(None, &TrackedFault::of(cause), now).is_some()
+            }
+        }
+    }
+
     pub(crate) fn rule_of(&self, fault: &TrackedFault) -> Option<&'a MuteRule> {
         self.mutes.iter().find(|rule| Some(&rule.id) == fault.mute.as_ref())
     }
@@ -94,7 +113,7 @@ impl MuteRule {
     }
 
     fn is_exceeded_by(&self, fault: &TrackedFault) -> bool {
-        let is_worse = |harm| has_grown(harm, fault.peak_harm, TOLERATED_GROWTH_MAX);
+        let is_worse = |harm| has_grown(harm, fault.peak_harm, CLEARLY_WORSE);
         self.tolerated_harm.is_some_and(is_worse)
     }
 }
@@ -166,17 +185,56 @@ impl Incident {
             let any = self.faults.iter().find_map(|fault| fault.mute.clone());
             self.faults.iter_mut().for_each(|fault| fault.mute.clone_from(&any));
         });
-        self.put_lead_first();
-        if let Some(lead) = self.lead_fault().cloned() {
-            (self.severity, self.owner) = (lead.severity, lead.owner.clone().unwrap_or_default());
-            self.mute = policy.rule_of(&lead).cloned();
-        }
+        self.follow_lead(policy);
         // A fault in history may be over before anybody is told of it.
         self.announce(TrackedFault::needs_triage, policy, now);
         self.announce(TrackedFault::is_open, policy, now);
         if !self.is_open() {
             self.severity =
                 self.timeline.iter().map(|of| of.severity).fold(self.severity, Ord::max);
+        }
+    }
+
+    /// Takes over what is shown for the whole incident from its most urgent fault.
+    fn follow_lead(&mut self, policy: TriagePolicy<'_>) {
+        self.put_lead_first();
+        if let Some(lead) = self.lead_fault().cloned() {
+            (self.severity, self.owner) = (lead.severity, lead.owner.clone().unwrap_or_default());
+            self.mute = policy.rule_of(&lead).cloned();
+        }
+    }
+
+    /// The owners of its open faults. The empty one stands for the faults that have none.
+    pub fn open_owners(&self) -> BTreeSet<&str> {
+        let open = self.faults.iter().filter(|fault| fault.is_open());
+        open.map(|fault| fault.owner.as_deref().unwrap_or_default()).collect()
+    }
+
+    /// Accepts the open faults of one of its [owners](Self::open_owners) as the new normal. Those of
+    /// others stay open.
+    pub fn accept_for(
+        &mut self,
+        owner: &str,
+        caller: &str,
+        policy: TriagePolicy<'_>,
+        now: UnixNanos,
+    ) {
+        let is_own =
+            |of: &TrackedFault| of.is_open() && of.owner.as_deref().unwrap_or_default() == owner;
+        let Some(first) = self.faults.iter().position(is_own) else { return };
+        if self.open_owners().len() == 1 {
+            self.accept(caller, now);
+            return;
+        }
+        let end = to_minute(now.0).max(self.bad_until());
+        let own = self.faults.iter_mut().filter(|fault| is_own(fault));
+        own.for_each(|fault| fault.close(FaultState::Accepted, end));
+        self.follow_lead(policy);
+        let mut alerts = self.timeline.last().map(|event| event.alerts.clone()).unwrap_or_default();
+        alerts.retain(|alert| self.fault_of(alert).is_some_and(TrackedFault::is_open));
+        self.record(IncidentEventKind::CauseChanged, Some(first), alerts, caller, now);
+        if let Some(event) = self.timeline.last_mut() {
+            event.is_acceptance = true;
         }
     }
 

@@ -29,11 +29,8 @@ use crate::fault::TrackedFault;
 use crate::incident::{Incident, IncidentId};
 use crate::routine::RoutineLog;
 use crate::source::WatchSource;
-use crate::sums::RecentSums;
+use crate::sums::{READ_MINUTES, RecentSums};
 use crate::triage::TriagePolicy;
-
-/// History is judged this many minutes at a time.
-const STRIDE_MINUTES: u32 = 10;
 
 /// Nobody is told of an incident whose last bad minute was already this old when it was found.
 const HISTORICAL_MINUTES: u32 = 10;
@@ -152,8 +149,8 @@ impl TenantWatcher {
         if minutes.start < self.judged_until {
             traffic::retract_late_traffic(source, &mut incidents, minutes.start).await;
         }
-        for start in minutes.clone().step_by(STRIDE_MINUTES as usize) {
-            let end = minutes.end.min(start + STRIDE_MINUTES);
+        for start in minutes.clone().step_by(READ_MINUTES as usize) {
+            let end = minutes.end.min(start + READ_MINUTES);
             self.sums.advance(source, start..end).await?;
             let is_live = end == minutes.end;
             let mut step = WatchStep {

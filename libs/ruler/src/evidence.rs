@@ -82,7 +82,8 @@ impl Ruler {
 
 /// Spans may have been stored without masking, and no deletion reaches a notification.
 fn decode_masked(stored: &[u8]) -> Option<IncidentTexts> {
-    let mut texts = serde_json::to_value(IncidentTexts::decode(stored)?).ok()?;
+    let shown = IncidentTexts { sources: None, ..IncidentTexts::decode(stored)? };
+    let mut texts = serde_json::to_value(shown).ok()?;
     mask_secrets_in_json(&mut texts);
     serde_json::from_value(texts).ok()
 }
@@ -97,6 +98,7 @@ mod tests {
             verdict: format!("cart fails: cannot connect to postgres://shop:{password}@db/shop"),
             causes: Vec::new(),
             diagnosed_until: 7,
+            sources: None,
         };
         assert_eq!(decode_masked(&texts("hunter2").encode()), Some(texts("***")));
     }

@@ -3,7 +3,7 @@
 mod markdown;
 mod report;
 
-use std::cmp::Ordering;
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,13 +11,15 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use clew_access::{Credential, OPERATE, READ, Route};
+use clew_api::diagnose::CauseReport;
 use clew_api::incidents::{
-    INCIDENTS_LIMIT, IncidentReport, IncidentsQuery, IncidentsResponse, RoutineReport,
+    FaultState, INCIDENTS_LIMIT, IncidentReport, IncidentsQuery, IncidentsResponse, RoutineReport,
 };
 use clew_api::params::{ParamError, TimeBounds, parse_bool, require_length};
-use clew_api::{ApiQuery as _, parse_variant};
+use clew_api::{ApiQuery as _, ScopeQuery, parse_variant};
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_incident::{Incident, IncidentId};
+use clew_diagnose::Cause;
+use clew_incident::{Incident, IncidentId, TrackedFault};
 use clew_model::time::parse_timestamp;
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute, ServiceScope};
@@ -44,6 +46,9 @@ const LISTED_WITH_TEXTS: usize = 20;
 
 /// Incidents are shown even if the bucket does not respond.
 const TEXTS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A diagnosis is shown even if the metastore does not respond.
+const EXPECTED_TIMEOUT: Duration = Duration::from_secs(2);
 
 const TEXTS_OMITTED_NOTE: &str = "Only names and figures are listed: ask for it by its ID.";
 const TEXTS_GONE_NOTE: &str = "Only names and figures are shown: messages, statements and attribute \
@@ -109,7 +114,7 @@ impl QueryHandler for IncidentsQuery {
             total += incidents.len();
             muted += incidents.iter().filter(|of| of.is_open() && of.mute.is_some()).count();
             found.extend(incidents.into_iter().map(|incident| (tenant, incident)));
-            found.sort_by(|(_, a), (_, b)| by_urgency(b, a));
+            found.sort_by_key(|(_, incident)| Reverse(incident.urgency()));
             found.truncate(limit);
         }
         let others = found.split_off(found.len().min(LISTED_WITH_TEXTS));
@@ -135,18 +140,6 @@ impl QueryHandler for IncidentsQuery {
     }
 }
 
-/// Open incidents count by their harm to users, and the others by their end.
-fn by_urgency(a: &Incident, b: &Incident) -> Ordering {
-    let key = |of: &Incident| {
-        let harm = of.lead_fault().map_or(of.harm, |lead| lead.harm);
-        let is_felt = harm.per_endpoint_request > 0.0;
-        // Positive floats are ordered like their bits.
-        let urgency = (of.mute.is_none(), of.severity, is_felt, harm.per_minute.to_bits());
-        (of.is_open().then_some(urgency), of.end, of.onset)
-    };
-    key(a).cmp(&key(b))
-}
-
 fn overlaps(incident: &Incident, TimeBounds { start, end }: TimeBounds) -> bool {
     let time = |minute: Minute| UnixNanos(u64::from(minute).saturating_mul(MINUTE_NANOS));
     end.is_none_or(|end| time(incident.onset) < end)
@@ -170,6 +163,9 @@ fn is_routine_selected(
 fn is_selected(incident: &Incident, query: &IncidentsQuery, scope: &ServiceScope) -> bool {
     let Incident { causes, endpoints, slos, faults, .. } = incident;
     let involves = |name: &String| {
+        if name == ScopeQuery::NONE {
+            return causes.iter().any(|cause| cause.service.is_empty());
+        }
         causes.iter().any(|cause| cause.service == *name || cause.caller == *name)
             || faults.iter().any(|fault| fault.description.service == *name)
             || endpoints.iter().any(|endpoint| endpoint.service == *name)
@@ -225,6 +221,13 @@ pub(crate) async fn find_report(
             if report.end.is_none() {
                 report.notes.extend(watch_warning(api).await);
             }
+            if report.faults.iter().any(|fault| fault.mute.is_some()) {
+                let rules = api.ruler.mutes(tenant).await?;
+                for fault in &mut report.faults {
+                    let rule = rules.iter().find(|rule| Some(&rule.id) == fault.mute.as_ref());
+                    fault.muted_by = rule.map(|rule| rule.to_report().describe());
+                }
+            }
             return Ok(report);
         }
     }
@@ -242,6 +245,24 @@ pub(crate) async fn report_with_texts(
             build_report(api, tenant, incident, None)
         }
         _ => build_report(api, tenant, stored, Some(TEXTS_GONE_NOTE)),
+    }
+}
+
+/// Marks the reports of the causes that are muted or routine. Several tenants together have none.
+pub(crate) async fn mark_expected_causes(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    causes: &[Cause],
+    reports: &mut [CauseReport],
+) {
+    let ([tenant], false) = (tenants, causes.is_empty()) else { return };
+    let read = Box::pin(api.ruler.find_expected(tenant, causes));
+    let Some(Ok(expected)) = api.deps.clock.timeout(EXPECTED_TIMEOUT, read).await else {
+        tracing::debug!(%tenant, "cannot tell which causes are muted or routine");
+        return;
+    };
+    for (report, is_expected) in reports.iter_mut().zip(expected) {
+        report.expected = is_expected.then_some(true);
     }
 }
 
@@ -305,11 +326,18 @@ async fn accept(
         };
         let who = head.extensions.get::<Arc<Credential>>().map_or("", |who| who.name.as_str());
         let (id, now) = (parse_id(&id)?, api.deps.clock.now_unix());
-        let update = api.ruler.update_incident(tenant, id, |incident| {
-            incident.accept(who, now);
+        let parameters = QueryParams::parse(head.uri.query().unwrap_or(""))?;
+        let owner =
+            parameters.get("owner").map(|name| if name == ScopeQuery::NONE { "" } else { name });
+        let mutes = api.ruler.mutes(tenant).await?;
+        let update = api.ruler.update_incident(tenant, id, |incident| match owner {
+            Some(owner) => incident.accept_for(owner, who, api.ruler.triage_policy(&mutes), now),
+            None if incident.open_owners().len() > 1 => {}
+            None => {
+                incident.accept(who, now);
+            }
         });
-        if !update.await?.ok_or_else(|| not_found(id))?.is_accepted() {
-            let message = format!("incident {id} has ended, so there is no change to accept");
+        if let Some(message) = refusal(&update.await?.ok_or_else(|| not_found(id))?, owner) {
             return Err(ApiError::new(StatusCode::CONFLICT, message));
         }
         tracing::info!(%tenant, incident = %id, who, "incident accepted as the new normal");
@@ -317,4 +345,27 @@ async fn accept(
         Ok(StatusCode::NO_CONTENT.into_response())
     })
     .await
+}
+
+/// Why a request has not accepted what it asked for. `incident` is its result.
+fn refusal(incident: &Incident, owner: Option<&str>) -> Option<String> {
+    let is_accepted = |fault: &TrackedFault| {
+        fault.state == FaultState::Accepted
+            && Some(fault.owner.as_deref().unwrap_or_default()) == owner
+    };
+    if incident.faults.iter().any(is_accepted) || owner.is_none() && incident.is_accepted() {
+        return None;
+    }
+    let names = incident.open_owners().into_iter();
+    let names =
+        Vec::from_iter(names.map(|name| if name.is_empty() { ScopeQuery::NONE } else { name }));
+    let id = incident.id;
+    Some(match names.join(", ") {
+        names if names.is_empty() => {
+            format!("incident {id} has ended, so there is no change to accept")
+        }
+        names => format!(
+            "each owner accepts their own faults of incident {id}: set owner to one of {names}"
+        ),
+    })
 }

@@ -121,7 +121,7 @@ async fn print_incidents(
     let Some(response) = response else { return Ok(()) };
     let IncidentsResponse { incidents, .. } = client.decode(&response)?;
     let known = std::mem::take(states);
-    for incident in incidents.into_iter().rev() {
+    for incident in incidents {
         let state = variant_name(incident.state);
         if known.get(&incident.id) != Some(&state) {
             out(&format!("  {state:6} {}\n", escape(crate::incidents::headline(&incident))));

@@ -8,7 +8,7 @@ use clew_runtime::Clock;
 use clew_status::table::format_table;
 use reqwest::Method;
 
-use crate::api_client::{ApiClient, NO_PARAMETERS, ui_link};
+use crate::api_client::{ApiClient, ui_link};
 use crate::cli::{ApiArgs, IncidentsArgs};
 use crate::comparison::fetch_report;
 use crate::diagnose::{format_causes, format_result, format_rows};
@@ -20,11 +20,17 @@ pub async fn run(args: IncidentsArgs) -> Result<QueryReport, QueryCommandError> 
     let Some(id) = args.id else { return list(args).await };
     let (client, path) = (ApiClient::new(&args.api)?, format!("{}/{id}", IncidentsQuery::PATH));
     if args.accept {
-        let request = client.request(Method::POST, &format!("{path}/accept"), NO_PARAMETERS);
-        client.fetch_text(request).await?;
-        return Ok(QueryReport::complete(format!(
-            "Incident {id} is accepted as the new normal.\n"
-        )));
+        let owner = Vec::from_iter(args.owner.as_deref().map(|owner| ("owner", owner)));
+        client.fetch_text(client.request(Method::POST, &format!("{path}/accept"), &owner)).await?;
+        return Ok(QueryReport::complete(match &args.owner {
+            Some(owner) => {
+                format!("The faults of {} are accepted as the new normal.\n", escape(owner))
+            }
+            None => format!("Incident {id} is accepted as the new normal.\n"),
+        }));
+    }
+    if args.owner.is_some() {
+        return Err(QueryCommandError::Invalid("with an ID, --owner needs --accept".to_owned()));
     }
     let request = |format: &str| client.request(Method::GET, &path, &[("format", format)]);
     Ok(QueryReport::complete(match (args.markdown, args.json) {

@@ -120,6 +120,16 @@ fn score() {
         score.add(seed.into(), parameter("HOURS", 24));
     }
     println!("{score:#?}");
+    let DayScore { faults, missed, repeated, unfounded, lingering } = &score;
+    for (what, found, percent_max) in [
+        ("missed", missed, 5),
+        ("repeated", repeated, 5),
+        ("unfounded", unfounded, 5),
+        ("lingering", lingering, 2),
+    ] {
+        let most = (faults * percent_max).div_ceil(100);
+        assert!(found.len() <= most, "{} {what} among {faults} faults", found.len());
+    }
 }
 
 /// The first systems that meet a condition, without faults.

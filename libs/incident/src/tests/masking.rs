@@ -1,5 +1,6 @@
 //! Whatever else is open, over, muted or accepted, a fault that would page alone reaches its receivers.
 
+use clew_diagnose::{Cause, CauseKind};
 use clew_workload::WorkloadRng;
 use serde_json::json;
 
@@ -102,6 +103,45 @@ fn each_owner_is_told_of_faults_that_begin_together() {
     let mut paged = Vec::from_iter(watched.pages(|_| true).into_iter().map(|(_, service)| service));
     paged.sort();
     assert_eq!(paged, ["service-1", "service-2"]);
+}
+
+#[test]
+fn an_owner_accepts_only_their_own_faults() {
+    let mut watched = WatchedSystem::new(4, &[(0..3, Failing(0.9), 5..40)]);
+    let mut incident = watched.run_until(10).incidents().remove(0);
+    let (delivered, lead) = (incident.sequence(), incident.owner.clone());
+    incident.accept_for(&lead, "jo", TriagePolicy::default(), watched.system.now());
+    assert!(incident.is_open() && incident.open_owners().len() == 2 && incident.owner != lead);
+    watched.records.insert(incident.id, incident);
+    let [incident] = &watched.run_until(30).incidents()[..] else {
+        panic!("{:?}", watched.summary())
+    };
+    let told = |is_own: bool| {
+        let takes = |alert: &FaultAlert| (alert.service == lead) == is_own;
+        Vec::from_iter(
+            incident.undelivered_notifications(delivered, takes).iter().map(|of| of.kind),
+        )
+    };
+    assert_eq!((told(true), told(false)), (vec![Ended], vec![]));
+    assert_eq!(incident.open_owners().len(), 2);
+}
+
+#[test]
+fn a_diagnosis_expects_what_is_muted_and_nothing_else() {
+    let mut watched = WatchedSystem::new(4, &[(1..2, Failing(0.9), 5..40)]);
+    watched.mute(json!({"filter": {"service": "service-3"}, "duration": "1h"}));
+    let id = watched.run_until(10).incidents()[0].id;
+    let expected = |watched: &WatchedSystem| {
+        let policy = TriagePolicy { mutes: &watched.mutes, ..TriagePolicy::default() };
+        ["service-1", "service-2", "service-3"].map(|service| {
+            let mut cause = Cause::new(CauseKind::Error, service.into());
+            (cause.environment, cause.minutes) = ("production".into(), START + 5..START + 10);
+            policy.expects(&cause, &watched.incidents(), &watched.routines, watched.system.now())
+        })
+    };
+    assert_eq!(expected(&watched), [false, false, true]);
+    watched.mute(json!({"filter": {"incident": id.to_string()}, "duration": "1h"}));
+    assert_eq!(expected(watched.run_until(11)), [true, false, true]);
 }
 
 #[test]

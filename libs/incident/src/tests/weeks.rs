@@ -74,6 +74,9 @@ fn an_office_pages_for_its_faults_and_little_else() {
 fn score() {
     let first = parameter("FIRST_SEED", 0);
     let seeds = first..first + parameter("SEEDS", 10);
+    let count = seeds.len();
     let failed = seeds.filter(|seed| std::panic::catch_unwind(|| check_weeks(*seed)).is_err());
-    println!("seeds with a missed fault, or too many pages: {:?}", Vec::from_iter(failed));
+    let failed = Vec::from_iter(failed);
+    println!("seeds with a missed fault, or too many pages: {failed:?}");
+    assert!(failed.len() <= count.div_ceil(5), "{} of {count} seeds", failed.len());
 }

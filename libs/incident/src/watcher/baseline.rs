@@ -13,8 +13,9 @@ use super::{WatchStep, environment_query};
 use crate::fault::TrackedFault;
 use crate::source::WatchSource;
 
-/// The window of the diagnosis that confirms a cause. By default, its baseline is the hour before.
-const DIAGNOSIS_MINUTES: u32 = 15;
+/// The window of the diagnosis that confirms a cause. By default, its baseline is the hour before. A later
+/// diagnosis begins at most this long before the first fault.
+pub(super) const DIAGNOSIS_MINUTES: u32 = 15;
 
 /// The length of a baseline between other faults.
 const BASELINE_MINUTES: Range<u32> = 8..45;

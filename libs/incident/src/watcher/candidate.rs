@@ -10,11 +10,10 @@ use clew_rollup::{Minute, RollupSeries};
 use super::WatchStep;
 use crate::fault::{TrackedFault, count_bad_minutes};
 use crate::grouping::is_widespread;
-use crate::harm::{has_grown, is_harmful, possible_harm};
+use crate::harm::{CLEARLY_WORSE, has_grown, is_harmful};
 use crate::history::FigureChange;
 use crate::source::WatchSource;
 use crate::sums::RECENT_MINUTES;
-use crate::triage::TOLERATED_GROWTH_MAX;
 
 /// A restart may show in two minutes.
 pub(super) const BAD_MINUTES_MIN: usize = 3;
@@ -69,7 +68,7 @@ impl DismissedFault {
     fn covers(&self, cause: &Cause) -> bool {
         self.fault.is_same(cause)
             && count_bad_minutes(cause, self.until) == 0
-            && !has_grown(self.fault.harm, cause.extent.harm, TOLERATED_GROWTH_MAX)
+            && !has_grown(self.fault.harm, cause.extent.harm, CLEARLY_WORSE)
     }
 }
 
@@ -95,7 +94,7 @@ pub(super) fn is_baseline_too_short(cause: &Cause) -> bool {
 pub(super) fn is_negligible(cause: &Cause) -> bool {
     cause.loss == TrafficLoss::SpansMissing
         || cause.is_overshadowed && !is_harmful(cause)
-        || cause.kind == CauseKind::MoreCalls && possible_harm(cause) < MORE_CALLS_HARM_MIN
+        || cause.kind == CauseKind::MoreCalls && cause.possible_harm().delays < MORE_CALLS_HARM_MIN
 }
 
 impl<S: WatchSource> WatchStep<'_, S> {
@@ -103,7 +102,8 @@ impl<S: WatchSource> WatchStep<'_, S> {
     pub(super) fn incident_of(&self, cause: &Cause, all: &[Cause]) -> Option<usize> {
         let is_widespread = is_widespread(cause, all);
         let incidents = self.incidents.iter().map(|update| &update.incident).enumerate();
-        let including = incidents.filter(|(_, incident)| incident.includes(cause, is_widespread));
+        let including =
+            incidents.filter(|(_, incident)| incident.includes(cause, all, is_widespread));
         let best = including.max_by_key(|(_, incident)| {
             (incident.continued_fault(cause).is_some(), incident.is_open(), incident.onset)
         });
@@ -145,7 +145,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
                     Some(baseline) => baseline.start < fault.minutes.start,
                     None => cause.minutes.start < end,
                 };
-                spans_change && !has_grown(fault.harm, cause.extent.harm, TOLERATED_GROWTH_MAX)
+                spans_change && !has_grown(fault.harm, cause.extent.harm, CLEARLY_WORSE)
             }
             Some(_) => false,
         })

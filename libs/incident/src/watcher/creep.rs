@@ -1,10 +1,12 @@
 //! Compares the recent minutes with the same time yesterday and last week. That finds what grows too slowly
 //! to show within half an hour, and what has been wrong since the first request of the day.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use clew_diagnose::thresholds::{EARLIER_DAYS, UNHEALTHY_RATE};
 use clew_diagnose::{
-    CauseKind, DiagnosisInput, DiagnosisQuery, SegmentRollup, TimeSegment, is_background, screen,
+    CauseKind, DiagnosisInput, DiagnosisQuery, SegmentRollup, choose_earlier_days, is_background,
+    screen,
 };
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_rollup::SeriesFamily::{Calls, Gaps, OwnTimes, Requests};
@@ -22,8 +24,6 @@ use crate::history::FigureChange;
 use crate::incident::Incident;
 use crate::source::WatchSource;
 
-const DAYS_AGO: [u32; 2] = [1, 7];
-
 /// The minutes between comparisons: in a tenant whose sums have names, and in a larger one.
 const INTERVAL_MINUTES: (u32, u32) = (10, 30);
 
@@ -37,12 +37,11 @@ const BAD_MINUTES_MIN: usize = 10;
 /// half of the least harm that may page.
 const SUSPECT_REQUESTS_MIN: f64 = 30.0;
 const SUSPECT_DELAY_NANOS: f64 = 50e6;
-const SUSPECT_FAILURE_RATE: f64 = 0.005;
 
 /// The number of days, if the baseline of an incident is the same time on an earlier one.
 pub(super) fn compared_days_ago(incident: &Incident) -> Option<u32> {
     let distance = incident.onset.saturating_sub(incident.baseline.start);
-    DAYS_AGO.into_iter().find(|days| distance.abs_diff(days * DAY_MINUTES) <= HOUR_MINUTES)
+    EARLIER_DAYS.into_iter().find(|days| distance.abs_diff(days * DAY_MINUTES) <= HOUR_MINUTES)
 }
 
 /// The requests, their nanoseconds and their failures, by endpoint.
@@ -59,15 +58,19 @@ fn sum_requests(sums: &Rollup) -> BTreeMap<&RequestClass, [f64; 3]> {
     totals
 }
 
-fn has_suspect(before: &Rollup, now: &Rollup) -> bool {
-    let before = sum_requests(before);
-    sum_requests(now).iter().filter(|(class, _)| !is_background(class)).any(|(class, now)| {
-        before.get(class).is_some_and(|before| {
+/// The days that are the baseline of any endpoint. `earlier` has the requests of those that could be read.
+fn choose_days(earlier: &BTreeMap<u32, Rollup>, now: &Rollup) -> BTreeSet<u32> {
+    let earlier = BTreeMap::from_iter(earlier.iter().map(|(days, of)| (*days, sum_requests(of))));
+    let endpoints = sum_requests(now).into_iter().filter(|(class, _)| !is_background(class));
+    let chosen = endpoints.flat_map(|(class, now)| {
+        choose_earlier_days(|days| {
+            let before = earlier.get(&days)?.get(class)?;
             let growth = |at: usize| now[at] / now[0] - before[at] / before[0];
-            now[0].min(before[0]) >= SUSPECT_REQUESTS_MIN
-                && (growth(1) >= SUSPECT_DELAY_NANOS || growth(2) >= SUSPECT_FAILURE_RATE)
+            (now[0].min(before[0]) >= SUSPECT_REQUESTS_MIN)
+                .then(|| growth(1) >= SUSPECT_DELAY_NANOS || growth(2) >= UNHEALTHY_RATE / 2.0)
         })
-    })
+    });
+    chosen.collect()
 }
 
 impl<S: WatchSource> WatchStep<'_, S> {
@@ -83,40 +86,32 @@ impl<S: WatchSource> WatchStep<'_, S> {
             return Ok(candidates);
         }
         self.watcher.compared_at = now;
-        for days in DAYS_AGO {
+        let select = |days: u32, families: FamilySet, histograms| {
             let start = now.saturating_sub(days * DAY_MINUTES + BASELINE_LEAD_MINUTES);
             let start = start - start % SHORT_STEP_MINUTES;
-            let segment =
-                TimeSegment { minutes: start..start + HOUR_MINUTES, step: SHORT_STEP_MINUTES };
-            if let Some(baseline) = self.read_suspect_baseline(segment).await? {
+            let (minutes, step, names) =
+                (start..start + HOUR_MINUTES, SHORT_STEP_MINUTES, has_names);
+            RollupSelection { minutes, step, families, histograms, names, ..RollupSelection::ALL }
+                .in_scope(&ServiceScope::ALL)
+        };
+        let mut earlier = BTreeMap::new();
+        for days in EARLIER_DAYS {
+            let requests = select(days, FamilySet::NONE.with(Requests), FamilySet::NONE);
+            let read = self.source.history(requests).await.ok();
+            earlier.extend(read.map(|read| (days, read.rollup)));
+        }
+        let sums = self.watcher.sums.take();
+        let choose = move || (choose_days(&earlier, &sums.rollup), sums);
+        let (chosen, sums) = self.source.compute(choose).await?;
+        self.watcher.sums = sums;
+        let all = FamilySet::from_slice(&[Requests, OwnTimes, Gaps, Calls]);
+        for days in chosen {
+            let read = self.source.history(select(days, all, all.without(Calls))).await.ok();
+            if let Some(baseline) = read {
                 candidates.extend(self.compare_with_day(baseline).await?);
             }
         }
         Ok(candidates)
-    }
-
-    /// `None` if all requests are as they were then, or if that time cannot be read.
-    async fn read_suspect_baseline(
-        &mut self,
-        segment: TimeSegment,
-    ) -> Result<Option<SegmentRollup>, S::Error> {
-        let select = |families: FamilySet, histograms| {
-            let (TimeSegment { minutes, step }, names) =
-                (segment.clone(), self.watcher.sums.has_names);
-            RollupSelection { minutes, step, families, histograms, names, ..RollupSelection::ALL }
-                .in_scope(&ServiceScope::ALL)
-        };
-        let all = FamilySet::from_slice(&[Requests, OwnTimes, Gaps, Calls]);
-        let (requests, whole) = (
-            select(FamilySet::NONE.with(Requests), FamilySet::NONE),
-            select(all, all.without(Calls)),
-        );
-        let Ok(before) = self.source.history(requests).await else { return Ok(None) };
-        let sums = self.watcher.sums.take();
-        let check = move || (has_suspect(&before.rollup, &sums.rollup), sums);
-        let (is_suspect, sums) = self.source.compute(check).await?;
-        self.watcher.sums = sums;
-        Ok(if is_suspect { self.source.history(whole).await.ok() } else { None })
     }
 
     async fn compare_with_day(

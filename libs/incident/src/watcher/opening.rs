@@ -1,26 +1,26 @@
 //! Turns [candidates](super::candidate) into faults, if they are no routine and hold up in a full
 //! diagnosis. A fault opens an incident, or joins one.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use clew_api::incidents::FaultState;
-use clew_diagnose::{Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisQuery, Symptom, TrafficLoss};
+use clew_diagnose::{
+    Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisQuery, Symptom, TrafficLoss, Urgency,
+};
 use clew_rollup::Minute;
 
 use super::candidate::{BAD_MINUTES_MIN, FaultCandidate, is_baseline_too_short, is_negligible};
 use super::{IncidentUpdate, WatchStep};
-use crate::fault::TrackedFault;
+use crate::fault::{CASCADE_MINUTES, TrackedFault};
 use crate::figure::{FaultFigure, FigureKind};
-use crate::harm::{HarmBudget, has_stopped, is_harmful};
+use crate::harm::{HarmBudget, is_harmful};
 use crate::history::HistoryVerdict;
 use crate::incident::Incident;
 use crate::source::WatchSource;
 
 const BASELINE_MINUTES: u32 = 20;
-
-/// Faults that begin at most this many minutes apart share their baseline.
-const SHARED_BASELINE_MINUTES: u32 = 2;
 
 /// Maximum number of causes that get a closer look in one step. The others wait for the next.
 const EXAMINED_MAX: usize = 8;
@@ -115,7 +115,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
         candidates.retain(|(severity, candidate)| {
             self.may_open_incident(*severity) || self.incident_of(&candidate.cause, all).is_some()
         });
-        candidates.sort_by(|a, b| b.0.cmp(&a.0).then(b.1.cause.harm.total_cmp(&a.1.cause.harm)));
+        candidates.sort_by_key(|(severity, of)| Reverse((*severity, Urgency::new(of.cause.harm))));
         candidates.truncate(EXAMINED_MAX);
         candidates.sort_by_key(|(_, candidate)| candidate.cause.minutes.start);
         Ok(candidates.into_iter().map(|(_, candidate)| candidate).collect())
@@ -144,9 +144,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
             Some((at, number)) => self.incidents[at].incident.faults[number].clone().relapse(),
             None => self.new_fault(candidate, confirmed, query, at)?,
         };
-        if !self.watcher.sums.has_names {
-            fault.learn_endpoint_factor(confirmed);
-        }
+        fault.learn_endpoint_factor(confirmed, self.watcher.sums.has_names);
         if fault.symptom == confirmed.about() {
             // The diagnosis has more detail, and the minute that has just begun.
             fault.charge(confirmed);
@@ -157,7 +155,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
         {
             fault.usual_visits = change.before;
             fault.counts_background = change.figure.kind == FigureKind::AllVisits;
-            if has_stopped(cause)
+            if cause.has_stopped()
                 && (change.is_outage(verdict) || cause.loss == TrafficLoss::Refused)
             {
                 fault.budget = HarmBudget::exhausted(self.minutes.end);
@@ -199,7 +197,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
         fault.opened_at = self.source.now().as_seconds();
         let incident = incident.map(|at| &self.incidents[at].incident);
         let shared =
-            incident.filter(|of| of.onset.abs_diff(fault.minutes.start) <= SHARED_BASELINE_MINUTES);
+            incident.filter(|of| of.onset.abs_diff(fault.minutes.start) <= CASCADE_MINUTES);
         let given = candidate.baseline.clone().or(shared.map(|incident| incident.baseline.clone()));
         fault.baseline =
             given.or_else(|| self.baseline_before(&candidate.cause, confirmed, query))?;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use clew_api::incidents::RoutinePeriod;
+use clew_diagnose::thresholds::{DAY_SLACK_MINUTES, SILENT_SHARE};
 use clew_diagnose::{Cause, Symptom};
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_rollup::ServiceSet;
@@ -14,10 +15,7 @@ use super::screening::ServiceFocus;
 use crate::description::{names_of, remove_texts};
 use crate::fault::{TrackedFault, count_bad_minutes};
 use crate::figure::{FaultFigure, FigureKind, mean_of};
-use crate::harm::possible_harm;
-use crate::history::{
-    DAY_SLACK_MINUTES, FigureChange, FigureHistory, HistoryVerdict, SILENT_SHARE,
-};
+use crate::history::{FigureChange, FigureHistory, HistoryVerdict};
 use crate::routine::RoutineChange;
 use crate::source::WatchSource;
 
@@ -54,7 +52,9 @@ impl<S: WatchSource> WatchStep<'_, S> {
         let now = self.latest_value(&figure, cause)?;
         let is_severe = match figure.is_traffic() {
             true => now < SILENT_SHARE * before,
-            false => cause.about() == Symptom::Errors || possible_harm(cause) >= SEVERE_HARM,
+            false => {
+                cause.about() == Symptom::Errors || cause.possible_harm().delays >= SEVERE_HARM
+            }
         };
         Some(FigureChange {
             figure,

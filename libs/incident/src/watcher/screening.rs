@@ -9,7 +9,7 @@ use clew_diagnose::{
 };
 use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceSet};
 
-use super::{STRIDE_MINUTES, WatchStep, environment_query};
+use super::{WatchStep, environment_query};
 use crate::schedule::LIVE_MINUTES;
 use crate::source::WatchSource;
 use crate::sums::READ_MINUTES;
@@ -80,7 +80,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
     pub(super) async fn screen_recent(&mut self) -> Result<Vec<Cause>, S::Error> {
         let (mut sums, end) = (self.watcher.sums.take(), self.minutes.end);
         let parts = vec![by_minute(std::mem::take(&mut sums.rollup), sums.minutes.clone())];
-        let query = DiagnosisQuery::new(end.saturating_sub(STRIDE_MINUTES)..end);
+        let query = DiagnosisQuery::new(end.saturating_sub(READ_MINUTES)..end);
         let (causes, parts) =
             self.screen(parts, query, ServiceSet::All, self.minutes.clone()).await?;
         parts.into_iter().for_each(|part| sums.rollup = part.rollup);

@@ -11,20 +11,22 @@ use std::sync::Arc;
 
 use clew_api::incidents::FaultState;
 use clew_diagnose::encode::time;
+use clew_diagnose::thresholds::SILENT_SHARE;
 use clew_diagnose::{HarmLevel, Symptom, VisitsByMinute, count_visits};
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_rollup::Minute;
 
 use super::tracking::HEALTHY_MINUTES;
-use super::{IncidentUpdate, STRIDE_MINUTES, WatchStep};
+use super::{IncidentUpdate, WatchStep};
 use crate::fault::{FaultDescription, TrackedFault};
 use crate::figure::{FaultFigure, FigureKind, FigureStep};
 use crate::harm::HarmBudget;
-use crate::history::{FigureChange, FigureHistory, HistoryVerdict, SILENT_SHARE, read_steps};
+use crate::history::{FigureChange, FigureHistory, HistoryVerdict, read_steps};
 use crate::incident::Incident;
 use crate::routine::RoutineChange;
 use crate::schedule::LIVE_MINUTES;
 use crate::source::WatchSource;
+use crate::sums::READ_MINUTES;
 
 /// A silence opens an incident when it is this long. After that, it is no longer waited for.
 const SILENT_MINUTES: Range<u32> = 3..16;
@@ -106,12 +108,11 @@ impl LiveTraffic {
     fn record(&mut self, visits: &BTreeMap<Arc<str>, VisitsByMinute>, judged: &Range<Minute>) {
         let last = judged.end.saturating_sub(1);
         let is_prompt = judged.end <= self.judged_until + LIVE_MINUTES;
-        if judged.end > self.judged_until + STRIDE_MINUTES {
+        if judged.end > self.judged_until + READ_MINUTES {
             self.restart(judged.end);
         }
         let new = judged.start.max(self.judged_until).min(judged.end)..judged.end;
-        for (environment, visits) in
-            visits.iter().filter(|_| judged.len() <= STRIDE_MINUTES as usize)
+        for (environment, visits) in visits.iter().filter(|_| judged.len() <= READ_MINUTES as usize)
         {
             if let Some((minute, _)) = visits.range(new.clone()).next_back() {
                 let (count, until) = self.last_seen.entry(Arc::clone(environment)).or_default();

@@ -10,10 +10,11 @@ use clew_diagnose::{Cause, DiagnosisQuery, Symptom};
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_rollup::{Minute, ServiceSet};
 
+use super::baseline::DIAGNOSIS_MINUTES;
 use super::screening::{BaselineComparison, ServiceFocus};
 use super::{IncidentUpdate, WatchStep, environment_query};
 use crate::fault::{TrackedFault, operations_of};
-use crate::harm::has_grown;
+use crate::harm::{CLEARLY_WORSE, PRESENT_MINUTES, has_grown};
 use crate::source::WatchSource;
 
 /// A fault ends after this many minutes with spans, but without it. It needs as many more for each time
@@ -29,14 +30,8 @@ const HARMLESS_MINUTES: u32 = DAY_MINUTES;
 /// An open incident is diagnosed again after a third of its age, within these limits.
 const REFRESH_MINUTES: (u32, u32) = (5, HOUR_MINUTES);
 
-/// It is also diagnosed again if the harm of a fault has grown or shrunk by this factor.
-const JUMP_FACTOR: f64 = 2.0;
-
-/// An open incident is described by at most so many of its last minutes, and at least the second number.
-const PRESENT_MINUTES: (u32, u32) = (3 * HOUR_MINUTES, 3);
-
-/// A diagnosis begins at most this long before the first fault.
-const LEAD_MINUTES: u32 = 15;
+/// An open incident is described by at most so many of its last minutes.
+const DESCRIBED_MINUTES_MAX: u32 = 3 * HOUR_MINUTES;
 
 /// Maximum number of faults for which a diagnosis is asked.
 const CULPRITS_MAX: usize = 8;
@@ -155,9 +150,18 @@ impl<S: WatchSource> WatchStep<'_, S> {
         let (key, unknown) =
             ((incident.id, baseline.start), faults.map(|of| of.minutes.end).min().unwrap_or(0));
         let known = self.watcher.baselines.remove(&key);
-        let BaselineComparison { causes, active_minutes, baseline } =
+        let BaselineComparison { mut causes, active_minutes, baseline } =
             self.compare_with_baseline((focus, baseline.clone()), known, (first, unknown)).await?;
         self.watcher.baselines.insert(key, baseline);
+        // The fault of a neighbour that has its own incident must not keep this one open.
+        causes.retain(|cause| {
+            let has = |of: &IncidentUpdate| {
+                of.incident.faults.iter().any(|of| of.is_open() && of.is_same(cause))
+            };
+            let is_here =
+                self.incidents[at].incident.faults.iter().any(|of| of.has_service_of(cause));
+            is_here || !self.incidents.iter().any(has)
+        });
         let (now, recent) = (self.minutes.end, self.watcher.sums.minutes.len());
         let is_over = |number: &usize| {
             let fault = &mut self.incidents[at].incident.faults[*number];
@@ -177,9 +181,10 @@ impl<S: WatchSource> WatchStep<'_, S> {
         let refreshed_at = self.watcher.refreshed_at.get(&incident.id).copied().unwrap_or(0);
         let refreshed_at = refreshed_at.max(incident.diagnosed_until);
         let mut open = incident.faults.iter().filter(|fault| fault.is_open());
-        let has_eased = open.clone().any(|of| has_grown(of.harm, of.description.harm, JUMP_FACTOR));
+        let has_eased =
+            open.clone().any(|of| has_grown(of.harm, of.description.harm, CLEARLY_WORSE));
         let has_jumped =
-            open.clone().any(|of| has_grown(of.description.harm, of.harm, JUMP_FACTOR));
+            open.clone().any(|of| has_grown(of.description.harm, of.harm, CLEARLY_WORSE));
         // In totals, only a diagnosis shows that a fault has spread beyond a muted operation.
         let is_partly_muted = !self.watcher.sums.has_names
             && open.any(|of| {
@@ -188,7 +193,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
         let age = if is_partly_muted { 0 } else { now.saturating_sub(incident.onset) };
         let interval = (age / 3).clamp(REFRESH_MINUTES.0, REFRESH_MINUTES.1);
         if has_eased {
-            incident.eased_at = now.saturating_sub(PRESENT_MINUTES.1);
+            incident.eased_at = now.saturating_sub(PRESENT_MINUTES);
         }
         // If it was found in history, its description stops there.
         let has_caught_up = texts.is_some();
@@ -207,10 +212,11 @@ impl<S: WatchSource> WatchStep<'_, S> {
         faults.sort_by_key(|fault| Reverse(fault.urgency()));
         let Some(first) = faults.iter().min_by_key(|fault| fault.minutes.start) else { return };
         let end = now.min(incident.bad_until() + HEALTHY_MINUTES);
-        let mut start = first.baseline.end.max(first.minutes.start.saturating_sub(LEAD_MINUTES));
+        let mut start =
+            first.baseline.end.max(first.minutes.start.saturating_sub(DIAGNOSIS_MINUTES));
         if incident.is_open() {
-            let present = incident.eased_at.max(end.saturating_sub(PRESENT_MINUTES.0));
-            start = start.max(present.min(end.saturating_sub(PRESENT_MINUTES.1)));
+            let present = incident.eased_at.max(end.saturating_sub(DESCRIBED_MINUTES_MAX));
+            start = start.max(present.min(end.saturating_sub(PRESENT_MINUTES)));
         }
         let query = DiagnosisQuery {
             culprits: faults

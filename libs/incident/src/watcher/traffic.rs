@@ -3,20 +3,18 @@
 
 use clew_api::incidents::FaultState;
 use clew_diagnose::Symptom;
+use clew_diagnose::thresholds::OUTAGE_REMAINING_MAX;
 use clew_rollup::Minute;
 
 use super::{IncidentUpdate, WatchStep};
 use crate::fault::TrackedFault;
 use crate::figure::mean_of;
-use crate::harm::{HarmBudget, OUTAGE_REMAINING_MAX};
+use crate::harm::{HarmBudget, PRESENT_MINUTES};
 use crate::history::{FigureChange, FigureHistory, HistoryVerdict, read_steps};
 use crate::incident::Incident;
 use crate::source::WatchSource;
 
-/// The present rate is that of so many minutes.
-const LATEST_MINUTES: u32 = 3;
-
-/// The true rate may be so many standard deviations above that.
+/// The true rate may be so many standard deviations above the present one.
 const CHANCE_DEVIATIONS: f64 = 2.0;
 
 /// With fewer usual visits in a minute, so many minutes without any may be chance.
@@ -47,7 +45,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
         {
             return;
         }
-        let (figure, onset) = (fault.visits(), now.saturating_sub(LATEST_MINUTES));
+        let (figure, onset) = (fault.visits(), now.saturating_sub(PRESENT_MINUTES));
         let steps = self.watcher.sums.steps(&figure);
         let Some(rate) = mean_of(&steps, |minute| minute >= onset) else { return };
         let review = self.watcher.traffic_reviews.get(&key);
@@ -63,14 +61,14 @@ impl<S: WatchSource> WatchStep<'_, S> {
         change.is_severe = change.is_pause();
         let verdict = FigureHistory::read(self.source, &change, now).await.judge(&change, now);
         let earlier =
-            mean_of(&steps, |minute| minute < onset && minute + 3 * LATEST_MINUTES >= onset);
+            mean_of(&steps, |minute| minute < onset && minute + 3 * PRESENT_MINUTES >= onset);
         let usual = match verdict {
             HistoryVerdict::Unusual(usual) => Some(usual),
             // Traffic that fades out is no outage.
             _ => earlier.filter(|earlier| *earlier > OUTAGE_REMAINING_MAX * before),
         };
         // Among the many minutes that are reviewed, some have few visits by chance.
-        let rate_max = rate + CHANCE_DEVIATIONS * (rate / f64::from(LATEST_MINUTES)).sqrt();
+        let rate_max = rate + CHANCE_DEVIATIONS * (rate / f64::from(PRESENT_MINUTES)).sqrt();
         if (FigureChange { now: rate_max, ..change.clone() }).is_outage(verdict)
             && usual >= Some(OUTAGE_VISITS_MIN)
             && self.source.accepts_spans().await
@@ -108,7 +106,7 @@ async fn is_filled<S: WatchSource>(source: &S, fault: &TrackedFault) -> bool {
         read_steps(source, &fault.visits(), fault.minutes.clone(), 1).await.unwrap_or_default();
     let has = |steps, share: f64| mean_of(steps, |_| true) >= Some(share * fault.usual_visits);
     has(&steps[..], FILLED_SHARE.0)
-        && steps.windows(LATEST_MINUTES as usize).all(|part| has(part, FILLED_SHARE.1))
+        && steps.windows(PRESENT_MINUTES as usize).all(|part| has(part, FILLED_SHARE.1))
 }
 
 impl Incident {

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use clew_catalog::{INCIDENT_BYTES_MAX, IncidentRecord, PutIncident};
+use clew_diagnose::Cause;
 use clew_incident::{Incident, IncidentId, MuteRule, RoutineLog};
 use clew_model::{ErrorKind, TenantId};
 use clew_proto::metastore::v1::IncidentsRequest;
@@ -48,7 +49,7 @@ fn decode(record: &[u8]) -> Result<Incident, ServiceError> {
 
 /// All of these fail if the metastore is unavailable.
 impl Ruler {
-    /// The incidents of a tenant, the latest first.
+    /// The incidents of a tenant, the most urgent first.
     pub async fn incidents(&self, tenant: &TenantId) -> Result<Vec<Incident>, ServiceError> {
         Ok(self.incidents_and_routines(tenant).await?.0)
     }
@@ -59,8 +60,20 @@ impl Ruler {
     ) -> Result<(Vec<Incident>, RoutineLog), ServiceError> {
         let IncidentSnapshot { mut incidents, routines, .. } =
             self.incident_snapshot(tenant, None).await?;
-        incidents.sort_by_key(|incident| Reverse(incident.onset));
+        incidents.sort_by_key(|incident| Reverse(incident.urgency()));
         Ok((incidents, routines))
+    }
+
+    /// For each cause of a diagnosis, whether it is muted or a routine.
+    pub async fn find_expected(
+        &self,
+        tenant: &TenantId,
+        causes: &[Cause],
+    ) -> Result<Vec<bool>, ServiceError> {
+        let IncidentSnapshot { incidents, routines, mutes, .. } =
+            self.incident_snapshot(tenant, None).await?;
+        let (policy, now) = (self.triage_policy(&mutes), self.deps.clock.now_unix());
+        Ok(Vec::from_iter(causes.iter().map(|of| policy.expects(of, &incidents, &routines, now))))
     }
 
     /// The tenants that have an open incident, or a routine that goes on.

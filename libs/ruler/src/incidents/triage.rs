@@ -25,7 +25,7 @@ const GROUP_SHARE_MIN: f64 = 0.1;
 const GROUPS_MAX: usize = 50;
 
 impl Ruler {
-    pub(crate) fn triage_policy<'a>(&'a self, mutes: &'a [MuteRule]) -> TriagePolicy<'a> {
+    pub fn triage_policy<'a>(&'a self, mutes: &'a [MuteRule]) -> TriagePolicy<'a> {
         TriagePolicy { mutes, ticket_environments: &self.config.incidents.ticket_environments }
     }
 

@@ -2,24 +2,16 @@
 
 use clew_api::diagnose::CauseReport;
 use clew_api::incidents::IncidentReport;
+use clew_api::link::UiAddress;
 use clew_api::text::{escape_markdown, format_minutes, join_parts, markdown_code};
 use clew_api::variant_name;
 
-use crate::mcp::call::escape as escape_parameter;
-
-/// Makes a link from its label, a page of the web UI, and the ID of a span, which may be empty.
-type LinkBuilder<'a> = &'a dyn Fn(&str, &str, &str) -> String;
-
 pub(super) fn format_markdown(report: &IncidentReport, ui_url: &str) -> String {
     let IncidentReport { id, verdict, causes, endpoints, timeline, .. } = report;
-    let tenant = escape_parameter(report.tenant.as_deref().unwrap_or_default());
-    let link = |label: &str, page: &str, span: &str| {
-        let query = join_parts(&[("span=", span), ("tenant=", &tenant)], "&");
-        format!("[{label}]({ui_url}/#/{})", join_parts(&[("", page), ("?", &query)], ""))
-    };
+    let ui = UiAddress { url: ui_url.to_owned(), tenant: report.tenant.clone() };
     let release = report.release.as_ref().map(ToString::to_string).unwrap_or_default();
     let facts = format_facts([
-        ("Incident", link(id, &format!("incidents/{id}"), "")),
+        ("Incident", format!("[{id}]({})", ui.page(&format!("incidents/{id}"), &[]))),
         ("State", variant_name(report.state)),
         ("Severity", variant_name(report.severity)),
         ("Owner", escape_markdown(report.owner.as_deref().unwrap_or_default())),
@@ -39,8 +31,15 @@ pub(super) fn format_markdown(report: &IncidentReport, ui_url: &str) -> String {
         ("SLOs", escape_markdown(&report.slos.join(", "))),
         ("Baseline", format!("{} to {}", report.baseline_start, report.baseline_end)),
     ]);
-    let mut blocks =
-        vec![format!("# {}", escape_markdown(&report.headline)), escape_markdown(verdict), facts];
+    let mut blocks = vec![format!("# {}", escape_markdown(&report.headline))];
+    // The verdict may begin with the headline.
+    match verdict.strip_prefix(report.headline.as_str()).map(|rest| (rest, rest.strip_prefix("; ")))
+    {
+        Some(("", _)) => {}
+        Some((_, Some(rest))) if causes.is_empty() => blocks.push(escape_markdown(rest)),
+        _ => blocks.push(escape_markdown(verdict)),
+    }
+    blocks.push(facts);
     blocks.extend(report.notes.iter().cloned());
     if report.faults.len() > 1 {
         let items =
@@ -49,7 +48,7 @@ pub(super) fn format_markdown(report: &IncidentReport, ui_url: &str) -> String {
     }
     for (number, cause) in (1..).zip(causes) {
         let service = escape_markdown(&cause.scope.qualify(&cause.service));
-        blocks.extend([format!("## Cause {number}: {service}"), format_cause(cause, &link)]);
+        blocks.extend([format!("## Cause {number}: {service}"), format_cause(cause, &ui)]);
     }
     if !endpoints.is_empty() {
         let items = endpoints.iter().map(|each| format!("- {}", markdown_code(&each.to_string())));
@@ -60,13 +59,19 @@ pub(super) fn format_markdown(report: &IncidentReport, ui_url: &str) -> String {
     blocks.join("\n\n") + "\n"
 }
 
-fn format_cause(cause: &CauseReport, link: LinkBuilder<'_>) -> String {
+fn format_cause(cause: &CauseReport, ui: &UiAddress) -> String {
     let code = |text: &str| if text.is_empty() { String::new() } else { markdown_code(text) };
     let [exception, message, statement] = [&cause.exception, &cause.message, &cause.statement]
         .map(|text| text.as_deref().unwrap_or_default());
     let examples = [("affected", &cause.examples.bad), ("normal", &cause.examples.normal)];
     let examples = examples.into_iter().filter_map(|(label, example)| {
-        example.as_ref().map(|span| link(label, &format!("trace/{}", span.trace_id), &span.span_id))
+        let span = example.as_ref()?;
+        let page = ui.page(&format!("trace/{}", span.trace_id), &[("span", span.span_id.as_str())]);
+        Some(format!("[{label}]({page})"))
+    });
+    let spans = cause.spans.as_ref().map(|figure| match figure.count {
+        Some(count) => format!("[{count} spans]({})", ui.spans(figure)),
+        None => format!("[search]({})", ui.spans(figure)),
     });
     format_facts([
         ("Summary", escape_markdown(&cause.summary)),
@@ -77,6 +82,7 @@ fn format_cause(cause: &CauseReport, link: LinkBuilder<'_>) -> String {
         ("At", code(cause.frame.as_deref().unwrap_or_default())),
         ("Statement", code(statement)),
         ("Query", code(&cause.query)),
+        ("Affected spans", spans.unwrap_or_default()),
         ("Example traces", Vec::from_iter(examples).join(", ")),
     ])
 }

@@ -79,6 +79,7 @@ fn describe_fault(fault: &TrackedFault) -> FaultReport {
         severity: fault.severity,
         owner: fault.owner.clone().filter(|owner| !owner.is_empty()),
         mute: fault.mute.clone(),
+        muted_by: None,
         headline: fault.description.headline.clone(),
         onset: time(fault.minutes.start),
         end: fault.end.map(time),
@@ -87,7 +88,8 @@ fn describe_fault(fault: &TrackedFault) -> FaultReport {
 
 /// What the spans show, merged with what Clew and its users did about it.
 fn build_timeline(incident: &Incident) -> Vec<IncidentTimelineEntry> {
-    let release = incident.release().map(|release| {
+    let releases = incident.causes.iter().filter_map(|cause| cause.release.as_ref());
+    let releases = releases.map(|release| {
         let what = if release.rollback { "Rollback" } else { "Release" };
         entry(release.since.clone(), "release", &format!("{what} of {release}"))
     });
@@ -99,16 +101,21 @@ fn build_timeline(incident: &Incident) -> Vec<IncidentTimelineEntry> {
     let what =
         if is_retracted { "The last of the spans that arrived late" } else { "Back to normal" };
     let recovery = end.map(|end| entry(time(end), "recovery", what));
-    let mut timeline = Vec::from_iter([release, onset, recovery].into_iter().flatten());
-    timeline.extend(incident.timeline.iter().map(describe_event));
+    let mut timeline = Vec::from_iter(releases.chain(onset).chain(recovery));
+    timeline.extend(incident.timeline.iter().map(|event| describe_event(event, incident)));
     // All are whole seconds in UTC, so they sort as texts.
     timeline.sort_by(|a, b| a.at.cmp(&b.at));
+    // Several causes may have begun with one release.
+    timeline.dedup();
     timeline
 }
 
-fn describe_event(event: &IncidentEvent) -> IncidentTimelineEntry {
-    let verdict = event.verdict.as_str();
+fn describe_event(event: &IncidentEvent, incident: &Incident) -> IncidentTimelineEntry {
+    // Without causes, the verdict is all that the incident says, and it has said it already.
+    let is_repeated = incident.causes.is_empty() && event.verdict == incident.verdict;
+    let verdict = if is_repeated { "" } else { event.verdict.as_str() };
     let (kind, what, verdict) = match event.kind {
+        _ if event.is_acceptance => ("accepted", "One part accepted as the new normal", verdict),
         IncidentEventKind::Opened if event.is_muted => {
             ("opened", "Incident opened, and muted", verdict)
         }

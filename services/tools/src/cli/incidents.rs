@@ -5,9 +5,8 @@ use clew_incident::IncidentId;
 
 use super::{ApiArgs, ScopeArgs, TimeRangeArgs};
 
-const LIST_OPTIONS: [&str; 12] = [
+const LIST_OPTIONS: [&str; 11] = [
     "state",
-    "owner",
     "severity",
     "muted",
     "service",
@@ -27,7 +26,7 @@ pub struct IncidentsArgs {
     /// Show this incident with its causes and its timeline, instead of a list
     #[arg(conflicts_with_all = LIST_OPTIONS)]
     pub(crate) id: Option<IncidentId>,
-    /// Accept the change as the new normal, which ends the incident
+    /// Accept the change as the new normal, which ends the incident, or the faults of --owner
     #[arg(long, requires = "id", conflicts_with_all = ["markdown", "json"], conflicts_with_all = LIST_OPTIONS)]
     pub(crate) accept: bool,
     /// Print the incident as Markdown, for a post-mortem
@@ -45,7 +44,7 @@ pub struct IncidentsArgs {
     /// Only incidents that involve this SLO
     #[arg(long, value_name = "NAME")]
     pub(crate) slo: Option<String>,
-    /// Only incidents of this owner; '<none>' for those without one
+    /// Only incidents of this owner or, with --accept, only their faults; '<none>' for those without one
     #[arg(long, value_name = "NAME")]
     pub(crate) owner: Option<String>,
     /// Only incidents of this severity

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from assistant import Assistant
+from cluster import wait_until
 from harness import http, run_clew
 from tokens import bearer, new_token
 from watched_service import (
@@ -150,3 +151,63 @@ def test_an_operator_accepts_a_change_and_it_opens_nothing_more(server: Any, sto
     (accepted,) = list_incidents(tenant)
     assert (accepted["state"], kinds(accepted)) == ("accepted", ["onset", "opened", "accepted"])
     assert accepted["timeline"][-1]["text"] == "Accepted as the new normal by alice"
+
+
+def test_each_owner_accepts_their_own_faults(server: Any) -> None:
+    tenant = as_tenant(server, "shared")
+    services = [WatchedService(name=name, owner=owner) for name, owner in [("a", "red"), ("b", "red"), ("c", "blue")]]
+    for service in services:
+        service.start = services[0].start
+        service.send(tenant, range(45, 50), failing=range(45, 50))
+    # Without a baseline, no incident opens before all three are there.
+    for service in services:
+        service.send(tenant, range(25, 45))
+
+    def states() -> dict[str, str]:
+        return {fault["service"]: fault["state"] for each in list_incidents(tenant) for fault in each["faults"]}
+
+    wait_until(lambda: len(states()) == len(services), "three faults")
+    wait_judged(tenant)
+    (incident,) = list_incidents(tenant)
+    refused = accept(tenant, incident)
+    assert refused.status == 409 and "one of blue, red" in refused.text
+    assert command(tenant, incident["id"], "--accept", "--owner", "green").returncode == 1
+    for _ in range(2):
+        assert command(tenant, incident["id"], "--accept", "--owner", "red").returncode == 0
+    assert states() == {"a": "accepted", "b": "accepted", "c": "open"}
+    (incident,) = list_incidents(tenant)
+    assert (incident["state"], incident["owner"], kinds(incident)[-1]) == ("open", "blue", "accepted")
+    assert accept(tenant, incident).status == 204
+    wait_for_states(tenant, "accepted")
+
+
+def test_a_deletion_removes_only_the_texts_that_may_be_taken_from_its_traces(server: Any) -> None:
+    tenant = as_tenant(server, "deleting")
+    orders, billing = WatchedService(), WatchedService("test", "billing")
+    for service in (orders, billing):
+        service.send(tenant, range(25, 50), failing=range(45, 50))
+    wait_judged(tenant)
+    examples = json.dumps(wait_for_states(tenant, "open", "open"))
+
+    def delete_one(condition: str) -> set[str]:
+        """Returns the services whose incidents still have their texts."""
+        found = tenant.get("/api/search", q=f'{{ resource.service.name = "orders" && {condition} }}', limit=500,
+                           start=orders.start + 46 * 60, end=orders.start + 50 * 60).json()["traces"]
+        trace = next(each["traceID"].zfill(32) for each in found if each["traceID"] not in examples)
+        assert http("POST", f"{server.url}/api/deletions?traceID={trace}", headers=tenant.headers).status == 200
+        return {cause["service"] for each in list_incidents(tenant) for cause in each["causes"] if "message" in cause}
+
+    assert delete_one("status != error") == {"orders", "billing"}
+    assert delete_one("status = error") == {"billing"}
+
+
+def test_a_muted_cause_is_expected_and_its_rule_is_described(server: Any) -> None:
+    tenant, orders = as_tenant(server, "muting"), WatchedService()
+    rule = json.dumps({"filter": {"service": "orders"}, "duration": "1h", "comment": "known"}).encode()
+    assert http("POST", f"{server.url}/api/mutes", rule, tenant.headers).status in (200, 201)
+    orders.send(tenant, range(25, 50), failing=range(45, 50))
+    (incident,) = wait_for_states(tenant, "open")
+    (fault,) = tenant.get(f"/api/incidents/{incident['id']}").json()["faults"]
+    assert fault["muted_by"].endswith("by admin: known")
+    (cause,) = tenant.get("/api/diagnose", start=orders.time(40), end=orders.time(50)).json()["causes"]
+    assert cause["expected"]
