@@ -1,8 +1,8 @@
 import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { IncidentReport } from '../src/generated/api.ts';
-import { causeSource } from '../src/home/causes.ts';
+import type { DiagnoseResponse, IncidentReport } from '../src/generated/api.ts';
+import { causeSource, withoutExpected } from '../src/home/causes.ts';
 import { closestName } from '../src/shell/tenants.ts';
 
 test('a mistyped tenant is matched with a similar one', () => {
@@ -30,4 +30,14 @@ test('only in a large system do the incidents of the range stand in for the diag
   assert.equal(source(90, 100, 1000, 'the watcher is behind'), 'diagnosis');
   assert.deepEqual([source(10, 50, 1000), source(130, undefined, 1000)], [[], []]);
   assert.equal(causeSource(range, { error: new Error(), loading: false }, undefined), 'diagnosis');
+});
+
+test('Home does not lead with a cause that is muted or routine', () => {
+  const [backup, cart] = [{ expected: true }, { headline: 'cart fails', summary: 'cart fails with X' }];
+  const diagnosis = { headline: 'db is slow', verdict: 'db is slow; cart fails', causes: [backup, cart] };
+  assert.deepEqual(withoutExpected(diagnosis as DiagnoseResponse), {
+    headline: cart.headline,
+    verdict: cart.summary,
+    causes: [cart],
+  });
 });

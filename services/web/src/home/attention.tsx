@@ -31,6 +31,7 @@ import { Failure, isAccessProblem, Lacking } from '../shell/notices.tsx';
 import { byConcern, diagnosisHref, LAST_HOUR, sloHref, stateOf } from '../slos/slo.ts';
 import { percent, type Span, short } from '../time.ts';
 import { Since } from '../when.tsx';
+import { withoutExpected } from './causes.ts';
 
 const CAUSES_MAX = 5;
 const ITEMS_MAX = 3;
@@ -42,7 +43,12 @@ function CardFailure({ error }: { error: Error | undefined }) {
   return error && !isAccessProblem(error) ? <Failure error={error} /> : null;
 }
 
-/** Leaves out the causes that the page already shows as `incidents`. */
+function diagnoseLabel({ causes: { length }, causes_left_out: more }: DiagnoseResponse): string {
+  if (more) return `The worst ${length} of ${length + more} causes`;
+  return length > CAUSES_MAX ? `All ${length} causes` : 'Diagnose';
+}
+
+/** Leaves out the causes that are muted or routine, and those that the page already shows as `incidents`. */
 export function DiagnosisCard({
   load,
   incidents,
@@ -50,18 +56,19 @@ export function DiagnosisCard({
   load: Loaded<DiagnoseResponse>;
   incidents: IncidentReport[];
 }) {
-  const { value: diagnosis, error } = load;
-  const causes = diagnosis?.causes ?? [];
+  const { value, error } = load;
+  const diagnosis = value && withoutExpected(value);
+  const [causes, all] = [diagnosis?.causes ?? [], value?.causes.length ?? 0];
   const others = causes.filter(cause => !incidents.some(incident => leadsIncident(cause, incident)));
-  if (causes.length > 0 && others.length === 0 && !diagnosis?.status && !error) return null;
+  if (all > 0 && others.length === 0 && !diagnosis?.status && !error) return null;
   return (
     <section class="card home-diagnosis" aria-label="Diagnosis">
       <header>
         <CardFailure error={error} />
         {!error && !diagnosis && <Skeleton lines={2} />}
-        {diagnosis && <Verdict diagnosis={diagnosis} />}
+        {diagnosis && (all === 0 || causes.length > 0) && <Verdict diagnosis={diagnosis} />}
         <a class="button" href={href('diagnose')}>
-          {causes.length > CAUSES_MAX ? `All ${causes.length} causes` : 'Diagnose'}
+          {value ? diagnoseLabel(value) : 'Diagnose'}
         </a>
       </header>
       <Lacking of={diagnosis} />

@@ -1,6 +1,6 @@
 // Where Home and the map take their causes from. In a large system, a diagnosis costs more than the rest of
 // the page, and would judge minutes again that the watcher has judged already.
-import type { CauseReport, IncidentsResponse } from '../generated/api.ts';
+import type { CauseReport, DiagnoseResponse, IncidentsResponse } from '../generated/api.ts';
 import type { Loaded } from '../load.ts';
 import type { Span } from '../time.ts';
 
@@ -22,4 +22,11 @@ export function causeSource(
   return incidents.value.incidents
     .filter(({ onset, end }) => Date.parse(onset) < to && (!end || Date.parse(end) > from))
     .flatMap(incident => incident.causes);
+}
+
+/** A diagnosis without the causes that are muted or routine. Its verdict may name one, so it is replaced. */
+export function withoutExpected(diagnosis: DiagnoseResponse): DiagnoseResponse {
+  const causes = diagnosis.causes.filter(cause => !cause.expected);
+  if (causes.length === diagnosis.causes.length) return diagnosis;
+  return { ...diagnosis, causes, headline: causes[0]?.headline ?? '', verdict: causes[0]?.summary ?? '' };
 }

@@ -12,11 +12,11 @@ import {
 } from '../diagnose/diagnosis.ts';
 import { Examples } from '../diagnose/examples.tsx';
 import { Affected } from '../errors/affected.tsx';
-import type { IncidentReport } from '../generated/api.ts';
+import type { Figure, IncidentReport } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { MuteButton, MuteNotice } from '../mutes/button.tsx';
 import { PinButton } from '../pins/button.tsx';
-import { href, NONE, place } from '../route.ts';
+import { figureHref, href, NONE, place } from '../route.ts';
 import { Card, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
@@ -150,6 +150,10 @@ function Timeline({ incident }: { incident: IncidentReport }) {
   );
 }
 
+function SpansLink({ figure, text }: { figure: Figure | undefined; text: string }) {
+  return figure ? <a href={figureHref(figure)}>{text}</a> : <span>{text}</span>;
+}
+
 function Endpoints({ incident: { endpoints, environment } }: { incident: IncidentReport }) {
   return (
     <Card title="Affected endpoints" flush>
@@ -168,9 +172,12 @@ function Endpoints({ incident: { endpoints, environment } }: { incident: Inciden
                 <ServiceName name={endpoint.service} scope={{ environment }} /> {endpoint.operation}
               </td>
               <td class="number nowrap">
-                <small>{figureLabel(endpoint.figure)}</small> {formatChange(endpoint)}
+                <small>{figureLabel(endpoint.figure)}</small>{' '}
+                <SpansLink figure={endpoint.bad_spans} text={formatChange(endpoint)} />
               </td>
-              <td class="number wide">{short(endpoint.requests)}</td>
+              <td class="number wide">
+                <SpansLink figure={endpoint.spans} text={short(endpoint.requests)} />
+              </td>
             </tr>
           ))}
         </tbody>

@@ -40,9 +40,10 @@ function FaultRow({ fault }: { fault: FaultReport }) {
   return (
     <tr>
       <td class="wrap">
-        {sentence(fault.headline, onset)} {mute && <Badge title={`By the rule ${mute}`}>muted</Badge>}{' '}
+        {sentence(fault.headline, onset)} {mute && <Badge>muted</Badge>}{' '}
         {state === 'accepted' && <Badge title="It is the new normal">accepted</Badge>}
         {state === 'retracted' && <Badge title="Its spans have arrived since">retracted</Badge>}
+        {fault.muted_by && <small class="faint"> {sentence(fault.muted_by)}</small>}
       </td>
       <td>
         <Badge tone={state === 'open' && !mute ? urgency : 'neutral'}>{severity}</Badge>

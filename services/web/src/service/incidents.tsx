@@ -2,6 +2,7 @@
 import { countHint, loadIncidents } from '../incidents/incident.ts';
 import { IncidentList } from '../incidents/list.tsx';
 import { useLoad } from '../load.ts';
+import { NONE } from '../route.ts';
 import { Card } from '../shell/components.tsx';
 import { Failure, isAccessProblem } from '../shell/notices.tsx';
 import { exactScope, type Subject } from './subject.ts';
@@ -10,7 +11,7 @@ const INCIDENTS_MAX = 3;
 
 export function ServiceIncidents({ subject }: { subject: Subject }) {
   const { environment } = exactScope(subject);
-  const filter = { service: subject.name, environment, limit: INCIDENTS_MAX };
+  const filter = { service: subject.name || NONE, environment, limit: INCIDENTS_MAX };
   const { value, error } = useLoad(subject, signal => loadIncidents(filter, subject.range, signal), {
     refresh: false,
   });
