@@ -105,16 +105,18 @@ impl Cause {
         self.harm_to_users().max(Harm::new(self.about(), assumed))
     }
 
-    /// The harm for each delayed request, if the evidence shows that these have an attribute in common.
-    /// The same users then wait every time, which the mean of their endpoint hides. Otherwise 0.
+    /// The harm for each request of a slow cohort, if the evidence shows one. The same users then wait every
+    /// time, which the mean of their endpoint hides. Otherwise 0.
     pub fn harm_to_cohort(&self) -> f64 {
+        let Some((before_ms, now_ms)) = self.found.cohort.as_ref().map(|of| of.request_ms) else {
+            return 0.0;
+        };
+        let harm = delay_harm(1.0, (now_ms - before_ms).max(0.0));
         // A host or a version serves all users in turn.
-        let is_cohort =
-            self.found.only.first().is_some_and(|of| !of.attribute.starts_with("resource."));
-        let harm = ratio(self.extent.harm.per_request, self.extent.request_share).min(1.0);
+        let is_shared = self.found.only.iter().all(|of| of.attribute.starts_with("resource."));
         // So few requests would not even count if they failed.
         let is_rare = self.extent.harm.per_endpoint_request <= UNHEALTHY_RATE * harm;
-        if self.about() == Symptom::Latency && is_cohort && !is_rare { harm } else { 0.0 }
+        if is_shared || is_rare { 0.0 } else { harm }
     }
 }
 
@@ -122,6 +124,7 @@ impl Cause {
 mod tests {
     use super::*;
     use crate::diagnosis::HarmLevel;
+    use crate::evidence::findings::SlowCohort;
     use crate::evidence::{AttributeOwner, DistinguishingAttribute};
 
     /// This share of the requests takes 2 s longer.
@@ -130,7 +133,8 @@ mod tests {
         let harm = delay_harm(share, share * 2_000.0);
         cause.extent.harm =
             HarmLevel { per_minute: 100.0 * harm, per_request: harm, per_endpoint_request: harm };
-        cause.extent.request_share = share;
+        let (each, request_ms) = ((5.0, 2_005.0), (50.0, 2_050.0));
+        cause.found.cohort = attribute.map(|_| SlowCohort { share, each, request_ms });
         cause.found.only.extend(attribute.map(|attribute| DistinguishingAttribute {
             attribute: attribute.to_owned(),
             value: "7".to_owned(),
