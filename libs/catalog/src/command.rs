@@ -168,6 +168,18 @@ pub struct AcceptGap {
     pub incarnation: Incarnation,
 }
 
+/// Records that entries of a log were damaged, and that their spans are lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecordGap {
+    pub shard: ShardId,
+    /// The incarnation of its log.
+    pub incarnation: Incarnation,
+    /// The index before the first entry.
+    pub from: u64,
+    /// The last entry. `None` if the end of the log was dropped.
+    pub through: Option<u64>,
+}
+
 /// Removes recorded gaps, so that queries no longer report them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ForgetGaps {
@@ -435,6 +447,7 @@ pub enum CatalogCommand {
     ForgetNode(ForgetNode),
     ClaimLog(ClaimLog),
     AcceptGap(AcceptGap),
+    RecordGap(RecordGap),
     ForgetGaps(ForgetGaps),
     Unpark(Unpark),
     LiftQuarantine(LiftQuarantine),
@@ -491,6 +504,7 @@ impl CatalogCommand {
             CatalogCommand::BeginJob(begin) if begin.level == ROLLUP_LEVEL => {
                 FeatureLevel::ROLLUP_RETENTION
             }
+            CatalogCommand::RecordGap(_) => FeatureLevel::LOG_GAPS,
             CatalogCommand::ConfirmErased(_) => FeatureLevel::ERASURE,
             CatalogCommand::AcquireLease(_) => FeatureLevel::LEASES,
             CatalogCommand::SetTenantLimits(_) => FeatureLevel::TENANT_LIMITS,
@@ -556,6 +570,7 @@ requests! {
     AddGeneration => GenerationOutcome, CommandOutcome::Generation(outcome) => outcome;
     ClaimLog => ClaimLogOutcome, CommandOutcome::Claim(outcome) => outcome;
     AcceptGap => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
+    RecordGap => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
     ForgetGaps => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
     BeginJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;
     RenewJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;

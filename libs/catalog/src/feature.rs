@@ -96,8 +96,8 @@ impl FeatureLevel {
     pub const COUNTING_RULES_V4: FeatureLevel = FeatureLevel(8);
     /// Heads can count just the traces that have changed since an earlier cut.
     pub const INCREMENTAL_HEAD_SUMS: FeatureLevel = FeatureLevel(8);
-    /// Giving up the log of a shard leaves a gap.
-    pub const ABANDONED_LOGS: FeatureLevel = FeatureLevel(9);
+    /// A log that is given up, and a damaged entry, leave a gap.
+    pub const LOG_GAPS: FeatureLevel = FeatureLevel(9);
     /// The catalog keeps the name by which senders call the single tenant.
     pub const TENANT_ALIAS: FeatureLevel = FeatureLevel(9);
     /// Replicas erase deleted values from their disks, and deletions wait for that.

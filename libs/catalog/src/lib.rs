@@ -74,7 +74,7 @@ pub use command::{
     COMMAND_VERSION, CatalogCommand, CatalogRequest, ClaimLog, CommitFlush, CommitJob,
     ConfirmDeleted, CreateCluster, DeleteSeries, DeleteTraces, DeletionCounts, DropBlocks,
     ForgetGaps, ForgetNode, InputFailure, IssueReplicaId, LiftQuarantine, OpenShardLog, PlaceShard,
-    QuarantineBlock, RaiseFeatureLevel, RecordSlo, RegisterNode, RemoveTenant, RenewJob,
+    QuarantineBlock, RaiseFeatureLevel, RecordGap, RecordSlo, RegisterNode, RemoveTenant, RenewJob,
     ReportLeadership, ResumeRetention, SetNodeState, SetSampling, SetSlo, SetTenant,
     SetTenantAlias, SetTenantLimits, Unpark,
 };

@@ -214,6 +214,7 @@ impl CatalogState {
             CatalogCommand::ForgetNode(command) => self.forget_node(&command),
             CatalogCommand::ClaimLog(command) => self.claim_log(&command),
             CatalogCommand::AcceptGap(command) => Ok(self.accept_gap(command)),
+            CatalogCommand::RecordGap(command) => Ok(self.record_gap(command)),
             CatalogCommand::ForgetGaps(command) => Ok(self.forget_gaps(command)),
             CatalogCommand::Unpark(command) => Ok(self.unpark(&command)),
             CatalogCommand::LiftQuarantine(command) => Ok(self.lift_quarantine(command)),

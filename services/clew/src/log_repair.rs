@@ -4,14 +4,32 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use clew_catalog::{FeatureLevel, Incarnation, RecordGap, ShardId};
 use clew_ingester::DISK_ID_FILE;
-use clew_raft::{DamagedLog, DroppedTail, RaftGroupError};
-use clew_runtime::Deps;
+use clew_metastore_client::MetastoreClient;
+use clew_raft::{DamagedLog, DroppedTail, GroupId, RaftGroupError};
 use clew_runtime::disk::write_synced;
+use clew_runtime::{Clock, Deps};
+use clew_wiring::PublicServices;
+use serde::{Deserialize, Serialize};
 
 use crate::serve::LOG_DIRECTORY;
+
+/// Lists the logs that a repair has cut, until the next start has recorded their gaps.
+const CUT_LOGS_FILE: &str = "cut-logs.json";
+
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The log of a shard that may have lost the entries after `last_index`.
+#[derive(Serialize, Deserialize)]
+struct CutLog {
+    shard: u32,
+    incarnation: u64,
+    last_index: u64,
+}
 
 #[derive(Debug, Args)]
 pub(crate) struct LogArgs {
@@ -114,7 +132,8 @@ fn repair(options: &RepairOptions, out: &mut dyn FnMut(&str)) -> Result<String, 
     }
     out(
         "The dropped bytes are the node's last writes: spans, and changes to the catalog. Those that \
-         a power cut interrupted were never acknowledged. Any that the disk had synced are lost.\n",
+         a power cut interrupted were never acknowledged. Any that the disk had synced are lost, so \
+         queries for earlier times will name a gap until you run `clew catalog forget`.\n",
     );
     if options.dry_run {
         return Ok(DRY_RUN.to_owned());
@@ -123,8 +142,46 @@ fn repair(options: &RepairOptions, out: &mut dyn FnMut(&str)) -> Result<String, 
     for DroppedTail { file, .. } in &log.dropped {
         write_synced(&saved.join(file.file_name().unwrap_or_default()), &fs::read(file)?)?;
     }
+    let mut cut = read_cut_logs(&options.data_dir)?;
+    cut.extend(log.groups.iter().filter_map(|kept| match kept.group {
+        GroupId::Shard { shard, incarnation } => {
+            Some(CutLog { shard, incarnation, last_index: kept.last_index.unwrap_or(0) })
+        }
+        GroupId::Metastore => None,
+    }));
+    let list = serde_json::to_vec(&cut).map_err(io::Error::from)?;
+    write_synced(&options.data_dir.join(CUT_LOGS_FILE), &list)?;
     log.truncate()?;
     Ok(format!("repaired; the damaged files are in {}. Start the node\n", saved.display()))
+}
+
+fn read_cut_logs(data_dir: &Path) -> io::Result<Vec<CutLog>> {
+    match fs::read(data_dir.join(CUT_LOGS_FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        read => Ok(serde_json::from_slice(&read?)?),
+    }
+}
+
+/// Records a gap for each log that a repair has cut. Waits for the metastore.
+pub(crate) async fn record_gaps(
+    data_dir: &Path,
+    services: &PublicServices,
+    clock: &Clock,
+) -> io::Result<()> {
+    let logs = read_cut_logs(data_dir)?;
+    if logs.is_empty() || services.topology.borrow().feature_level < FeatureLevel::LOG_GAPS {
+        return Ok(());
+    }
+    let catalog = MetastoreClient::new(services.metastore.clone(), clock.clone());
+    for CutLog { shard, incarnation, last_index } in logs {
+        let (shard, incarnation) = (ShardId(shard), Incarnation(incarnation));
+        let gap = RecordGap { shard, incarnation, from: last_index, through: None };
+        while let Err(error) = catalog.apply(gap).await {
+            tracing::warn!(%error, "cannot record the gap of a repaired log yet");
+            clock.sleep(RETRY_DELAY).await;
+        }
+    }
+    fs::remove_file(data_dir.join(CUT_LOGS_FILE))
 }
 
 fn reset(options: &RepairOptions, out: &mut dyn FnMut(&str)) -> Result<String, RepairError> {

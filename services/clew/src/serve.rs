@@ -27,8 +27,8 @@ use crate::http_client::{HttpFileFetcher, ReqwestClient};
 use crate::import::ImportService;
 use crate::node_gauges::{ClusterGaugeUpdater, ClusterGauges, NodeGauges};
 use crate::protocol_ports::ProtocolListeners;
-use crate::skewed_clock;
 use crate::status::ProcessStatus;
+use crate::{log_repair, skewed_clock};
 
 /// Where the log database is in the data directory.
 pub(crate) const LOG_DIRECTORY: &str = "raft";
@@ -62,6 +62,8 @@ pub(crate) enum ServeError {
          other replicas before it votes"
     )]
     LogDamaged { data_dir: String, source: RaftGroupError },
+    #[error("cannot record what `clew log repair` has dropped: {0}")]
+    RepairedLog(std::io::Error),
     #[error("the log: {0}")]
     Log(#[from] RaftGroupError),
     #[error(transparent)]
@@ -164,6 +166,9 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
         if !config.multitenancy_enabled {
             access.guard_single_tenant(&started);
         }
+        log_repair::record_gaps(Path::new(&config.data_dir), &started, &deps.clock)
+            .await
+            .map_err(ServeError::RepairedLog)?;
         status.set_api(started.clone());
         server.ready().await?;
         listeners.protocols.serve(&config, &started, &access, &deps, &stages);

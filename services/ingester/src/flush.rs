@@ -216,6 +216,10 @@ impl Shard {
 
     async fn register(&self, object: &ObjectMeta) -> RegistrationOutcome {
         let mut failures = 0;
+        // Once the watermark has passed a damaged entry, no leader would come across it again.
+        while let Err(error) = self.record_gaps().await {
+            self.retry("register", &error.to_string(), &mut failures).await;
+        }
         loop {
             let request = CommitFlush { object: object.clone() };
             match self.metastore.apply(request).await {

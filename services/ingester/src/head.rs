@@ -14,7 +14,7 @@ mod memory;
 mod retries;
 mod segment;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -53,6 +53,8 @@ pub(crate) struct Head {
     arrivals: Mutex<ArrivalCounts>,
     /// Locked last.
     retries: Mutex<RetryFilter>,
+    /// The entries that could not be read, until the catalog has their gaps. Locked last.
+    pub(crate) damaged: Mutex<BTreeSet<u64>>,
     consumed: watch::Sender<u64>,
     flushed: watch::Sender<u64>,
     budget: Arc<HeadMemory>,
@@ -127,6 +129,7 @@ impl Head {
             leased: Mutex::default(),
             arrivals: Mutex::default(),
             retries: Mutex::default(),
+            damaged: Mutex::default(),
             budget,
             charged: AtomicUsize::new(0),
             charged_active: AtomicUsize::new(0),
@@ -213,6 +216,7 @@ impl Head {
                 intake,
                 arrivals,
                 retries: &self.retries,
+                damaged: &self.damaged,
             }
             .apply(data);
             let rows = active.rows();

@@ -3,6 +3,7 @@
 
 pub(crate) mod condition;
 mod flush_request;
+mod gaps;
 mod sealing;
 
 use std::sync::Arc;
@@ -413,6 +414,9 @@ impl Shard {
                 head.consume(epoch, entries, &intake, is_full);
             };
             self.deps.tasks.urgent().compute(work).await?;
+            if let Err(error) = self.record_gaps().await {
+                tracing::warn!(shard = self.shard.0, %error, "cannot record a gap yet");
+            }
             self.gauges.consumed.set(as_gauge(*self.head.consumed().borrow()));
             self.metrics.head_bytes.set(i64::try_from(self.budget.used()).unwrap_or(i64::MAX));
             self.seal_if_due();

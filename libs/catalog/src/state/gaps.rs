@@ -6,7 +6,7 @@ use clew_ring::ShardId;
 
 use super::CatalogState;
 use crate::changes::ChangeKind;
-use crate::command::{AcceptGap, ClaimLog, ForgetGaps};
+use crate::command::{AcceptGap, ClaimLog, ForgetGaps, RecordGap};
 use crate::feature::FeatureLevel;
 use crate::gap::{DataGap, END_OF_LOG, GAPS_MAX};
 use crate::ids::LogPosition;
@@ -58,22 +58,32 @@ impl CatalogState {
 
     /// Records that the entries of a log that were not flushed are lost with it.
     pub(super) fn abandon_log(&mut self, shard: ShardId, log: &ShardLog) {
-        if self.feature_level < FeatureLevel::ABANDONED_LOGS || log.is_flushed {
+        if self.feature_level < FeatureLevel::LOG_GAPS || log.is_flushed {
             return;
         }
-        let range = (log.watermark.index, END_OF_LOG);
-        let gap = DataGap::in_log(shard, log.incarnation, range, self.now);
-        // What happens from now on goes to the new log.
-        let gap = DataGap { max_time: self.now, ..gap };
+        let (incarnation, from) = (log.incarnation, log.watermark.index);
+        self.record_gap(RecordGap { shard, incarnation, from, through: None });
+    }
+
+    pub(super) fn record_gap(&mut self, command: RecordGap) -> CommandOutcome {
+        let RecordGap { shard, incarnation, from, through } = command;
+        let range = (from, through.unwrap_or(END_OF_LOG));
+        // What happens from now on goes into later entries.
+        let gap =
+            DataGap { max_time: self.now, ..DataGap::in_log(shard, incarnation, range, self.now) };
+        // Every leader that replays a damaged entry reports it.
+        self.gaps
+            .retain(|old| DataGap { max_time: gap.max_time, at: gap.at, ..old.clone() } != gap);
         self.add_gaps([gap]);
         self.record_change(ChangeKind::GapsChanged(self.gaps.clone()));
+        CommandOutcome::Gap(GapOutcome::Done)
     }
 
     /// Notes that the logs have no entries that are not flushed, if one replica has them all.
     pub(crate) fn mark_logs_flushed(&mut self) {
         let leads = self.shards.values().filter_map(|log| log.lead.as_ref());
         let voters = BTreeSet::from_iter(leads.flat_map(|lead| lead.voters.iter().copied()));
-        if self.feature_level >= FeatureLevel::ABANDONED_LOGS && voters.len() == 1 {
+        if self.feature_level >= FeatureLevel::LOG_GAPS && voters.len() == 1 {
             for log in self.shards.values_mut() {
                 log.is_flushed |= log.lead.is_some();
             }

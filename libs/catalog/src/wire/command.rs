@@ -11,8 +11,8 @@ use crate::command::{
     COMMAND_VERSION, CatalogCommand, ClaimLog, CommitFlush, CommitJob, ConfirmDeleted,
     CreateCluster, DeleteSeries, DeleteTraces, DeletionCounts, DropBlocks, ForgetGaps, ForgetNode,
     InputFailure, IssueReplicaId, LiftQuarantine, OpenShardLog, PlaceShard, QuarantineBlock,
-    RaiseFeatureLevel, RegisterNode, RemoveTenant, RenewJob, ReportLeadership, ResumeRetention,
-    SetNodeState, Unpark,
+    RaiseFeatureLevel, RecordGap, RegisterNode, RemoveTenant, RenewJob, ReportLeadership,
+    ResumeRetention, SetNodeState, Unpark,
 };
 use crate::error::CatalogDecodeError;
 use crate::feature::FeatureRange;
@@ -77,6 +77,7 @@ commands! {
     41: ResumeRetention,
     42: DeleteSeries,
     43: SetTenantAlias,
+    44: RecordGap,
     49: ConfirmErased,
     50: BeginEvidence,
     51: CommitEvidence,
@@ -120,6 +121,7 @@ messages! {
     ForgetNode { 1: node }
     ClaimLog { 1: shard, 2: incarnation, 3: replica }
     AcceptGap { 1: shard, 2: incarnation }
+    RecordGap { 1: shard, 2: incarnation, 3: from, 4: through }
     ForgetGaps { 1: shard }
     Unpark { 1: objects }
     LiftQuarantine { 1: object, 2: tenant }

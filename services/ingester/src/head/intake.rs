@@ -1,6 +1,7 @@
 //! Adds the spans of a log entry to the segments of a head, and marks the traces that may be split.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -20,7 +21,6 @@ use super::retries::RetryFilter;
 use super::{HeadSegment, IntakeContext, TenantTable};
 use crate::IngesterError;
 use crate::late::LateSpanDetector;
-use crate::metrics::ShardMetrics;
 use crate::split::RecentFlushes;
 
 /// The largest batch after decompression; the distributor sends far smaller ones.
@@ -50,12 +50,12 @@ pub(super) struct EntryDestination<'a> {
     pub(super) intake: &'a IntakeContext,
     pub(super) arrivals: &'a Mutex<ArrivalCounts>,
     pub(super) retries: &'a Mutex<RetryFilter>,
+    pub(super) damaged: &'a Mutex<BTreeSet<u64>>,
 }
 
 impl EntryDestination<'_> {
     pub(super) fn apply(&self, data: Bytes) {
-        let damaged =
-            |reason: String| record_damaged_batch(self.log_id, &reason, &self.intake.metrics);
+        let damaged = |reason: String| self.note_damage(&reason);
         match LogEntry::decode(data) {
             Ok(entry) => {
                 for batch in &entry.batches {
@@ -134,7 +134,7 @@ impl EntryDestination<'_> {
         metrics.log_records.inc_by(pushed.rows.len() as u64);
         metrics.capped_log_records.inc_by(dropped);
         if pushed.rejected > 0 {
-            record_damaged_batch(self.log_id, "damaged log records", metrics);
+            self.note_damage("damaged log records");
         }
         Ok(())
     }
@@ -171,13 +171,16 @@ impl EntryDestination<'_> {
             metrics.late_traces.inc_by(late.map(|id| u64::from(table.add_late_trace(id))).sum());
         }
         if pushed.rejected > 0 {
-            record_damaged_batch(
-                self.log_id,
-                &format!("{} damaged spans", pushed.rejected),
-                metrics,
-            );
+            self.note_damage(&format!("{} damaged spans", pushed.rejected));
         }
         Ok(())
+    }
+
+    /// Committed entries were checked before they were proposed, so this is a bug or a bad disk.
+    fn note_damage(&self, reason: &str) {
+        self.intake.metrics.damaged_batches.inc();
+        self.damaged.lock().insert(self.log_id.index);
+        tracing::error!(index = self.log_id.index, reason, "cannot read a committed batch");
     }
 }
 
@@ -207,10 +210,4 @@ fn may_be_split(
     recent: &RecentFlushes,
 ) -> bool {
     older.iter().any(|segment| segment.holds(tenant, id)) || recent.may_hold(tenant, id)
-}
-
-/// Committed entries were checked before they were proposed, so this is a bug or a bad disk.
-fn record_damaged_batch(log_id: LogId, reason: &str, metrics: &ShardMetrics) {
-    metrics.damaged_batches.inc();
-    tracing::error!(index = log_id.index, reason, "cannot read a committed batch");
 }

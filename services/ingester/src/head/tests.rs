@@ -265,13 +265,14 @@ fn a_fallback_batch_is_marked_as_split() {
 }
 
 #[test]
-fn a_damaged_entry_is_counted_and_passed() {
+fn a_damaged_entry_is_noted_and_passed() {
     let fixture = Fixture::new();
     let mut damaged = entry(4, "a", &[(1, 2)]);
     damaged.data = Some(Bytes::from_static(b"\x0a\xff\xff"));
     fixture.consume(vec![entry(3, "a", &[(1, 1)]), damaged, entry(5, "a", &[(1, 3)])]);
     assert_eq!(fixture.rows("a", 0, 5), Some(2));
     assert_eq!(fixture.intake.metrics.damaged_batches.get(), 1);
+    assert_eq!(Vec::from_iter(fixture.head.damaged.lock().clone()), [4]);
 }
 
 #[test]

@@ -37,6 +37,9 @@ def test_a_single_node_drops_the_damaged_end(clew):
     assert list((node.data / "damaged-log-1").glob("*.log"))
     assert "not damaged" in run_log(node, "repair")
     node.start()
+    marked = node.get("/api/search", q="{}").json()
+    assert marked["status"] == "PARTIAL" and "spans were lost" in marked["message"]
+    assert run_clew("catalog", "forget", "--addr", node.rpc_addr).returncode == 0
     kept.connect()
     assert kept.send(kept.batch())
     node.flush()
