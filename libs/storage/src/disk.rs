@@ -7,16 +7,14 @@
 //! are in a staging directory, apart from all keys, and are removed when the bucket is opened.
 
 use std::fmt::Display;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use clew_model::UnixNanos;
 use clew_runtime::{Deps, Rng, TaskSpawner};
 use object_store::local::LocalFileSystem;
 use rustix::buffer::spare_capacity;
@@ -27,9 +25,6 @@ use crate::error::{BucketError, BucketOperation};
 use crate::remote::RemoteBackend;
 
 const STAGING: &str = ".staging";
-
-/// Older staged files are abandoned, since no upload may take this long.
-const STAGED_AGE_MAX: Duration = Duration::from_secs(3_600);
 
 /// Maximum number of concurrent reads.
 const READS_MAX: usize = 64;
@@ -47,7 +42,7 @@ pub(crate) struct DiskBackend {
 impl DiskBackend {
     /// Opens the directory, and creates it when it is missing.
     pub(crate) fn open(root: &Path, deps: &Deps) -> Result<DiskBackend, BucketConfigError> {
-        let prepared = prepare(root, deps.clock.now_unix());
+        let prepared = prepare(root);
         prepared.map_err(|error| unusable_directory_error(root, "a writable directory", &error))?;
         DiskBackend::open_existing(root, deps)
     }
@@ -145,29 +140,32 @@ fn unusable_directory_error(root: &Path, allowed: &str, error: &dyn Display) -> 
 }
 
 /// Durably creates the directory and its staging directory, and deletes files left by crashes.
-fn prepare(root: &Path, now: UnixNanos) -> io::Result<()> {
+fn prepare(root: &Path) -> io::Result<()> {
     let staging = root.join(STAGING);
     fs::create_dir_all(&staging)?;
     sync_directories(&fs::canonicalize(&staging)?, None)?;
-    let now = std::time::UNIX_EPOCH + Duration::from_nanos(now.0);
     for entry in fs::read_dir(&staging)? {
-        let entry = entry?;
-        let modified = entry.metadata()?.modified()?;
-        if now.duration_since(modified).is_ok_and(|age| age > STAGED_AGE_MAX) {
-            fs::remove_file(entry.path())?;
+        let path = entry?.path();
+        // Other processes may share the directory. Each locks the file that it is writing.
+        let is_abandoned = |file: File| !matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+        if File::options().write(true).open(&path).is_ok_and(is_abandoned) {
+            match fs::remove_file(path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
         }
     }
     Ok(())
 }
 
 fn create(root: &Path, staged: &Path, path: &Path, body: &[u8]) -> io::Result<CreateOutcome> {
-    let linked = write_staged(staged, body).and_then(|()| link(root, staged, path));
+    let linked = write_staged(staged, body).and_then(|_locked| link(root, staged, path));
     // If this fails, the next start deletes the staged file.
     let _ = fs::remove_file(staged);
     linked
 }
 
-fn write_staged(staged: &Path, body: &[u8]) -> io::Result<()> {
+fn write_staged(staged: &Path, body: &[u8]) -> io::Result<File> {
     let create = || File::options().write(true).create_new(true).open(staged);
     let mut file = match create() {
         // The volume of the bucket may have been mounted after this process started. If the
@@ -178,8 +176,11 @@ fn write_staged(staged: &Path, body: &[u8]) -> io::Result<()> {
         }
         created => created?,
     };
+    // Without the lock, a process that starts now makes this upload fail, and it is repeated.
+    let _ = file.try_lock();
     file.write_all(body)?;
-    file.sync_all()
+    file.sync_all()?;
+    Ok(file)
 }
 
 /// Publishes the staged file under `path`, unless that exists: a hard link never replaces a file.
@@ -266,21 +267,14 @@ mod tests {
     }
 
     #[test]
-    fn only_old_staged_files_are_swept() {
+    fn a_staged_file_is_swept_once_its_writer_is_gone() {
         let directory = tempfile::tempdir().unwrap();
-        prepare(directory.path(), UnixNanos(0)).unwrap();
         let staged = directory.path().join(STAGING).join("0123");
-        fs::write(&staged, b"half").unwrap();
-        let written = fs::metadata(&staged).unwrap().modified().unwrap();
-        let written = written.duration_since(std::time::UNIX_EPOCH).unwrap();
-        let after = |seconds| {
-            let time = written + Duration::from_secs(seconds);
-            UnixNanos(u64::try_from(time.as_nanos()).unwrap())
-        };
-        prepare(directory.path(), UnixNanos(0)).unwrap();
-        prepare(directory.path(), after(3_600)).unwrap();
+        let writer = write_staged(&staged, b"half").unwrap();
+        prepare(directory.path()).unwrap();
         assert!(staged.exists());
-        prepare(directory.path(), after(3_601)).unwrap();
+        drop(writer);
+        prepare(directory.path()).unwrap();
         assert!(!staged.exists());
     }
 
