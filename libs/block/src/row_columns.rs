@@ -17,7 +17,7 @@ use crate::format::services::ServiceDictionary;
 use crate::format::trace_table::TraceEntry;
 use crate::index::BlockSearcher;
 use crate::lookup::row_values::{
-    ValueRowsVisitor, ValueVisitor, rare_text_rows, sender_weights, visit_every_value,
+    ValueRowsVisitor, ValueVisitor, sender_weights, unindexed_text_rows, visit_every_value,
     visit_with_events,
 };
 use crate::lookup::source::{IndexSource, RecordKind};
@@ -170,11 +170,12 @@ pub trait RowColumns {
         visit: &mut ValueRowsVisitor<'_>,
     ) -> Result<bool, BlockError>;
 
-    /// The rows that [`RowColumns::visit_every_value`] visits without a value because their text is rare.
+    /// The rows that [`RowColumns::visit_every_value`] visits without a value because their text is
+    /// rare or long.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
-    fn rows_with_rare_text(&self, field: &ScopedField) -> Result<RowSet, BlockError>;
+    fn rows_with_unindexed_text(&self, field: &ScopedField) -> Result<RowSet, BlockError>;
 }
 
 fn attribute_names(source: &impl IndexSource) -> Vec<Arc<str>> {
@@ -424,8 +425,8 @@ impl RowColumns for &BlockSearcher {
         visit_every_value(*self, field, visit)
     }
 
-    fn rows_with_rare_text(&self, field: &ScopedField) -> Result<RowSet, BlockError> {
-        rare_text_rows(*self, field)
+    fn rows_with_unindexed_text(&self, field: &ScopedField) -> Result<RowSet, BlockError> {
+        unindexed_text_rows(*self, field)
     }
 }
 
@@ -576,7 +577,7 @@ impl RowColumns for TableView<'_> {
         visit_every_value(self, field, visit)
     }
 
-    fn rows_with_rare_text(&self, field: &ScopedField) -> Result<RowSet, BlockError> {
-        rare_text_rows(self, field)
+    fn rows_with_unindexed_text(&self, field: &ScopedField) -> Result<RowSet, BlockError> {
+        unindexed_text_rows(self, field)
     }
 }

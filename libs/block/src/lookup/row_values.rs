@@ -8,7 +8,7 @@ use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField, ValuePredicate}
 use clew_traceql::value::Static;
 use hashbrown::HashMap;
 
-use super::probe::{self, ProbePlan};
+use super::probe::{self, ProbePlan, ProbeValues, TermProbe};
 use super::source::{IndexSource, KeyInfo, TermRef};
 use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
@@ -247,13 +247,22 @@ pub(crate) fn visit_every_value(
     if is_damaged.get() { Err(invalid_term_error()) } else { Ok(several) }
 }
 
-/// The rows whose text under a field is rare, so that the index does not have it.
-pub(crate) fn rare_text_rows(
+/// The rows whose text under a field is rare or long, so that the index does not have all of it.
+pub(crate) fn unindexed_text_rows(
     source: &impl IndexSource,
     field: &ScopedField,
 ) -> Result<RowSet, BlockError> {
     let key = index_key(field).and_then(|(scope, name)| source.key(scope, name.as_bytes()));
-    key.map_or(Ok(RowSet::new()), |key| source.rare_text_rows(key.handle))
+    let Some(key) = key else { return Ok(RowSet::new()) };
+    let mut found = source.rare_text_rows(key.handle)?;
+    for code in [code::LONG_STRING, code::LONG_STRING | code::ARRAY] {
+        let probe = TermProbe::new(code, ProbeValues::ALL, true);
+        source.visit_terms(key.handle, Some(&probe), &mut |term| {
+            source.visit_rows(&term.address, &mut |rows| rows.for_each(|row| found.insert(row)))?;
+            Ok(ControlFlow::Continue(()))
+        })?;
+    }
+    Ok(found)
 }
 
 /// Decodes a term. `None` if the index does not store the complete value.

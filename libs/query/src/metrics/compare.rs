@@ -11,9 +11,9 @@ mod counter;
 mod finalize;
 mod majority;
 mod pending;
-mod rare_texts;
 mod resources;
 mod rows;
+mod unindexed_texts;
 mod value;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,9 +41,8 @@ const TOP: usize = 10;
 /// Number of values that are kept per attribute until all partial results are merged.
 const VALUES_MAX: usize = 500;
 
-/// For longer strings only the presence of the attribute is counted, because an index stores only a
-/// prefix.
-const TEXT_BYTES_MAX: usize = 256;
+/// Longer strings would bloat the response. Their attribute is marked as having more values.
+const TEXT_BYTES_MAX: usize = 4_096;
 
 /// The intrinsics that are compared, and their names in the response.
 const INTRINSICS: [(Intrinsic, &str); 4] = [
@@ -126,12 +125,13 @@ fn attribute_label(scope: AttributeScope, name: &str) -> Static {
     Static::String(Arc::from(field.to_string()))
 }
 
+fn is_too_long(value: &BorrowedValue<'_>) -> bool {
+    matches!(value, BorrowedValue::Text(text) if text.len() > TEXT_BYTES_MAX)
+}
+
 /// Whether the value itself is counted, as opposed to only the presence of its attribute.
 fn is_countable(value: &BorrowedValue<'_>) -> bool {
-    match value {
-        BorrowedValue::Text(text) => text.len() <= TEXT_BYTES_MAX,
-        BorrowedValue::Other(value) => !value.is_nil(),
-    }
+    !is_too_long(value) && !matches!(value, BorrowedValue::Other(Static::Nil))
 }
 
 /// Whether an intrinsic is set. Every span has all of them, if only as an empty string.
@@ -179,6 +179,10 @@ pub(super) fn compare_span(
         }
     }
     for (LabelValue(attribute), values) in attributes {
+        if values.iter().any(|value| is_too_long(&(&value.0).into())) {
+            let marked = accumulator.add_counts(&overflow_group(&attribute), &[(0, 1)]);
+            marked.map_err(MetricsEvalError::Query)?;
+        }
         let countable =
             values.into_iter().map(|value| value.0).filter(|value| is_countable(&value.into()));
         for value in std::iter::once(Static::Nil).chain(countable) {

@@ -10,7 +10,7 @@ use clew_block::BorrowedValue;
 
 use super::counter::{CellCounts, CompareCellId};
 use super::value::{BufferedValue, CompareValue};
-use super::{SIDES, VALUES_MAX, is_countable};
+use super::{SIDES, VALUES_MAX, is_countable, is_too_long};
 
 /// If there are too many values to keep all, this many are kept for each one that is shown.
 const KEPT_PER_SHOWN: usize = 10;
@@ -68,7 +68,9 @@ impl AttributeCounts {
         counts: &CellCounts,
     ) {
         let is_wanted = (0..SIDES).any(|side| self.may_keep(side, spans[side]));
-        let Some(value) = is_wanted.then(value).flatten().filter(is_countable) else { return };
+        let value = is_wanted.then(value).flatten();
+        self.has_too_many |= value.as_ref().is_some_and(is_too_long);
+        let Some(value) = value.filter(is_countable) else { return };
         let value = BufferedValue::new(value, &mut self.texts);
         let count_range = self.counts.len()..self.counts.len() + counts.len();
         self.counts.extend_from_slice(counts);

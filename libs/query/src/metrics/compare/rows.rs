@@ -10,8 +10,8 @@ use clew_traceql::value::Static;
 use super::attribute::AttributeCounts;
 use super::cells::CompareCells;
 use super::pending::PendingComparisons;
-use super::rare_texts::RareTexts;
 use super::resources::count_resource_attributes;
+use super::unindexed_texts::UnindexedTexts;
 use super::{CompareSelection, INTRINSICS, attribute_label, is_intrinsic_set};
 use crate::columns::SelectedRows;
 use crate::metrics::stored_values::StoredValues;
@@ -62,22 +62,22 @@ pub(crate) fn compare_rows(
         )
     };
     let chosen = |some: RowSet| some.intersection(&chosen);
-    let read = |(_, field): &(_, _)| RareTexts::read(rows, stored, field, [&counted, &chosen]);
-    let rare_texts = fields.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    let read = |(_, field): &(_, _)| UnindexedTexts::read(rows, stored, field, [&counted, &chosen]);
+    let unindexed_texts = fields.iter().map(read).collect::<Result<Vec<_>, _>>()?;
     if stored.is_missing_values() {
         return Ok(Some(PendingComparisons::default()));
     }
     let found = &mut AttributeCounts::new(selected.top);
     let mut attributes = count_resource_attributes(&mut cells, rows, found);
     let within = rows.within.map(RowBitmap::from);
-    for ((label, field), rare) in fields.into_iter().zip(rare_texts) {
-        for (text, rows) in &rare.rows {
+    for ((label, field), unindexed) in fields.into_iter().zip(unindexed_texts) {
+        for (text, rows) in &unindexed.rows {
             cells.add(&|| Some(BorrowedValue::Text(text)), ValueRows::List(rows), found);
         }
         // The index has these rows too, and they count towards the total there.
         cells.take_all();
         let mut counts = count_field(&mut cells, rows, within.as_ref(), &field, found)?;
-        counts.has_too_many |= rare.is_incomplete;
+        counts.has_too_many |= unindexed.is_incomplete;
         attributes.push((label, counts));
     }
     Ok(Some(PendingComparisons::from_source(cells.layout, attributes)))

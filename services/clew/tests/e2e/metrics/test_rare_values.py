@@ -56,6 +56,18 @@ def test_a_comparison_has_the_top_value_although_the_index_lacks_it(server):
         server.flush()
 
 
+def test_a_comparison_has_long_texts_or_marks_their_attribute(server):
+    statement, prompt = "SELECT " + "column, " * 100, "words " * 1_000
+    spans = [span((number + 1).to_bytes(16, "big"), ROOT, status=2, sql=statement, prompt=prompt) for number in range(9)]
+    assert Ledger(server).send(request(spans))
+    for _ in ("in the head", "in a block"):
+        compared = totals(server, "{} | compare({ status = error })")
+        assert ({"__meta_type": "selection", "span.sql": statement}, 9) in compared
+        marked = {name for labels, _ in compared if "__meta_error" in labels for name in labels}
+        assert marked == {"__meta_error", "span.prompt"}
+        server.flush()
+
+
 def test_a_comparison_shows_fewer_values_to_stay_within_the_limit_on_series(clew):
     server = clew("querier.query.series_max=100")
     spans = [span((number + 1).to_bytes(16, "big"), ROOT, status=2 * (number % 2), a=number, b=number, c=number)

@@ -1,5 +1,5 @@
-//! The rare texts of a comparison. An index lacks them, because all their rows are in one page, or
-//! because a head has seen too many others first. Yet one of them may be on all selected spans. So they
+//! The texts of a comparison that an index lacks: they are long, all their rows are in one page, or
+//! a head has seen too many others first. Yet one of them may be on all selected spans. So they
 //! are read from the stored spans, as far as that is cheap.
 
 use std::collections::BTreeMap;
@@ -20,26 +20,26 @@ const PAGE_ROWS: u32 = 1_024;
 /// The most pages of a block that are read for one attribute.
 const PAGES_MAX: usize = 32;
 
-/// The rare texts of one field.
+/// The unindexed texts of one field.
 #[derive(Default)]
-pub(super) struct RareTexts {
+pub(super) struct UnindexedTexts {
     /// Each with ascending rows.
     pub(super) rows: BTreeMap<Arc<str>, Vec<u32>>,
-    /// Whether some rows that count have a rare text that was not read.
+    /// Whether some rows that count have a text that was not read.
     pub(super) is_incomplete: bool,
 }
 
-impl RareTexts {
+impl UnindexedTexts {
     /// Reads the texts of all rows that are `counted`, or else of the `selected` ones, or else none.
     pub(super) fn read(
         rows: SelectedRows<'_>,
         stored: &impl StoredValueSource,
         field: &ScopedField,
         [counted, selected]: [&dyn Fn(RowSet) -> RowSet; 2],
-    ) -> Result<RareTexts, BlockError> {
-        let all = rows.columns.rows_with_rare_text(field)?;
+    ) -> Result<UnindexedTexts, BlockError> {
+        let all = rows.columns.rows_with_unindexed_text(field)?;
         if all.is_empty() {
-            return Ok(RareTexts::default());
+            return Ok(UnindexedTexts::default());
         }
         let is_cheap = |wanted: &RowSet| {
             wanted.len() <= ROWS_MAX && (rows.index.is_scattered() || pages(wanted) <= PAGES_MAX)
@@ -49,7 +49,7 @@ impl RareTexts {
             true => all.clone(),
             false => Some(selected(all.clone())).filter(is_cheap).unwrap_or_default(),
         };
-        let (mut texts, mut read) = (RareTexts::default(), 0);
+        let (mut texts, mut read) = (UnindexedTexts::default(), 0);
         stored.resolve(field, &mut unknown, &mut |value, rows| {
             if let Static::String(text) = value {
                 let of_text = texts.rows.entry(Arc::clone(text)).or_default();
