@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clew_catalog::{ObjectKey, ShardId};
 use clew_model::{TimeRange, TraceId, UnixNanos, inject_bug};
-use clew_proto::query::v1::{FoundTrace, Inspected, SearchRequest};
+use clew_proto::query::v1::{Inspected, SearchRequest};
 use clew_query::{SearchPlan, SplitSet, ValueSelector};
 use futures::future::join_all;
 use futures::stream::{self, StreamExt};
@@ -24,6 +24,7 @@ use crate::partial::missing::MissingSources;
 use crate::skip_index::ValueCandidates;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::paused::found_period;
 
 /// Maximum number of selectors that are looked up, in search of one that leaves few blocks.
 const SELECTORS_MAX: usize = 3;
@@ -212,11 +213,7 @@ impl QueryScope<'_> {
         selected.is_in_heads = in_heads.iter().any(|response| !response.traces.is_empty());
         for response in in_blocks.iter().chain(&in_heads) {
             cost.add(0, response.inspected.as_ref());
-            selected.periods.extend(response.traces.iter().filter_map(|found: &FoundTrace| {
-                let start = UnixNanos(found.start_unix_nanos);
-                let end = UnixNanos(start.0.saturating_add(found.duration_nanos));
-                Some((TraceId::from_wire(&found.trace_id)?, TimeRange { start, end }))
-            }));
+            selected.periods.extend(response.traces.iter().filter_map(found_period));
         }
         selected.inspected = cost.inspected;
         Ok((of_blocks.is_empty() && of_heads.is_empty()).then_some(selected))

@@ -1,9 +1,9 @@
-//! Marks a search that may have missed a trace, because the cap has dropped log records of it.
+//! Marks a search or a count that may have missed a trace, because the cap has dropped log records of it.
 
 use async_trait::async_trait;
 use clew_model::logs::DROPPED_MARK;
 use clew_model::{TenantId, TimeRange};
-use clew_traceql::ast::{PipelineStage, QueryBody, SpansetExpr};
+use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr};
 use clew_traceql::{FieldExpr, FieldRef, Query, Static};
 use futures::future::BoxFuture;
 
@@ -13,7 +13,7 @@ use crate::error::ReadResult;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SearchProgress;
-use crate::request::SearchRequest;
+use crate::request::{MetricsRequest, SearchRequest};
 use crate::run::SnapshotRead;
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -33,39 +33,66 @@ impl QueryCoordinator {
             let query = clew_traceql::parse(&search.query).ok().filter(Query::reads_events);
             let is_due = has_room && result.value.searched_after.is_none();
             let Some(query) = query.filter(|_| is_due) else { return };
-            let has_logs = self.run(tenants, &LogPresence(search.remaining_range())).await;
-            if has_logs.is_ok_and(|(of_tenants, _)| !of_tenants.contains(&true)) {
-                return;
-            }
-            let capped = SearchRequest {
-                query: query_for_capped(&query),
-                limit: u32::try_from(found.len() + 1).unwrap_or(u32::MAX),
-                spans_per_spanset: 1,
-                page: None,
-                ..search.clone()
-            };
-            let progress = SearchProgress::default();
-            let capped = self.search_within(tenants, &capped, &progress, time_limit).await;
-            let capped = capped.ok().map(|capped| capped.value);
-            let mut traces = capped.iter().flat_map(|capped| &capped.response.traces);
-            let why = match traces.find(|it| found.iter().all(|of| of.trace_id != it.trace_id)) {
-                Some(trace) => format!(
-                    "traces such as {} have more than trace_logs_max, and the dropped ones may match",
-                    trace.trace_id
-                ),
-                None if capped.as_ref().is_some_and(|it| it.searched_after.is_none()) => return,
-                None => "the search for traces with more than trace_logs_max did not finish".into(),
-            };
-            result.missing.add("cut", "log records".to_owned(), why);
+            let QueryBody::Search(pipeline) = &query.body else { return };
+            let capped = SearchRequest { query: query_for_capped(pipeline), ..search.clone() };
+            let found = Vec::from_iter(found.iter().map(|trace| trace.trace_id.as_str()));
+            self.report_capped(tenants, capped, &found, time_limit, &mut result.missing).await;
         })
+    }
+
+    /// Adds a mark if `metrics` depends on log records, and a trace that could count has lost some.
+    pub(super) async fn mark_capped_counts(
+        &self,
+        tenants: &[TenantId],
+        metrics: &MetricsRequest,
+        missing: &mut MissingSources,
+    ) {
+        let whole = Query { body: QueryBody::Metrics(metrics.expr.clone()), hints: Vec::new() };
+        for query in metrics.expr.queries().into_iter().filter(|_| whole.reads_events()) {
+            let capped = SearchRequest {
+                query: query_for_capped(&query.pipeline),
+                range: Some(metrics.range()),
+                ..SearchRequest::default()
+            };
+            self.report_capped(tenants, capped, &[], None, missing).await;
+        }
+    }
+
+    /// Adds the mark if the search for `capped` traces has a result besides those that were `found`.
+    async fn report_capped(
+        &self,
+        tenants: &[TenantId],
+        capped: SearchRequest,
+        found: &[&str],
+        time_limit: Option<&SearchTimeLimit>,
+        missing: &mut MissingSources,
+    ) {
+        let has_logs = self.run(tenants, &LogPresence(capped.remaining_range())).await;
+        if has_logs.is_ok_and(|(of_tenants, _)| !of_tenants.contains(&true)) {
+            return;
+        }
+        let limit = u32::try_from(found.len() + 1).unwrap_or(u32::MAX);
+        let capped = SearchRequest { limit, spans_per_spanset: 1, page: None, ..capped };
+        let progress = SearchProgress::default();
+        let capped = self.search_within(tenants, &capped, &progress, time_limit).await;
+        let capped = capped.ok().map(|capped| capped.value);
+        let mut traces = capped.iter().flat_map(|capped| &capped.response.traces);
+        let why = match traces.find(|trace| !found.contains(&trace.trace_id.as_str())) {
+            Some(trace) => format!(
+                "traces such as {} have more than trace_logs_max, and the dropped ones may match",
+                trace.trace_id
+            ),
+            None if capped.as_ref().is_some_and(|it| it.searched_after.is_none()) => return,
+            None => "the search for traces with more than trace_logs_max did not finish".into(),
+        };
+        missing.add("cut", "log records".to_owned(), why);
     }
 }
 
-/// A query for the capped traces that could match `query`. Of a single filter, the conditions that do
+/// A query for the capped traces that could match `pipeline`. Of a single filter, the conditions that do
 /// not depend on records stay.
-fn query_for_capped(query: &Query) -> String {
+fn query_for_capped(pipeline: &Pipeline) -> String {
     let capped = format!("{{ event:name = {} }}", Static::string(DROPPED_MARK));
-    let QueryBody::Search(pipeline) = &query.body else { return capped };
     let Some(PipelineStage::Spanset(SpansetExpr::Filter(FieldExpr::And(terms)))) =
         pipeline.stages.first()
     else {
@@ -102,7 +129,10 @@ mod tests {
 
     #[test]
     fn only_conditions_on_spans_narrow_the_capped_traces() {
-        let capped = |query| query_for_capped(&clew_traceql::parse(query).unwrap());
+        let capped = |query| match clew_traceql::parse(query).unwrap().body {
+            QueryBody::Search(pipeline) => query_for_capped(&pipeline),
+            other => panic!("{other:?}"),
+        };
         let all = r#"{ event:name = "clew.dropped_logs" }"#;
         assert_eq!(capped(r#"{ "full" || name = "job" }"#), all);
         assert_eq!(capped(r#"{ "full" && event.level = "WARN" }"#), all);

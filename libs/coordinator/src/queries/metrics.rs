@@ -185,11 +185,14 @@ async fn count_stored(
         true => MatchLocation::Anywhere,
         false => Box::pin(scope.locate_matches(&selectors, ThinnedBlocks::Reported)).await?,
     };
-    // An estimate counts each fragment on its own anyway.
-    let paused = match scan.plan.is_local() || sampling == MetricsSampling::Estimate {
-        true => PausedTraces::default(),
-        false => {
-            scope.paused_traces(PauseQuery::of_range(scope.range, &selectors), missing).await?
+    let reads_logs = scan.plan.log_plan().is_some();
+    let paused = match (sampling, scan.plan.is_local()) {
+        // An estimate counts each fragment on its own anyway.
+        (MetricsSampling::Estimate, _) => PausedTraces::default(),
+        (_, true) => Box::pin(scope.traces_with_long_spans(reads_logs, missing)).await?,
+        (_, false) => {
+            let query = PauseQuery { reads_logs, ..PauseQuery::of_range(scope.range, &selectors) };
+            scope.paused_traces(query, missing).await?
         }
     };
     let (whole, scope) = (scope, location.narrow(scope));

@@ -236,6 +236,15 @@ impl TenantSnapshot {
         })
     }
 
+    /// Whether some block has log records, and none of them in `range`.
+    pub(crate) fn has_logs_outside(&self, range: TimeRange) -> bool {
+        let listed = self.view.blocks_near(&self.tenant, TimeRange::ALL.start, TimeRange::ALL.end);
+        let newer = self.newer.iter().filter_map(|object| object.block(&self.tenant));
+        let mut logs =
+            listed.map(|(_, block)| block).chain(newer).filter_map(|it| it.logs.as_ref());
+        logs.any(|logs| !range.overlaps(logs.min_time, logs.max_time))
+    }
+
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
         self.view.cluster
     }

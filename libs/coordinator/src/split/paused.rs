@@ -2,19 +2,20 @@
 //!
 //! No mark joins their fragments. But a trace has one root, so all its other fragments lack one. Such
 //! fragments are listed from the trace tables, and looked up by ID unless their root is near. A query
-//! leaves out the traces that turn out to be paused, and evaluates them on their own.
+//! leaves out the traces that turn out to be paused, and evaluates them on their own. A query that
+//! reads log records does the same with spans that outlast the horizon, whose records may be as far away.
 
 use std::collections::BTreeMap;
 
 use clew_model::time::{HOUR_NANOS, MINUTE_NANOS};
 use clew_model::{TimeRange, TraceId, UnixNanos};
-use clew_proto::query::v1::{FoundTrace, SplitTraceExtent};
-use clew_query::{SplitSet, ValueSelector};
+use clew_proto::query::v1::{FoundTrace, SearchRequest, SplitTraceExtent};
+use clew_query::{SearchPlan, SplitSet, ValueSelector};
 
 use super::detached::ExtentsLeafQuery;
 use crate::cost::StepCost;
-use crate::error::ReadResult;
-use crate::fanout::leaf_query::CopyPeriodLeafQuery;
+use crate::error::{ReadResult, to_service_error};
+use crate::fanout::leaf_query::{CopyPeriodLeafQuery, SearchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{ESTIMATED, MissingSources};
 use crate::snapshot::block_ref::BlockRef;
@@ -61,6 +62,8 @@ pub(crate) struct PauseQuery<'a> {
     /// Whether a single span shows that its trace matches. A match within the range is then among
     /// `found`, and little is spent on the others.
     pub(crate) is_local: bool,
+    /// Whether it depends on log records.
+    pub(crate) reads_logs: bool,
     /// The results of a search so far.
     pub(crate) found: &'a [FoundTrace],
     /// How many results it asks for.
@@ -70,7 +73,8 @@ pub(crate) struct PauseQuery<'a> {
 impl<'a> PauseQuery<'a> {
     /// For a query that looks at every trace in the range as a whole.
     pub(crate) const fn of_range(range: TimeRange, selectors: &'a [ValueSelector]) -> Self {
-        PauseQuery { since: range.start, selectors, is_local: false, found: &[], limit: 0 }
+        let (since, is_local, reads_logs) = (range.start, false, false);
+        PauseQuery { since, selectors, is_local, reads_logs, found: &[], limit: 0 }
     }
 }
 
@@ -122,6 +126,13 @@ fn join_extents(
     traces
 }
 
+/// The ID of a search result, and the period of its spans.
+pub(crate) fn found_period(found: &FoundTrace) -> Option<(TraceId, TimeRange)> {
+    let start = UnixNanos(found.start_unix_nanos);
+    let end = UnixNanos(start.0.saturating_add(found.duration_nanos));
+    Some((TraceId::from_wire(&found.trace_id)?, TimeRange { start, end }))
+}
+
 const fn nanos(period: TimeRange) -> u64 {
     period.end.0.saturating_sub(period.start.0)
 }
@@ -147,8 +158,9 @@ impl QueryScope<'_> {
         missing: &mut MissingSources,
     ) -> ReadResult<PausedTraces> {
         let (context, now) = (self.context, self.context.clock.now_unix());
+        let long = Box::pin(self.traces_with_long_spans(query.reads_logs, missing)).await?;
         if !self.may_have_pauses(now) || Box::pin(self.is_before_all_spans()).await? {
-            return Ok(PausedTraces::default());
+            return Ok(long);
         }
         let small = ListingBudget { blocks: SMALL_TENANT_BLOCKS, traces: u64::MAX };
         let mut search = PauseSearch {
@@ -158,7 +170,7 @@ impl QueryScope<'_> {
             is_small_tenant: self.blocks_within(TimeRange::ALL, small).is_some(),
             unreadable: MissingSources::default(),
             is_cut: false,
-            paused: PausedTraces::default(),
+            paused: long,
         };
         let (outcome, nanos) = context.timed(Box::pin(search.run())).await;
         outcome?;
@@ -168,14 +180,45 @@ impl QueryScope<'_> {
                 "there are too many blocks or traces without a root to look at",
                 missing,
             );
-        } else if !query.is_local && missing.is_empty() && !unreadable.is_empty() {
-            report_unjoined("not all blocks can be read", missing);
+        } else if !query.is_local && missing.is_empty() {
+            missing.merge(unreadable);
         }
         if !paused.0.is_empty() {
             let kept = paused.0.len() as u64;
             self.record(StepCost { kept, nanos, ..StepCost::new("find paused traces", 0) });
         }
         Ok(paused)
+    }
+
+    /// The traces in the range that may have log records beyond its horizon, if a query `reads_logs`.
+    pub(crate) async fn traces_with_long_spans(
+        self,
+        reads_logs: bool,
+        missing: &mut MissingSources,
+    ) -> ReadResult<PausedTraces> {
+        let (horizon, near) = (self.context.horizon(), self.range.widened(self.context.horizon()));
+        if !reads_logs || !self.snapshot.has_logs_outside(near) {
+            return Ok(PausedTraces::default());
+        }
+        let request = SearchRequest {
+            tenant: self.snapshot.tenant.to_string(),
+            query: format!("{{ duration > {horizon}ns }}"),
+            start_unix_nanos: self.range.start.0,
+            end_unix_nanos: self.range.end.0,
+            limit: u32::try_from(LOOK_UPS_MAX + 1).unwrap_or(u32::MAX),
+            spans_per_spanset: 1,
+            ..SearchRequest::default()
+        };
+        let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
+        let query = SearchLeafQuery { request: &request, plan: &plan, deadline: None };
+        let responses = self.query_leaves(&self.blocks(false, missing), &query, missing).await?;
+        let found = responses.iter().flat_map(|response| &response.traces);
+        let mut long = BTreeMap::from_iter(found.filter_map(found_period));
+        if long.len() > LOOK_UPS_MAX {
+            report_unjoined("too many spans outlast the horizon", missing);
+            long = long.into_iter().take(LOOK_UPS_MAX).collect();
+        }
+        Ok(PausedTraces(long))
     }
 
     /// False if all blocks are so new that the marks join them, and so near that the query reads them.
@@ -247,12 +290,9 @@ impl PauseSearch<'_> {
         }
         let (mut rootless, mut with_root) = (BTreeMap::new(), BTreeMap::new());
         for found in query.found {
-            let Some(id) = TraceId::from_wire(&found.trace_id) else { continue };
-            let start = UnixNanos(found.start_unix_nanos);
-            let end = UnixNanos(start.0.saturating_add(found.duration_nanos));
+            let Some((id, period)) = found_period(found) else { continue };
             let has_root = found.metadata.as_ref().is_some_and(|it| !it.root_trace_name.is_empty());
-            if has_root { &mut with_root } else { &mut rootless }
-                .insert(id, TimeRange { start, end });
+            if has_root { &mut with_root } else { &mut rootless }.insert(id, period);
         }
         if !query.is_local || self.is_small_tenant {
             let listed = self.list_rootless(from_since).await?;

@@ -171,8 +171,9 @@ async fn paused_traces(
         return Ok(PausedTraces::default());
     }
     let request = query::SearchRequest { limit: 1, spans_per_spanset: 1, ..cursor.request.clone() };
-    let is_local = SearchPlan::from_request(&request).map_err(to_service_error)?.is_local();
-    let query = PauseQuery { is_local, ..PauseQuery::of_range(scope.range, selectors) };
+    let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
+    let (is_local, reads_logs) = (plan.is_local(), plan.log_plan().is_some());
+    let query = PauseQuery { is_local, reads_logs, ..PauseQuery::of_range(scope.range, selectors) };
     // An export has no mark, and failing beyond the budget would rule out every long one.
     scope.paused_traces(query, &mut MissingSources::default()).await
 }

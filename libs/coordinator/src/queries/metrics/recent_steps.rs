@@ -56,6 +56,7 @@ impl QueryCoordinator {
                 false => keep_steps(&mut result.value.series, grid, complete),
             }
         }
+        Box::pin(self.mark_capped_counts(tenants, request, &mut result.missing)).await;
         Ok(result)
     }
 }

@@ -100,6 +100,7 @@ impl SlicedSearch<'_> {
             since: since.max(plan.range().start),
             selectors: self.selectors,
             is_local: plan.is_local() && !is_resumed,
+            reads_logs: plan.log_plan().is_some(),
             found: &found.traces,
             limit: plan.limit(),
         };

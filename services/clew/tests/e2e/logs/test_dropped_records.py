@@ -71,3 +71,21 @@ def test_the_cap_keeps_the_highest_levels_and_both_ends(clew):
     assert missed["status"] == "PARTIAL" and "trace_logs_max" in missed["message"] and not missed.get("traces")
     for complete in ('{ "disk is full" }', '{ "line 0600" && name = "other" }', '{ name = "other" }'):
         assert "status" not in server.get("/api/search", q=complete).json(), complete
+    now = int(time.time())
+    for query, is_marked in (('{ "line 0600" }', True), ('{ "line 0600" && name = "other" }', False)):
+        counted = server.get("/api/metrics/query", q=query + " | count_over_time()", start=now - 900, end=now + 60)
+        assert ("trace_logs_max" in counted.json().get("message", "")) == is_marked, counted
+
+
+def test_a_long_span_has_its_early_records_in_a_late_range(server):
+    now, hour = int(time.time()), 3_600
+    start = (now - 3 * hour) * 10**9
+    early = record("disk is full", traceId=trace_id(1), severityNumber=WARN, timeUnixNano=start + 10**9, flags=1)
+    assert send(server, early).status == 200
+    server.flush()
+    finish(server, start, 1, 2)
+    recent = {"start": now - 600, "end": now + 60}
+    for _ in ("in the head", "in a block"):
+        assert server.found_ids('{ "disk is full" }', **recent) == [trace_id(1)]
+        assert server.found_ids('{ !"disk is full" }', **recent) == [trace_id(2)]
+        server.flush()
