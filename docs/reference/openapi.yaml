@@ -1088,14 +1088,19 @@ paths:
       summary: Accept a change as the new normal
       tags: [Incidents]
       x-permission: operate
-      description: This ends an open incident. It is safe to repeat the request.
+      description: This ends an open incident, or the faults of one owner. It is safe to repeat the request.
+      parameters:
+        - name: owner
+          in: query
+          description: Only the faults of this owner, or `<none>`. It is required if the open faults have several.
+          schema: {type: string}
       responses:
         "204": {description: The incident is accepted.}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/Error", description: The tenant has no such incident.}
-        "409": {$ref: "#/components/responses/Error", description: The incident has ended by itself.}
+        "409": {$ref: "#/components/responses/Error", description: "The incident has ended by itself, or `owner` is missing or has no fault in it."}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}

@@ -315,8 +315,11 @@ pub struct DeleteTraces {
     pub query: String,
     /// Idempotency key.
     pub request: RequestId,
-    /// Whether the texts of incidents stay. The sender then drops those that quote what is deleted.
+    /// Whether all texts of incidents stay. Only releases up to 0.5.0 set it.
     pub keeps_texts: bool,
+    /// The texts of incidents that the sender has found to have nothing of what is deleted. All others
+    /// go, also those that were stored since it looked.
+    pub spared_texts: Vec<crate::EvidenceKey>,
 }
 
 /// Deletes names from the rollups of all objects registered before. Repeating a request changes
@@ -329,7 +332,7 @@ pub struct DeleteSeries {
     pub name_hashes: Vec<u64>,
     /// Idempotency key.
     pub request: RequestId,
-    /// As in [`DeleteTraces`].
+    /// Whether the texts of incidents stay. The sender then drops those that quote what is deleted.
     pub keeps_texts: bool,
 }
 
@@ -527,6 +530,9 @@ impl CatalogCommand {
             | CatalogCommand::DropEvidence(_)
             | CatalogCommand::ForgetEvidence(_)
             | CatalogCommand::ConfirmBackupsPruned(_) => FeatureLevel::INCIDENTS,
+            CatalogCommand::DeleteTraces(deletion) if !deletion.spared_texts.is_empty() => {
+                FeatureLevel::SPARED_TEXTS
+            }
             CatalogCommand::DeleteTraces(DeleteTraces { keeps_texts: true, .. })
             | CatalogCommand::DeleteSeries(DeleteSeries { keeps_texts: true, .. }) => {
                 FeatureLevel::KEPT_TEXTS

@@ -16,7 +16,7 @@
 //! | 6 | block format 3; blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2; [`crate::PutIncident`] |
 //! | 7 | sampling counts a trace with parts in several blocks as a whole; deletions that keep the texts of incidents; the counting rules V3; [`crate::SetMute`] |
 //! | 8 | blocks say whether their spans without a parent ID are roots; metrics queries find split traces by the spans that count; routines among a tenant's incidents; recurring mute rules; the counting rules V4 |
-//! | 9 | the name by which senders call the single tenant; [`crate::ConfirmErased`]; log records keep the flag `sampled`, and dropped ones leave a mark; the counting rules V5 |
+//! | 9 | the name by which senders call the single tenant; [`crate::ConfirmErased`]; deletions that spare some texts of incidents; log records keep the flag `sampled`, and dropped ones leave a mark; the counting rules V5 |
 
 use clew_model::semconv::CountingRules;
 
@@ -105,6 +105,8 @@ impl FeatureLevel {
     /// Log records keep the flag `sampled`, and dropped ones leave a mark. Earlier releases would
     /// ignore the flag, and show the mark as a record.
     pub const DROPPED_LOG_MARKS: FeatureLevel = FeatureLevel(9);
+    /// A deletion of traces names the texts of incidents that stay. Earlier releases would drop them.
+    pub const SPARED_TEXTS: FeatureLevel = FeatureLevel(9);
     /// A change of an SLO or of sampling rules can name the version that it replaces.
     pub const CONDITIONAL_SETTINGS: FeatureLevel = FeatureLevel(9);
     /// Every node knows version 5 of the counting rules.

@@ -55,6 +55,7 @@ mod outcome;
 mod planner;
 pub mod restore;
 mod sampling;
+mod setting_version;
 mod shard;
 mod skip_index;
 mod state;
@@ -125,6 +126,7 @@ pub use restore::{
     ShardRestoreReport, is_restored_since, restore,
 };
 pub use sampling::TenantSampling;
+pub use setting_version::SettingVersion;
 pub use shard::{ShardLeadership, ShardLog, ShardPlacement, ShardView};
 pub use skip_index::{
     ListedSkipIndex, SkipIndexKey, SkipIndexKind, SkipIndexListing, SkipIndexPart,

@@ -49,7 +49,7 @@ pub use metrics::{
     GroupPartition, MatchedSpans, MetricsEvaluator, MetricsPlan, PartialMetrics, RollupEstimator,
     SeriesOptions, SourceMetrics,
 };
-pub use plan::{SearchPlan, ValueSelector};
+pub use plan::{IndexedSearch, SearchPlan, ValueSelector, may_look_for_id};
 pub use projection::{Projection, merge_projections};
 pub use rollup::{
     DELETED_NAME, DeletedNames, IndexRollup, LocatedFailure, PartialRollup, RecountedCalls,

@@ -21,6 +21,7 @@ use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::http::results_cache::{CacheableResult, ResultKey};
+use crate::incidents::mark_expected_causes;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
 
@@ -57,10 +58,9 @@ impl QueryHandler for DiagnoseQuery {
                 Box::pin(sample.diagnose(reader, &slo, request.query)).await?
             }
         };
-        Ok(PartialResult {
-            value: build_response(&value, PartialNotice::new(missing.message())),
-            missing,
-        })
+        let mut response = build_response(&value, PartialNotice::new(missing.message()));
+        mark_expected_causes(api, tenants, &value.causes, &mut response.causes).await;
+        Ok(PartialResult { value: response, missing })
     }
 }
 

@@ -13,6 +13,7 @@ use crate::deletion::{
     DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,
 };
 use crate::erasure::Erasure;
+use crate::evidence::EvidenceKey;
 use crate::feature::FeatureLevel;
 use crate::ids::{DeletionId, RequestId};
 use crate::key::ObjectKey;
@@ -32,7 +33,7 @@ impl CatalogState {
         &mut self,
         command: DeleteTraces,
     ) -> Result<CommandOutcome, CommandError> {
-        let DeleteTraces { tenant, mut ids, query, request, keeps_texts } = command;
+        let DeleteTraces { tenant, mut ids, query, request, keeps_texts, spared_texts } = command;
         let needs_ids = self.feature_level < FeatureLevel::INCIDENTS;
         if needs_ids && ids.is_empty() || ids.len() > DELETION_TRACES_MAX {
             let reason = format!("a deletion must have 1 to {DELETION_TRACES_MAX} traces");
@@ -48,7 +49,8 @@ impl CatalogState {
         ids.sort_unstable();
         ids.dedup();
         let scope = DeletionScope::Traces(ids.into());
-        self.add_deletion(tenant, scope, query, request, keeps_texts)
+        let spared = BTreeSet::from_iter(spared_texts);
+        self.add_deletion(tenant, scope, query, request, |key| keeps_texts || spared.contains(key))
     }
 
     pub(super) fn delete_series(
@@ -67,7 +69,7 @@ impl CatalogState {
         name_hashes.dedup();
         let scope = DeletionScope::Series(name_hashes.as_slice().into());
         let accepted =
-            self.add_deletion(tenant.clone(), scope, String::new(), request, keeps_texts)?;
+            self.add_deletion(tenant.clone(), scope, String::new(), request, |_| keeps_texts)?;
         self.remove_incidents_naming(&tenant, &name_hashes);
         Ok(accepted)
     }
@@ -100,7 +102,7 @@ impl CatalogState {
             DeletionScope::Tenant,
             String::new(),
             request,
-            false,
+            |_| false,
         )?;
         let mut keys: BTreeSet<ObjectKey> =
             self.by_tenant.get(&tenant).into_iter().flat_map(|o| o.keys()).copied().collect();
@@ -141,7 +143,7 @@ impl CatalogState {
         scope: DeletionScope,
         query: String,
         request: RequestId,
-        keeps_texts: bool,
+        spares: impl Fn(&EvidenceKey) -> bool,
     ) -> Result<CommandOutcome, CommandError> {
         let pending = self.deletions.values().filter(|record| record.done_at.is_none()).count();
         if pending >= PENDING_MAX {
@@ -166,7 +168,7 @@ impl CatalogState {
             traces: 0,
             spans: 0,
         };
-        self.delete_evidence(&deletion, keeps_texts);
+        self.delete_evidence(&deletion, spares);
         let deletes_names = !matches!(deletion.scope, DeletionScope::Traces(_));
         // A backup may also have incidents that have expired since, and the rules of a tenant.
         let may_be_in_backups = self.feature_level >= FeatureLevel::ERASURE

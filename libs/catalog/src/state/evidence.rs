@@ -165,13 +165,18 @@ impl CatalogState {
         CommandOutcome::Dropped
     }
 
-    /// Drops all evidence that may hold what a new deletion removes.
-    pub(super) fn delete_evidence(&mut self, deletion: &Deletion, keeps_texts: bool) {
+    /// Drops all evidence that may hold what a new deletion removes. Only its sender can read
+    /// texts, and `spares` those that it does not concern.
+    pub(super) fn delete_evidence(
+        &mut self,
+        deletion: &Deletion,
+        spares: impl Fn(&EvidenceKey) -> bool,
+    ) {
         inject_bug!("bug::deletion_spares_evidence", return);
         let own = self.evidence.tenant(&deletion.tenant);
         let keys = own.objects().map(|object| &object.key);
         let keys =
-            keys.filter(|key| may_hold_deleted_data(key, deletion, keeps_texts)).cloned().collect();
+            keys.filter(|key| may_hold_deleted_data(key, deletion, spares(key))).cloned().collect();
         self.drop_evidence(DropEvidence { keys, uploads_of: Some(deletion.tenant.clone()) });
     }
 
@@ -204,9 +209,8 @@ impl CatalogState {
     }
 }
 
-fn may_hold_deleted_data(key: &EvidenceKey, deletion: &Deletion, keeps_texts: bool) -> bool {
-    // Texts come from many more traces than are kept, and do not say from which.
-    key.subject.is_texts() && !keeps_texts
+fn may_hold_deleted_data(key: &EvidenceKey, deletion: &Deletion, is_spared: bool) -> bool {
+    key.subject.is_texts() && !is_spared
         || deletion.scope == DeletionScope::Tenant
         || key.subject.trace().is_some_and(|id| deletion.ids().binary_search(&id).is_ok())
 }

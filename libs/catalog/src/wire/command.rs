@@ -115,7 +115,7 @@ messages! {
     InputFailure { 1: object, 2: count, 3: reason }
     DropBlocks { 1: objects, 2: blocks }
     ConfirmDeleted { 1: objects }
-    DeleteTraces { 1: tenant, 2: ids, 3: query, 4: request, 5: keeps_texts with unless_default }
+    DeleteTraces { 1: tenant, 2: ids, 3: query, 4: request, 5: keeps_texts with unless_default, 6: spared_texts }
     RemoveTenant { 1: tenant, 2: request }
     RaiseFeatureLevel { 1: to }
     ForgetNode { 1: node }

@@ -68,7 +68,7 @@ fn delete_trace(state: &mut CatalogState) {
             ids: vec![TRACE],
             query: String::new(),
             request,
-            keeps_texts: false,
+            keeps_texts: false, spared_texts: Vec::new(),
         },
     );
 }
@@ -97,6 +97,23 @@ fn a_deletion_waits_for_copies_and_uploads() {
         run(&mut state, ForgetEvidence { keys });
         assert_eq!(state.deletions().all(|deletion| deletion.done_at.is_some()), is_done);
     }
+}
+
+#[test]
+fn a_deletion_spares_only_the_texts_that_its_sender_has_read() {
+    let mut state = catalog(9);
+    let [read, _concerned, replaced] = [7, 8, 9].map(|incident| keep(&mut state, Texts(incident)));
+    keep(&mut state, Texts(9));
+    let deletion = DeleteTraces {
+        tenant: tenant(),
+        ids: vec![TRACE],
+        query: String::new(),
+        request: RequestId([9; 16]),
+        keeps_texts: false,
+        spared_texts: vec![read, replaced],
+    };
+    run(&mut state, deletion);
+    assert_eq!(live(&state), [Texts(7)]);
 }
 
 #[test]

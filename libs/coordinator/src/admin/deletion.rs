@@ -18,7 +18,7 @@ use clew_runtime::ServiceError;
 use futures::future::{BoxFuture, join_all};
 
 use crate::coordinator::QueryCoordinator;
-use crate::evidence::quotes::DeletedValues;
+use crate::evidence::quotes::DeletedTraces;
 use crate::partial::missing::{MissingSources, PartialResult, require_complete};
 use crate::progress::SearchProgress;
 use crate::request::{DeletionRequest, SearchRequest};
@@ -130,25 +130,17 @@ impl QueryCoordinator {
         ids: &[TraceId],
         is_any_stored: bool,
     ) -> Result<Vec<u64>, ServiceError> {
-        // The texts of incidents may come from any trace that is deleted. If there is none, they may
-        // still quote one that has expired, or was sampled away.
-        let unmatched = match &request.search {
-            Some(search) if ids.is_empty() => {
-                let Ok(query) = clew_traceql::parse(&search.query) else { return Ok(Vec::new()) };
-                let values = DeletedValues::Query(query);
-                if self.find_quoting_texts(tenant, &values).await?.is_empty() {
-                    return Ok(Vec::new());
-                }
-                Some(values)
-            }
-            None if ids.is_empty() => return Ok(Vec::new()),
-            None if !is_any_stored && self.has_incident_texts(tenant).await? => {
-                Some(DeletedValues::Texts(ids.iter().map(ToString::to_string).collect()))
-            }
-            _ => None,
-        };
-        let unmatched =
-            unmatched.filter(|_| self.context.router.feature_level() >= FeatureLevel::KEPT_TEXTS);
+        let query = request.search.as_ref().and_then(|it| clew_traceql::parse(&it.query).ok());
+        let deleted = DeletedTraces::new(ids, is_any_stored, query);
+        let (concerned, mut spared) =
+            self.divide_texts(tenant, |texts| deleted.concern(texts)).await?;
+        // Without any trace, texts may still quote one that has expired, or was sampled away.
+        if ids.is_empty() && concerned.is_empty() {
+            return Ok(Vec::new());
+        }
+        if self.context.router.feature_level() < FeatureLevel::SPARED_TEXTS {
+            spared.clear();
+        }
         self.flush_heads(tenant).await?;
         let query = request.search.as_ref().map(|it| mask_values(&it.query)).unwrap_or_default();
         let mut deletions = Vec::new();
@@ -158,12 +150,10 @@ impl QueryCoordinator {
                 ids: part.to_vec(),
                 query: query.clone(),
                 request: self.request_id(),
-                keeps_texts: unmatched.is_some(),
+                keeps_texts: false,
+                spared_texts: spared.clone(),
             };
             deletions.push(self.propose_deletion(command).await?);
-        }
-        if let Some(values) = unmatched {
-            self.drop_quoting_texts(tenant, &values).await?;
         }
         Ok(deletions)
     }

@@ -88,22 +88,24 @@ impl QueryCoordinator {
         self.compute(evaluate).await?.map_err(to_service_error)
     }
 
-    /// The texts of incidents that quote one of the values.
-    pub(crate) async fn find_quoting_texts(
+    /// The texts of incidents that a deletion concerns, and the others.
+    pub(crate) async fn divide_texts(
         &self,
         tenant: &TenantId,
-        values: &DeletedValues,
-    ) -> Result<Vec<EvidenceKey>, ServiceError> {
-        let (evidence, mut keys) = (self.evidence(tenant).await?, Vec::new());
+        concerns: impl Fn(&[u8]) -> bool,
+    ) -> Result<(Vec<EvidenceKey>, Vec<EvidenceKey>), ServiceError> {
+        let evidence = self.evidence(tenant).await?;
         let texts = Vec::from_iter(evidence.objects().filter(|it| it.key.subject.is_texts()));
+        let (mut concerned, mut others) = (Vec::new(), Vec::new());
         for object in texts {
-            let is_quoted = match self.read_evidence(object).await {
+            let is_concerned = match self.read_evidence(object).await {
                 Err(error) if error.kind == ErrorKind::Corrupt => true,
-                read => values.are_quoted_in(&read?),
+                read => concerns(&read?),
             };
-            keys.extend(is_quoted.then(|| object.key.clone()));
+            let keys = if is_concerned { &mut concerned } else { &mut others };
+            keys.push(object.key.clone());
         }
-        Ok(keys)
+        Ok((concerned, others))
     }
 
     /// Completes a deletion that has kept the texts of incidents. It has cancelled all uploads, so no
@@ -113,11 +115,7 @@ impl QueryCoordinator {
         tenant: &TenantId,
         values: &DeletedValues,
     ) -> Result<(), ServiceError> {
-        self.drop_evidence(self.find_quoting_texts(tenant, values).await?).await
-    }
-
-    /// Whether any incident still quotes spans.
-    pub(crate) async fn has_incident_texts(&self, tenant: &TenantId) -> Result<bool, ServiceError> {
-        Ok(self.evidence(tenant).await?.objects().any(|object| object.key.subject.is_texts()))
+        let (quoting, _) = self.divide_texts(tenant, |texts| values.are_quoted_in(texts)).await?;
+        self.drop_evidence(quoting).await
     }
 }

@@ -1,6 +1,9 @@
 //! Whether a rule or the texts of an incident quote what a deletion names. If no stored trace
 //! matches, the traces may have expired, and only the values in the request tell what has to go.
 
+use std::collections::BTreeSet;
+
+use clew_model::TraceId;
 use clew_traceql::ast::{PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::{CompareOp, FieldExpr, Query, Static};
 use serde_json::Value;
@@ -12,15 +15,47 @@ pub enum DeletedValues {
     Texts(Vec<String>),
 }
 
+/// One batch of a deletion of traces.
+pub(crate) struct DeletedTraces {
+    ids: BTreeSet<String>,
+    is_any_stored: bool,
+    query: Option<DeletedValues>,
+}
+
+impl DeletedTraces {
+    pub(crate) fn new(ids: &[TraceId], is_any_stored: bool, query: Option<Query>) -> DeletedTraces {
+        let ids = ids.iter().map(ToString::to_string).collect();
+        DeletedTraces { ids, is_any_stored, query: query.map(DeletedValues::Query) }
+    }
+
+    /// Whether the stored texts of an incident were taken from one of them, name one as an example, or
+    /// have the values of the query. Texts that cannot be read are concerned, too.
+    pub(crate) fn concern(&self, stored: &[u8]) -> bool {
+        let Some((document, sources)) = decode_texts(stored) else { return true };
+        let (texts, is_deleted) = (QuotedTexts::of(&document), |id: &&str| self.ids.contains(*id));
+        let is_source = match sources {
+            // Releases up to 0.5.0 did not record any.
+            Value::Null => self.is_any_stored,
+            sources => QuotedTexts::of(&sources).0.iter().any(is_deleted),
+        };
+        is_source
+            || texts.0.iter().any(is_deleted)
+            || self.query.as_ref().is_some_and(|query| query.occur_in(&texts))
+    }
+}
+
+/// The texts of an incident, and the IDs of the traces that they were taken from. They are stored as a
+/// byte for the version, and JSON.
+fn decode_texts(stored: &[u8]) -> Option<(Value, Value)> {
+    let mut document: Value = serde_json::from_slice(stored.get(1..)?).ok()?;
+    let sources = document.get_mut("sources").map(Value::take).unwrap_or_default();
+    Some((document, sources))
+}
+
 impl DeletedValues {
-    /// `stored` has the texts of an incident: a byte for the version, and JSON. If that cannot be
-    /// read, it counts as a quote.
+    /// `stored` has the texts of an incident. If they cannot be read, that counts as a quote.
     pub(super) fn are_quoted_in(&self, stored: &[u8]) -> bool {
-        let json = stored.get(1..).unwrap_or_default();
-        let Ok(document) = serde_json::from_slice::<Value>(json) else { return true };
-        let mut texts = QuotedTexts(Vec::new());
-        texts.collect(&document);
-        self.occur_in(&texts)
+        decode_texts(stored).is_none_or(|(document, _)| self.occur_in(&QuotedTexts::of(&document)))
     }
 
     /// Whether the texts of a rule have the values, even if escaped in a string or a pattern.
@@ -51,6 +86,12 @@ impl DeletedValues {
 struct QuotedTexts<'a>(Vec<&'a str>);
 
 impl<'a> QuotedTexts<'a> {
+    fn of(document: &'a Value) -> Self {
+        let mut texts = QuotedTexts(Vec::new());
+        texts.collect(document);
+        texts
+    }
+
     fn collect(&mut self, value: &'a Value) {
         match value {
             Value::String(text) => self.0.push(text),
@@ -124,6 +165,31 @@ fn any(matches: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_deletion_concerns_the_texts_that_may_have_something_of_its_traces() {
+        let [source, example, other] =
+            ["a1", "b2", "c3"].map(|id| TraceId::parse_padded(id).unwrap());
+        let stored = |sources: Value| {
+            let examples = [example.to_string()];
+            let texts = serde_json::json!({"verdict": "no jo", "causes": examples, "sources": sources});
+            [&[1], texts.to_string().as_bytes()].concat()
+        };
+        let (recorded, old) = (stored(Value::from([source.to_string()])), stored(Value::Null));
+        for (id, is_stored, query, expected) in [
+            (source, true, None, [true, true]),
+            (source, false, None, [true, false]),
+            (example, false, None, [true, true]),
+            (other, true, None, [false, true]),
+            (other, true, Some(r#"{ span.user = "jo" }"#), [true, true]),
+            (other, true, Some(r#"{ span.user =~ ".*a1" }"#), [false, true]),
+        ] {
+            let parsed = query.map(|query| clew_traceql::parse(query).unwrap());
+            let deleted = DeletedTraces::new(&[id], is_stored, parsed);
+            assert_eq!([&recorded, &old].map(|of| deleted.concern(of)), expected, "{id} {query:?}");
+            assert!(deleted.concern(b"\x01{"));
+        }
+    }
 
     #[test]
     fn texts_quote_a_query_if_they_have_its_values() {

@@ -22,7 +22,7 @@ pub const THINNED: &str = "thinned";
 pub const ESTIMATED: &str = "estimated";
 
 /// The reasons that a retry does not change.
-const LASTING_REASONS: [&str; 10] = [
+const LASTING_REASONS: [&str; 11] = ["unindexed", 
     "quarantined",
     "gap",
     "overflow",
@@ -37,8 +37,8 @@ const LASTING_REASONS: [&str; 10] = [
 
 /// The reasons that are no failures: a list has reached its length, the client has asked for a
 /// part, or a limit, retention or sampling has removed data as it is configured to.
-const INTENDED_REASONS: [&str; 7] =
-    ["cut", "list", "series", "filtered", EXPIRED, THINNED, ESTIMATED];
+const INTENDED_REASONS: [&str; 8] =
+    ["unindexed", "cut", "list", "series", "filtered", EXPIRED, THINNED, ESTIMATED];
 
 /// The missing sources. If there are none, the response is complete.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
