@@ -15,6 +15,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use clew_model::TraceId;
+use clew_model::semconv::ResourceAttributes;
 use clew_model::trace::{ScopeRecord, Trace};
 
 use self::index_directory::IndexDirectory;
@@ -170,12 +171,17 @@ impl Block {
         RemovedTraces::parse(&self.verify_section(SectionKind::Removed, section)?)
     }
 
-    /// Whether any span has a sampling weight from its sender, in its trace state or in the named
-    /// attribute.
+    /// Whether any span may have a sampling weight from its sender, in its trace state or in the named
+    /// attribute of itself or its resource.
     pub fn has_sender_weights(&self, attribute: Option<&str>) -> bool {
         let has = |scope, name: &str| self.keys.find(scope, name.as_bytes()).is_some();
+        let has_on_resource = |name: &str| {
+            let mut resources = self.records.resources.iter();
+            !self.has_resources()
+                || resources.any(|of| ResourceAttributes::read(&of.bytes).get(name).is_some())
+        };
         has(KeyScope::Intrinsic, SENDER_WEIGHT)
-            || attribute.is_some_and(|name| has(KeyScope::Span, name))
+            || attribute.is_some_and(|name| has(KeyScope::Span, name) || has_on_resource(name))
     }
 
     pub fn has_zipkin_spans(&self) -> bool {

@@ -75,9 +75,9 @@ pub struct QueryConfig {
     /// Maximum number of values in all series of a metrics query. Each takes up to 16 bytes of
     /// memory.
     pub samples_max: usize,
-    /// The span attribute in which sampling senders say how many spans one stands for, such as
-    /// `SampleRate`. Empty: none. Thresholds in `tracestate` always count. See
-    /// [sampling](../guides/sampling.md).
+    /// The attribute of spans or resources in which sampling senders say how many spans one stands
+    /// for, such as `SampleRate`, or which share they keep, as with Tempo's `span_multiplier_key`.
+    /// Empty: none. Thresholds in `tracestate` always count. See [sampling](../guides/sampling.md).
     pub weight_attribute: String,
 }
 

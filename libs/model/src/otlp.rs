@@ -23,7 +23,10 @@ pub use request::{
     RejectReason, Rejections, ScanLimits, ScannedRequest, regroup, repair_utf8, scan,
     unwrap_trace_response,
 };
-pub use sampled::{round_weight, sender_weight, trace_state_for_weight, weight_from_trace_state};
+pub use sampled::{
+    resource_weight, round_count, round_weight, sender_weight, trace_state_for_weight,
+    weight_from_attribute, weight_from_trace_state,
+};
 pub use signal::Signal;
 pub use to_json::{
     IdStyle, any_value_to_json, stream_resource_spans_json, write_resource_spans_json_as,

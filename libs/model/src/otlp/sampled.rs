@@ -4,6 +4,9 @@
 //! sampling](https://opentelemetry.io/docs/specs/otel/trace/tracestate-probability-sampling/) write
 //! a threshold into the trace state: `ot=th:c` says that one in four was kept.
 
+use super::AnyValueView;
+use crate::semconv::ResourceAttributes;
+
 /// The maximum weight, so that one span cannot dominate all others.
 pub const SENDER_WEIGHT_MAX: f64 = 1_000_000.0;
 
@@ -44,6 +47,28 @@ pub fn trace_state_for_weight(weight: f64) -> Option<String> {
 /// Caps a weight from a sender. `None` unless it is above 1.
 pub fn sender_weight(weight: f64) -> Option<f64> {
     (weight > 1.0).then(|| weight.min(SENDER_WEIGHT_MAX))
+}
+
+/// The weight that the number in an attribute stands for. One below 1 is the probability of being
+/// kept, as with Tempo's `span_multiplier_key`.
+pub fn weight_from_attribute(number: f64) -> Option<f64> {
+    sender_weight(if number > 0.0 && number < 1.0 { number.recip() } else { number })
+}
+
+/// The weight in an attribute of a resource. `None` unless it has a number there.
+pub fn resource_weight(resource: &ResourceAttributes<'_>, attribute: &str) -> Option<f64> {
+    let number = match resource.get(attribute)? {
+        AnyValueView::Int(number) => number as f64,
+        AnyValueView::Double(number) if number.is_finite() => number,
+        _ => return None,
+    };
+    Some(weight_from_attribute(number).unwrap_or(1.0))
+}
+
+/// The whole number that is nearest to a sum of weights.
+#[allow(clippy::cast_possible_truncation, reason = "it saturates, and NaN becomes 0")]
+pub fn round_count(count: f64) -> u64 {
+    count.round() as u64
 }
 
 /// Rounds a weight stochastically, so that sums are unbiased. `salt` should differ between spans.
@@ -113,6 +138,13 @@ mod tests {
         for weight in [f64::NAN, -2.0, 0.0, 0.5, 1.0, 2.0 * SENDER_WEIGHT_MAX] {
             assert_eq!(trace_state_for_weight(weight), None, "{weight}");
         }
+    }
+
+    #[test]
+    fn an_attribute_has_a_weight_or_a_probability() {
+        let weights = [4.0, 0.25, 0.1, 1e-300, 1.0, 0.0, -0.5, f64::NAN].map(weight_from_attribute);
+        let (four, most) = (Some(4.0), Some(SENDER_WEIGHT_MAX));
+        assert_eq!(weights, [four, four, Some(10.0), most, None, None, None, None]);
     }
 
     #[test]

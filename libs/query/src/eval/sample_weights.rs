@@ -1,11 +1,15 @@
 //! Sample weights: how many spans a span represents after its sender sampled. The weight comes from
-//! the trace state or from a configured attribute, which takes precedence.
+//! a configured attribute of the span, or else of its resource, or else from the trace state.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
 use clew_model::Trace;
-use clew_model::otlp::{round_weight, sender_weight, weight_from_trace_state};
+use clew_model::otlp::{
+    resource_weight, round_weight, sender_weight, weight_from_attribute, weight_from_trace_state,
+};
+use clew_model::semconv::ResourceAttributes;
 use clew_traceql::eval::SpanValues;
 use clew_traceql::plan::{AttributeScope, ScopedField};
 use clew_traceql::value::Static;
@@ -49,12 +53,28 @@ impl SampleWeightSource {
     }
 
     pub(crate) fn span_weight(&self, span: &SpanRef<'_, '_>) -> f64 {
-        let value = self.attribute().and_then(|name| span.attribute(AttributeScope::Span, name));
-        let weight = match value.as_ref().and_then(number) {
-            Some(weight) => sender_weight(weight),
-            None => weight_from_trace_state(span.span().trace_state),
-        };
+        let in_scope = |scope| number(&span.attribute(scope, self.attribute()?)?);
+        let weight =
+            match in_scope(AttributeScope::Span).or_else(|| in_scope(AttributeScope::Resource)) {
+                Some(number) => weight_from_attribute(number),
+                None => weight_from_trace_state(span.span().trace_state),
+            };
         weight.unwrap_or(1.0)
+    }
+
+    /// Whether any row may have a weight.
+    pub(crate) fn has_weights(&self, columns: &dyn RowColumns) -> bool {
+        columns.has_sender_weights(self.attribute()) || !self.resource_weights(columns).is_empty()
+    }
+
+    /// The weights of the resources that have one, by their ordinals.
+    fn resource_weights(&self, columns: &dyn RowColumns) -> BTreeMap<u32, f64> {
+        let Some(name) = self.attribute() else { return BTreeMap::new() };
+        let read = |ordinal: u32| {
+            let resource = ResourceAttributes::read(columns.resource_message(ordinal));
+            Some((ordinal, resource_weight(&resource, name)?))
+        };
+        (0..columns.resource_count()).filter_map(read).collect()
     }
 
     /// The weights of `rows`, which must be in ascending order.
@@ -63,27 +83,33 @@ impl SampleWeightSource {
         columns: &dyn RowColumns,
         rows: &[u32],
     ) -> Result<SampleWeights, BlockError> {
-        if rows.is_empty() || !columns.has_sender_weights(self.attribute()) {
+        if rows.is_empty() || !self.has_weights(columns) {
             return Ok(SampleWeights::default());
         }
         let within = RowSet::from_ascending(rows);
         let mut weights = vec![1.0; rows.len()];
-        let mut put = |weight: f64, of: ValueRows<'_>| {
+        let put = |weights: &mut [f64], weight: Option<f64>, of: ValueRows<'_>| {
             of.for_each(|row| {
                 if let Ok(at) = rows.binary_search(&row) {
-                    weights[at] = weight;
+                    weights[at] = weight.unwrap_or(1.0);
                 }
             });
         };
         columns.sender_weights(Some(&within), &mut |value, of| {
-            put(number(value).and_then(sender_weight).unwrap_or(1.0), of);
+            put(&mut weights, number(value).and_then(sender_weight), of);
         })?;
+        let of_resources = self.resource_weights(columns);
+        if !of_resources.is_empty() {
+            for (weight, resource) in weights.iter_mut().zip(columns.resources(rows)) {
+                *weight = of_resources.get(&resource).copied().unwrap_or(*weight);
+            }
+        }
         let mut unknown = RowSet::new();
         if let Some(name) = &self.attribute {
             let field = ScopedField::Attribute(AttributeScope::Span, Arc::clone(name));
             unknown = columns.values(&field, Some(&within), &mut |value, of| {
-                if let Some(weight) = number(value) {
-                    put(sender_weight(weight).unwrap_or(1.0), of);
+                if let Some(number) = number(value) {
+                    put(&mut weights, weight_from_attribute(number), of);
                 }
             })?;
         }
@@ -96,7 +122,7 @@ impl SampleWeightSource {
         columns: &dyn RowColumns,
         traces: impl IntoIterator<Item = Vec<u32>>,
     ) -> Result<Vec<u64>, BlockError> {
-        if !columns.has_sender_weights(self.attribute()) {
+        if !self.has_weights(columns) {
             return Ok(Vec::new());
         }
         let traces: Vec<Vec<u32>> = traces.into_iter().collect();

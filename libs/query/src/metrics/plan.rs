@@ -345,13 +345,14 @@ impl MetricsPlan {
     }
 
     pub(super) fn reads_resources(&self) -> bool {
-        self.by().iter().chain(self.value_field()).any(|of| {
-            matches!(
-                of.field,
-                FieldRef::Attribute { scope: None | Some(AttributeScope::Resource), .. }
-                    | FieldRef::AnySpan(_)
-            )
-        })
+        self.weight_source().attribute().is_some()
+            || self.by().iter().chain(self.value_field()).any(|of| {
+                matches!(
+                    of.field,
+                    FieldRef::Attribute { scope: None | Some(AttributeScope::Resource), .. }
+                        | FieldRef::AnySpan(_)
+                )
+            })
     }
 
     /// Whether columns have all values that the query groups by or measures.
@@ -433,7 +434,7 @@ impl MetricsPlan {
 
     /// Whether some spans may have a weight above 1. `first` is one of the rows, if there are any.
     pub(super) fn is_weighted(&self, columns: &dyn RowColumns, first: &[u32]) -> bool {
-        let sampling_weights = || columns.has_sender_weights(self.weight_source().attribute());
+        let sampling_weights = || self.weight_source().has_weights(columns);
         !self.is_as_stored() && (!columns.weights(first).is_empty() || sampling_weights())
     }
 

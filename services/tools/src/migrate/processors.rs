@@ -1,4 +1,4 @@
-//! The processors of Tempo's metrics generator: their dimensions and histogram buckets.
+//! The processors of Tempo's metrics generator: their dimensions, histogram buckets and multipliers.
 
 use clew_config::yaml;
 use clew_wiring::SpanMetricsConfig;
@@ -8,6 +8,7 @@ use super::outcome::KeyOutcome;
 
 const DIMENSIONS: &str = "span_metrics.dimensions";
 const PREFER_PEER_ADDRESS: &str = "span_metrics.prefer_peer_address";
+const WEIGHT_ATTRIBUTE: &str = "querier.query.weight_attribute";
 
 /// Tempo's processors, with the setting for their buckets.
 const PROCESSORS: [(&str, &str); 2] = [
@@ -38,6 +39,7 @@ pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> MigratedSpan
             converted.outcomes.push((path, outcome));
         }
     }
+    converted.add_multiplier_key(leaves);
     if !dimensions.is_empty() {
         converted.settings.push((DIMENSIONS.to_owned(), dimensions.into()));
     }
@@ -54,7 +56,35 @@ pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> MigratedSpan
     converted
 }
 
+/// Where Tempo looks for an option of a processor.
+fn paths_by_precedence(processor: &str, option: &str) -> [String; 3] {
+    [
+        format!("overrides.defaults.metrics_generator.processor.{processor}.{option}"),
+        format!("overrides.metrics_generator_processor_{processor}_{option}"),
+        format!("metrics_generator.processor.{processor}.{option}"),
+    ]
+}
+
 impl MigratedSpanMetrics {
+    /// Clew has one attribute for all counts, so that of span metrics wins.
+    fn add_multiplier_key(&mut self, leaves: &[(String, Value)]) {
+        let paths = PROCESSORS.map(|(name, _)| paths_by_precedence(name, "span_multiplier_key"));
+        let mut chosen: Option<&str> = None;
+        for path in paths.into_iter().flatten() {
+            let Some((_, value)) = leaves.iter().find(|(leaf, _)| *leaf == path) else { continue };
+            let outcome = match value.as_str().filter(|name| !name.is_empty()) {
+                None => KeyOutcome::Skipped("it names no attribute".to_owned()),
+                Some(name) if *chosen.get_or_insert(name) == name => KeyOutcome::Set {
+                    key: WEIGHT_ATTRIBUTE.to_owned(),
+                    note: "it applies to all counts, also to TraceQL metrics".to_owned(),
+                },
+                Some(_) => KeyOutcome::Skipped(format!("{WEIGHT_ATTRIBUTE} takes one attribute")),
+            };
+            self.outcomes.push((path, outcome));
+        }
+        self.settings.extend(chosen.map(|name| (WEIGHT_ATTRIBUTE.to_owned(), name.into())));
+    }
+
     /// The path and the items of the list that Tempo uses for an option of a processor. An override
     /// replaces the generator's own list.
     fn effective<'a>(
@@ -63,13 +93,8 @@ impl MigratedSpanMetrics {
         processor: &str,
         option: &str,
     ) -> Option<(String, &'a [Value])> {
-        let by_precedence = [
-            format!("overrides.defaults.metrics_generator.processor.{processor}.{option}"),
-            format!("overrides.metrics_generator_processor_{processor}_{option}"),
-            format!("metrics_generator.processor.{processor}.{option}"),
-        ];
         let mut effective: Option<(String, &[Value])> = None;
-        for path in by_precedence {
+        for path in paths_by_precedence(processor, option) {
             let Some((_, value)) = leaves.iter().find(|(leaf, _)| *leaf == path) else { continue };
             let reason = match (&effective, value) {
                 (Some((winner, _)), _) => format!("{winner} takes precedence"),
@@ -171,6 +196,16 @@ overrides:
         );
         assert_eq!(section, json!({"dimensions": ["region"], "prefer_peer_address": true}));
         assert!(report.contains("invalid bound"), "{report}");
+    }
+
+    #[test]
+    fn the_multiplier_key_becomes_the_weight_attribute() {
+        let text = "metrics_generator: {processor: {span_metrics: {span_multiplier_key: X-SampleRatio}, \
+                    service_graphs: {span_multiplier_key: other}}}";
+        let MigratedConfig { yaml, report } = migrate(text.as_bytes()).unwrap();
+        let yaml: Value = serde_yaml_ng::from_str(&yaml).unwrap();
+        assert_eq!(yaml["querier"]["query"]["weight_attribute"], "X-SampleRatio");
+        assert!(report.contains("takes one attribute"), "{report}");
     }
 
     #[test]
