@@ -13,6 +13,7 @@ use clew_api::usage::{RequestUsage, UsageResponse};
 use clew_coordinator::queries::export::{ExportCursor, ExportStep};
 use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
+use clew_model::otlp::round_count;
 use clew_model::{TimeRange, Trace, UnixNanos};
 use clew_rollup::{
     CallSide, FamilySet, MINUTE_NANOS, Minute, RequestKind, RollupSelection, RollupSeries,
@@ -196,18 +197,21 @@ impl<'a> UsageScan<'a> {
             ..RollupSelection::ALL
         };
         let UsageRequest { service, scope, .. } = self.request;
-        let read = self.reader.rollups(&narrow(all, service.as_deref(), scope)).await?;
+        let selection = RollupSelection { weights: true, ..narrow(all, service.as_deref(), scope) };
+        let read = self.reader.rollups(&selection).await?;
         self.missing.merge(read.missing);
-        let mut requests = RequestUsage::default();
+        let (mut total, mut background) = (0.0, 0.0);
         for (series, stats) in read.value.rollup.minutes().flat_map(|(_, cells)| cells) {
             if let RollupSeries::Request { class, .. } = series
                 && class.kind != RequestKind::Unclassified
             {
-                requests.total += stats.count;
-                requests.background += if class.kind.is_background() { stats.count } else { 0 };
+                let count = stats.count as f64 * series.multiplier();
+                total += count;
+                background += if class.kind.is_background() { count } else { 0.0 };
             }
         }
-        Ok((requests.total > 0).then_some(requests))
+        let [total, background] = [total, background].map(round_count);
+        Ok((total > 0).then_some(RequestUsage { total, background }))
     }
 
     /// `totals` are those of the response.

@@ -200,6 +200,7 @@ impl SeriesLoader {
             self.resolved.push(targets);
         }
         let (resolved, schema) = (std::mem::take(&mut self.resolved), &self.plan.schema);
+        let weights = Vec::from_iter(all_series.iter().map(RollupSeries::multiplier));
         let mut shares = vec![CellOverlaps::new(); self.series_sets.len()];
         for (minute, cells) in rollup.indexed() {
             for at in selections {
@@ -207,16 +208,16 @@ impl SeriesLoader {
             }
             let mut work = 0;
             for (position, stats) in cells {
-                let series = &all_series[position];
-                let mut measured = MinuteQuantities::new(series, stats, schema);
+                let (series, weight) = (&all_series[position], weights[position]);
+                let mut measured = MinuteQuantities::new(series, stats, weight, schema);
                 for CounterTarget { selection, counters, is_estimate } in &resolved[position] {
                     let (set, shares) = (&mut self.series_sets[*selection], &shares[*selection]);
                     let waits =
                         is_estimate.then(|| self.queue_waits.waits(series, &period_of(minute)));
                     work += match &waits.flatten() {
                         Some(waits) => {
-                            let mut estimated =
-                                MinuteQuantities::estimate(waits, stats.count, schema);
+                            let count = stats.count as f64 * weight;
+                            let mut estimated = MinuteQuantities::estimate(waits, count, schema);
                             set.add(*counters, shares, &mut estimated)
                         }
                         None => set.add(*counters, shares, &mut measured),

@@ -60,6 +60,7 @@ impl LabelDemand<'_> {
             services,
             servers,
             names,
+            weights: true,
             ..RollupSelection::ALL
         };
         dimensions.for_each(|dimension| selection.add_label(&dimension.attribute));

@@ -175,14 +175,15 @@ impl MetricSchema {
     }
 
     /// The Prometheus series that a rollup series is exposed as, with the values that `stats` adds
-    /// to their counters. The names of the span metrics connector are optional.
+    /// to their counters at a sampling weight. The names of the span metrics connector are optional.
     pub fn expose(
         &self,
         series: &RollupSeries,
-        stats: &SeriesStats,
+        (stats, weight): (&SeriesStats, f64),
         with_connector_names: bool,
     ) -> Vec<(Labels, f64)> {
-        let (mut measured, mut exposed) = (MinuteQuantities::new(series, stats, self), Vec::new());
+        let (mut measured, mut exposed) =
+            (MinuteQuantities::new(series, stats, weight, self), Vec::new());
         let mut labels = LazySeriesLabels::new(series, self);
         for definition in metrics_for_series(series) {
             if !definition.is_alias() || with_connector_names && definition.is_connector_metric() {
@@ -325,7 +326,8 @@ pub const fn connection_name(connection: ConnectionType) -> &'static str {
     }
 }
 
-/// The quantities of one series in one minute. Its histogram is read only once.
+/// The quantities of one series in one minute, as they were before senders sampled. Its histogram is
+/// read only once.
 pub(crate) struct MinuteQuantities<'a> {
     stats: &'a SeriesStats,
     schema: &'a MetricSchema,
@@ -337,17 +339,18 @@ impl<'a> MinuteQuantities<'a> {
     pub(crate) const fn new(
         series: &RollupSeries,
         stats: &'a SeriesStats,
+        weight: f64,
         schema: &'a MetricSchema,
     ) -> MinuteQuantities<'a> {
         // This sum has every call once per side.
         let has_both_sides = matches!(series, RollupSeries::Other(SeriesFamily::Calls));
-        let factor = if has_both_sides { 0.5 } else { 1.0 };
+        let factor = if has_both_sides { weight / 2.0 } else { weight };
         MinuteQuantities { stats, schema, factor, histogram: None }
     }
 
     /// The quantities of `count` events that are distributed like those of a sample.
-    pub(crate) fn estimate(sample: &'a SeriesStats, count: u64, schema: &'a MetricSchema) -> Self {
-        let factor = count as f64 / sample.count.max(1) as f64;
+    pub(crate) fn estimate(sample: &'a SeriesStats, count: f64, schema: &'a MetricSchema) -> Self {
+        let factor = count / sample.count.max(1) as f64;
         MinuteQuantities { stats: sample, schema, factor, histogram: None }
     }
 
@@ -356,7 +359,8 @@ impl<'a> MinuteQuantities<'a> {
         let value = match quantity {
             MetricQuantity::Count => stats.count as f64,
             MetricQuantity::Errors => stats.errors as f64,
-            MetricQuantity::Bytes => stats.bytes as f64,
+            // As in Tempo, these are the bytes that have arrived.
+            MetricQuantity::Bytes => return stats.bytes as f64,
             MetricQuantity::Seconds => stats.nanos as f64 / SECOND,
             MetricQuantity::Milliseconds => stats.nanos as f64 / MILLISECOND,
             MetricQuantity::UpTo(layout, at) => {

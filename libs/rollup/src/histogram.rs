@@ -316,6 +316,25 @@ impl DurationHistogram {
         }
         found
     }
+
+    /// The [quantile](Self::quantile) of several histograms, each with its sampling weight.
+    pub fn weighted_quantile<'a>(
+        parts: impl IntoIterator<Item = (&'a DurationHistogram, f64)>,
+        quantile: f64,
+    ) -> Option<u64> {
+        let mut counts = Vec::new();
+        for (part, weight) in parts {
+            part.for_each(|bucket, count| counts.push((bucket, count as f64 * weight)));
+        }
+        counts.sort_by_key(|(bucket, _)| *bucket);
+        let rank = quantile.clamp(0.0, 1.0) * counts.iter().map(|(_, count)| count).sum::<f64>();
+        let mut seen = 0.0;
+        let found = counts.into_iter().find(|(_, count)| {
+            seen += count;
+            seen >= rank
+        });
+        found.map(|(bucket, _)| bucket_midpoint(bucket))
+    }
 }
 
 /// Makes the buckets of histograms about a tenth wide.

@@ -250,6 +250,11 @@ impl RollupSeries {
         }
     }
 
+    /// What its stats are multiplied by to undo sampling. If the weight is unknown, they count once.
+    pub fn multiplier(&self) -> f64 {
+        self.weight().unwrap_or(1.0)
+    }
+
     pub const fn family(&self) -> SeriesFamily {
         match self {
             RollupSeries::Operation { .. } => SeriesFamily::Operations,

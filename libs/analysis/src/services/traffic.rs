@@ -184,15 +184,8 @@ impl PeriodTraffic {
         if let [(_, only)] = self.durations.as_slice() {
             return Some(only.quantile(quantile)? as f64 / NANOS_PER_MILLI);
         }
-        let mut durations = Vec::from_iter(self.buckets());
-        durations.sort_by_key(|(nanos, _)| *nanos);
-        let rank = quantile * durations.iter().map(|(_, count)| count).sum::<f64>();
-        let mut seen = 0.0;
-        let (nanos, _) = durations.into_iter().find(|(_, count)| {
-            seen += count;
-            seen >= rank
-        })?;
-        Some(nanos as f64 / NANOS_PER_MILLI)
+        let parts = self.durations.iter().map(|(weight, histogram)| (histogram, *weight));
+        Some(DurationHistogram::weighted_quantile(parts, quantile)? as f64 / NANOS_PER_MILLI)
     }
 }
 

@@ -14,7 +14,7 @@ fn operation(detail: SeriesDetail) -> RollupSeries {
 }
 
 fn shown(series: &RollupSeries) -> Vec<String> {
-    let all = MetricSchema::default().expose(series, &SeriesStats::default(), false);
+    let all = MetricSchema::default().expose(series, (&SeriesStats::default(), 1.0), false);
     all.iter().map(|(labels, _)| labels.to_string()).collect()
 }
 
@@ -36,7 +36,8 @@ fn operations_have_the_names_that_grafana_asks_for() {
 fn the_names_of_the_connector_are_exposed_on_request() {
     let (series, mut stats) = (operation(SeriesDetail::default()), SeriesStats::default());
     stats.count(30_000_000, false, 0);
-    let expose = |with_connector| MetricSchema::default().expose(&series, &stats, with_connector);
+    let expose =
+        |with_connector| MetricSchema::default().expose(&series, (&stats, 1.0), with_connector);
     let all = expose(true);
     let (tempo, connector) = all.split_at(4 + 23);
     assert_eq!((tempo, connector.len()), (expose(false).as_slice(), 3 + 25));
@@ -82,7 +83,7 @@ fn histograms_count_up_to_each_bound() {
     for millis in [0, 3, 100, 750, 60_000] {
         stats.count(millis * 1_000_000, false, 7);
     }
-    let mut measured = MinuteQuantities::new(&series, &stats, &schema);
+    let mut measured = MinuteQuantities::new(&series, &stats, 1.0, &schema);
     let spans = (0..=15).map(|at| measured.get(MetricQuantity::UpTo(BucketLayout::Spans, at)));
     let expected = [1., 2., 2., 2., 2., 2., 3., 3., 3., 4., 4., 4., 4., 4., 4., 5.];
     assert_eq!(spans.collect::<Vec<_>>(), expected);

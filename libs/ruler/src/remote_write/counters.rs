@@ -5,7 +5,7 @@
 //! late spans.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use clew_promql::{Labels, MetricSchema};
@@ -31,19 +31,22 @@ pub(super) struct SeriesExposition {
 }
 
 impl SeriesExposition {
-    fn values(&self, series: &RollupSeries, stats: &SeriesStats) -> Vec<(Labels, f64)> {
+    fn values(&self, series: &RollupSeries, stats: (&SeriesStats, f64)) -> Vec<(Labels, f64)> {
         self.schema.expose(series, stats, self.connector_names)
     }
 
     /// The Prometheus series that a rollup series is exposed as, in the order of their values.
     pub(super) fn labels(&self, series: &RollupSeries) -> Vec<Labels> {
-        let exposed = self.values(series, &SeriesStats::default());
+        let exposed = self.values(series, (&SeriesStats::default(), 1.0));
         exposed.into_iter().map(|(labels, _)| labels).collect()
     }
 }
 
 /// The values of the Prometheus series that a rollup series is exposed as.
 type ExposedValues = Box<[f64]>;
+
+/// Stats by their index in [`SeriesObservation::parts`], and by the bits of their sampling weight.
+type WeightedStats = BTreeMap<(usize, u64), SeriesStats>;
 
 /// The counters of a tenant.
 #[derive(Debug)]
@@ -116,16 +119,16 @@ impl HourlyCounts {
         }
     }
 
-    /// Adds stats to a series, one for each of its parts.
+    /// Adds stats to the parts of a series.
     fn add(
         &mut self,
         expose: &SeriesExposition,
         series: &RollupSeries,
         since: Minute,
-        stats: &[SeriesStats; 3],
+        stats: &WeightedStats,
     ) {
-        for (part, stats) in stats.iter().enumerate().filter(|(_, part)| part.count > 0) {
-            let values = expose.values(series, stats);
+        for (&(part, weight), stats) in stats.iter().filter(|(_, part)| part.count > 0) {
+            let values = expose.values(series, (stats, f64::from_bits(weight)));
             let parts = || std::array::from_fn(|_| zeros(values.len()));
             let entry = self.series.entry(series.clone());
             let sums =
@@ -180,28 +183,30 @@ impl CumulativeCounters {
         let mut all = Interner::default();
         let canonical = |series| all.intern(self.expose.schema.canonical_series(series));
         let numbers: Vec<u32> = rollup.series().iter().map(canonical).collect();
-        let mut cells: Vec<Vec<(Minute, &SeriesStats)>> = vec![Vec::new(); all.all().len()];
+        let weights = Vec::from_iter(rollup.series().iter().map(|of| of.multiplier().to_bits()));
+        let mut cells: Vec<Vec<(Minute, u64, &SeriesStats)>> = vec![Vec::new(); all.all().len()];
         for (minute, cells_in_minute) in rollup.indexed() {
             let minute = combined_at.unwrap_or(minute);
-            cells_in_minute
-                .for_each(|(at, stats)| cells[numbers[at] as usize].push((minute, stats)));
+            cells_in_minute.for_each(|(at, stats)| {
+                cells[numbers[at] as usize].push((minute, weights[at], stats))
+            });
         }
         let mut by_traffic: Vec<_> = all.all().iter().zip(cells).collect();
         by_traffic.sort_by_cached_key(|(_, cells)| {
-            Reverse(cells.iter().map(|(_, stats)| stats.count).fold(0, u64::saturating_add))
+            Reverse(cells.iter().map(|(.., stats)| stats.count).fold(0, u64::saturating_add))
         });
-        let mut overflow: HashMap<SeriesFamily, [SeriesStats; 3]> = HashMap::new();
+        let mut overflow: HashMap<SeriesFamily, WeightedStats> = HashMap::new();
         for (series, cells) in by_traffic {
             if matches!(series, RollupSeries::Call { side, .. } if side.is_by_queue()) {
                 continue;
             }
-            let last = cells.last().map_or(0, |(minute, _)| *minute);
+            let last = cells.last().map_or(0, |(minute, ..)| *minute);
             let since = self.admit(counts, series, last);
-            let mut own: [SeriesStats; 3] = Default::default();
-            for (minute, stats) in cells {
-                let part = counts.minute_index(minute);
+            let mut own = WeightedStats::new();
+            for (minute, weight, stats) in cells {
+                let part = (counts.minute_index(minute), weight);
                 if since.is_some_and(|since| since <= minute) {
-                    own[part].merge(stats);
+                    own.entry(part).or_default().merge(stats);
                     continue;
                 }
                 // The overflow series of calls expects each call twice, and only one of its sides
@@ -211,7 +216,7 @@ impl CumulativeCounters {
                     RollupSeries::Call { .. } => (SeriesFamily::Calls, 0),
                     _ => (SeriesFamily::Operations, 1),
                 };
-                let sum = &mut overflow.entry(family).or_default()[part];
+                let sum = overflow.entry(family).or_default().entry(part).or_default();
                 (0..times).for_each(|_| sum.merge(stats));
             }
             counts.add(&self.expose, series, since.unwrap_or(0), &own);

@@ -148,6 +148,7 @@ impl MetricsSource {
         let dimensions = self.expose.schema.dimensions().iter();
         let mut detail = RollupSelection {
             families: FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]),
+            weights: true,
             clock: SpanClock::End,
             ..RollupSelection::ALL
         };

@@ -67,8 +67,8 @@ struct MonitorQuery {
     now: u64,
 }
 
-/// The stats of each minute.
-type MinuteStats = BTreeMap<Minute, SeriesStats>;
+/// The stats by minute, and by the bits of their sampling weight.
+type MinuteStats = BTreeMap<(Minute, u64), SeriesStats>;
 
 /// By service and, if the query asks for that, by operation.
 type MonitorSeries = BTreeMap<(Arc<str>, Option<Arc<str>>), MinuteStats>;
@@ -108,6 +108,7 @@ async fn read_series(
         },
         services: ServiceSet::Named(query.services.clone()),
         names: query.by_operation,
+        weights: true,
         ..RollupSelection::ALL
     }];
     let (mut series, mut reservation) = (MonitorSeries::new(), new_reservation());
@@ -212,7 +213,8 @@ impl MonitorQuery {
                 if stats.count > 0 && self.kinds.contains(kind) {
                     let key =
                         (Arc::clone(&service.name), self.by_operation.then(|| Arc::clone(name)));
-                    all.entry(key).or_default().entry(minute).or_default().merge(stats);
+                    let cell = (minute, series.multiplier().to_bits());
+                    all.entry(key).or_default().entry(cell).or_default().merge(stats);
                 }
             }
         }
@@ -223,11 +225,13 @@ impl MonitorQuery {
     fn evaluate(&self, stats: &MinuteStats, time: u64) -> Option<f64> {
         let window = time.saturating_sub(self.window)..time;
         let (first, last) = (to_minute(window.start.saturating_add(1)), to_minute(window.end));
-        let minutes = stats.range(first.min(last)..=last);
+        let cells = stats.range((first.min(last), 0)..=(last, u64::MAX));
+        let minutes =
+            cells.map(|((minute, weight), stats)| (*minute, f64::from_bits(*weight), stats));
         let sum = |count: fn(&SeriesStats) -> u64| -> f64 {
-            let shares = minutes
-                .clone()
-                .map(|(minute, stats)| count(stats) as f64 * self.overlap(*minute, &window));
+            let shares = minutes.clone().map(|(minute, weight, stats)| {
+                count(stats) as f64 * weight * self.overlap(minute, &window)
+            });
             // The sum of no floats would be -0.
             shares.fold(0.0, |sum, share| sum + share)
         };
@@ -238,9 +242,16 @@ impl MonitorQuery {
                 (calls > 0.0).then(|| sum(|stats| stats.errors) / calls)
             }
             MonitorMetric::Latencies => {
-                let durations =
-                    DurationHistogram::sum(minutes.clone().map(|(_, stats)| &stats.durations));
-                durations.quantile(self.quantile).map(|nanos| nanos as f64 / 1e6)
+                let mut by_weight = BTreeMap::<u64, Vec<&DurationHistogram>>::new();
+                for (_, weight, stats) in minutes.clone() {
+                    by_weight.entry(weight.to_bits()).or_default().push(&stats.durations);
+                }
+                let sums = Vec::from_iter(by_weight.into_iter().map(|(weight, parts)| {
+                    (DurationHistogram::sum(parts.into_iter()), f64::from_bits(weight))
+                }));
+                let parts = sums.iter().map(|(sum, weight)| (sum, *weight));
+                DurationHistogram::weighted_quantile(parts, self.quantile)
+                    .map(|nanos| nanos as f64 / 1e6)
             }
         }
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use clew_coordinator::{MissingSources, PartialResult, TenantLimit};
 use clew_model::TimeRange;
+use clew_model::otlp::round_count;
 use clew_rollup::{
     CallSide, ConnectionType, FamilySet, Minute, NamePrecision, Rollup, RollupSelection,
     RollupSeries, SeriesFamily, ServiceSet, TEXT_BYTES_MAX, USER_SERVICE, to_minute,
@@ -106,7 +107,7 @@ impl TraceReader<'_> {
         &self,
         range: TimeRange,
     ) -> Result<PartialResult<Vec<ServiceDependency>>, ApiError> {
-        let mut edges: BTreeMap<_, (u64, u64)> = BTreeMap::new();
+        let mut edges: BTreeMap<_, (f64, f64)> = BTreeMap::new();
         let (mut services, mut has_overflow) = (BTreeSet::new(), false);
         let visit = |rollup: &Rollup| {
             let cells = rollup.minutes().flat_map(|(_, cells)| cells);
@@ -124,8 +125,8 @@ impl TraceReader<'_> {
                     } => {
                         let key = (Arc::clone(&client.name), Arc::clone(&server.name), *connection);
                         let (calls, errors) = edges.entry(key).or_default();
-                        *calls = calls.saturating_add(stats.count);
-                        *errors = errors.saturating_add(stats.errors);
+                        *calls += stats.count as f64 * series.multiplier();
+                        *errors += stats.errors as f64 * series.multiplier();
                     }
                     RollupSeries::Other(_) => has_overflow = true,
                     _ => {}
@@ -135,6 +136,7 @@ impl TraceReader<'_> {
         let selection = RollupSelection {
             minutes: self.checked_minutes(range)?,
             names: false,
+            weights: true,
             ..totals(&[SeriesFamily::Operations, SeriesFamily::Calls])
         };
         let mut missing = self.read_rollups(selection, visit).await?;
@@ -157,6 +159,7 @@ impl TraceReader<'_> {
             };
             if !is_entry {
                 let (parent, child) = (parent.to_string(), child.to_string());
+                let [calls, errors] = [calls, errors].map(round_count);
                 value.push(ServiceDependency {
                     parent,
                     child,

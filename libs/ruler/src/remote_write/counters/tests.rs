@@ -1,6 +1,6 @@
 //! Tests of the counters that remote write sends.
 
-use clew_rollup::{ConnectionType, ServiceIdentity};
+use clew_rollup::{ConnectionType, Dimensions, ServiceIdentity};
 use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
@@ -71,6 +71,23 @@ fn counters_begin_at_zero_and_only_rise() {
     assert_eq!(show(counters, 102, &spans, true), "a=8 b=1");
     counters.reset();
     assert_eq!(show(counters, 103, &spans, true), "+a=0 +b=0");
+}
+
+#[test]
+fn spans_count_with_their_sampling_weights_also_as_overflow() {
+    let weighted = |weight: f64| {
+        let mut series = operation("a");
+        if let RollupSeries::Operation { detail, .. } = &mut series {
+            detail.dimensions = Dimensions::new([], weight);
+        }
+        series
+    };
+    let spans = [(100, weighted(1.0), 3), (100, weighted(4.0), 25), (100, weighted(2.5), 1)];
+    for bytes_max in [usize::MAX, 0] {
+        let counters = &mut CumulativeCounters::new(SeriesExposition::default(), bytes_max);
+        let updates = advance(counters, 100, &spans, true).into_iter();
+        assert_eq!(Vec::from_iter(updates.map(|of| of.total.unwrap()[0])), [105.5]);
+    }
 }
 
 #[test]
