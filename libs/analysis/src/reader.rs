@@ -1,6 +1,7 @@
 //! All that an analysis can ask of the cluster.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clew_block::StepGrid;
@@ -16,8 +17,10 @@ use clew_coordinator::{
 use clew_model::{TenantId, TimeRange, Trace, TraceId, UnixNanos};
 use clew_promql::QueueWaitSample;
 use clew_query::{PartialRollup, RollupPlan};
-use clew_rollup::{Minute, RollupOptions, RollupSelection, ServiceSet};
-use clew_runtime::{Clock, ServiceError};
+use clew_rollup::{
+    Minute, Rollup, RollupOptions, RollupSelection, ServiceSet, TailSampler, TailWeights,
+};
+use clew_runtime::{Clock, ServiceError, memory_budget};
 use clew_usage::{RetentionPolicy, StoredTotals};
 use futures::future::{BoxFuture, try_join_all};
 
@@ -32,11 +35,18 @@ const RETENTION_WAIT: Duration = Duration::from_secs(3);
 pub struct TenantReader<'a> {
     coordinator: &'a QueryCoordinator,
     tenants: &'a [TenantId],
+    sampler: Option<&'a Arc<TailSampler>>,
 }
 
 impl<'a> TenantReader<'a> {
     pub const fn new(coordinator: &'a QueryCoordinator, tenants: &'a [TenantId]) -> Self {
-        TenantReader { coordinator, tenants }
+        TenantReader { coordinator, tenants, sampler: None }
+    }
+
+    /// A reader whose rollups have the weights that a tail sampler did not record.
+    #[must_use]
+    pub fn with_tail_sampling(self, sampling: Option<&'a impl AsRef<Arc<TailSampler>>>) -> Self {
+        TenantReader { sampler: sampling.map(AsRef::as_ref), ..self }
     }
 
     pub(crate) const fn tenants(self) -> &'a [TenantId] {
@@ -88,7 +98,34 @@ impl TenantReader<'_> {
         self,
         selection: &RollupSelection,
     ) -> Result<PartialResult<TenantRollups>> {
-        self.coordinator.rollups(self.tenants, selection).await
+        let Some((sampler, [own, requests])) =
+            self.sampler.cloned().zip(TailSampler::selections(selection))
+        else {
+            return self.coordinator.rollups(self.tenants, selection).await;
+        };
+        let read = self.coordinator.rollups(self.tenants, &own).await?;
+        Box::pin(self.weigh(sampler, requests, read)).await
+    }
+
+    async fn weigh(
+        self,
+        sampler: Arc<TailSampler>,
+        requests: RollupSelection,
+        PartialResult { mut value, missing }: PartialResult<TenantRollups>,
+    ) -> Result<PartialResult<TenantRollups>> {
+        let read = match self.coordinator.rollups(self.tenants, &requests).await {
+            Err(error) if memory_budget::is_too_large(&error) => None,
+            read => Some(read?.value),
+        };
+        let weigh = move || {
+            let empty = Rollup::default();
+            let counted = read.as_ref().map_or(&empty, |read| &read.rollup);
+            value.rollup = TailWeights::new(&sampler, &requests, counted).apply(&value.rollup);
+            value
+        };
+        let mut value = self.compute(weigh).await?;
+        value.reservation.set((value.rollup.bytes() + value.peers.bytes()) as u64).await?;
+        Ok(PartialResult { value, missing })
     }
 
     /// Reads as much of the last pending selection as fits into memory. The rest stays pending.
@@ -96,7 +133,23 @@ impl TenantReader<'_> {
         self,
         pending: &mut Vec<RollupSelection>,
     ) -> Result<Option<(RollupSelection, PartialResult<TenantRollups>)>> {
-        self.coordinator.next_rollups(self.tenants, pending).await
+        if self.sampler.is_some()
+            && let Some(next) = pending.last_mut()
+            && let Some([own, _]) = TailSampler::selections(next)
+        {
+            *next = own;
+        }
+        let Some((selection, mut read)) =
+            self.coordinator.next_rollups(self.tenants, pending).await?
+        else {
+            return Ok(None);
+        };
+        if let Some((sampler, [_, requests])) =
+            self.sampler.cloned().zip(TailSampler::selections(&selection))
+        {
+            read = Box::pin(self.weigh(sampler, requests, read)).await?;
+        }
+        Ok(Some((selection, read)))
     }
 
     /// Counts some traces, each of which is given with the range to look in.
@@ -106,7 +159,7 @@ impl TenantReader<'_> {
         plan: &RollupPlan,
         missing: &mut MissingSources,
     ) -> Result<Vec<PartialRollup>> {
-        let TenantReader { coordinator, tenants } = self;
+        let TenantReader { coordinator, tenants, .. } = self;
         let reads =
             traces.iter().map(|(id, near)| coordinator.trace(tenants, *id, Some(*near), None));
         let (mut traces, mut reservations) = (Vec::new(), Vec::new());

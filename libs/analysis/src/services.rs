@@ -7,7 +7,7 @@
 //! - `directory` knows which services there are, and `suggestion` which one a wrong name may mean.
 //! - `edges` connects the nodes. `queues` adds what only spans know.
 //! - `graph` judges nodes and edges, and `excerpt` chooses those that a map draws.
-//! - `tail_sampling` notices figures that a sampler has distorted.
+//! - `tail_sampling` infers the weights that a tail sampler did not record.
 //! - `list`, `graph_response` and `history` make the responses.
 
 mod directory;
@@ -37,4 +37,4 @@ pub use graph_response::ServiceGraph;
 pub use history::{ServiceHistoryRequest, service_history};
 pub use list::{CallSummary, ServiceHealthRequest, list_calls, service_health};
 pub use suggestion::suggest;
-pub use tail_sampling::tail_sampling_warning;
+pub use tail_sampling::{TailSampling, tail_sampling_warning};

@@ -86,6 +86,15 @@ impl Dimensions {
         }
     }
 
+    /// The same dimensions with another sampling weight.
+    pub(crate) fn with_weight(&self, weight: f64) -> Dimensions {
+        let (mut text, _) = split_weight(&self.0);
+        if weight != 1.0 {
+            put_weight(&mut text, &weight.to_string());
+        }
+        Dimensions(text.into())
+    }
+
     /// The memory of its names and values.
     pub fn bytes(&self) -> usize {
         self.0.len()
@@ -151,6 +160,12 @@ pub(crate) fn put_entry(text: &mut String, scope: AttributeScope, name: &str, va
 
 pub(crate) fn put_weight(text: &mut String, weight: &str) {
     text.extend([WEIGHT_KEY, "\u{1f}", weight, "\u{1e}"]);
+}
+
+/// The attributes, and the text of the weight if there is one.
+pub(crate) fn split_weight(text: &str) -> (String, Option<&str>) {
+    let weight = entries(text).find(|(key, _)| *key == WEIGHT_KEY);
+    (retain(text, |_| true, false), weight.map(|(_, weight)| weight))
 }
 
 /// Keeps the attributes whose names are selected, and optionally the weight.

@@ -19,6 +19,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use clew_analysis::TenantReader;
+use clew_analysis::services::TailSampling;
 use clew_coordinator::MissingSources;
 use clew_coordinator::queries::promql::SloProvider;
 use clew_model::TenantId;
@@ -116,7 +118,34 @@ impl Ruler {
                 slo,
             })
         };
-        Ok(slos.into_iter().filter_map(status).collect())
+        let mut statuses = Vec::from_iter(slos.into_iter().filter_map(status));
+        Box::pin(self.undo_tail_sampling(tenant, &mut statuses)).await;
+        Ok(statuses)
+    }
+
+    /// Weights the SLOs that look bad, if a tail sampler has dropped their good requests without
+    /// saying so. That takes searches, and can only make an SLO look better.
+    async fn undo_tail_sampling(&self, tenant: &TenantId, statuses: &mut [SloStatus]) {
+        let looks_bad = |of: &&mut SloStatus| {
+            of.state.burning.page || of.state.burning.ticket || of.state.budget_left < 0.5
+        };
+        let mut statuses = Vec::from_iter(statuses.iter_mut().filter(looks_bad));
+        if statuses.is_empty() {
+            return;
+        }
+        let reader = TenantReader::new(&self.coordinator, std::slice::from_ref(tenant));
+        let end = self.next_minute();
+        let minutes = end - 1..end;
+        let Some(sampling) = TailSampling::find_or_none(reader, minutes).await else { return };
+        statuses.sort_by_key(|of| (!of.state.burning.page, !of.state.burning.ticket));
+        let deadline = self.deps.clock.monotonic() + self.coordinator.query_timeout() / 3;
+        for status in statuses {
+            let left = deadline.saturating_sub(self.deps.clock.monotonic());
+            let weigh = Box::pin(sampling.weigh_history(reader, &status.slo, &status.history));
+            let Some(Ok(history)) = self.deps.clock.timeout(left, weigh).await else { return };
+            status.state = BudgetState::from_history(&status.slo, &history);
+            status.history = history;
+        }
     }
 
     /// The filters of an SLO for rollups, unless these lack a field that it needs.

@@ -11,6 +11,7 @@
 //! - [`SamplingBudget`]: chooses a ratio so that the kept traces fit into a number of bytes.
 //! - [`WholeTraceFacts`]: the summary of a trace, which is often enough to evaluate the rules.
 //! - [`TraceSample`]: forecasts what rules would keep, and proposes rules for a target.
+//! - [`SamplingScheme`]: infers what a tail sampler in front of Clew keeps.
 
 mod budget;
 mod classes;
@@ -23,6 +24,7 @@ mod proposal;
 mod rule;
 mod rules;
 mod sample;
+mod tail_sampler;
 mod top_span;
 
 pub use self::budget::{DailyUsage, SamplingBudget};
@@ -34,6 +36,7 @@ pub use self::order::RuleWarning;
 pub use self::rule::{SamplingRule, SamplingRuleError, format_age};
 pub use self::rules::{RULES_MAX, SamplingRuleSet, TenantSamplingRules};
 pub use self::sample::{SampledTrace, SpanMatcher, TraceSample};
+pub use self::tail_sampler::{KeptTrace, LatestRate, SamplingScheme};
 pub use self::top_span::TopSpan;
 pub use keep_ratio::{KeepRatio, TraceHash};
 

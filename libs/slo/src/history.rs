@@ -209,6 +209,21 @@ impl SloHistory {
         })
     }
 
+    /// A copy with sampling weights. `weights` gives those of the good and of the bad requests in
+    /// some minutes.
+    #[must_use]
+    pub fn weighted(&self, weights: impl Fn(Range<Minute>) -> [f64; 2]) -> SloHistory {
+        let mut weighted = self.clone();
+        for (steps, (length, _)) in weighted.steps.iter_mut().zip(LEVELS) {
+            for (minute, counts) in steps {
+                let [good, bad] = weights(*minute..*minute + length);
+                counts.total = counts.good * good + (counts.total - counts.good) * bad;
+                counts.good *= good;
+            }
+        }
+        weighted
+    }
+
     /// The minute at which it ends.
     pub const fn until(&self) -> Minute {
         self.until

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clew_analysis::TenantReader;
 use clew_analysis::services::{
     ExcerptRequest, ServiceGraph, ServiceGraphRequest, ServiceHealthRequest, ServiceHistoryRequest,
-    list_scopes, service_graph, service_health, service_history, tail_sampling_warning,
+    TailSampling, list_scopes, service_graph, service_health, service_history,
 };
 use clew_api::params::{DEFAULT_LOOKBACK, ParamError, TimeRangeParams};
 use clew_api::parse_variant;
@@ -52,11 +52,15 @@ impl QueryHandler for ServiceHealthQuery {
         };
         let minutes = request.minutes.clone();
         let reader = TenantReader::new(&api.coordinator, tenants);
-        let mut health = service_health(reader, request).await?;
-        let ServiceHealthResponse { services, estimated, partial, .. } = &mut health.value;
+        let mut health = service_health(reader, request.clone()).await?;
+        let ServiceHealthResponse { services, estimated, .. } = &health.value;
         let has_failures = services.iter().any(|of| of.summary.traffic.failures > 0.0);
-        if has_failures && !*estimated && partial.message.is_none() {
-            partial.message = tail_sampling_warning(reader, minutes.clone()).await;
+        if has_failures
+            && !*estimated
+            && let Some(sampling) = TailSampling::find_or_none(reader, minutes.clone()).await
+        {
+            health = service_health(reader.with_tail_sampling(Some(&sampling)), request).await?;
+            health.value.partial.message.get_or_insert_with(|| sampling.warning());
         }
         add_owners(api, tenants, minutes, self.owner.as_deref(), &mut health.value).await?;
         Ok(health)
@@ -130,6 +134,8 @@ async fn shared_graph(
     let key = ResultKey::of_request(ServiceGraphQuery::ROUTE, tenants, &request);
     let read = Box::pin(async {
         let reader = TenantReader::new(&api.coordinator, tenants);
+        let sampling = TailSampling::find_or_none(reader, request.minutes.clone()).await;
+        let reader = reader.with_tail_sampling(sampling.as_ref());
         let PartialResult { value, missing } =
             service_graph(reader, request, &limits, clock).await?;
         Ok(PartialResult { value: Arc::new(value), missing })
@@ -174,7 +180,9 @@ impl QueryHandler for ServiceHistoryQuery {
             kind,
             steps_max: self.steps.unwrap_or(HISTORY_STEPS.default).clamp(1, HISTORY_STEPS.max),
         };
-        Ok(service_history(TenantReader::new(&api.coordinator, tenants), request).await?)
+        let reader = TenantReader::new(&api.coordinator, tenants);
+        let sampling = TailSampling::find_or_none(reader, request.minutes.clone()).await;
+        Ok(service_history(reader.with_tail_sampling(sampling.as_ref()), request).await?)
     }
 }
 

@@ -1,153 +1,248 @@
-//! Notices a tail sampler that does not record its rate.
-//!
-//! Such a sampler keeps all failed traces, and chooses among the others by their ID. So the IDs of
-//! failed traces are evenly spread, while most of the others lie in the range that it keeps.
+//! Finds the traces that show what a tail sampler keeps, if it does not record its rate.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use clew_coordinator::request::SearchRequest;
-use clew_model::TraceId;
-use clew_rollup::{Minute, SeriesFamily};
+use clew_model::time::HOUR_MINUTES;
+use clew_model::{ErrorKind, TraceId};
+use clew_proto::tempopb::TraceSearchMetadata;
+use clew_rollup::{Minute, TailSampler, to_minute, truncate_text};
 use clew_runtime::ServiceError;
+use clew_sampling::{KeptTrace, LatestRate, SamplingScheme};
+use clew_slo::{Slo, SloHistory};
 
-use super::directory::read_counts;
 use crate::TenantReader;
 use crate::minutes::time_range;
 
-const WARNING: &str = "These traces look tail-sampled, but do not say at what rate, so error \
-    rates and percentiles are too high, and error budgets too low. Start the sampling collector \
-    (0.162 or later) with --feature-gates=processor.tailsamplingprocessor.usetracestate.";
+/// So many traces show a rate to within a few percent.
+const TRACES: u32 = 200;
 
-/// So many IDs are looked at. Without sampling, the second number of them is in one half of the range
-/// about once in 100,000 times.
-const TRACES: u32 = 100;
-const PREFERRED_MIN: usize = 72;
+/// How many minutes before a time the traces may be that show the rate at that time.
+const LOOKBACK: u32 = 360;
 
-/// Head sampling would leave no failed traces in the other half. At least so many, and one in so many,
-/// must be there.
-const OTHER_FAILED_MIN: usize = 3;
-const OTHER_FAILED_ONE_IN: usize = 4;
+const SUCCESSFUL: &str = "nestedSetParent < 0 && status != error";
 
-/// One byte of [`TRACES`] random IDs has about 83 values. With fewer than this, they are not random.
-const BYTE_VALUES_MIN: usize = 50;
-
-/// How a sampler decides by the ID of a trace.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum SamplingScheme {
-    /// Keeps the highest of the last 56 bits, as in OpenTelemetry's specification.
-    Randomness,
-    /// Keeps the lowest FNV-1a hashes, as the collector's policy `probabilistic` with its default salt.
-    SaltedHash,
+/// A tail sampler whose traces have no weights. A [reader](TenantReader::with_tail_sampling) estimates them.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TailSampling {
+    scheme: SamplingScheme,
+    sampler: Arc<TailSampler>,
 }
 
-impl SamplingScheme {
-    /// Whether it would keep a trace at a rate of 50 %. All that it keeps at lower rates are among these.
-    fn prefers(self, id: TraceId) -> bool {
-        match self {
-            SamplingScheme::Randomness => id.0[9] >= 0x80,
-            SamplingScheme::SaltedHash => {
-                let bytes = b"default-hash-seed".iter().chain(&id.0);
-                let step =
-                    |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-                bytes.fold(0xcbf2_9ce4_8422_2325, step) <= u64::MAX / 2
-            }
-        }
+impl AsRef<Arc<TailSampler>> for TailSampling {
+    fn as_ref(&self) -> &Arc<TailSampler> {
+        &self.sampler
     }
+}
 
-    fn count_preferred(self, ids: &[TraceId]) -> usize {
-        ids.iter().filter(|id| self.prefers(**id)).count()
-    }
-
-    /// The scheme by which most of some traces were chosen, if any.
-    fn detect(ids: &[TraceId]) -> Option<SamplingScheme> {
-        let values = BTreeSet::from_iter(ids.iter().map(|id| id.0[12]));
-        [SamplingScheme::Randomness, SamplingScheme::SaltedHash].into_iter().find(|scheme| {
-            values.len() >= BYTE_VALUES_MIN && scheme.count_preferred(ids) >= PREFERRED_MIN
+impl TailSampling {
+    /// The sampler at the end of some minutes, with its rates during them and in the hours before. If there is none, this
+    /// takes one small search.
+    ///
+    /// # Errors
+    /// If a search fails, or they take more than a sixth of the time of a query.
+    pub async fn find(
+        reader: TenantReader<'_>,
+        minutes: Range<Minute>,
+    ) -> Result<Option<TailSampling>, ServiceError> {
+        let deadline = reader.monotonic().saturating_add(reader.timeout() / 6);
+        let found = reader.until(deadline, Box::pin(TailSampling::infer(reader, minutes))).await;
+        found.unwrap_or_else(|| {
+            let message = "looking for a tail sampler took too long";
+            Err(ServiceError::new(ErrorKind::Unavailable, "timeout", message))
         })
     }
 
-    fn spares(self, failed: &[TraceId]) -> bool {
-        let others = failed.len() - self.count_preferred(failed);
-        others >= OTHER_FAILED_MIN && others * OTHER_FAILED_ONE_IN >= failed.len()
+    /// The same for an answer that is better without the weights than not given.
+    pub async fn find_or_none(
+        reader: TenantReader<'_>,
+        minutes: Range<Minute>,
+    ) -> Option<TailSampling> {
+        TailSampling::find(reader, minutes).await.ok().flatten()
+    }
+
+    async fn infer(
+        reader: TenantReader<'_>,
+        minutes: Range<Minute>,
+    ) -> Result<Option<TailSampling>, ServiceError> {
+        // Any traces will do to rule it out, and these are much cheaper to find than the newest.
+        let recent = minutes.start.min(minutes.end.saturating_sub(HOUR_MINUTES))..minutes.end;
+        let any = search(reader, format!("{{ {SUCCESSFUL} }}"), recent, true).await?;
+        if SamplingScheme::detect(&unweighted(&any, true)).is_none() {
+            return Ok(None);
+        }
+        let traces = successful(reader, "true", minutes.end).await?;
+        let Some((scheme, latest)) = SamplingScheme::detect(&traces) else { return Ok(None) };
+        if !scheme.spares(&newest(reader, "{ status = error }".to_owned(), minutes.end).await?) {
+            return Ok(None);
+        }
+        let mut sampler = scheme.describe(latest, &traces);
+        let mut is_fast = "true".to_owned();
+        if let Some(roughly) = sampler.slow_nanos {
+            let longer = format!("trace:duration > {}ns", roughly / 3 * 2);
+            let longer = successful(reader, &longer, minutes.end).await?;
+            let slow = scheme.slow_nanos(&longer).map_or(roughly, |slow| slow.min(roughly));
+            (sampler.slow_nanos, is_fast) = (Some(slow), format!("trace:duration < {slow}ns"));
+        }
+        let minutes = minutes.start.saturating_sub(LOOKBACK)..minutes.end;
+        sampler.rates = RateSearch { reader, scheme, is_fast }.rates(latest, minutes).await?;
+        sampler.services = scheme.sampled_services(&sampler, &traces);
+        Ok(Some(TailSampling { scheme, sampler: Arc::new(sampler) }))
+    }
+
+    /// Says which figures are estimates and which are distorted, and how to end that.
+    pub fn warning(&self) -> String {
+        let one_in = self.sampler.rate_at(Minute::MAX).recip();
+        format!(
+            "These traces look tail-sampled, but do not say at what rate. Their IDs show that about \
+             one in {one_in:.0} is kept, apart from errors. Health, the map, diagnoses and alerts \
+             are estimates based on that. TraceQL and PromQL count what has arrived, so their error \
+             rates and percentiles are too high. Start the sampling collector (0.162 or later) with \
+             --feature-gates=processor.tailsamplingprocessor.usetracestate."
+        )
+    }
+
+    /// The history of an SLO before sampling. Its rule may differ from the sampler's policies, so its
+    /// good and its bad requests each get the weight that their own IDs show.
+    ///
+    /// # Errors
+    /// If a search fails.
+    pub async fn weigh_history(
+        &self,
+        reader: TenantReader<'_>,
+        slo: &Slo,
+        history: &SloHistory,
+    ) -> Result<SloHistory, ServiceError> {
+        let [good, _] = slo.conditions();
+        let mut shares = [None; 2];
+        for (share, query) in shares.iter_mut().zip([format!("{{ {good} }}"), slo.bad_filter()]) {
+            *share = self
+                .scheme
+                .chosen_share(&self.sampler, &newest(reader, query, history.until()).await?);
+        }
+        Ok(history.weighted(|minutes| {
+            let rate = self.sampler.mean_rate(minutes);
+            shares.map(|share| share.map_or(1.0, |share: f64| (share / rate).max(1.0)))
+        }))
     }
 }
 
-/// A warning with its remedy, if the traces of some minutes look tail-sampled and have no weights.
-/// Usually this takes one small search. If that fails, there is no warning.
+/// The [warning](TailSampling::warning) of a sampler in some minutes, if there is one.
 pub async fn tail_sampling_warning(
     reader: TenantReader<'_>,
     minutes: Range<Minute>,
 ) -> Option<String> {
-    let is_biased = Box::pin(is_biased(reader, minutes)).await.unwrap_or(false);
-    is_biased.then(|| WARNING.to_owned())
+    Some(TailSampling::find_or_none(reader, minutes).await?.warning())
 }
 
-async fn is_biased(reader: TenantReader<'_>, minutes: Range<Minute>) -> Result<bool, ServiceError> {
-    let Some(scheme) = SamplingScheme::detect(&find_ids(reader, "{}", &minutes).await?) else {
-        return Ok(false);
-    };
-    if !scheme.spares(&find_ids(reader, "{ status = error }", &minutes).await?) {
-        return Ok(false);
-    }
-    let totals = read_counts(reader, minutes, &[SeriesFamily::Operations]).await?;
-    Ok(!totals.services.values().any(|spans| spans.judged().1.counts().is_estimated()))
+/// Looks for the times at which the rate of a sampler has changed.
+struct RateSearch<'a> {
+    reader: TenantReader<'a>,
+    scheme: SamplingScheme,
+    is_fast: String,
 }
 
-async fn find_ids(
-    reader: TenantReader<'_>,
-    query: &str,
-    minutes: &Range<Minute>,
-) -> Result<Vec<TraceId>, ServiceError> {
-    let request = SearchRequest {
-        query: query.to_owned(),
-        range: Some(time_range(minutes.start, minutes.end)),
-        limit: TRACES,
-        spans_per_spanset: 1,
-        exemplars_only: true,
-        ..SearchRequest::default()
-    };
-    let traces = reader.search(&request).await?.value.response.traces;
-    Ok(traces.iter().filter_map(|trace| TraceId::parse_padded(&trace.trace_id).ok()).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::hash::{DefaultHasher, Hash, Hasher};
-
-    use super::*;
-
-    /// The first [`TRACES`] random IDs that `is_kept`.
-    fn ids(seed: u64, is_kept: impl Fn(&TraceId) -> bool) -> Vec<TraceId> {
-        let half = |number: u64, part: u8| {
-            let mut hasher = DefaultHasher::new();
-            (seed, number, part).hash(&mut hasher);
-            u128::from(hasher.finish())
-        };
-        let all =
-            (0..).map(|number| TraceId((half(number, 0) << 64 | half(number, 1)).to_be_bytes()));
-        all.filter(is_kept).take(TRACES as usize).collect()
+impl RateSearch<'_> {
+    async fn rate_before(&self, end: Minute) -> Result<Option<LatestRate>, ServiceError> {
+        Ok(self.scheme.latest_rate(&successful(self.reader, &self.is_fast, end).await?))
     }
 
-    #[test]
-    fn only_tail_sampling_prefers_some_ids_and_spares_failed_traces() {
-        for scheme in [SamplingScheme::Randomness, SamplingScheme::SaltedHash] {
-            for seed in 0..100 {
-                let (all, chosen) = (ids(seed, |_| true), ids(seed, |id| scheme.prefers(*id)));
-                assert_eq!(SamplingScheme::detect(&all), None, "seed {seed}");
-                // A fifth was kept for being slow.
-                let kept = [&chosen[20..], &all[..20]].concat();
-                assert_eq!(SamplingScheme::detect(&kept), Some(scheme), "seed {seed}");
-                assert!(scheme.spares(&all) && !scheme.spares(&chosen), "seed {seed}");
+    /// The last three changes in some minutes. The rate before them applies to all earlier times.
+    async fn rates(
+        &self,
+        roughly: LatestRate,
+        Range { start, mut end }: Range<Minute>,
+    ) -> Result<BTreeMap<Minute, f64>, ServiceError> {
+        let (mut rates, mut current) =
+            (BTreeMap::new(), self.rate_before(end).await?.unwrap_or(roughly));
+        while rates.len() < 3 && start < end {
+            let Some(since) = self.find_start(current, start..end).await? else { break };
+            let earlier = self.rate_before(since).await?.filter(|of| !of.is_near(current.rate));
+            let Some(earlier) = earlier.filter(|_| since < end) else { break };
+            rates.insert(since, current.rate);
+            (current, end) = (earlier, since);
+        }
+        rates.insert(0, current.rate);
+        Ok(rates)
+    }
+
+    /// When the rate at the end of some minutes began, unless that was before them.
+    async fn find_start(
+        &self,
+        current: LatestRate,
+        Range { mut start, mut end }: Range<Minute>,
+    ) -> Result<Option<Minute>, ServiceError> {
+        let mut since = current.since;
+        if since.is_none()
+            && self.rate_before(start).await?.is_some_and(|of| of.is_near(current.rate))
+        {
+            return Ok(None);
+        }
+        while since.is_none() && end - start > 1 {
+            let middle = start.midpoint(end);
+            match self.rate_before(middle).await?.filter(|of| of.is_near(current.rate)) {
+                Some(same) => (end, since) = (middle, same.since),
+                None => start = middle,
             }
         }
+        Ok(since.or(Some(start)))
     }
+}
 
-    #[test]
-    fn ids_that_are_counted_up_show_nothing() {
-        for start in [0, u128::MAX - 1_000] {
-            let ids = Vec::from_iter((start..start + 100).map(|id| TraceId(id.to_be_bytes())));
-            assert_eq!(SamplingScheme::detect(&ids), None);
-        }
-    }
+/// The newest traces before a minute that have no failed span, and whose root meets a condition.
+async fn successful(
+    reader: TenantReader<'_>,
+    condition: &str,
+    end: Minute,
+) -> Result<Vec<KeptTrace>, ServiceError> {
+    let query = format!("{{ {SUCCESSFUL} && {condition} }}");
+    Ok(unweighted(&search(reader, query, end.saturating_sub(LOOKBACK)..end, false).await?, true))
+}
+
+async fn newest(
+    reader: TenantReader<'_>,
+    query: String,
+    end: Minute,
+) -> Result<Vec<KeptTrace>, ServiceError> {
+    Ok(unweighted(&search(reader, query, end.saturating_sub(LOOKBACK)..end, false).await?, false))
+}
+
+async fn search(
+    reader: TenantReader<'_>,
+    query: String,
+    minutes: Range<Minute>,
+    exemplars_only: bool,
+) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
+    let request = SearchRequest {
+        query,
+        range: Some(time_range(minutes.start, minutes.end.max(minutes.start + 1))),
+        limit: TRACES,
+        spans_per_spanset: 1,
+        exemplars_only,
+        ..SearchRequest::default()
+    };
+    Ok(Box::pin(reader.search(&request)).await?.value.response.traces)
+}
+
+/// The traces that have no weight, the newest first.
+fn unweighted(traces: &[TraceSearchMetadata], skips_failed: bool) -> Vec<KeptTrace> {
+    let has_failed =
+        |trace: &TraceSearchMetadata| trace.service_stats.iter().any(|of| of.stats.error_count > 0);
+    let mut traces = Vec::from_iter(
+        traces.iter().filter(|of| of.weight <= 1 && !(skips_failed && has_failed(of))),
+    );
+    traces.sort_by_key(|trace| std::cmp::Reverse(trace.start_time_unix_nano));
+    let name = |text: &str| Arc::<str>::from(truncate_text(text));
+    let convert = |trace: &TraceSearchMetadata| {
+        Some(KeptTrace {
+            id: TraceId::parse_padded(&trace.trace_id).ok()?,
+            start: to_minute(trace.start_time_unix_nano),
+            nanos: u64::from(trace.duration_ms) * 1_000_000,
+            endpoint: (name(&trace.root_service_name), name(&trace.root_trace_name)),
+            services: trace.service_stats.iter().map(|of| name(&of.name)).collect(),
+        })
+    };
+    traces.into_iter().filter_map(convert).collect()
 }

@@ -1,7 +1,7 @@
 //! The tools that read span metrics: `service_health` and `dependencies`.
 
 use clew_analysis::TenantReader;
-use clew_analysis::services::{CallSummary, list_calls, suggest};
+use clew_analysis::services::{CallSummary, TailSampling, list_calls, suggest};
 use clew_api::services::{
     Health, RequestHealth, ServiceGraphQuery, ServiceHealthQuery, TrafficFigures,
 };
@@ -105,6 +105,8 @@ pub(super) async fn list_dependencies(call: &ToolCall) -> Result<ToolReport, Api
         let minutes = resolve_minutes(window.range(), &call.api, &call.tenants)?;
         let reader = TenantReader::new(&call.api.coordinator, &call.tenants);
         let scope = resolve_scope(&call.arguments.scope())?;
+        let sampling = TailSampling::find_or_none(reader, minutes.clone()).await;
+        let reader = reader.with_tail_sampling(sampling.as_ref());
         Ok(list_calls(reader, minutes, call.arguments.text("service"), &scope).await?)
     };
     let (mut edges, note) = call.run(ServiceGraphQuery::ROUTE, read).await?;
