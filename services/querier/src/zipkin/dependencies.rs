@@ -8,6 +8,7 @@ use std::time::Duration;
 use clew_coordinator::queries::export::{ExportBatch, ExportStep};
 use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
+use clew_model::otlp::round_count;
 use clew_model::wire::WireError;
 use clew_model::{TimeRange, Trace, UnixNanos};
 use clew_query::{RecountedCalls, recount_calls};
@@ -51,16 +52,17 @@ type LinkTable = BTreeMap<(String, String), LinkCounts>;
 
 #[derive(Default)]
 struct LinkCounts {
-    calls: i128,
-    errors: i128,
+    calls: f64,
+    errors: f64,
     /// Of the calls that were subtracted by estimate.
     variance: f64,
 }
 
 impl LinkCounts {
-    /// Subtracting an estimate leaves a remainder, which must not look like a link.
+    /// Subtracting an estimate leaves a remainder, which must not look like a link. So does
+    /// subtracting sampling weights from an edge that was rounded.
     fn is_significant(&self) -> bool {
-        self.calls as f64 > NOISE_DEVIATIONS * self.variance.sqrt()
+        self.calls > 0.75 + NOISE_DEVIATIONS * self.variance.sqrt()
     }
 }
 
@@ -74,17 +76,16 @@ pub(super) async fn list_links(
     let mut links = LinkTable::new();
     for edge in edges {
         let counts = links.entry((edge.parent, edge.child)).or_default();
-        counts.calls += i128::from(edge.calls);
-        counts.errors += i128::from(edge.errors);
+        counts.calls += edge.calls as f64;
+        counts.errors += edge.errors as f64;
     }
     missing.merge(Box::pin(correct_links(reader, range, deadline, &mut links)).await?);
-    let clamp = |count: i128| u64::try_from(count.max(0)).unwrap_or(u64::MAX);
     let links = links.into_iter().filter(|(_, counts)| counts.is_significant());
     let links = links.map(|((parent, child), LinkCounts { calls, errors, .. })| DependencyLink {
         parent,
         child,
-        call_count: clamp(calls),
-        error_count: NonZeroU64::new(clamp(errors.min(calls))),
+        call_count: round_count(calls),
+        error_count: NonZeroU64::new(round_count(errors.min(calls))),
     });
     Ok(PartialResult { value: links.collect(), missing })
 }
@@ -102,7 +103,7 @@ async fn correct_links(
     let query = format!("{{ span.{} != nil && kind != client }}", keys::PEER_SERVICE);
     let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
     let mut cursor = coordinator.start_sample(&reader.tenants, &search, TRACES_MAX)?;
-    let selection = RollupSelection { minutes, ..totals(&[SeriesFamily::Calls]) };
+    let selection = RollupSelection { minutes, weights: true, ..totals(&[SeriesFamily::Calls]) };
     let (mut missing, mut reservation) =
         (MissingSources::default(), memory_budget::new_reservation());
     let mut one_in = 1;
@@ -147,13 +148,15 @@ fn count_changes(batch: ExportBatch, builder: RollupBuilder) -> Result<LinkTable
     let RecountedCalls { in_service_map, with_remote_endpoints } =
         recount_calls(&traces, &attributes, builder)?;
     let mut changes = LinkTable::new();
-    for (rollup, sign) in [(in_service_map, -1), (with_remote_endpoints, 1)] {
+    for (rollup, sign) in [(in_service_map, -1.0), (with_remote_endpoints, 1.0)] {
         for (series, stats) in rollup.minutes().flat_map(|(_, cells)| cells) {
             if let RollupSeries::Call { client, server, side: CallSide::Server, .. } = series {
                 let counts =
                     changes.entry((client.name.to_string(), server.name.to_string())).or_default();
-                counts.calls += sign * i128::from(stats.count);
-                counts.errors += sign * i128::from(stats.errors);
+                let weight = series.multiplier();
+                counts.calls += sign * weight * stats.count as f64;
+                counts.errors += sign * weight * stats.errors as f64;
+                counts.variance -= sign * weight * weight * stats.count as f64;
             }
         }
     }
@@ -161,12 +164,12 @@ fn count_changes(batch: ExportBatch, builder: RollupBuilder) -> Result<LinkTable
 }
 
 fn add_changes(links: &mut LinkTable, changes: LinkTable, one_in: u64) {
-    let one_in = i128::from(one_in);
-    for (pair, LinkCounts { calls, errors, .. }) in changes {
+    let one_in = one_in as f64;
+    for (pair, LinkCounts { calls, errors, variance }) in changes {
         let counts = links.entry(pair).or_default();
         counts.calls += calls * one_in;
         counts.errors += errors * one_in;
-        counts.variance += (-calls.min(0) * one_in * (one_in - 1)) as f64;
+        counts.variance += variance.max(0.0) * one_in * (one_in - 1.0);
     }
 }
 
@@ -176,8 +179,9 @@ mod tests {
 
     #[test]
     fn only_the_remainder_of_an_estimate_is_dropped() {
-        let table = |calls| {
-            LinkTable::from([(Default::default(), LinkCounts { calls, ..LinkCounts::default() })])
+        let table = |calls: i32, variance: i32| {
+            let counts = LinkCounts { calls: calls.into(), errors: 0.0, variance: variance.into() };
+            LinkTable::from([(Default::default(), counts)])
         };
         for (calls, change, one_in, is_link) in [
             (100, -100, 1, false),
@@ -186,8 +190,8 @@ mod tests {
             (80_000, -5_000, 8, true),
             (0, 1, 8, true),
         ] {
-            let mut links = table(calls);
-            add_changes(&mut links, table(change), one_in);
+            let mut links = table(calls, 0);
+            add_changes(&mut links, table(change, -change), one_in);
             assert_eq!(links.values().all(LinkCounts::is_significant), is_link, "{calls} {change}");
         }
     }

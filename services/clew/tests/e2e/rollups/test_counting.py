@@ -181,14 +181,14 @@ def test_unanswered_calls_go_to_the_service_that_usually_answers(server: Clew, a
     assert traffic.edges(server, environment="test") == {"web > shop.Stock": (1, 1)}
 
 
-def test_edges_have_weights_but_prometheus_series_do_not(server: Clew) -> None:
+def test_edges_and_prometheus_series_have_weights(server: Clew) -> None:
     traffic = Traffic()
     for state, failed in [("ot=th:f", False), ("", True)]:
         call = traffic.add("web", CLIENT, "GET", state=state, failed=failed)
         traffic.add("cart", SERVER, "GET", call, state=state, failed=failed)
     traffic.send(server)
     assert traffic.edges(server) == {"web > cart": (17, 1)}
-    assert traffic.calls(server) == {"web > cart": 2}
+    assert traffic.calls(server) == {"web > cart": 17}
 
 
 def test_a_recording_of_celery_and_grpc(server: Clew) -> None:
