@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use clew_analysis::diagnose::are_unrelated;
+use clew_analysis::services::TailSampling;
 use clew_api::diagnose::{CauseReport, Symptom};
 use clew_api::incidents::AlertSeverity;
 use clew_incident::{
@@ -41,12 +42,20 @@ pub(super) struct TenantEvaluator {
     /// They are only taken from the catalog at first, because earlier feature levels cannot store them.
     routines: Option<RoutineLog>,
     check_filters_at: UnixNanos,
+    /// The sampler whose weights the watcher's sums have.
+    sampling: Option<TailSampling>,
 }
 
 impl TenantEvaluator {
     pub(super) fn new(watcher: TenantWatcher, now: UnixNanos) -> TenantEvaluator {
         let check_filters_at = now.saturating_add(FILTER_CHECKS.0);
-        TenantEvaluator { watcher, last_deletion: 0, routines: None, check_filters_at }
+        TenantEvaluator {
+            watcher,
+            last_deletion: 0,
+            routines: None,
+            check_filters_at,
+            sampling: None,
+        }
     }
 
     /// When the tenant has to be judged, even if no spans arrive.
@@ -66,11 +75,7 @@ impl TenantEvaluator {
             self.watcher.forget_sums();
             self.routines = None;
         }
-        let mut routines = self.routines.as_ref().unwrap_or(&known.routines).clone();
-        let policy = ruler.triage_policy(&known.mutes);
-        let records =
-            WatchedRecords { incidents: &known.incidents, routines: &mut routines, policy };
-        let mut updates = Box::pin(self.watcher.judge(source, records, minutes)).await?;
+        let (mut updates, routines) = Box::pin(self.judge(source, &known, minutes)).await?;
         // A rule may have begun or ended.
         for incident in known.incidents.iter().filter(|incident| incident.is_open()) {
             if updates.iter().all(|update| update.incident.id != incident.id) {
@@ -98,6 +103,54 @@ impl TenantEvaluator {
             Box::pin(ruler.warn_of_unmatched_filters(tenant)).await;
         }
         Ok(known.incidents.iter().filter(|incident| incident.is_open()).count())
+    }
+
+    /// A tail sampler only makes faults look worse, so it is not looked for until there is one. The
+    /// minutes are then judged again with its weights.
+    async fn judge(
+        &mut self,
+        source: &WatcherReader<'_>,
+        known: &IncidentSnapshot,
+        minutes: Range<Minute>,
+    ) -> Result<(Vec<IncidentUpdate>, RoutineLog), ServiceError> {
+        let mut has_looked = self.sampling.is_some();
+        if has_looked {
+            self.update_sampling(source, minutes.clone()).await;
+        }
+        loop {
+            let mut routines = self.routines.as_ref().unwrap_or(&known.routines).clone();
+            let policy = source.ruler.triage_policy(&known.mutes);
+            let records =
+                WatchedRecords { incidents: &known.incidents, routines: &mut routines, policy };
+            let weighted = WatcherReader { sampling: self.sampling.as_ref(), ..*source };
+            let updates = Box::pin(self.watcher.judge(&weighted, records, minutes.clone())).await?;
+            if has_looked
+                || updates.is_empty()
+                || !self.update_sampling(source, minutes.clone()).await
+            {
+                return Ok((updates, routines));
+            }
+            has_looked = true;
+        }
+    }
+
+    /// Returns whether the sampler has changed. If that cannot be found out, it stays as it was.
+    async fn update_sampling(
+        &mut self,
+        source: &WatcherReader<'_>,
+        minutes: Range<Minute>,
+    ) -> bool {
+        if source.ruler.coordinator.is_bucket_down().await {
+            return false;
+        }
+        match source.run(Box::pin(TailSampling::find(source.reader(), minutes))).await {
+            Ok(found) if found != self.sampling => {
+                self.sampling = found;
+                self.watcher.forget_sums();
+                true
+            }
+            _ => false,
+        }
     }
 }
 

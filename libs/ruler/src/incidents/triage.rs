@@ -38,7 +38,7 @@ impl Ruler {
         mutes: &[MuteRule],
     ) {
         let is_needed = mutes.iter().any(|rule| rule.filter.error_group.is_some());
-        let source = WatcherReader { ruler: self, tenant, allows_partial: true };
+        let source = WatcherReader { ruler: self, tenant, allows_partial: true, sampling: None };
         for fault in incident.faults.iter_mut().filter(|fault| fault.needs_triage()) {
             if !is_needed || fault.symptom != Symptom::Errors {
                 fault.error_groups.clear();

@@ -261,7 +261,8 @@ impl ClusterWatcher<'_> {
             let (tenant, minutes) = (tenant.clone(), pending.minutes.clone());
             let allows_partial = pending.failures >= STRICT_ATTEMPTS;
             self.running.push(Box::pin(async move {
-                let source = WatcherReader { ruler, tenant: &tenant, allows_partial };
+                let source =
+                    WatcherReader { ruler, tenant: &tenant, allows_partial, sampling: None };
                 let result = evaluator.evaluate(&source, minutes).await;
                 (tenant, evaluator, result)
             }));

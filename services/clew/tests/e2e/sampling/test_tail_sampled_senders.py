@@ -1,7 +1,8 @@
-"""Figures that a tail sampler has distorted come with a warning, unless it records its rate."""
+"""If a tail sampler does not record its rate, Clew estimates it, says so, and pages by the true shares."""
 
 import json
 import random
+import re
 import time
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 import ledger as books
 from harness import http, run_clew
 from ledger import Ledger
+from watched_service import list_incidents, wait_judged
 
 GATE = "processor.tailsamplingprocessor.usetracestate"
 
@@ -45,3 +47,38 @@ def test_only_tail_sampling_without_weights_is_warned_of(server, is_chosen, keep
     texts = [health.get("message", ""), usage.get("message", ""), " ".join(slos.get("warnings", [])), printed]
     assert [GATE in text for text in texts] == [warns] * 4
     assert "status" not in health
+    if keeps_errors:
+        [service], [slo] = health["services"], slos["slos"]
+        [edge] = server.get("/api/service-graph").json()["edges"]
+        for requests, failures in [(service["requests"], service["failures"]), (edge["requests"], edge["failures"]),
+                                   (slo["total"], slo["total"] - slo["good"])]:
+            assert (requests, failures) == (pytest.approx(3000, rel=0.15), 30)
+
+
+def send_sampled(server, failing, rate):
+    """Sends what is kept of 1,000 requests a minute, of which three are slow. `failing` and `rate` depend on whether it
+    is one of the last 12 of 50 minutes."""
+    dice, start, spans = random.Random(1), (int(time.time()) // 60 - 50) * 60 * 10**9, []
+    for number in range(50_000):
+        trace_id, is_late = dice.randbytes(16), number >= 38_000
+        is_failed, is_slow = dice.random() < failing[is_late], dice.random() < 0.003
+        if is_failed or is_slow or int.from_bytes(trace_id[9:], "big") >= (1 - rate[is_late]) * 2**56:
+            millis = dice.uniform(1000, 2000) if is_slow else dice.uniform(20, 40)
+            spans.append(books.span(trace_id, b"\1" * 8, start=start + number * 6 * 10**7, duration=int(millis * 10**6),
+                                    status=2 * is_failed))
+    assert Ledger(server).send(books.request(spans), timeout=60)
+
+
+@pytest.mark.parametrize(("failing", "rate", "share"), [
+    ((0.002, 0.009), (0.1, 0.1), None), ((0.002, 0.002), (0.1, 0.02), None), ((0.002, 0.1), (0.1, 0.1), 10),
+], ids=["a few more errors", "a lower rate", "a fault"])
+def test_only_true_shares_page(clew, failing, rate, share):
+    server = clew()
+    send_sampled(server, failing, rate)
+    wait_judged(server)
+    pages = [each["verdict"] for each in list_incidents(server) if each["severity"] == "page"]
+    assert [float(re.search(r"([\d.]+).%", page)[1]) for page in pages] == ([pytest.approx(share, rel=0.2)] if share else [])
+
+    slo = json.dumps({"service": "shop", "target": 99.8}).encode()
+    assert http("PUT", f"{server.url}/api/slos/up", slo, server.headers).status == 200
+    assert server.get("/api/slos").json()["slos"][0]["page"] == bool(share)
