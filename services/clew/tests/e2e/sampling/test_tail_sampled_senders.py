@@ -77,7 +77,8 @@ def test_only_true_shares_page(clew, failing, rate, share):
     send_sampled(server, failing, rate)
     wait_judged(server)
     pages = [each["verdict"] for each in list_incidents(server) if each["severity"] == "page"]
-    assert [float(re.search(r"([\d.]+).%", page)[1]) for page in pages] == ([pytest.approx(share, rel=0.2)] if share else [])
+    shares = [float(re.search(r"([\d.]+).%", page)[1]) for page in pages]
+    assert shares == ([pytest.approx(share, rel=0.2)] if share else [])
 
     slo = json.dumps({"service": "shop", "target": 99.8}).encode()
     assert http("PUT", f"{server.url}/api/slos/up", slo, server.headers).status == 200
