@@ -520,7 +520,8 @@ fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
         ids: vec![b, a, b],
         query: "{ }".to_owned(),
         request: RequestId([9; 16]),
-        keeps_texts: false, spared_texts: Vec::new(),
+        keeps_texts: false,
+        spared_texts: Vec::new(),
     };
     let DeletionOutcome::Accepted { deletion } = model.apply(delete.clone());
     assert_eq!(model.apply(delete), DeletionOutcome::Accepted { deletion });

@@ -157,8 +157,14 @@ fn nothing_is_removed_by_age_or_size_until_an_operator_resumes() {
 fn a_deletion_is_carried_out_during_the_pause_and_samples_nothing() {
     let (mut state, now, options) = (restored(5), hours(1_002), sample_after(HOUR));
     let (ids, request) = (vec![TraceId([1; 16])], RequestId([2; 16]));
-    let delete =
-        DeleteTraces { tenant: tenant(), ids, query: String::new(), request, keeps_texts: false, spared_texts: Vec::new() };
+    let delete = DeleteTraces {
+        tenant: tenant(),
+        ids,
+        query: String::new(),
+        request,
+        keeps_texts: false,
+        spared_texts: Vec::new(),
+    };
     apply(&mut state, now, delete).unwrap();
     let PlannedJob { inputs, level } = state.plan_job(&options, now).unwrap();
     let begin =
@@ -252,7 +258,8 @@ fn level_5_erases_the_queries_of_earlier_deletions() {
         ids,
         query,
         request: RequestId([2; 16]),
-        keeps_texts: false, spared_texts: Vec::new(),
+        keeps_texts: false,
+        spared_texts: Vec::new(),
     };
     apply(&mut state, FLUSHED, delete).unwrap();
     let has_query =

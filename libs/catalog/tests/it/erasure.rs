@@ -17,7 +17,14 @@ const HOLDERS: [CopyHolder<'_>; 4] = [
 fn delete(state: &mut CatalogState, request: u8) -> Option<u64> {
     let (ids, request) = (vec![TraceId([1; 16])], RequestId([request; 16]));
     let query = String::new();
-    let command = DeleteTraces { tenant: tenant(), ids, query, request, keeps_texts: false, spared_texts: Vec::new() };
+    let command = DeleteTraces {
+        tenant: tenant(),
+        ids,
+        query,
+        request,
+        keeps_texts: false,
+        spared_texts: Vec::new(),
+    };
     apply(state, FLUSHED, command).unwrap();
     let objects = vec![object().key];
     apply(state, FLUSHED, DropBlocks { objects: objects.clone(), blocks: Vec::new() }).unwrap();

@@ -68,7 +68,8 @@ fn delete_trace(state: &mut CatalogState) {
             ids: vec![TRACE],
             query: String::new(),
             request,
-            keeps_texts: false, spared_texts: Vec::new(),
+            keeps_texts: false,
+            spared_texts: Vec::new(),
         },
     );
 }

@@ -133,7 +133,8 @@ fn object_lifecycle(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Catalog
             ids: vec![TraceId([0x11; 16]), TraceId([0x12; 16])],
             query: "{ span.secret != nil }".to_owned(),
             request: RequestId([0xf2; 16]),
-            keeps_texts: false, spared_texts: Vec::new(),
+            keeps_texts: false,
+            spared_texts: Vec::new(),
         }),
         CatalogCommand::CommitJob(CommitJob {
             job: JobId(13),

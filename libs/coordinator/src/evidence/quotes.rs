@@ -172,7 +172,8 @@ mod tests {
             ["a1", "b2", "c3"].map(|id| TraceId::parse_padded(id).unwrap());
         let stored = |sources: Value| {
             let examples = [example.to_string()];
-            let texts = serde_json::json!({"verdict": "no jo", "causes": examples, "sources": sources});
+            let texts =
+                serde_json::json!({"verdict": "no jo", "causes": examples, "sources": sources});
             [&[1], texts.to_string().as_bytes()].concat()
         };
         let (recorded, old) = (stored(Value::from([source.to_string()])), stored(Value::Null));

@@ -22,7 +22,8 @@ pub const THINNED: &str = "thinned";
 pub const ESTIMATED: &str = "estimated";
 
 /// The reasons that a retry does not change.
-const LASTING_REASONS: [&str; 11] = ["unindexed", 
+const LASTING_REASONS: [&str; 11] = [
+    "unindexed",
     "quarantined",
     "gap",
     "overflow",

@@ -164,7 +164,8 @@ async fn check_traces_are_kept_or_dropped_whole(seed: u64, level: FeatureLevel, 
         ids: vec![deleted],
         query: String::new(),
         request: RequestId([9; 16]),
-        keeps_texts: false, spared_texts: Vec::new(),
+        keeps_texts: false,
+        spared_texts: Vec::new(),
     });
     let rules = RULES.map(str::to_owned).to_vec();
     let stop = fixture.start(CompactorConfig {

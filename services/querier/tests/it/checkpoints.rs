@@ -145,7 +145,8 @@ async fn a_refresh_does_not_count_a_deleted_trace_from_the_sums_that_it_has_cach
         ids: vec![TraceId(deleted.trace_id)],
         query: String::new(),
         request: RequestId([9; 16]),
-        keeps_texts: false, spared_texts: Vec::new(),
+        keeps_texts: false,
+        spared_texts: Vec::new(),
     });
     traffic.cluster.metastore.apply_bytes(&deletion.encode(UnixNanos::from_seconds(END)));
     assert_eq!(refresh_requests(&traffic, "till").await.as_deref(), Some("1"));
