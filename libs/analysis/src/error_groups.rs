@@ -29,7 +29,7 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use self::filters::SamplingStratum;
-use self::filters::{group_filter, within_traces};
+use self::filters::group_filter;
 use crate::reader::TenantReader;
 
 /// The default baseline is as long as the window, but at least this many minutes.
@@ -143,7 +143,7 @@ impl ReportedGroup {
 
     /// TraceQL that finds its spans.
     pub fn query(&self, request: &ErrorsRequest) -> String {
-        within_traces(group_filter(self), request.query.as_deref())
+        group_filter(self, request.query.as_deref())
     }
 }
 
@@ -317,7 +317,7 @@ fn rank(groups: &mut [ReportedGroup]) {
             _ if reported.is_ordinary => 3,
             ErrorTrend::New => 0,
             ErrorTrend::Rising => 1,
-            ErrorTrend::Steady | ErrorTrend::Falling => 2,
+            ErrorTrend::Steady | ErrorTrend::Falling | ErrorTrend::Rare => 2,
         };
         // Positive floats are ordered like their bits.
         (urgency, std::cmp::Reverse(reported.group.stats.count().to_bits()))

@@ -7,7 +7,7 @@
 //! - `directory` knows which services there are, and `suggestion` which one a wrong name may mean.
 //! - `edges` connects the nodes. `queues` adds what only spans know.
 //! - `graph` judges nodes and edges, and `excerpt` chooses those that a map draws.
-//! - `tail_sampling` notices figures that a sampler has distorted.
+//! - `tail_sampling` infers the weights that a tail sampler did not record.
 //! - `list`, `graph_response` and `history` make the responses.
 
 mod directory;
@@ -28,7 +28,6 @@ mod totals;
 mod traffic;
 
 pub(crate) use self::drift::{DriftFinder, ServiceDrift, ServiceDrifts};
-pub(crate) use self::thresholds::ORDINARY_REJECTED_SHARE_MAX;
 pub(crate) use self::totals::is_request;
 pub use directory::{list_scopes, list_services};
 pub use excerpt::ExcerptRequest;
@@ -37,4 +36,4 @@ pub use graph_response::ServiceGraph;
 pub use history::{ServiceHistoryRequest, service_history};
 pub use list::{CallSummary, ServiceHealthRequest, list_calls, service_health};
 pub use suggestion::suggest;
-pub use tail_sampling::tail_sampling_warning;
+pub use tail_sampling::{TailSampling, tail_sampling_warning};

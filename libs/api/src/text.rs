@@ -5,6 +5,7 @@ use std::fmt;
 
 use crate::changes::Release;
 use crate::diagnose::{CauseImpact, CauseUnit, RequestMetric};
+use crate::figure::format_share;
 use crate::variant_name;
 
 /// Control characters, line separators, and the characters that reorder bidirectional text.
@@ -40,7 +41,30 @@ pub fn escape_markdown(text: &str) -> String {
             false => format!("{before}{}{after}", markdown_code(core)),
         }
     };
-    Vec::from_iter(text.split_whitespace().map(escape_word)).join(" ")
+    let (words, mut escaped) = (Vec::from_iter(text.split_whitespace()), Vec::new());
+    let mut rest = &words[..];
+    while let Some(first) = rest.first() {
+        let (phrase, others) = rest.split_at(quoted_words(rest).unwrap_or(1));
+        match phrase.iter().all(|word| escape_word(word) == **word) {
+            true => escaped.push(phrase.join(" ")),
+            false if phrase.len() == 1 => escaped.push(escape_word(first)),
+            // A space is not plain, so this makes one code span.
+            false => escaped.push(escape_word(&phrase.join(" "))),
+        }
+        rest = others;
+    }
+    escaped.join(" ")
+}
+
+/// The number of words in the quotation with which some words begin. It may have quoted names inside.
+fn quoted_words(words: &[&str]) -> Option<usize> {
+    words.first()?.trim_start_matches('(').strip_prefix('"')?;
+    let mut quotes = 0;
+    let last = words.iter().position(|word| {
+        quotes += word.matches('"').count();
+        quotes.is_multiple_of(2) && word.trim_end_matches([',', ';', ':', '.', ')']).ends_with('"')
+    });
+    last.map(|last| last + 1)
 }
 
 /// The text as one code span.
@@ -58,8 +82,7 @@ pub fn join_parts(parts: &[(&str, &str)], separator: &str) -> String {
 
 pub fn format_value(value: f64, unit: CauseUnit) -> String {
     match unit {
-        CauseUnit::Rate if value >= 0.1 || value == 0.0 => format!("{:.0} %", value * 100.0),
-        CauseUnit::Rate => format!("{:.1} %", value * 100.0),
+        CauseUnit::Rate => format_share(value),
         CauseUnit::Ms if value >= 10_000.0 => format!("{:.0} s", value / 1000.0),
         CauseUnit::Ms if value >= 1_000.0 => format!("{:.2} s", value / 1000.0),
         CauseUnit::Ms if value >= 10.0 => format!("{value:.0} ms"),
@@ -113,6 +136,11 @@ mod tests {
             ("<!channel> (@all), www.a.example", "`<!channel>` (`@all`), `www.a.example`"),
             ("![a](//b) *c* &amp;", "`![a](//b`) `*c*` `&amp`;"),
             ("a\n\n# b\x1b[2J \\", "a `#` `b\\u{1b}[2J` `\\`"),
+            (
+                r#"in "SELECT * FROM "t" WHERE "t"."id" = $1", with E ("no funds")"#,
+                r#"in `"SELECT * FROM "t" WHERE "t"."id" = $1"`, with E ("no funds")"#,
+            ),
+            ("\"open *a*", "\"open `*a*`"),
             ("`a``<b>", "``` `a``<b> ```"),
         ] {
             assert_eq!(escape_markdown(text), markdown);

@@ -21,7 +21,8 @@ use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::http::results_cache::{CacheableResult, ResultKey};
-use crate::scope::resolve_scope;
+use crate::incidents::mark_expected_causes;
+use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
 
 impl QueryHandler for DiagnoseQuery {
@@ -57,10 +58,9 @@ impl QueryHandler for DiagnoseQuery {
                 Box::pin(sample.diagnose(reader, &slo, request.query)).await?
             }
         };
-        Ok(PartialResult {
-            value: build_response(&value, PartialNotice::new(missing.message())),
-            missing,
-        })
+        let mut response = build_response(&value, PartialNotice::new(missing.message()));
+        mark_expected_causes(api, tenants, &value.causes, &mut response.causes).await;
+        Ok(PartialResult { value: response, missing })
     }
 }
 
@@ -130,7 +130,7 @@ fn resolve(
             baseline,
             about,
             quantile,
-            service,
+            service: service.as_deref().map(resolve_service),
             scope,
             ..DiagnosisQuery::new(window)
         },

@@ -9,7 +9,8 @@ use clew_api::errors::{
     EntryPointCount, ErrorGroupSummary, ErrorTrend, ErrorsQuery, ErrorsResponse, GROUPS_LIMIT,
     VersionCount,
 };
-use clew_api::{PartialNotice, ScopeLabels, SpanReference};
+use clew_api::figure::Figure;
+use clew_api::{PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
 use clew_coordinator::PartialResult;
 use clew_diagnose::encode::time;
 use clew_diagnose::errors::ErrorGroup;
@@ -22,7 +23,7 @@ use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::mutes::mark_muted_groups;
-use crate::scope::resolve_scope;
+use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
 
 /// Number of versions, and of entry points, that a group lists.
@@ -53,7 +54,7 @@ impl QueryHandler for ErrorsQuery {
             window,
             baseline,
             scope: resolve_scope(&self.scope)?,
-            service: self.service,
+            service: self.service.as_deref().map(resolve_service),
             peer: self.peer,
             query: validate_filter(self.q, &limits)?,
             limit: self.limit.unwrap_or(GROUPS_LIMIT.default).min(GROUPS_LIMIT.max),
@@ -131,6 +132,15 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
     });
     let peer = reported.server.as_ref().map_or(&site.peer, |server| &server.name);
     let (first_seen, last_seen) = stats.seen.unwrap_or_default();
+    // The filter tells services of one name apart, so the scope only keeps the viewer in the environment.
+    let environment = request.scope.environment.as_deref().filter(|name| !name.is_empty());
+    let spans = Figure {
+        count: Some(round_count(stats.count())),
+        q: reported.query(request),
+        scope: ScopeQuery { environment: environment.map(str::to_owned), namespace: None },
+        start: u64::from(window.start) * 60,
+        end: u64::from(window.end) * 60,
+    };
     ErrorGroupSummary {
         id: format!("{:016x}", reported.id()),
         service: site.service.name.to_string(),
@@ -152,7 +162,8 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
         versions: versions.collect(),
         entry_points: entry_points.collect(),
         examples: examples.collect(),
-        query: reported.query(request),
+        query: spans.q.clone(),
+        spans: Some(spans),
         peer: (!peer.is_empty()).then(|| peer.to_string()),
         ordinary: reported.is_ordinary.then_some(true),
         mute: None,

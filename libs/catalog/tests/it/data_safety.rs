@@ -157,8 +157,14 @@ fn nothing_is_removed_by_age_or_size_until_an_operator_resumes() {
 fn a_deletion_is_carried_out_during_the_pause_and_samples_nothing() {
     let (mut state, now, options) = (restored(5), hours(1_002), sample_after(HOUR));
     let (ids, request) = (vec![TraceId([1; 16])], RequestId([2; 16]));
-    let delete =
-        DeleteTraces { tenant: tenant(), ids, query: String::new(), request, keeps_texts: false };
+    let delete = DeleteTraces {
+        tenant: tenant(),
+        ids,
+        query: String::new(),
+        request,
+        keeps_texts: false,
+        spared_texts: Vec::new(),
+    };
     apply(&mut state, now, delete).unwrap();
     let PlannedJob { inputs, level } = state.plan_job(&options, now).unwrap();
     let begin =
@@ -221,13 +227,15 @@ fn only_a_setting_that_changes_asks_for_a_backup() {
         tenant: tenant(),
         name: "a".to_owned(),
         document: document.to_owned(),
+        replaces: None,
     };
     let mut state = catalog(5);
     for command in [
         SetTenant { tenant: tenant(), settings }.into_command(),
         SetTenant { tenant: tenant(), settings: TenantSettings::default() }.into_command(),
-        SetSampling { tenant: tenant(), sampling: Some(TenantSampling::default()) }.into_command(),
-        SetSampling { tenant: tenant(), sampling: None }.into_command(),
+        SetSampling { tenant: tenant(), sampling: Some(TenantSampling::default()), replaces: None }
+            .into_command(),
+        SetSampling { tenant: tenant(), sampling: None, replaces: None }.into_command(),
         SetTenantLimits { tenant: tenant(), limits }.into_command(),
         SetTenantLimits { tenant: tenant(), limits: TenantLimits::default() }.into_command(),
         slo("{}").into_command(),
@@ -251,6 +259,7 @@ fn level_5_erases_the_queries_of_earlier_deletions() {
         query,
         request: RequestId([2; 16]),
         keeps_texts: false,
+        spared_texts: Vec::new(),
     };
     apply(&mut state, FLUSHED, delete).unwrap();
     let has_query =

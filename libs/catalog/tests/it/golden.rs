@@ -134,6 +134,7 @@ fn object_lifecycle(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Catalog
             query: "{ span.secret != nil }".to_owned(),
             request: RequestId([0xf2; 16]),
             keeps_texts: false,
+            spared_texts: Vec::new(),
         }),
         CatalogCommand::CommitJob(CommitJob {
             job: JobId(13),
@@ -272,6 +273,7 @@ fn since_level_4() -> Vec<(UnixNanos, CatalogCommand)> {
             tenant: TenantId::parse("anvil").unwrap(),
             name: "errors".to_owned(),
             document: r#"{"service":"shop","target":99.9}"#.to_owned(),
+            replaces: None,
         }),
         CatalogCommand::SetSampling(SetSampling {
             tenant: TenantId::parse("anvil").unwrap(),
@@ -282,6 +284,7 @@ fn since_level_4() -> Vec<(UnixNanos, CatalogCommand)> {
                 ages: vec![Duration::from_secs(6 * 3_600)],
                 bytes_per_day: Some(50 << 30),
             }),
+            replaces: None,
         }),
         CatalogCommand::RecordSlo(RecordSlo {
             tenant: TenantId::parse("anvil").unwrap(),
