@@ -17,7 +17,7 @@ export function ImportPage() {
     <div class="page">
       <PageHeader
         title="Import traces"
-        subtitle="OTLP, the collector’s files, and downloads from Tempo, Grafana, Jaeger and Zipkin; also with gzip or zstd."
+        subtitle="OTLP, exports in CSV or JSON, and downloads from Tempo, Grafana, Jaeger, Zipkin and ClickHouse; also with gzip or zstd."
       />
       <Card class="import-form">
         <label>

@@ -133,7 +133,8 @@ def test_the_rows_of_clickhouse(server: Clew, name: str) -> None:
     assert child.status.message == 'it\'s "late"'
     assert attribute("db.query.text", "a = 'x', \"y\"\t\\ b\nc") in child.attributes
     assert list(child.events[0].attributes) == [attribute("n", "1")]
-    assert [(link.span_id.hex(), list(link.attributes)) for link in child.links] == [(files.ROOT, [attribute("k", "v")])]
+    [link] = child.links
+    assert (link.span_id.hex(), list(link.attributes)) == (files.ROOT, [attribute("k", "v")])
 
 
 @pytest.mark.parametrize("wrap", [

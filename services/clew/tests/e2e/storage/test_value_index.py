@@ -220,3 +220,22 @@ def test_a_search_that_runs_out_of_time_goes_on_with_its_cursor(clew):
         rest = when_complete(lambda: server.search(query, **RANGE, limit=30, cursor=first["nextCursor"]))
         assert [int(trace["traceID"], 16) - 1 for trace in rest["traces"]] == list(reversed(range(ORDERS_PER_DAY)))
         assert "searchedAfterUnixNano" not in rest
+
+
+def test_the_indexed_alternatives_of_a_slow_search_answer_alone(clew):
+    with contextlib.closing(moto()) as store, contextlib.closing(FaultyStore(store.port)) as proxy:
+        server = load(clew(*SETTINGS, *s3_settings(proxy.port, "/indexed")))
+        server.errors_expected = True
+        wait_for_indexes(server)
+        newest = max((block for block in blocks(server) if block["level"] > 0 and block["spans"] > 0),
+                     key=lambda block: int(block["startUnixNano"]))
+        restart(server)
+
+        is_released, query = threading.Event(), '{ span.order.id = "ord-45" || span.url.full =~ ".*c0+46&.*" }'
+        proxy.denies = lambda asked: newest["object"] in asked.path and not is_released.wait(60)
+        part = server.search(query, since="14d")
+        is_released.set()
+        assert [int(trace["traceID"], 16) - 1 for trace in part["traces"]] == [45]
+        assert part["status"] == "PARTIAL" and "only match span.url.full =~" in part["message"], part
+        whole = when_complete(lambda: server.search(query, {"X-Clew-Allow-Partial": "false"}, since="14d"))
+        assert [int(trace["traceID"], 16) - 1 for trace in whole["traces"]] == [46, 45]

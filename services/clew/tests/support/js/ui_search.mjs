@@ -49,6 +49,13 @@ await run({
     await button(region(page, 'Status'), 'Exclude error').click();
     await status(page, /117 matching spans/);
 
+    // These contain an ID or look like one, but name no trace.
+    for (const text of ['1000000001', `upstream.trace_id=${data.trace}`, `-trace_id=${data.trace}`]) {
+      await type(page, text);
+      await page.waitForURL(url => new URLSearchParams(url.hash.split('?')[1]).get('q') === text);
+    }
+    await status(page, /^First 50 traces/);
+
     // This has the form of a trace ID.
     await type(page, data.requestId);
     await page.locator('.results mark').getByText(data.requestId).waitFor();
