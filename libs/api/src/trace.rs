@@ -46,6 +46,12 @@ pub struct OutlineResponse {
     /// Only with `errors=true`: the first 1,000 spans that have an exception or say why they failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub errors: Option<Vec<OutlineError>>,
+    /// Only with `errors=true`, and if a span has failed: where the failure of the trace began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<OutlineError>,
+    /// Only with `criticalPath=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub critical_path: Option<OutlinePath>,
     /// Only for sampled traces: how many traces this one stands for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u64>,
@@ -103,6 +109,19 @@ pub struct OutlineError {
     pub message: String,
     /// The top frames of the application, the innermost first.
     pub frames: Vec<String>,
+}
+
+/// The parts of spans that the trace waited for, with one list for each property. They add up to the
+/// duration of its longest root.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct OutlinePath {
+    /// Indices of spans, in the order of time.
+    pub span: Vec<u32>,
+    /// Nanoseconds since the start of that span.
+    pub offset: Vec<u64>,
+    /// Nanoseconds.
+    pub duration: Vec<u64>,
 }
 
 /// The log records of a trace, in the order of time.

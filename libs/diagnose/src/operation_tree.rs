@@ -12,7 +12,8 @@ use clew_model::Trace;
 use clew_model::otlp::view::kind;
 use clew_rollup::{RollupOptions, ServiceScope, stands_for, without_ids};
 
-use self::critical_path::critical_nanos;
+use self::critical_path::critical_parts;
+pub use self::critical_path::outline_path;
 use crate::encode::rounded;
 use crate::evidence::tree::SpanTree;
 use crate::stats::{NANOS_PER_MS, ratio, to_f64};
@@ -112,7 +113,10 @@ impl OperationTree {
     }
 
     fn add_request(&mut self, tree: &SpanTree<'_>, request: usize, side: usize) {
-        let (critical, start) = (critical_nanos(tree, request), tree.spans[request].period.start);
+        let (mut critical, start) = (vec![0; tree.spans.len()], tree.spans[request].period.start);
+        for part in critical_parts(tree, request, |_| true) {
+            critical[part.span] += part.period.end - part.period.start;
+        }
         // Each span with its node, and whether that is its own.
         let mut pending = vec![(request, 0, true)];
         while let Some((at, node, is_own)) = pending.pop() {

@@ -80,5 +80,6 @@ pub use tags::{
 pub use trace::alignment::SpanAlignment;
 pub use trace::log_list::{LoggedEvent, list_logs};
 pub use trace::messages::{ConsumedMessage, MessageOrigin, MessageProducer, MessagingSpans};
+pub use trace::origin::failure_origins;
 pub use trace::outline::TraceOutline;
 pub use trace::prune::SpanPruner;

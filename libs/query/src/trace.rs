@@ -4,5 +4,6 @@ pub(crate) mod alignment;
 mod endpoints;
 pub(crate) mod log_list;
 pub(crate) mod messages;
+pub(crate) mod origin;
 pub(crate) mod outline;
 pub(crate) mod prune;

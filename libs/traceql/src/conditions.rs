@@ -52,8 +52,13 @@ pub fn first_equals(fields: &[String], text: &str) -> String {
     }
 }
 
+/// An empty name selects the spans without one, which TraceQL does not let `= nil` do.
 pub fn service_equals(name: &str) -> String {
-    equals(SERVICE_FIELD, name)
+    if name.is_empty() {
+        format!("!({SERVICE_FIELD} != \"\")")
+    } else {
+        equals(SERVICE_FIELD, name)
+    }
 }
 
 /// An empty name selects the spans without a namespace.

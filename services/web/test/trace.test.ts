@@ -6,15 +6,14 @@ import type { OutlineResponse } from '../src/generated/api.ts';
 import { positionOf, shortenedAxis } from '../src/trace/axis.ts';
 import { criticalPath } from '../src/trace/critical.ts';
 import { logsLink } from '../src/trace/logs.ts';
-import { findOrigin } from '../src/trace/origin.ts';
 import { traceOf } from '../src/trace/outline.ts';
 import { ticksOf } from '../src/trace/paint.ts';
 import { findRepeats } from '../src/trace/repeats.ts';
 import { foldedFrom, openLevel, revealed, rowOf, rowsOf, withAncestors } from '../src/trace/rows.ts';
 import { groupsOf } from '../src/trace/statistics.tsx';
 
-/** Spans as [parent, start, duration]. */
-function trace(spans: [number, number, number][]) {
+/** Spans as [parent, start, duration], and the parts of the critical path as [span, offset, duration]. */
+function trace(spans: [number, number, number][], path: [number, number, number][] = []) {
   const outline: OutlineResponse = {
     traceID: '1'.repeat(32),
     startTimeUnixNano: '1000000000',
@@ -37,18 +36,30 @@ function trace(spans: [number, number, number][]) {
     },
     events: { span: [1, 1], name: [0, 0], time: [10, 20] },
     links: [2],
+    criticalPath: {
+      span: path.map(([span]) => span),
+      offset: path.map(([, offset]) => offset),
+      duration: path.map(([, , duration]) => duration),
+    },
   };
   return traceOf(outline);
 }
 
 // 0 ─┬ 1 ─ 2
 //    └ 3
-const SMALL = trace([
-  [-1, 0, 100],
-  [0, 10, 40],
-  [1, 20, 10],
-  [0, 30, 50],
-]);
+const SMALL = trace(
+  [
+    [-1, 0, 100],
+    [0, 10, 40],
+    [1, 20, 10],
+    [0, 30, 50],
+  ],
+  [
+    [0, 0, 30],
+    [3, 0, 50],
+    [0, 80, 20],
+  ],
+);
 
 test('columns tell depth, descendants, own time and events', () => {
   assert.deepEqual([...SMALL.depth], [0, 1, 2, 1]);
@@ -58,7 +69,7 @@ test('columns tell depth, descendants, own time and events', () => {
   assert.deepEqual([...SMALL.firstEvent], [0, 0, 2, 2, 2]);
 });
 
-test('the critical path covers the trace once, and leaves out what ran beside it', () => {
+test('the parts of the critical path lie within their spans', () => {
   const path = criticalPath(SMALL);
   assert.deepEqual(
     path.map(({ span, from, to }) => [span, from, to]),
@@ -70,28 +81,8 @@ test('the critical path covers the trace once, and leaves out what ran beside it
   );
 });
 
-test('a child that outlives its parent counts until that ends', () => {
-  const path = criticalPath(
-    trace([
-      [-1, 0, 100],
-      [0, 50, 200],
-    ]),
-  );
-  assert.deepEqual(
-    path.map(({ span, from, to }) => [span, from, to]),
-    [
-      [0, 0, 50],
-      [1, 50, 100],
-    ],
-  );
-});
-
 test('a long chain and a wide trace take no time', () => {
   const deep = trace(Array.from({ length: 50_000 }, (_, at) => [at - 1, at, 100_000 - 2 * at]));
-  assert.equal(
-    criticalPath(deep).reduce((sum, { from, to }) => sum + to - from, 0),
-    100_000,
-  );
   assert.equal(openLevel(deep, foldedFrom(deep, 7)), 7);
 });
 
@@ -132,11 +123,20 @@ test('a pattern gives links to the web only', () => {
 });
 
 test('a comparison begins with what explains the difference', () => {
-  const slow = trace([
-    [-1, 0, 400],
-    [0, 10, 340],
-    [1, 20, 10],
-  ]);
+  const slow = trace(
+    [
+      [-1, 0, 400],
+      [0, 10, 340],
+      [1, 20, 10],
+    ],
+    [
+      [0, 0, 10],
+      [1, 0, 10],
+      [2, 0, 10],
+      [1, 20, 320],
+      [0, 350, 50],
+    ],
+  );
   const changes = changesOf(SMALL, slow);
   assert.deepEqual(
     changes.map(({ service, longer }) => [service, longer]),
@@ -182,14 +182,4 @@ test('only long gaps without any span are shortened, and spans keep their length
     ).gaps,
     [],
   );
-});
-
-test('a failure began at the end of the failed spans below the root', () => {
-  const failures = SMALL.ids.map(span => ({ span, errorType: 'Error', message: span, frames: [] }));
-  const originWith = (status: number[]) =>
-    findOrigin({ ...SMALL, failures, status: Uint8Array.from(status) })?.at;
-  assert.equal(originWith([2, 2, 2, 0]), 2);
-  assert.equal(originWith([2, 0, 2, 0]), 0);
-  assert.equal(originWith([2, 2, 2, 2]), 3);
-  assert.equal(originWith([0, 2, 2, 0]), undefined);
 });

@@ -120,3 +120,46 @@ fn a_request_waits_for_its_task_and_for_a_handler_that_outlives_its_middleware()
     assert_eq!([found["query"], found["task"], found["insert"]], [90.0, 40.0, 150.0]);
     assert_eq!(nodes[0].figures.subtree_share, 1.0);
 }
+
+/// The row, the offset and the duration of each part, in milliseconds.
+fn path(rows: &[Row], shown: usize) -> Vec<(u32, u64, u64)> {
+    let path = outline_path(&trace(rows), &Vec::from_iter(0..shown));
+    let part =
+        |at: usize| (path.span[at], path.offset[at] / 1_000_000, path.duration[at] / 1_000_000);
+    (0..path.span.len()).map(part).collect()
+}
+
+#[test]
+fn the_path_of_an_outline_covers_its_root_once() {
+    let rows = [
+        ("web", "buy", kind::SERVER, None, 0..100),
+        ("web", "ads", kind::CLIENT, Some(0), 30..50),
+        ("web", "call", kind::CLIENT, Some(0), 30..80),
+        ("pay", "charge", kind::SERVER, Some(2), 1_000..1_040),
+    ];
+    assert_eq!(path(&rows, 4), [(0, 0, 30), (2, 0, 5), (3, 0, 40), (2, 45, 5), (0, 80, 20)]);
+    assert_eq!(path(&rows, 3), [(0, 0, 30), (2, 0, 50), (0, 80, 20)]);
+}
+
+#[test]
+fn a_locked_query_is_on_the_path_although_times_are_rounded() {
+    let rows = [
+        ("web", "buy", kind::SERVER, None, 0..1_520),
+        ("web", "insert orders", kind::INTERNAL, Some(0), 10..1_510),
+        // It seems to outlive the span of its library, and to overlap the next query.
+        ("web", "INSERT", kind::CLIENT, Some(1), 10..1_511),
+        ("web", "GET", kind::CLIENT, Some(0), 1_508..1_509),
+        ("web", "COMMIT", kind::CLIENT, Some(0), 1_509..1_515),
+    ];
+    assert_eq!(path(&rows, 5), [(0, 0, 10), (2, 0, 1_499), (4, 0, 6), (0, 1_515, 5)]);
+}
+
+#[test]
+fn a_handler_beside_its_queries_does_not_hide_them() {
+    let rows = [
+        ("web", "buy", kind::SERVER, None, 0..1_000),
+        ("web", "handler", kind::INTERNAL, Some(0), 5..1_000),
+        ("web", "INSERT", kind::CLIENT, Some(0), 10..990),
+    ];
+    assert_eq!(path(&rows, 3), [(0, 0, 5), (1, 0, 5), (2, 0, 980), (1, 985, 10)]);
+}

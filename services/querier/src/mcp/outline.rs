@@ -1,11 +1,12 @@
 //! The tool `trace_outline`.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use clew_model::logs::ERROR_SEVERITY;
-use clew_model::semconv::SpanError;
+use clew_model::semconv::TraceFailure;
 use clew_model::{SpanId, Trace};
-use clew_query::{LoggedEvent, list_logs};
+use clew_query::{LoggedEvent, failure_origins, list_logs};
 use serde_json::{Value, json};
 
 use super::arguments::format_seconds;
@@ -65,15 +66,13 @@ fn describe(
             ]));
     }
     // Parents come before their children.
-    let (mut depths, mut below, mut fails_below) =
-        (vec![0; count], vec![0; count], vec![false; count]);
+    let (mut depths, mut below) = (vec![0; count], vec![0; count]);
     for row in tree.rows() {
         depths[row] = tree.parent(row).map_or(0, |parent| depths[parent] + 1);
     }
     for row in tree.rows().rev() {
         if let Some(parent) = tree.parent(row) {
             below[parent] += below[row] + 1;
-            fails_below[parent] |= fails_below[row] || tree.has_failed(row);
         }
     }
     let depth_max = match selection.errors_only {
@@ -97,14 +96,13 @@ fn describe(
         without(&shown, &[])
     };
 
-    let origins = tree.rows().filter(|row| tree.has_failed(*row) && !fails_below[*row]);
-    let origins = Vec::from_iter(origins);
-    let origin_row = |&row: &usize| {
-        let mut shown = tree.identify(row);
-        let span = tree.view(row).ok();
-        shown["message"] = span.as_ref().map(|span| span.status_message).into();
-        let frames = span.map(|span| SpanError::read(&span).describe().locations);
-        shown["at"] = frames.and_then(|frames| frames.into_iter().next()).into();
+    let rows = BTreeMap::from_iter(outline.place.iter().copied().zip(tree.rows()));
+    let origins = failure_origins(trace).map_err(damaged)?.into_iter();
+    let origins = Vec::from_iter(origins.filter_map(|of| Some((*rows.get(&of.span)?, of))));
+    let origin_row = |(row, failure): &(usize, TraceFailure)| {
+        let mut shown = tree.identify(*row);
+        shown["message"] = failure.error.message.as_str().into();
+        shown["at"] = failure.error.locations.first().map(String::as_str).into();
         without(&shown, &[])
     };
     let first_origins = origins.iter().take(HIGHLIGHTS_MAX).map(origin_row).collect();

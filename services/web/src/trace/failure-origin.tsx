@@ -1,17 +1,16 @@
 // Where the failure of a trace began, above its timeline.
 import { change } from '../route.ts';
-import { findOrigin } from './origin.ts';
-import { serviceOf, type Trace } from './outline.ts';
+import { isError, nameOf, serviceOf, type Trace } from './outline.ts';
 
 export function FailureOrigin({ trace }: { trace: Trace }) {
-  const origin = findOrigin(trace);
-  if (!origin) return null;
-  const { span, errorType, message, frames } = origin.failure;
-  const text = [errorType, message].filter(Boolean).join(': ');
+  if (!trace.origin) return null;
+  const { span, errorType, message, frames } = trace.origin;
+  const at = trace.ids.findIndex((id, row) => id === span && isError(trace, row));
+  const text = [errorType, message].filter(Boolean).join(': ') || nameOf(trace, at);
   return (
     <p class="notice bad trace-origin">
       <span class="cut" title={text}>
-        The failure began in <b>{serviceOf(trace, origin.at)}</b>
+        The failure began in <b>{serviceOf(trace, at)}</b>
         {frames[0] && (
           <>
             , at <code>{frames[0]}</code>

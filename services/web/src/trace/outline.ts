@@ -1,7 +1,7 @@
 // A trace as columns of numbers. 100,000 spans as objects would take seconds; as columns they take
 // milliseconds.
 import { type Incomplete, json } from '../api.ts';
-import type { OutlineError, OutlineResponse, TraceLogs } from '../generated/api.ts';
+import type { OutlineError, OutlinePath, OutlineResponse, TraceLogs } from '../generated/api.ts';
 import { CLIENT, CONSUMER, ERROR, PRODUCER, SERVER } from './otlp.ts';
 import { applyOffsets, type ClockSkew, estimateOffsets, listSkews } from './skew.ts';
 
@@ -23,8 +23,10 @@ export interface Trace {
   total: number;
   count: number;
   errors: number;
-  /** What spans say about their failure, if that was asked for. */
-  failures: OutlineError[];
+  /** Where its failure began, if that was asked for. */
+  origin: OutlineError | undefined;
+  /** The critical path, if that was asked for. */
+  path: OutlinePath;
   services: string[];
   names: string[];
   ids: string[];
@@ -59,11 +61,19 @@ export interface Trace {
   adjustment?: SkewAdjustment;
 }
 
+type OutlinePart = {
+  below?: string | undefined;
+  limit?: number;
+  logs?: 'true';
+  errors?: 'true';
+  criticalPath?: 'true';
+};
+
 /** A trace, or the part of it from the span `below` down, adjusted for clock skew. */
 export async function loadTrace(
   id: string,
   abort: AbortSignal,
-  part: { below?: string | undefined; limit?: number; logs?: 'true'; errors?: 'true' } = {},
+  part: OutlinePart = { criticalPath: 'true' },
 ): Promise<Trace> {
   const path = `api/v2/traces/${encodeURIComponent(id)}/outline`;
   return adjustedTraceOf(await json<OutlineResponse>(path, part, { signal: abort }));
@@ -106,7 +116,8 @@ export function traceOf(outline: OutlineResponse): Trace {
     total: outline.spanCount,
     count,
     errors: spans.status.reduce((sum, code) => sum + (code === ERROR ? 1 : 0), 0),
-    failures: outline.errors ?? [],
+    origin: outline.origin,
+    path: outline.criticalPath ?? { span: [], offset: [], duration: [] },
     services: outline.services,
     names: outline.names,
     ids: spans.id,

@@ -33,7 +33,7 @@ export function TracePage() {
 
 function TraceLoader({ id, below }: { id: string; below: string | undefined }) {
   const { value: trace, error } = useLoad(id, abort =>
-    loadTrace(id, abort, { below, logs: 'true', errors: 'true' }),
+    loadTrace(id, abort, { below, logs: 'true', errors: 'true', criticalPath: 'true' }),
   );
   if ((error instanceof Refusal && error.status === 404) || trace?.count === 0)
     return <UnknownTrace id={id} />;

@@ -125,7 +125,7 @@ export function applyOffsets(
   outline: OutlineResponse,
   offsets: Float64Array,
 ): [OutlineResponse, Float64Array] {
-  const { spans, events } = outline;
+  const { spans, events, criticalPath } = outline;
   const starts = spans.start.map((start, at) => start + (offsets[at] ?? 0));
   // Spans that are not in the outline stay where they are.
   let [first, last] = starts.length < outline.spanCount ? [0, outline.durationNanos] : [Infinity, -Infinity];
@@ -168,6 +168,7 @@ export function applyOffsets(
       severity: pick(events.severity, eventOrder),
     },
     links: outline.links.map(moved),
+    ...(criticalPath && { criticalPath: { ...criticalPath, span: criticalPath.span.map(moved) } }),
   };
   return [adjusted, Float64Array.from(pick(offsets))];
 }
