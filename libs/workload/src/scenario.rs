@@ -8,6 +8,7 @@ mod day;
 pub mod demo;
 mod encoder;
 mod fault;
+mod habits;
 mod rollup;
 mod system;
 mod traffic;
@@ -18,6 +19,7 @@ use std::ops::Range;
 
 pub use self::encoder::ScenarioEncoder;
 pub use self::fault::{FaultEffect, FaultTarget, ScenarioFault};
+pub use self::habits::{ClientLayers, ProgramHabits};
 pub use self::rollup::count_traffic;
 pub use self::system::{NodeKind, RandomSystem, SystemNode};
 pub use self::traffic::{FaultImpact, SkeletonSpan};

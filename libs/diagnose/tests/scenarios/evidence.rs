@@ -8,7 +8,7 @@ use clew_diagnose::{
 use clew_model::Trace;
 use clew_query::{SearchPlan, search_traces};
 use clew_rollup::{MINUTE_NANOS, Minute, RollupOptions};
-use clew_workload::scenario::{Scenario, ScenarioEncoder};
+use clew_workload::scenario::{FaultEffect, FaultTarget, Scenario, ScenarioEncoder};
 
 use super::{START, StepPlan, count_traffic, diagnose_window};
 
@@ -100,9 +100,44 @@ fn the_query_of_a_cause_finds_its_fault_and_no_symptom_explains_it() {
             hit_share(&Vec::from_iter(&traces[0])),
         );
         assert!(of_found > 0.0 && of_found >= of_all.min(0.9), "{of_found} of {of_all}, {context}");
-        let is_symptom = |name: &str| name.ends_with("level") || name.contains("exception");
+        let is_symptom = |name: &str| {
+            ["level", "exception", "output_tokens", "result.items"]
+                .iter()
+                .any(|of| name.contains(of))
+        };
         assert!(!cause.found.only.iter().any(|of| is_symptom(&of.attribute)), "{context}");
         checked += 1;
     }
     assert!(checked >= 8, "{checked}");
+}
+
+#[test]
+fn a_cohort_is_named_although_only_the_root_marks_it() {
+    let is_suitable = |of: &Scenario| {
+        let is_inner = |node: usize| node + 1 < of.system.nodes.len();
+        (2.0..6.0).contains(&of.system.requests_per_second)
+            && matches!(&of.faults[..], [fault] if is_inner(fault.node))
+    };
+    let effects = [FaultEffect::SlowerByMs(1_500.0), FaultEffect::FailsAtOnce].into_iter().cycle();
+    let mut checked = 0;
+    for (mut scenario, effect) in
+        (0..).map(Scenario::generate).filter(is_suitable).zip(effects).take(8)
+    {
+        let fault = &mut scenario.faults[0];
+        (fault.effect, fault.target) = (effect, FaultTarget::Customer(0.1));
+        (fault.is_on_link, fault.is_gradual) = (false, false);
+        let (rollup, impact) = count_traffic(&scenario);
+        if impact.requests_hit < 40 {
+            continue;
+        }
+        let mut cause =
+            diagnose_window(&scenario.window, &rollup, StepPlan::ByMinute).causes.remove(0);
+        let traces = collect_traces(&scenario, [&cause.minutes, &cause.normal_minutes]);
+        explain(&mut cause, &traces);
+        let conditions = format!("{:?}", cause.found.only);
+        assert!(conditions.contains("c-0"), "seed {}: {:#?}", scenario.seed, cause.found);
+        assert!(!conditions.contains("result.items"), "seed {}: {conditions}", scenario.seed);
+        checked += 1;
+    }
+    assert!(checked >= 3, "{checked}");
 }

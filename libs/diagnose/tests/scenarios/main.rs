@@ -5,6 +5,7 @@
 
 mod evidence;
 mod figures;
+mod habits;
 mod sentences;
 
 use std::collections::BTreeMap;
@@ -24,7 +25,7 @@ use clew_rollup::{
 };
 use clew_workload::WorkloadRng;
 use clew_workload::scenario::{
-    BackgroundWork, FaultEffect, FaultImpact, Scenario, TraceSampler, UntidyScenario,
+    BackgroundWork, FaultEffect, FaultImpact, ProgramHabits, Scenario, TraceSampler, UntidyScenario,
 };
 
 /// The minute at which every scenario begins.
@@ -125,7 +126,7 @@ fn diagnose_window(window: &Range<Minute>, all: &Rollup, plan: StepPlan) -> Diag
 /// The kind of a scenario, and a description if its diagnosis is wrong. `None` if users would not
 /// have noticed its faults.
 fn judge(case: &UntidyScenario, plan: StepPlan) -> Option<(&'static str, Option<String>)> {
-    let UntidyScenario { scenario, background, sampler, idle_endpoint } = case;
+    let UntidyScenario { scenario, background, sampler, idle_endpoint, habits } = case;
     let (seed, (rollup, impact)) = (scenario.seed, case.count(START));
     let mut faults = scenario.faults.iter().filter(|of| of.effect != FaultEffect::WithoutTelemetry);
     let kind = match &scenario.faults[..] {
@@ -159,7 +160,7 @@ fn judge(case: &UntidyScenario, plan: StepPlan) -> Option<(&'static str, Option<
             format!("{link}{name} {:.0?} {:.2?} {minutes:.1?}{course}", of.effect, of.target)
         });
         format!(
-            "seed {seed}: {:.0}/s, noise {}, {:?}, {:?}, {idle_endpoint:.0?}, {impact:.2?}, {background:?}, {sampler:?}\n    {}",
+            "seed {seed}: {:.0}/s, noise {}, {:?}, {:?}, {idle_endpoint:.0?}, {impact:.2?}, {background:?}, {sampler:?}, {habits:.0?}\n    {}",
             system.requests_per_second,
             system.host_noise,
             scenario.window,
@@ -176,12 +177,20 @@ struct ScenarioScore(BTreeMap<&'static str, (usize, Vec<String>)>);
 
 impl ScenarioScore {
     fn measure(seeds: &[u64], threads: usize, plan: StepPlan) -> ScenarioScore {
+        ScenarioScore::measure_cases(UntidyScenario::generate, seeds, threads, plan)
+    }
+
+    fn measure_cases(
+        generate: fn(u64) -> UntidyScenario,
+        seeds: &[u64],
+        threads: usize,
+        plan: StepPlan,
+    ) -> ScenarioScore {
         let next = AtomicUsize::new(0);
         let work = || {
             let own = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
             Vec::from_iter(
-                own.map_while(|at| seeds.get(at))
-                    .filter_map(|seed| judge(&UntidyScenario::generate(*seed), plan)),
+                own.map_while(|at| seeds.get(at)).filter_map(|seed| judge(&generate(*seed), plan)),
             )
         };
         let mut score = ScenarioScore::default();
@@ -249,8 +258,14 @@ fn the_long_steps_of_a_large_system_find_them_too() {
     assert!(score.0[HEALTHY].1.is_empty(), "{}", score.report());
 }
 
-const fn tidy(scenario: Scenario) -> UntidyScenario {
-    UntidyScenario { scenario, background: Vec::new(), sampler: None, idle_endpoint: None }
+fn tidy(scenario: Scenario) -> UntidyScenario {
+    UntidyScenario {
+        scenario,
+        background: Vec::new(),
+        sampler: None,
+        idle_endpoint: None,
+        habits: ProgramHabits::default(),
+    }
 }
 
 #[test]
@@ -359,8 +374,8 @@ fn score() {
     let seeds = number("FIRST_SEED")..number("FIRST_SEED") + number("SEEDS");
     let threads = std::thread::available_parallelism().unwrap().get();
     if std::env::var_os("COARSE").is_none() {
-        let score =
-            ScenarioScore::measure(&Vec::from_iter(seeds.clone()), threads, StepPlan::ByMinute);
+        let (generate, all) = (UntidyScenario::generate_with_habits, Vec::from_iter(seeds.clone()));
+        let score = ScenarioScore::measure_cases(generate, &all, threads, StepPlan::ByMinute);
         println!("{}", score.report());
         // Fewer seeds have too few cases of each kind.
         return assert!(seeds.count() < 1_000 || score.meets_floors());

@@ -73,6 +73,13 @@ impl<'a> ScenarioEncoder<'a> {
             }
             _ => writer.attribute("server.address", &*target.name),
         };
+        // These follow from a failure, and say nothing about its cause.
+        let amount = if span.is_error { 0 } else { 1 + span.nanos.cast_signed() % 200 };
+        if span.kind == kind::CLIENT && target.kind == NodeKind::Host {
+            writer.attribute("gen_ai.usage.output_tokens", AnyValueView::Int(amount));
+        } else if matches!(span.kind, kind::CLIENT | kind::SERVER) {
+            writer.attribute("app.result.items", AnyValueView::Int(amount));
+        }
         if span.is_rejected {
             let code = AnyValueView::Int(if span.is_hit { 429 } else { 404 });
             writer.attribute("http.response.status_code", code);

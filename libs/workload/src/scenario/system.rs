@@ -97,6 +97,8 @@ pub(super) struct OutgoingCall {
     /// It is made this often in a row.
     pub(super) repeats: u64,
     pub(super) retries: u64,
+    /// The pause before the first retry. Each further one is twice as long.
+    pub(super) retry_pause_ms: f64,
     pub(super) timeout_ms: f64,
     pub(super) has_circuit_breaker: bool,
     /// Whether the caller goes on after a failure.
@@ -219,6 +221,7 @@ impl OutgoingCall {
             probability: 1.0,
             repeats: 1,
             retries: 0,
+            retry_pause_ms: 0.0,
             timeout_ms: f64::INFINITY,
             has_circuit_breaker: false,
             is_optional: false,

@@ -278,7 +278,10 @@ impl SimulatedRequest<'_> {
         let repeats = if self.rng.unit() < call.probability { call.repeats } else { 0 };
         let mut ms = 0.0;
         for _ in 0..repeats {
+            let mut pause_ms = 0.0;
             let has_succeeded = (0..=call.retries).any(|_| {
+                ms += pause_ms;
+                pause_ms = call.retry_pause_ms.max(2.0 * pause_ms);
                 let outcome = self.call_through_breaker(parent, call, at_ms + ms);
                 ms += outcome.ms;
                 !outcome.is_error

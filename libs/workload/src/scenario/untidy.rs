@@ -11,13 +11,16 @@ use clew_rollup::{MINUTE_NANOS, Minute, Rollup};
 
 use super::rollup::count_traces;
 use super::traffic::to_nanos;
-use super::{FaultEffect, FaultImpact, NodeKind, Scenario, SkeletonSpan, log_uniform};
+use super::{
+    FaultEffect, FaultImpact, NodeKind, ProgramHabits, Scenario, SkeletonSpan, log_uniform,
+};
 use crate::WorkloadRng;
 
 /// The streams of random numbers. Those of requests count up from 3.
 const PLAN_STREAM: u64 = u64::MAX - 1;
 const BACKGROUND_STREAM: u64 = u64::MAX - 2;
 const SAMPLER_STREAM: u64 = u64::MAX - 3;
+const HABITS_STREAM: u64 = u64::MAX - 4;
 
 /// Quieter systems are not sampled.
 const SAMPLED_REQUESTS_PER_SECOND_MIN: f64 = 8.0;
@@ -139,6 +142,7 @@ pub struct UntidyScenario {
     pub sampler: Option<TraceSampler>,
     /// An endpoint, and the seconds in which it gets no requests. There is no other fault then.
     pub idle_endpoint: Option<(usize, Range<f64>)>,
+    pub habits: ProgramHabits,
 }
 
 impl UntidyScenario {
@@ -185,7 +189,21 @@ impl UntidyScenario {
         ];
         let is_busy = scenario.system.requests_per_second >= SAMPLED_REQUESTS_PER_SECOND_MIN;
         let sampler = (is_busy && rng.chance(600)).then(|| *rng.pick(&samplers));
-        UntidyScenario { scenario, background, sampler, idle_endpoint }
+        UntidyScenario {
+            scenario,
+            background,
+            sampler,
+            idle_endpoint,
+            habits: ProgramHabits::default(),
+        }
+    }
+
+    /// The same, in programs that have some of the habits of real ones.
+    pub fn generate_with_habits(seed: u64) -> UntidyScenario {
+        let mut case = UntidyScenario::generate(seed);
+        let rng = &mut WorkloadRng::new(seed, HABITS_STREAM);
+        case.habits = ProgramHabits::generate(rng, &mut case.scenario);
+        case
     }
 
     /// Passes each trace to `record`. Of the requests that were hit, the impact counts only as many as
@@ -202,11 +220,13 @@ impl UntidyScenario {
                 record(&spans);
             }
         };
-        let mut impact = self.scenario.run(|trace| {
+        let mut reported = Vec::new();
+        let mut impact = self.habits.pause_retries(&self.scenario).run(|trace| {
             let is_missing = self.idle_endpoint.as_ref().is_some_and(|(endpoint, seconds)| {
                 trace[0].target.1 == *endpoint && seconds.contains(&(trace[0].start as f64 / 1e9))
             });
-            if is_missing { missing += 1 } else { send(trace) }
+            self.habits.report(&self.scenario, trace, &mut reported);
+            if is_missing { missing += 1 } else { send(&reported) }
         });
         self.run_background(&mut send);
         if missing > 0 {
