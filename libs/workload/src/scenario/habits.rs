@@ -65,7 +65,7 @@ impl ProgramHabits {
         let is_unanswered = self.has_renaming_proxy
             && matches!(trace, [root, call] if root.is_error && call.is_hit);
         let is_unrouted = is_unanswered && has_lost_routes(scenario, &trace[1]);
-        let mut positions = Vec::with_capacity(trace.len());
+        let mut positions: Vec<usize> = Vec::with_capacity(trace.len());
         reported.clear();
         for span in if is_unrouted { &trace[..1] } else { trace } {
             let name = if is_unanswered { Some("GET") } else { span.name };
