@@ -8,7 +8,7 @@ import { change, href, place, refreshed, tenant } from '../route.ts';
 import { Badge, Card, PageHeader, ServiceName, Skeleton, Tabs } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
-import { traceIdIn } from '../traceql/trace-id.ts';
+import { traceIdOf } from '../traceql/keys.ts';
 import { ConflictNotice } from './conflict-notice.tsx';
 import { FailureOrigin } from './failure-origin.tsx';
 import { BACKLINKS_MAX, LinksTab, useBacklinks } from './links.tsx';
@@ -25,15 +25,19 @@ import { viewOf } from './view.ts';
 const TABS = ['timeline', 'logs', 'statistics', 'links', 'json'] as const;
 
 export function TracePage() {
-  const given = place.value.rest[0] ?? '';
-  const id = traceIdIn(given)?.trace ?? given;
+  const id = place.value.rest[0] ?? '';
   const below = place.value.query.get('below') ?? undefined;
   return <TraceLoader key={`${tenant.value}|${id}|${below}`} id={id} below={below} />;
 }
 
 function TraceLoader({ id, below }: { id: string; below: string | undefined }) {
-  const { value: trace, error } = useLoad(id, abort =>
-    loadTrace(id, abort, { below, logs: 'true', errors: 'true', criticalPath: 'true' }),
+  const { value: trace, error } = useLoad(id, async abort =>
+    loadTrace((await traceIdOf(id, abort)) ?? id, abort, {
+      below,
+      logs: 'true',
+      errors: 'true',
+      criticalPath: 'true',
+    }),
   );
   if ((error instanceof Refusal && error.status === 404) || trace?.count === 0)
     return <UnknownTrace id={id} />;
