@@ -4,8 +4,11 @@
 //! one of these. Sums do not show what ran at the same time, so two bounds stand in for the critical
 //! path: a site adds no more than the whole calls around it, and all sites no more than the requests.
 
+mod impact;
+
 use std::collections::BTreeMap;
 
+pub(crate) use self::impact::user_impact;
 use crate::diagnosis::Symptom;
 use crate::stats::{FaultPeriod, length, ratio};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, StepStats, added_ms};

@@ -4,6 +4,7 @@ mod artifacts;
 mod blame;
 mod consequences;
 mod drops;
+mod outages;
 
 use crate::detect::CauseCandidate;
 use crate::detect::traffic::SystemActivity;
@@ -37,6 +38,9 @@ pub(crate) fn attribute(
     candidates.truncate(CANDIDATES_MAX);
     let faults = Vec::from_iter(candidates.iter().map(|of| of.period.clone()));
     candidates.retain(|of| !faults.iter().any(|fault| artifacts::is_recovery(&of.period, fault)));
+    for failing in candidates.iter_mut().filter(|of| of.kind == CauseKind::Error) {
+        failing.stopped = outages::find_stopped(table, failing);
+    }
     consequences::remove_consequences(table, &mut candidates);
     candidates.retain(is_wanted);
     blame::group_by_culprit(table, candidates)

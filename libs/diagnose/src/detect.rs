@@ -42,6 +42,9 @@ pub(crate) struct CauseCandidate {
     pub(crate) main_delay_ms: f64,
     /// Number of visits, calls or messages that are slower, failed, additional or missing.
     pub(crate) affected: f64,
+    /// For a slowdown, the number of those that have nearly all of its time. A slight drift of the
+    /// others makes them affected, too.
+    pub(crate) delayed: f64,
     /// The number of requests that have these.
     pub(crate) requests: f64,
     /// The time that all of them added.
@@ -61,6 +64,10 @@ pub(crate) struct CauseCandidate {
     /// The queues in which messages wait, as far as they are known. The fullest comes first.
     pub(crate) queues: Vec<usize>,
     pub(crate) backlog: Option<QueueBacklog>,
+    /// The service that has stopped behind these failures.
+    pub(crate) stopped: Option<usize>,
+    /// The changes that follow from it, and are not reported themselves.
+    pub(crate) symptoms: Vec<CauseCandidate>,
 }
 
 impl CauseCandidate {
@@ -86,6 +93,9 @@ impl CauseCandidate {
             harm: 0.0,
             queues: Vec::new(),
             backlog: None,
+            delayed: 0.0,
+            stopped: None,
+            symptoms: Vec::new(),
         }
     }
 

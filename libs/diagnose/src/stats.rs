@@ -11,7 +11,7 @@ pub(crate) use self::change_point::{ChangePoint, ChangePointSearch, FaultPeriod,
 pub(crate) use self::fisher::{ContingencyTable, p_value};
 pub(crate) use self::proportion::{Proportion, poisson_deviance};
 
-use crate::thresholds::SIGNIFICANCE;
+use crate::thresholds::{JITTER_MS, SIGNIFICANCE};
 
 pub(crate) const NANOS_PER_MS: f64 = 1e6;
 
@@ -69,6 +69,23 @@ pub(crate) struct WeightedDurations {
     total: f64,
 }
 
+/// The slowest samples, as far as they have the time that all have gained.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct DelayedPart {
+    pub(crate) share: f64,
+    /// They take longer than this.
+    pub(crate) limit_ms: f64,
+    /// Their median, and the same quantile before.
+    pub(crate) ms: f64,
+    pub(crate) usual_ms: f64,
+}
+
+impl DelayedPart {
+    pub(crate) fn growth(&self) -> f64 {
+        (self.ms + JITTER_MS) / (self.usual_ms + JITTER_MS)
+    }
+}
+
 impl WeightedDurations {
     pub(crate) fn new<'a>(parts: impl IntoIterator<Item = (&'a DurationHistogram, f64)>) -> Self {
         let (mut parts, mut values) = (Vec::from_iter(parts), Vec::new());
@@ -104,6 +121,38 @@ impl WeightedDurations {
         let mut values = Vec::from_iter(usual.chain(delayed));
         values.sort_by(|a, b| a.0.total_cmp(&b.0));
         WeightedDurations { values, total: self.total }.quantile_ms(quantile)
+    }
+
+    /// Compares each quantile with the same one `before`. The part ends where the delay falls far
+    /// below the one at which half of the added time is reached. Fewer samples than `weight_min` are
+    /// outliers, and do not decide that. `None` if nothing is slower.
+    pub(crate) fn delayed_part(&self, before: &Self, weight_min: f64) -> Option<DelayedPart> {
+        let (mut usual, mut usual_above) = (before.values.iter().rev().peekable(), 0.0);
+        let (mut delays, mut above) = (Vec::with_capacity(self.values.len()), 0.0);
+        for (ms, weight) in self.values.iter().rev() {
+            let rank = (above + weight / 2.0) / self.total * before.total;
+            while let Some((_, passed)) = usual.next_if(|(_, next)| usual_above + next < rank) {
+                usual_above += passed;
+            }
+            above += weight;
+            delays.push((usual.peek().map_or(0.0, |(usual, _)| (ms - usual).max(0.0)), above));
+        }
+        let times = || delays.iter().zip(self.values.iter().rev()).map(|(of, (_, n))| of.0 * n);
+        let mut rest = times().sum::<f64>() / 2.0;
+        let middle = times().zip(&delays).position(|(time, (_, above))| {
+            rest -= time;
+            rest <= 0.0 && *above >= weight_min.min(self.total / 2.0)
+        })?;
+        let least = Some(delays[middle].0 / 4.0).filter(|least| *least > 0.0)?;
+        let count = middle + delays[middle..].iter().take_while(|of| of.0 >= least).count();
+        let (share, first) = (delays[count - 1].1 / self.total, self.values.len() - count);
+        let below = first.checked_sub(1).map_or(0.0, |at| self.values[at].0);
+        Some(DelayedPart {
+            share: share.min(1.0),
+            limit_ms: below.midpoint(self.values[first].0),
+            ms: self.quantile_ms(1.0 - share / 2.0)?,
+            usual_ms: before.quantile_ms(1.0 - share / 2.0)?,
+        })
     }
 
     pub(crate) fn above(&self, limit_ms: f64) -> Proportion {

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use crate::detect::CauseCandidate;
 use crate::diagnosis::CauseKind;
 use crate::stats::largest;
-use crate::table::DiagnosisTable;
+use crate::table::{DiagnosisTable, FaultSite};
+use crate::thresholds::{JITTER_MS, TRACES_ENOUGH, VISIBLE_GROWTH};
 
 /// Another call is slow in the same way if it has this share of the delay.
 const ALIKE_DELAY_SHARE_MIN: f64 = 0.25;
@@ -51,7 +52,21 @@ fn suspect_caller(
         slow.site.caller.filter(|at| slow.is_slowdown() && table.services[*at].is_selected)?;
     let mut others =
         all.iter().filter(|of| of.site.caller == Some(caller) || of.site.service == caller);
-    others.any(|other| is_alike(slow, other)).then_some(caller)
+    let is_together = |other: &CauseCandidate| other.period.begins_with(&slow.period);
+    let is_suspect = others.any(|other| is_alike(slow, other) && is_together(other));
+    (is_suspect && !has_quick_calls(table, caller, slow)).then_some(caller)
+}
+
+/// Whether the calls to some other server clearly lack a delay. Then it is not their caller's.
+fn has_quick_calls(table: &DiagnosisTable<'_>, caller: usize, slow: &CauseCandidate) -> bool {
+    let servers = table.services[caller].calls.iter().filter(|(_, calls)| !calls.is_messaging);
+    servers.map(|(server, _)| FaultSite::calls(caller, *server)).any(|site| {
+        let [before, now] = slow.period.totals(table.cells(site));
+        before.samples.min(now.samples) >= TRACES_ENOUGH
+            && now.mean_ms() < VISIBLE_GROWTH * before.mean_ms() + JITTER_MS
+            && now.mean_ms() - before.mean_ms()
+                < ALIKE_DELAY_SHARE_MIN.powi(2) * (slow.each.1 - slow.each.0)
+    })
 }
 
 fn take_worst(
@@ -93,6 +108,8 @@ fn take_worst(
         added_ms: sum(|of| of.added_ms),
         impact: sum(|of| of.impact),
         harm: sum(|of| of.harm),
+        stopped: members.iter().find_map(|of| of.stopped),
+        symptoms: members.iter().flat_map(|of| of.symptoms.clone()).collect(),
         ..most.clone()
     })
 }

@@ -73,8 +73,9 @@ struct CandidatePair<'a> {
 type ConsequenceRule = fn(&CandidatePair<'_>) -> Option<ConsequenceKind>;
 
 /// What one rule has removed explains nothing in the next, so two changes never cancel each other.
-const RULES: [ConsequenceRule; 11] = [
+const RULES: [ConsequenceRule; 12] = [
     idle_endpoint,
+    lost_routes,
     lost_traffic,
     circuit_breaker,
     retries,
@@ -108,6 +109,11 @@ pub(super) fn remove_consequences(
                 let inherited = effect.harm * (minutes(&all[cause]) / minutes(effect)).max(1.0);
                 candidates[cause].harm += inherited;
             }
+            if consequence == ConsequenceKind::Symptom {
+                let mut symptom = candidates[at].clone();
+                candidates[cause].symptoms.append(&mut symptom.symptoms);
+                candidates[cause].symptoms.push(symptom);
+            }
             if consequence != ConsequenceKind::Secondary {
                 candidates.remove(at);
             }
@@ -127,6 +133,21 @@ impl CandidatePair<'_> {
             && effect.start < cause.end
             && effect.end <= cause.end + BRIEF_STEPS
             && (environments[0] == environments[1] || self.is_below_effect())
+            && !self.ended_with_service()
+    }
+
+    /// Whether the cause was seen in or below a service that has stopped since. It may be why that
+    /// stopped, but requests now fail for lack of the service.
+    fn ended_with_service(&self) -> bool {
+        self.cause.kind != CauseKind::Traffic
+            && self.effect.stopped.is_some_and(|stopped| {
+                self.table.downstream([stopped]).contains(&self.cause.site.observer())
+            })
+    }
+
+    /// Faults that begin at different times are two.
+    fn began_together(&self) -> bool {
+        self.cause.period.begins_with(&self.effect.period)
     }
 
     fn cause_began_first(&self) -> bool {
@@ -182,6 +203,16 @@ fn idle_endpoint(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
         }
         _ => None,
     }
+}
+
+/// A proxy drops the routes to a service that has stopped, and then refuses its requests itself.
+fn lost_routes(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
+    let CandidatePair { cause, effect, .. } = *pair;
+    let follows = cause.site.caller == Some(effect.culprit)
+        && !effect.site.is_call
+        && effect.stopped.is_some()
+        && effect.stopped == cause.stopped;
+    follows.then_some(ConsequenceKind::Symptom)
 }
 
 /// A request that fails early does not make its later calls, and users who wait send fewer.
@@ -271,6 +302,7 @@ fn time_to_fail(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
         || !effect.is_slowdown()
         || !(cause.site == effect.site || pair.is_below_effect())
         || !pair.shares_requests(cause.site)
+        || !pair.began_together()
     {
         return None;
     }
@@ -278,7 +310,7 @@ fn time_to_fail(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     if !effect.site.is_call {
         failed += failed_calls(table, effect.culprit, &effect.period);
     }
-    accounts_for(failed, effect.affected).then_some(ConsequenceKind::Symptom)
+    accounts_for(failed, effect.affected.min(effect.delayed)).then_some(ConsequenceKind::Symptom)
 }
 
 /// A call that times out is the fault of whatever its server was waiting for.

@@ -16,8 +16,9 @@ use crate::table::{
     DiagnosisTable, FaultSite, Outcome, SeriesTotals, added_failures, added_ms, test_weight,
 };
 use crate::thresholds::{
-    DOUBTFUL_SCORE, INDIRECT_HARM, NOTICEABLE_RATE, REJECTED_RISE_MIN, SIGNIFICANCE, STEPS_ENOUGH,
-    TRACES_MIN, UNHEALTHY_RATE, USUAL_REJECTED_SHARE_MAX,
+    DOUBTFUL_SCORE, ENDPOINT_REMAINING_MAX, INDIRECT_HARM, MOVED_REQUESTS_SHARE, NOTICEABLE_RATE,
+    REJECTED_RISE_MIN, SIGNIFICANCE, STEPS_ENOUGH, TRACES_MIN, UNHEALTHY_RATE,
+    USUAL_REJECTED_SHARE_MAX,
 };
 
 /// The share of failures or rejections must grow by this factor.
@@ -219,6 +220,27 @@ pub(crate) fn lasting_failures(table: &DiagnosisTable<'_>, site: FaultSite) -> O
         .then(|| now.failures())
 }
 
+/// The requests that are missing in the operations of a site that are no longer served.
+fn lost_requests(table: &DiagnosisTable<'_>, site: FaultSite, period: &FaultPeriod) -> f64 {
+    let (timeline, settled) = (&table.timeline, period.without_first_step());
+    let scale = |period: &FaultPeriod| {
+        let [before, now] = period.totals(table.cells(site));
+        let minutes = timeline.count_minutes(period.steps.clone());
+        ratio(minutes, timeline.count_minutes(period.baseline()))
+            .min(ratio(now.count, before.count))
+    };
+    let (whole_scale, settled_scale) = (scale(period), scale(&settled));
+    let served = |of: SeriesTotals| of.count - of.rejected;
+    let lost = table.operations(site).filter_map(|(_, cells)| {
+        let ([usual, now], [_, left]) =
+            (period.totals(cells).map(served), settled.totals(cells).map(served));
+        let expected = settled_scale * usual;
+        (expected >= TRACES_MIN && left <= ENDPOINT_REMAINING_MAX * expected)
+            .then_some(whole_scale * usual - now)
+    });
+    lost.sum()
+}
+
 fn measure(
     table: &DiagnosisTable<'_>,
     site: FaultSite,
@@ -231,15 +253,24 @@ fn measure(
         timeline.count_minutes(period.steps.clone()),
         timeline.count_minutes(period.baseline()),
     );
+    // The last step is usually incomplete, and then has fewer requests in all.
+    let served_scale = scale.min(ratio(whole[1].count, whole[0].count));
+    let lost = match outcome == Outcome::Rejected && !site.is_call {
+        true => lost_requests(table, site, &period),
+        false => 0.0,
+    };
     let operations = Vec::from_iter(table.operations(site).map(|(operation, cells)| {
         match only(period.totals(cells)) {
-            // Requests for what does not exist come from crawlers, however many they are.
-            [before, _]
+            // Requests for what does not exist come from crawlers, however many they are. But a
+            // route that is gone leaves its requests without their name.
+            [before, now]
                 if outcome == Outcome::Rejected
                     && !site.is_call
                     && before.errors >= before.count =>
             {
-                (operation, 0.0, whole)
+                let added = (now.errors - scale * before.errors).max(0.0);
+                let is_renamed = lost >= MOVED_REQUESTS_SHARE * added;
+                (operation, if is_renamed { added } else { 0.0 }, whole)
             }
             // These always fail, so it is their number that grew.
             [before, now] if before.errors >= before.count => {
@@ -266,7 +297,7 @@ fn measure(
     let [usual, served] = whole.map(|of| of.count - of.errors);
     let is_extra_traffic = outcome == Outcome::Rejected
         && failed < FELT_SHARE_MIN * visited
-        && scale * usual - served < DISPLACED_SHARE_MIN * affected;
+        && served_scale * usual - served < DISPLACED_SHARE_MIN * affected;
     Some(CauseCandidate {
         operation: Arc::clone(operation),
         each: totals.map(|of| of.failures().rate()).into(),

@@ -13,13 +13,13 @@ use super::{CauseCandidate, best_per_period, delay_harm};
 use crate::account::{AccountedRequests, ChangeLedger};
 use crate::diagnosis::{CauseKind, CauseUnit, SlowTail, Symptom};
 use crate::parallel::{SITES_PER_TASK, search_all};
-use crate::stats::{FaultPeriod, largest, ratio, score_needed};
+use crate::stats::{DelayedPart, FaultPeriod, largest, ratio, score_needed};
 use crate::table::{
     DiagnosisTable, FaultSite, SeriesTotals, StepStats, added_ms, durations, sample_weight,
 };
 use crate::thresholds::{
     BRIEF_STEPS, DRASTIC_SIGNIFICANCE, DRASTIC_TRACES_MIN, JITTER_MS, NOTICEABLE_MS, SIGNIFICANCE,
-    STEPS_ENOUGH, STRATUM_SAMPLES_MIN, TRACES_MIN, VISIBLE_GROWTH,
+    STEPS_ENOUGH, STRATUM_SAMPLES_MIN, TIMEOUT_MS_MIN, TRACES_MIN, VISIBLE_GROWTH,
 };
 
 /// A site is named for a slow endpoint if it has this share of the added time.
@@ -53,7 +53,7 @@ const DRASTIC_SHARE_MIN: f64 = 0.4;
 const SINGLE_STEP_GROWTH_MIN: f64 = 1.5;
 
 /// A drastic growth in less than this share of the samples is reported as a tail, and not as a mean.
-const SLOW_TAIL_SHARE_MAX: f64 = 0.25;
+const SLOW_TAIL_SHARE_MAX: f64 = 0.5;
 
 /// The added time is at least this share of what the typical affected samples add.
 const ADDED_TIME_SHARE_MIN: f64 = 0.4;
@@ -83,8 +83,6 @@ struct StratumSlowdown<'a> {
     /// The factor by which the typical one of these grew, and the time that it added.
     growth: f64,
     delay_ms: f64,
-    /// How long that one takes now.
-    typical_ms: f64,
     /// The time that the requests of its class would have taken without the fault.
     usual_ms: f64,
 }
@@ -96,6 +94,8 @@ struct ClassDelay {
     /// The time that they would have taken without it.
     usual_ms: f64,
     requests: f64,
+    /// The number of requests that pass the site, delayed or not.
+    visitors: f64,
 }
 
 /// How much a significant slowdown matters.
@@ -370,9 +370,33 @@ impl SlowdownSearch<'_> {
             share,
             growth: (to + JITTER_MS) / (from + JITTER_MS),
             delay_ms: to - from,
-            typical_ms: to,
             usual_ms: requests[0].mean_ms().max(totals[0].mean_ms()) * served.max(totals[1].traces),
         })
+    }
+
+    /// The number of samples that have the added time and, if their mean would hide them, their own
+    /// duration. The level at which a change is clearest also has samples that hardly moved.
+    fn find_delayed(
+        &self,
+        parts: &[StratumSlowdown<'_>],
+        period: &FaultPeriod,
+    ) -> (f64, Option<SlowTail>) {
+        let delayed = Vec::from_iter(parts.iter().filter_map(|part| {
+            let [before, now] = period.cells(&part.stratum.cells).map(durations);
+            let delayed = now.delayed_part(&before, DRASTIC_TRACES_MIN * self.weight)?;
+            Some((delayed.share * part.totals[1].count, delayed))
+        }));
+        let delay_ms = |part: &DelayedPart| part.ms - part.usual_ms;
+        let Some((_, main)) = largest(&delayed, |(count, part)| count * delay_ms(part)) else {
+            return (parts.iter().map(StratumSlowdown::affected).sum(), None);
+        };
+        let alike = delayed
+            .iter()
+            .filter(|(_, part)| delay_ms(part) >= OTHER_ENDPOINT_DELAY_SHARE * delay_ms(main));
+        let count = alike.map(|(count, _)| count).sum();
+        let is_tail = main.share < SLOW_TAIL_SHARE_MAX && main.growth() >= DRASTIC_GROWTH;
+        let [_, all] = period.totals(self.table.cells(self.site));
+        (count, is_tail.then(|| SlowTail { share: ratio(count, all.count), ms: main.ms }))
     }
 
     /// `None` if the change may be chance.
@@ -396,6 +420,7 @@ impl SlowdownSearch<'_> {
             delay.added_ms += part.typical_added_ms();
             delay.usual_ms = if class.is_some() { 0.0 } else { delay.usual_ms } + part.usual_ms;
             // A request may have several operations of the site.
+            delay.visitors = delay.visitors.max(part.totals[1].traces);
             let all = self.table.class_requests(self.site.service, class, &change.period)[1].count;
             let more = part.totals[1].traces_with(part.affected());
             delay.requests += more * (1.0 - ratio(delay.requests, all)).max(0.0);
@@ -415,7 +440,12 @@ impl SlowdownSearch<'_> {
         if may_be_outlier || !(is_drastic || is_certain) {
             return None;
         }
-        let size = if is_drastic || delayed_ms / requests * impact >= NOTICEABLE_MS {
+        // Nobody notices if a request now and then takes some milliseconds longer.
+        let is_felt = delayed_ms / requests >= TIMEOUT_MS_MIN
+            || classes.values().any(|of| of.added_ms >= NOTICEABLE_MS * of.visitors);
+        let size = if !is_drastic && !is_felt {
+            DelaySize::Negligible
+        } else if is_drastic || delayed_ms / requests * impact >= NOTICEABLE_MS {
             DelaySize::Plain
         } else if classes.iter().any(|(class, of)| self.is_visible(*class, of, &change.period)) {
             DelaySize::Faint
@@ -428,16 +458,13 @@ impl SlowdownSearch<'_> {
         let named = parts.iter().filter(|part| part.stratum.operation == most.stratum.operation);
         let mean_ms =
             |side: usize| SeriesTotals::sum(named.clone().map(|of| &of.totals[side])).mean_ms();
+        let (delayed, slow_tail) = self.find_delayed(&parts, &change.period);
         let candidate = CauseCandidate {
             operation: Arc::clone(most.stratum.operation),
             each: (mean_ms(0), mean_ms(1)),
             main_delay_ms: most.totals[1].mean_ms() - most.totals[0].mean_ms(),
-            slow_tail: (most.share < SLOW_TAIL_SHARE_MAX && most.growth >= DRASTIC_GROWTH).then(
-                || {
-                    let [_, all] = change.period.totals(self.table.cells(self.site));
-                    SlowTail { share: ratio(affected, all.count), ms: most.typical_ms }
-                },
-            ),
+            slow_tail,
+            delayed,
             affected,
             requests,
             is_faint: size == DelaySize::Faint,

@@ -213,19 +213,24 @@ fn measure_mix(
     let is_more = own[1].count * table.timeline.count_minutes(period.baseline())
         >= MIX_GROWTH_MIN * own[0].count * table.timeline.count_minutes(period.steps.clone());
     let matters = 1.0 + impact >= VISIBLE_GROWTH && delay_ms * impact >= NOTICEABLE_MS;
-    (is_more && matters && each.1 >= MIX_GROWTH_MIN * each.0).then(|| CauseCandidate {
-        operation: Arc::clone(&class.operation),
-        each,
-        affected,
-        requests: affected,
-        added_ms: affected * delay_ms,
-        impact,
-        harm: delay_harm(affected, affected * delay_ms),
-        ..CauseCandidate::new(
-            CauseKind::Mix,
-            CauseUnit::Share,
-            FaultSite::visits(class.service),
-            period,
-        )
+    // An endpoint is also new if requests have only got another name, as failing ones may.
+    let is_renamed = 2.0 * own[1].unsuccessful().errors > own[1].count
+        || own[0].count == 0.0 && all[1].mean_ms() < VISIBLE_GROWTH * all[0].mean_ms();
+    (is_more && matters && !is_renamed && each.1 >= MIX_GROWTH_MIN * each.0).then(|| {
+        CauseCandidate {
+            operation: Arc::clone(&class.operation),
+            each,
+            affected,
+            requests: affected,
+            added_ms: affected * delay_ms,
+            impact,
+            harm: delay_harm(affected, affected * delay_ms),
+            ..CauseCandidate::new(
+                CauseKind::Mix,
+                CauseUnit::Share,
+                FaultSite::visits(class.service),
+                period,
+            )
+        }
     })
 }

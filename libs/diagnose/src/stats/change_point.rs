@@ -12,7 +12,7 @@ use clew_rollup::Minute;
 use super::episodes::{find_episodes, has_recovered};
 use super::{Proportion, largest};
 use crate::thresholds::{
-    BURSTY_DISPERSION, DOUBTFUL_SCORE, PRIOR_STEPS, SHORT_WINDOW_STEPS, STEPS_ENOUGH,
+    BRIEF_STEPS, BURSTY_DISPERSION, DOUBTFUL_SCORE, PRIOR_STEPS, SHORT_WINDOW_STEPS, STEPS_ENOUGH,
 };
 
 /// Without its worst step, a change keeps at least this share of its score.
@@ -32,6 +32,19 @@ impl FaultPeriod {
 
     pub(crate) const fn overlaps(&self, other: &FaultPeriod) -> bool {
         self.steps.start < other.steps.end && other.steps.start < self.steps.end
+    }
+
+    /// Whether both may have begun at the same moment.
+    pub(crate) const fn begins_with(&self, other: &FaultPeriod) -> bool {
+        self.steps.start.abs_diff(other.steps.start) <= BRIEF_STEPS
+    }
+
+    /// The same baseline, without the step that may be partly normal.
+    pub(crate) fn without_first_step(&self) -> FaultPeriod {
+        let Range { start, end } = self.steps;
+        let mut rest = FaultPeriod { steps: end.min(start + 1)..end, ..self.clone() };
+        rest.excluded.push(start..rest.steps.start);
+        rest
     }
 
     pub(crate) fn is_baseline(&self, step: usize) -> bool {

@@ -21,7 +21,7 @@ pub(crate) struct StepStats<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Failed,
-    /// With 401, 403, 404, 429 or the same in gRPC.
+    /// With a status of 4xx, or the same in an RPC.
     Rejected,
 }
 
