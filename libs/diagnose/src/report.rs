@@ -256,6 +256,8 @@ pub(crate) fn describe(
         is_faint: candidate.is_faint,
         is_overshadowed: candidate.is_overshadowed,
         loss: candidate.loss,
+        impact: crate::account::user_impact(table, candidate),
+        stopped: candidate.stopped.map(|at| name(Some(at))),
         found: SpanEvidence {
             is_unanswered: is_unanswered(table, candidate),
             ..SpanEvidence::default()
