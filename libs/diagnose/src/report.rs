@@ -126,6 +126,7 @@ pub(crate) fn report(
         is_weighted: table.has_weights,
         suggestion: None,
         compared_days_ago: None,
+        causes_left_out: 0,
     };
     let explaining = causes.iter().filter(|of| of.about() == about && of.kind != CauseKind::Queue);
     let explained = explaining.fold(0.0, |sum, of| sum + of.exclusive_share);
@@ -255,6 +256,8 @@ pub(crate) fn describe(
         is_faint: candidate.is_faint,
         is_overshadowed: candidate.is_overshadowed,
         loss: candidate.loss,
+        impact: crate::account::user_impact(table, candidate),
+        stopped: candidate.stopped.map(|at| name(Some(at))),
         found: SpanEvidence {
             is_unanswered: is_unanswered(table, candidate),
             ..SpanEvidence::default()
