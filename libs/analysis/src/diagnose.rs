@@ -1,6 +1,7 @@
 //! Reads what a diagnosis needs, in three rounds: the totals of all services, the details of the
 //! suspects, and a sample of traces for each cause. The reads of a round run concurrently.
 
+mod bad_counts;
 mod bad_requests;
 mod coarse;
 mod earlier_day;

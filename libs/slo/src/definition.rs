@@ -62,14 +62,27 @@ impl Slo {
         u32::try_from(self.window.as_secs() / 60).unwrap_or(MINUTES_MAX).min(MINUTES_MAX)
     }
 
-    /// A TraceQL filter for the requests that are not good.
-    pub fn bad_filter(&self) -> String {
-        format!("{{ ({}) && !({}) }}", self.total.condition(), self.good.condition())
+    /// A TraceQL condition for the requests that are not good.
+    pub fn bad_condition(&self) -> String {
+        format!("({}) && !({})", self.total.condition(), self.good.condition())
     }
 
-    /// A TraceQL filter for those of them that have failed.
+    /// The same as a filter.
+    pub fn bad_filter(&self) -> String {
+        format!("{{ {} }}", self.bad_condition())
+    }
+
+    /// A TraceQL filter for those of them that have failed, as opposed to being slow. A request that
+    /// is quick enough can only be bad because of its outcome, whatever the status of its span.
     pub fn failed_filter(&self) -> String {
-        let (total, good) = (self.total.condition(), self.good.condition());
-        format!("{{ ({total}) && !({good}) && status = error }}")
+        match self.good.thresholds().into_iter().min() {
+            Some(nanos) => {
+                format!(
+                    "{{ {} && (status = error || duration <= {nanos}ns) }}",
+                    self.bad_condition()
+                )
+            }
+            None => self.bad_filter(),
+        }
     }
 }

@@ -8,13 +8,14 @@ use clew_api::diagnose::CauseReport;
 use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::{Diagnosis, DiagnosisQuery, Symptom, candidate_query};
-use clew_model::{TimeRange, UnixNanos};
+use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_rollup::{Minute, ServiceScope, ServiceSet};
 use clew_runtime::ServiceError;
 use clew_slo::Slo;
 use futures::FutureExt;
 
+use super::bad_counts::diagnose_counts;
 use super::{DiagnoseRequest, run_diagnosis};
 use crate::minutes::time_range;
 use crate::reader::TenantReader;
@@ -62,7 +63,8 @@ impl BadRequestSample {
     ///
     /// The rollups of the SLO's service come first, because they are exact even for a rare fault. If
     /// their causes miss most bad requests, all services are asked, and then a sample of the SLO's own
-    /// requests, among which the fault is not lost.
+    /// requests, among which the fault is not lost. Last, the SLO's own counts say where and since when
+    /// it is missed.
     pub async fn diagnose(
         &mut self,
         reader: TenantReader<'_>,
@@ -97,6 +99,21 @@ impl BadRequestSample {
                 if best.0.value.causes.is_empty() || found.1 > best.1 {
                     best = found;
                 }
+            }
+        }
+        if !self.trace_ids.is_empty() && (best.0.value.causes.is_empty() || best.1 == 0) {
+            let mut counted = diagnose_counts(reader, slo, &request.query).boxed().await?;
+            // Without a cause, it still has the share of bad requests, where rollups have none.
+            let has_better_figure =
+                best.0.value.causes.is_empty() && self.symptom == Some(Symptom::Errors);
+            if !counted.value.causes.is_empty() || has_better_figure {
+                let examples =
+                    self.trace_ids.iter().filter_map(|id| TraceId::parse_padded(id).ok());
+                for cause in counted.value.causes.iter_mut().take(1) {
+                    cause.found.slow_traces = examples.clone().take(3).collect();
+                }
+                counted.missing.merge(self.missing.clone());
+                return Ok(counted);
             }
         }
         Ok(best.0)

@@ -1,0 +1,130 @@
+//! Diagnoses an SLO by its own counts. It may call any request bad, such as a declined order with the
+//! status 200, of which rollups know nothing.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_coordinator::request::metrics::MetricsParams;
+use clew_coordinator::{MissingSources, PartialResult};
+use clew_diagnose::{
+    Diagnosis, DiagnosisInput, DiagnosisQuery, FailureRule, SegmentRollup, Symptom, TimeSegment,
+    diagnose,
+};
+use clew_model::time::HOUR_MINUTES;
+use clew_rollup::{
+    Dimensions, MINUTE_NANOS, Minute, RequestClass, RequestKind, Rollup, RollupSeries,
+    ServiceIdentity, ServiceScope, ServiceSet, truncate_text,
+};
+use clew_runtime::ServiceError;
+use clew_slo::Slo;
+use clew_traceql::Static;
+use clew_traceql::conditions::SERVICE_FIELD;
+
+use super::rollups::STEPS_MAX;
+use crate::reader::TenantReader;
+
+/// Finds the services in which the share of bad requests has risen, and since when.
+pub(super) async fn diagnose_counts(
+    reader: TenantReader<'_>,
+    slo: &Slo,
+    query: &DiagnosisQuery,
+) -> Result<PartialResult<Diagnosis>, ServiceError> {
+    let [_, total] = slo.conditions();
+    let rule = FailureRule { slo: slo.name.clone(), total, bad: slo.bad_condition() };
+    let Range { start, end } = query.window;
+    let ranges = match query.baseline.clone() {
+        Some(baseline) => vec![baseline, start..end],
+        None => Vec::from_iter(Some(start.saturating_sub(HOUR_MINUTES)..end)),
+    };
+    let (mut input, mut missing) = (DiagnosisInput::default(), MissingSources::default());
+    for minutes in ranges {
+        let segment = TimeSegment::covering(minutes, STEPS_MAX);
+        let rollup = count_requests(reader, &rule, &query.scope, &segment, &mut missing).await?;
+        input.totals.push(SegmentRollup { segment, rollup });
+    }
+    let query = DiagnosisQuery { about: Some(Symptom::Errors), service: None, ..query.clone() };
+    let mut value = reader.compute(move || diagnose(&input, &query, &ServiceSet::All)).await?;
+    for cause in &mut value.causes {
+        cause.found.query = slo.bad_filter();
+        cause.rule = Some(rule.clone());
+    }
+    Ok(PartialResult { value, missing })
+}
+
+/// A rollup in which each request of the SLO is a visit, and the bad ones have failed.
+async fn count_requests(
+    reader: TenantReader<'_>,
+    rule: &FailureRule,
+    scope: &ServiceScope,
+    segment: &TimeSegment,
+    missing: &mut MissingSources,
+) -> Result<Rollup, ServiceError> {
+    let all = count_spans(reader, &rule.total, scope, segment, missing).await?;
+    let bad = count_spans(reader, &rule.bad, scope, segment, missing).await?;
+    let mut rollup = Rollup::default();
+    for (key @ (name, minute), count) in &all {
+        let service = ServiceIdentity {
+            name: Arc::clone(name),
+            namespace: scope.namespace.clone().unwrap_or_default(),
+            environment: scope.environment.clone().unwrap_or_default(),
+        };
+        let (operation, dimensions) = (Arc::<str>::default(), Dimensions::default());
+        let kind = RequestKind::User;
+        let class =
+            RequestClass { service: service.clone(), operation: Arc::clone(&operation), kind };
+        let request =
+            RollupSeries::Request { class: class.clone(), dimensions: dimensions.clone() };
+        for series in [request, RollupSeries::Own { class, service, operation, dimensions }] {
+            let stats = rollup.stats_mut(*minute, &series);
+            // More spans may have arrived between the two counts.
+            (stats.count, stats.errors) = (*count, *bad.get(key).unwrap_or(&0).min(count));
+        }
+    }
+    Ok(rollup)
+}
+
+/// The spans that meet a condition, by service and by the first minute of their step.
+async fn count_spans(
+    reader: TenantReader<'_>,
+    condition: &str,
+    scope: &ServiceScope,
+    TimeSegment { minutes, step }: &TimeSegment,
+    missing: &mut MissingSources,
+) -> Result<BTreeMap<(Arc<str>, Minute), u64>, ServiceError> {
+    let nanos = |minutes: u32| u64::from(minutes) * MINUTE_NANOS;
+    let (start, end, longest) =
+        (nanos(minutes.start), nanos(minutes.end), reader.limits().metrics_range_max.0);
+    let longest = u64::try_from(longest.as_nanos()).ok().filter(|longest| *longest > 0);
+    let scope = scope.condition().map(|scope| format!(" && {scope}")).unwrap_or_default();
+    let parameters = MetricsParams {
+        query: format!(
+            "{{ ({condition}){scope} }} | count_over_time() by ({SERVICE_FIELD}) with (exemplars = false)"
+        ),
+        start: Some(start.max(end.saturating_sub(longest.unwrap_or(end)))),
+        end: Some(end),
+        step: Some(nanos(*step)),
+        ..MetricsParams::default()
+    };
+    let request = parameters.check(reader.limits(), reader.now())?;
+    let counted = reader.metrics(&request).await?;
+    missing.merge(counted.missing);
+    let mut counts = BTreeMap::new();
+    for series in &counted.value.series {
+        let name = series.labels.iter().find_map(|(field, value)| match &value.0 {
+            Static::String(name) if **field == *SERVICE_FIELD => Some(truncate_text(name)),
+            _ => None,
+        });
+        let name = Arc::<str>::from(name.unwrap_or_default());
+        let first = (request.grid.after() + 1) / MINUTE_NANOS;
+        let firsts = (Minute::try_from(first).unwrap_or(Minute::MAX)..).step_by(*step as usize);
+        for (minute, count) in firsts.zip(&series.values).filter(|(_, count)| **count >= 1.0) {
+            #[allow(clippy::cast_possible_truncation, reason = "the conversion saturates")]
+            let count = count.round() as u64;
+            if minute + step > minutes.start && minute < minutes.end {
+                *counts.entry((Arc::clone(&name), minute)).or_default() += count;
+            }
+        }
+    }
+    Ok(counts)
+}
