@@ -144,7 +144,13 @@ impl WeightedDurations {
             rest <= 0.0 && *above >= weight_min.min(self.total / 2.0)
         })?;
         let least = Some(delays[middle].0 / 4.0).filter(|least| *least > 0.0)?;
-        let count = middle + delays[middle..].iter().take_while(|of| of.0 >= least).count();
+        // Pauses double from retry to retry. What is far beyond all usual times is no drift.
+        let unusual_ms = 2.0 * before.quantile_ms(0.99)?;
+        let is_delayed = |((delay, _), (ms, _)): &(&(f64, f64), &(f64, f64))| {
+            *delay >= least || *delay >= least / 4.0 && *ms >= unusual_ms
+        };
+        let rest = delays.iter().zip(self.values.iter().rev()).skip(middle);
+        let count = middle + rest.take_while(is_delayed).count();
         let (share, first) = (delays[count - 1].1 / self.total, self.values.len() - count);
         let below = first.checked_sub(1).map_or(0.0, |at| self.values[at].0);
         Some(DelayedPart {

@@ -12,6 +12,7 @@ use super::*;
 mod drops;
 mod incidents;
 mod lookalikes;
+mod proxies;
 mod recorder;
 mod requests;
 mod traffic;

@@ -20,7 +20,7 @@ pub(crate) fn user_impact(
 ) -> Option<UserImpact> {
     let failing = failing_requests(table, cause);
     let slow = slow_requests(table, cause);
-    // Retries may fail some requests, and delay many more.
+    // Retries may fail some requests and delay many more, or only delay those that fail anyway.
     let harm = |impact: &UserImpact| match impact.effect {
         UserEffect::Slow { usual_ms, ms, .. } => {
             impact.share * (ms - usual_ms) / (ms - usual_ms + HALF_FAILURE_MS)
@@ -31,7 +31,7 @@ pub(crate) fn user_impact(
         CauseKind::Error => failures_per_request(table, cause),
         _ => 0.0,
     };
-    largest(failing.into_iter().chain(slow.filter(|slow| harm(slow) > own)), harm)
+    largest(failing.into_iter().chain(slow.filter(|slow| harm(slow) > 2.0 * own)), harm)
 }
 
 /// The endpoints whose requests pass the sites of some changes.

@@ -185,14 +185,17 @@ impl CandidatePair<'_> {
 }
 
 /// Users whose requests fail or hang do not get to their next step. And an endpoint without users
-/// leaves the services idle that only it calls.
+/// leaves the services idle that only it calls. But a gateway's route stands for its service.
 fn idle_endpoint(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
-    let CandidatePair { cause, effect, .. } = *pair;
+    let CandidatePair { table, cause, effect, .. } = *pair;
     let stops_users = cause.kind == CauseKind::Error
         && cause.affected >= CUT_OFF_SHARE_MIN * effect.affected
         || cause.is_slowdown() && cause.delay_ms() >= HALF_FAILURE_MS;
     match (cause.loss, effect.loss) {
-        (TrafficLoss::IdleEndpoint, TrafficLoss::NotCalled) => {
+        (TrafficLoss::NotCalled, TrafficLoss::IdleEndpoint) if is_route(table, effect, cause) => {
+            Some(ConsequenceKind::Secondary)
+        }
+        (TrafficLoss::IdleEndpoint, TrafficLoss::NotCalled) if !is_route(table, cause, effect) => {
             (effect.impact >= MISSING_REQUESTS_SHARE_MIN).then_some(ConsequenceKind::Secondary)
         }
         (TrafficLoss::Refused | TrafficLoss::SpansMissing, TrafficLoss::IdleEndpoint) => {
@@ -203,6 +206,12 @@ fn idle_endpoint(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
         }
         _ => None,
     }
+}
+
+/// Whether the name of an idle endpoint is that of an idle service, as with the routes of a gateway.
+fn is_route(table: &DiagnosisTable<'_>, endpoint: &CauseCandidate, drop: &CauseCandidate) -> bool {
+    drop.site.caller == Some(endpoint.culprit)
+        && mentions(&endpoint.operation, &table.identity(drop.culprit).name)
 }
 
 /// A proxy drops the routes to a service that has stopped, and then refuses its requests itself.
