@@ -27,6 +27,7 @@ use crate::outcome::{
     LiftQuarantineOutcome, OpenLogOutcome, PlacementOutcome, QuarantineOutcome,
 };
 use crate::sampling::TenantSampling;
+use crate::setting_version::SettingVersion;
 use crate::shard::ShardLeadership;
 
 /// The version of the command encoding that this release writes. It grows when an older release
@@ -168,6 +169,18 @@ pub struct AcceptGap {
     pub incarnation: Incarnation,
 }
 
+/// Records that entries of a log were damaged, and that their spans are lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecordGap {
+    pub shard: ShardId,
+    /// The incarnation of its log.
+    pub incarnation: Incarnation,
+    /// The index before the first entry.
+    pub from: u64,
+    /// The last entry. `None` if the end of the log was dropped.
+    pub through: Option<u64>,
+}
+
 /// Removes recorded gaps, so that queries no longer report them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ForgetGaps {
@@ -302,8 +315,11 @@ pub struct DeleteTraces {
     pub query: String,
     /// Idempotency key.
     pub request: RequestId,
-    /// Whether the texts of incidents stay. The sender then drops those that quote what is deleted.
+    /// Whether all texts of incidents stay. Only releases up to 0.5.0 set it.
     pub keeps_texts: bool,
+    /// The texts of incidents that the sender has found to have nothing of what is deleted. All others
+    /// go, also those that were stored since it looked.
+    pub spared_texts: Vec<crate::EvidenceKey>,
 }
 
 /// Deletes names from the rollups of all objects registered before. Repeating a request changes
@@ -316,7 +332,7 @@ pub struct DeleteSeries {
     pub name_hashes: Vec<u64>,
     /// Idempotency key.
     pub request: RequestId,
-    /// As in [`DeleteTraces`].
+    /// Whether the texts of incidents stay. The sender then drops those that quote what is deleted.
     pub keeps_texts: bool,
 }
 
@@ -357,6 +373,8 @@ pub struct SetSlo {
     pub tenant: TenantId,
     pub name: String,
     pub document: String,
+    /// If set, the command is refused unless the SLO still has this version.
+    pub replaces: Option<SettingVersion>,
 }
 
 /// Overrides the configured sampling rules of a tenant. `None` removes the override.
@@ -364,6 +382,8 @@ pub struct SetSlo {
 pub struct SetSampling {
     pub tenant: TenantId,
     pub sampling: Option<TenantSampling>,
+    /// If set, the command is refused unless the rules still have this version.
+    pub replaces: Option<SettingVersion>,
 }
 
 /// Raises the feature level. A level that the cluster has already reached changes nothing. Only
@@ -435,6 +455,7 @@ pub enum CatalogCommand {
     ForgetNode(ForgetNode),
     ClaimLog(ClaimLog),
     AcceptGap(AcceptGap),
+    RecordGap(RecordGap),
     ForgetGaps(ForgetGaps),
     Unpark(Unpark),
     LiftQuarantine(LiftQuarantine),
@@ -491,10 +512,15 @@ impl CatalogCommand {
             CatalogCommand::BeginJob(begin) if begin.level == ROLLUP_LEVEL => {
                 FeatureLevel::ROLLUP_RETENTION
             }
+            CatalogCommand::RecordGap(_) => FeatureLevel::LOG_GAPS,
             CatalogCommand::ConfirmErased(_) => FeatureLevel::ERASURE,
             CatalogCommand::AcquireLease(_) => FeatureLevel::LEASES,
             CatalogCommand::SetTenantLimits(_) => FeatureLevel::TENANT_LIMITS,
             CatalogCommand::SetTenantAlias(_) => FeatureLevel::TENANT_ALIAS,
+            CatalogCommand::SetSlo(SetSlo { replaces: Some(_), .. })
+            | CatalogCommand::SetSampling(SetSampling { replaces: Some(_), .. }) => {
+                FeatureLevel::CONDITIONAL_SETTINGS
+            }
             CatalogCommand::SetSlo(_) => FeatureLevel::SLO_API,
             CatalogCommand::RecordSlo(_) => FeatureLevel::SLO_RECORDS,
             CatalogCommand::SetSampling(_) => FeatureLevel::SAMPLING_API,
@@ -504,6 +530,9 @@ impl CatalogCommand {
             | CatalogCommand::DropEvidence(_)
             | CatalogCommand::ForgetEvidence(_)
             | CatalogCommand::ConfirmBackupsPruned(_) => FeatureLevel::INCIDENTS,
+            CatalogCommand::DeleteTraces(deletion) if !deletion.spared_texts.is_empty() => {
+                FeatureLevel::SPARED_TEXTS
+            }
             CatalogCommand::DeleteTraces(DeleteTraces { keeps_texts: true, .. })
             | CatalogCommand::DeleteSeries(DeleteSeries { keeps_texts: true, .. }) => {
                 FeatureLevel::KEPT_TEXTS
@@ -556,6 +585,7 @@ requests! {
     AddGeneration => GenerationOutcome, CommandOutcome::Generation(outcome) => outcome;
     ClaimLog => ClaimLogOutcome, CommandOutcome::Claim(outcome) => outcome;
     AcceptGap => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
+    RecordGap => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
     ForgetGaps => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
     BeginJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;
     RenewJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;

@@ -55,6 +55,7 @@ mod outcome;
 mod planner;
 pub mod restore;
 mod sampling;
+mod setting_version;
 mod shard;
 mod skip_index;
 mod state;
@@ -74,7 +75,7 @@ pub use command::{
     COMMAND_VERSION, CatalogCommand, CatalogRequest, ClaimLog, CommitFlush, CommitJob,
     ConfirmDeleted, CreateCluster, DeleteSeries, DeleteTraces, DeletionCounts, DropBlocks,
     ForgetGaps, ForgetNode, InputFailure, IssueReplicaId, LiftQuarantine, OpenShardLog, PlaceShard,
-    QuarantineBlock, RaiseFeatureLevel, RecordSlo, RegisterNode, RemoveTenant, RenewJob,
+    QuarantineBlock, RaiseFeatureLevel, RecordGap, RecordSlo, RegisterNode, RemoveTenant, RenewJob,
     ReportLeadership, ResumeRetention, SetNodeState, SetSampling, SetSlo, SetTenant,
     SetTenantAlias, SetTenantLimits, Unpark,
 };
@@ -125,6 +126,7 @@ pub use restore::{
     ShardRestoreReport, is_restored_since, restore,
 };
 pub use sampling::TenantSampling;
+pub use setting_version::SettingVersion;
 pub use shard::{ShardLeadership, ShardLog, ShardPlacement, ShardView};
 pub use skip_index::{
     ListedSkipIndex, SkipIndexKey, SkipIndexKind, SkipIndexListing, SkipIndexPart,

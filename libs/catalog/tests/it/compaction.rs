@@ -521,6 +521,7 @@ fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
         query: "{ }".to_owned(),
         request: RequestId([9; 16]),
         keeps_texts: false,
+        spared_texts: Vec::new(),
     };
     let DeletionOutcome::Accepted { deletion } = model.apply(delete.clone());
     assert_eq!(model.apply(delete), DeletionOutcome::Accepted { deletion });
@@ -725,7 +726,8 @@ fn merged_objects_are_sampled_once_for_each_age() {
     assert_eq!((plan(&model, 11), plan(&model, 80).is_some()), (None, true));
     // New rules also apply to older traces.
     let sampling = TenantSampling { ages: vec![hours(3)], ..TenantSampling::default() };
-    let set = |sampling| SetSampling { tenant: tenant(0), sampling: Some(sampling) };
+    let set =
+        |sampling| SetSampling { tenant: tenant(0), sampling: Some(sampling), replaces: None };
     model.apply(set(sampling));
     assert!(plan(&model, 11).is_some());
 }
