@@ -17,7 +17,7 @@ use crate::input::DiagnosisInput;
 use crate::parallel::search_each;
 use crate::stats::{FaultPeriod, Proportion, ratio};
 use crate::table::{DiagnosisTable, FaultSite, Outcome, SeriesTotals};
-use crate::thresholds::{HALF_FAILURE_MS, STEPS_ENOUGH, TRACES_ENOUGH, TRACES_MIN};
+use crate::thresholds::{STEPS_ENOUGH, TRACES_ENOUGH, TRACES_MIN};
 
 /// Below this factor, the samples per trace have only varied by chance.
 const REPETITION_GROWTH_MIN: f64 = 1.5;
@@ -137,11 +137,6 @@ pub(crate) fn detect(
         &|| if has_all_traffic { backlog::find_backlogs(table, input) } else { Vec::new() },
     ];
     search_each(&detectors, table.is_large, |detector| detector())
-}
-
-/// The harm if so many requests take `added_ms` longer in all.
-fn delay_harm(requests: f64, added_ms: f64) -> f64 {
-    added_ms / (ratio(added_ms, requests) + HALF_FAILURE_MS)
 }
 
 /// Several series of a site may show the same fault. Keeps the best-rated view of each.

@@ -8,7 +8,7 @@ use clew_api::figure::Figure;
 use clew_rollup::{Minute, RequestClass, RequestKind, ServiceIdentity};
 use serde::{Deserialize, Serialize};
 
-use crate::evidence::SpanEvidence;
+use crate::evidence::findings::SpanEvidence;
 
 /// How requests changed.
 #[derive(Debug, Clone, PartialEq)]
@@ -219,7 +219,7 @@ pub struct EndpointName {
 impl EndpointName {
     pub(crate) fn names(&self, class: &RequestClass) -> bool {
         self.service == class.service.name
-            && *self.operation == *clew_rollup::without_ids(&class.operation)
+            && clew_rollup::stands_for(&self.operation, &class.operation)
     }
 }
 
@@ -387,6 +387,7 @@ impl Cause {
             waits_for_server: found.waits_for_server,
             timeout_ms: found.timeout_ms,
             retried: found.retried,
+            repeated_step: found.repeated_step,
             slow_span: found.slow_span,
             bad_example: found.bad_example,
             normal_example: found.normal_example,

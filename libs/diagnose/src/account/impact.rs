@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use crate::detect::CauseCandidate;
 use crate::diagnosis::{CauseKind, UserEffect, UserImpact};
+use crate::harm::delay_harm;
 use crate::stats::{FaultPeriod, largest, ratio};
 use crate::table::{
     DiagnosisTable, EntryEndpoint, Outcome, SeriesTotals, StepStats, added_failures, added_ms,
     durations,
 };
-use crate::thresholds::{DILUTION_MIN, HALF_FAILURE_MS, NARROW_FIGURE_SHARE, TRACES_MIN};
+use crate::thresholds::{DILUTION_MIN, NARROW_FIGURE_SHARE, TRACES_MIN};
 
 /// `None` if the cause's own figure says it, or if users notice nothing.
 pub(crate) fn user_impact(
@@ -22,9 +23,7 @@ pub(crate) fn user_impact(
     let slow = slow_requests(table, cause);
     // Retries may fail some requests and delay many more, or only delay those that fail anyway.
     let harm = |impact: &UserImpact| match impact.effect {
-        UserEffect::Slow { usual_ms, ms, .. } => {
-            impact.share * (ms - usual_ms) / (ms - usual_ms + HALF_FAILURE_MS)
-        }
+        UserEffect::Slow { usual_ms, ms, .. } => impact.share * delay_harm(1.0, ms - usual_ms),
         _ => impact.share,
     };
     let own = match cause.kind {

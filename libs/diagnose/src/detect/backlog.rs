@@ -10,14 +10,13 @@ use clew_rollup::{DurationHistogram, MINUTE_NANOS, Minute, ServiceIdentity};
 
 use super::CauseCandidate;
 use crate::diagnosis::{CauseKind, CauseUnit};
+use crate::harm::lag_harm;
 use crate::input::{DiagnosisInput, DiagnosisQuery};
 use crate::stats::{
     FaultPeriod, NANOS_PER_MS, Proportion, median, ratio, score_needed, to_count, to_f64, top,
 };
 use crate::table::{CallCells, DiagnosisTable, FaultSite};
-use crate::thresholds::{
-    HALF_FAILURE_LAG_MS, LATE, LATE_SHARE_MIN, RECURRENCES_MAX, SIGNIFICANCE, SKEW, TRACES_MIN,
-};
+use crate::thresholds::{LATE, LATE_SHARE_MIN, RECURRENCES_MAX, SIGNIFICANCE, SKEW, TRACES_MIN};
 
 /// An earlier backlog is like this one if it has this share of its peak and of its late messages.
 const SIMILAR_BACKLOG_SHARE: f64 = 0.4;
@@ -159,7 +158,7 @@ pub(super) fn find_backlogs(
             affected,
             requests: affected,
             added_ms,
-            harm: added_ms / (ratio(added_ms, affected) + HALF_FAILURE_LAG_MS),
+            harm: lag_harm(affected, added_ms),
             queues: Vec::from_iter(site.caller.filter(|source| !table.is_traced(*source))),
             backlog: Some(backlog),
             ..CauseCandidate::new(CauseKind::Queue, CauseUnit::Ms, site, period)

@@ -9,9 +9,10 @@ use clew_rollup::OVERFLOW_NAME;
 
 use super::requests::{RequestSlowdown, find_request_slowdowns};
 use super::tail_counts::{TailChange, TailCounts, typical_ms};
-use super::{CauseCandidate, best_per_period, delay_harm};
+use super::{CauseCandidate, best_per_period};
 use crate::account::{AccountedRequests, ChangeLedger};
 use crate::diagnosis::{CauseKind, CauseUnit, SlowTail, Symptom};
+use crate::harm::delay_harm;
 use crate::parallel::{SITES_PER_TASK, search_all};
 use crate::stats::{DelayedPart, FaultPeriod, largest, ratio, score_needed};
 use crate::table::{

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{CauseCandidate, best_per_period, delay_harm, shows_correlation};
+use super::{CauseCandidate, best_per_period, shows_correlation};
 use crate::diagnosis::{CauseKind, CauseUnit};
+use crate::harm::delay_harm;
 use crate::parallel::{SITES_PER_TASK, search_all};
 use crate::stats::{
     FaultPeriod, Proportion, dispersion, largest, poisson_deviance, ratio, score_needed,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use clew_rollup::{
     CallSide, ConnectionType, OVERFLOW_NAME, RequestClass, RequestKind, RollupSeries, SeriesFamily,
-    ServiceIdentity, without_ids,
+    SeriesStats, ServiceIdentity, without_ids,
 };
 use hashbrown::{HashMap, HashSet};
 
@@ -103,7 +103,9 @@ impl<'a> DiagnosisTable<'a> {
             is_large,
             || RequestFilter::new(totals, &timeline),
             || {
-                let upgrade = find_upgrade_to_v2(input).max(find_upgrade_to_v4(input));
+                let upgrade = find_upgrade_to_v2(input)
+                    .max(find_upgrade(input, |of| of.classified))
+                    .max(find_upgrade(input, |of| of.since_v5));
                 (upgrade, HashSet::<_>::from_iter(series_in(details).map(detail_key)))
             },
         );
@@ -333,20 +335,23 @@ fn find_upgrade_to_v2(input: &DiagnosisInput) -> Option<clew_rollup::Minute> {
     last.max()
 }
 
-/// The last minute with visits that were counted without their rejections, if others were not.
-fn find_upgrade_to_v4(input: &DiagnosisInput) -> Option<clew_rollup::Minute> {
-    let (mut last, mut has_classified) = (None, false);
+/// The last minute with visits that were not `counted` by some rules, if others were.
+fn find_upgrade(
+    input: &DiagnosisInput,
+    counted: fn(&SeriesStats) -> u64,
+) -> Option<clew_rollup::Minute> {
+    let (mut last, mut has_counted) = (None, false);
     for SegmentRollup { segment, rollup } in input.totals.iter().chain(&input.history) {
         let is_visit =
             Vec::from_iter(rollup.series().iter().map(|of| of.family() == SeriesFamily::OwnTimes));
         for (minute, cells) in rollup.indexed() {
             for (_, stats) in cells.filter(|(at, _)| is_visit[*at]) {
-                has_classified |= stats.classified > 0;
-                if stats.classified < stats.count {
+                has_counted |= counted(stats) > 0;
+                if counted(stats) < stats.count {
                     last = last.max(segment.step_at(minute).last());
                 }
             }
         }
     }
-    last.filter(|_| has_classified)
+    last.filter(|_| has_counted)
 }

@@ -24,6 +24,7 @@ impl MinuteRecorder<'_> {
             let stats = self.rollup.stats_mut(self.minute, &series);
             stats.rejected += rejected;
             stats.classified += count;
+            stats.since_v5 += count;
         }
     }
 }
@@ -67,13 +68,17 @@ fn a_crawler_is_no_cause() {
 
 #[test]
 fn the_first_rejections_that_are_counted_after_an_upgrade_are_no_cause() {
-    let found = diagnose_hour(|minute| {
-        let is_upgraded = minute.minute >= ONSET;
-        minute.serve("list", RequestKind::User, 100, 20, if is_upgraded { 23 } else { 0 });
-        let visits = visit_series(&endpoint("web", "list"));
-        minute.rollup.stats_mut(minute.minute, &visits).classified *= u64::from(is_upgraded);
-    });
-    assert_eq!(found.causes, []);
+    for knew_rejections in [false, true] {
+        let found = diagnose_hour(|minute| {
+            let is_upgraded = minute.minute >= ONSET;
+            minute.serve("list", RequestKind::User, 100, 20, if is_upgraded { 23 } else { 0 });
+            let visits = visit_series(&endpoint("web", "list"));
+            let stats = minute.rollup.stats_mut(minute.minute, &visits);
+            stats.classified *= u64::from(is_upgraded || knew_rejections);
+            stats.since_v5 *= u64::from(is_upgraded && knew_rejections);
+        });
+        assert_eq!(found.causes, []);
+    }
 }
 
 #[test]
