@@ -127,8 +127,8 @@ class ProxiedApp:
                 is_declined = fault.declines and self.random.random() < 0.5
         now += self.takes(8)
         method, route = name.split()
-        self.add("app", (visit, parent), name, (start, now), status=ERROR * (status >= 500), order__declined=is_declined,
-                 http__request__method=method, http__route=route, http__response__status_code=status)
+        self.add("app", (visit, parent), name, (start, now), status=ERROR * (status >= 500), http__route=route,
+                 http__request__method=method, http__response__status_code=status, order__declined=is_declined)
         return now, status
 
     def query(self, statement: str, visit: bytes, is_slow: bool, start: float) -> tuple[float, int]:
