@@ -169,6 +169,18 @@ pub struct AcceptGap {
     pub incarnation: Incarnation,
 }
 
+/// Records that entries of a log were damaged, and that their spans are lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecordGap {
+    pub shard: ShardId,
+    /// The incarnation of its log.
+    pub incarnation: Incarnation,
+    /// The index before the first entry.
+    pub from: u64,
+    /// The last entry. `None` if the end of the log was dropped.
+    pub through: Option<u64>,
+}
+
 /// Removes recorded gaps, so that queries no longer report them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ForgetGaps {
@@ -303,8 +315,11 @@ pub struct DeleteTraces {
     pub query: String,
     /// Idempotency key.
     pub request: RequestId,
-    /// Whether the texts of incidents stay. The sender then drops those that quote what is deleted.
+    /// Whether all texts of incidents stay. Only releases up to 0.5.0 set it.
     pub keeps_texts: bool,
+    /// The texts of incidents that the sender has found to have nothing of what is deleted. All others
+    /// go, also those that were stored since it looked.
+    pub spared_texts: Vec<crate::EvidenceKey>,
 }
 
 /// Deletes names from the rollups of all objects registered before. Repeating a request changes
@@ -317,7 +332,7 @@ pub struct DeleteSeries {
     pub name_hashes: Vec<u64>,
     /// Idempotency key.
     pub request: RequestId,
-    /// As in [`DeleteTraces`].
+    /// Whether the texts of incidents stay. The sender then drops those that quote what is deleted.
     pub keeps_texts: bool,
 }
 
@@ -440,6 +455,7 @@ pub enum CatalogCommand {
     ForgetNode(ForgetNode),
     ClaimLog(ClaimLog),
     AcceptGap(AcceptGap),
+    RecordGap(RecordGap),
     ForgetGaps(ForgetGaps),
     Unpark(Unpark),
     LiftQuarantine(LiftQuarantine),
@@ -496,6 +512,7 @@ impl CatalogCommand {
             CatalogCommand::BeginJob(begin) if begin.level == ROLLUP_LEVEL => {
                 FeatureLevel::ROLLUP_RETENTION
             }
+            CatalogCommand::RecordGap(_) => FeatureLevel::LOG_GAPS,
             CatalogCommand::ConfirmErased(_) => FeatureLevel::ERASURE,
             CatalogCommand::AcquireLease(_) => FeatureLevel::LEASES,
             CatalogCommand::SetTenantLimits(_) => FeatureLevel::TENANT_LIMITS,
@@ -513,6 +530,9 @@ impl CatalogCommand {
             | CatalogCommand::DropEvidence(_)
             | CatalogCommand::ForgetEvidence(_)
             | CatalogCommand::ConfirmBackupsPruned(_) => FeatureLevel::INCIDENTS,
+            CatalogCommand::DeleteTraces(deletion) if !deletion.spared_texts.is_empty() => {
+                FeatureLevel::SPARED_TEXTS
+            }
             CatalogCommand::DeleteTraces(DeleteTraces { keeps_texts: true, .. })
             | CatalogCommand::DeleteSeries(DeleteSeries { keeps_texts: true, .. }) => {
                 FeatureLevel::KEPT_TEXTS
@@ -565,6 +585,7 @@ requests! {
     AddGeneration => GenerationOutcome, CommandOutcome::Generation(outcome) => outcome;
     ClaimLog => ClaimLogOutcome, CommandOutcome::Claim(outcome) => outcome;
     AcceptGap => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
+    RecordGap => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
     ForgetGaps => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
     BeginJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;
     RenewJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;

@@ -134,6 +134,7 @@ fn object_lifecycle(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Catalog
             query: "{ span.secret != nil }".to_owned(),
             request: RequestId([0xf2; 16]),
             keeps_texts: false,
+            spared_texts: Vec::new(),
         }),
         CatalogCommand::CommitJob(CommitJob {
             job: JobId(13),
