@@ -21,6 +21,8 @@ enum DetailLoss {
     ServersDropped,
     /// The dimension with this attribute is unknown.
     Dimension(Arc<str>),
+    /// The sampling weight is unknown.
+    Weights,
     /// Series were added up beyond services.
     Services,
 }
@@ -81,6 +83,9 @@ impl LostDetail {
                 losses.push((DetailLoss::Dimension(dimension.attribute.clone()), &dimension.label));
             }
         }
+        if series.weight().is_none() {
+            losses.push((DetailLoss::Weights, ""));
+        }
         if losses.is_empty() {
             return;
         }
@@ -125,6 +130,10 @@ impl LostDetail {
                     "{attribute} is unknown for some spans of {services}, which count without \
                      that label: it has too many values, or was not a dimension when they were \
                      stored. Select a later range, or use TraceQL metrics"
+                ),
+                DetailLoss::Weights => format!(
+                    "too many series in {services}: some spans have lost their sampling weights, \
+                     and count only once. Use fewer different sampling rates, or TraceQL metrics"
                 ),
                 DetailLoss::Services => {
                     "some series exceeded the limits of rollups and only count \

@@ -101,7 +101,9 @@ impl ErrorScan<'_> {
                     }
                 }
                 for minutes in &unread {
-                    is_new = is_new && !self.has_match(query.clone(), minutes).await?;
+                    if is_new && self.has_match(query.clone(), minutes).await? {
+                        (is_new, reported.group.stats.is_in_history) = (false, true);
+                    }
                 }
             }
             if !is_new || self.has_unknown_failures() {

@@ -23,6 +23,7 @@ pub enum CountingRules {
     V4 = 4,
     /// Layers of client spans are one call. Every 4xx is a rejection, as are the like codes of more
     /// RPC frameworks. A call that was cancelled because another one failed is no failure of its own.
+    /// The weight attribute may be a probability, and may be on the resource.
     V5 = 5,
 }
 

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use clew_model::otlp::view::ScopeView;
-use clew_model::otlp::{AnyValueView, sender_weight};
+use clew_model::otlp::{AnyValueView, resource_weight, sender_weight, weight_from_attribute};
 use clew_model::semconv::{
     CountingRules, PEER_ATTRIBUTES, PeerName, PeerRole, ResourceAttributes, SpanPurpose,
     TEMPORARY_QUEUE, is_rejection_text,
@@ -16,7 +16,7 @@ use clew_traceql::{AttributeScope, Static};
 
 use super::RollupBuilder;
 use super::dimension_cache::{DimensionCache, InternedValue};
-use crate::dimensions::{DEFAULT_DIMENSIONS, encode_value, put_entry, put_weight};
+use crate::dimensions::{DEFAULT_DIMENSIONS, encode_value, put_entry, put_weight, split_weight};
 use crate::families::SeriesFamily;
 use crate::ids::stored_pattern;
 use crate::selection::service_hash;
@@ -206,7 +206,12 @@ impl RollupBuilder {
         field: &RollupField,
         value: Option<&Static>,
     ) -> Option<InternedValue> {
-        let weight = |weight: f64| sender_weight(weight).unwrap_or(1.0).to_string();
+        let read = if self.options.rules >= CountingRules::V5 {
+            weight_from_attribute
+        } else {
+            sender_weight
+        };
+        let weight = |value: f64| read(value).unwrap_or(1.0).to_string();
         let text = match (field.column, value) {
             (FIRST_DIMENSION.., _) => match value.and_then(encode_value) {
                 Some(text) => self.intern_whole(&text),
@@ -253,6 +258,13 @@ impl RollupBuilder {
             if let Some(value) = value.as_ref().and_then(encode_value) {
                 put_entry(&mut entries, AttributeScope::Resource, name, &value);
             }
+        }
+        if self.options.rules >= CountingRules::V5
+            && self.reads_weights()
+            && let Some(name) = &self.options.weight_attribute
+            && let Some(weight) = resource_weight(&resource, name)
+        {
+            put_weight(&mut entries, &weight.to_string());
         }
         let own = self.intern_whole(&entries);
         let plain = self.compose_dimensions(own, &AttributeColumns::default(), 0);
@@ -381,7 +393,7 @@ impl RollupBuilder {
     ) -> StringId {
         let text =
             |column| attributes.get(column, span).text().map(|text| &**self.resolve_text(text));
-        let mut entries = self.resolve_text(of_resource).to_string();
+        let (mut entries, inherited_weight) = split_weight(self.resolve_text(of_resource));
         for (column, name) in self.span_dimensions() {
             if attributes.get(column, span) != InternedValue::UNKNOWN {
                 put_entry(
@@ -392,7 +404,8 @@ impl RollupBuilder {
                 );
             }
         }
-        if let Some(weight) = text(ATTRIBUTE_WEIGHT).or(text(TRACE_STATE_WEIGHT))
+        if let Some(weight) =
+            text(ATTRIBUTE_WEIGHT).or(inherited_weight).or(text(TRACE_STATE_WEIGHT))
             && weight != "1"
         {
             put_weight(&mut entries, weight);

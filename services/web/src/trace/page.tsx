@@ -55,7 +55,10 @@ function UnknownTrace({ id }: { id: string }) {
     <Card>
       <Empty title="No such trace">
         <code class="wrap">{id}</code>
-        <p>It may not have arrived yet, belong to another tenant, be deleted, or never have been sampled.</p>
+        <p>
+          It may not have arrived yet, belong to another tenant, have expired, be deleted, or never have been
+          sampled.
+        </p>
         <button type="button" onClick={() => refreshed.value++}>
           Look again
         </button>

@@ -64,7 +64,8 @@ def test_a_trace_and_the_operation_tree_have_the_same_critical_path(server: Clew
     path = outline["criticalPath"]
     assert (path["span"], path["duration"]) == ([0, 1, 2, 1], [5 * MS, 5 * MS, 980 * MS, 10 * MS])
     nodes = server.get("/api/operation-tree", service="shop", **recent_range()).json()["nodes"]
-    assert {node["operation"]: node["critical_ms"] for node in nodes} == {"chat gpt-4.1": 5, "handler": 15, "INSERT": 980}
+    shares = {node["operation"]: node["critical_ms"] for node in nodes}
+    assert shares == {"chat gpt-4.1": 5, "handler": 15, "INSERT": 980}
 
 
 def test_a_call_with_layers_of_client_spans_counts_once(server: Clew) -> None:
