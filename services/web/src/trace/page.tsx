@@ -36,7 +36,6 @@ function TraceLoader({ id, below }: { id: string; below: string | undefined }) {
       below,
       logs: 'true',
       errors: 'true',
-      criticalPath: 'true',
     }),
   );
   if ((error instanceof Refusal && error.status === 404) || trace?.count === 0)
