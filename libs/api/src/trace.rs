@@ -46,6 +46,12 @@ pub struct OutlineResponse {
     /// Only with `errors=true`: the first 1,000 spans that have an exception or say why they failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub errors: Option<Vec<OutlineError>>,
+    /// Only with `errors=true`, and if a span has failed: where the failure of the trace began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<OutlineError>,
+    /// Only with `criticalPath=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub critical_path: Option<OutlinePath>,
     /// Only for sampled traces: how many traces this one stands for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u64>,

@@ -36,6 +36,7 @@ function TraceLoader({ id, below }: { id: string; below: string | undefined }) {
       below,
       logs: 'true',
       errors: 'true',
+      criticalPath: 'true',
     }),
   );
   if ((error instanceof Refusal && error.status === 404) || trace?.count === 0)
