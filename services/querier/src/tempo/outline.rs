@@ -1,5 +1,6 @@
 //! `GET /api/v2/traces/{id}/outline`: the data for a waterfall chart of a trace of any size.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
@@ -10,13 +11,15 @@ use clew_api::trace::{
 };
 use clew_api::{HexSpanId, PartialNotice, Uint64};
 use clew_coordinator::PartialResult;
+use clew_diagnose::operation_tree::outline_path;
 use clew_model::id::from_hex;
 use clew_model::otlp::SpanView;
 use clew_model::otlp::view::status;
 use clew_model::semconv::{ErrorDescription, SpanError};
 use clew_model::trace::has_conflict;
+use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
-use clew_query::{LoggedEvent, TraceOutline, list_logs};
+use clew_query::{LoggedEvent, TraceOutline, failure_origins, list_logs};
 use http::{HeaderMap, StatusCode, Uri};
 
 use super::handlers::{RequestContext, find_trace};
@@ -36,6 +39,9 @@ const ERRORS_MAX: usize = 1_000;
 /// Approximate size of a span in an outline, including its events.
 const SPAN_BYTES: u64 = 192;
 
+/// What each span of the whole trace takes while its critical path or its failures are found.
+const ANALYSED_SPAN_BYTES: u64 = 512;
+
 /// `GET /api/v2/traces/{id}/outline`
 pub(crate) async fn trace_outline(
     State(api): State<Arc<QuerierState>>,
@@ -49,6 +55,7 @@ pub(crate) async fn trace_outline(
             (context.parameters.limit(SPANS_LIMIT)?, parse_subtree_root(&context.parameters)?);
         let has_logs = context.parameters.flag("logs")?;
         let has_errors = context.parameters.flag("errors")?;
+        let has_path = context.parameters.flag("criticalPath")?;
         let PartialResult { value, mut missing } = find_trace(&api, &context, &id, None).await?;
         if value.too_large {
             let max = api.config.query.trace_bytes_max;
@@ -62,17 +69,19 @@ pub(crate) async fn trace_outline(
             });
         };
         let (message, weight) = (missing.message(), value.weight);
-        let expected = SPAN_BYTES * trace.spans.len().min(limit) as u64;
+        let analysed = if has_path || has_errors { trace.spans.len() as u64 } else { 0 };
+        let expected =
+            SPAN_BYTES * trace.spans.len().min(limit) as u64 + ANALYSED_SPAN_BYTES * analysed;
         let response = api.encode_json(expected, move |out| {
             let outline = TraceOutline::new(&trace, below, limit)?;
             let logs =
                 has_logs.then(|| list_logs(&trace, below.map(|_| &*outline.id))).transpose()?;
             let logs = logs.map(|logs| build_logs(&logs, outline.start));
             let errors = has_errors.then(|| list_errors(&trace, &outline));
-            Ok(serde_json::to_writer(
-                out,
-                &build_response(&trace, outline, logs, errors, weight, message.clone()),
-            )?)
+            let origin = if has_errors { find_origin(&trace, &outline)? } else { None };
+            let critical_path = has_path.then(|| outline_path(&trace, &outline.place));
+            let response = build_response(&trace, outline, logs, errors, weight, message.clone());
+            Ok(serde_json::to_writer(out, &OutlineResponse { origin, critical_path, ..response })?)
         });
         let response = response.await?;
         drop(value.reservations);
@@ -121,6 +130,8 @@ fn build_response(
         conflicts: (!conflicts.is_empty()).then_some(conflicts),
         logs,
         errors,
+        origin: None,
+        critical_path: None,
         weight: (weight > 1).then_some(weight),
         partial: PartialNotice::new(missing),
     }
@@ -150,6 +161,16 @@ fn list_errors(trace: &Trace, outline: &TraceOutline) -> Vec<OutlineError> {
         })
     });
     errors.take(ERRORS_MAX).collect()
+}
+
+/// Where the failure of the trace began, or else the first such place among the spans of the outline.
+fn find_origin(trace: &Trace, outline: &TraceOutline) -> Result<Option<OutlineError>, WireError> {
+    let ids = BTreeMap::from_iter(outline.place.iter().zip(&outline.id));
+    Ok(failure_origins(trace)?.into_iter().find_map(|failure| {
+        let span = HexSpanId(**ids.get(&failure.span)?);
+        let ErrorDescription { error_type, message, locations: frames, .. } = failure.error;
+        Some(OutlineError { span, error_type: error_type.unwrap_or_default(), message, frames })
+    }))
 }
 
 fn build_logs(logs: &[LoggedEvent<'_>], start: u64) -> TraceLogs {
