@@ -93,7 +93,7 @@ pub(super) async fn explain_all(
 }
 
 /// If its spans cannot be counted in time, a cause keeps the figures of whole minutes.
-async fn count(
+pub(super) async fn count(
     reader: TenantReader<'_>,
     cause: Cause,
     size: EvidenceSampleSize,

@@ -169,7 +169,7 @@ impl Cause {
     pub(super) fn effect_clause(&self) -> String {
         let stopped = self.stopped.as_ref().filter(|_| !self.has_stopped_itself());
         let has_stopped = self.tense("has stopped", "stopped");
-        let stopped = stopped.map(|service| format!("; {service} {has_stopped} sending spans"));
+        let stopped = stopped.map(|service| format!("; {service} {has_stopped} serving requests"));
         stopped.into_iter().chain(self.impact_clauses(str::to_owned).into_iter().next()).collect()
     }
 
