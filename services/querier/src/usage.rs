@@ -5,13 +5,12 @@ use clew_analysis::services::tail_sampling_warning;
 use clew_analysis::usage::{RuleWriter, UsageRequest, report_usage};
 use clew_api::usage::{USAGE_LIMIT, UsageQuery};
 use clew_model::TenantId;
-use clew_rollup::truncate_text;
 use clew_sampling::format_age;
 
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
-use crate::scope::resolve_scope;
+use crate::scope::{resolve_scope, resolve_service};
 use crate::services::resolve_minutes;
 use crate::state::QuerierState;
 
@@ -37,7 +36,7 @@ impl QueryHandler for UsageQuery {
         let request = UsageRequest {
             minutes: resolve_minutes(self.range, api, tenants)?,
             scope: resolve_scope(&self.scope)?,
-            service: self.service.map(|name| truncate_text(&name).to_owned()),
+            service: self.service.as_deref().map(resolve_service),
             limit: self.limit.unwrap_or(USAGE_LIMIT.default).min(USAGE_LIMIT.max),
             rules,
             is_quick: self.quick == Some(true),

@@ -83,7 +83,8 @@ export const countOf = (count: number, noun: string) =>
 
 const significant = (value: number) => value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
 const compact = (value: number) => (Math.abs(value) < 1 ? significant(value) : short(value));
-const share = (value: number) => (Math.abs(value) < 1e-6 ? percent(value) : `${significant(value * 100)}%`);
+const share = (value: number) =>
+  Math.abs(value) < 1e-6 || (value > 0.999 && value < 1) ? percent(value) : `${significant(value * 100)}%`;
 
 export const FORMATS: Record<Unit, (value: number) => string> = {
   rate: value => `${compact(value)}/s`,

@@ -40,7 +40,7 @@ export function Stored({ found: { stored, requests } }: { found: UsageResponse }
           <Stat
             label="Health checks and polling"
             value={percent(requests.background / requests.total)}
-            hint={`${count(requests.background)} of ${count(requests.total)} traces`}
+            hint={`${count(requests.background)} of ${count(requests.total)} requests`}
           />
         )}
       </div>

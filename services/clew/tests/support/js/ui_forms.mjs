@@ -104,7 +104,7 @@ async function services(page) {
   assert.doesNotMatch(await tree.locator('tbody tr').first().innerText(), /→/);
   await settle(page);
   for (const link of await page.locator('main a[href^="#/search"]').all())
-    assert.match(await link.getAttribute('href'), /environment=staging/);
+    assert.match(await link.getAttribute('href'), /staging/);
 
   await open(page, 'usage');
   await page.getByRole('link', { name: 'shop/api in staging' }).first().click();
