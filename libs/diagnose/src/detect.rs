@@ -17,7 +17,7 @@ use crate::input::DiagnosisInput;
 use crate::parallel::search_each;
 use crate::stats::{FaultPeriod, Proportion, ratio};
 use crate::table::{DiagnosisTable, FaultSite, Outcome, SeriesTotals};
-use crate::thresholds::{HALF_FAILURE_MS, STEPS_ENOUGH, TRACES_ENOUGH, TRACES_MIN};
+use crate::thresholds::{STEPS_ENOUGH, TRACES_ENOUGH, TRACES_MIN};
 
 /// Below this factor, the samples per trace have only varied by chance.
 const REPETITION_GROWTH_MIN: f64 = 1.5;
@@ -42,6 +42,9 @@ pub(crate) struct CauseCandidate {
     pub(crate) main_delay_ms: f64,
     /// Number of visits, calls or messages that are slower, failed, additional or missing.
     pub(crate) affected: f64,
+    /// For a slowdown, the number of those that have nearly all of its time. A slight drift of the
+    /// others makes them affected, too.
+    pub(crate) delayed: f64,
     /// The number of requests that have these.
     pub(crate) requests: f64,
     /// The time that all of them added.
@@ -61,6 +64,10 @@ pub(crate) struct CauseCandidate {
     /// The queues in which messages wait, as far as they are known. The fullest comes first.
     pub(crate) queues: Vec<usize>,
     pub(crate) backlog: Option<QueueBacklog>,
+    /// The service that has stopped behind these failures.
+    pub(crate) stopped: Option<usize>,
+    /// The changes that follow from it, and are not reported themselves.
+    pub(crate) symptoms: Vec<CauseCandidate>,
 }
 
 impl CauseCandidate {
@@ -86,6 +93,9 @@ impl CauseCandidate {
             harm: 0.0,
             queues: Vec::new(),
             backlog: None,
+            delayed: 0.0,
+            stopped: None,
+            symptoms: Vec::new(),
         }
     }
 
@@ -127,11 +137,6 @@ pub(crate) fn detect(
         &|| if has_all_traffic { backlog::find_backlogs(table, input) } else { Vec::new() },
     ];
     search_each(&detectors, table.is_large, |detector| detector())
-}
-
-/// The harm if so many requests take `added_ms` longer in all.
-fn delay_harm(requests: f64, added_ms: f64) -> f64 {
-    added_ms / (ratio(added_ms, requests) + HALF_FAILURE_MS)
 }
 
 /// Several series of a site may show the same fault. Keeps the best-rated view of each.

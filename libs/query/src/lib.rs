@@ -49,7 +49,7 @@ pub use metrics::{
     GroupPartition, MatchedSpans, MetricsEvaluator, MetricsPlan, PartialMetrics, RollupEstimator,
     SeriesOptions, SourceMetrics,
 };
-pub use plan::{SearchPlan, ValueSelector};
+pub use plan::{IndexedSearch, SearchPlan, ValueSelector, may_look_for_id};
 pub use projection::{Projection, merge_projections};
 pub use rollup::{
     DELETED_NAME, DeletedNames, IndexRollup, LocatedFailure, PartialRollup, RecountedCalls,
@@ -80,5 +80,6 @@ pub use tags::{
 pub use trace::alignment::SpanAlignment;
 pub use trace::log_list::{LoggedEvent, list_logs};
 pub use trace::messages::{ConsumedMessage, MessageOrigin, MessageProducer, MessagingSpans};
+pub use trace::origin::failure_origins;
 pub use trace::outline::TraceOutline;
 pub use trace::prune::SpanPruner;
