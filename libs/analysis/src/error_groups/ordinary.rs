@@ -35,6 +35,7 @@ impl ErrorScan<'_> {
             families: FamilySet::from_slice(&[SeriesFamily::Gaps]),
             histograms: FamilySet::NONE,
             names: false,
+            weights: true,
             services: ServiceSet::Named(Vec::from_iter(clients)),
             ..RollupSelection::ALL
         };
@@ -43,8 +44,9 @@ impl ErrorScan<'_> {
         for (series, stats) in sums.rollup.minutes().flat_map(|(_, cells)| cells) {
             if let RollupSeries::Gap { client, server, .. } = series {
                 let (rejected, calls) = edges.entry((client, server)).or_default();
-                *rejected += stats.rejected as f64;
-                *calls += stats.count as f64;
+                let weight = series.weight().unwrap_or(1.0);
+                *rejected += weight * stats.rejected as f64;
+                *calls += weight * stats.count as f64;
             }
         }
         // Whether the rejections of a client are occasional on each of its edges that has any.
