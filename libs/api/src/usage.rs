@@ -97,7 +97,7 @@ pub struct StoredUsage {
     pub bytes_at_retention: Option<u64>,
 }
 
-/// The requests to the endpoints of the selected services. Each is the root of a trace.
+/// The requests to the endpoints of the selected services, including those that senders left out by sampling.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct RequestUsage {

@@ -7,6 +7,7 @@ use clew_analysis::diagnose::{
     BadRequestSample, DiagnoseRequest, DiagnosisQuery, PreliminaryDiagnosis, begin_diagnosis,
     finish_diagnosis,
 };
+use clew_analysis::services::TailSampling;
 use clew_api::diagnose::{DEFAULT_QUANTILE, DiagnoseQuery, DiagnoseResponse, Symptom};
 use clew_api::params::ParamError;
 use clew_api::{PartialNotice, parse_variant};
@@ -53,6 +54,9 @@ impl QueryHandler for DiagnoseQuery {
             }
             Some(name) => {
                 let slo = find_slo(api, tenants, &name, request.query.service.as_deref()).await?;
+                let sampling =
+                    TailSampling::find_or_none(reader, request.query.window.clone()).await;
+                let reader = reader.with_tail_sampling(sampling.as_ref());
                 let mut sample =
                     BadRequestSample::read(reader, &slo, &request.query.window).await?;
                 Box::pin(sample.diagnose(reader, &slo, request.query)).await?
@@ -75,6 +79,8 @@ async fn begin_shared(
     let key = ResultKey::of_request(DiagnoseQuery::ROUTE, tenants, request);
     let read = Box::pin(async {
         let reader = TenantReader::new(&api.coordinator, tenants);
+        let sampling = TailSampling::find_or_none(reader, request.query.window.clone()).await;
+        let reader = reader.with_tail_sampling(sampling.as_ref());
         let PartialResult { value, missing } = begin_diagnosis(reader, request).await?;
         Ok(PartialResult { value: Arc::new(value), missing })
     });
