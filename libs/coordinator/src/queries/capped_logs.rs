@@ -13,7 +13,8 @@ use crate::error::ReadResult;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SearchProgress;
-use crate::request::{MetricsRequest, SearchRequest};
+use crate::request::SearchRequest;
+use crate::request::metrics::MetricsRequest;
 use crate::run::SnapshotRead;
 use crate::snapshot::tenant::TenantSnapshot;
 

@@ -70,7 +70,7 @@ pub(super) fn find_effects<'a>(
     effects.retain(|value| {
         let (Ok(at) | Err(at)) = usual.binary_search_by(|other| (**other).cmp(value));
         let nearby = &usual[at.saturating_sub(2)..usual.len().min(at + 2)];
-        let is_usual = nearby.iter().any(|other| *other == *value);
+        let is_usual = nearby.contains(value);
         let choices = nearby.iter().filter(|other| other.is_same_attribute(value)).count();
         match recording_time(value) {
             RecordingTime::Start => false,
