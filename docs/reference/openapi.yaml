@@ -227,7 +227,11 @@ paths:
           schema: {type: boolean, default: false}
         - name: errors
           in: query
-          description: Also list the exceptions and error messages of the returned spans.
+          description: Also list the exceptions and error messages of the returned spans, and say where the failure of the trace began.
+          schema: {type: boolean, default: false}
+        - name: criticalPath
+          in: query
+          description: Also list the parts of the returned spans that the trace waited for.
           schema: {type: boolean, default: false}
       responses:
         "200":
