@@ -102,7 +102,7 @@ pub struct SpanEvidence {
     /// TraceQL that finds the affected spans.
     pub query: String,
     /// The affected spans, with their numbers.
-    pub figures: crate::report::CauseFigures,
+    pub figures: crate::report::figures::CauseFigures,
     /// The span to look at in a typical affected request.
     pub bad_example: Option<SpanLocation>,
     /// The same span in a normal request of the same kind.
