@@ -77,3 +77,21 @@ def test_a_call_with_layers_of_client_spans_counts_once(server: Clew) -> None:
     ], {"search": "kb"})
     edges = server.get("/api/service-graph", **recent_range()).json()["edges"]
     assert [edge["requests"] for edge in edges if edge["to"]["name"] == "kb"] == [1]
+
+
+@pytest.mark.parametrize(("key", "code"), [
+    ("http.response.status_code", 422),
+    ("rpc.connect_rpc.error_code", "unauthenticated"),
+    ("rpc.jsonrpc.error_code", -32602),
+])
+def test_a_rise_of_any_rejection_is_a_cause(server: Clew, key: str, code: int | str) -> None:
+    end = int(time.time()) // 60 * 60 - 60
+    spans = [
+        span(os.urandom(16), os.urandom(8), name="Orders/Get", start=(end - 2_400 + second) * 1_000 * MS + 1,
+             **({key: code} if second >= 2_100 and second % 2 == 0 else {}))
+        for second in range(2_400)
+    ]
+    assert Ledger(server).send(request(spans))
+    (cause,) = server.get("/api/diagnose", start=end - 900, end=end).json()["causes"]
+    assert (cause["kind"], cause["service"]) == ("error", "shop")
+    assert str(code) in cause["summary"]
