@@ -231,11 +231,7 @@ fn a_failing_service_and_its_slow_database_are_two_incidents_although_they_begin
     found.sort();
     assert_eq!(found, ["database-0 5..15", "service-0 5.."]);
     for Incident { causes, faults, .. } in watched.incidents() {
-<<<<<<< HEAD
-        assert!(causes.len() == 1 && faults.len() == 1 && causes[0].exclusive_share <= Some(1.0));
-=======
         assert_eq!((causes.len(), faults.len()), (1, 1));
->>>>>>> ready-judgements
     }
 }
 
