@@ -799,7 +799,7 @@ paths:
         - {"name":"baseline_end","in":"query","required":false,"description":"Its end. Required with `baseline_start`.","schema":{"$ref":"#/components/schemas/Time"}}
         - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
-        - {"name":"service","in":"query","required":true,"description":"The service that handles the requests.","schema":{"type":"string"}}
+        - {"name":"service","in":"query","required":true,"description":"The service that handles the requests. `<none>` selects the spans without one.","schema":{"type":"string"}}
         - {"name":"operation","in":"query","required":false,"description":"The name of its spans. By default, that of the requests which take most time in all.","schema":{"type":"string"}}
         - {"name":"slowest","in":"query","required":false,"description":"Only the slowest 5 % of the requests of each period.","schema":{"type":"boolean"}}
         - {"name":"compare","in":"query","required":false,"description":"Whether to add the period of the same length before. A baseline implies this.","schema":{"type":"boolean"}}
@@ -1015,7 +1015,7 @@ paths:
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
         - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
-        - {"name":"service","in":"query","required":false,"description":"Only this service.","schema":{"type":"string"}}
+        - {"name":"service","in":"query","required":false,"description":"Only this service. `<none>` selects the spans without one.","schema":{"type":"string"}}
         - {"name":"limit","in":"query","required":false,"description":"The maximum length of each list.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":10000,"default":100}}
         - {"name":"quick","in":"query","required":false,"description":"If the range has many spans, inspects only a small sample, and does not look for rare services.","schema":{"type":"boolean"}}
       responses:
@@ -2699,6 +2699,8 @@ components:
         to: {"type":"number","format":"double"}
         requests: {"type":"integer","format":"int64","minimum":0,"description":"Their number while the cause lasted, including those that went well."}
         failed: {"type":"integer","format":"int64","minimum":0,"description":"For `error_rate`, how many of them failed."}
+        spans: {"description":"The spans of which `to` is the figure. Absent if no query selects them, as in a sample.","$ref":"#/components/schemas/Figure"}
+        bad_spans: {"description":"For a rate, those of them that failed or were rejected.","$ref":"#/components/schemas/Figure"}
       required: ["service","operation","figure","unit","from","to","requests"]
       description: "The requests that suffer most from a cause, and a figure of theirs that moved."
     CauseKind:
@@ -2725,6 +2727,7 @@ components:
         since: {"type":"string","format":"date-time"}
         until: {"type":"string","format":"date-time"}
         ended: {"type":"boolean","description":"True if it ended at `until`, before the end of the time range."}
+        expected: {"type":"boolean","description":"Only in a diagnosis: true if a rule mutes it, or if it is a routine. Nobody is notified of it."}
         headline: {"type":"string","description":"This cause in at most 100 characters."}
         summary: {"type":"string","description":"This cause and its evidence in one sentence."}
         advice: {"type":"string","description":"Where to look for the reason, such as `its exporter and the collector`, if the evidence tells."}
@@ -2765,6 +2768,8 @@ components:
         only: {"type":"array","items":{"$ref":"#/components/schemas/DistinctiveValue"}}
         combination: {"type":"boolean","description":"Whether the first two values of `only` are needed together."}
         query: {"type":"string","description":"TraceQL that finds the affected spans."}
+        spans: {"description":"These spans, from the second at which the cause began.","$ref":"#/components/schemas/Figure"}
+        harmed_requests: {"description":"The failed, rejected or slow requests whose share `headline` gives to this cause.","$ref":"#/components/schemas/Figure"}
         examples: {"$ref":"#/components/schemas/CauseExamples"}
         slow_traces: {"type":"array","items":{"type":"string"}}
         normal_traces: {"type":"array","items":{"type":"string"}}
@@ -2793,7 +2798,7 @@ components:
         baseline_start: {"type":"string","format":"date-time"}
         baseline_end: {"type":"string","format":"date-time"}
         step_seconds: {"type":"integer","format":"int64","minimum":0}
-        releases: {"type":"array","items":{"$ref":"#/components/schemas/ComparedRelease"},"description":"The newest first.","maxItems":100}
+        releases: {"type":"array","items":{"$ref":"#/components/schemas/ComparedRelease"},"description":"The newest first. One that began before the range is listed while it is a canary, or is worse.","maxItems":100}
         releases_total: {"type":"integer","format":"int64","minimum":0}
         services: {"type":"array","items":{"$ref":"#/components/schemas/PresenceEvent"},"maxItems":200}
         services_total: {"type":"integer","format":"int64","minimum":0}
@@ -2940,6 +2945,8 @@ components:
         source: {"$ref":"#/components/schemas/SamplingRulesSource"}
         rules: {"type":"array","items":{"type":"string"}}
         bytes_per_day: {"$ref":"#/components/schemas/NumberOrText"}
+        etag: {"type":"string","description":"For rules that were set by API: their version, for `If-Match`."}
+        overridden_rules: {"type":"array","items":{"type":"string"},"description":"For rules that were set by API: those in the settings, which apply again once they are removed."}
       required: ["source","rules"]
       description: "The rules that apply to a tenant now."
     DeletionList:
@@ -2982,6 +2989,7 @@ components:
         end: {"type":"string","format":"date-time"}
         changed: {"$ref":"#/components/schemas/RequestChange"}
         causes: {"type":"array","items":{"$ref":"#/components/schemas/CauseReport"},"description":"The most harmful first, and those that are over last. Empty if nothing stands out."}
+        causes_left_out: {"type":"integer","format":"int64","minimum":0,"description":"The number of lesser causes that `causes` has no room for."}
         explained: {"type":"number","format":"double","description":"The share of the change that the causes explain."}
         headline: {"type":"string","description":"The result as an engineer would say it, in at most 100 characters."}
         verdict: {"type":"string","description":"The result in one sentence, with its most telling details and a second fault."}
@@ -3021,6 +3029,7 @@ components:
         service: {"type":"string","description":"The service of the span that has it."}
         from_share: {"type":"number","format":"double","description":"Its share of the requests in the baseline. Absent unless that has changed."}
         to_share: {"type":"number","format":"double"}
+        spans: {"description":"The affected spans that go with this value.","$ref":"#/components/schemas/Figure"}
       required: ["attribute","value","lift","on","service"]
       description: "An attribute value that affected requests have, and others don't."
     Double:
@@ -3069,14 +3078,16 @@ components:
         entry_points: {"type":"array","items":{"$ref":"#/components/schemas/EntryPointCount"},"description":"The ten most frequent endpoints of the requests that had the failures."}
         examples: {"type":"array","items":{"$ref":"#/components/schemas/SpanReference"},"description":"The newest failures from up to three traces."}
         query: {"type":"string","description":"TraceQL that finds the failed spans."}
+        spans: {"description":"`count` and `query`, with the scope and the time range.","$ref":"#/components/schemas/Figure"}
         peer: {"type":"string","description":"The server without spans that the failed call went to."}
         ordinary: {"type":"boolean","description":"True for occasional rejections, such as 404s, that only the client takes for failures, and that are neither new nor rising."}
         mute: {"description":"The rule that mutes it.","$ref":"#/components/schemas/MuteReport"}
       required: ["id","service","operation","exception_type","message","example_message","frames","unavailable","count","baseline_count","sampled","new","trend","series","first_seen","last_seen","versions","entry_points","examples","query"]
       description: "Failures that began in the same operation, with the same exception, frames and message."
     ErrorTrend:
-      type: "string"
-      enum: ["new","rising","steady","falling"]
+      oneOf:
+        - {"type":"string","enum":["new","rising","steady","falling"]}
+        - {"type":"string","const":"rare","description":"Not seen before the time range, but too few to tell whether it is new."}
       description: "How the frequency of a group has changed."
     ErrorsResponse:
       type: "object"
@@ -3129,6 +3140,7 @@ components:
         severity: {"$ref":"#/components/schemas/AlertSeverity"}
         owner: {"type":"string","description":"The owner of its service. For a database or a host, that of the caller."}
         mute: {"type":"string","description":"The ID of the rule that mutes it, or did at its end."}
+        muted_by: {"type":"string","description":"What that rule says, as long as it exists. Lists of incidents leave it out."}
         headline: {"type":"string"}
         onset: {"type":"string","format":"date-time"}
         end: {"type":"string","description":"Absent while it is open.","format":"date-time"}
@@ -3146,6 +3158,17 @@ components:
         next: {"type":"integer","format":"int64","minimum":0}
         held_by: {"type":"array","items":{"type":"string"},"description":"The nodes that keep the level from rising."}
       required: ["level","next","held_by"]
+    Figure:
+      type: "object"
+      properties:
+        count: {"type":"integer","format":"int64","minimum":0,"description":"Each span counts with its weight. Absent if they were not counted."}
+        q: {"type":"string","description":"In TraceQL."}
+        environment: {"type":"string","description":"Only this deployment environment. `<none>` selects the services without one."}
+        namespace: {"type":"string","description":"Only this `service.namespace`. `<none>` selects the services without one."}
+        start: {"type":"integer","format":"int64","minimum":0,"description":"The spans start after this time, in seconds since 1970."}
+        end: {"type":"integer","format":"int64","minimum":0,"description":"They start no later than this."}
+      required: ["q","start","end"]
+      description: "A number of spans, and the query that finds exactly these.\n\nIts other fields are parameters of `/api/search` and of `/api/metrics/query`."
     FigureSeries:
       type: "object"
       properties:
@@ -3413,6 +3436,13 @@ components:
         mutes: {"type":"array","items":{"$ref":"#/components/schemas/MuteReport"}}
       required: ["mutes"]
       description: "The rules that are in effect or will be, those that end first at the top."
+    MutePeriod:
+      type: "object"
+      properties:
+        start: {"type":"string","format":"date-time"}
+        end: {"type":"string","format":"date-time"}
+      required: ["start","end"]
+      description: "A time during which a recurring rule applies."
     MuteRecurrence:
       type: "object"
       additionalProperties: false
@@ -3431,6 +3461,7 @@ components:
         start: {"type":"string","format":"date-time"}
         end: {"type":"string","format":"date-time"}
         recurrence: {"$ref":"#/components/schemas/MuteRecurrence"}
+        next_period: {"description":"Only in `/api/mutes`: the present or next period of a recurring rule, if one is left.","$ref":"#/components/schemas/MutePeriod"}
         until_worse: {"type":"boolean"}
         author: {"type":"string","description":"Empty if it is not known."}
         comment: {"type":"string"}
@@ -3446,6 +3477,7 @@ components:
         start: {"type":"string","description":"In RFC 3339, like `end`. By default, now."}
         end: {"type":"string","description":"At most a year from now."}
         duration: {"type":"string","description":"The time from `start`, such as `2h`, instead of `end`."}
+        time_zone: {"type":"string","description":"The zone of a `start` or `end` without an offset. By default, that of `recurrence`, or UTC."}
         recurrence: {"$ref":"#/components/schemas/MuteRecurrence"}
         until_worse: {"type":"boolean","description":"Leaves out incidents that do twice the harm of the worst matching one of the last day. Without `end` and `duration`, the rule lasts a week."}
         author: {"type":"string","description":"Only used without access control. Otherwise the author is the caller."}
@@ -3568,6 +3600,14 @@ components:
         severity: {"type":"array","items":{"type":"integer","format":"int32"},"description":"The severity number of a log record, or -1 for another event. Only if there are records."}
       required: ["span","name","time"]
       description: "One list for each property, as for spans."
+    OutlinePath:
+      type: "object"
+      properties:
+        span: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"Indices of spans, in the order of time."}
+        offset: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"Nanoseconds since the start of that span."}
+        duration: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"Nanoseconds."}
+      required: ["span","offset","duration"]
+      description: "The parts of spans that the trace waited for, with one list for each property. They add up to the duration of its longest root."
     OutlineResponse:
       type: "object"
       properties:
@@ -3583,6 +3623,8 @@ components:
         conflicts: {"type":"array","items":{"$ref":"#/components/schemas/HexSpanId"},"description":"The spans of the outline that have displaced a different span with the same ID and kind, if any."}
         logs: {"description":"Only with `logs=true`.","$ref":"#/components/schemas/TraceLogs"}
         errors: {"type":"array","items":{"$ref":"#/components/schemas/OutlineError"},"description":"Only with `errors=true`: the first 1,000 spans that have an exception or say why they failed."}
+        origin: {"description":"Only with `errors=true`, and if a span has failed: where the failure of the trace began.","$ref":"#/components/schemas/OutlineError"}
+        criticalPath: {"description":"Only with `criticalPath=true`.","$ref":"#/components/schemas/OutlinePath"}
         weight: {"type":"integer","format":"int64","minimum":0,"description":"Only for sampled traces: how many traces this one stands for."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
@@ -3607,6 +3649,14 @@ components:
     PartialStatus:
       type: "string"
       enum: ["PARTIAL"]
+    PastedTrace:
+      type: "object"
+      properties:
+        traceId: {"type":"string","description":"32 hexadecimal digits."}
+        spanId: {"type":"string","description":"The span that the text names along with it."}
+        isCertain: {"type":"boolean","description":"False if it may just as well be another ID, such as that of a request."}
+      required: ["traceId","isCertain"]
+      description: "A trace ID in a pasted text, such as a `traceparent`, a link or a line of a log."
     PatchChange:
       type: "object"
       properties:
@@ -3821,7 +3871,7 @@ components:
         mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
         p50_ms: {"type":["number","null"],"format":"double","description":"Of the whole range and accurate to 1 %, like `p99_ms`."}
         p99_ms: {"type":["number","null"],"format":"double"}
-        health: {"$ref":"#/components/schemas/Health","description":"Never `lagging`, which only the service graph knows."}
+        health: {"$ref":"#/components/schemas/Health","description":"An operation is never `lagging`."}
         slowdown: {"anyOf":[{"$ref":"#/components/schemas/LatencyShift"},{"type":"null"}],"description":"Set if it is slower, even if it is also failing."}
       required: ["name","unit","requests","failures","mean_ms","p50_ms","p99_ms","health","slowdown"]
       description: "The requests of a service or an operation."
@@ -3849,7 +3899,7 @@ components:
         total: {"type":"integer","format":"int64","minimum":0}
         background: {"type":"integer","format":"int64","minimum":0,"description":"Health checks and polling."}
       required: ["total","background"]
-      description: "The requests to the endpoints of the selected services. Each is the root of a trace."
+      description: "The requests to the endpoints of the selected services, including those that senders left out by sampling."
     RetentionStatus:
       type: "object"
       properties:
@@ -3941,7 +3991,7 @@ components:
     SearchClause:
       type: "object"
       properties:
-        text: {"type":"string","description":"As it was written."}
+        text: {"type":"string","description":"As it was written. Alternatives get parentheses, so that clauses can be joined with spaces."}
         expression: {"type":"string","description":"In TraceQL, as an operand of `&&`."}
         condition: {"description":"For `key=value`: its most likely reading.","$ref":"#/components/schemas/SearchCondition"}
       required: ["text","expression"]
@@ -4034,7 +4084,7 @@ components:
         mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
         p50_ms: {"type":["number","null"],"format":"double","description":"Of the whole range and accurate to 1 %, like `p99_ms`."}
         p99_ms: {"type":["number","null"],"format":"double"}
-        health: {"$ref":"#/components/schemas/Health","description":"Never `lagging`, which only the service graph knows."}
+        health: {"$ref":"#/components/schemas/Health","description":"An operation is never `lagging`."}
         slowdown: {"anyOf":[{"$ref":"#/components/schemas/LatencyShift"},{"type":"null"}],"description":"Set if it is slower, even if it is also failing."}
         filter: {"type":"string","description":"The TraceQL condition for the counted spans."}
         owner: {"type":"string","description":"The value of the resource attribute in `querier.incidents.owner_attribute`."}
@@ -4044,7 +4094,7 @@ components:
       type: "object"
       properties:
         seconds: {"type":"number","format":"double","description":"How much of the widened range has passed. Divide by it to get rates."}
-        services: {"type":"array","items":{"$ref":"#/components/schemas/ServiceHealth"},"description":"Those with the most failed or slowed requests come first, then the busiest."}
+        services: {"type":"array","items":{"$ref":"#/components/schemas/ServiceHealth"},"description":"Those whose failures and delays do the most harm come first, then the busiest."}
         operations: {"type":"array","items":{"$ref":"#/components/schemas/RequestHealth"},"description":"Those of `service`, in the same order. Empty without that parameter."}
         environments: {"type":"array","items":{"type":"string"},"description":"The values that `environment` can have."}
         estimated: {"type":"boolean","description":"Whether some figures are extrapolated from sampling weights."}
@@ -4421,6 +4471,8 @@ components:
         field: {"type":"string","description":"If the text is a single key, such as `service`: the field to group by or to select."}
         note: {"type":"string","description":"Says what was left out."}
         suggestions: {"type":"array","items":{"type":"string"},"description":"With `suggest`: the keys, services and environments that no span has, and similar ones."}
+        trace: {"description":"The trace that the text names, or may name.","$ref":"#/components/schemas/PastedTrace"}
+        spanId: {"type":"string","description":"If the text is the ID of a span, or may be one: its 16 hexadecimal digits."}
       required: ["query","clauses","stages"]
       description: "What a text in the search syntax means."
     TypedValue:

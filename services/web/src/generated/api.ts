@@ -88,7 +88,15 @@ requests: number,
 /**
  * For `error_rate`, how many of them failed.
  */
-failed?: number, };
+failed?: number,
+/**
+ * The spans of which `to` is the figure. Absent if no query selects them, as in a sample.
+ */
+spans?: Figure,
+/**
+ * For a rate, those of them that failed or were rejected.
+ */
+bad_spans?: Figure, };
 
 /**
  * How a cause made requests slower, or fail.
@@ -108,6 +116,10 @@ caller: string, about?: Symptom, since: string, until: string,
  * True if it ended at `until`, before the end of the time range.
  */
 ended?: boolean,
+/**
+ * Only in a diagnosis: true if a rule mutes it, or if it is a routine. Nobody is notified of it.
+ */
+expected?: boolean,
 /**
  * This cause in at most 100 characters.
  */
@@ -204,7 +216,15 @@ combination: boolean,
 /**
  * TraceQL that finds the affected spans.
  */
-query: string, examples: CauseExamples, slow_traces: Array<string>, normal_traces: Array<string>,
+query: string,
+/**
+ * These spans, from the second at which the cause began.
+ */
+spans?: Figure,
+/**
+ * The failed, rejected or slow requests whose share `headline` gives to this cause.
+ */
+harmed_requests?: Figure, examples: CauseExamples, slow_traces: Array<string>, normal_traces: Array<string>,
 /**
  * Left out if there is none, like `environment`.
  */
@@ -281,7 +301,7 @@ namespace?: string, };
  */
 export type ChangesResponse = { start: string, end: string, baseline_start: string, baseline_end: string, step_seconds: number,
 /**
- * The newest first.
+ * The newest first. One that began before the range is listed while it is a canary, or is worse.
  */
 releases: Array<ComparedRelease>, releases_total: number, services: Array<PresenceEvent>, services_total: number, dependencies: Array<PresenceEvent>, dependencies_total: number, operations: Array<PresenceEvent>, operations_total: number,
 /**
@@ -451,7 +471,15 @@ namespace?: string, environment?: string, };
 /**
  * The rules that apply to a tenant now.
  */
-export type CurrentSamplingRules = { source: SamplingRulesSource, rules: Array<string>, bytes_per_day?: NumberOrText, };
+export type CurrentSamplingRules = { source: SamplingRulesSource, rules: Array<string>, bytes_per_day?: NumberOrText,
+/**
+ * For rules that were set by API: their version, for `If-Match`.
+ */
+etag?: string,
+/**
+ * For rules that were set by API: those in the settings, which apply again once they are removed.
+ */
+overridden_rules?: Array<string>, };
 
 export type DeletionList = { deletions: Array<DeletionStatus>, };
 
@@ -567,6 +595,10 @@ export type DiagnoseResponse = { start: string, end: string, changed: RequestCha
  */
 causes: Array<CauseReport>,
 /**
+ * The number of lesser causes that `causes` has no room for.
+ */
+causes_left_out?: number,
+/**
  * The share of the change that the causes explain.
  */
 explained: number,
@@ -637,7 +669,11 @@ service: string,
 /**
  * Its share of the requests in the baseline. Absent unless that has changed.
  */
-from_share?: number, to_share?: number, };
+from_share?: number, to_share?: number,
+/**
+ * The affected spans that go with this value.
+ */
+spans?: Figure, };
 
 /**
  * A number, or `NaN`, `Infinity` or `-Infinity` as a string.
@@ -716,6 +752,10 @@ examples: Array<SpanReference>,
  */
 query: string,
 /**
+ * `count` and `query`, with the scope and the time range.
+ */
+spans?: Figure,
+/**
  * The server without spans that the failed call went to.
  */
 peer?: string,
@@ -736,7 +776,7 @@ namespace?: string, environment?: string, };
 /**
  * How the frequency of a group has changed.
  */
-export type ErrorTrend = "new" | "rising" | "steady" | "falling";
+export type ErrorTrend = "new" | "rising" | "steady" | "falling" | "rare";
 
 /**
  * List failures, grouped by where they began
@@ -864,7 +904,11 @@ owner?: string,
 /**
  * The ID of the rule that mutes it, or did at its end.
  */
-mute?: string, headline: string, onset: string,
+mute?: string,
+/**
+ * What that rule says, as long as it exists. Lists of incidents leave it out.
+ */
+muted_by?: string, headline: string, onset: string,
 /**
  * Absent while it is open.
  */
@@ -877,6 +921,37 @@ export type FeatureLevelStatus = { level: number, next: number,
  * The nodes that keep the level from rising.
  */
 held_by: Array<string>, };
+
+/**
+ * A number of spans, and the query that finds exactly these.
+ *
+ * Its other fields are parameters of `/api/search` and of `/api/metrics/query`.
+ */
+export type Figure = {
+/**
+ * Each span counts with its weight. Absent if they were not counted.
+ */
+count?: number,
+/**
+ * In TraceQL.
+ */
+q: string,
+/**
+ * The spans start after this time, in seconds since 1970.
+ */
+start: number,
+/**
+ * They start no later than this.
+ */
+end: number,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
 
 /**
  * A figure over time.
@@ -1309,6 +1384,11 @@ namespace?: string, environment?: string, owner?: string, };
 export type MuteList = { mutes: Array<MuteReport>, };
 
 /**
+ * A time during which a recurring rule applies.
+ */
+export type MutePeriod = { start: string, end: string, };
+
+/**
  * The times between its start and its end at which a rule applies.
  */
 export type MuteRecurrence = {
@@ -1332,7 +1412,11 @@ time_zone?: string, };
 /**
  * A rule by which nobody is notified of something.
  */
-export type MuteReport = { id: string, filter: MuteFilter, start: string, end: string, recurrence?: MuteRecurrence, until_worse: boolean,
+export type MuteReport = { id: string, filter: MuteFilter, start: string, end: string, recurrence?: MuteRecurrence,
+/**
+ * Only in `/api/mutes`: the present or next period of a recurring rule, if one is left.
+ */
+next_period?: MutePeriod, until_worse: boolean,
 /**
  * Empty if it is not known.
  */
@@ -1361,7 +1445,11 @@ end?: string,
 /**
  * The time from `start`, such as `2h`, instead of `end`.
  */
-duration?: string, recurrence?: MuteRecurrence,
+duration?: string,
+/**
+ * The zone of a `start` or `end` without an offset. By default, that of `recurrence`, or UTC.
+ */
+time_zone?: string, recurrence?: MuteRecurrence,
 /**
  * Leaves out incidents that do twice the harm of the worst matching one of the last day. Without
  * `end` and `duration`, the rule lasts a week.
@@ -1482,7 +1570,7 @@ subtree_share: number, };
  */
 export type OperationTreeQuery = {
 /**
- * The service that handles the requests.
+ * The service that handles the requests. `<none>` selects the spans without one.
  */
 service: string,
 /**
@@ -1599,6 +1687,24 @@ export type OutlineEvents = { span: Array<number>, name: Array<number>, time: Ar
 severity?: Array<number>, };
 
 /**
+ * The parts of spans that the trace waited for, with one list for each property. They add up to the
+ * duration of its longest root.
+ */
+export type OutlinePath = {
+/**
+ * Indices of spans, in the order of time.
+ */
+span: Array<number>,
+/**
+ * Nanoseconds since the start of that span.
+ */
+offset: Array<number>,
+/**
+ * Nanoseconds.
+ */
+duration: Array<number>, };
+
+/**
  * The spans of a trace without attributes. Columns take a fifth of the size of a list of objects.
  */
 export type OutlineResponse = { traceID: string, startTimeUnixNano: Uint64, durationNanos: number, spanCount: number, services: Array<string>, names: Array<string>, spans: OutlineSpans, events: OutlineEvents,
@@ -1618,6 +1724,14 @@ logs?: TraceLogs,
  * Only with `errors=true`: the first 1,000 spans that have an exception or say why they failed.
  */
 errors?: Array<OutlineError>,
+/**
+ * Only with `errors=true`, and if a span has failed: where the failure of the trace began.
+ */
+origin?: OutlineError,
+/**
+ * Only with `criticalPath=true`.
+ */
+criticalPath?: OutlinePath,
 /**
  * Only for sampled traces: how many traces this one stands for.
  */
@@ -1669,6 +1783,23 @@ start: Array<number>,
 duration: Array<number>, };
 
 export type PartialStatus = "PARTIAL";
+
+/**
+ * A trace ID in a pasted text, such as a `traceparent`, a link or a line of a log.
+ */
+export type PastedTrace = {
+/**
+ * 32 hexadecimal digits.
+ */
+traceId: string,
+/**
+ * The span that the text names along with it.
+ */
+spanId?: string,
+/**
+ * False if it may just as well be another ID, such as that of a request.
+ */
+isCertain: boolean, };
 
 export type PatchChange = { op: PatchOperation, target: PatchTarget, before: unknown, after: unknown, };
 
@@ -1883,7 +2014,7 @@ export type RequestHealth = { name: string, unit: TrafficUnit,
  */
 p50_ms: number | null, p99_ms: number | null,
 /**
- * Never `lagging`, which only the service graph knows.
+ * An operation is never `lagging`.
  */
 health: Health,
 /**
@@ -1922,7 +2053,7 @@ total_requests: number, mean_ms: number,
 min_ms?: number, };
 
 /**
- * The requests to the endpoints of the selected services. Each is the root of a trace.
+ * The requests to the endpoints of the selected services, including those that senders left out by sampling.
  */
 export type RequestUsage = { total: number,
 /**
@@ -2103,7 +2234,7 @@ message?: string, };
 
 export type SearchClause = {
 /**
- * As it was written.
+ * As it was written. Alternatives get parentheses, so that clauses can be joined with spaces.
  */
 text: string,
 /**
@@ -2295,7 +2426,7 @@ owner?: string, name: string, unit: TrafficUnit,
  */
 p50_ms: number | null, p99_ms: number | null,
 /**
- * Never `lagging`, which only the service graph knows.
+ * An operation is never `lagging`.
  */
 health: Health,
 /**
@@ -2352,7 +2483,7 @@ export type ServiceHealthResponse = {
  */
 seconds: number,
 /**
- * Those with the most failed or slowed requests come first, then the busiest.
+ * Those whose failures and delays do the most harm come first, then the busiest.
  */
 services: Array<ServiceHealth>,
 /**
@@ -3018,7 +3149,15 @@ note?: string,
 /**
  * With `suggest`: the keys, services and environments that no span has, and similar ones.
  */
-suggestions?: Array<string>, };
+suggestions?: Array<string>,
+/**
+ * The trace that the text names, or may name.
+ */
+trace?: PastedTrace,
+/**
+ * If the text is the ID of a span, or may be one: its 16 hexadecimal digits.
+ */
+spanId?: string, };
 
 export type TypedValue = { type: string, value: string, };
 
@@ -3036,7 +3175,7 @@ export type Uint64 = string;
  */
 export type UsageQuery = {
 /**
- * Only this service.
+ * Only this service. `<none>` selects the spans without one.
  */
 service?: string,
 /**
