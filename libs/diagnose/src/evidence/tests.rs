@@ -284,7 +284,9 @@ fn an_empty_sample_yields_only_a_query() {
     let mut cause = slow_orders();
     add_evidence(&mut cause, &EvidenceSample::default());
     let query = r#"{ resource.service.name = "orders" && name = "List \"all\"" }"#.to_owned();
-    assert_eq!(cause.found, SpanEvidence { query, ..SpanEvidence::default() });
+    let figures = cause.found.figures.clone();
+    assert_eq!(figures.spans.as_ref().map(|spans| &spans.q), Some(&query));
+    assert_eq!(cause.found, SpanEvidence { query, figures, ..SpanEvidence::default() });
 }
 
 #[test]
