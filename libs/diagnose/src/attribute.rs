@@ -38,9 +38,7 @@ pub(crate) fn attribute(
     candidates.truncate(CANDIDATES_MAX);
     let faults = Vec::from_iter(candidates.iter().map(|of| of.period.clone()));
     candidates.retain(|of| !faults.iter().any(|fault| artifacts::is_recovery(&of.period, fault)));
-    for failing in candidates.iter_mut().filter(|of| of.kind == CauseKind::Error) {
-        failing.stopped = outages::find_stopped(table, failing);
-    }
+    outages::mark_stopped(table, &mut candidates);
     consequences::remove_consequences(table, &mut candidates);
     candidates.retain(is_wanted);
     blame::group_by_culprit(table, candidates)

@@ -22,8 +22,8 @@ const RESTORED_GROWTH_MAX: f64 = 1.25;
 /// Lost spans of servers explain slow calls if they are this share of them.
 const LOST_ANSWERS_SHARE_MIN: f64 = 0.4;
 
-/// Whole calls have not changed if they have less than this share of the added time.
-const WHOLE_TIME_SHARE_MAX: f64 = 0.4;
+/// Whole calls have not changed if they have less than this share of the added time or failures.
+const WHOLE_CHANGE_SHARE_MAX: f64 = 0.4;
 
 /// Nor do they fail more often than for this share of the slow ones.
 const WHOLE_FAILURES_SHARE_MAX: f64 = 0.25;
@@ -46,6 +46,7 @@ pub(super) fn is_artifact(table: &DiagnosisTable<'_>, candidate: &CauseCandidate
                     || ends_dip(table, candidate)
             }
             CauseKind::Call => lacks_server_spans(table, candidate),
+            CauseKind::Error => hides_server_failures(table, candidate),
             _ => false,
         }
 }
@@ -130,9 +131,22 @@ fn lacks_server_spans(table: &DiagnosisTable<'_>, slow: &CauseCandidate) -> bool
     let delay_ms = ratio(slow.added_ms, slow.affected.max(lost.min(unanswered[1].count)));
     (answered[0].count > unanswered[0].count || calls.is_messaging && is_explained)
         && accounts_for(unanswered[1].count, slow.affected)
-        && (added_ms(whole) < WHOLE_TIME_SHARE_MAX * slow.added_ms
+        && (added_ms(whole) < WHOLE_CHANGE_SHARE_MAX * slow.added_ms
             && added_failures(whole) < WHOLE_FAILURES_SHARE_MAX * slow.affected
             || delay_ms < HANG_GROWTH_MIN * whole[0].mean_ms())
+}
+
+/// Without the server's span, its usual failures seem to begin on the way, although no more calls fail.
+fn hides_server_failures(table: &DiagnosisTable<'_>, failing: &CauseCandidate) -> bool {
+    table.calls(failing.site).is_some_and(|calls| {
+        let [answered, unanswered] =
+            [&calls.answered, &calls.unanswered].map(|of| failing.period.totals(of));
+        let succeeded = unanswered[1].count - unanswered[1].unsuccessful().errors;
+        answered[0].count > unanswered[0].count
+            && succeeded > failing.affected
+            && added_failures(failing.period.totals(calls.sent()))
+                < WHOLE_CHANGE_SHARE_MAX * failing.affected
+    })
 }
 
 /// Until the consumer's span arrives, a message counts as a call to its queue, and is missing from

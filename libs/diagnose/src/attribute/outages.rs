@@ -2,13 +2,37 @@
 //! show it: their calls fail or, once a proxy has dropped its routes, they fail without a call.
 
 use crate::detect::CauseCandidate;
+use crate::diagnosis::CauseKind;
 use crate::stats::{largest, ratio};
 use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
-use crate::thresholds::{CLEAR_SCORE, REMAINING_MAX};
+use crate::thresholds::{BRIEF_STEPS, CLEAR_SCORE, REMAINING_MAX};
+
+/// Gives failures the service that has stopped behind them.
+pub(super) fn mark_stopped(table: &DiagnosisTable<'_>, candidates: &mut [CauseCandidate]) {
+    let mut unrouted = Vec::new();
+    for failing in candidates.iter_mut().filter(|of| of.kind == CauseKind::Error) {
+        failing.stopped = find_stopped(table, failing);
+        if let Some(stopped) = failing.stopped.filter(|_| !failing.site.is_call) {
+            unrouted
+                .push((FaultSite::calls(failing.culprit, stopped), failing.period.steps.clone()));
+        }
+    }
+    // Calls only fail until their proxy gives up, but the outage goes on.
+    for (site, outage) in unrouted {
+        for failing in
+            candidates.iter_mut().filter(|of| (of.kind, of.site) == (CauseKind::Error, site))
+        {
+            let steps = &mut failing.period.steps;
+            if steps.start < outage.end && outage.start < steps.end + BRIEF_STEPS {
+                (steps.end, failing.stopped) = (steps.end.max(outage.end), Some(site.service));
+            }
+        }
+    }
+}
 
 /// The service without visits that some failing calls are meant for, or that is the only one without
 /// visits behind a failing proxy.
-pub(super) fn find_stopped(table: &DiagnosisTable<'_>, failing: &CauseCandidate) -> Option<usize> {
+fn find_stopped(table: &DiagnosisTable<'_>, failing: &CauseCandidate) -> Option<usize> {
     let FaultSite { service, caller, is_call } = failing.site;
     let has_stopped = |server: &usize| has_stopped(table, failing, *server);
     if is_call {
