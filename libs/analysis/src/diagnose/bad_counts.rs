@@ -20,7 +20,9 @@ use clew_runtime::ServiceError;
 use clew_slo::Slo;
 use clew_traceql::Static;
 use clew_traceql::conditions::SERVICE_FIELD;
+use futures::FutureExt;
 
+use super::evidence::{EvidenceSampleSize, count};
 use super::rollups::STEPS_MAX;
 use crate::reader::TenantReader;
 
@@ -30,6 +32,7 @@ pub(super) async fn diagnose_counts(
     slo: &Slo,
     query: &DiagnosisQuery,
 ) -> Result<PartialResult<Diagnosis>, ServiceError> {
+    let deadline = reader.monotonic() + reader.timeout() / 2;
     let [_, total] = slo.conditions();
     let rule = FailureRule { slo: slo.name.clone(), total, bad: slo.bad_condition() };
     let Range { start, end } = query.window;
@@ -45,9 +48,10 @@ pub(super) async fn diagnose_counts(
     }
     let query = DiagnosisQuery { about: Some(Symptom::Errors), service: None, ..query.clone() };
     let mut value = reader.compute(move || diagnose(&input, &query, &ServiceSet::All)).await?;
-    for cause in &mut value.causes {
+    for mut cause in std::mem::take(&mut value.causes) {
         cause.found.query = slo.bad_filter();
         cause.rule = Some(rule.clone());
+        value.causes.push(count(reader, cause, EvidenceSampleSize::FULL, deadline).boxed().await);
     }
     Ok(PartialResult { value, missing })
 }
