@@ -42,17 +42,25 @@ impl TailSampling {
     /// takes one small search.
     ///
     /// # Errors
-    /// If a search fails, or they take more than a sixth of the time of a query.
+    /// If a search fails or takes too long.
     pub async fn find(
         reader: TenantReader<'_>,
         minutes: Range<Minute>,
     ) -> Result<Option<TailSampling>, ServiceError> {
-        let deadline = reader.monotonic().saturating_add(reader.timeout() / 6);
-        let found = reader.until(deadline, Box::pin(TailSampling::infer(reader, minutes))).await;
-        found.unwrap_or_else(|| {
+        let (began, timeout) = (reader.monotonic(), reader.timeout());
+        let too_slow = || {
             let message = "looking for a tail sampler took too long";
-            Err(ServiceError::new(ErrorKind::Unavailable, "timeout", message))
-        })
+            ServiceError::new(ErrorKind::Unavailable, "timeout", message)
+        };
+        // Any traces will do to rule it out, and these are much cheaper to find than the newest.
+        let recent = minutes.start.min(minutes.end.saturating_sub(HOUR_MINUTES))..minutes.end;
+        let any = Box::pin(search(reader, format!("{{ {SUCCESSFUL} }}"), recent, true));
+        let any = reader.until(began + timeout / 6, any).await.ok_or_else(too_slow)??;
+        if SamplingScheme::detect(&unweighted(&any, true)).is_none() {
+            return Ok(None);
+        }
+        let infer = Box::pin(TailSampling::infer(reader, minutes));
+        reader.until(began + timeout / 2, infer).await.ok_or_else(too_slow)?
     }
 
     /// The same for an answer that is better without the weights than not given.
@@ -67,25 +75,21 @@ impl TailSampling {
         reader: TenantReader<'_>,
         minutes: Range<Minute>,
     ) -> Result<Option<TailSampling>, ServiceError> {
-        // Any traces will do to rule it out, and these are much cheaper to find than the newest.
-        let recent = minutes.start.min(minutes.end.saturating_sub(HOUR_MINUTES))..minutes.end;
-        let any = search(reader, format!("{{ {SUCCESSFUL} }}"), recent, true).await?;
-        if SamplingScheme::detect(&unweighted(&any, true)).is_none() {
-            return Ok(None);
-        }
         let traces = successful(reader, "true", minutes.end).await?;
         let Some((scheme, latest)) = SamplingScheme::detect(&traces) else { return Ok(None) };
         if !scheme.spares(&newest(reader, "{ status = error }".to_owned(), minutes.end).await?) {
             return Ok(None);
         }
         let mut sampler = scheme.describe(latest, &traces);
-        let mut is_fast = "true".to_owned();
-        if let Some(roughly) = sampler.slow_nanos {
-            let longer = format!("trace:duration > {}ns", roughly / 3 * 2);
-            let longer = successful(reader, &longer, minutes.end).await?;
-            let slow = scheme.slow_nanos(&longer).map_or(roughly, |slow| slow.min(roughly));
-            (sampler.slow_nanos, is_fast) = (Some(slow), format!("trace:duration < {slow}ns"));
-        }
+        // Few of these traces are slow, so a sample of longer ones shows the threshold much better.
+        let mut durations = Vec::from_iter(traces.iter().map(|trace| trace.nanos));
+        durations.sort_unstable();
+        let median = durations.get(durations.len() / 2).copied().unwrap_or(0);
+        let long = sampler.slow_nanos.map_or(median.saturating_mul(4), |slow| slow / 3 * 2);
+        let longer = successful(reader, &format!("trace:duration > {long}ns"), minutes.end).await?;
+        sampler.slow_nanos = scheme.slow_nanos(&longer).into_iter().chain(sampler.slow_nanos).min();
+        let is_fast = sampler.slow_nanos.map(|slow| format!("trace:duration < {slow}ns"));
+        let is_fast = is_fast.unwrap_or_else(|| "true".to_owned());
         let minutes = minutes.start.saturating_sub(LOOKBACK)..minutes.end;
         sampler.rates = RateSearch { reader, scheme, is_fast }.rates(latest, minutes).await?;
         sampler.services = scheme.sampled_services(&sampler, &traces);
