@@ -249,8 +249,8 @@ const LAYERS: [Row; 5] = [
 ];
 
 fn post_to_host(builder: &mut RollupBuilder, spans: &mut [RollupSpan]) {
-    let post = builder.intern_text("POST");
-    for span in spans.iter_mut().filter(|span| span.name == post) {
+    let names = ["POST", "try"].map(|name| builder.intern_text(name));
+    for span in spans.iter_mut().filter(|span| names.contains(&span.name)) {
         set_peer(builder, span, ConnectionType::Virtual, "kb.local");
     }
 }
@@ -280,7 +280,7 @@ fn released_rules_still_count_each_layer() {
 #[test]
 fn retries_below_one_client_span_are_several_calls() {
     let mut rows = LAYERS.to_vec();
-    rows.extend([12, 30].map(|start| ("agent", "POST", kind::CLIENT, Some(2), start, start + 5)));
+    rows.extend([12, 30].map(|start| ("agent", "try", kind::CLIENT, Some(2), start, start + 5)));
     let found = count(&rows, |builder, spans| {
         post_to_host(builder, spans);
         spans[5..].iter_mut().for_each(|span| span.status = ERROR);
