@@ -105,7 +105,10 @@ impl Cause {
     /// The table or the repeated step, for a headline.
     pub(super) fn subject_clause(&self, chars_max: usize) -> String {
         match (&*self.found.table, self.step_phrase(chars_max)) {
-            (_, Some(step)) => format!(": {step}"),
+            // The headline has the figures of the calls already, and little room.
+            (_, Some(step)) => {
+                format!(": {}", step.rsplit_once(" instead of ").map_or(&*step, |(runs, _)| runs))
+            }
             ("", None) => String::new(),
             (table, None) => format!(" on table {}", shorten(table, chars_max)),
         }
@@ -149,10 +152,14 @@ impl Cause {
         };
         let slow = self.duration_phrase(cohort.request_ms);
         let of_requests = format!("requests {who} {slow}, because of {service}");
-        // Only for a server without spans is the measured time that of the whole call.
-        let of_calls = (self.kind == CauseKind::Call && !self.is_traced)
-            .then(|| format!("{calls} {} {who}", self.duration_phrase(cohort.each)));
-        of_calls.into_iter().chain([of_requests]).collect()
+        let each = self.duration_phrase(cohort.each);
+        let of_site = match self.kind {
+            // Only for a server without spans is the measured time that of the whole call.
+            CauseKind::Call if !self.is_traced => Some(format!("{calls} {each} {who}")),
+            CauseKind::OwnTime => Some(format!("requests {each} in {service} itself {who}")),
+            _ => None,
+        };
+        of_site.into_iter().chain([of_requests]).collect()
     }
 
     /// Why spans fail, for a headline. The most telling wording is first.
