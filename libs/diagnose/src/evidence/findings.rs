@@ -7,6 +7,7 @@ use clew_api::diagnose::AttributeOwner;
 use clew_model::{SpanId, TraceId};
 
 use crate::diagnosis::EndpointName;
+use crate::thresholds::VISIBLE_GROWTH;
 
 /// An attribute value that affected requests have, but others do not.
 #[derive(Debug, Clone, PartialEq)]
@@ -40,6 +41,13 @@ pub struct SlowCohort {
     pub each: (f64, f64),
     /// The duration of the whole requests.
     pub request_ms: (f64, f64),
+}
+
+impl SlowCohort {
+    /// The duration of the requests, unless they hardly notice: a task may be slow after its request has ended.
+    pub(crate) fn slower_request_ms(self) -> Option<(f64, f64)> {
+        Some(self.request_ms).filter(|(before, now)| *now > VISIBLE_GROWTH * before)
+    }
 }
 
 /// A span that a visit has far more often than it used to.

@@ -8,7 +8,8 @@ use clew_rollup::without_ids;
 use super::observation::SpanObservation;
 use super::sample::{GROWTH_MIN, REQUESTS_MIN, SampleGroups, share};
 use crate::diagnosis::{Cause, CauseKind};
-use crate::stats::largest;
+use crate::stats::{NANOS_PER_MS, largest, to_f64};
+use crate::thresholds::TIMEOUT_MS_MIN;
 
 /// A statement is named if it has this share of what the affected calls added.
 const STATEMENT_SHARE_MIN: f64 = 0.4;
@@ -37,7 +38,10 @@ pub(super) fn name_table(cause: &mut Cause, groups: &SampleGroups<'_>) {
     for call in groups.affected.iter().filter(|_| cause.kind == CauseKind::Call) {
         call.tables.iter().for_each(|table| *by_table.entry(table).or_default() += call.value);
     }
-    let Some((table, added)) = largest(by_table, |(_, added)| *added) else { return };
+    // Of the tables of one statement, the first is the main one. The last of equal ones wins.
+    let Some(slowest) = largest(&groups.affected, |call| call.value) else { return };
+    let tables = slowest.tables.iter().rev().filter_map(|of| Some((of, *by_table.get(of)?)));
+    let Some((table, added)) = largest(tables, |(_, added)| *added) else { return };
     let all: f64 = groups.affected.iter().map(|call| call.value).sum();
     // The share that is slow, and the number, of the calls with the table or of those without it.
     let slow = |has_table: bool| {
@@ -51,7 +55,9 @@ pub(super) fn name_table(cause: &mut Cause, groups: &SampleGroups<'_>) {
         true => own >= GROWTH_MIN * GROWTH_MIN * others,
         false => cause.is_diluted || cause.extent.operations.len() <= 1,
     };
-    if stands_out && added >= (1.0 - STATEMENT_SHARE_MIN) * all {
+    // Nobody would call a few milliseconds a lock.
+    let is_long = all >= TIMEOUT_MS_MIN * NANOS_PER_MS * to_f64(groups.affected.len() as u64);
+    if stands_out && is_long && added >= (1.0 - STATEMENT_SHARE_MIN) * all {
         cause.found.table = table.to_string();
     }
 }

@@ -115,7 +115,7 @@ impl Cause {
     }
 
     fn cohort_clause(&self) -> String {
-        let requests = self.found.cohort.map(|cohort| cohort.request_ms);
+        let requests = self.found.cohort.and_then(|cohort| cohort.slower_request_ms());
         let slower = requests.filter(|_| !self.attribute_clause().is_empty());
         slower
             .map(|ms| format!("; these requests {}", self.duration_phrase(ms)))
@@ -150,8 +150,8 @@ impl Cause {
             Some(noun) => format!("on {noun} {value}"),
             None => format!("for {} = {value}", first.short_name()),
         };
-        let slow = self.duration_phrase(cohort.request_ms);
-        let of_requests = format!("requests {who} {slow}, because of {service}");
+        let slow = cohort.slower_request_ms().map(|ms| self.duration_phrase(ms));
+        let of_requests = slow.map(|slow| format!("requests {who} {slow}, because of {service}"));
         let each = self.duration_phrase(cohort.each);
         let of_site = match self.kind {
             // Only for a server without spans is the measured time that of the whole call.
@@ -159,7 +159,7 @@ impl Cause {
             CauseKind::OwnTime => Some(format!("requests {each} in {service} itself {who}")),
             _ => None,
         };
-        of_site.into_iter().chain([of_requests]).collect()
+        of_site.into_iter().chain(of_requests).collect()
     }
 
     /// Why spans fail, for a headline. The most telling wording is first.
