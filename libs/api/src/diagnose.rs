@@ -207,7 +207,7 @@ pub struct CauseReport {
     /// For `traffic`, true if the calls to the service still succeed, and only its spans are missing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spans_missing: Option<bool>,
-    /// For `error`, true if the service rejects requests: with 401, 403, 404, 429 or the same in gRPC.
+    /// For `error`, true if the service rejects requests: with a 4xx, or the like in gRPC, Connect or JSON-RPC.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rejected: Option<bool>,
     /// Set if the `from_` and `to_` figures are only those of the requests to this endpoint.
@@ -367,7 +367,7 @@ pub enum RequestMetric {
     P99,
     Mean,
     ErrorRate,
-    /// The share of requests that got 401, 403, 404, 429 or the same in gRPC, and did not fail.
+    /// The share of requests that got a 4xx, or the like in gRPC, Connect or JSON-RPC, and did not fail.
     RejectedRate,
     /// How long messages wait for their consumer.
     Lag,

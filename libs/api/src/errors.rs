@@ -116,7 +116,7 @@ pub struct ErrorGroupSummary {
     pub examples: Vec<SpanReference>,
     /// TraceQL that finds the failed spans.
     pub query: String,
-    /// `count` and `query`, with the scope and the time range.
+    /// Those of them that `count` has: in the time range, and not only passing a failure on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spans: Option<Figure>,
     /// The server without spans that the failed call went to.

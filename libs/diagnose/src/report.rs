@@ -19,7 +19,7 @@ use clew_rollup::{Minute, OVERFLOW_NAME};
 
 pub(crate) use self::affected::ENDPOINTS_MAX;
 use self::affected::RequestGroup;
-pub(crate) use self::figures::CauseFigures;
+use self::figures::CauseFigures;
 pub use self::headline::headline_of;
 use self::measurement::{Measurement, measure};
 use crate::account::{AccountedRequests, ChangeLedger};

@@ -29,6 +29,10 @@ use crate::state::QuerierState;
 /// Number of versions, and of entry points, that a group lists.
 const BREAKDOWN_MAX: usize = 10;
 
+/// A span above one of these has only passed a failure on. An internal span may just repeat its parent's.
+const FAILED_CALLS_AND_VISITS: &str =
+    "{ status = error && kind != internal && kind != unspecified }";
+
 impl QueryHandler for ErrorsQuery {
     const ROUTE: &str = "errors";
 
@@ -134,9 +138,10 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
     let (first_seen, last_seen) = stats.seen.unwrap_or_default();
     // The filter tells services of one name apart, so the scope only keeps the viewer in the environment.
     let environment = request.scope.environment.as_deref().filter(|name| !name.is_empty());
+    let query = reported.query(request);
     let spans = Figure {
         count: Some(round_count(stats.count())),
-        q: reported.query(request),
+        q: format!("{FAILED_CALLS_AND_VISITS} !<< ({query})"),
         scope: ScopeQuery { environment: environment.map(str::to_owned), namespace: None },
         start: u64::from(window.start) * 60,
         end: u64::from(window.end) * 60,
@@ -162,7 +167,7 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
         versions: versions.collect(),
         entry_points: entry_points.collect(),
         examples: examples.collect(),
-        query: spans.q.clone(),
+        query,
         spans: Some(spans),
         peer: (!peer.is_empty()).then(|| peer.to_string()),
         ordinary: reported.is_ordinary.then_some(true),

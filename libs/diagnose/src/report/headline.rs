@@ -6,7 +6,7 @@ use super::evidence::shorten;
 use super::sentences::format_percent;
 use super::wording::short_name;
 use crate::diagnosis::{
-    AffectedRequests, Cause, CauseKind, CauseUnit, EndpointName, RequestMetric,
+    AffectedRequests, Cause, CauseKind, CauseUnit, EndpointName, RequestMetric, UserEffect,
 };
 use crate::thresholds::VISIBLE_GROWTH;
 
@@ -41,15 +41,31 @@ impl Cause {
     pub fn headline(&self) -> String {
         let (period, detail) = (self.period_clause(self.minutes.start), self.headline_detail());
         let (subjects, object) = (self.headline_subjects(), self.subject_clause(NAME_CHARS_MAX));
-        let dated = |felt: &str| {
-            Vec::from_iter(subjects.iter().flat_map(|subject| {
-                [format!("{object}{detail}"), object.clone(), detail.clone(), String::new()]
-                    .map(|details| format!("{subject}{details}{felt}{period}"))
-            }))
+        let details = [format!("{object}{detail}"), object, detail, String::new()];
+        let dated = |subject: &String, felt: &str| {
+            details.each_ref().map(|details| format!("{subject}{details}{felt}{period}"))
         };
         // What users notice comes before all details.
-        let felt = self.impact_clauses(short_name).into_iter().flat_map(|felt| dated(&felt));
-        fit(felt.chain(dated("")).chain(subjects.iter().cloned()))
+        let felt = self.impact_clauses(short_name);
+        let felt = if self.is_at_entry() { &[][..] } else { &felt[..] };
+        let (named, vague) = felt.split_at(felt.len().saturating_sub(1));
+        let mut wordings = Vec::new();
+        for clauses in [named, vague, &[String::new()][..]] {
+            for subject in &subjects {
+                wordings.extend(clauses.iter().flat_map(|clause| dated(subject, clause)));
+            }
+        }
+        fit(wordings.into_iter().chain(subjects))
+    }
+
+    /// Whether the requests that users see fail are the very ones that it is about.
+    fn is_at_entry(&self) -> bool {
+        self.kind == CauseKind::Error
+            && self.caller.is_empty()
+            && self.impact.as_ref().is_some_and(|impact| {
+                impact.service.name == self.service
+                    && !matches!(impact.effect, UserEffect::Slow { .. })
+            })
     }
 
     /// The release, the load or the value that goes with it.
@@ -115,8 +131,23 @@ impl Cause {
         let (figures, reasons) = (&self.found.figures, self.failure_reasons(NAME_CHARS_MAX));
         // The reason says more than the share and the endpoint.
         let terse = Vec::from_iter(reasons.iter().map(|reason| format!("{plain}: {reason}")));
+        let stopped = self.stopped.as_ref().filter(|_| !self.has_stopped_itself()).map(|of| {
+            format!("{} {} serving requests", short_name(of), self.tense("has stopped", "stopped"))
+        });
+        if self.is_at_entry() {
+            let clauses = self.impact_clauses(short_name);
+            let felt = clauses.first().map_or(plain, |clause| clause.trim_start_matches("; "));
+            let explained = reasons.iter().map(|reason| format!("{felt}: {reason}"));
+            let stopped = stopped.map(|stopped| format!("{stopped}; {felt}"));
+            return stopped.into_iter().chain(explained).chain([felt.to_owned()]).collect();
+        }
         if self.impact.is_some() {
-            return terse;
+            // The caller matters less than the reason.
+            let fail = self.failure_verb(self.is_rejection);
+            let has_caller = !self.caller.is_empty() && !self.has_stopped_itself();
+            let shorter = reasons.iter().filter(|_| has_caller);
+            let shorter = shorter.map(|reason| format!("calls to {service} {fail}: {reason}"));
+            return stopped.into_iter().chain(terse).chain(shorter).collect();
         }
         let endpoint = self.failing_endpoint().filter(|_| figures.harmed_share() != Some(0.0));
         let (all, own, requests, place) = match (endpoint, &self.rule) {
