@@ -154,18 +154,19 @@ impl PeerFilters {
             Vec::from_iter(QUERY_PART_NAMES.iter().map(|name| escape_regex(name))).join("|");
         let names = format!("([^ /]*[.-])?(?i:{})|{parts}", CONNECT_WORDS.join("|"));
         let empty = self.fields(&[Statement]).into_iter().map(|field| equals(&field, ""));
-        let step = (self.0.rules >= CountingRules::V3).then(|| {
-            let is_query = starts_with("name", &[MYSQL_QUERY_PREFIX]);
-            let is_nested = any_of(
-                self.fields(&[DatabaseSystem]).iter().map(|of| has_name(&format!("parent.{of}"))),
-            );
-            all_of([
-                equals("instrumentation:name", MYSQL_DRIVER_SCOPE),
-                any_of([not(&is_query), is_nested]),
-            ])
+        let of_driver = equals("instrumentation:name", MYSQL_DRIVER_SCOPE);
+        let has_steps = self.0.rules >= CountingRules::V3;
+        let step = has_steps
+            .then(|| all_of([of_driver.clone(), not(&starts_with("name", &[MYSQL_QUERY_PREFIX]))]));
+        // Even a step that fails is no call if it has a query above it, which fails with it.
+        let is_no_part = has_steps.then(|| {
+            let systems = self.fields(&[DatabaseSystem]);
+            let is_nested = any_of(systems.iter().map(|of| has_name(&format!("parent.{of}"))));
+            not(&all_of([of_driver, is_nested]))
         });
         let accompanies = any_of(empty.chain([matches("name", &names)]).chain(step));
-        self.has_v2_rules().then(|| any_of([not(&accompanies), "status = error".to_owned()]))
+        let counts = any_of([not(&accompanies), "status = error".to_owned()]);
+        self.has_v2_rules().then(|| all_of([counts].into_iter().chain(is_no_part)))
     }
 
     /// One span of each call: the server's if there is one. `addresses` are those to which unanswered

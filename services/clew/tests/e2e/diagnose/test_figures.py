@@ -46,9 +46,9 @@ def test_every_link_of_the_demo(clew):
 @pytest.mark.parametrize(("script", "name"), CASES, ids=[name for _, name in CASES])
 def test_every_link_of_a_recording(server, tmp_path, script, name):
     """The recordings are not part of the repository. Without them, this has no cases."""
-    prefix = server.headers["x-scope-orgid"]
+    prefix, otlp = server.headers["x-scope-orgid"], server.otlp_http.removesuffix("/v1/traces")
     # Its status says whether the causes are right, which is not the question here.
-    done = subprocess.run([sys.executable, script, "--api", server.url, "--otlp", server.url, "--cases", name,
+    done = subprocess.run([sys.executable, script, "--api", server.url, "--otlp", otlp, "--cases", name,
                            "--prefix", prefix, "--save", tmp_path], capture_output=True, text=True, check=False)
     assert (tmp_path / f"{name}.json").exists(), done.stderr
     end = json.loads((tmp_path / f"{name}.json").read_text())["end"]
