@@ -74,9 +74,11 @@ impl Cause {
         // The figure of a delay is a mean over all requests, also those without the value.
         let mostly =
             if self.unit == CauseUnit::Ms && self.slow_tail.is_none() { ", mostly" } else { "" };
+        let names_cohort =
+            self.found.cohort.is_some() && self.unit == CauseUnit::Ms && !self.found.is_unanswered;
         let own = self.found.only.first().filter(|only| {
             (only.on != AttributeOwner::Trace || self.slow_tail.is_some())
-                && self.found.cohort.is_none()
+                && !names_cohort
                 && !self.found.combination
                 && *only.value != *self.service
                 && self.kind != CauseKind::Traffic
