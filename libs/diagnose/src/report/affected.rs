@@ -74,7 +74,8 @@ impl<'a> RequestGroup<'a> {
         let identity = table.identity(endpoint.service);
         let mut namesakes = table.services.iter().filter(|of| of.identity.name == identity.name);
         let is_ambiguous = table.query.scope.environment.is_some() || namesakes.nth(1).is_some();
-        let is_called = !table.services[endpoint.service].callers.is_empty();
+        let is_called =
+            table.services[endpoint.service].callers.iter().any(|at| table.is_traced(*at));
         let selector = (*endpoint.operation != *OVERFLOW_NAME)
             .then(|| RequestSelector::new(identity, is_ambiguous, &endpoint.operation, is_called));
         RequestGroup { selector, ..RequestGroup::new(table, &endpoint.requests) }
