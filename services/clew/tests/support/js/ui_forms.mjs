@@ -113,7 +113,7 @@ async function services(page) {
   await page.getByRole('link', { name: 'unknown' }).first().click();
   await page.getByRole('heading', { name: 'Usage of spans without a service name' }).waitFor();
   await settle(page);
-  assert.match(await page.locator('.stat', { hasText: 'Spans' }).textContent(), /^Spans1$/);
+  assert.equal(await page.locator('.stat', { hasText: /^Spans/ }).textContent(), 'Spans1');
 
   await open(page, 'service/');
   await tree.getByText('GET /unnamed').waitFor();
