@@ -22,7 +22,7 @@ def test_every_page_works_and_changes_need_their_permission(
     tokens = {name: new_token(file, name, "--rights", rights, "--tenants", tenants)
               for name, (rights, tenants) in grants.items()}
     settings = ["multitenancy_enabled=true", f"access.file={file}", "access.anonymous_status=true",
-                "metastore.shards=3"]
+                "metastore.shards=2", "querier.leader_wait=25s"]
     with contextlib.closing(moto()) as store:
         cluster = Cluster(clew, settings=settings, store=store.settings)
         cluster.wait_healthy()
