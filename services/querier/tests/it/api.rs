@@ -101,7 +101,9 @@ async fn a_trace_is_found_outside_of_the_requested_range() {
 async fn a_missing_trace_is_404_in_v1_and_empty_in_v2() {
     let cluster = shop_cluster(true).await;
     let v1 = cluster.get("/api/traces/abc").await;
-    assert_eq!((v1.status.as_u16(), v1.text()), (404, ""));
+    let why = "trace not found: abc may have expired, been dropped by sampling or deleted, or not \
+               have arrived yet";
+    assert_eq!((v1.status.as_u16(), v1.text()), (404, why));
     let v2 = cluster.get("/api/v2/traces/abc").await;
     assert_eq!(v2.status, 200);
     assert_eq!(v2.json()["trace"], json!({}));
