@@ -195,7 +195,8 @@ def test_a_deletion_removes_only_the_texts_that_may_be_taken_from_its_traces(ser
                            start=orders.start + 46 * 60, end=orders.start + 50 * 60).json()["traces"]
         trace = next(each["traceID"].zfill(32) for each in found if each["traceID"] not in examples)
         assert http("POST", f"{server.url}/api/deletions?traceID={trace}", headers=tenant.headers).status == 200
-        return {cause["service"] for each in list_incidents(tenant) for cause in each["causes"] if "message" in cause}
+        return {cause["service"] for each in list_incidents(tenant) for cause in each["causes"]
+                if cause.get("message") == MESSAGE}
 
     assert delete_one("status != error") == {"orders", "billing"}
     assert delete_one("status = error") == {"billing"}
