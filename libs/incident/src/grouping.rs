@@ -44,7 +44,16 @@ fn are_independent(causes: [&Cause; 2]) -> bool {
         BTreeSet::from_iter(cause.extent.endpoints.iter().map(|of| (&of.service, &of.operation)))
     });
     let hit_other_requests = !first.is_empty() && !second.is_empty() && first.is_disjoint(&second);
+    // Where spans of a service are missing, what it passes on from below shows in the calls to it.
+    let may_pass_on = |[calls, below]: [&Cause; 2]| {
+        calls.is_traced
+            && !calls.caller.is_empty()
+            && calls.about() == below.about()
+            && below.extent.upstream.contains(&calls.service)
+    };
     !causes.iter().any(shifts_load)
+        && !may_pass_on(causes)
+        && !may_pass_on([causes[1], causes[0]])
         && (hit_other_requests || causes.iter().all(|of| is_harmful(of) && !of.is_overshadowed))
 }
 

@@ -106,9 +106,22 @@ fn each_owner_is_told_of_faults_that_begin_together() {
 }
 
 #[test]
+fn the_faults_of_one_endpoint_do_not_each_claim_all_of_its_failures() {
+    let mut watched = WatchedSystem::new(4, &[(0..3, Failing(0.9), 5..40)]);
+    let Incident { faults, .. } = watched.run_until(15).incidents().remove(0);
+    let headlines = Vec::from_iter(faults.iter().map(|fault| &fault.description.headline));
+    let percent = |headline: &&String| headline.split(' ').next().unwrap().parse::<f64>().unwrap();
+    assert!(
+        headlines.len() == 3 && headlines.iter().map(percent).sum::<f64>() < 100.0,
+        "{headlines:?}"
+    );
+}
+
+#[test]
 fn an_owner_accepts_only_their_own_faults() {
     let mut watched = WatchedSystem::new(4, &[(0..3, Failing(0.9), 5..40)]);
-    let mut incident = watched.run_until(10).incidents().remove(0);
+    // By then, all three page.
+    let mut incident = watched.run_until(15).incidents().remove(0);
     let (delivered, lead) = (incident.sequence(), incident.owner.clone());
     incident.accept_for(&lead, "jo", TriagePolicy::default(), watched.system.now());
     assert!(incident.is_open() && incident.open_owners().len() == 2 && incident.owner != lead);

@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use clew_api::incidents::FaultState;
-use clew_diagnose::{Cause, CauseKind, CauseUnit, TrafficLoss};
+use clew_diagnose::{Cause, CauseKind, CauseUnit, Symptom, TrafficLoss};
 use clew_rollup::{Minute, RollupSeries};
 
 use super::WatchStep;
@@ -158,9 +158,24 @@ impl<S: WatchSource> WatchStep<'_, S> {
             && !(has_whole_history && is_baseline_too_short(cause))
     }
 
+    /// Requests that have stopped failing make their usual calls again, which only seem to be more.
+    fn is_recovery(&self, cause: &Cause) -> bool {
+        cause.kind == CauseKind::MoreCalls
+            && self.faults().any(|fault| {
+                fault.symptom == Symptom::Errors
+                    && *fault.environment == *cause.environment
+                    && fault.minutes.start < cause.minutes.start
+                    && fault.minutes.end.abs_diff(cause.minutes.start) <= 1
+            })
+    }
+
     pub(super) fn is_news(&self, candidate: &FaultCandidate, all: &[Cause]) -> bool {
         let cause = &candidate.cause;
-        if cause.is_faint || is_negligible(cause) || self.is_known(candidate) {
+        if cause.is_faint
+            || is_negligible(cause)
+            || self.is_recovery(cause)
+            || self.is_known(candidate)
+        {
             return false;
         }
         let is_urgent = self.is_live
