@@ -178,7 +178,12 @@ async fn the_service_the_window_and_the_baseline_can_be_chosen() {
         assert_eq!(row(&traffic.get(PATH, &[("service", &"cart")]).await, totals), "1 0 1 1");
         let late = BASE + 42 * 60;
         let found = traffic.get_hour(PATH, &[("start", &late)]).await;
-        assert_eq!(row(&found, "releases services dependencies operations"), "[] [] [] []");
+        assert_eq!(row(&found, "services dependencies operations"), "[] [] []");
+        // These began before the range, and are still worse.
+        assert_eq!(
+            rows(&found["releases"], "service verdict"),
+            ["mail more_errors", "cart slower"]
+        );
         let found = traffic
             .get_hour(
                 PATH,

@@ -129,10 +129,10 @@ async fn the_list_and_the_graph_agree_on_health() {
         traffic.add(received.later(if is_late { 9_000 } else { 200 }));
     }
     let services = &traffic.get_hour(HEALTH, &[]).await["services"];
-    let healthy = ["job healthy", "outlier healthy", "stray healthy", "worker healthy"];
+    let healthy = ["job healthy", "outlier healthy", "stray healthy"];
     assert_eq!(
         rows(services, "name health"),
-        [&["failing failing", "slower slower"][..], &healthy].concat()
+        [&["failing failing", "slower slower", "worker lagging"][..], &healthy].concat()
     );
     for (field, ms) in [
         ("/slowdown/before_ms", 20.0),
