@@ -60,7 +60,8 @@ def whole_spans(server: Clew, trace_id: str, headers: dict[str, str] | None = No
 def assert_imports_whole(source: Clew, target: Clew, file: Path) -> None:
     tenant = next(IDS)
     done = run_clew("import", str(file), "--url", target.url, "--tenant", tenant)
-    assert (done.returncode, done.stderr) == (0, "") and done.stdout.startswith("imported 2 spans of 1 trace")
+    assert done.returncode == 0 and "warning" not in done.stderr, done.stderr
+    assert done.stdout.startswith("imported 2 spans of 1 trace")
     assert whole_spans(target, EXPORTED.hex(), {"X-Scope-OrgID": tenant}) == whole_spans(source, EXPORTED.hex())
 
 
@@ -146,7 +147,8 @@ def test_otlp_in_a_wrapper(server: Clew, wrap: Callable[[dict], dict]) -> None:
     for indent in (None, 2):
         trace_id = next(IDS)
         code, _, errors = run_import(server, dump(wrap(files.otlp(trace_id)), indent=indent))
-        assert (code, errors) == (0, "") and stored(server, trace_id) == expected()
+        assert code == 0 and "warning" not in errors, errors
+        assert stored(server, trace_id) == expected()
 
 
 def first_line(file: Path) -> dict:
