@@ -149,10 +149,14 @@ fn parse_literal(text: &str) -> Result<Value, String> {
 
 /// A cell of the format `TabSeparated`, which has escapes instead of quotes.
 pub(super) fn unescape_cell(column: &str, text: &str) -> String {
+    // A spreadsheet that saves the file again quotes the cells that contain a quote.
+    let inside = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    let inside = inside.filter(|it| it.contains('"') && !it.replace("\"\"", "").contains('"'));
+    let text = inside.map_or_else(|| text.to_owned(), |it| it.replace("\"\"", "\""));
     let is_nested = column.contains('.') || column.ends_with("Attributes");
     // The texts in an array or a map are escaped only once.
     match is_nested && !text.starts_with("{\"") {
-        true => text.to_owned(),
+        true => text,
         false => unescape_until(None, &mut text.chars()),
     }
 }

@@ -48,6 +48,8 @@ pub(crate) fn read_csv(
     };
     let has_escapes =
         layout == TableLayout::ClickHouse && delimiter == b'\t' && !header.contains(&b'"');
+    // Spaces belong to a name, unless the header shows that they follow every delimiter.
+    let is_padded = header.windows(2).any(|pair| pair == [delimiter, b' ']);
     let mut builder = ReaderBuilder::new();
     builder.delimiter(delimiter).quoting(!has_escapes).flexible(true);
     let mut rows = builder.from_reader(header.chain(input));
@@ -60,7 +62,8 @@ pub(crate) fn read_csv(
     while rows.read_byte_record(&mut record).map_err(io::Error::from)? {
         row_bytes.set(0);
         collector.position.line = lines_before + record.position().map_or(0, csv::Position::line);
-        if record.iter().all(|cell| cell.trim_ascii().is_empty()) {
+        // The fence ends a table that was copied from Markdown.
+        if record.iter().all(|cell| matches!(cell.trim_ascii(), b"" | b"```")) {
             continue;
         }
         // Files that were joined repeat the header, and ClickHouse may put the types below it.
@@ -83,7 +86,8 @@ pub(crate) fn read_csv(
             collector.warn("cell_count", message);
         }
         let cells = columns.iter().zip(&record).filter_map(|(name, cell)| {
-            let (name, text) = ((*name)?, decode_text(cell));
+            let (name, text) =
+                ((*name)?, decode_text(if is_padded { cell.trim_ascii() } else { cell }));
             if let Cow::Owned(_) = text {
                 collector.warn("not_utf8", NOT_UTF8);
             }

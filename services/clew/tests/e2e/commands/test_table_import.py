@@ -1,5 +1,7 @@
 """Whatever Clew exports imports again, and so do ClickHouse's rows and OTLP in a wrapper."""
 
+import csv
+import io
 import itertools
 import json
 from collections.abc import Callable
@@ -136,6 +138,24 @@ def test_the_rows_of_clickhouse(server: Clew, name: str) -> None:
     assert list(child.events[0].attributes) == [attribute("n", "1")]
     [link] = child.links
     assert (link.span_id.hex(), list(link.attributes)) == (files.ROOT, [attribute("k", "v")])
+
+
+@pytest.mark.parametrize("delimiter", [";", "\t"])
+def test_rows_of_clickhouse_that_a_spreadsheet_saved_again(server: Clew, delimiter: str) -> None:
+    trace_id, saved = next(IDS), io.StringIO()
+    text = (CLICKHOUSE / "map.csv").read_text().replace(RECORDED_ID.decode(), trace_id)
+    csv.writer(saved, delimiter=delimiter).writerows(csv.reader(io.StringIO(text)))
+    code, _, errors = run_import(server, f"```\n{saved.getvalue()}```\n".encode())
+    assert code == 0 and stored(server, trace_id) == expected(), errors
+    assert whole_spans(server, trace_id)[1][2].status.message == 'it\'s "late"'
+
+
+def test_spaces_after_the_delimiters_are_no_part_of_the_cells(server: Clew) -> None:
+    trace_id = next(IDS)
+    text = f"trace_id, span_id, name, start, duration_nanos\n{trace_id}, a1, get, 2026-01-01T00:00:00Z, 5"
+    code, _, errors = run_import(server, text.encode())
+    assert code == 0 and "the spans are not whole: the table lacks parent_span_id" in errors, errors
+    assert whole_spans(server, trace_id)[0][2].name == "get"
 
 
 @pytest.mark.parametrize("wrap", [
