@@ -14,10 +14,12 @@ use crate::terminal::{escape_lines, format_pretty_json};
 /// The window and the baseline.
 pub(crate) fn resolve_periods(args: &ComparisonArgs) -> Result<ComparisonQuery, QueryCommandError> {
     let now = Clock::system().now_unix();
-    let range = args.range.resolve(now, QueryCommandError::Failed)?.to_request();
+    let range = args.range.resolve(now, QueryCommandError::Invalid)?.to_request();
     let baseline = TimeRangeParams {
-        start: parse_time("baseline_start", args.baseline_start.as_deref())?,
-        end: parse_time("baseline_end", args.baseline_end.as_deref())?,
+        start: parse_time("baseline_start", args.baseline_start.as_deref())
+            .map_err(QueryCommandError::Invalid)?,
+        end: parse_time("baseline_end", args.baseline_end.as_deref())
+            .map_err(QueryCommandError::Invalid)?,
         since: None,
     };
     let baseline = absolute_range(baseline.bounds(now));

@@ -28,7 +28,7 @@ const COLUMNS: [StepColumn; 9] = [
 
 /// Returns the plan and the steps as text.
 pub async fn run(args: ExplainArgs) -> Result<QueryReport, QueryCommandError> {
-    let range = args.range.resolve(Clock::system().now_unix(), QueryCommandError::Failed)?;
+    let range = args.range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?;
     let client = ApiClient::new(&args.api)?;
     let query = to_traceql(&args.api, &args.query, &range.parameters()).await?;
     let mut parameters =

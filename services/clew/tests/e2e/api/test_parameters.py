@@ -95,10 +95,9 @@ def test_routes_take_every_form_of_a_range(server, now):
 
 @pytest.mark.parametrize("command", WITH_RANGE, ids=lambda command: command[0])
 def test_commands_name_what_is_wrong_with_a_range(server, command):
-    code = 1 if command in REPORTS or command[0] == "explain" else 2
     for options, cause in [(["--start", "soon"], "now-1h"), (["--start", ""], "--start"), (["--since", "5"], "--since"),
                            (["--start", "17356896000"], "--start"), (["--start", "1h", "--end", "2h"], "before end")]:
-        assert cause in run(server, *command, *options, code=code).stderr
+        assert cause in run(server, *command, *options, code=2).stderr
     assert "two of" in run(server, *command, "--start", "2h", "--end", "1h", "--since", "5m", code=2).stderr
 
 
@@ -109,7 +108,7 @@ def test_a_report_may_cover_exactly_31_days(server, now, command):
     if command[0] == "diagnose":
         run(server, *command, "--since", "90d")
     else:
-        assert "31 days" in run(server, *command, "--since", "31d1s", code=1).stderr
+        assert "31 days" in run(server, *command, "--since", "31d1s", code=2).stderr
 
 
 def test_a_range_may_be_as_long_as_the_limit_of_its_tenant(server, now):
