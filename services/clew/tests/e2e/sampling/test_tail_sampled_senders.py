@@ -49,8 +49,8 @@ def test_only_tail_sampling_without_weights_is_warned_of(server, is_chosen, keep
     assert "status" not in health
     if keeps_errors:
         [service], [slo] = health["services"], slos["slos"]
-        [edge] = server.get("/api/service-graph").json()["edges"]
-        for requests, failures in [(service["requests"], service["failures"]), (edge["requests"], edge["failures"]),
+        [node] = server.get("/api/service-graph").json()["nodes"]
+        for requests, failures in [(service["requests"], service["failures"]), (node["requests"], node["failures"]),
                                    (slo["total"], slo["total"] - slo["good"])]:
             assert (requests, failures) == (pytest.approx(3000, rel=0.15), 30)
 
@@ -76,7 +76,7 @@ def test_only_true_shares_page(clew, failing, rate, share):
     server = clew()
     send_sampled(server, failing, rate)
     wait_judged(server)
-    pages = [each["verdict"] for each in list_incidents(server) if each["severity"] == "page"]
+    pages = [each["headline"] for each in list_incidents(server) if each["severity"] == "page"]
     shares = [float(re.search(r"([\d.]+).%", page)[1]) for page in pages]
     assert shares == ([pytest.approx(share, rel=0.2)] if share else [])
 
