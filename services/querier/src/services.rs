@@ -134,10 +134,15 @@ async fn shared_graph(
     let key = ResultKey::of_request(ServiceGraphQuery::ROUTE, tenants, &request);
     let read = Box::pin(async {
         let reader = TenantReader::new(&api.coordinator, tenants);
-        let sampling = TailSampling::find_or_none(reader, request.minutes.clone()).await;
-        let reader = reader.with_tail_sampling(sampling.as_ref());
-        let PartialResult { value, missing } =
-            service_graph(reader, request, &limits, clock).await?;
+        let mut graph = service_graph(reader, request.clone(), &limits, clock).await?;
+        if graph.value.has_unweighted_failures()
+            && let Some(sampling) =
+                TailSampling::find_or_none(reader, request.minutes.clone()).await
+        {
+            let reader = reader.with_tail_sampling(Some(&sampling));
+            graph = service_graph(reader, request, &limits, clock).await?;
+        }
+        let PartialResult { value, missing } = graph;
         Ok(PartialResult { value: Arc::new(value), missing })
     });
     Ok(api.graphs.get_or_run(key, clock, &freshness, read).await?.body)

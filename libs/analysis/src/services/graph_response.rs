@@ -45,6 +45,11 @@ impl ServiceGraph {
         (self.nodes.len() + self.edges.len()) * ENTRY_BYTES + self.peers.bytes()
     }
 
+    /// Whether its error rates would be too high behind a tail sampler.
+    pub fn has_unweighted_failures(&self) -> bool {
+        !self.is_weighted && self.nodes.iter().any(|node| node.traffic.failures > 0.0)
+    }
+
     /// The memory that a response with all nodes and edges takes.
     pub fn response_bytes(&self) -> usize {
         ((self.nodes.len() + self.edges.len()) * FILTER_BYTES).min(2 * FILTER_BYTES_MAX)
