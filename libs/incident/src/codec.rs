@@ -24,9 +24,18 @@ fn decode<T: DeserializeOwned>(version: u8, bytes: &[u8]) -> Option<T> {
 }
 
 impl Incident {
-    /// To stay within `bytes_max`, this leaves out earlier events, then endpoints and lesser causes.
+    /// To stay within `bytes_max`, this leaves out the queries of figures, then earlier events, then
+    /// endpoints and lesser causes.
     pub fn encode(&self, bytes_max: usize) -> Vec<u8> {
+        let bytes = encode(VERSION, self);
+        if bytes.len() <= bytes_max {
+            return bytes;
+        }
         let mut incident = self.clone();
+        let affected = incident.causes.iter_mut().filter_map(|cause| cause.affected.as_mut());
+        for impact in affected.chain(&mut incident.endpoints) {
+            (impact.spans, impact.bad_spans) = (None, None);
+        }
         loop {
             let bytes = encode(VERSION, &incident);
             match &mut incident {

@@ -37,6 +37,15 @@ pub fn headline_of(verdict: &str) -> String {
 }
 
 impl Cause {
+    /// The share of an endpoint's requests that fail by this cause, if they were not counted. Other causes
+    /// may have a part of its failures.
+    fn estimate_own_share(&self, endpoint: &AffectedRequests) -> f64 {
+        let own = crate::stats::ratio(self.extent.requests, endpoint.requests as f64);
+        let has_rivals = VISIBLE_GROWTH * self.exclusive_share < 1.0;
+        let is_part = own > 0.0 && endpoint.now > VISIBLE_GROWTH * (endpoint.before + own);
+        if has_rivals && is_part { own } else { endpoint.now }
+    }
+
     /// What happened in at most 100 characters, without a full stop.
     pub fn headline(&self) -> String {
         let (period, detail) = (self.period_clause(self.minutes.start), self.headline_detail());
@@ -161,7 +170,7 @@ impl Cause {
                     true => format!(" in calls to {service}"),
                     false => format!(" in {service}"),
                 };
-                let own = figures.harmed_share().unwrap_or(of.now);
+                let own = figures.harmed_share().unwrap_or_else(|| self.estimate_own_share(of));
                 (of.now, own, format!("{name} requests {fail}"), place)
             }
             (None, Some(_)) => {
