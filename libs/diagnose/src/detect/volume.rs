@@ -67,6 +67,10 @@ pub(super) fn find_more_calls(
         // One visit may make many calls and another none, unless a long baseline shows otherwise.
         let bursts = |period: &FaultPeriod| match dispersion(&whole, period) {
             ..=INDEPENDENT_DISPERSION_MAX if shows_correlation(&totals, period) => 1.0,
+            // Chance alone may put a baseline just above that limit, so the doubt grows gradually.
+            seen if shows_correlation(&totals, period) => {
+                period.sum_steps(&totals)[1].design_effect().min(seen.powi(4)).max(seen)
+            }
             seen => period.sum_steps(&totals)[1].design_effect().max(seen),
         };
         let mut changes = search.run(&whole, bursts);
