@@ -2737,7 +2737,7 @@ components:
         exclusive_ms_per_request: {"type":"number","format":"double","description":"The part of `ms_per_request` that belongs to no other cause."}
         requests_hit: {"type":"integer","format":"int64","minimum":0,"description":"An estimate of the requests that were slower, failed, late or missing because of it."}
         spans_missing: {"type":"boolean","description":"For `traffic`, true if the calls to the service still succeed, and only its spans are missing."}
-        rejected: {"type":"boolean","description":"For `error`, true if the service rejects requests: with 401, 403, 404, 429 or the same in gRPC."}
+        rejected: {"type":"boolean","description":"For `error`, true if the service rejects requests: with a 4xx, or the like in gRPC, Connect or JSON-RPC."}
         endpoint: {"type":"string","description":"Set if the `from_` and `to_` figures are only those of the requests to this endpoint."}
         share: {"type":"number","format":"double","description":"The share of the total change."}
         exclusive_share: {"type":"number","format":"double","description":"The part of `share` that belongs to no other cause. Those of one `about` add up to at most 1."}
@@ -3078,7 +3078,7 @@ components:
         entry_points: {"type":"array","items":{"$ref":"#/components/schemas/EntryPointCount"},"description":"The ten most frequent endpoints of the requests that had the failures."}
         examples: {"type":"array","items":{"$ref":"#/components/schemas/SpanReference"},"description":"The newest failures from up to three traces."}
         query: {"type":"string","description":"TraceQL that finds the failed spans."}
-        spans: {"description":"`count` and `query`, with the scope and the time range.","$ref":"#/components/schemas/Figure"}
+        spans: {"description":"Those of them that `count` has: in the time range, and not only passing a failure on.","$ref":"#/components/schemas/Figure"}
         peer: {"type":"string","description":"The server without spans that the failed call went to."}
         ordinary: {"type":"boolean","description":"True for occasional rejections, such as 404s, that only the client takes for failures, and that are neither new nor rising."}
         mute: {"description":"The rule that mutes it.","$ref":"#/components/schemas/MuteReport"}
@@ -3878,7 +3878,7 @@ components:
     RequestMetric:
       oneOf:
         - {"type":"string","enum":["p50","p90","p99","mean","error_rate"]}
-        - {"type":"string","const":"rejected_rate","description":"The share of requests that got 401, 403, 404, 429 or the same in gRPC, and did not fail."}
+        - {"type":"string","const":"rejected_rate","description":"The share of requests that got a 4xx, or the like in gRPC, Connect or JSON-RPC, and did not fail."}
         - {"type":"string","const":"lag","description":"How long messages wait for their consumer."}
         - {"type":"string","const":"per_minute","description":"The number of requests per minute."}
       description: "A number that describes requests."

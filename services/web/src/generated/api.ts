@@ -157,7 +157,7 @@ requests_hit?: number,
  */
 spans_missing?: boolean,
 /**
- * For `error`, true if the service rejects requests: with 401, 403, 404, 429 or the same in gRPC.
+ * For `error`, true if the service rejects requests: with a 4xx, or the like in gRPC, Connect or JSON-RPC.
  */
 rejected?: boolean,
 /**
@@ -752,7 +752,7 @@ examples: Array<SpanReference>,
  */
 query: string,
 /**
- * `count` and `query`, with the scope and the time range.
+ * Those of them that `count` has: in the time range, and not only passing a failure on.
  */
 spans?: Figure,
 /**
