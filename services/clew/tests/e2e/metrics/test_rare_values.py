@@ -58,7 +58,8 @@ def test_a_comparison_has_the_top_value_although_the_index_lacks_it(server):
 
 def test_a_comparison_has_long_texts_or_marks_their_attribute(server):
     statement, prompt = "SELECT " + "column, " * 100, "words " * 1_000
-    spans = [span((number + 1).to_bytes(16, "big"), ROOT, status=2, sql=statement, prompt=prompt) for number in range(9)]
+    spans = [span((number + 1).to_bytes(16, "big"), ROOT, status=2, sql=statement, prompt=prompt)
+             for number in range(9)]
     assert Ledger(server).send(request(spans))
     for _ in ("in the head", "in a block"):
         compared = totals(server, "{} | compare({ status = error })")
