@@ -1,4 +1,4 @@
-// Times and durations: how they are shown.
+// Times, durations and the steps of charts: how they are shown.
 
 /** A range as it is written in a link: `now-1h` moves with the clock, `2026-01-31T10:00:00Z` does not. */
 export interface Written {
@@ -124,4 +124,21 @@ export function percent(share: number): string {
   const isNearlyAll = share >= 0.995 && share < 1 - 1e-9;
   if (isNearlyAll && share > 0.999) return '>99.9%';
   return `${(share * 100).toFixed(share < 0.0995 || isNearlyAll ? 1 : 0)}%`;
+}
+
+/** SDKs and collectors send in batches. */
+const ARRIVAL_SECONDS = 10;
+
+/**
+ * How many steps are over, if each ends `length` seconds after its time. One that is not lacks spans, above
+ * all slow ones, so a line to it would look like a recovery.
+ */
+export function countComplete(times: number[], length: number, now = Date.now()): number {
+  return times.filter(time => time + length + ARRIVAL_SECONDS <= now / 1e3).length;
+}
+
+/** For a sparkline, which has no room to mark a step. */
+export function completeValues<T>(values: T[], start: string, step: number): T[] {
+  const starts = values.map((_, at) => Date.parse(start) / 1e3 + at * step);
+  return values.slice(0, countComplete(starts, step) || values.length);
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { countComplete } from '../src/chart/steps.ts';
+import { countComplete } from '../src/time.ts';
 
 test('a step is complete once its last spans have had time to arrive', () => {
   assert.deepEqual(

@@ -7,9 +7,9 @@ import { go, NONE, span } from '../route.ts';
 import { Popover } from '../shell/popover.tsx';
 import { nameOf, serviceOf, type Trace } from '../trace/outline.ts';
 import { loadSpans, scopeOfSpan } from '../trace/whole.ts';
-import { allOf, equals, ofService } from '../traceql/compose.ts';
 import { expressionOf, labelCondition } from '../traceql/conditions.ts';
 import { traceIdOf } from '../traceql/keys.ts';
+import { allOf, equals, ofService } from '../traceql/syntax.ts';
 
 /** The newest traces among which the usual one is looked for. */
 const LOOKED_AT = 100;

@@ -2,8 +2,8 @@
 import { useMemo } from 'preact/hooks';
 import { Chart, type Marker } from '../chart/chart.tsx';
 import { ChartOptions } from '../chart/options.tsx';
-import { countComplete } from '../chart/steps.ts';
 import type { CauseReport, FigureSeries } from '../generated/api.ts';
+import { countComplete } from '../time.ts';
 import { figureLabel, formatFigure } from './diagnosis.ts';
 
 const unixSeconds = (time: string) => Date.parse(time) / 1e3;

@@ -2,10 +2,9 @@
 import { useMemo } from 'preact/hooks';
 import { Chart } from '../chart/chart.tsx';
 import { alignEarlier, useEarlier } from '../chart/options.tsx';
-import { countComplete } from '../chart/steps.ts';
 import type { ErrorGroupSummary, ErrorsResponse } from '../generated/api.ts';
 import { Failure, Lacking } from '../shell/notices.tsx';
-import { duration, short } from '../time.ts';
+import { countComplete, duration, short } from '../time.ts';
 import { filterInAddress, loadErrorGroups } from './groups.ts';
 
 const rangeOf = ({ start, end }: ErrorsResponse) => ({ from: Date.parse(start), to: Date.parse(end) });

@@ -2,7 +2,6 @@
 import { useEffect, useRef } from 'preact/hooks';
 import { ChartOptions } from '../chart/options.tsx';
 import { Spark } from '../chart/spark.tsx';
-import { completeValues } from '../chart/steps.ts';
 import type { ErrorGroupSummary, ErrorsResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { MuteButton, MuteNotice } from '../mutes/button.tsx';
@@ -11,7 +10,7 @@ import { environmentOf, scopeOf } from '../scope.ts';
 import { Badge, Card, Fact, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
-import { short } from '../time.ts';
+import { completeValues, short } from '../time.ts';
 import { LogsButton } from '../trace/logs-button.tsx';
 import { ExampleLinks } from '../trace/span/outbound-links.tsx';
 import { Since } from '../when.tsx';

@@ -1,7 +1,6 @@
 // What is wrong now. Each card loads on its own, so one slow or failing request does not hold back the others.
 import type { ComponentChildren } from 'preact';
 import { Spark } from '../chart/spark.tsx';
-import { completeValues } from '../chart/steps.ts';
 import {
   causeKey,
   figureLabel,
@@ -29,7 +28,7 @@ import { Badge, Card, ServiceName, Skeleton, type Tone } from '../shell/componen
 import { Icon } from '../shell/icon.tsx';
 import { Failure, isAccessProblem, Lacking } from '../shell/notices.tsx';
 import { byConcern, diagnosisHref, LAST_HOUR, sloHref, stateOf } from '../slos/slo.ts';
-import { percent, type Span, short } from '../time.ts';
+import { completeValues, percent, type Span, short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { withoutExpected } from './causes.ts';
 

@@ -1,13 +1,12 @@
 // Incidents as the rows of a card.
 
 import { Spark } from '../chart/spark.tsx';
-import { completeValues } from '../chart/steps.ts';
 import { figureLabel, headline } from '../diagnose/diagnosis.ts';
 import type { IncidentReport } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { Badge } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
-import { short } from '../time.ts';
+import { completeValues, short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { formatLength, STATE_LABELS, toneOfIncident } from './incident.ts';
 

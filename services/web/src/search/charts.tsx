@@ -2,12 +2,12 @@
 import { useMemo } from 'preact/hooks';
 import { Chart } from '../chart/chart.tsx';
 import { ChartOptions, useEarlier } from '../chart/options.tsx';
-import { countComplete } from '../chart/steps.ts';
 import { place, setRange } from '../route.ts';
 import { dark } from '../settings.ts';
 import { Card, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { countComplete } from '../time.ts';
 import { onAnySpan } from '../traceql/keys.ts';
 import type { Cached } from './cache.ts';
 import { type Drawing, drawingOf } from './drawing.ts';

@@ -1,8 +1,7 @@
 // The fields that people filter and group by most often.
 import { ENVIRONMENT, ERROR_TYPE, HTTP_CODE, SERVICE_VERSION } from '../generated/attributes.ts';
 import { place } from '../route.ts';
-import { inScope, SERVICE_FIELD } from '../traceql/compose.ts';
-import { nestedTokens } from '../traceql/syntax.ts';
+import { inScope, nestedTokens, SERVICE_FIELD } from '../traceql/syntax.ts';
 
 /** The first field has the current name, and the others have older ones. */
 const titled = (title: string, fields: string[]) =>

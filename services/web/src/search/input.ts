@@ -2,7 +2,6 @@
 // syntax that the user chose.
 import { useRef } from 'preact/hooks';
 import type { SearchClause } from '../generated/api.ts';
-import { SERVICE_FIELD } from '../traceql/compose.ts';
 import {
   type Condition,
   conditionsOf,
@@ -14,6 +13,7 @@ import {
 } from '../traceql/conditions.ts';
 import { translate } from '../traceql/keys.ts';
 import { metricsCalls, splitMetrics } from '../traceql/metrics.ts';
+import { SERVICE_FIELD } from '../traceql/syntax.ts';
 import { useCached } from './cache.ts';
 
 /** What selects spans: a search in TraceQL, or clauses of the search syntax. */

@@ -3,7 +3,6 @@
 import { type Incomplete, textOf } from '../api.ts';
 import type { InstantSeries } from '../generated/api.ts';
 import type { Span } from '../time.ts';
-import { SERVICE_FIELD } from '../traceql/compose.ts';
 import {
   type Condition,
   conditionsOf,
@@ -13,7 +12,7 @@ import {
   narrow,
   withoutCondition,
 } from '../traceql/conditions.ts';
-import { splitHints } from '../traceql/syntax.ts';
+import { SERVICE_FIELD, splitHints } from '../traceql/syntax.ts';
 import { byImportance, type Differences, differencesOf } from './difference.ts';
 import { type Box, durationsOf } from './heat.ts';
 import { incompleteOf, labelOf, queryInstant, unweighted } from './metrics.ts';

@@ -9,7 +9,7 @@ import { change, figureHref, place } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
 import { Card } from '../shell/components.tsx';
 import { formatRate } from '../time.ts';
-import { allOf } from '../traceql/compose.ts';
+import { allOf } from '../traceql/syntax.ts';
 import { figureOf, type Subject } from './subject.ts';
 import { ErrorRate, useRowLimit } from './table.tsx';
 

@@ -6,7 +6,7 @@ import { figureHref, href } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Card } from '../shell/components.tsx';
 import { duration } from '../time.ts';
-import { allOf, inScope } from '../traceql/compose.ts';
+import { allOf, inScope } from '../traceql/syntax.ts';
 import { Since } from '../when.tsx';
 import { figureOf, type Subject } from './subject.ts';
 import { LoadState } from './table.tsx';

@@ -1,6 +1,5 @@
 // Rate, errors, latency and lag over time.
 import { analysis, type Incomplete } from '../api.ts';
-import { countComplete } from '../chart/steps.ts';
 import type {
   ConsumerLag,
   NodeHistory,
@@ -10,6 +9,7 @@ import type {
 import type { Loaded } from '../load.ts';
 import { idOf } from '../map/graph.ts';
 import type { Span } from '../time.ts';
+import { countComplete } from '../time.ts';
 
 /** Values per step, NaN where there is none. Durations are in seconds. */
 export interface History {

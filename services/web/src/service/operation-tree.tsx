@@ -7,7 +7,7 @@ import { environmentOf } from '../scope.ts';
 import { exactCount } from '../search/metrics.ts';
 import { Card, ServiceName } from '../shell/components.tsx';
 import { duration, percent } from '../time.ts';
-import { allOf, equals, ofService } from '../traceql/compose.ts';
+import { allOf, equals, ofService } from '../traceql/syntax.ts';
 import { exactScope, figureOf, nameParameter, type Subject } from './subject.ts';
 import { LoadState, useRowLimit } from './table.tsx';
 

@@ -21,7 +21,7 @@ import { Card, PageHeader, Skeleton, Tabs } from '../shell/components.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import type { Span } from '../time.ts';
 import { LogsButton } from '../trace/logs-button.tsx';
-import { allOf, equals, ofService } from '../traceql/compose.ts';
+import { allOf, equals, ofService } from '../traceql/syntax.ts';
 import { BreakdownCard } from './breakdown.tsx';
 import { ErrorGroupsCard } from './error-groups.tsx';
 import { Examples } from './examples.tsx';

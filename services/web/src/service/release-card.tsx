@@ -6,7 +6,7 @@ import { change, href, place } from '../route.ts';
 import { scopeOf } from '../scope.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { percent, short } from '../time.ts';
-import { allOf, equals, ofService } from '../traceql/compose.ts';
+import { allOf, equals, ofService } from '../traceql/syntax.ts';
 import { Since } from '../when.tsx';
 import { badgeOf } from './releases.ts';
 import { useRowLimit } from './table.tsx';

@@ -4,8 +4,7 @@ import type { InstantSeries } from '../generated/api.ts';
 import { STATEMENT } from '../generated/attributes.ts';
 import { incompleteOf, labelOf, queryInstant } from '../search/metrics.ts';
 import type { Span } from '../time.ts';
-import { allOf, anyOf, equals, escapeRegex, inScope } from '../traceql/compose.ts';
-import { quote } from '../traceql/syntax.ts';
+import { allOf, anyOf, equals, escapeRegex, inScope, quote } from '../traceql/syntax.ts';
 import type { Group } from './breakdown.tsx';
 
 export interface Statement extends Group {

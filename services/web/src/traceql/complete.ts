@@ -5,9 +5,9 @@ import type { TagNamesV2, TagValuesV2, TypedValue } from '../generated/api.ts';
 import { ROUTE } from '../generated/attributes.ts';
 import { tenant } from '../route.ts';
 import { scopeQuery } from '../scope.ts';
-import { SERVICE_FIELD } from './compose.ts';
 import { type Context, contextAt } from './context.ts';
 import { fieldName, fieldOfKey } from './keys.ts';
+import { SERVICE_FIELD } from './syntax.ts';
 
 export { fieldName };
 

@@ -1,4 +1,5 @@
 // The structure of a TraceQL query, as far as it is needed to extend one.
+import { SERVICE_NAME } from '../generated/attributes.ts';
 import { type Token, tokens } from './tokens.ts';
 
 /** A token and the number of brackets around it. A bracket is outside of itself. */
@@ -53,3 +54,15 @@ export function unquote(literal: string): string {
     return literal.slice(1, -1);
   }
 }
+
+export const SERVICE_FIELD = `resource.${SERVICE_NAME}`;
+
+export const inScope = (scope: string, attributes: string[]) => attributes.map(name => `${scope}.${name}`);
+export const equals = (field: string, value: string) => `${field} = ${quote(value)}`;
+/** TraceQL refuses `= nil` for this field. */
+export const ofService = (name: string) => (name ? equals(SERVICE_FIELD, name) : `!(${SERVICE_FIELD} != "")`);
+export const allOf = (...conditions: string[]) => conditions.filter(Boolean).join(' && ');
+/** `&&` binds no tighter than `||` in TraceQL, so an alternative that has one needs parentheses. */
+export const anyOf = (...conditions: string[]) =>
+  `(${conditions.map(each => (each.includes(' && ') ? `(${each})` : each)).join(' || ')})`;
+export const escapeRegex = (text: string) => text.replace(/[\\.+*?()|[\]{}^$]/g, '\\$&');

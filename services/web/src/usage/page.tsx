@@ -2,7 +2,6 @@
 import { useMemo } from 'preact/hooks';
 import { analysis } from '../api.ts';
 import { Chart } from '../chart/chart.tsx';
-import { countComplete } from '../chart/steps.ts';
 import { seriesColour } from '../colours.ts';
 import type { UsageResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
@@ -11,7 +10,7 @@ import { ALL_SCOPES, scopeOf, serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
 import { Card, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Empty, Failure, Lacking, Warning } from '../shell/notices.tsx';
-import { bytes, short } from '../time.ts';
+import { bytes, countComplete, short } from '../time.ts';
 import { Findings } from './findings.tsx';
 import { Stored } from './stored.tsx';
 import { UsageTable } from './table.tsx';

@@ -2,10 +2,9 @@
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { Spark } from '../chart/spark.tsx';
-import { countComplete } from '../chart/steps.ts';
 import type { SuggestedRule, UsageResponse } from '../generated/api.ts';
 import { Card } from '../shell/components.tsx';
-import { percent } from '../time.ts';
+import { countComplete, percent } from '../time.ts';
 import { Rule } from './rule.tsx';
 import { bordersOf, changeOf, ratesOf, sizeOf, type Volume } from './volume.ts';
 
