@@ -10,7 +10,7 @@ MILLISECOND = 1_000_000
 MINUTE = 60_000 * MILLISECOND
 CLIENT, ERROR = 3, 2
 PRODUCTS, CHECKOUT = "GET /products/{id}", "POST /checkout"
-MARKUP = "<!channel> [fix](https://fix.example) @here"
+MARKUP = "<!channel> @here [x](http://fix.example)"
 PER_MINUTE = 20
 
 
