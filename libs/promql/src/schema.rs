@@ -175,7 +175,8 @@ impl MetricSchema {
     }
 
     /// The Prometheus series that a rollup series is exposed as, with the values that `stats` adds
-    /// to their counters at a sampling weight. The names of the span metrics connector are optional.
+    /// to their counters, multiplied by the sampling weight. On request, this includes the metric names
+    /// of the span metrics connector.
     pub fn expose(
         &self,
         series: &RollupSeries,

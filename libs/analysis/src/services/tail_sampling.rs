@@ -38,8 +38,8 @@ impl AsRef<Arc<TailSampler>> for TailSampling {
 }
 
 impl TailSampling {
-    /// The sampler at the end of some minutes, with its rates during them and in the hours before. If there is none, this
-    /// takes one small search.
+    /// Detects a tail sampler that is active at the end of `minutes`, and infers its rates in that
+    /// range and in the hours before. Without a sampler, this costs one small search.
     ///
     /// # Errors
     /// If a search fails or takes too long.

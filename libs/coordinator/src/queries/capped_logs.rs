@@ -41,7 +41,8 @@ impl QueryCoordinator {
         })
     }
 
-    /// Adds a mark if `metrics` depends on log records, and a trace that could count has lost some.
+    /// Marks the result as partial if the query reads log records, and the cap has dropped records of
+    /// a trace that might match.
     pub(super) async fn mark_capped_counts(
         &self,
         tenants: &[TenantId],

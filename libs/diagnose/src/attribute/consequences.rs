@@ -208,7 +208,7 @@ fn idle_endpoint(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
     }
 }
 
-/// Whether the name of an idle endpoint is that of an idle service, as with the routes of a gateway.
+/// Whether the idle endpoint is a gateway's route to the idle service, judging by their names.
 fn is_route(table: &DiagnosisTable<'_>, endpoint: &CauseCandidate, drop: &CauseCandidate) -> bool {
     drop.site.caller == Some(endpoint.culprit)
         && mentions(&endpoint.operation, &table.identity(drop.culprit).name)

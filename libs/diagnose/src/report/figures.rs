@@ -79,7 +79,7 @@ impl CauseFigures {
         (self.requests, self.harmed_requests) = (Some(all), Some(bad));
     }
 
-    /// The share of the requests that the cause harms, if they were counted.
+    /// The share of requests that the cause affects. `None` if they were not counted.
     pub(super) fn harmed_share(&self) -> Option<f64> {
         Some(ratio(count_of(&self.harmed_requests)?, count_of(&self.requests)?).min(1.0))
     }

@@ -158,7 +158,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
             && !(has_whole_history && is_baseline_too_short(cause))
     }
 
-    /// Requests that have stopped failing make their usual calls again, which only seem to be more.
+    /// When requests stop failing, they make their usual calls again. That looks like a rise in calls.
     fn is_recovery(&self, cause: &Cause) -> bool {
         cause.kind == CauseKind::MoreCalls
             && self.faults().any(|fault| {

@@ -58,7 +58,8 @@ fn sum_requests(sums: &Rollup) -> BTreeMap<&RequestClass, [f64; 3]> {
     totals
 }
 
-/// The days that are the baseline of any endpoint. `earlier` has the requests of those that could be read.
+/// The earlier days that at least one endpoint uses as its baseline. `earlier` has the requests of
+/// each day that could be read.
 fn choose_days(earlier: &BTreeMap<u32, Rollup>, now: &Rollup) -> BTreeSet<u32> {
     let earlier = BTreeMap::from_iter(earlier.iter().map(|(days, of)| (*days, sum_requests(of))));
     let endpoints = sum_requests(now).into_iter().filter(|(class, _)| !is_background(class));

@@ -21,8 +21,9 @@ pub enum CountingRules {
     /// Counts rejections, and knows more requests that no user waits for. A request may wait for a
     /// task, and a call has the weight of its client. Reads the names of semantic conventions 1.45.
     V4 = 4,
-    /// Layers of client spans are one call. Every 4xx is a rejection, as are the like codes of more
-    /// RPC frameworks. A call that was cancelled because another one failed is no failure of its own.
+    /// Nested client spans count as one call. Every 4xx is a rejection, and so are the equivalent codes
+    /// of gRPC, Connect and JSON-RPC. A call that was cancelled because another one failed does not
+    /// count as a failure.
     /// The weight attribute may be a probability, and may be on the resource.
     V5 = 5,
 }

@@ -125,7 +125,8 @@ impl FigureCounter<'_> {
         Ok(())
     }
 
-    /// These requests may have begun to suffer later than the spans of the cause.
+    /// Counts the requests that the headline names. They get their own onset, because they may have
+    /// started to fail later than the cause's spans.
     async fn count_requests(
         self,
         cause: &mut Cause,
