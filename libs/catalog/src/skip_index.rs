@@ -6,7 +6,6 @@ use clew_model::TenantId;
 use clew_ring::ShardId;
 use clew_ring::hash::hash;
 
-use crate::feature::FeatureLevel;
 use crate::ids::ClusterId;
 use crate::key::ObjectKey;
 use crate::object::TenantBlock;
@@ -66,14 +65,6 @@ pub struct SkipIndexListing {
 
 impl SkipIndexKind {
     pub const ALL: [SkipIndexKind; 2] = [SkipIndexKind::Traces, SkipIndexKind::Values];
-
-    /// From which level on such indexes are written and read.
-    pub const fn feature_level(self) -> FeatureLevel {
-        match self {
-            SkipIndexKind::Traces => FeatureLevel::TRACE_INDEX,
-            SkipIndexKind::Values => FeatureLevel::VALUE_INDEX,
-        }
-    }
 
     /// The directory with the indexes of all tenants in a shard.
     pub fn shard_directory(self, shard: ShardId) -> String {

@@ -25,7 +25,6 @@ use prometheus::IntCounterVec;
 pub(crate) use self::look_up::ValueCandidates;
 pub(crate) use self::tags::{SummarisedTags, TagSelection};
 use crate::cache::{CacheBudget, CacheKind, MemoryCache};
-use crate::routing::ReadRouter;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -53,7 +52,6 @@ type SharedListing = Arc<[Arc<ListedSkipIndex>]>;
 pub(crate) struct SkipIndexReader {
     bucket: Bucket,
     clock: Clock,
-    router: Arc<dyn ReadRouter>,
     /// With the time at which they were listed.
     listings: Mutex<BTreeMap<IndexDirectory, (Duration, SharedListing)>>,
     pages: MemoryCache<(SkipIndexKey, u32), Arc<SkipIndexPage>>,
@@ -88,13 +86,12 @@ struct ShardBlocks {
 
 impl ShardBlocks {
     fn divide(
-        router: &dyn ReadRouter,
         snapshot: &TenantSnapshot,
         kind: SkipIndexKind,
         blocks: Vec<BlockRef>,
     ) -> Vec<ShardBlocks> {
-        let cluster = snapshot.cluster().filter(|_| router.feature_level() >= kind.feature_level());
-        let seed = cluster.map(|cluster| SkipIndexKey::tenant_seed(cluster, &snapshot.tenant));
+        let seed =
+            snapshot.cluster().map(|cluster| SkipIndexKey::tenant_seed(cluster, &snapshot.tenant));
         let mut by_shard: BTreeMap<ShardId, Vec<BlockRef>> = BTreeMap::new();
         for block in blocks {
             by_shard.entry(block.object.shard()).or_default().push(block);
@@ -126,16 +123,10 @@ impl ShardBlocks {
 }
 
 impl SkipIndexReader {
-    pub(crate) fn new(
-        bucket: Bucket,
-        router: Arc<dyn ReadRouter>,
-        deps: &Deps,
-        caches: &CacheBudget,
-    ) -> SkipIndexReader {
+    pub(crate) fn new(bucket: Bucket, deps: &Deps, caches: &CacheBudget) -> SkipIndexReader {
         SkipIndexReader {
             bucket,
             clock: deps.clock.clone(),
-            router,
             listings: Mutex::default(),
             pages: caches.cache(CacheKind::IndexPages),
             directories: caches.cache(CacheKind::TagDirectories),

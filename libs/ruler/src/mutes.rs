@@ -64,9 +64,6 @@ impl Ruler {
 
     /// The `stored` rules of a tenant, and its configured ones.
     pub(crate) fn decode_mutes(&self, tenant: &TenantId, stored: &[String]) -> Vec<MuteRule> {
-        if !self.coordinator.supports_mutes() {
-            return Vec::new();
-        }
         let configured = self.config.incidents.mutes.iter().enumerate();
         let configured = configured
             .filter(|(_, of)| of.tenant.as_deref().is_none_or(|name| name == tenant.as_str()))
@@ -86,11 +83,6 @@ impl Ruler {
         let mut rule =
             MuteRule::new(format!("{id:016x}"), request, now).map_err(|of| invalid(&of))?;
         rule.check_end(now).map_err(|error| invalid(&error))?;
-        // An older node would ignore the recurrence, and mute all the time.
-        if rule.recurrence.is_some() && !self.coordinator.supports_routines() {
-            let message = "recurring rules need feature level 8: finish the upgrade of all nodes";
-            return Err(ServiceError::new(ErrorKind::Conflict, "mute_refused", message));
-        }
         let mut incidents = self.incidents(tenant).await?;
         if let Some(wanted) = &rule.filter.incident
             && !incidents.iter().any(|incident| incident.id.to_string() == *wanted)

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{FeatureLevel, ShardId, SharedTopology};
+use clew_catalog::{ShardId, SharedTopology};
 use clew_model::{ErrorKind, TenantId, TimeInterval, TraceId};
 use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
@@ -114,9 +114,6 @@ impl ShardClient {
         generation: u64,
         depth: ProbeDepth,
     ) -> Result<Vec<bool>, ServiceError> {
-        if self.topology.borrow().feature_level < FeatureLevel::TRACE_PROBES {
-            return Err(unavailable("its next leader may run an earlier release"));
-        }
         let mut leader = self.leader(shard)?;
         let (read_blocks, tenants) = (depth == ProbeDepth::Bucket, encode_probes(probes));
         let watermark = match depth {

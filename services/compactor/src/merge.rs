@@ -10,7 +10,7 @@ use clew_block::{
     BlockError, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta,
     MergeStep, MergedTrace, PageRequest, TraceFlags,
 };
-use clew_catalog::{DeletionCounts, DeletionId, FeatureLevel, JobSpec, ObjectKey, TenantJobSpec};
+use clew_catalog::{DeletionCounts, DeletionId, JobSpec, ObjectKey, TenantJobSpec};
 use clew_model::{ErrorKind, TraceId};
 use clew_query::DeletedNames;
 use clew_rollup::Rollup;
@@ -99,12 +99,12 @@ impl TenantMerge {
         let (config, is_sampled) = (context.config, sampling.is_some());
         let rollup = context.rollup_options(&inputs);
         // Only checkpoints need to know.
-        let is_recounted = rollup.rules >= FeatureLevel::ROLLUP_CHECKPOINTS.counting_rules()
-            && inputs.iter().filter_map(|input| input.rules).any(|rules| rules != rollup.rules);
+        let is_recounted =
+            inputs.iter().filter_map(|input| input.rules).any(|rules| rules != rollup.rules);
         let options = BlockOptions {
             page_level: config.zstd_level,
             rollup: Some(rollup),
-            ..BlockOptions::for_feature_level(context.feature_level.0)
+            ..BlockOptions::default()
         };
         let deletions = spec.deletions.iter().filter(|deletion| deletion.tenant == tenant);
         let meta = BlockMeta {

@@ -79,15 +79,14 @@ impl CompactionWorker {
                     ask_at = now + LIVENESS_INTERVAL;
                     stopped = self.metastore.stopped_nodes().await.unwrap_or(stopped);
                 }
-                let (shards, level) = {
+                let shards = {
                     let topology = self.topology.borrow();
                     indexer.erasures.clone_from(&topology.erasures);
-                    (own_shards(&topology, node, &stopped), topology.feature_level)
+                    own_shards(&topology, node, &stopped)
                 };
                 indexer.shards.retain(|shard, _| shards.contains(shard));
                 let mut has_failed = false;
-                for kind in SkipIndexKind::ALL.into_iter().filter(|it| level >= it.feature_level())
-                {
+                for kind in SkipIndexKind::ALL {
                     for shard in &shards {
                         match Box::pin(indexer.index_shard(kind, *shard)).await {
                             Ok(has_changed) => has_backlog |= has_changed,

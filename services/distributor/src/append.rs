@@ -44,8 +44,6 @@ pub(crate) struct AcceptedRequest {
     pub(crate) filtered_logs: Mutex<Vec<FilteredLogs>>,
     /// The generation of the shard map that it is routed by.
     pub(crate) generation: u64,
-    /// Whether the shard map changed recently, so that its traces may have spans in other shards.
-    pub(crate) is_settling: bool,
     pub(crate) permit: Mutex<AdmissionPermit>,
 }
 

@@ -14,14 +14,10 @@ use crate::error::PushError;
 impl IngestContext {
     /// Where requests with this signal are admitted, unless it is refused altogether.
     pub(crate) fn admission(&self, signal: Signal) -> Result<&Arc<AdmissionController>, PushError> {
-        if signal == Signal::Logs {
-            if !self.config.logs.enabled.unwrap_or_else(|| !self.router.predates_logs()) {
-                return Err(PushError::LogsDisabled);
-            }
-            if !self.router.supports_logs() {
-                let message = "logs need feature level 6, which the cluster has not reached yet";
-                return Err(self.unavailable("feature_level", message));
-            }
+        if signal == Signal::Logs
+            && !self.config.logs.enabled.unwrap_or_else(|| !self.router.predates_logs())
+        {
+            return Err(PushError::LogsDisabled);
         }
         Ok(&self.pipeline(signal).admission)
     }
@@ -63,8 +59,6 @@ impl IngestContext {
                 tracing::warn!(%tenant, %reason, records, advice, "dropping log records");
             }
         }
-        if self.router.supports_filtered_logs() {
-            self.filtered_logs.add(tenant, &logs.carriers, &logs.filtered_sizes);
-        }
+        self.filtered_logs.add(tenant, &logs.carriers, &logs.filtered_sizes);
     }
 }

@@ -122,7 +122,7 @@ fn plan_batches(
                 shard: part.shard.0,
                 node: part.leader.node,
                 generation: request.generation,
-                fallback: part.fallback || request.is_settling,
+                fallback: part.fallback,
             };
             let raw_bytes = part.raw_bytes;
             match open.get(&key).map(|at| &mut batches[*at]) {

@@ -314,7 +314,6 @@ impl IngestContext {
         })?;
         self.check_size(&parts)?;
         let generation = candidates.generation();
-        let (is_settling, permit) = (self.router.is_settling(generation), Mutex::new(permit));
         let filtered_logs = Mutex::new(match signal {
             Signal::Traces => self.filtered_logs.take(&tenant),
             Signal::Logs => Vec::new(),
@@ -327,8 +326,7 @@ impl IngestContext {
             scan,
             sizes,
             generation,
-            is_settling,
-            permit,
+            permit: Mutex::new(permit),
         };
         Ok(Delivery { request: Arc::new(request), deadline, candidates, parts })
     }

@@ -25,13 +25,6 @@ pub trait WriteRouter: Send + Sync + 'static {
     /// The leader of `shard`, or `None` while it has none.
     fn leader(&self, shard: ShardId) -> Option<LeaderNode>;
 
-    /// Whether `generation` is so new that a trace may have older spans in the shard that an
-    /// earlier generation chose, in a cluster whose ingesters cannot find that out themselves.
-    fn is_settling(&self, generation: u64) -> bool {
-        let _ = generation;
-        false
-    }
-
     /// How many shards `tenant` uses; `None` for all. Readers must go by the same number.
     fn tenant_shards(&self, tenant: &TenantId) -> Option<u32> {
         let _ = tenant;
@@ -52,16 +45,6 @@ pub trait WriteRouter: Send + Sync + 'static {
 
     /// Whether all nodes honour the flag `sampled` of log records.
     fn supports_sampled_logs(&self) -> bool {
-        true
-    }
-
-    /// Whether all nodes can store log records.
-    fn supports_logs(&self) -> bool {
-        true
-    }
-
-    /// Whether all nodes know the usage of log records that were filtered out.
-    fn supports_filtered_logs(&self) -> bool {
         true
     }
 

@@ -17,6 +17,7 @@ use clew_block::{
     write_block_with_logs,
 };
 use clew_catalog::{CommitFlush, FlushOutcome, ObjectKey, ObjectMeta, TenantBlock};
+use clew_model::semconv::CountingRules;
 use clew_model::{ErrorKind, TenantId, inject_bug};
 use clew_raft::LogId;
 use clew_rollup::Rollup;
@@ -161,6 +162,7 @@ impl Shard {
         // A shard only opens once this node knows the topology, and with it the feature level.
         let level = self.topology.borrow().feature_level;
         let rollup = self.config.rollups.with_rules(level.counting_rules());
+        inject_bug!("flush::old_rules", let rollup = rollup.with_rules(CountingRules::V1));
         let mut counted = BTreeMap::new();
         for (tenant, table) in segment.tables() {
             let source = table.source(
@@ -178,8 +180,9 @@ impl Shard {
         let options = BlockOptions {
             page_level: self.config.flush.zstd_level,
             rollup: Some(rollup),
-            ..BlockOptions::for_feature_level(level.0)
+            ..BlockOptions::default()
         };
+        inject_bug!("flush::old_index", let options = BlockOptions { nesting: false, ..options });
         let origin = BlockOrigin {
             shard: u64::from(self.shard.0),
             incarnation: self.incarnation.0,

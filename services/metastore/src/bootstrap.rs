@@ -26,6 +26,9 @@ use crate::member::Metastore;
 /// The interval for polling the other members.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
+/// The interval for checking whether nodes of an old release still run.
+const OLD_NODES_INTERVAL: Duration = Duration::from_secs(3);
+
 /// The timeout of a `Hello` call.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -36,8 +39,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 const POLLS_PER_WARNING: usize = 20;
 
 impl Metastore {
-    /// Completes once this member has a vote in its group, whose cluster exists. From then on, it
-    /// takes part in erasures.
+    /// Completes once this member has a vote in its group, whose cluster exists and is at a level
+    /// that this release supports. From then on, it takes part in erasures.
     ///
     /// # Errors
     /// [`MetastoreError`] when the replica fails.
@@ -58,9 +61,17 @@ impl Metastore {
                 inner.deps.clock.sleep(POLL_INTERVAL).await;
             }
             loop {
-                match self.create_cluster().await {
+                let mut result = self.create_cluster().await;
+                if result.is_ok() {
+                    result = Box::pin(self.raise_to_oldest_level()).await;
+                }
+                match result {
                     Ok(()) => return self.0.check_level().map(|()| self.start_erasures()),
                     Err(error) if error.is_final() => return Err(error),
+                    Err(error @ MetastoreError::OldNodes { .. }) => {
+                        tracing::warn!(%error, "waiting for nodes of an old release to stop");
+                        inner.deps.clock.sleep(OLD_NODES_INTERVAL).await;
+                    }
                     Err(error) if error.kind() == ErrorKind::Unavailable => {
                         tracing::warn!(%error, "waiting for a majority of the metastore");
                         inner.deps.clock.sleep(POLL_INTERVAL).await;
@@ -171,14 +182,8 @@ impl Metastore {
         }
         let supported = decode_feature_range(request.features.as_ref());
         let level = self.0.group.with_state(|machine| machine.state.feature_level());
-        if !supported.contains(level) {
+        if level > supported.newest {
             return Err(MetastoreError::Release { level, supported });
-        }
-        // A restored catalog may be at a level that admits releases which would ignore the pause.
-        let is_paused =
-            self.0.group.with_state(|machine| machine.state.retention_pause().is_some());
-        if is_paused && supported.newest < clew_catalog::FeatureLevel::RETENTION_PAUSE {
-            return Err(MetastoreError::RetentionPaused);
         }
         let members = group.members();
         if members.voters.contains_key(&replica) {

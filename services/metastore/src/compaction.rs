@@ -61,6 +61,10 @@ impl Metastore {
         let (options, request) = (options(message.options, lease)?, request_id(&message.request)?);
         // A deposed leader must not plan from stale state.
         self.0.group.read_index().await?;
+        // The plans need the level to which the metastore is about to raise the catalog.
+        if self.inspect(|state| state.feature_level()) < self.0.features.oldest {
+            return Ok(proto::LeaseResponse::default());
+        }
         let time = self.0.trusted_time();
         let now = &time.timeline;
         self.expire_jobs(&options, now).await?;

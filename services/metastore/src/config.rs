@@ -1,5 +1,6 @@
 //! Settings of the metastore.
 
+use clew_catalog::FeatureLevel;
 use clew_raft::GroupOptions;
 use clew_runtime::units::HumanDuration;
 use serde::{Deserialize, Serialize};
@@ -32,7 +33,7 @@ pub struct MetastoreConfig {
     /// How long an ingester may be unreachable before its replicas are moved to other nodes.
     pub dead_after: HumanDuration,
     /// Highest feature level that the cluster may adopt. It adopts the highest one that all nodes
-    /// support, after which older releases cannot join. 0: no limit.
+    /// support, after which older releases cannot join. At least 8, or 0 for no limit.
     pub feature_level_max: u32,
     /// How often a changed catalog is backed up to the bucket. 0: never.
     pub backup_interval: HumanDuration,
@@ -59,6 +60,13 @@ impl Default for MetastoreConfig {
 impl MetastoreConfig {
     /// What is wrong with the settings, naming the key.
     pub fn validation_error(&self) -> Option<String> {
+        let (most, oldest) = (self.feature_level_max, FeatureLevel::OLDEST.0);
+        if (1..oldest).contains(&most) {
+            return Some(format!(
+                "metastore.feature_level_max: invalid value {most}: this release needs level \
+                 {oldest}. Set it to {oldest}, which still lets you go back to 0.5.0, or remove it"
+            ));
+        }
         GroupOptions::heartbeat_error(self.raft_heartbeat.0)
             .map(|error| format!("metastore.raft_heartbeat: {error}"))
     }

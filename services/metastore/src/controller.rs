@@ -159,7 +159,6 @@ fn forget_stopped_nodes(
         topology.nodes.iter().filter(|info| info.is_stateless() && !alive.contains(&info.node));
     stopped
         .map(|info| CatalogCommand::ForgetNode(ForgetNode { node: info.node.clone() }))
-        .filter(|command| command.feature_level() <= topology.feature_level)
         .take(FORGOTTEN_PER_ROUND_MAX)
 }
 

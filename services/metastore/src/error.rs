@@ -29,7 +29,7 @@ pub enum MetastoreError {
         /// The address that is registered for the name.
         there: String,
     },
-    /// The cluster uses features that this release does not know, or lacks some that it needs.
+    /// The cluster uses features that this release does not know.
     #[error(
         "the cluster is at feature level {level}, but this release supports only {supported}: use \
          a later release"
@@ -40,12 +40,12 @@ pub enum MetastoreError {
         /// The levels that this release supports.
         supported: clew_catalog::FeatureRange,
     },
-    /// A member of an older release wants to join while retention is paused.
+    /// The level is too low for this release, and cannot rise.
     #[error(
-        "retention is paused since the catalog was restored, and this release would ignore that: \
-         use a later release, or run `clew catalog resume`"
+        "the cluster is at feature level {level}, and {nodes} run a release before 0.5.0: stop all \
+         nodes before you upgrade them, or go back and upgrade one release at a time"
     )]
-    RetentionPaused,
+    OldNodes { level: clew_catalog::FeatureLevel, nodes: String },
     /// No leader responded in time.
     #[error("the metastore has no leader")]
     NoLeader,
@@ -116,7 +116,7 @@ impl MetastoreError {
             | MetastoreError::DuplicateNodeName { .. }
             | MetastoreError::Superseded { .. }
             | MetastoreError::MembersMissing { .. }
-            | MetastoreError::RetentionPaused
+            | MetastoreError::OldNodes { .. }
             | MetastoreError::HasCatalog(_) => ErrorKind::Conflict,
             MetastoreError::Bucket(error) => error.kind(),
             MetastoreError::Unreadable { error, .. } => error.kind(),
@@ -144,7 +144,7 @@ impl MetastoreError {
             MetastoreError::NoMultitenancy(_) => "no_multitenancy",
             MetastoreError::DuplicateNodeName { .. } => "node_name_taken",
             MetastoreError::Release { .. } => OTHER_RELEASE,
-            MetastoreError::RetentionPaused => "retention_paused",
+            MetastoreError::OldNodes { .. } => "old_nodes",
             MetastoreError::NoLeader => "metastore_no_leader",
             MetastoreError::Leader(_) => "metastore_leader",
             MetastoreError::NotLeader => "metastore_not_leader",

@@ -3,26 +3,28 @@
 //! The heartbeats of the nodes show whether it is worth trying. Before the level is raised, all
 //! members are asked once more directly, because a member that does not know the command would
 //! differ from the others from then on.
+//!
+//! A catalog below the oldest level of this release is raised to it when the metastore starts,
+//! because no role works before that.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use clew_catalog::{
     CatalogRequest as _, FeatureLevel, FeatureLevelPlan, FeatureRange, NodeId, NodeLiveness,
-    RaiseFeatureLevel, Topology, plan_feature_level,
+    RaiseFeatureLevel, RoleSet, Topology, plan_feature_level,
 };
 use clew_proto::metastore::v1 as wire;
+use clew_proto::metastore::v1::cluster_service_server::ClusterService;
 use futures::future::join_all;
 
 use crate::MetastoreError;
+use crate::heartbeats::HEARTBEAT_TIMEOUT;
 use crate::member::{Metastore, MetastoreInner};
 
-/// Decodes the levels of another node. A node that reports none predates feature levels.
 pub(crate) fn decode_feature_range(range: Option<&wire::FeatureRange>) -> FeatureRange {
-    range.map_or_else(FeatureRange::default, |range| FeatureRange {
-        oldest: FeatureLevel(range.oldest.max(1)),
-        newest: FeatureLevel(range.newest.max(1)),
-    })
+    let range = range.copied().unwrap_or_default();
+    FeatureRange { oldest: FeatureLevel(range.oldest), newest: FeatureLevel(range.newest) }
 }
 
 pub(crate) fn encode_feature_range(range: FeatureRange) -> wire::FeatureRange {
@@ -63,7 +65,7 @@ impl MetastoreInner {
     /// Whether this process may take part in the cluster whose catalog it holds.
     pub(crate) fn check_level(&self) -> Result<(), MetastoreError> {
         let level = self.group.with_state(|machine| machine.state.feature_level());
-        if self.features.contains(level) {
+        if level <= self.features.newest {
             return Ok(());
         }
         Err(MetastoreError::Release { level, supported: self.features })
@@ -87,11 +89,62 @@ impl Metastore {
                 return Ok(());
             }
         }
-        let command = RaiseFeatureLevel { to: level }.into_command();
+        self.propose_level(topology.feature_level, level, true).await
+    }
+
+    /// Raises a catalog that is new or from an earlier release to the oldest level of this one.
+    /// Nodes that are down do not hold it back: they are refused if they return with an old release.
+    pub(crate) async fn raise_to_oldest_level(&self) -> Result<(), MetastoreError> {
+        let topology = self.0.group.with_state(|machine| machine.state.topology());
+        let (level, oldest) = (topology.feature_level, self.0.features.oldest);
+        if level >= oldest {
+            return Ok(());
+        }
+        if topology.nodes.iter().any(|info| !info.roles.contains(RoleSet::METASTORE)) {
+            // A new leader only knows these nodes from their next heartbeat.
+            self.0.deps.clock.sleep(HEARTBEAT_TIMEOUT).await;
+        }
+        let nodes = self.running_nodes_below(oldest).await?;
+        if !nodes.is_empty() {
+            return Err(MetastoreError::OldNodes { level, nodes: nodes.join(", ") });
+        }
+        self.propose_level(level, oldest, false).await
+    }
+
+    /// The names of the nodes, and the addresses of the members, that are up and do not support `level`.
+    async fn running_nodes_below(
+        &self,
+        level: FeatureLevel,
+    ) -> Result<Vec<String>, MetastoreError> {
+        let is_old =
+            |range: Option<&wire::FeatureRange>| decode_feature_range(range).newest < level;
+        let status =
+            ClusterService::status(self, tonic::Request::new(wire::StatusRequest {})).await;
+        let nodes =
+            status.map_err(|status| MetastoreError::Leader(status.into()))?.into_inner().nodes;
+        let old = nodes.into_iter().filter(|node| node.alive && is_old(node.features.as_ref()));
+        let mut names: Vec<String> = old.map(|node| node.node).collect();
+        for addr in self.0.member_addrs().into_iter().filter(|addr| *addr != self.0.addr) {
+            if self.hello(&addr).await.is_ok_and(|hello| is_old(hello.features.as_ref())) {
+                names.push(addr);
+            }
+        }
+        Ok(names)
+    }
+
+    async fn propose_level(
+        &self,
+        from: FeatureLevel,
+        to: FeatureLevel,
+        only_as_leader: bool,
+    ) -> Result<(), MetastoreError> {
+        let command = RaiseFeatureLevel { to }.into_command();
         let encoded = Bytes::from(command.encode(self.0.deps.clock.now_unix()));
-        let (_, outcome) = self.0.apply(encoded, true).await?;
+        let apply = self.0.apply(encoded, only_as_leader);
+        let applied = self.0.deps.clock.timeout(self.0.timeout, apply).await;
+        let (_, outcome) = applied.unwrap_or(Err(MetastoreError::NoLeader))?;
         let level = RaiseFeatureLevel::response(outcome)?;
-        tracing::info!(from = topology.feature_level.0, to = level.0, "raised the feature level");
+        tracing::info!(from = from.0, to = level.0, "raised the feature level");
         Ok(())
     }
 }

@@ -44,10 +44,10 @@ impl StateMachine for CatalogMachine {
         Ok(())
     }
 
-    /// Commands of a level that this release does not support would be misread.
+    /// Commands of a later level than this release supports would be misread.
     fn check(&self) -> Result<(), clew_raft::RaftGroupError> {
         let (level, supported) = (self.state.feature_level(), self.features);
-        if supported.contains(level) {
+        if level <= supported.newest {
             return Ok(());
         }
         let release = crate::MetastoreError::Release { level, supported };

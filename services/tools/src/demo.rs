@@ -74,16 +74,15 @@ pub async fn run(args: DemoArgs, out: &mut dyn FnMut(&str)) -> Result<(), QueryC
     }
 }
 
-/// Waits until a new server has placed its shards, and uses all its features.
+/// Waits until a new server is ready, and has placed its shards.
 pub async fn wait_for_server(args: &DemoArgs) -> Result<(), String> {
     let (api, clock) = (api_args(args), Clock::system());
     let (client, deadline) = (ApiClient::new(&api)?, clock.monotonic() + STARTUP_TIMEOUT);
     let get = |path| client.request(Method::GET, path, NO_PARAMETERS);
     let check = async || {
         client.fetch_text(get("/ready")).await?;
-        let ClusterStatus { shards, feature_level, .. } =
-            client.fetch(get("/status/cluster")).await?;
-        let is_formed = shards.iter().all(|shard| shard.healthy) && feature_level.level > 1;
+        let ClusterStatus { shards, .. } = client.fetch(get("/status/cluster")).await?;
+        let is_formed = shards.iter().all(|shard| shard.healthy) && !shards.is_empty();
         is_formed.then_some(()).ok_or("the server has not placed its shards".to_owned())
     };
     loop {

@@ -5,13 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use clew_catalog::{FeatureRange, RegisterNode, RoleSet, SharedTopology};
+use clew_catalog::{FeatureLevel, FeatureRange, RegisterNode, RoleSet, SharedTopology};
 use clew_config::ConfigError;
 use clew_distributor::Distributor;
 use clew_ingester::Ingester;
 use clew_metastore_client::MetastoreClient;
+use clew_model::ErrorKind;
 use clew_model::logs::TraceLogCap;
 use clew_net::rpc::Channel;
+use clew_proto::metastore::v1::StatusRequest;
+use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_querier::{Querier, VersionInfo};
 use clew_raft::PeerServer;
 use clew_ring::NodeId;
@@ -83,7 +86,6 @@ impl Server {
             platform.pool.clone(),
             config.advertised_addr(),
             ingester.as_ref().map(Ingester::service),
-            config.ingester.trace_horizon.0,
             self.deps.clock.clone(),
         ));
         let distributor = self.start_distributor(&router)?;
@@ -224,6 +226,9 @@ impl Server {
         if let Some(disk) = disk {
             disk.check_metastore(&catalog).await?;
         }
+        if self.metastore().is_none() {
+            self.check_level(&catalog, metastore.clone()).await?;
+        }
         let Some(host) = self.host().filter(|_| config.runs(Role::Ingester)) else {
             catalog.apply(registration).await.map_err(ServiceError::from)?;
             return Ok(None);
@@ -245,6 +250,29 @@ impl Server {
         settings.log_cap = TraceLogCap(config.trace_logs_max);
         settings.rollups = config.rollup_options();
         Ok(Some(settings.build(deps.clone(), parts).await?))
+    }
+
+    /// Fails until the metastore has raised the catalog to a level at which the roles can work.
+    async fn check_level(
+        &self,
+        catalog: &MetastoreClient,
+        metastore: Channel,
+    ) -> Result<(), ServiceError> {
+        let oldest = FeatureLevel::OLDEST;
+        if self.topology.borrow().feature_level >= oldest {
+            return Ok(());
+        }
+        let mut client = ClusterServiceClient::new(metastore)
+            .max_decoding_message_size(clew_net::rpc::MESSAGE_BYTES_MAX);
+        let level = catalog.call(client.status(StatusRequest {})).await?.feature_level;
+        if level >= oldest.0 {
+            return Ok(());
+        }
+        let message = format!(
+            "the cluster is at feature level {level}, but this release needs {oldest}: upgrade the \
+             nodes of the metastore, which then raise it"
+        );
+        Err(ServiceError::new(ErrorKind::Unavailable, "feature_level", message))
     }
 
     fn start_distributor(

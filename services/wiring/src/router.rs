@@ -2,11 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
-use clew_catalog::{
-    FeatureLevel, Generation, NodeInfo, NodeState, RoleSet, SharedTopology, TenantLimits,
-};
+use clew_catalog::{FeatureLevel, NodeInfo, NodeState, RoleSet, SharedTopology, TenantLimits};
 use clew_model::TenantId;
 use clew_net::rpc::ChannelPool;
 use clew_proto::shard::v1::shard_service_server::ShardService;
@@ -26,13 +23,7 @@ pub struct ClusterRouter {
     addr: String,
     /// The shards on this node.
     here: Option<Arc<dyn ShardService>>,
-    /// How far apart parts of a trace may arrive.
-    horizon: Duration,
     clock: Clock,
-    /// When this process first used each later generation, on the monotonic clock. Earlier
-    /// processes do not count, because their clocks, and that of the catalog, cannot be compared
-    /// with this one.
-    first_used: Mutex<BTreeMap<u64, Duration>>,
     routes: Mutex<Option<(u64, Arc<RoutingTable>)>>,
 }
 
@@ -49,11 +40,10 @@ impl ClusterRouter {
         pool: ChannelPool,
         addr: &str,
         here: Option<Arc<dyn ShardService>>,
-        horizon: Duration,
         clock: Clock,
     ) -> ClusterRouter {
-        let (addr, routes, first_used) = (addr.to_owned(), Mutex::default(), Mutex::default());
-        ClusterRouter { topology, pool, addr, here, horizon, clock, first_used, routes }
+        let (addr, routes) = (addr.to_owned(), Mutex::default());
+        ClusterRouter { topology, pool, addr, here, clock, routes }
     }
 
     pub fn shard_client(&self) -> ShardClient {
@@ -115,29 +105,8 @@ impl clew_distributor::WriteRouter for ClusterRouter {
         self.routes().leaders.get(&shard).cloned()
     }
 
-    fn is_settling(&self, generation: u64) -> bool {
-        if self.topology.borrow().feature_level >= FeatureLevel::TRACE_PROBES {
-            return false;
-        }
-        let is_first = |known: &Generation| known.map.generation() == generation;
-        if self.topology.borrow().generations.first().is_none_or(is_first) {
-            return false;
-        }
-        let now = self.clock.monotonic();
-        let first_used = *self.first_used.lock().entry(generation).or_insert(now);
-        now.saturating_sub(first_used) < self.horizon + Generation::SWITCH_MAX
-    }
-
-    fn supports_filtered_logs(&self) -> bool {
-        self.topology.borrow().feature_level >= FeatureLevel::FILTERED_LOGS
-    }
-
     fn supports_sampled_logs(&self) -> bool {
         self.topology.borrow().feature_level >= FeatureLevel::DROPPED_LOG_MARKS
-    }
-
-    fn supports_logs(&self) -> bool {
-        self.topology.borrow().feature_level >= FeatureLevel::LOGS
     }
 
     fn predates_logs(&self) -> bool {

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
-use clew_catalog::{ClusterId, FeatureLevel, SharedTopology};
+use clew_catalog::{ClusterId, SharedTopology};
 use clew_metastore::Metastore;
 use clew_metastore_client::is_transient;
 use clew_net::rpc::ChannelPool;
@@ -223,13 +223,13 @@ impl Server {
         }
     }
 
-    /// A new cluster begins at the lowest feature level. What it stored then would lack what later
+    /// A new cluster begins at the oldest feature level. What it stored then would lack what later
     /// levels count.
     async fn wait_for_first_level(&self) {
         let mut topology = self.topology.subscribe();
         let has_risen = topology.wait_for(|topology| {
             let intended = topology.cluster.and_then(ClusterId::initial_level);
-            topology.feature_level > FeatureLevel::FIRST || intended <= Some(FeatureLevel::FIRST)
+            intended <= Some(topology.feature_level)
         });
         self.deps.clock.timeout(FIRST_LEVEL_TIMEOUT, has_risen).await;
     }

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use clew_model::semconv::CountingRules;
 use clew_rollup::{
     FamilySet, Minute, RequestKind, RollupSelection, RollupSeries, SeriesFamily, ServiceSet,
     to_minute,
@@ -81,9 +80,6 @@ impl ErrorScan<'_> {
                 activity.uncounted.get_or_insert(start..end).end =
                     end.saturating_add(1).min(minutes.end);
             }
-        }
-        if self.reader.rollup_options().rules < CountingRules::V2 {
-            activity.uncounted = Some(minutes.clone());
         }
         Ok(activity)
     }

@@ -43,9 +43,6 @@ impl ErrorScan<'_> {
         if self.request.baseline.is_some() || services.is_empty() || minutes.is_empty() {
             return Ok((grouper, PeriodActivity::default()));
         }
-        if self.reader.rollup_options().rules < CountingRules::V2 {
-            return Ok((grouper, PeriodActivity { minutes: Vec::new(), uncounted: Some(minutes) }));
-        }
         let services = match services.len() {
             ..=NAMED_SERVICES_MAX => ServiceSet::Named(services.into_iter().collect()),
             _ => ServiceSet::All,
@@ -126,7 +123,7 @@ impl ErrorScan<'_> {
                 Some((*example, at))
             });
         let candidates = BTreeMap::from_iter(candidates.take(RENAMED_MAX));
-        if options.rules < CountingRules::V3 || candidates.is_empty() {
+        if candidates.is_empty() {
             return Ok(Vec::new());
         }
         let ids = candidates.keys().map(|example| example.trace_id).collect();

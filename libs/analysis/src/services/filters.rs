@@ -117,56 +117,41 @@ impl PeerFilters {
     ) -> String {
         match kind {
             NodeKind::Service => service_filter(name, unit),
-            NodeKind::Database => all_of(
-                [CALL_SPANS.to_owned(), self.database(name)].into_iter().chain(self.is_query()),
-            ),
+            NodeKind::Database => {
+                all_of([CALL_SPANS.to_owned(), self.database(name), self.is_query()])
+            }
             NodeKind::Host => self.host_calls(name),
             NodeKind::Queue if unit == TrafficUnit::MessagesConsumed => self.consumers(name),
-            NodeKind::Queue => {
-                all_of([sending_spans(), self.queue(name)].into_iter().chain(self.is_message()))
-            }
+            NodeKind::Queue => all_of([sending_spans(), self.queue(name), self.is_message()]),
         }
     }
 
     pub(super) fn consumers(&self, queue: &str) -> String {
-        let in_client_spans =
-            self.has_v2_rules().then(|| has_purpose(&[SpanPurpose::Receive, SpanPurpose::Process]));
-        all_of([
-            any_of([CONSUMER_SPANS.to_owned()].into_iter().chain(in_client_spans)),
-            self.queue(queue),
-        ])
-    }
-
-    fn has_v2_rules(&self) -> bool {
-        self.0.rules >= CountingRules::V2
+        let in_client_spans = has_purpose(&[SpanPurpose::Receive, SpanPurpose::Process]);
+        all_of([any_of([CONSUMER_SPANS.to_owned(), in_client_spans]), self.queue(queue)])
     }
 
     /// Leaves out the commands to a broker that name neither a destination nor an operation.
-    fn is_message(&self) -> Option<String> {
+    fn is_message(&self) -> String {
         let is_named = self.has_any(&[Queue, QueueTemplate, Service, MessagingOperation]);
-        self.has_v2_rules().then(|| any_of(["kind = producer".to_owned(), is_named]))
+        any_of(["kind = producer".to_owned(), is_named])
     }
 
     /// Leaves out the spans that only accompany a query. No condition on one span can tell that a
     /// sibling repeats it.
-    fn is_query(&self) -> Option<String> {
+    fn is_query(&self) -> String {
         let parts =
             Vec::from_iter(QUERY_PART_NAMES.iter().map(|name| escape_regex(name))).join("|");
         let names = format!("([^ /]*[.-])?(?i:{})|{parts}", CONNECT_WORDS.join("|"));
         let empty = self.fields(&[Statement]).into_iter().map(|field| equals(&field, ""));
         let of_driver = equals("instrumentation:name", MYSQL_DRIVER_SCOPE);
-        let has_steps = self.0.rules >= CountingRules::V3;
-        let step = has_steps
-            .then(|| all_of([of_driver.clone(), not(&starts_with("name", &[MYSQL_QUERY_PREFIX]))]));
+        let step = all_of([of_driver.clone(), not(&starts_with("name", &[MYSQL_QUERY_PREFIX]))]);
         // Even a step that fails is no call if it has a query above it, which fails with it.
-        let is_no_part = has_steps.then(|| {
-            let systems = self.fields(&[DatabaseSystem]);
-            let is_nested = any_of(systems.iter().map(|of| has_name(&format!("parent.{of}"))));
-            not(&all_of([of_driver, is_nested]))
-        });
-        let accompanies = any_of(empty.chain([matches("name", &names)]).chain(step));
-        let counts = any_of([not(&accompanies), "status = error".to_owned()]);
-        self.has_v2_rules().then(|| all_of([counts].into_iter().chain(is_no_part)))
+        let systems = self.fields(&[DatabaseSystem]);
+        let is_nested = any_of(systems.iter().map(|of| has_name(&format!("parent.{of}"))));
+        let is_no_part = not(&all_of([of_driver, is_nested]));
+        let accompanies = any_of(empty.chain([matches("name", &names), step]));
+        all_of([any_of([not(&accompanies), "status = error".to_owned()]), is_no_part])
     }
 
     /// One span of each call: the server's if there is one. `addresses` are those to which unanswered
@@ -212,9 +197,6 @@ impl PeerFilters {
 
     /// The address, or else the URL, or else the RPC service gives this name.
     fn host(&self, name: &str) -> String {
-        if !self.has_v2_rules() {
-            return self.first_is(&[Address], name, None);
-        }
         let (host, port) = split_authority(name);
         let is_local = LOCAL_HOSTS.contains(&host);
         let method = format!("/*{}/(?s:.*)", escape_regex(name));
@@ -251,7 +233,7 @@ impl PeerFilters {
         let hosts = [Address, SocketAddress];
         let as_sent = self.first_is(&[&hosts, otherwise].concat(), name, None);
         let (system, port) = split_authority(name);
-        let local = (self.has_v2_rules() && port.is_some()).then(|| {
+        let local = port.is_some().then(|| {
             all_of([
                 if LOCAL_HOSTS.contains(&system) {
                     self.has_none(&[DatabaseSystem])
@@ -285,14 +267,11 @@ impl PeerFilters {
                     .push(all_of([self.first_is(&[Database], name, None), not(&in_service(name))]));
             }
             cases.push(all_of([
-                match self.has_v2_rules() {
-                    true => self.database_host(name, &[DatabaseSystem]),
-                    false => self.first_is(&[DatabaseSystem], name, None),
-                },
+                self.database_host(name, &[DatabaseSystem]),
                 self.has_none(&[Database]),
             ]));
         }
-        if self.0.rules >= CountingRules::V3 && !self.0.prefers_address {
+        if !self.0.prefers_address {
             let url = format!("jdbc:[^?;]*/{}([?;].*)?", escape_regex(name));
             let in_url = self.first_matches(&[ConnectionString], None, |of| matches(of, &url));
             cases.push(all_of([in_url, self.has_none(&[Database])]));
@@ -309,7 +288,7 @@ impl PeerFilters {
             _ if TEMPORARY_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) => None,
             _ => Some(all_of([destination, not(&self.has_temporary_flag())])),
         };
-        let with_queue = (self.has_v2_rules() && name.matches(':').count() == 1).then(|| {
+        let with_queue = (name.matches(':').count() == 1).then(|| {
             all_of([
                 self.first_matches(&[Queue], None, |field| {
                     starts_with(field, &[&format!("{name}:")])

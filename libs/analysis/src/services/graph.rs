@@ -8,7 +8,6 @@ use clew_api::services::{
     Health, NodeKind, RequestHealth, ServiceEdge, ServiceNode, ServiceNodeId, TrafficUnit,
 };
 use clew_coordinator::{PartialResult, QueryConfig};
-use clew_model::semconv::CountingRules;
 use clew_rollup::SeriesFamily::{Calls, Gaps, Operations, Requests};
 use clew_rollup::{ConnectionType, FamilySet, Minute, RollupSelection, ServiceScope, ServiceSet};
 use clew_runtime::{Clock, ServiceError, memory_budget};
@@ -59,9 +58,7 @@ pub async fn service_graph(
     let request = ServiceGraphRequest { minutes: stored.minutes, ..request };
     let (mut totals, directory, criteria) = Box::pin(read_rollups(reader, &request)).await?;
     totals.missing.merge(stored.missing);
-    let lacks_queues =
-        totals.has_earlier_rules || reader.rollup_options().rules < CountingRules::V2;
-    let mut from_spans = lacks_queues.then(QueueTraffic::default);
+    let mut from_spans = totals.has_earlier_rules.then(QueueTraffic::default);
     let read_spans = async {
         if let Some(queues) = &mut from_spans {
             let counter = MessageCounter { reader, limits, minutes: request.minutes.clone() };

@@ -46,21 +46,6 @@ impl Default for BlockOptions {
     }
 }
 
-impl BlockOptions {
-    /// The defaults, without what some node of a cluster at this feature level would misread.
-    pub fn for_feature_level(level: u32) -> BlockOptions {
-        BlockOptions {
-            version: if level >= 6 { FormatVersion::V3 } else { FormatVersion::V2 },
-            text_index: level >= 5,
-            span_sizes: level >= 6,
-            nesting: level >= 6,
-            verified_roots: level >= 8,
-            conflict_marks: level >= 8,
-            ..BlockOptions::default()
-        }
-    }
-}
-
 /// The metadata that a writer stores in the footer.
 #[derive(Debug, Clone)]
 pub struct BlockMeta {

@@ -16,7 +16,6 @@ use super::options::{CompactionOptions, nanos, saturating_after, saturating_befo
 use crate::command::DropBlocks;
 use crate::compaction::{CompactionJob, JOB_INPUTS_MAX, JobSpec, TenantJobSpec};
 use crate::deletion::Deletion;
-use crate::feature::FeatureLevel;
 use crate::ids::JobId;
 use crate::key::ObjectKey;
 use crate::lease::Lease;
@@ -340,8 +339,7 @@ impl CatalogState {
         options: &CompactionOptions,
     ) -> Option<Vec<Arc<ObjectMeta>>> {
         // Under an earlier generation, a trace may have had another home shard.
-        let can_probe = self.feature_level() >= FeatureLevel::TRACE_PROBES && !self.map_guessed;
-        if self.generations.len() != 1 && !can_probe {
+        if self.generations.len() != 1 && self.map_guessed {
             return None;
         }
         let mut reach: BTreeMap<&TenantId, (UnixNanos, UnixNanos)> = BTreeMap::new();

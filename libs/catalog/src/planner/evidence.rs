@@ -7,7 +7,6 @@ use clew_model::{TenantId, UnixNanos};
 
 use super::options::CompactionOptions;
 use crate::evidence::{DropEvidence, EVIDENCE_UPLOAD_LEASE, EvidenceKey, EvidenceObject};
-use crate::feature::FeatureLevel;
 use crate::key::ObjectKey;
 use crate::state::CatalogState;
 use crate::timeline::AgeSource;
@@ -49,9 +48,7 @@ impl CatalogState {
             );
         }
         keys.truncate(DROPS_MAX);
-        // A rebuilt catalog has evidence before its level has risen again.
-        let is_due = !keys.is_empty() && self.feature_level >= FeatureLevel::INCIDENTS;
-        is_due.then_some(DropEvidence { keys, uploads_of: None })
+        (!keys.is_empty()).then_some(DropEvidence { keys, uploads_of: None })
     }
 
     /// The time up to which a tenant loses its spans with these blocks.

@@ -8,7 +8,6 @@ use clew_model::{LogBlockMeta, TenantId};
 use super::neighbours::{BLOCKS_MAX, OBJECTS_MAX};
 use super::options::{CompactionOptions, saturating_after, saturating_before};
 use crate::compaction::{CompactionJob, OrphanCheckSpec};
-use crate::feature::FeatureLevel;
 use crate::object::{ObjectMeta, ROLLUP_LEVEL, TenantBlock};
 use crate::state::CatalogState;
 use crate::timeline::AgeSource;
@@ -30,8 +29,7 @@ impl CatalogState {
                 (is_outdated || !last.is_complete) && age > last.age.saturating_add(last.age / 2)
             })
         };
-        self.feature_level >= FeatureLevel::LOGS
-            && self.retention_pause.is_none()
+        self.retention_pause.is_none()
             && age >= options.horizon
             && detached_logs(object).any(is_due)
     }

@@ -11,7 +11,6 @@ use super::compaction::is_lease_expired;
 use super::neighbours::DAY;
 use super::options::{CompactionOptions, SamplingAges, nanos};
 use crate::compaction::CompactionJob;
-use crate::feature::FeatureLevel;
 use crate::ids::JobId;
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, TenantBlock};
@@ -28,9 +27,7 @@ impl CatalogState {
     }
 
     pub(super) fn may_sample(&self, options: &CompactionOptions) -> bool {
-        self.feature_level >= FeatureLevel::AGE_SAMPLING
-            && !options.sampling.is_empty()
-            && self.retention_pause.is_none()
+        !options.sampling.is_empty() && self.retention_pause.is_none()
     }
 
     /// Whether an object has reached an age for which it has not been sampled yet.
@@ -122,9 +119,6 @@ impl CatalogState {
         options: &CompactionOptions,
         age: Duration,
     ) -> Option<Vec<ObjectKey>> {
-        if self.feature_level < FeatureLevel::SAMPLING_ACROSS_BLOCKS {
-            return None;
-        }
         let step = options.sampling.reached(tenant, age)?;
         let is_pending = |object: &&Arc<ObjectMeta>| {
             object.block(tenant).is_some() && self.sampled_age(object, tenant) < step

@@ -11,8 +11,7 @@ impl CatalogState {
     /// A refusal must leave the same state as in a release that does not know the command. So this
     /// check comes first.
     pub(super) fn check_level(&self, command: &CatalogCommand) -> Result<(), CommandError> {
-        // A restore pauses retention at any level, so it has to be possible to resume at any level.
-        // The metastore admits no member that does not know the command during the pause.
+        // A restore pauses retention at any level, so old logs resume it at any level.
         if matches!(command, CatalogCommand::ResumeRetention(_)) && self.retention_pause.is_some() {
             return Ok(());
         }

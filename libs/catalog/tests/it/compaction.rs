@@ -392,7 +392,7 @@ fn merges_wait_for_a_checkpoint_but_not_for_ever() {
     let plans_after = |lease_seconds: u64, progress: u64, seconds: u64| {
         let (catalog, now) =
             (MemoryCatalog::with_state(model.state.clone()), UnixNanos(model.time));
-        catalog.propose(RaiseFeatureLevel { to: FeatureLevel::ROLLUP_CHECKPOINTS }, now).unwrap();
+        catalog.propose(RaiseFeatureLevel { to: FeatureLevel::OLDEST }, now).unwrap();
         let (name, node) =
             (Lease::ROLLUP_CHECKPOINTS.to_owned(), NodeId::parse("querier").unwrap());
         catalog
@@ -626,7 +626,6 @@ fn rollups_replace_expired_spans() {
         let drops = model.state.plan_drops(&options, UnixNanos(model.time + after * SECOND));
         drops.map_or(0, |drops| drops.objects.len())
     };
-    assert_eq!(drops(&model, 0), 2, "there may be nodes that do not know such objects");
     model.apply(RaiseFeatureLevel { to: FeatureLevel::ROLLUP_RETENTION });
     assert_eq!(drops(&model, 0), 0, "a job comes first");
     assert_eq!(drops(&model, 3_700), 0, "however late it comes");
@@ -676,7 +675,6 @@ fn merged_objects_are_sampled_once_for_each_age() {
         let now = UnixNanos(model.time + 3_600 * SECOND * after);
         model.state.plan_job(&options, now).map(|plan| plan.inputs)
     };
-    assert_eq!(plan(&model, 100), None, "there may be nodes that cannot do that");
     model.apply(RaiseFeatureLevel { to: FeatureLevel::AGE_SAMPLING });
     assert_eq!((plan(&model, 1), plan(&model, 3)), (None, Some(vec![merged.key])));
     // Parts of its traces may be in flushes of any shard.
@@ -692,10 +690,6 @@ fn merged_objects_are_sampled_once_for_each_age() {
     assert!(spec.age > hours(9) && spec.age < hours(11), "{:?}", spec.age);
     let around: Vec<ObjectKey> = spec.around.iter().flatten().map(|object| object.key).collect();
     assert!(around.len() == 2 && around.contains(&later), "{around:?}");
-    assert!(
-        spec.tenants.iter().all(|tenant_spec| tenant_spec.pending.is_none()),
-        "old nodes would not follow"
-    );
     let kept = vec![merged.key];
     let commit = CommitJob {
         job,
@@ -739,7 +733,7 @@ fn a_sampling_job_knows_which_other_objects_follow_its_decisions() {
     let sampling = SamplingAges { common, ..SamplingAges::default() };
     let options = CompactionOptions { sampling, retention: Retention::default(), ..options() };
     let mut model = CompactionModel::new();
-    model.apply(RaiseFeatureLevel { to: FeatureLevel::SAMPLING_ACROSS_BLOCKS });
+    model.apply(RaiseFeatureLevel { to: FeatureLevel::OLDEST });
     // The first is too long ago. The others are further apart than the horizon.
     for hours in [30, 2, 2, 7] {
         model.flush(0, 1);

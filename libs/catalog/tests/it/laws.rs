@@ -175,7 +175,7 @@ fn catalog_with_open_logs() -> CatalogState {
             roles: RoleSet::ALL,
             features: FeatureRange::SUPPORTED,
         }),
-        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel(4) }),
+        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::OLDEST }),
         CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }),
     ];
     commands.extend((0..3).map(|shard| {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use clew_catalog::{FeatureLevel, PutIncident, RoleSet, SetMute, Topology};
+use clew_catalog::{PutIncident, RoleSet, SetMute, Topology};
 use clew_model::TenantId;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
@@ -25,20 +25,12 @@ const REFUSED_SHARE_MIN: f64 = 0.1;
 const REFUSED_REQUESTS_MIN: u64 = 3;
 
 impl QueryCoordinator {
-    /// Whether every node of the cluster supports incidents.
-    pub fn supports_incidents(&self) -> bool {
-        self.context.router.feature_level() >= FeatureLevel::INCIDENTS
-    }
-
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn stored_incidents(
         &self,
         request: IncidentsRequest,
     ) -> Result<IncidentsResponse, ServiceError> {
-        if !self.supports_incidents() {
-            return Ok(IncidentsResponse::default());
-        }
         let mut client = CompactionServiceClient::new(self.metastore.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX);
         self.catalog.call(Box::pin(client.incidents(request))).await
@@ -52,20 +44,10 @@ impl QueryCoordinator {
         self.propose(request, "incident_refused").await
     }
 
-    /// Whether every node of the cluster supports mute rules.
-    pub fn supports_mutes(&self) -> bool {
-        self.context.router.feature_level() >= FeatureLevel::MUTES
-    }
-
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable, or there are too many rules.
     pub async fn set_mute(&self, request: SetMute) -> Result<(), ServiceError> {
         self.propose(request, "mute_refused").await
-    }
-
-    /// Whether every node of the cluster supports routines and recurring mute rules.
-    pub fn supports_routines(&self) -> bool {
-        self.context.router.feature_level() >= FeatureLevel::ROUTINES
     }
 
     /// Whether the cluster takes the spans of a tenant: a distributor is alive, few of the tenant's

@@ -17,9 +17,6 @@ impl QueryCoordinator {
         &self,
         tenant: &TenantId,
     ) -> Result<Option<SamplingResponse>, ServiceError> {
-        if self.context.router.feature_level() < FeatureLevel::SAMPLING_API {
-            return Ok(None);
-        }
         let mut client = CompactionServiceClient::new(self.metastore.clone());
         let response = client.sampling(SamplingRequest { tenant: tenant.to_string() }).await?;
         Ok(Some(response.into_inner()).filter(|response| response.is_set))

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use clew_catalog::{DeleteSeries, FeatureLevel};
+use clew_catalog::DeleteSeries;
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_query::DeletedNames;
 use clew_rollup::{FamilySet, RollupSelection, RollupSeries};
@@ -50,15 +50,6 @@ impl QueryCoordinator {
         request: &SeriesDeletionRequest,
         hook: &dyn DeletionHook,
     ) -> Result<DeletionResult, ServiceError> {
-        // Check the feature level before any trace is deleted.
-        let (level, needs) = (self.context.router.feature_level(), FeatureLevel::SERIES_DELETION);
-        if level < needs {
-            let message = format!(
-                "deleting series needs feature level {needs}, but the cluster is at {level}: see \
-                 `clew cluster status`"
-            );
-            return Err(ServiceError::new(ErrorKind::Conflict, "feature_level", message));
-        }
         let mut deleted = DeletionResult::default();
         loop {
             let ids = self.find_traces_with_names(tenant, request).await?;
@@ -91,17 +82,14 @@ impl QueryCoordinator {
         names: &[String],
     ) -> Result<u64, ServiceError> {
         let name_hashes = names.iter().map(|name| DeletedNames::hash_name(name)).collect();
-        let keeps_texts = self.context.router.feature_level() >= FeatureLevel::KEPT_TEXTS;
         let command = DeleteSeries {
             tenant: tenant.clone(),
             name_hashes,
             request: self.request_id(),
-            keeps_texts,
+            keeps_texts: true,
         };
         let deletion = self.propose_deletion(command).await?;
-        if keeps_texts {
-            self.drop_quoting_texts(tenant, &DeletedValues::Texts(names.to_vec())).await?;
-        }
+        self.drop_quoting_texts(tenant, &DeletedValues::Texts(names.to_vec())).await?;
         Ok(deletion)
     }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clew_catalog::{DeletionId, FeatureLevel, RecordSlo, SetSlo, SettingVersion};
+use clew_catalog::{DeletionId, RecordSlo, SetSlo, SettingVersion};
 use clew_model::TenantId;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
@@ -42,23 +42,12 @@ impl QueryCoordinator {
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn stored_slos(&self) -> Result<Vec<StoredSlo>, ServiceError> {
-        if self.context.router.feature_level() < FeatureLevel::SLO_API {
-            return Ok(Vec::new());
-        }
         Ok(self.fetch_slos(SlosRequest::default()).await?.slos)
-    }
-
-    /// Whether every node of the cluster supports SLO records.
-    pub fn supports_slo_records(&self) -> bool {
-        self.context.router.feature_level() >= FeatureLevel::SLO_RECORDS
     }
 
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn stored_records(&self, tenant: &TenantId) -> Result<StoredRecords, ServiceError> {
-        if !self.supports_slo_records() {
-            return Ok(StoredRecords::default());
-        }
         let response = self.fetch_slos(SlosRequest { records_of: tenant.to_string() }).await?;
         Ok(StoredRecords { by_key: response.records, revision: response.revision })
     }

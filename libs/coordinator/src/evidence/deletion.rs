@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use clew_catalog::{DropEvidence, EvidenceKey, EvidenceObject, FeatureLevel};
+use clew_catalog::{DropEvidence, EvidenceKey, EvidenceObject};
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_query::{SearchPlan, search_traces};
 use clew_runtime::ServiceError;
@@ -27,7 +27,7 @@ impl QueryCoordinator {
         found: &BTreeSet<TraceId>,
         dry_run: bool,
     ) -> Result<BTreeSet<TraceId>, ServiceError> {
-        if !dry_run && self.context.router.feature_level() >= FeatureLevel::INCIDENTS {
+        if !dry_run {
             // The original of a copy that is still being uploaded may have expired before the search.
             let cancel = DropEvidence { keys: Vec::new(), uploads_of: Some(tenant.clone()) };
             self.propose(cancel, REFUSED).await?;

@@ -66,7 +66,7 @@ impl QueryContext {
         };
         let caches = CacheBudget::new(deps, config.filter_cache_bytes.0);
         let context = QueryContext {
-            indexes: SkipIndexReader::new(bucket.clone(), Arc::clone(&router), deps, &caches),
+            indexes: SkipIndexReader::new(bucket.clone(), deps, &caches),
             router,
             snapshots,
             shards,

@@ -11,7 +11,6 @@ pub(crate) mod scan;
 
 use async_trait::async_trait;
 use clew_block::StepGrid;
-use clew_catalog::FeatureLevel;
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
@@ -228,11 +227,7 @@ impl QueryCoordinator {
     ) -> BoxFuture<'a, Result<PartialResult<Vec<Vec<f64>>>, ServiceError>> {
         Box::pin(async move {
             let duration = |op: &str| format!(" && duration {op} {LONG_SPAN_NANOS}ns");
-            let classes =
-                match self.context.router.feature_level() >= FeatureLevel::PARTITIONED_ROLLUPS {
-                    true => vec![(duration("<="), false), (duration(">"), true)],
-                    false => vec![(String::new(), false)],
-                };
+            let classes = [(duration("<="), false), (duration(">"), true)];
             let mut parts = Vec::new();
             for SpanCountQuery { condition, as_stored } in queries {
                 for (class, by_end) in &classes {
@@ -291,11 +286,7 @@ impl QueryCoordinator {
         grid: StepGrid,
     ) -> Result<MetricsScan<'static>, ServiceError> {
         let weight_attribute = self.context.config.query.weight_attribute.clone();
-        let split_by_result =
-            self.context.router.feature_level() >= FeatureLevel::SPLIT_TRACES_BY_RESULT;
-        MetricsScan::new(
-            &self.context,
-            query::MetricsRequest { weight_attribute, split_by_result, ..with_grid(request, grid) },
-        )
+        let request = query::MetricsRequest { weight_attribute, split_by_result: true, ..request };
+        MetricsScan::new(&self.context, with_grid(request, grid))
     }
 }

@@ -66,16 +66,7 @@ impl RollupReader<'_> {
             context.compute(move || total.add(part.rollup)).await?;
             reservation.set(sum.bytes()).await?;
         }
-        let plan = plan.clone();
-        let finish = move || {
-            let mut rollup = sum.take();
-            // In the legacy format, leaves respond with all series.
-            if plan.options().is_legacy() {
-                rollup.project(plan.selection());
-            }
-            rollup
-        };
-        let rollup = context.compute(finish).await?;
+        let rollup = context.compute(move || sum.take()).await?;
         reservation.set(rollup.bytes() as u64).await?;
         Ok((
             PartialRollup { rollup, inspected: cost.inspected, ..PartialRollup::default() },

@@ -47,7 +47,7 @@ impl<'a> RollupCacheWriter<'a> {
         let is_writer = other.is_none();
         *self.store.head_sums.writer.lock() = other;
         let mut known = self.cluster_view.lock().await;
-        if !is_writer || self.context.rollup_options().is_legacy() {
+        if !is_writer {
             *known = None;
             return Ok(None);
         }

@@ -55,8 +55,7 @@ impl SkipIndexReader {
         ids: impl Fn(ShardId) -> &'a [TraceId],
     ) -> Vec<BlockRef> {
         let mut shards = Vec::new();
-        for mut shard in ShardBlocks::divide(&*self.router, snapshot, SkipIndexKind::Traces, blocks)
-        {
+        for mut shard in ShardBlocks::divide(snapshot, SkipIndexKind::Traces, blocks) {
             let ids = shard.blocks.first().map_or(&[][..], |block| ids(block.object.shard()));
             shards.push(async move {
                 let hashes =
@@ -76,8 +75,7 @@ impl SkipIndexReader {
         clauses: &[ValueClause],
     ) -> ValueCandidates {
         let mut shards = Vec::new();
-        for mut shard in ShardBlocks::divide(&*self.router, snapshot, SkipIndexKind::Values, blocks)
-        {
+        for mut shard in ShardBlocks::divide(snapshot, SkipIndexKind::Values, blocks) {
             shards.push(async move {
                 let mut thinned = Vec::new();
                 for ValueClause { terms, has_grams } in clauses {

@@ -44,7 +44,7 @@ impl SkipIndexReader {
         selection: &'a TagSelection,
     ) -> impl Stream<Item = (SummarisedTags, Vec<BlockRef>)> + Send + use<'a> {
         let mut shards = Vec::new();
-        for shard in ShardBlocks::divide(&*self.router, snapshot, SkipIndexKind::Values, blocks) {
+        for shard in ShardBlocks::divide(snapshot, SkipIndexKind::Values, blocks) {
             shards.push(self.tags_of_shard(shard, selection));
         }
         // A shard has up to 10,000 values for each day.

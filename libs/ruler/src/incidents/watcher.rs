@@ -91,9 +91,6 @@ async fn wait_for_work(ruler: &Ruler) {
     let (clock, mut listed_at) = (&ruler.deps.clock, None);
     loop {
         clock.sleep(ROUND_INTERVAL).await;
-        if !ruler.coordinator.supports_incidents() {
-            continue;
-        }
         if ruler.coordinator.arrivals(false).await.values().any(WatchSchedule::is_worth_watching) {
             return;
         }

@@ -41,7 +41,7 @@ impl DeletionHook for Ruler {
         ids: &[TraceId],
         deletion: BoxFuture<'_, Result<Vec<u64>, ServiceError>>,
     ) -> Result<Vec<u64>, ServiceError> {
-        if ids.is_empty() || !self.coordinator.supports_slo_records() {
+        if ids.is_empty() {
             return deletion.await;
         }
         let (mut slos, mut records) = (self.tenant_slos(tenant).await, Vec::new());

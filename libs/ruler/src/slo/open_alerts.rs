@@ -50,7 +50,7 @@ impl<'a> OpenAlertStore<'a> {
 
     /// The alerts that the last holder of the lease has left open. They are only returned once.
     pub(super) async fn take_over(&mut self) -> Result<Option<Vec<OpenAlert>>, ServiceError> {
-        if self.stored.is_some() || !self.ruler.coordinator.supports_slo_records() {
+        if self.stored.is_some() {
             return Ok(None);
         }
         let records = self.ruler.stored_records(&TenantId::single()).await?;

@@ -52,9 +52,6 @@ struct SloRecorder<'a> {
 
 impl SloRecorder<'_> {
     async fn round(&mut self) -> Result<(), ServiceError> {
-        if !self.ruler.coordinator.supports_slo_records() {
-            return Ok(());
-        }
         for tenant in self.ruler.tenants_with_slos().await {
             let mut slos = self.ruler.tenant_slos(&tenant).await;
             let minute = self.ruler.next_minute();

@@ -33,8 +33,6 @@ impl Ruler {
         if loaded.read_at.is_some_and(|read_at| now.saturating_sub(read_at) < RELOAD_INTERVAL) {
             return loaded;
         }
-        // Until the feature level is known, the metastore is not asked.
-        let is_level_known = self.coordinator.supports_slo_records();
         let in_files = self.slos_in_files(Arc::clone(&loaded.in_files));
         let (in_files, stored) = futures::join!(in_files, self.slos_set_by_api());
         let mut failures = Vec::new();
@@ -46,7 +44,7 @@ impl Ruler {
             Ok(slos) => loaded.stored = slos.into(),
             Err(failure) => failures.push(format!("SLOs that were set by API: {failure}")),
         }
-        loaded.is_current = is_level_known && failures.is_empty();
+        loaded.is_current = failures.is_empty();
         let files = Arc::clone(&loaded.in_files);
         let is_free = |slo: &&Slo| !files.slos().any(|other| self.is_same_slo(other, slo));
         loaded.slos = files.slos().chain(loaded.stored.iter().filter(is_free)).cloned().collect();

@@ -38,8 +38,7 @@ fn served_routes() -> BTreeSet<(PortKind, String)> {
     let (deps, config) = (Deps::system(1), Config::default());
     let (_, topology) = watch::channel(SharedTopology::default());
     let pool = ChannelPool::new(Dialer::new(&deps.clock, None));
-    let horizon = config.ingester.trace_horizon.0;
-    let router = ClusterRouter::new(topology, pool, "here", None, horizon, deps.clock.clone());
+    let router = ClusterRouter::new(topology, pool, "here", None, deps.clock.clone());
     let router = Arc::new(router);
     let parts =
         clew_distributor::DistributorDeps { router: router.clone(), multitenancy_enabled: true };

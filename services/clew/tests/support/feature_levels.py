@@ -1,7 +1,9 @@
-"""Waits for a feature level, and reads responses that depend on it."""
+"""Blocks with the counting rules of an early feature level, and responses that depend on them."""
 
-from cluster import wait_until
 from harness import assert_ok
+
+# A process with these variables flushes with the counting rules V1, as 0.2.0 did.
+OLD_RULES = {"FAILPOINTS": "flush::old_rules=return"}
 
 READS, ROUNDS = (f"clew_querier_rollup_checkpoint_{name}_total" for name in ["reads", "rounds"])
 
@@ -11,7 +13,3 @@ def get(server, path, **parameters):
     assert_ok(answer, path)
     assert "X-Clew-Partial" not in answer.headers
     return answer.json()
-
-
-def wait_for_level(server, level):
-    wait_until(lambda: server.get("/status/cluster").json()["feature_level"]["level"] >= level, "the feature level")

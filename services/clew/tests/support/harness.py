@@ -201,13 +201,12 @@ class Clew:
 
     def wait_formed(self, timeout=60):
         """A new process can be ready before its metastore has placed the shards and raised the feature level."""
-        is_held = self.binary != BINARY or "metastore.feature_level_max=1" in self.settings
         until = time.monotonic() + timeout
         while time.monotonic() < until and self.process.poll() is None:
             done = run_clew("cluster", "status", "--json", "--addr", self.rpc_addr)
             if done.returncode == 0:
                 status = json.loads(done.stdout)
-                if status["shards"] and (is_held or status["feature_level"]["level"] > 1):
+                if status["shards"] and status["feature_level"]["level"] == status["feature_level"]["next"]:
                     return
             time.sleep(0.1)
         raise AssertionError(f"no shards, or no feature level\n{self.tail()}")

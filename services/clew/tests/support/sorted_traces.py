@@ -4,7 +4,6 @@ import dataclasses
 import random
 import time
 
-from cluster import wait_until
 from harness import assert_ok
 from ledger import request, span
 
@@ -79,9 +78,3 @@ def read_page(server, query, **parameters):
     assert_ok(answer, query)
     assert "status" not in answer.json(), answer
     return answer.json()
-
-
-def start_server(clew, *settings):
-    server = clew(*settings)
-    wait_until(lambda: server.get("/status/cluster").json()["feature_level"]["level"] >= 5, "the feature level")
-    return server

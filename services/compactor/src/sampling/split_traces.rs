@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 
 use clew_block::{BlockError, RemovedTraces};
-use clew_catalog::FeatureLevel;
 use clew_model::otlp::view::SpanView;
 use clew_model::{TimeInterval, Trace, TraceId, inject_bug};
 use clew_rollup::{FamilySet, Rollup, RollupSelection, SeriesFamily};
@@ -59,11 +58,9 @@ pub(super) async fn count_split_traces(
 ) -> Result<SplitTraceCounts, CompactorError> {
     inject_bug!("bug::fragments_count_alone", return Ok(SplitTraceCounts::default()));
     let context = job.context;
-    // An earlier job may have heard of the new level before this one.
-    let counts_ahead = context.feature_level >= FeatureLevel::JOINED_SAMPLING;
     let is_split = |trace: &TraceRecord| {
         matches!(trace.status, TraceStatus::ProbablyRemoved | TraceStatus::RemovedElsewhere)
-            || counts_ahead && trace.total_spans > trace.spans
+            || trace.total_spans > trace.spans
     };
     let is_dropped = |decision: &TraceDecision| {
         use SamplingOutcome::{Evaluated, RemovedElsewhere};
@@ -91,7 +88,7 @@ pub(super) async fn count_split_traces(
             fragments.extend(own.into_iter().map(|fragment| (fragment, false)));
         }
         for (block, followers) in neighbours.blocks.iter().zip(&neighbours.followers) {
-            let follows = |id: &&TraceId| counts_ahead && followers.binary_search(id).is_ok();
+            let follows = |id: &&TraceId| followers.binary_search(id).is_ok();
             let ids = Vec::from_iter(ids.iter().filter(follows).copied());
             let others = fetch_fragments(context, block, &ids).await?;
             fragments.extend(others.into_iter().map(|fragment| (fragment, true)));

@@ -1,21 +1,24 @@
 //! Sampling keeps or drops each trace as a whole, and rollups count all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockOptions};
+use clew_block::{
+    Block, BlockMeta, BlockOptions, BlockWriter, SpanTable, TablePrefix, TraceFlags, write_block,
+};
 use clew_catalog::*;
 use clew_compactor::{CompactorConfig, SamplingConfig};
 use clew_model::otlp::view::kind;
 use clew_model::otlp::view::status;
 use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_model::semconv::CountingRules;
-use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos};
 use clew_rollup::{RollupOptions, RollupSelection, SeriesFamily};
+use clew_runtime::Rng;
 use clew_runtime::units::HumanDuration;
-use clew_runtime::{MetricsRegistry, Rng};
 use clew_sampling::{KeepRatio, TraceHash};
 
 use crate::faulty_bucket::{Fixture, options};
@@ -143,11 +146,10 @@ async fn flush<'a>(
 }
 
 /// With `is_merged`, jobs join most fragments. Otherwise, each flush stays a block of its own.
-async fn check_traces_are_kept_or_dropped_whole(seed: u64, level: FeatureLevel, is_merged: bool) {
+async fn check_traces_are_kept_or_dropped_whole(seed: u64, is_merged: bool) {
     let sampling = SamplingAges { common: vec![6 * HOUR, 24 * HOUR], ..SamplingAges::default() };
     let input_bytes_max = if is_merged { options().input_bytes_max } else { 1 };
     let mut fixture = Fixture::with(CompactionOptions { sampling, input_bytes_max, ..options() });
-    fixture.metastore.propose(RaiseFeatureLevel { to: level });
     let rng = Rng::seeded(seed);
     let id =
         || TraceId((u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64())).to_be_bytes());
@@ -186,16 +188,10 @@ async fn check_traces_are_kept_or_dropped_whole(seed: u64, level: FeatureLevel, 
         assert_eq!(found.counted, expected, "seed {seed}: rollups after {hours} hours");
         assert!(!found.options.iter().any(RollupOptions::is_legacy), "inputs were not legacy");
         for (id, spans) in traces.iter().filter(|(id, _)| **id != deleted) {
-            if level >= FeatureLevel::SAMPLING_ACROSS_BLOCKS {
-                let weight = if is_kept(spans) {
-                    1.0
-                } else {
-                    keep_ratio.weight(TraceHash::from_trace_id(id))
-                };
-                let expected = (is_kept(spans) || keep_ratio.keeps(TraceHash::from_trace_id(id)))
-                    .then_some(weight);
-                assert_eq!(found.weights.get(id).copied(), expected, "seed {seed}: {id}, {hours}h");
-            }
+            let hash = TraceHash::from_trace_id(id);
+            let weight = if is_kept(spans) { 1.0 } else { keep_ratio.weight(hash) };
+            let expected = (is_kept(spans) || keep_ratio.keeps(hash)).then_some(weight);
+            assert_eq!(found.weights.get(id).copied(), expected, "seed {seed}: {id}, {hours}h");
             let Some(stored) = found.spans.get(id) else {
                 assert!(hours > 0 && !is_kept(spans), "seed {seed}: {id} went after {hours} hours");
                 continue;
@@ -232,20 +228,7 @@ async fn check_traces_are_kept_or_dropped_whole(seed: u64, level: FeatureLevel, 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_trace_is_kept_or_dropped_whole() {
     for seed in 0..6 {
-        check_traces_are_kept_or_dropped_whole(
-            seed,
-            FeatureLevel::SAMPLING_ACROSS_BLOCKS,
-            seed % 2 == 0,
-        )
-        .await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_trace_is_torn_during_an_upgrade() {
-    for seed in 0..2 {
-        check_traces_are_kept_or_dropped_whole(seed, FeatureLevel::AGE_SAMPLING, seed % 2 == 0)
-            .await;
+        check_traces_are_kept_or_dropped_whole(seed, seed % 2 == 0).await;
     }
 }
 
@@ -255,7 +238,6 @@ async fn a_job_keeps_its_number_while_it_waits_for_an_earlier_one() {
     let sampling = SamplingAges { common: vec![6 * HOUR], ..SamplingAges::default() };
     let mut fixture = Fixture::with(CompactionOptions { sampling, ..options() });
     let metastore = fixture.metastore.clone();
-    metastore.propose(RaiseFeatureLevel { to: FeatureLevel::SAMPLING_ACROSS_BLOCKS });
     for id in 1..=4 {
         let span = TestSpan { id, parent: id - 1, name: "middle", fails: false, flush: 0 };
         flush(&mut fixture, [(&TraceId([1; 16]), &span)]).await;
@@ -284,37 +266,54 @@ async fn a_job_keeps_its_number_while_it_waits_for_an_earlier_one() {
 
 #[tokio::test]
 async fn traces_are_counted_again_if_the_options_of_rollups_change() {
-    let sampling = SamplingAges { common: vec![6 * HOUR, 24 * HOUR], ..SamplingAges::default() };
+    let sampling = SamplingAges { common: vec![24 * HOUR], ..SamplingAges::default() };
     let mut fixture = Fixture::with(CompactionOptions { sampling, ..options() });
-    fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::PARTITIONED_ROLLUPS });
+    // A block as release 0.1.0 has sampled it: 70 traces are left, and its rollup counts 100.
     let legacy = RollupOptions::legacy(false);
-    fixture.blocks = BlockOptions { rollup: Some(legacy.clone()), ..BlockOptions::default() };
     let root = TestSpan { id: 1, parent: 0, name: "first", fails: false, flush: 0 };
-    let ids = Vec::from_iter((1..=100).map(|id| TraceId([id; 16])));
-    flush(&mut fixture, ids.iter().map(|id| (id, &root))).await;
-    let rules = vec!["keep 20% after 24h".to_owned(), "keep 60% after 6h".to_owned()];
-    let sampling = SamplingConfig { rules, traces_per_hour_min: 0, ..SamplingConfig::default() };
-    let poll_interval = HumanDuration::millis(2);
-    let config = CompactorConfig { poll_interval, sampling, ..CompactorConfig::default() };
-    let sample = async |fixture: &mut Fixture, hours: u32, config: CompactorConfig| {
-        let ahead = u64::try_from((hours * HOUR).as_nanos()).unwrap();
-        fixture.metastore.ahead.store(ahead, Ordering::Relaxed);
-        // Each compactor registers its metrics.
-        fixture.deps.metrics = MetricsRegistry::default();
-        let stop = fixture.start(config);
-        fixture.settle().await;
-        stop.stop();
-        read_bucket(fixture).await
+    let start = fixture.deps.clock.now_unix().0 - u64::try_from((24 * HOUR).as_nanos()).unwrap();
+    let spans = (1..=100).map(|id| encode_span(&TraceId([id; 16]), &root, UnixNanos(start)));
+    let mut table = SpanTable::new(1);
+    table.push(&Bytes::from(encode_request(&[], spans))).unwrap();
+    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
+    let old = BlockOptions { rollup: Some(legacy.clone()), ..BlockOptions::default() };
+    let write_sampled = |mut meta: BlockMeta| {
+        let bytes = Bytes::from(write_block(&rows, &old, meta.clone()).unwrap());
+        let at = |range: &Range<u64>| {
+            bytes.slice(usize::try_from(range.start).unwrap()..usize::try_from(range.end).unwrap())
+        };
+        let whole = Block::open(&bytes).unwrap();
+        let section = at(&whole.rollup_range().unwrap());
+        let (rollup, _) = whole.read_rollup(&section, &RollupSelection::ALL).unwrap();
+        let entry = &whole.pages().entries()[0];
+        let page = whole.page(0, &at(&entry.bytes), &at(&entry.columns)).unwrap();
+        meta.compaction_meta.is_downsampled = true;
+        let mut writer = BlockWriter::new(&old, meta, 0).unwrap();
+        for trace in page.all_traces(whole.records()).unwrap().into_iter().take(70) {
+            writer.push_trace(&trace, TraceFlags::default()).unwrap();
+        }
+        writer.keep_rollup(&rollup, TimeInterval { start, end: start + 1_000 }).unwrap();
+        writer.finish().unwrap()
     };
-    // The first compactor has not heard of the feature level yet.
-    let before = sample(&mut fixture, 7, config.clone()).await;
+    fixture.flush_block(write_sampled).await;
+    let before = read_bucket(&fixture).await;
     assert_eq!((before.counted, before.calls, &before.options), (100, 0, &vec![legacy]));
-    fixture.feature_level = FeatureLevel::PARTITIONED_ROLLUPS;
-    let after = sample(&mut fixture, 25, CompactorConfig { block_spans_max: 5, ..config }).await;
+
+    let ahead = u64::try_from((25 * HOUR).as_nanos()).unwrap();
+    fixture.metastore.ahead.store(ahead, Ordering::Relaxed);
+    let rules = vec!["keep 20% after 24h".to_owned()];
+    let _stop = fixture.start(CompactorConfig {
+        poll_interval: HumanDuration::millis(2),
+        sampling: SamplingConfig { rules, traces_per_hour_min: 0, ..SamplingConfig::default() },
+        block_spans_max: 5,
+        ..CompactorConfig::default()
+    });
+    fixture.settle().await;
+    let after = read_bucket(&fixture).await;
     assert!(after.options.len() > 1 && after.spans.len() < before.spans.len());
-    assert!(after.options.iter().all(|options| options.rules == CountingRules::V1));
+    assert!(after.options.iter().all(|options| options.rules == CountingRules::V4));
     // The traces that were still there are now calls from `user`.
-    assert_eq!((after.counted, after.calls), (100, 2 * before.spans.len() as u64));
+    assert_eq!((after.counted, after.calls), (100, 2 * 70));
 }
 
 #[tokio::test]
@@ -322,7 +321,6 @@ async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
     let retention = Retention { age: Some(HOUR), bytes: None };
     let rollups = Some(48 * HOUR);
     let mut fixture = Fixture::with(CompactionOptions { retention, rollups, ..options() });
-    fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::ROLLUP_RETENTION });
     // Most traces take several pages.
     fixture.blocks = BlockOptions { rollup: None, page_bytes: 100, ..BlockOptions::default() };
     let rng = Rng::seeded(1);
@@ -337,7 +335,7 @@ async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
     fixture.settle().await;
     let found = read_bucket(&fixture).await;
     assert_eq!((found.spans.len(), found.counted), (0, spans.count() as u64));
-    assert_eq!(found.options, [RollupOptions::legacy(false)]);
+    assert_eq!(found.options, [RollupOptions::DEFAULT.with_rules(CountingRules::V4)]);
 }
 
 #[tokio::test]
@@ -347,7 +345,6 @@ async fn rare_requests_stay_with_and_without_roots() {
     for parent in [0, 9] {
         let sampling = SamplingAges { common: vec![6 * HOUR], ..SamplingAges::default() };
         let mut fixture = Fixture::with(CompactionOptions { sampling, ..options() });
-        fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::SAMPLING_ACROSS_BLOCKS });
         let mut spans = Vec::new();
         for (id, name) in (1..=100).zip(RARE.into_iter().chain(std::iter::repeat("browse"))) {
             let top = TestSpan { id: 2, parent, name, fails: false, flush: 0 };

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use clew_catalog::FeatureLevel;
 use clew_model::inject_bug;
 
 use super::{Shard, as_gauge};
@@ -65,8 +64,7 @@ impl Shard {
     fn drain_limits(&self, age: Duration, flush: &FlushConfig) -> Option<DrainLimits> {
         inject_bug!("bug::no_drain", return None);
         let wait = flush.drain_max.0.min(flush.age_max.0.saturating_sub(age));
-        let is_supported = self.topology.borrow().feature_level >= FeatureLevel::DRAINING_SEGMENTS;
-        is_supported.then(|| DrainLimits {
+        Some(DrainLimits {
             deadline: self.deps.clock.monotonic().saturating_add(wait),
             spans_max: 2 * u64::from(flush.spans_max),
             bytes_max: flush.bytes_max.as_usize().saturating_mul(2),

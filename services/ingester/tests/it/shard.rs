@@ -104,7 +104,13 @@ struct RunningIngester {
     stop: StopToken,
 }
 
-async fn start(dir: &Path, metastore: FakeMetastore, config: IngesterConfig) -> RunningIngester {
+async fn start(
+    dir: &Path,
+    metastore: FakeMetastore,
+    mut config: IngesterConfig,
+) -> RunningIngester {
+    // Each append of these tests has whole traces.
+    config.flush.drain_max = HumanDuration(Duration::ZERO);
     let deps = Deps::system(2);
     let store = LogStore::open(&dir.join("raft"), &LogOptions::default(), &deps).unwrap();
     let host = RaftHost::new(store.clone(), Arc::new(NoPeers), deps.clone());

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::{
-    CatalogCommand, CatalogView, CommandOutcome, FeatureLevel, FeatureRange, NodeId, RegisterNode,
-    RoleSet, Topology,
+    CatalogCommand, CatalogState, CatalogView, CommandOutcome, FeatureLevel, FeatureRange, NodeId,
+    RegisterNode, RoleSet, Topology,
 };
 use clew_metastore::{Metastore, MetastoreConfig, MetastoreDeps};
 use clew_model::UnixNanos;
@@ -120,7 +120,7 @@ impl TestMember {
             zone: String::new(),
             capacity: 1,
             roles: RoleSet::ALL,
-            features: FeatureRange::default(),
+            features: FeatureRange::SUPPORTED,
         });
         let command = Bytes::from(command.encode(UnixNanos(5)));
         let response = self.catalog().apply(ApplyRequest { command }).await.unwrap().into_inner();
@@ -269,6 +269,39 @@ impl TestMember {
             Err(_) => (0, Vec::new()),
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_catalog_is_raised_once_no_old_member_runs() {
+    let dirs: Vec<TempDir> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
+    let addrs = addresses();
+    let mut members = Vec::new();
+    for (dir, addr) in dirs.iter().zip(&addrs) {
+        members.push(open_as(dir.path(), addr, &addrs, release(1, 7)).await.unwrap());
+    }
+    let formed = join_all(members.iter().map(|member| member.metastore.bootstrap()));
+    with_timeout(formed).await.into_iter().for_each(|formed| formed.unwrap());
+    let level = |member: &TestMember| member.metastore.inspect(CatalogState::feature_level);
+
+    // A rolling upgrade does not get past its first member, which can be taken back.
+    members.remove(0).stop().await;
+    let first = open(dirs[0].path(), &addrs[0], &addrs).await;
+    let started = Clock::system().timeout(Duration::from_secs(2), first.metastore.bootstrap());
+    assert!(started.await.is_none(), "two members would not understand the level");
+    assert!(members.iter().all(|member| level(member) == FeatureLevel::FIRST));
+
+    // A majority is enough once the others have stopped.
+    for member in members {
+        member.stop().await;
+    }
+    let second = open(dirs[1].path(), &addrs[1], &addrs).await;
+    let started = join_all([first.metastore.bootstrap(), second.metastore.bootstrap()]);
+    with_timeout(started).await.into_iter().for_each(|started| started.unwrap());
+    // A view waits until the member has applied all that is committed.
+    second.view().await;
+    assert_eq!(level(&second), FeatureLevel::OLDEST);
+    first.stop().await;
+    second.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -70,7 +70,7 @@ async fn register(client: &mut Client, name: &str) -> CommandOutcome {
         zone: String::new(),
         capacity: 1,
         roles: RoleSet::ALL,
-        features: FeatureRange::default(),
+        features: FeatureRange::SUPPORTED,
     });
     let command = Bytes::from(command.encode(clew_model::UnixNanos(5)));
     let response = client.apply(ApplyRequest { command }).await.unwrap().into_inner();

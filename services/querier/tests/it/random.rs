@@ -115,7 +115,7 @@ async fn check(steps: Vec<WorkloadStep>, limit: usize, start: u64, length: u64, 
     }
     if limit == 1 {
         // Queries do not depend on the feature level.
-        *cluster.level.lock() = FeatureLevel::FIRST;
+        *cluster.level.lock() = FeatureLevel::OLDEST;
     }
     for step in &steps {
         match step {

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_catalog::{CatalogView, FeatureLevel, Lease, ObjectKey};
+use clew_catalog::{CatalogView, Lease, ObjectKey};
 use clew_model::TenantId;
 use clew_rollup::Minute;
 use clew_runtime::{ServiceError, StopToken};
@@ -156,9 +156,8 @@ impl<'a> RollupCheckpointer<'a> {
     async fn round(&mut self) -> Result<(), ServiceError> {
         let (writer, context) = (self.writer, self.writer.context);
         let began = context.clock.monotonic();
-        let is_supported = context.router.feature_level() >= FeatureLevel::ROLLUP_CHECKPOINTS;
         let view = self.updates.run_during(Box::pin(writer.view_for_sums())).await?;
-        let Some(view) = view.filter(|_| is_supported) else {
+        let Some(view) = view else {
             *self = RollupCheckpointer::new(writer);
             writer.store.head_sums.set_tenants(std::iter::empty());
             self.count_round(began);

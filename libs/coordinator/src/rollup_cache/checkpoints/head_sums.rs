@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_catalog::FeatureLevel;
 use clew_model::{TenantId, TimeRange, inject_bug};
 use clew_proto::query::v1::{HeadSums, HeadSumsRequest, HeadSumsResponse};
 use clew_rollup::{FamilySet, SeriesFamily};
@@ -121,9 +120,6 @@ impl HeadSumsDirectory {
     ) -> Option<(TenantSnapshot, Duration)> {
         let freshness = ReadFreshness::current()?;
         let max_age = freshness.max_age().filter(|age| !age.is_zero())?;
-        if context.router.feature_level() < FeatureLevel::DIVIDED_CHECKPOINTS {
-            return None;
-        }
         let mut snapshot = context.snapshots.take(tenant, ShardSelection::BlocksOnly).await.ok()?;
         context.checkpoint_start(&snapshot)?;
         let misses = u64::from(max_age >= DEMANDED_AGE_MIN);

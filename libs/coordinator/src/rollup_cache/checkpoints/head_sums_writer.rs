@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_catalog::FeatureLevel;
 use clew_model::{TenantId, inject_bug};
 use clew_proto::query::v1::{Cut, HeadSums, RollupCheckpoint};
 use clew_rollup::{FamilySet, Minute};
@@ -143,8 +142,7 @@ impl HeadSumsWriter {
         let matched =
             scope.match_checkpoint(Arc::clone(manifest), &context.rollup_options()).await?;
         let matched = matched.ok_or_else(|| merge_error("the checkpoint is out of date"))?;
-        let prefers_increments = has_few_new_entries(&self.cuts, &snapshot.cuts)
-            && context.router.feature_level() >= FeatureLevel::INCREMENTAL_HEAD_SUMS;
+        let prefers_increments = has_few_new_entries(&self.cuts, &snapshot.cuts);
         let mut sums = None;
         if let Some((summed, latest)) = self.summed.take().zip(latest)
             && prefers_increments

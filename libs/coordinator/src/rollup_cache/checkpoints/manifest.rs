@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clew_block::BlockFooter;
-use clew_catalog::{FeatureLevel, ObjectKey, ShardId, ShardView};
+use clew_catalog::{ObjectKey, ShardId, ShardView};
 use clew_model::time::HOUR_NANOS;
 use clew_model::{UnixNanos, inject_bug};
 use clew_proto::query::v1::RollupCheckpoint;
@@ -39,7 +39,7 @@ impl QueryContext {
     /// The first minute that the checkpoints of a tenant should have. `None` if it should have none.
     pub(super) fn checkpoint_start(&self, snapshot: &TenantSnapshot) -> Option<Minute> {
         let bytes_min = self.config.merge_rollups_above.0.saturating_mul(BYTES_MIN_FACTOR);
-        if bytes_min == 0 || self.router.feature_level() < FeatureLevel::ROLLUP_CHECKPOINTS {
+        if bytes_min == 0 {
             return None;
         }
         // Twice as long as it takes until an hour can be merged.

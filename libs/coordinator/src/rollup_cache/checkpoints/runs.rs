@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use clew_catalog::FeatureLevel;
 use clew_model::time::HOUR_MINUTES;
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::rollup_checkpoint::Run;
@@ -82,10 +81,7 @@ impl RunWriter<'_> {
         history: &RunHistory,
     ) -> Result<Vec<Run>, ServiceError> {
         let context = self.reader.scope.context;
-        let mut queriers = context.placer.available(&context.router.queriers());
-        if context.router.feature_level() < FeatureLevel::DIVIDED_CHECKPOINTS {
-            queriers.clear();
-        }
+        let queriers = context.placer.available(&context.router.queriers());
         let wanted = spec.bytes / context.config.merge_rollups_above.0.max(1);
         // An object is held in memory until it is uploaded.
         let fitting = spec.bytes.div_ceil(context.reads.query_limit() / OBJECT_MEMORY_DIVISOR);

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::CatalogView;
-use clew_model::semconv::CountingRules;
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_model::{TenantId, TimeRange};
 use clew_query::{PartialRollup, RollupPlan};
@@ -15,7 +14,6 @@ use clew_runtime::{ServiceError, StopToken};
 use super::fingerprint::PeriodInputs;
 use super::key::{MergedRollupKey, PREFIX, parse_listing};
 use super::period::RollupPeriod;
-use super::reader::{merged_families, merged_totals};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::RollupCacheWriter;
@@ -124,7 +122,7 @@ impl<'a> RollupMerger<'a> {
                 continue;
             };
             let is_large = match key.period.length {
-                DAY_MINUTES => parts_bytes >= LARGE_PERIOD_BYTES && divides_periods(&options),
+                DAY_MINUTES => parts_bytes >= LARGE_PERIOD_BYTES,
                 _ => !parts.is_empty(),
             };
             let partitions =
@@ -190,9 +188,7 @@ impl<'a> RollupMerger<'a> {
             let mut inputs = inputs_of(periods.clone());
             inputs.retain(|_, inputs| inputs.block_bytes >= bytes_min);
             let large_hours = inputs.iter().filter(|(period, inputs)| {
-                period.length == HOUR_MINUTES
-                    && inputs.block_bytes >= large_hour_bytes(bytes_min)
-                    && divides_periods(options)
+                period.length == HOUR_MINUTES && inputs.block_bytes >= large_hour_bytes(bytes_min)
             });
             let quarters = large_hours.flat_map(|(hour, _)| hour.parts()).collect();
             for (period, PeriodInputs { fingerprint, .. }) in
@@ -203,11 +199,6 @@ impl<'a> RollupMerger<'a> {
         }
         wanted
     }
-}
-
-/// Earlier releases expect every hour to have minutes, and cannot read sums of these rules.
-fn divides_periods(options: &RollupOptions) -> bool {
-    options.rules >= CountingRules::V3
 }
 
 /// A low `querier.merge_rollups_above` also lowers this limit, so that small data sets have all layouts.
@@ -247,7 +238,7 @@ impl RollupCacheWriter<'_> {
             (key.period, self.context.snapshots.take(tenant, ShardSelection::All).await?);
         let selection = RollupSelection {
             step: steps[0],
-            families: merged_families(options),
+            families: FamilySet::ALL,
             ..select_all(period.minutes(), options)
         };
         let plan = RollupPlan::new(selection).with_options(options.clone());
@@ -268,29 +259,10 @@ impl RollupCacheWriter<'_> {
         snapshot.head_split_ids.clear();
         let snapshot = &snapshot;
         let read = |plan: RollupPlan| async move {
-            let (mut selections, families) =
-                (vec![plan.selection().clone()], merged_totals(options));
-            if families != FamilySet::NONE {
-                selections.push(RollupSelection {
-                    families,
-                    names: false,
-                    ..plan.selection().clone()
-                });
-            }
-            let (mut sum, mut reservations) = (PartialRollup::default(), Vec::new());
-            for selection in selections {
-                let (plan, mut missing) =
-                    (plan.with_selection(selection), MissingSources::default());
-                let step = self.reader(snapshot, &plan).read(&plan, &mut missing).await;
-                let (PartialRollup { rollup, .. }, reservation) = require_complete(step, &missing)?;
-                reservations.push(reservation);
-                let add = move || {
-                    sum.rollup.merge(rollup);
-                    sum
-                };
-                sum = self.context.compute(add).await?;
-            }
-            Ok(sum)
+            let mut missing = MissingSources::default();
+            let step = self.reader(snapshot, &plan).read(&plan, &mut missing).await;
+            let (PartialRollup { rollup, .. }, _reservation) = require_complete(step, &missing)?;
+            Ok(PartialRollup { rollup, ..PartialRollup::default() })
         };
         let blocks = &snapshot.select_blocks(plan.range(), |_| true);
         let spec = SumSpec { tenant, plan: &plan, steps, blocks };

@@ -4,9 +4,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use clew_model::inject_bug;
-use clew_model::semconv::CountingRules;
 use clew_query::{RollupPlan, RollupSum};
-use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupOptions, RollupSelection, SeriesFamily};
+use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 use futures::FutureExt;
@@ -19,25 +18,6 @@ use crate::fanout::leaf_query::RollupLeafQuery;
 use crate::rollup_cache::RollupReader;
 use crate::rollup_cache::reader::has_dimensions;
 use crate::rollup_cache::store::{DAMAGED, StoredRollup};
-
-/// The families that merged rollups have in full.
-pub(crate) fn merged_families(options: &RollupOptions) -> FamilySet {
-    match options.rules {
-        rules if rules >= CountingRules::V3 => FamilySet::ALL,
-        CountingRules::V2 => {
-            FamilySet::ALL.without(SeriesFamily::OwnTimes).without(SeriesFamily::Gaps)
-        }
-        _ => FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]),
-    }
-}
-
-/// Those that they only have without names.
-pub(crate) fn merged_totals(options: &RollupOptions) -> FamilySet {
-    match options.rules == CountingRules::V2 {
-        true => FamilySet::from_slice(&[SeriesFamily::OwnTimes, SeriesFamily::Gaps]),
-        false => FamilySet::NONE,
-    }
-}
 
 /// Number of merged rollups that one query decodes concurrently.
 const SLICES_AT_ONCE: usize = 3;
@@ -162,13 +142,7 @@ impl RollupReader<'_> {
         let snapshot = self.scope.snapshot;
         let (selection, options) = (plan.selection(), plan.options());
         let bytes_min = self.scope.context.config.merge_rollups_above.0;
-        let is_merged = |family| {
-            merged_families(options).contains(family)
-                || !selection.names && merged_totals(options).contains(family)
-        };
-        if options.is_legacy()
-            || !selection.families.iter().all(is_merged)
-            || !has_dimensions(plan)
+        if !has_dimensions(plan)
             || bytes_min == 0
             || !snapshot.has_block_bytes(time_range(&selection.minutes), bytes_min)
         {

@@ -18,8 +18,7 @@ def start(clew, *settings, env=None):
     return server, Ledger(server)
 
 
-@pytest.mark.parametrize("setting, is_split", [
-    ("metastore.shards=1", False), ("ingester.flush.drain_max=0s", True), ("metastore.feature_level_max=5", True)])
+@pytest.mark.parametrize("setting, is_split", [("metastore.shards=1", False), ("ingester.flush.drain_max=0s", True)])
 def test_a_flush_waits_for_the_rest_of_its_traces(clew, setting, is_split):
     server, ledger = start(clew, setting)
     # Until its first flush, a leader may not have loaded its filters, and then marks every trace.

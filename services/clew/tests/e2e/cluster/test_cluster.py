@@ -206,7 +206,7 @@ def test_the_feature_level_rises_by_itself_and_dead_nodes_can_be_forgotten(clust
     level = wait_until(lambda: (found := cluster.status()["feature_level"])["level"] == 9 and found,
                        "level 9")
     assert level == {"level": 9, "next": 9, "held_by": []}
-    assert all(node["feature_levels"] == {"oldest": 1, "newest": 9}
+    assert all(node["feature_levels"] == {"oldest": 8, "newest": 9}
                for node in cluster.status()["nodes"])
     addr = cluster.nodes[0].rpc_addr
     assert "level 9\n" in run_clew("cluster", "status", "--addr", addr).stdout
@@ -229,15 +229,12 @@ def test_the_feature_level_rises_by_itself_and_dead_nodes_can_be_forgotten(clust
 
 
 def test_a_cluster_is_held_at_its_level(clew):
-    """So that the release before can be gone back to; what came later is refused with the reason."""
-    held = Cluster(clew, settings=[*SETTINGS, "metastore.feature_level_max=1"])
+    """So that the release before can be gone back to."""
+    refused = run_clew("config", "--set", "metastore.feature_level_max=7")
+    assert refused.returncode == 2 and "Set it to 8" in refused.stderr, refused
+    held = Cluster(clew, settings=[*SETTINGS, "metastore.feature_level_max=8"])
     held.wait_healthy()
-    assert held.status()["feature_level"] == {"level": 1, "next": 1, "held_by": []}
-    querier = clew(f"metastore.members=[{held.members}]", "node.name=shortlived",
-                   f"bucket.url={held.bucket}", roles=["querier"])
-    querier.kill9()
-    wait_until(lambda: "this needs feature level 2, but the cluster is at 1" in run_clew(
-        "cluster", "forget", "shortlived", "--addr", held.nodes[0].rpc_addr).stderr, "a refusal")
+    assert held.status()["feature_level"] == {"level": 8, "next": 8, "held_by": []}
 
 
 @pytest.mark.long

@@ -15,7 +15,7 @@ import pytest
 
 from harness import BINARY, clean_env, free_ports, run_clew
 from ledger import Ledger, request, span
-from sorted_traces import SECOND, ids, make_traces, plain_sort, start_server, store
+from sorted_traces import SECOND, ids, make_traces, plain_sort, store
 
 HOSTILE = "a\x1b[2J\r\n\x9b\u202eb"
 ESCAPED = r"a\u{1b}[2J\r\n\u{9b}\u{202e}b"
@@ -29,7 +29,7 @@ def number(value):
 
 @pytest.fixture(scope="module")
 def stored(clew_of_module):
-    server, traces = start_server(clew_of_module), make_traces(120)
+    server, traces = clew_of_module(), make_traces(120)
     ledger, start = Ledger(server), (int(time.time()) - 300) * SECOND
     store(traces, ledger.send, server.flush)
 

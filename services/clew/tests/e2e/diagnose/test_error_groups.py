@@ -10,7 +10,7 @@ from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
 from cluster import wait_until
 from compaction import blocks, command
-from feature_levels import READS, ROUNDS, get, wait_for_level
+from feature_levels import OLD_RULES, READS, ROUNDS, get
 from harness import Clew, http
 from ledger import Ledger, attribute, request, span
 from log_records import record, send
@@ -86,7 +86,6 @@ def test_full_names_in_a_message_make_one_group(server: Clew) -> None:
 def test_a_logged_exception_names_its_group_wherever_it_is_stored(clew: Start, checkpoints: bool) -> None:
     server = clew("metastore.shards=1", "compactor.fan_in=4", "compactor.poll_interval=200ms",
                   f"querier.merge_rollups_above={int(checkpoints)}")
-    wait_for_level(server, 6)
     requests = Requests(server)
     early, along, late = ([requests.new(http__status_code=500) for _ in range(count)] for count in (2, 3, 4))
 
@@ -121,7 +120,6 @@ def test_a_logged_exception_names_its_group_wherever_it_is_stored(clew: Start, c
 
 def test_counts_outlive_spans_but_messages_do_not(clew: Start) -> None:
     server = clew(*sampled("keep 10% after 4s", least=0), "compactor.fan_in=2")
-    wait_for_level(server, 6)
     requests = Requests(server)
     logged = [requests.new() for _ in range(100)]
     requests.log(logged, "failed", type="Error", message="logged secret")
@@ -147,17 +145,13 @@ def test_counts_outlive_spans_but_messages_do_not(clew: Start) -> None:
 
 
 def test_failures_from_before_the_upgrade_are_in_the_same_groups(clew: Start) -> None:
-    held = "metastore.feature_level_max=5"
-    server = clew(held)
-    wait_for_level(server, 5)
+    server = clew(run=False).start(env=OLD_RULES)
     requests = Requests(server)
     requests.send([requests.thrown("old", minutes_ago=8), requests.thrown("seen before", minutes_ago=300)])
     [(old_id, _)] = requests.counts("id")
     server.flush()
     server.stop()
-    server.settings.remove(held)
     server.start()
-    wait_for_level(server, 6)
     requests.send([requests.thrown("old", minutes_ago=ago) for ago in (8, 1)] + [requests.thrown("seen before")])
     assert (old_id, 3) in requests.counts("id")
     assert requests.counts("new") == [(False, 1), (True, 3)]

@@ -3,8 +3,6 @@
 import json
 from collections.abc import Callable
 
-import pytest
-
 from cluster import wait_until
 from harness import Clew, run_clew
 from usage_data import MILLI, UsageLedger
@@ -13,10 +11,8 @@ MERGING = ["metastore.shards=1", "compactor.poll_interval=100ms", "compactor.fan
            "compactor.window=3650d", "compactor.cpu_share=1"]
 
 
-@pytest.mark.parametrize("level", [7, 8])
-def test_conflicts_outlast_flushes_and_merges_from_level_8_on(clew: Callable[..., Clew], level: int) -> None:
-    server = clew(*MERGING, f"metastore.feature_level_max={level}")
-    wait_until(lambda: server.get("/status/cluster").json()["feature_level"]["level"] == level, "the feature level")
+def test_conflicts_outlast_flushes_and_merges(clew: Callable[..., Clew]) -> None:
+    server = clew(*MERGING)
     ledger = UsageLedger(server)
     spans = [ledger.span(status=2), ledger.span(status=2)]
 
@@ -36,13 +32,12 @@ def test_conflicts_outlast_flushes_and_merges_from_level_8_on(clew: Callable[...
             assert outline.get("conflicts") == ([span.span_id.hex()] if is_marked else None)
             assert outline["spans"]["status"] == [span.status.code]
 
-    is_stored = level >= 8
     ledger.add("ebpf", *spans)
     retry(0)
     check(True, False)
     server.flush()
     retry(1)
-    check(is_stored, True)
+    check(True, True)
     server.flush()
     ledger.add("ebpf", *spans)
     ledger.send()
@@ -50,4 +45,4 @@ def test_conflicts_outlast_flushes_and_merges_from_level_8_on(clew: Callable[...
     wait_until(lambda: server.metric("clew_compactor_duplicate_spans_total") >= 3, "a merge")
     listing = ["block", "list", "--json", "--addr", server.rpc_addr]
     wait_until(lambda: len(json.loads(run_clew(*listing).stdout)) == 1, "one block")
-    check(is_stored, is_stored)
+    check(True, True)

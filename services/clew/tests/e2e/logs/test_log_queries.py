@@ -160,7 +160,7 @@ def test_counts_over_events_decode_no_span(server: Clew) -> None:
 
 @pytest.mark.parametrize("is_old_format", [False, True])
 def test_phrases_look_into_maps_and_escapes(server: Clew, clew: Callable[..., Clew], is_old_format: bool) -> None:
-    server = clew("metastore.feature_level_max=5") if is_old_format else server
+    server = clew(env={"FAILPOINTS": "flush::old_index=return"}) if is_old_format else server
     texts = [json.dumps("Rückgabe"), STACK + json.dumps(json.dumps("RÜCKGABE")), ["plain", {"text": "Rückgabe"}],
              [{"parts": [{"content": STACK + "die Rückgabe"}]}], {"Rückgabe": json.dumps("Röckgabe")}]
     twice = {"name": "e", "attributes": pairs({"try": 1}) + pairs({"try": 2})}

@@ -12,6 +12,7 @@ from opentelemetry.proto.collector.logs.v1 import logs_service_pb2, logs_service
 from cluster import wait_until
 from harness import run_clew
 from log_records import SPAN, TRACE, post, record, send
+from released_data import unpack
 from trace_files import attributes
 
 MIB = 1 << 20
@@ -153,12 +154,10 @@ def test_a_new_cluster_keeps_accepting_logs_after_a_crash(server):
 
 
 def test_an_upgraded_cluster_waits_for_its_operator(clew):
-    server = clew("metastore.feature_level_max=5", "distributor.logs.enabled=true")
-    assert send(server, record("early")).status == 503
-    server.stop()
-    server.settings = []
+    server = clew(run=False)
+    # Release 0.2.0 refused logs.
+    unpack("d964a46", "one", server.dir)
     server.start()
-    wait_until(lambda: server.get("/status/cluster").json()["feature_level"]["level"] > 5, "the upgrade")
     refused = send(server, record("unasked"))
     assert refused.status == 404 and "distributor.logs.enabled" in refused.json()["message"]
     server.stop()

@@ -191,7 +191,6 @@ def test_the_limit_on_series_applies_to_the_result(filled, stage):
 def test_queriers_and_shards_agree_on_the_partitions(clew):
     cluster, all_visits = Cluster(clew, settings=[*TIGHT, "metastore.shards=6"]), list(visits(36_000))
     cluster.wait_healthy()
-    wait_until(lambda: cluster.status()["feature_level"]["level"] >= 5, "the feature level")
     send_in_thirds(ClusterLedger(cluster).deliver, cluster.flush, all_visits)
     users = f"{{}} | count_over_time() by ({USER})"
     for node in cluster.nodes[:2]:

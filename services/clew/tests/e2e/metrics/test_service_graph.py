@@ -107,18 +107,13 @@ def test_a_service_with_too_many_names_loses_only_its_own(server: Clew) -> None:
         assert 'in "shop":' in replaced and 'in "noisy":' in dropped, state
 
 
-@pytest.mark.parametrize(("setting", "expected"), [
-    ("span_metrics.prefer_peer_address=true", {("user", "shop", "virtual_node"): 1, ("shop", "pg-1", "database"): 1}),
-    # Nodes of the previous release must be able to read what is written.
-    ("metastore.feature_level_max=4", {("shop", "stock", "database"): 1}),
-])
-def test_flushed_edges_follow_the_settings_and_the_feature_level(clew: Start, setting: str, expected: Any) -> None:
-    server = clew(setting)
+def test_flushed_edges_follow_the_settings(clew: Start) -> None:
+    server = clew("span_metrics.prefer_peer_address=true")
     sender = Sender(server)
     root = sender.span(SERVER)
     sender.send("shop", [root, sender.span(CLIENT, root, db__name="stock", server__address="pg-1")])
     server.flush()
-    assert edges(server) == expected
+    assert edges(server) == {("user", "shop", "virtual_node"): 1, ("shop", "pg-1", "database"): 1}
 
 
 @pytest.mark.parametrize(("metric", "per_second"), [

@@ -1,11 +1,11 @@
-"""All features read the same attributes, and new rules for counting wait for their feature level."""
+"""All features read the same attributes, and blocks keep the rules by which they were counted."""
 
 import time
 
 import pytest
 
 from cluster import wait_until
-from feature_levels import READS, ROUNDS, get, wait_for_level
+from feature_levels import OLD_RULES, READS, ROUNDS, get
 from harness import http
 from ledger import Ledger, request, span
 
@@ -37,9 +37,8 @@ class Mails:
 
 @pytest.mark.parametrize("checkpoints", [False, True])
 def test_a_block_is_corrected_by_the_rules_that_it_was_counted_with(clew, checkpoints):
-    held = "metastore.feature_level_max=5"
-    server = clew(held, "metastore.shards=1", "compactor.fan_in=3", "compactor.poll_interval=200ms",
-                  f"querier.merge_rollups_above={int(checkpoints)}")
+    server = clew("metastore.shards=1", "compactor.fan_in=3", "compactor.poll_interval=200ms",
+                  f"querier.merge_rollups_above={int(checkpoints)}", run=False).start(env=OLD_RULES)
     mails = Mails(server)
 
     def settle():
@@ -52,14 +51,11 @@ def test_a_block_is_corrected_by_the_rules_that_it_was_counted_with(clew, checkp
         assert mails.calls() == expected
         assert (server.metric(READS) > reads) == checkpoints
 
-    wait_for_level(server, 5)
     mails.produce(range(1, 21))
-    assert mails.calls() == {"kafka": 20}
     server.flush()
+    assert mails.calls() == {"kafka": 20}
     server.stop()
-    server.settings.remove(held)
     server.start()
-    wait_for_level(server, 6)
     settle()
 
     mails.consume([1, 2, 20])

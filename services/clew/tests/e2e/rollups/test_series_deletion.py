@@ -2,8 +2,6 @@
 
 import time
 
-import pytest
-
 from compaction import FAST, blocks, command, wait_for, wait_for_deletions
 from harness import http, run_clew
 from ledger import Ledger, request, span
@@ -16,7 +14,6 @@ SAMPLING = ["ingester.trace_horizon=2s", "compactor.window=1s", "compactor.sampl
 
 def start(clew, *settings):
     server = clew(*FAST, *settings)
-    wait_for(lambda: server.get("/status/cluster").json()["feature_level"]["level"] >= 5, "the feature level")
     return server, Ledger(server)
 
 
@@ -119,12 +116,10 @@ def test_what_a_deletion_looks_for_is_stored_nowhere(clew):
     assert find_on_disk(server, "span.user != ") and not find_on_disk(server, "kim@example.org")
 
 
-@pytest.mark.parametrize(("setting", "status"),
-                         [("querier.deletions_enabled=false", 403), ("metastore.feature_level_max=4", 409)])
-def test_a_deletion_of_series_is_guarded(clew, setting, status):
-    server = clew(setting)
+def test_a_deletion_of_series_is_guarded(clew):
+    server = clew("querier.deletions_enabled=false")
     send(Ledger(server), 1, name="a")
-    assert http("POST", f"{server.url}/api/deletions?series=a&withTraces=true").status == status
+    assert http("POST", f"{server.url}/api/deletions?series=a&withTraces=true").status == 403
     assert len(server.found_ids("{}")) == 1
 
 

@@ -142,7 +142,7 @@ def test_the_command_line_and_assistants_understand_the_syntax_but_q_stays_trace
 
 
 def test_queries_do_not_depend_on_the_feature_level(clew: Callable[..., Clew]) -> None:
-    server, (traces, calls) = clew("metastore.feature_level_max=4"), make_orders(200)
+    server, (traces, calls) = clew("metastore.feature_level_max=8"), make_orders(200)
     store(traces, Ledger(server).send, server.flush)
     assert_exact(server, calls, "NullPointerException customer.id=nil")
     assert_exact(server, calls, "customer.id=c-1 operation=pay")

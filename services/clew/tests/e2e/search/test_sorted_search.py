@@ -9,7 +9,7 @@ from cluster import Cluster, ClusterLedger, wait_until, when_complete
 from compaction import FAST, blocks
 from ledger import Ledger, request, span
 from matrix import with_sample
-from sorted_traces import SECOND, ids, make_traces, plain_sort, read_page, start_server, store
+from sorted_traces import SECOND, ids, make_traces, plain_sort, read_page, store
 
 ORDERS = list(itertools.product(["start", "duration", "spans"], ["asc", "desc"]))
 
@@ -39,7 +39,7 @@ def read_pages(servers, query, limit, between=lambda: None, **parameters):
 
 @pytest.fixture(scope="module")
 def stored(clew_of_module):
-    server, traces = start_server(clew_of_module), make_traces(400)
+    server, traces = clew_of_module(), make_traces(400)
     store(traces, Ledger(server).send, server.flush)
     return server, traces
 
@@ -90,7 +90,7 @@ def test_events_end_with_the_cursor(stored):
 
 @pytest.mark.parametrize("field", ["duration", "spans"])
 def test_few_traces_are_evaluated(clew, field):
-    server, traces = start_server(clew), make_traces(3_000)
+    server, traces = clew(), make_traces(3_000)
     ledger = Ledger(server)
     # Every third trace is split.
     assert ledger.send(request([each for at, t in enumerate(traces) for each in t.spans[0 if at % 3 else 1:]]))
@@ -117,7 +117,7 @@ def test_wrong_orders_and_cursors_are_refused_with_the_cause(stored):
 
 
 def test_legacy_tags_may_have_the_names_of_the_parameters(clew):
-    server = start_server(clew)
+    server = clew()
     spans = [span(bytes([at]) * 16, b"1" * 8, duration=at * SECOND, order=f"o-{at % 2}") for at in (17, 18, 19)]
     assert Ledger(server).send(request(spans))
     assert ids(server.get("/api/search", order="o-1", sort="duration").json()) == ["13" * 16, "11" * 16]
@@ -127,7 +127,7 @@ def test_legacy_tags_may_have_the_names_of_the_parameters(clew):
 
 @pytest.mark.parametrize(("field", "order"), [("duration", "desc"), ("spans", "asc"), ("start", "desc")])
 def test_pages_continue_across_flushes_and_merges(clew, field, order):
-    server, traces = start_server(clew, *FAST), make_traces(150)
+    server, traces = clew(*FAST), make_traces(150)
     ledger = Ledger(server)
     store(traces, ledger.send, server.flush)
 
@@ -142,7 +142,7 @@ def test_pages_continue_across_flushes_and_merges(clew, field, order):
 
 
 def test_a_relative_range_stays_where_the_first_page_had_it(clew):
-    server, traces = start_server(clew), make_traces(30)
+    server, traces = clew(), make_traces(30)
     ledger = Ledger(server)
     store(traces, ledger.send, server.flush)
 
@@ -155,8 +155,7 @@ def test_a_relative_range_stays_where_the_first_page_had_it(clew):
 
 def test_any_querier_of_a_cluster_continues_a_search(clew):
     cluster, traces = Cluster(clew, settings=["metastore.shards=6"]), make_traces(200)
-    wait_until(lambda: all(node.get("/api/search", q="{}", sort="start").status == 200 for node in cluster.nodes),
-               "the feature level")
+    cluster.wait_healthy()
     ledger = ClusterLedger(cluster)
     store(traces, lambda message: ledger.deliver(message) or True, cluster.flush)
     for (field, order), query in zip(ORDERS, itertools.cycle(QUERIES)):

@@ -11,7 +11,7 @@ from opentelemetry.proto.collector.trace.v1 import trace_service_pb2
 from opentelemetry.proto.common.v1 import common_pb2
 
 import wire
-from compaction import FAST, blocks, settle, wait_for
+from compaction import FAST, blocks, settle
 from harness import http, run_clew
 from ledger import Ledger, attribute, span
 
@@ -150,15 +150,9 @@ def send(server, spans):
     assert Ledger(server).send(request, timeout=60)
 
 
-def start(clew, *settings, level=5):
-    server = clew(*settings)
-    wait_for(lambda: server.get("/status/cluster").json()["feature_level"]["level"] >= level, "the feature level")
-    return server
-
-
 @pytest.fixture(scope="module", params=["head", "flushed", "split", "merged"])
 def filled(request, clew_of_module):
-    server = start(clew_of_module, *(FAST if request.param == "merged" else []))
+    server = clew_of_module(*(FAST if request.param == "merged" else []))
     parts = [SPANS] if request.param in ("head", "flushed") else [SPANS[0::3], SPANS[1::3], SPANS[2::3]]
     for part in parts:
         send(server, part)
@@ -273,7 +267,7 @@ def failed_span():
 
 
 def test_an_excerpt_is_an_ordinary_attribute_in_protobuf(clew):
-    server = start(clew)
+    server = clew()
     send(server, [failed_span()])
     body = server.get("/api/search", {"Accept": "application/protobuf"}, q='{ "connection refused" }').body
     [trace] = wire.fields(body)[1]
@@ -284,7 +278,7 @@ def test_an_excerpt_is_an_ordinary_attribute_in_protobuf(clew):
 
 
 def test_commands_and_tools_show_the_excerpt_without_its_positions(clew):
-    server = start(clew)
+    server = clew()
     send(server, [failed_span()])
     query = '{ "connection refused" }'
     call = {"jsonrpc": "2.0", "id": 1, "method": "tools/call",
@@ -295,7 +289,7 @@ def test_commands_and_tools_show_the_excerpt_without_its_positions(clew):
 
 
 def test_the_index_decides_a_phrase_in_short_texts(clew):
-    server = start(clew)
+    server = clew()
     spans = [Span(f"{number + 1:032x}", f"{number + 1:016x}", "", START, message=TEXTS[number % 3],
                   resource={"process.command_line": "java " * 100}) for number in range(30)]
     send(server, spans)
@@ -310,7 +304,7 @@ def test_the_index_decides_a_phrase_in_short_texts(clew):
 
 
 def test_traces_are_deleted_by_phrase_and_the_record_does_not_keep_it(clew):
-    server = start(clew)
+    server = clew()
     send(server, [failed_span(), Span("12" * 16, "34" * 8, "", START)])
     answer = http("POST", f"{server.url}/api/deletions?q=%7B%22refused%22%7D")
     assert answer.status == 200, answer

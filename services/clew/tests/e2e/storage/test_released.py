@@ -51,6 +51,7 @@ def test_the_data_of_a_process_opens_whole(clew, release, folder):
     server = clew("multitenancy_enabled=true", "compactor.retention.rollups=36500d", run=False)
     unpack(release, folder, server.dir)
     server.start()
+    assert server.get("/status/cluster").json()["feature_level"]["level"] >= 8
     check(release, folder, server)
     # Its log becomes blocks of today, and new spans go beside it.
     ledger = Ledger(server, metadata=(("x-scope-orgid", "newcomer"),))

@@ -44,7 +44,7 @@ def count_leases(member):
     return sum(int(line.removeprefix(prefix)) for line in lines if line.startswith(prefix))
 
 
-@pytest.mark.parametrize(("command", "level_max"), [("restore", 4), ("rebuild", 0)])
+@pytest.mark.parametrize(("command", "level_max"), [("restore", 8), ("rebuild", 0)])
 def test_nothing_is_removed_until_an_operator_resumes(clew, command, level_max):
     apart = Apart(clew, members=1, ingesters=1, settings=[*SETTINGS, f"metastore.feature_level_max={level_max}"])
     [member] = apart.metastores

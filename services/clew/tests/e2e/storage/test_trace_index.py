@@ -1,6 +1,6 @@
 """Look-ups by ID through trace indexes find every span, whatever happens to the cluster around them."""
 
-from cluster import ClusterLedger, wait_rounds, wait_until, when_complete
+from cluster import ClusterLedger, wait_until, when_complete
 from harness import free_ports
 from ledger import Ledger
 from separate_metastore import Apart, send
@@ -33,22 +33,6 @@ def verify_through_indexes(querier, ledger):
         when_complete(ledger.verify)
         return querier.metric(INDEX_READS) > 0
     wait_until(has_read_index, "a read of an index")
-
-
-def test_indexes_wait_for_their_feature_level(clew, tmp_path):
-    held = "metastore.feature_level_max=4"
-    server = clew(*SETTINGS, "metastore.shards=1", f"bucket.url={tmp_path}", held)
-    ledger = Ledger(server)
-    send_and_flush(ledger, server.flush)
-    wait_rounds([server], "lease", 5)
-    ledger.verify()
-    assert indexed_shards(tmp_path) == set()
-
-    server.stop()
-    server.settings.remove(held)
-    server.start()
-    wait_until(lambda: indexed_shards(tmp_path), "an index")
-    verify_through_indexes(server, ledger)
 
 
 def test_indexes_stay_right_after_a_restore_and_with_more_shards(clew):

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from cluster import wait_rounds, wait_until, when_complete
+from cluster import wait_until, when_complete
 from compaction import blocks, wait_for_deletions
 from faulty_store import FaultyStore
 from harness import run_clew
@@ -157,13 +157,16 @@ def test_only_a_search_for_a_value_may_exceed_the_longest_range(shop):
 
 
 def test_a_missing_or_damaged_index_only_costs_time(clew):
-    held = "metastore.feature_level_max=7"
-    server = load(clew(*SETTINGS, held))
-    wait_rounds([server], "lease", 5)
-    assert index_objects(server) == []
-    assert search(server, '{ span.order.id = "ord-45" }')[0] == [45]
+    server = load(clew(*SETTINGS))
+    wait_for_indexes(server)
+    server.stop()
+    for path in index_objects(server):
+        path.unlink()
+    server.roles = ["distributor", "ingester", "metastore", "querier"]
+    server.start()
+    assert when_complete(lambda: search(server, '{ span.order.id = "ord-45" }'))[0] == [45]
 
-    server.settings.remove(held)
+    server.roles = ()
     restart(server)
     wait_for_indexes(server)
     server.errors_expected = True
