@@ -82,7 +82,7 @@
 {{- /* Also while the files are empty, so that the first SLO or rule needs no restart. */ -}}
 {{- $_ := set $config.querier "slo" (dict "path" "/etc/clew/slos.yaml") -}}
 {{- $_ := set $config "distributor" (dict "redaction" (dict "file" "/etc/clew/redaction.yaml")) -}}
-{{- /* Only what differs from the defaults, so that the image of an earlier release still starts. */ -}}
+{{- /* Only what differs from the defaults, so that the pods of the last release still start during an upgrade. */ -}}
 {{- $incidents := dict -}}
 {{- with .Values.incidents -}}
 {{- if eq (toString .enabled) "false" }}{{ $_ := set $incidents "enabled" false }}{{ end -}}

@@ -34,29 +34,8 @@
 {{- range (include "clew.statefulSets" . | fromYaml).sets }}{{ $names = append $names .name }}{{ end -}}
 {{- if .Release.IsUpgrade -}}
   {{- $layout := lookup "v1" "ConfigMap" .Release.Namespace (include "clew.layoutName" .) -}}
-  {{- $before := "" -}}
-  {{- if $layout }}{{ $before = dig "data" "original-statefulsets" "" $layout }}{{ else }}{{ $before = include "clew.setsOfOldestRevision" . }}{{ end -}}
+  {{- $before := dig "data" "original-statefulsets" "" $layout -}}
   {{- range $name := $names }}{{ if not (has $name (splitList " " $before)) }}{{ $names = without $names $name }}{{ end }}{{ end -}}
-{{- end -}}
-{{- join " " $names -}}
-{{- end -}}
-
-{{/* The same for a release of chart 0.1.0, which has no layout: those that were there before Helm recorded
-     its second oldest revision. */}}
-{{- define "clew.setsOfOldestRevision" -}}
-{{- $times := list -}}
-{{- range (lookup "v1" "Secret" .Release.Namespace "").items -}}
-  {{- if and (eq .type "helm.sh/release.v1") (eq (dig "labels" "name" "" .metadata) $.Release.Name) -}}
-    {{- $times = append $times .metadata.creationTimestamp -}}
-  {{- end -}}
-{{- end -}}
-{{- $times = sortAlpha $times -}}
-{{- $names := list -}}
-{{- range (include "clew.running" . | fromYaml).sets -}}
-  {{- /* Times are in whole seconds, so the first two revisions may have the same. */ -}}
-  {{- if or (lt (len $times) 2) (lt .created (index $times 1)) (eq .created (first $times)) -}}
-    {{- $names = append $names .name -}}
-  {{- end -}}
 {{- end -}}
 {{- join " " $names -}}
 {{- end -}}

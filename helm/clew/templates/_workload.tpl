@@ -75,11 +75,6 @@ spec:
 {{- define "clew.autoscaledReplicas" -}}
 {{- with lookup "apps/v1" "Deployment" .root.Release.Namespace .name -}}
   {{- $isLeftOut := hasKey (default dict .metadata.annotations) "clew.dev/autoscaled" -}}
-  {{- /* Chart 0.1.0 has no such annotation, and left the field out only when it was installed. */ -}}
-  {{- if and (not $isLeftOut) (eq $.root.Release.Revision 2) -}}
-    {{- $autoscaler := ternary (list "keda.sh/v1alpha1" "ScaledObject") (list "autoscaling/v2" "HorizontalPodAutoscaler") (eq $.autoscaling.type "keda") -}}
-    {{- $isLeftOut = lookup (first $autoscaler) (last $autoscaler) $.root.Release.Namespace $.name | empty | not -}}
-  {{- end -}}
   {{- /* With server-side apply, the field is no longer Helm's once the autoscaler has changed it. */ -}}
   {{- range .metadata.managedFields -}}
     {{- $fields := dig "fieldsV1" "f:spec" dict . -}}

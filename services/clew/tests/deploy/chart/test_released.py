@@ -1,4 +1,4 @@
-"""Values of the chart that the documentation of earlier releases showed are still taken."""
+"""Values of the chart that the documentation of the last release showed are still taken."""
 
 import pathlib
 import tarfile

@@ -18,7 +18,7 @@ def pods(release):
 def test_the_advice_for_certificates_keeps_the_volumes(helm, new_release):
     values = merged(CLUSTER, ZONES, {"querier": {"autoscaling": {"enabled": True, "type": "keda"}}})
     values["prober"] = {"enabled": True}
-    release = new_release(helm).install(values, ENCRYPTED, chart=released_chart("a03f1ba"))
+    release = new_release(helm).install(values, ENCRYPTED, chart=released_chart("5cf2416"))
     volumes = release.volumes()
     assert len(volumes) == 6
     (advice,) = re.findall(r"\((helm upgrade .*?)\)", release.attempt_upgrade(values).stderr)
@@ -107,25 +107,17 @@ def test_disks_grow_around_the_running_pods(new_release):
     assert "helm.sh/resource-policy" not in ingesters["metadata"]["annotations"], "uninstall would leave it"
 
 
-@pytest.mark.parametrize("commit,helm", [
-    pytest.param("017750c", "helm3", marks=pytest.mark.long),
-    pytest.param("a03f1ba", "helm4", marks=pytest.mark.long),
-    ("d964a46", "helm4"),
-    ("06a1f13", "helm4"),
-    ("dd8f832", "helm4"),
-    ("5cf2416", "helm4"),
-])
-def test_a_released_chart_is_upgraded_and_rolled_back(commit, helm, new_release):
-    release = new_release(helm, all_objects=True).install(CLUSTER, chart=released_chart(commit))
+@pytest.mark.parametrize("helm", helms("helm4"))
+def test_the_released_chart_is_upgraded_and_rolled_back(helm, new_release):
+    release = new_release(helm, all_objects=True).install(CLUSTER, chart=released_chart("5cf2416"))
     volumes, sets = release.volumes(), release.replicas("StatefulSet")
-    if commit != "017750c":
-        # With this flag, Helm leaves out the defaults of values that are new.
-        release.run("helm upgrade clew helm/clew --namespace clew --reuse-values --dry-run=server")
+    # With this flag, Helm leaves out the defaults of values that are new.
+    release.run("helm upgrade clew helm/clew --namespace clew --reuse-values --dry-run=server")
     release.run(documented(UPGRADES, "Upgrade")[0])
     assert not release.hooks
     for each in release.objects("StatefulSet").values():
         assert "helm.sh/resource-policy" not in each["metadata"]["annotations"], "uninstall would leave it"
-    # Back to the released chart, and forward again from a revision without a layout.
+    # Back to the released chart, and forward again.
     for _ in range(2):
         release.run(documented(UPGRADES, "Roll back")[0])
         assert release.volumes() == volumes and release.replicas("StatefulSet") == sets

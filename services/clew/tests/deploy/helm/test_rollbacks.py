@@ -1,19 +1,16 @@
 """`helm rollback` renders nothing. It must neither separate a release from its data nor undo the autoscaler's work."""
 
 import re
-import time
 
 import pytest
 
-from api_server import eventually
 from chart import BUCKET, CHART, merged
-from harness import THOROUGH
 from helm_release import documented, helms, released_chart
 from migration_values import CLUSTER, ENCRYPTED, ONE, UPGRADES, ZONES
 
 STOPPED = {"stopped": True}
 JOINED = merged(CLUSTER, {"single": {"keep": True}})
-RELEASED = released_chart("a03f1ba")
+RELEASED = released_chart("5cf2416")
 
 
 def roll_back(release, revision, flags=""):
@@ -25,10 +22,10 @@ def workloads(release):
     return {name: each["spec"] for name, each in objects.items()}
 
 
-def join_a_cluster(release, chart=CHART):
+def join_a_cluster(release):
     release.run("kubectl scale statefulset clew --namespace clew --replicas 0")
     flags = "--force-conflicts" if release.helm == "helm4" else ""
-    release.upgrade(JOINED, chart=chart, flags=flags)
+    release.upgrade(JOINED, flags=flags)
 
 
 @pytest.mark.parametrize("helm", helms("helm3"))
@@ -70,16 +67,12 @@ def test_a_rollback_undoes_other_changes(new_release):
 
 
 @pytest.mark.parametrize("helm", helms("helm3"))
-@pytest.mark.parametrize("migrated_by", [RELEASED, CHART] if THOROUGH else [RELEASED], ids=lambda path: path.name)
-def test_a_cluster_outlasts_a_rollback_to_a_revision_without_hooks(helm, migrated_by, new_release):
+def test_a_cluster_outlasts_a_rollback_without_hooks(helm, new_release):
     release = new_release(helm, all_objects=True).install({"bucket": {"url": "s3://traces/prod"}}, chart=RELEASED)
-    # The chart tells by their times, in whole seconds, which objects the released one added later.
-    installed = int(time.time())
-    eventually("the next second", lambda: int(time.time()) > installed)
-    join_a_cluster(release, migrated_by)
+    join_a_cluster(release)
     release.upgrade(CLUSTER)
     sets, volumes = workloads(release), release.volumes()
-    assert roll_back(release, 1).returncode == 0 and not release.hooks
+    assert roll_back(release, 1, "--no-hooks").returncode == 0 and not release.hooks
     for name in ("clew-metastore", "clew-ingester"):
         assert workloads(release)[name] == sets[name]
         assert {name, f"{name}-headless"} < set(release.objects("Service")) and name in release.objects("NetworkPolicy")
@@ -105,12 +98,12 @@ def test_zones_outlast_a_rollback_without_hooks(helm, new_release):
 
 
 def test_an_upgrade_repairs_a_rollback_to_smaller_disks(new_release):
-    release = new_release().install(CLUSTER, chart=RELEASED)
+    release = new_release().install(CLUSTER)
     release.run("kubectl delete statefulset clew-ingester --namespace clew --cascade=orphan")
     larger = merged(CLUSTER, {"ingester": {"persistence": {"size": "50Gi"}}})
     release.upgrade(larger)
     before = workloads(release)
-    assert "Forbidden" in roll_back(release, 1).stderr
+    assert "Forbidden" in roll_back(release, 1, "--no-hooks").stderr
     release.upgrade(larger)
     assert workloads(release) == before
 
