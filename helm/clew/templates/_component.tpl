@@ -132,8 +132,8 @@
 {{- $roles = ternary $all (list "distributor" "ingester" "querier") (eq .root.Values.mode "single") -}}
 {{- end -}}
 {{- /* What roles read from the sections of others. */ -}}
-{{- $borrowed := dict "ingester" (list "trace_horizon") "querier" (list "trace_horizon") "metastore" (list "members") -}}
-{{- if has .role (list "querier" "compactor") }}{{ $_ := set $borrowed "ingester" (list "trace_horizon" "replace_ids") }}{{ end -}}
+{{- $borrowed := dict "metastore" (list "members") -}}
+{{- if has .role (list "querier" "compactor") }}{{ $_ := set $borrowed "ingester" (list "replace_ids") }}{{ end -}}
 {{- if has "querier" $roles }}{{ $_ := set $borrowed "compactor" (list "retention" "sampling") }}{{ end -}}
 {{- $weight := dig "querier" "query" "weight_attribute" "" $config -}}
 {{- if and $weight (has .role (list "ingester" "compactor")) }}{{ $_ := set $config "weight_attribute" $weight }}{{ end -}}

@@ -125,7 +125,7 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
     };
     Config {
         multitenancy_enabled: true,
-        trace_horizon: Some(HumanDuration(HORIZON)),
+        trace_horizon: HumanDuration(HORIZON),
         metastore,
         ingester,
         querier,

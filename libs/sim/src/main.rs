@@ -48,7 +48,7 @@ struct SimArgs {
     twice: bool,
     /// A bug to inject, such as bug::ack_before_commit. The first seed that detects it ends the
     /// run.
-    #[arg(long, visible_alias = "planted", value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     inject_bug: Option<String>,
     /// Injects every bug in turn, and reports which seed detects it.
     #[arg(long)]

@@ -22,8 +22,7 @@ pub(crate) async fn run_with_server(
         })?;
     settings.insert(0, "telemetry.log_level=warn".to_owned());
     // The environment may name the bucket and the receivers of a real cluster, so it is left out.
-    let LoadedConfig::<Config> { mut config, mut warnings } =
-        clew_config::load(None, [], &settings)?;
+    let LoadedConfig::<Config> { mut config, warnings } = clew_config::load(None, [], &settings)?;
     config.data_dir = directory.path().display().to_string();
     let is_chosen = |key: &str| settings.iter().any(|setting| setting.starts_with(key));
     config.resolve_listen_host();
@@ -39,7 +38,6 @@ pub(crate) async fn run_with_server(
             *addr = free;
         }
     }
-    warnings.extend(config.resolve_trace_horizon());
     config.check()?;
     let shop = run_shop(format!("http://{}", config.http_addr.replace("0.0.0.0:", "127.0.0.1:")));
     // Otherwise the shop would hold up the shutdown, and complain about it.

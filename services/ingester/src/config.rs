@@ -32,7 +32,8 @@ pub struct IngesterConfig {
     pub append_timeout: HumanDuration,
     /// How long a read may wait for spans that were acknowledged just before.
     pub read_timeout: HumanDuration,
-    /// Deprecated name of `trace_horizon`. It applies if that is not set.
+    /// From `trace_horizon`.
+    #[serde(skip, default = "default_trace_horizon")]
     pub trace_horizon: HumanDuration,
     /// From `trace_logs_max`.
     #[serde(skip)]
@@ -86,13 +87,17 @@ impl Default for IngesterConfig {
             append_timeout: HumanDuration::seconds(10),
             read_timeout: HumanDuration::seconds(10),
             log_cap: TraceLogCap::default(),
-            trace_horizon: HumanDuration::seconds(3600),
+            trace_horizon: default_trace_horizon(),
             retry_after: HumanDuration::seconds(2),
             retry_window: HumanDuration::seconds(60),
             replace_ids: false,
             rollups: RollupOptions::DEFAULT,
         }
     }
+}
+
+fn default_trace_horizon() -> HumanDuration {
+    HumanDuration::seconds(3_600)
 }
 
 impl Default for FlushConfig {

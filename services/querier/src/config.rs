@@ -94,8 +94,8 @@ pub struct QuerierConfig {
     /// A query that meets more split traces than this is evaluated shard by shard, by all queriers.
     /// With eight times as many in one shard, it also reads a few hours at a time.
     pub split_set_max: u64,
-    /// Deprecated name of `trace_horizon`. It applies if neither that nor `ingester.trace_horizon`
-    /// is set.
+    /// From `trace_horizon`.
+    #[serde(skip, default = "default_trace_horizon")]
     pub trace_horizon: HumanDuration,
     /// From `trace_logs_max`.
     #[serde(skip)]
@@ -115,6 +115,10 @@ pub struct QuerierConfig {
     pub call_buckets: Vec<Duration>,
     #[serde(skip)]
     pub compactor: CompactorSettings,
+}
+
+fn default_trace_horizon() -> HumanDuration {
+    HumanDuration::seconds(3_600)
 }
 
 /// What usage and forecasts need of the section `compactor`.
@@ -178,7 +182,7 @@ impl Default for QuerierConfig {
             estimate_above_spans: 1_000_000,
             split_set_max: 16_384,
             log_cap: TraceLogCap::default(),
-            trace_horizon: HumanDuration::seconds(3_600),
+            trace_horizon: default_trace_horizon(),
             remote_write: RemoteWriteConfig::default(),
             slo: SloConfig::default(),
             incidents: IncidentsConfig::default(),

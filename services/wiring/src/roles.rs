@@ -247,6 +247,7 @@ impl Server {
             topology: self.topology.subscribe(),
         };
         let mut settings = config.ingester.clone();
+        settings.trace_horizon = config.trace_horizon;
         settings.log_cap = TraceLogCap(config.trace_logs_max);
         settings.rollups = config.rollup_options();
         Ok(Some(settings.build(deps.clone(), parts).await?))
@@ -303,6 +304,7 @@ impl Server {
             return Ok(None);
         }
         let mut settings = config.querier.clone();
+        settings.trace_horizon = config.trace_horizon;
         settings.log_cap = TraceLogCap(config.trace_logs_max);
         settings.multitenancy_enabled = config.multitenancy_enabled;
         settings.rollups = config.rollup_options();
@@ -346,7 +348,7 @@ impl Server {
             topology: self.topology.subscribe(),
         };
         let mut settings = config.compactor.clone();
-        settings.trace_horizon = config.ingester.trace_horizon;
+        settings.trace_horizon = config.trace_horizon;
         settings.log_cap = TraceLogCap(config.trace_logs_max);
         settings.rollups = config.rollup_options();
         // It has its own threads, so that flushes and queries do not wait for a merge.

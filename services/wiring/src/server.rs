@@ -91,11 +91,10 @@ pub struct Server {
 /// # Errors
 /// This node runs the metastore, but is not one of its members.
 pub async fn build(
-    mut config: Config,
+    config: Config,
     deps: Deps,
     mut platform: Platform,
 ) -> Result<Server, StartupError> {
-    config.resolve_trace_horizon();
     let topology = watch::Sender::new(SharedTopology::default());
     let members = config.metastore_members(&deps.clock).await?;
     let ownership =

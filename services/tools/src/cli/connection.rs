@@ -33,12 +33,7 @@ pub(super) fn has_value(variable: &str, value: &str) -> bool {
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ServerArgs {
     /// Address of the query API
-    #[arg(
-        long,
-        visible_alias = "api",
-        value_name = "URL",
-        default_value = DEFAULT_URL
-    )]
+    #[arg(long, value_name = "URL", default_value = DEFAULT_URL)]
     #[arg(env = unless_empty(URL_VARIABLE), hide_env_values = true)]
     pub(crate) url: String,
 }

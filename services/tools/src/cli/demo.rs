@@ -16,7 +16,7 @@ pub struct DemoArgs {
     #[arg(long, value_name = "URL", group = "server")]
     pub url: Option<String>,
     /// Send to this address, which accepts OTLP over HTTP, instead of the query API
-    #[arg(long, alias = "http", value_name = "URL", group = "server")]
+    #[arg(long, value_name = "URL", group = "server")]
     pub(crate) otlp_url: Option<String>,
     /// Exit after the hour of history, instead of going on with live traffic
     #[arg(long, requires = "server")]

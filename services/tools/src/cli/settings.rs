@@ -82,7 +82,6 @@ impl ConfigArgs {
             }
         }
         config.resolve_listen_host();
-        warnings.extend(config.resolve_trace_horizon());
         config.check()?;
         warnings.extend(config.telemetry.warning());
         warnings.extend(config.compactor.warnings());

@@ -128,10 +128,10 @@ pub(crate) struct NewTokenArgs {
     /// Name of its owner, for the log; also the user name for basic authentication
     pub(crate) name: String,
     /// Permissions of the token: write, read, delete, mute, operate, monitor
-    #[arg(long, alias = "right", value_name = "RIGHTS", value_delimiter = ',', required = true)]
+    #[arg(long, value_name = "RIGHTS", value_delimiter = ',', required = true)]
     pub(crate) rights: Vec<clew_access::Permission>,
     /// Tenants that it gives access to, or '*' for all; needed when multitenancy is enabled
-    #[arg(long, alias = "tenant", value_name = "TENANTS", value_delimiter = ',')]
+    #[arg(long, value_name = "TENANTS", value_delimiter = ',')]
     pub(crate) tenants: Vec<String>,
     /// How long it is valid, such as 90d; default: until it is removed from the file
     #[arg(long, value_name = "DURATION", value_parser = duration)]

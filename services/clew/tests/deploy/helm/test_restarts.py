@@ -23,8 +23,7 @@ RESTARTS = {
     "weights": ({"config": {"querier": {"query": {"weight_attribute": "a"}}}}, SERVERS - {"distributor", "metastore"}),
     "bucket": ({"bucket": {"region": "eu-west-1"}}, SERVERS - {"distributor"}),
     "telemetry": ({"config": {"telemetry": {"log_level": "debug"}}}, SERVERS),
-    "horizon-of-the-ingester": ({"config": {"ingester": {"trace_horizon": "2h"}}}, SERVERS),
-    "horizon-of-the-querier": ({"config": {"querier": {"trace_horizon": "2h"}}}, SERVERS),
+    "horizon": ({"config": {"trace_horizon": "2h"}}, SERVERS),
     "members": ({"metastore": {"replicas": 5}}, SERVERS),
     "first-rules": ({"slos": SLOS, "redaction": ["mask tokens"]}, set()),
 }

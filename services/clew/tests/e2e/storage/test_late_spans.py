@@ -5,7 +5,6 @@ import time
 import pytest
 
 from compaction import FAST, blocks, wait_for
-from harness import run_clew
 from ledger import Ledger, request, span
 
 HORIZON = 2
@@ -102,17 +101,3 @@ def test_a_retry_after_the_horizon_counts_once(start, age, levels):
     flush_other_spans(server, ledger)
     wait_for(lambda: len(blocks(server)) == SHARDS * 4 // 2**levels, "the flushes are merged")
     assert count(server) == exactly(3 * TRACES)
-
-
-@pytest.mark.parametrize("key", ["trace_horizon", "ingester.trace_horizon", "querier.trace_horizon"])
-def test_each_key_sets_the_horizon_of_all_roles(key):
-    variable = "CLEW_" + key.replace(".", "_").upper()
-    for done in (run_clew("config", "--set", f"{key}=3h"), run_clew("config", env={variable: "3h"})):
-        assert (done.returncode, done.stderr) == (0, "")
-        assert done.stdout.count("trace_horizon: 3h") == done.stdout.count("trace_horizon:") == 3
-
-
-def test_keys_that_disagree_are_warned_about():
-    done = run_clew("config", "--set", "ingester.trace_horizon=2h", "--set", "querier.trace_horizon=5m")
-    assert done.returncode == 0 and "querier.trace_horizon: ignoring 5m" in done.stderr
-    assert "\ntrace_horizon: 2h\n" in done.stdout

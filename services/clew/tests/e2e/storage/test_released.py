@@ -98,7 +98,10 @@ def test_the_data_of_a_cluster_opens_whole(fixed_ports, clew, release, tmp_path)
 
 def test_the_settings_of_the_last_release_are_taken(tmp_path):
     """All at once in a file, each alone by --set and in the environment."""
-    path = RELEASES / LAST / "settings.yaml"
+    released, path = yaml.safe_load((RELEASES / LAST / "settings.yaml").read_text()), tmp_path / "settings.yaml"
+    # A step of the upgrade notes.
+    del released["ingester"]["trace_horizon"], released["querier"]["trace_horizon"]
+    path.write_text(yaml.safe_dump(released))
     done = run_clew("config", "--config", str(path))
     assert done.returncode == 0, done.stderr
 
