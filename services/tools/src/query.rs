@@ -24,9 +24,6 @@ pub enum QueryCommandError {
     /// The query or an option has to be changed.
     #[error("{0}")]
     Invalid(String),
-    /// The cluster supports the request only after its upgrade is complete.
-    #[error("{0}")]
-    Unsupported(String),
     #[error("{0}")]
     Failed(String),
     #[error("cannot write the result: {0}")]

@@ -182,8 +182,8 @@ pub(crate) fn invalid_response_error(error: ServiceError) -> Status {
     Status::internal(error.message)
 }
 
-/// Whether the request would fail on any querier. `Unimplemented` only means that the peer runs an
-/// older release.
+/// Whether the request would fail on any querier. `Unimplemented` only means that this peer lacks
+/// the service or the method.
 fn is_invalid_request(status: &Status) -> bool {
     status.code() != Code::Unimplemented
         && ServiceError::from(status.clone()).kind == ErrorKind::Invalid

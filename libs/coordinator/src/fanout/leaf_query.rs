@@ -131,7 +131,6 @@ impl LeafQuery for FetchLeafQuery<'_> {
         Message::Fetch(query::FetchRequest {
             tenant: String::new(),
             trace_ids: encode_ids(self.ids).into(),
-            judge: None,
             projection: match self.detail {
                 FetchDetail::Projection(projection) => Some(projection.encode()),
                 _ => None,

@@ -11,7 +11,6 @@ use clew_metastore_client::{MetastoreClient, ViewScope};
 use clew_proto::query::v1::HeadSumsRequest;
 use clew_runtime::{Rng, ServiceError};
 use tokio::sync::Mutex;
-use tonic::Code;
 
 use super::store::{RollupStore, merge_error};
 use crate::fanout::block_placer::BlockClient;
@@ -65,11 +64,8 @@ impl<'a> RollupCacheWriter<'a> {
         for querier in queriers {
             let mut client = BlockClient::new(querier.channel.clone()?);
             let probe = Box::pin(client.head_sums(HeadSumsRequest::default()));
-            match with_timeout(&self.context.clock, PROBE_TIMEOUT, probe).await {
-                Some(Ok(_)) => return Some(querier),
-                // It runs 0.3.0.
-                Some(Err(status)) if status.code() == Code::Unimplemented => return Some(querier),
-                Some(Err(_)) | None => {}
+            if let Some(Ok(_)) = with_timeout(&self.context.clock, PROBE_TIMEOUT, probe).await {
+                return Some(querier);
             }
         }
         None

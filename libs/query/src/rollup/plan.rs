@@ -22,22 +22,14 @@ pub struct RollupPlan {
     split: SplitSet,
 }
 
-/// Encodes options for a request. Legacy options are empty, as in the requests of older nodes.
+/// Encodes options for a request.
 pub fn encode_rollup_options(options: &RollupOptions) -> Bytes {
     let mut bytes = Vec::new();
-    if !options.is_legacy() {
-        options.encode(&mut bytes);
-    }
+    options.encode(&mut bytes);
     bytes.into()
 }
 
-pub(crate) fn decode_rollup_options(
-    bytes: &[u8],
-    replace_ids: bool,
-) -> Result<RollupOptions, QueryError> {
-    if bytes.is_empty() {
-        return Ok(RollupOptions::legacy(replace_ids));
-    }
+pub(crate) fn decode_rollup_options(bytes: &[u8]) -> Result<RollupOptions, QueryError> {
     RollupOptions::decode(bytes).map_err(|error| QueryError::bad_request("options", error.reason()))
 }
 
@@ -82,20 +74,16 @@ impl RollupPlan {
             histograms: FamilySet::from_bits(request.histograms),
             ..RollupSelection::ALL
         };
-        if !request.detail.is_empty() {
-            let decoded = selection.decode_detail(&request.detail);
-            decoded.map_err(|error| QueryError::bad_request("detail", error.reason()))?;
-        }
-        let options = decode_rollup_options(&request.options, request.replace_ids)?;
+        let decoded = selection.decode_detail(&request.detail);
+        decoded.map_err(|error| QueryError::bad_request("detail", error.reason()))?;
+        let options = decode_rollup_options(&request.options)?;
         let split = decode_ids(&request.split_ids)?.into_iter().collect();
         Ok(RollupPlan { selection, options, split })
     }
 
-    /// The request for this plan. With legacy options it lacks the details of the selection, so the
-    /// caller has to [project](clew_rollup::Rollup::project) the response.
+    /// The request for this plan.
     pub fn request(&self) -> RollupRequest {
         let RollupSelection { minutes, step, families, histograms, .. } = &self.selection;
-        let detail = (!self.options.is_legacy()).then(|| self.selection.encode_detail());
         RollupRequest {
             from_minute: minutes.start,
             until_minute: minutes.end,
@@ -103,9 +91,8 @@ impl RollupPlan {
             families: families.bits(),
             histograms: histograms.bits(),
             split_ids: encode_ids(self.split.ids()).into(),
-            replace_ids: self.options.replace_ids,
             options: encode_rollup_options(&self.options),
-            detail: detail.unwrap_or_default().into(),
+            detail: self.selection.encode_detail().into(),
         }
     }
 

@@ -189,21 +189,11 @@ impl QueryEngine {
         let ids = decode_ids(&request.trace_ids)?;
         let projection =
             request.projection.as_ref().map(|fields| Arc::new(Projection::decode(fields)));
-        let LeafOutcome { response, failed } = match &request.judge {
-            // Release 0.4.0 asks for partial matches, and fetches the traces for which it gets none.
-            Some(_) => {
-                let response = FetchedTraces { unjudged: ids, ..FetchedTraces::default() };
-                LeafOutcome { response, failed: Vec::new() }
-            }
-            None if request.skeletons => {
-                self.span_trees(
-                    sources,
-                    &ids,
-                    &crate::rollup::decode_rollup_options(&request.rollup_options, false)?,
-                )
-                .await?
-            }
-            None => self.project_traces(sources, &ids, projection.as_ref()).await?,
+        let LeafOutcome { response, failed } = if request.skeletons {
+            let options = crate::rollup::decode_rollup_options(&request.rollup_options)?;
+            self.span_trees(sources, &ids, &options).await?
+        } else {
+            self.project_traces(sources, &ids, projection.as_ref()).await?
         };
         let mut reservation = clew_runtime::memory_budget::new_reservation();
         reservation.grow(envelope_bytes(&response.traces)).await?;

@@ -159,7 +159,7 @@ impl SplitCandidateQueue {
         let page = plan.page();
         let extents = SplitExtents::from_messages(extents);
         if !page.needs_split_extents() {
-            // A trace starts no later than its extent ends. Leaves of 0.3.0 send none.
+            // A trace starts no later than its extent ends. One without an extent comes first.
             let key = |id| extents.0.get(&id).map_or(0, |of| page.order.key(of.period.end));
             let mut waiting = Vec::from_iter(candidates.into_iter().map(|id| (key(id), id)));
             waiting.sort_unstable_by(|a, b| b.cmp(a));

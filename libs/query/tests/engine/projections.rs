@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use clew_block::SpanTable;
 use clew_model::TraceId;
-use clew_proto::query::v1::{FetchRequest, SearchRequest};
 use clew_query::{
     BlockCache, BlockReader, FetchedTraces, QueryEngine, QueryLimits, SearchPlan, SpanSource,
-    TableSource, encode_ids, merge_projections,
+    TableSource, merge_projections,
 };
 use clew_runtime::Deps;
 use clew_storage::Bucket;
@@ -184,17 +183,4 @@ fn conflicting_fragments_need_whole_spans() {
             assert_eq!((projected.traces.len(), projected.unjudged), (0, vec![id()]));
         }
     });
-}
-
-#[test]
-fn a_root_of_the_previous_release_is_told_to_fetch_whole_traces() {
-    let shop = shop();
-    let request = FetchRequest {
-        trace_ids: encode_ids(&[id()]).into(),
-        judge: Some(SearchRequest { query: "{ } >> { }".to_owned(), ..Default::default() }),
-        ..FetchRequest::default()
-    };
-    let response = run(shop.engine.fetch(&shop.sources, &request)).unwrap().response;
-    let fetched = FetchedTraces::decode(response).unwrap();
-    assert_eq!((fetched.traces.len(), fetched.unjudged), (0, vec![id()]));
 }

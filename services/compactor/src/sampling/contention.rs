@@ -20,7 +20,6 @@ impl CompactionWorker {
         tracing::debug!(job = %spec.job, %object, "a compaction waits for an earlier one");
         loop {
             self.deps.clock.sleep(self.config.poll_interval.0).await;
-            // Before 0.3.0, the metastore returns a running job only if it has other work, too.
             let current = self.lease(request).await?.ok_or(CompactorError::Outdated)?;
             if current.job != spec.job {
                 self.abandon_job(&current, &CompactorError::Outdated).await;

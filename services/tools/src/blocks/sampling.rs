@@ -12,7 +12,6 @@ use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClien
 use clew_runtime::ServiceError;
 use clew_runtime::units::HumanDuration;
 use clew_sampling::{SamplingRuleSet, TenantSamplingRules, TopSpan};
-use tonic::Code;
 
 use super::analyse::ratio;
 use super::read::{log_records, open, page};
@@ -148,18 +147,16 @@ pub(crate) async fn run(sampling: SamplingArgs) -> Result<String, String> {
     }
 }
 
-/// The rules that were set for a tenant by API, if there are any. Earlier releases know none.
+/// The rules that were set for a tenant by API, if there are any.
 async fn fetch_api_rules(
     metastore: &MetastoreConnection,
     tenant: &TenantId,
 ) -> Result<Option<SamplingRuleSet>, String> {
     let MetastoreConnection { addr, channel } = metastore;
     let request = SamplingRequest { tenant: tenant.to_string() };
-    let known = match CompactionServiceClient::new(channel.clone()).sampling(request).await {
-        Ok(known) => known.into_inner(),
-        Err(status) if status.code() == Code::Unimplemented => return Ok(None),
-        Err(status) => return Err(format!("{addr}: {}", ServiceError::from(status))),
-    };
+    let known = CompactionServiceClient::new(channel.clone()).sampling(request).await;
+    let known =
+        known.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?.into_inner();
     let rules = known.is_set.then(|| SamplingRuleSet::parse(&known.rules)).transpose();
     rules.map_err(|error| format!("{addr}: {error}"))
 }

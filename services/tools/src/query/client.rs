@@ -48,7 +48,6 @@ impl<'a> QueryClient<'a> {
         };
         match response.status {
             400 => Err(QueryCommandError::Invalid(escape_lines(&response.text()))),
-            409 => Err(QueryCommandError::Unsupported(escape_lines(&response.text()))),
             _ => Ok(self.client.decode(&response)?),
         }
     }
@@ -74,7 +73,7 @@ impl<'a> QueryClient<'a> {
         Ok(query)
     }
 
-    /// What the names in a query that finds nothing may have meant. Older servers suggest nothing.
+    /// What the names in a query that finds nothing may have meant.
     pub(super) async fn suggest(&self, query: &str, range: &[(String, String)]) -> Vec<String> {
         let mut parameters =
             vec![("q", Some(query.to_owned())), ("suggest", Some("true".to_owned()))];

@@ -127,15 +127,7 @@ impl SearchPages<'_> {
             ("order", search.order.clone()),
             ("cursor", cursor),
         ]);
-        match self.client.get("/api/search", &parameters, &activity).await {
-            // During an upgrade, the newest traces can still be found in one request.
-            Err(QueryCommandError::Unsupported(_)) if is_default && !search.all => {
-                let mut parameters = self.common_parameters();
-                parameters.push(("limit", Some(wanted.to_string())));
-                self.client.get("/api/search", &parameters, &activity).await
-            }
-            result => result,
-        }
+        self.client.get("/api/search", &parameters, &activity).await
     }
 
     fn common_parameters(&self) -> Vec<(&str, Option<String>)> {

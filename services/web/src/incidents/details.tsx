@@ -87,8 +87,7 @@ function Report({ incident, markdown }: { incident: IncidentReport; markdown: st
           {note}
         </p>
       ))}
-      {/* A querier of the previous release sends no faults. */}
-      <FaultsCard faults={incident.faults ?? []} />
+      <FaultsCard faults={incident.faults} />
       {cause && (
         <CauseDetails
           cause={cause}

@@ -120,19 +120,11 @@ async function nextPage(
   const missing = limit - head.traces.length;
   const times = allTime ? {} : seconds(range);
   const parameters = { q: query || '{}', ...scopeQuery(), ...times, limit: missing, spss: 1 };
-  const options = { accept: 'text/event-stream', signal: abort };
   const response = await request(
     'api/search',
     { ...parameters, sort, order, cursor: head.nextCursor },
-    options,
-  ).catch(error => {
-    // During an upgrade, a cluster cannot sort yet, but still finds the newest traces.
-    const isDefault = sort === 'start' && order === 'desc' && !head.nextCursor;
-    if (isDefault && error instanceof Refusal && error.status === 409) {
-      return request('api/search', parameters, options);
-    }
-    throw error;
-  });
+    { accept: 'text/event-stream', signal: abort },
+  );
   const known = new Set(head.traces.map(({ traceID }) => traceID));
   const traces = new Map<string, MatchedTrace>();
   let last: SearchResponse = head;

@@ -132,8 +132,7 @@ impl TableSource {
     /// Counts all families but usage.
     pub(super) async fn count_traces(&self, plan: &RollupPlan) -> Result<IndexRollup, QueryError> {
         let (source, plan) = (self.clone(), plan.clone());
-        let has_sums = plan.selection().families.iter().any(|of| FamilySet::OF_TRACES.contains(of))
-            && !plan.options().is_legacy();
+        let has_sums = plan.selection().families.iter().any(|of| FamilySet::OF_TRACES.contains(of));
         let counted = match (self.summed, self.settled.clone().filter(|_| has_sums)) {
             (Some(summed), _) => {
                 self.tasks.compute(move || source.count_changes(summed, &plan)).await?
