@@ -6,8 +6,8 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use clew_block::{
     Block, BlockError, BlockFooter, BlockMeta, BlockOptions, BlockOrigin, BlockSearcher,
-    CompactionMeta, FormatVersion, RowSet, SearchSections, SectionKind, SpanTable, TablePrefix,
-    TraceFilter, write_block_with_logs,
+    CompactionMeta, RowSet, SearchSections, SectionKind, SpanTable, TablePrefix, TraceFilter,
+    write_block_with_logs,
 };
 use clew_model::TenantId;
 use clew_rollup::{RollupOptions, RollupSelection};
@@ -45,7 +45,6 @@ fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
     table.push(&encoded_request(spans).into()).unwrap();
     table.mark_split(1);
     let options = BlockOptions {
-        version: FormatVersion::V3,
         page_level: 1,
         page_bytes: 20_000,
         rollup: Some(rollup),

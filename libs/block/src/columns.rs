@@ -23,7 +23,7 @@ use clew_model::wire::put_varint;
 
 use self::lazy::{ColumnEncoding, LazyColumn};
 use self::times::put_times;
-use crate::encoding::bitpacking::{put_column, put_compressed_column};
+use crate::encoding::bitpacking::put_compressed_column;
 use crate::encoding::codec::{Compressor, SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
@@ -136,24 +136,14 @@ impl ColumnsWriter {
     }
 
     /// Appends the chunk of the page and begins the next.
-    pub(crate) fn finish(
-        &mut self,
-        version: FormatVersion,
-        out: &mut Vec<u8>,
-    ) -> Result<(), BlockError> {
+    pub(crate) fn finish(&mut self, out: &mut Vec<u8>) -> Result<(), BlockError> {
         out.append(&mut self.ids);
         for (times, uses_deltas) in [(&mut self.starts, true), (&mut self.durations, false)] {
-            match version {
-                FormatVersion::V2 => put_column(out, times),
-                FormatVersion::V3 => put_times(out, times, uses_deltas, &mut self.zstd)?,
-            }
+            put_times(out, times, uses_deltas, &mut self.zstd)?;
             times.clear();
         }
         let mut put = |out: &mut Vec<u8>, column: &mut Vec<u64>| -> Result<(), BlockError> {
-            match version {
-                FormatVersion::V2 => put_column(out, column),
-                FormatVersion::V3 => put_compressed_column(out, column, &mut self.zstd)?,
-            }
+            put_compressed_column(out, column, &mut self.zstd)?;
             column.clear();
             Ok(())
         };

@@ -30,7 +30,6 @@ pub use self::options::{BlockMeta, BlockOptions, TraceFlags};
 use self::parents::PositionedSpan;
 pub use self::tables::{TablePrefix, write_block};
 use crate::error::BlockError;
-use crate::format::footer::FormatVersion;
 use crate::format::removed_traces::RemovedTraces;
 use crate::index::MappedTermStore;
 use crate::page::{RowCopier, StoredSpan};
@@ -194,12 +193,7 @@ pub fn write_rollup(
     period: (u64, u64),
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
-    // Without spans, later versions save nothing, and this one suits every feature level.
-    let options = BlockOptions {
-        version: FormatVersion::V2,
-        rollup: Some(options),
-        ..BlockOptions::default()
-    };
+    let options = BlockOptions { rollup: Some(options), ..BlockOptions::default() };
     let mut assembler = BlockAssembler::new(&options, meta, 0)?;
     assembler.keep_rollup(rollup, &rollup::STEPS[1..], period)?;
     assembler.finish(&[])

@@ -1,15 +1,12 @@
-//! The columns of a page round-trip in every version.
+//! The columns of a page round-trip. Golden blocks have those of version 2.
 
 use clew_model::TraceId;
 
 use super::*;
+use crate::encoding::bitpacking::put_column;
 
 #[test]
 fn rows_round_trip() {
-    [FormatVersion::V2, FormatVersion::V3].into_iter().for_each(check_round_trip);
-}
-
-fn check_round_trip(version: FormatVersion) {
     let rows = [
         (ParentLocation::Root, 3u32),
         (ParentLocation::Row(3), 4),
@@ -35,8 +32,8 @@ fn check_round_trip(version: FormatVersion) {
         );
     }
     let mut bytes = Vec::new();
-    writer.finish(version, &mut bytes).unwrap();
-    let entry = PageEntry { version, ..entry(5, &bytes) };
+    writer.finish(&mut bytes).unwrap();
+    let entry = PageEntry { version: FormatVersion::V3, ..entry(5, &bytes) };
     let columns = ColumnChunk::parse(&Bytes::from(bytes), &entry).unwrap();
     let mut unpacked = UnpackedRows::default();
     columns.unpack(&mut unpacked);
@@ -69,12 +66,11 @@ const ORPHAN: ColumnRow = ColumnRow {
 
 #[test]
 fn columns_without_ids_of_absent_parents_are_read() {
-    let mut writer = ColumnsWriter::default();
-    writer.push(3, &ORPHAN);
-    let mut bytes = Vec::new();
-    writer.finish(FormatVersion::V2, &mut bytes).unwrap();
-    // Earlier writers ended here.
-    assert_eq!(bytes.pop(), Some(0));
+    // `ORPHAN` as the first writers stored it: ID, start, duration, resource, kind, status, parent.
+    let mut bytes = ORPHAN.span_id.to_vec();
+    for value in [0, 1, 0, 0, 0, 1] {
+        put_column(&mut bytes, &[value]);
+    }
     let columns = ColumnChunk::parse(&Bytes::from(bytes.clone()), &entry(1, &bytes)).unwrap();
     assert_eq!(
         (columns.parent(3), columns.absent_parent(3)),
@@ -89,7 +85,7 @@ fn columns_without_ids_of_absent_parents_are_read() {
 fn a_malformed_column_is_reported_once_it_is_used() {
     let (mut writer, mut bytes) = (ColumnsWriter::default(), Vec::new());
     writer.push(3, &ORPHAN);
-    writer.finish(FormatVersion::V3, &mut bytes).unwrap();
+    writer.finish(&mut bytes).unwrap();
     // The ID is followed by the raw length of the starts.
     bytes[ID_BYTES] += 1;
     let entry = PageEntry { version: FormatVersion::V3, ..entry(1, &bytes) };

@@ -83,12 +83,11 @@ struct OpenPage {
 }
 
 pub(crate) struct PagesWriter {
-    version: FormatVersion,
     compressor: zstd::bulk::Compressor<'static>,
     target: usize,
     seed: u64,
     shapes: SpanShapesBuilder,
-    dictionary: Option<ValueDictionaryWriter>,
+    dictionary: ValueDictionaryWriter,
     open: OpenPage,
     fixed: ColumnsWriter,
     streams: PageStreams,
@@ -105,13 +104,12 @@ pub(crate) struct PagesWriter {
 impl PagesWriter {
     pub(crate) fn new(options: &BlockOptions, seed: u64) -> Result<PagesWriter, BlockError> {
         Ok(PagesWriter {
-            version: options.version,
             compressor: zstd::bulk::Compressor::new(options.page_level)
                 .map_err(BlockError::engine("starting a compressor"))?,
             target: options.page_bytes.clamp(1, PAGE_BYTES_MAX),
             seed,
             shapes: SpanShapesBuilder::new(seed),
-            dictionary: (options.version >= FormatVersion::V3).then(ValueDictionaryWriter::default),
+            dictionary: ValueDictionaryWriter::default(),
             open: OpenPage::default(),
             fixed: ColumnsWriter::new(options.span_sizes),
             streams: PageStreams::default(),
@@ -295,12 +293,12 @@ impl PagesWriter {
             return Err(BlockError::Limit { what: "bytes in a span", limit });
         }
         // Many blocks have a single page, and should not pay for counting its values.
-        let dictionary = self.dictionary.as_mut().filter(|_| !self.entries.is_empty());
+        let dictionary = (!self.entries.is_empty()).then_some(&mut self.dictionary);
         self.open.write(self.shapes.shapes(), dictionary, &mut self.streams);
         let start = self.pages.len();
         self.put_streams()?;
         let columns_start = self.columns.len();
-        self.fixed.finish(self.version, &mut self.columns)?;
+        self.fixed.finish(&mut self.columns)?;
         self.entries.push(PageEntry {
             first_trace,
             first_row,
@@ -309,7 +307,7 @@ impl PagesWriter {
             bytes: start as u64..self.pages.len() as u64,
             columns: columns_start as u64..self.columns.len() as u64,
             raw_length: to_u32(self.open.raw_length),
-            version: self.version,
+            version: FormatVersion::V3,
             crc32c: crc32c::crc32c(&self.pages[start..]),
             columns_crc32c: crc32c::crc32c(&self.columns[columns_start..]),
         });
@@ -339,7 +337,7 @@ impl PagesWriter {
         Ok(PageSections {
             directory: super::put_directory(&self.entries),
             shapes: self.shapes.shapes().to_bytes(),
-            values: self.dictionary.map(ValueDictionaryWriter::finish).unwrap_or_default(),
+            values: self.dictionary.finish(),
             pages: self.pages,
             columns: self.columns,
             entries: self.entries,

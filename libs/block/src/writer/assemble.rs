@@ -36,7 +36,6 @@ use crate::text::TextIndexWriter;
 /// Builds the sections of a block, trace by trace.
 pub(super) struct BlockAssembler {
     pub(super) meta: BlockMeta,
-    version: FormatVersion,
     rollup_options: Option<RollupOptions>,
     has_text_index: bool,
     has_nesting: bool,
@@ -76,7 +75,6 @@ impl BlockAssembler {
     ) -> Result<BlockAssembler, BlockError> {
         Ok(BlockAssembler {
             meta,
-            version: options.version,
             rollup_options: options.rollup.clone(),
             has_text_index: options.text_index,
             has_nesting: options.nesting,
@@ -377,10 +375,6 @@ impl BlockAssembler {
         let mut index = write_index(stores, resources, scopes, &entries, text, self.has_nesting)?;
         index.keys[intrinsic::ROOT as usize].has_only_roots = self.has_only_roots;
         let IndexSections { dictionary, postings, locator, numbers, links, .. } = index;
-        let index_codec = match self.version {
-            FormatVersion::V2 => SectionCodec::Raw,
-            FormatVersion::V3 => SectionCodec::Zstd,
-        };
         let mut out = SectionBuffer::default();
         out.put_parts(SectionKind::Pages, pages);
         // Growing in steps would copy the block, and need its memory twice.
@@ -391,12 +385,12 @@ impl BlockAssembler {
             out.append_section(SectionKind::TextLists, SectionCodec::Raw, &text.lists)?;
             out.append_section(SectionKind::TextTerms, SectionCodec::Zstd, &text.terms)?;
         }
-        out.append_section(SectionKind::Dictionary, index_codec, &dictionary)?;
+        out.append_section(SectionKind::Dictionary, SectionCodec::Zstd, &dictionary)?;
         drop(dictionary);
         out.append_section(SectionKind::Postings, SectionCodec::Raw, &postings)?;
         drop(postings);
         out.append_section(SectionKind::Locator, SectionCodec::Raw, &locator)?;
-        out.append_section(SectionKind::Numbers, index_codec, &numbers)?;
+        out.append_section(SectionKind::Numbers, SectionCodec::Zstd, &numbers)?;
         out.append_section(SectionKind::Links, SectionCodec::Raw, &links)?;
         let narrow = NarrowColumns::from_pages(&columns, &entries, traces)?;
         out.put_parts(SectionKind::Columns, columns.into());
@@ -406,8 +400,8 @@ impl BlockAssembler {
             &self.traces.finish(min_start),
         )?;
         out.append_section(SectionKind::Seconds, SectionCodec::Raw, &narrow.seconds)?;
-        out.append_section(SectionKind::RowResources, index_codec, &narrow.resources)?;
-        out.append_section(SectionKind::QuantizedDurations, index_codec, &narrow.durations)?;
+        out.append_section(SectionKind::RowResources, SectionCodec::Zstd, &narrow.resources)?;
+        out.append_section(SectionKind::QuantizedDurations, SectionCodec::Zstd, &narrow.durations)?;
         if let Some(rollup) = rollup {
             let (kind, codec) = match rollup.options.is_legacy() {
                 true => (SectionKind::Rollup, SectionCodec::Zstd),
@@ -451,7 +445,7 @@ impl BlockAssembler {
         }
         out.append_section(SectionKind::SplitIds, SectionCodec::Raw, &split_ids)?;
         let footer = BlockFooter {
-            version: self.version,
+            version: FormatVersion::V3,
             tenant: self.meta.tenant,
             origin: self.meta.origin,
             lineage: self.meta.lineage,

@@ -4,12 +4,13 @@ use clew_model::TenantId;
 use clew_rollup::RollupOptions;
 
 use crate::format::compaction_meta::CompactionMeta;
-use crate::format::footer::{BlockOrigin, FormatVersion};
+use crate::format::footer::BlockOrigin;
 
 /// How a block is written. The defaults are measured, see `docs/design/block-format.md`.
+///
+/// Only tests turn off the last three switches, to get blocks like those of earlier releases.
 #[derive(Debug, Clone)]
 pub struct BlockOptions {
-    pub version: FormatVersion,
     /// The zstd level of pages.
     pub page_level: i32,
     /// How many bytes the spans of a page should have, at most 16 MiB.
@@ -33,7 +34,6 @@ pub struct BlockOptions {
 impl Default for BlockOptions {
     fn default() -> BlockOptions {
         BlockOptions {
-            version: FormatVersion::V3,
             page_level: 1,
             page_bytes: 512 << 10,
             rollup: Some(RollupOptions::DEFAULT),

@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
-use clew_block::{
-    Block, BlockFooter, BlockOptions, FormatVersion, ParentLocation, SectionKind, SpanTable,
-    TablePrefix, write_block,
-};
+use clew_block::{Block, BlockOptions, ParentLocation, SpanTable, TablePrefix, write_block};
 use clew_model::semconv::CountingRules;
 use clew_model::trace::Trace;
 use clew_rollup::{Rollup, RollupOptions, RollupSelection, RollupSeries, SeriesFamily};
@@ -20,7 +17,6 @@ use crate::spans::{AttributeValue, Batch, TestAttributes, TestSpan, traces_data}
 
 /// Blocks from each revision of the writer: the first, then with external parent IDs, an index
 /// directory, a rollup, plain sums in it, narrow columns, delta-encoded histograms, and span trees.
-/// The last but one is the current one below feature level 5.
 const GOLDEN: [&[u8]; 8] = [
     include_bytes!("../golden/v2.block"),
     include_bytes!("../golden/v2-absent-parents.block"),
@@ -96,18 +92,6 @@ fn write_small_batches(options: &BlockOptions) -> Vec<u8> {
     write_block(&rows, options, meta()).unwrap()
 }
 
-fn write_golden_block(rollup: RollupOptions, span_sizes: bool) -> Vec<u8> {
-    write_small_batches(&BlockOptions {
-        version: FormatVersion::V2,
-        rollup: Some(rollup),
-        text_index: false,
-        span_sizes,
-        nesting: false,
-        verified_roots: false,
-        ..OPTIONS
-    })
-}
-
 #[test]
 fn the_first_format_is_still_read() {
     GOLDEN.into_iter().chain([SPAN_SIZES, VERSION_3]).for_each(assert_readable);
@@ -177,26 +161,27 @@ fn assert_readable(golden: &'static [u8]) {
     assert_eq!(rows(long, ValuePredicate::Equals(Static::String("l".repeat(300).into()))).len(), 5);
 }
 
-/// Fails when the format changes, and when the compressor is updated. In the second case, keep the
-/// old file as a block of the previous release, and add a new one.
+/// Other tests make blocks of earlier releases with these rules, so the rollups must be theirs.
 #[test]
-fn the_same_spans_give_the_same_bytes() {
-    assert_same_bytes(&write_golden_block(RollupOptions::legacy(false), false), GOLDEN[6]);
-    // These also have span trees, which are no longer written.
-    let sections = |bytes: &[u8]| {
-        let footer = BlockFooter::parse(bytes).unwrap();
-        let kinds = SectionKind::ALL.into_iter().filter(|kind| *kind != SectionKind::SpanTrees);
-        let ranges = kinds.filter_map(|kind| footer.section_range(kind).ok());
-        let at = |offset| usize::try_from(offset).unwrap();
-        Vec::from_iter(ranges.map(|range| bytes[at(range.start)..at(range.end)].to_vec()))
+fn earlier_rules_give_the_rollups_that_were_stored() {
+    let rollup_section = |bytes: &[u8]| {
+        let range = Block::open(&Bytes::copy_from_slice(bytes)).unwrap().rollup_range().unwrap();
+        let [start, end] = [range.start, range.end].map(|at| usize::try_from(at).unwrap());
+        bytes[start..end].to_vec()
     };
-    for (span_sizes, golden) in [(false, PARTITIONED), (true, SPAN_SIZES)] {
-        let written =
-            write_golden_block(RollupOptions::DEFAULT.with_rules(CountingRules::V1), span_sizes);
-        assert!(sections(&written) == sections(golden), "a section differs");
+    let v1 = RollupOptions::DEFAULT.with_rules(CountingRules::V1);
+    for (rollup, span_sizes, golden) in [
+        (RollupOptions::legacy(false), false, GOLDEN[6]),
+        (v1.clone(), false, PARTITIONED),
+        (v1, true, SPAN_SIZES),
+    ] {
+        let options = BlockOptions { rollup: Some(rollup), span_sizes, nesting: false, ..OPTIONS };
+        assert_eq!(rollup_section(&write_small_batches(&options)), rollup_section(golden));
     }
 }
 
+/// Fails when the format changes, and when the compressor is updated. In the second case, keep the
+/// old file as a block of the previous release, and add a new one.
 fn assert_same_bytes(written: &[u8], golden: &[u8]) {
     if written != golden {
         let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/golden.block");

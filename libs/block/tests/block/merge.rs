@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockMerger, BlockOptions, BlockWriter, FormatVersion, MergeStep, SpanTable,
-    TablePrefix, TraceFlags, write_block,
+    Block, BlockMerger, BlockOptions, BlockWriter, MergeStep, SpanTable, TablePrefix, TraceFlags,
+    write_block,
 };
 use clew_model::wire::{put_bytes_field, put_fixed32_field, put_fixed64_field, put_varint_field};
 use clew_model::{Trace, TraceId};
@@ -18,7 +18,6 @@ use crate::spans::{Batch, batches, traces_data};
 
 /// Pages that hold several traces.
 const WIDE: BlockOptions = BlockOptions {
-    version: FormatVersion::V3,
     page_level: 1,
     page_bytes: 6_000,
     rollup: Some(clew_rollup::RollupOptions::DEFAULT),

@@ -6,8 +6,8 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use clew_block::{
     Block, BlockMeta, BlockOptions, BlockOrigin, BlockSearcher, BlockWriter, CompactionMeta,
-    FormatVersion, IndexedTagValue, LookupResult, ParentLocation, SearchSections, SpanPage,
-    SpanTable, TablePrefix, TraceFlags, pack, write_block,
+    IndexedTagValue, LookupResult, ParentLocation, SearchSections, SpanPage, SpanTable,
+    TablePrefix, TraceFlags, pack, write_block,
 };
 use clew_model::otlp::SpanView;
 use clew_model::otlp::view::kind;
@@ -23,7 +23,6 @@ use crate::spans::{Batch, batches, traces_data};
 
 /// Small pages, so that traces spread over several.
 pub(crate) const OPTIONS: BlockOptions = BlockOptions {
-    version: FormatVersion::V3,
     page_level: 1,
     page_bytes: 700,
     rollup: Some(clew_rollup::RollupOptions::DEFAULT),

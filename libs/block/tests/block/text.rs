@@ -5,10 +5,9 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockOptions, BlockSearcher, FormatVersion, IndexPart, LookupResult, SectionKind,
-    SpanTable, TablePrefix, write_block,
+    Block, BlockOptions, BlockSearcher, IndexPart, LookupResult, SectionKind, SpanTable,
+    TablePrefix, write_block,
 };
-use clew_model::semconv::CountingRules;
 use clew_traceql::RegexPattern;
 use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField, ValuePredicate};
 use proptest::prelude::*;
@@ -243,15 +242,15 @@ fn damage_to_the_text_index_is_noticed() {
 /// A new version of tantivy may write other bytes. Then keep this block, and add another.
 #[test]
 fn the_stored_text_index_is_read_and_written_alike() {
-    let rollup = options(true).rollup.map(|rollup| rollup.with_rules(CountingRules::V1));
-    let written =
-        flush(&table(0..9), &BlockOptions { version: FormatVersion::V2, rollup, ..options(true) });
-    if written != GOLDEN {
-        let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/v2-text-index.block");
-        std::fs::write(path, &written).unwrap();
-        panic!("the block differs from the one in tests/golden, it was written to {path}");
+    let (written, golden) = (flush(&table(0..9), &options(true)), Bytes::from_static(GOLDEN));
+    for kind in [SectionKind::TextTerms, SectionKind::TextLists, SectionKind::TextDirectory] {
+        let [written, golden] = [&written, &golden].map(|bytes| {
+            let range = Block::open(bytes).unwrap().footer().section_range(kind).unwrap();
+            bytes.slice(range.start as usize..range.end as usize)
+        });
+        assert_eq!(written, golden, "{kind:?}");
     }
-    let search = open(&written).unwrap().search;
+    let search = open(&golden).unwrap().search;
     for (source, count) in [(".* failed: .*", 6), (".*failed order.*", 0)] {
         let pattern = RegexPattern::new(source).unwrap();
         let found = search.lookup(&condition("message", &pattern)).unwrap();
