@@ -1,7 +1,7 @@
 {{/* What runs of this release now. `lookup` answers only where helm talks to a cluster: with `helm
      template` nothing is found, and nothing is refused. */}}
 
-{{/* The StatefulSets of the release, as YAML: under `sets` a list of {name, role, app, created, replicas,
+{{/* The StatefulSets of the release, as YAML: under `sets` a list of {name, role, app, replicas,
      replicasWithData, isKept, bucketClaim}. */}}
 {{- define "clew.running" -}}
 {{- $sets := list -}}
@@ -19,7 +19,6 @@
           "name" .metadata.name
           "role" $role
           "app" (get $labels "app.kubernetes.io/name")
-          "created" .metadata.creationTimestamp
           "replicas" (int .spec.replicas)
           "replicasWithData" (get $annotations "clew.dev/replicas" | default .spec.replicas | int)
           "isKept" (eq (get $annotations "helm.sh/resource-policy") "keep")

@@ -79,16 +79,9 @@ pub(super) fn stratum_filter(stratum: &SamplingStratum, scope: &ServiceScope) ->
         SamplingStratum::AllBut(services) if services.is_empty() => {
             return format!("{{ {failed} }}");
         }
-        SamplingStratum::AllBut(services) => {
-            // The sample is drawn from index candidates. Ranges narrow these on every node, but `!=`
-            // does not on nodes that still run 0.3.0 during an upgrade.
-            let compare =
-                |op, name: &String| format!("{SERVICE_FIELD} {op} {}", Static::string(name));
-            let gaps = services
-                .iter()
-                .map(|name| format!("{}) || ({}", compare("<", name), compare(">", name)));
-            format!("(({}))", gaps.collect::<Vec<_>>().join(" && "))
-        }
+        SamplingStratum::AllBut(services) => all_of(
+            services.iter().map(|name| format!("{SERVICE_FIELD} != {}", Static::string(name))),
+        ),
         SamplingStratum::Only(services) => {
             let names: Vec<String> = services.iter().map(|name| escape_regex(name)).collect();
             format!("{SERVICE_FIELD} =~ {}", Static::string(&names.join("|")))
@@ -207,13 +200,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strata_are_selected_without_negations() {
+    fn strata_are_selected_by_their_services() {
         let services = Arc::new(["a.b".to_owned(), "m".to_owned()].into());
         let filter =
             |stratum| stratum_filter(&stratum, &ServiceScope::ALL).replace(SERVICE_FIELD, "s");
         assert_eq!(
             filter(SamplingStratum::AllBut(Arc::clone(&services))),
-            r#"{ status = error && ((s < "a.b") || (s > "a.b" && s < "m") || (s > "m")) }"#
+            r#"{ status = error && s != "a.b" && s != "m" }"#
         );
         assert_eq!(
             filter(SamplingStratum::Only(services)),
