@@ -82,7 +82,7 @@ pub struct DistributorConfig {
 #[serde(default, deny_unknown_fields)]
 pub struct LogsConfig {
     /// Whether OTLP [logs](../guides/logs.md) are accepted. Unset: they are in a new cluster. An
-    /// [upgrade](../operations/upgrade.md#from-020) never turns them on.
+    /// [upgrade](../operations/upgrade.md#data-of-earlier-releases) never turns them on.
     #[serde(deserialize_with = "clew_config::deserialize_optional_bool")]
     pub enabled: Option<bool>,
     /// The lowest severity that is kept: `trace`, `debug`, `info`, `warn`, `error` or `fatal`.
