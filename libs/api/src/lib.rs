@@ -4,7 +4,8 @@
 //! in its `describe`, with the doc comments as their descriptions.
 //!
 //! Clients also talk to servers of the last release. So a new field is an `Option`, or has
-//! `#[serde(default)]` if an empty value is true of those servers. A count that is missing must never be read as 0.
+//! `#[serde(default)]` if an empty value is true of those servers. A count that is missing must
+//! never be read as 0.
 
 mod common;
 #[cfg(test)]

@@ -58,6 +58,8 @@ impl FeatureLevel {
     pub const KEPT_TEXTS: FeatureLevel = FeatureLevel(7);
     /// The catalog stores mute rules, and every querier knows the events that they add to incidents.
     pub const MUTES: FeatureLevel = FeatureLevel(7);
+    /// The topology tells distributors of deletions.
+    pub const DELETIONS_IN_TOPOLOGY: FeatureLevel = FeatureLevel(7);
     /// The lowest level at which roles work. The metastore raises a catalog to it when it starts.
     pub const OLDEST: FeatureLevel = FeatureLevel(8);
     /// A log that is given up, and a damaged entry, leave a gap.

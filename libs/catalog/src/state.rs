@@ -286,6 +286,7 @@ impl CatalogState {
             latest_deletions: self
                 .deletions
                 .values()
+                .filter(|_| self.feature_level >= FeatureLevel::DELETIONS_IN_TOPOLOGY)
                 .map(|it| (it.tenant.clone(), it.id.0))
                 .collect(),
             erasures: self.pending_erasures(),

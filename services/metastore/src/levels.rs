@@ -120,8 +120,7 @@ impl Metastore {
             |range: Option<&wire::FeatureRange>| decode_feature_range(range).newest < level;
         let status =
             ClusterService::status(self, tonic::Request::new(wire::StatusRequest {})).await;
-        let nodes =
-            status.map_err(|status| MetastoreError::Leader(status.into()))?.into_inner().nodes;
+        let nodes = status.map_err(|_| MetastoreError::NoLeader)?.into_inner().nodes;
         let old = nodes.into_iter().filter(|node| node.alive && is_old(node.features.as_ref()));
         let mut names: Vec<String> = old.map(|node| node.node).collect();
         for addr in self.0.member_addrs().into_iter().filter(|addr| *addr != self.0.addr) {
