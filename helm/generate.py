@@ -334,6 +334,12 @@ Rates above 20,000 spans/s are [calculated, not measured](../../docs/operations/
 
 """
 
+SHARED_HEAD = """
+## Values that roles share
+
+Each role in a heading has these values. Write its name for `ROLE`, as in `querier.nodeSelector`.
+"""
+
 
 def presets():
     roles = ["single", "metastore", "ingester", "distributor", "compactor", "querier"]
@@ -358,13 +364,31 @@ def readme(text, values):
     known = comments(text)
     # Values that all roles share are described once.
     generic = {path[1:]: told for path, told in known.items() if path[0] in ("single", "distributor")}
-    lines = ["| value | default | what |", "|---|---|---|"]
+    rows = []
     for path, default in leaves(values):
         similar = "single" if path[0] in ("metastore", "ingester") else "distributor"
         told = known.get(path) or known.get((similar, *path[1:])) or generic.get(path[1:], "")
-        shown = json.dumps(default) if default is not None else "null"
-        lines.append(f"| `{'.'.join(path)}` | `{shown}` | {told} |")
-    return HEAD + presets() + "\n## Values\n\n" + "\n".join(lines) + "\n"
+        rows.append((path, json.dumps(default), told))
+    roles_of = {}
+    for path, shown, told in rows:
+        if path[0] in ("single", "metastore", "ingester", "distributor", "compactor", "querier", "prober"):
+            roles_of.setdefault((path[1:], shown, told), []).append(path[0])
+    own, shared = [], {}
+    for path, shown, told in rows:
+        roles = roles_of.get((path[1:], shown, told), [])
+        if path[0] not in roles or len(roles) == 1:
+            own.append((path, shown, told))
+        elif path[0] == roles[0]:
+            shared.setdefault(tuple(roles), []).append((("ROLE", *path[1:]), shown, told))
+    page = HEAD + presets() + "\n## Values\n\n" + table(own) + SHARED_HEAD
+    for roles in sorted(shared, key=len, reverse=True):
+        page += f"\n### {', '.join(roles)}\n\n" + table(shared[roles])
+    return page
+
+
+def table(rows):
+    lines = [f"| `{'.'.join(path)}` | `{shown}` | {told} |\n" for path, shown, told in rows]
+    return "| value | default | what |\n|---|---|---|\n" + "".join(lines)
 
 
 def main():
