@@ -1,7 +1,9 @@
 //! A damaged block causes an error, never a panic or a different result.
 
 use bytes::Bytes;
-use clew_block::{Block, BlockError, BlockFooter, SpanTable, TablePrefix, write_block};
+use clew_block::{
+    Block, BlockError, BlockFooter, SectionKind, SpanTable, TablePrefix, write_block,
+};
 use clew_model::ErrorKind;
 use clew_model::trace::Trace;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
@@ -46,13 +48,20 @@ fn read_all(bytes: &Bytes) -> Result<(Vec<Trace>, String), BlockError> {
     Ok((traces, results))
 }
 
-fn assert_same_or_error(damaged: &Bytes, intact: &(Vec<Trace>, String)) {
-    match read_all(damaged) {
-        Ok(read) => assert_eq!(&read, intact),
-        Err(error) => {
-            assert!(matches!(error.kind(), ErrorKind::Corrupt | ErrorKind::Internal), "{error}")
+/// Verifies every section, also those that [`read_all`] does not need.
+fn verify_sections(bytes: &Bytes) -> Result<(), BlockError> {
+    let block = Block::open(bytes)?;
+    for kind in SectionKind::ALL {
+        // These have a checksum for each page instead.
+        if matches!(kind, SectionKind::Pages | SectionKind::Columns) {
+            continue;
+        }
+        if let Ok(range) = block.footer().section_range(kind) {
+            let [start, end] = [range.start, range.end].map(|at| usize::try_from(at).unwrap());
+            block.verify_section(kind, &bytes.slice(start..end))?;
         }
     }
+    Ok(())
 }
 
 #[test]
@@ -60,11 +69,18 @@ fn every_flipped_byte_is_noticed() {
     let intact = block();
     let expected = read_all(&intact).unwrap();
     assert!(!expected.0.is_empty());
+    verify_sections(&intact).unwrap();
     for at in 0..intact.len() {
         for flip in [0x01, 0x80, 0xff] {
             let mut damaged = intact.to_vec();
             damaged[at] ^= flip;
-            assert_same_or_error(&Bytes::from(damaged), &expected);
+            let damaged = Bytes::from(damaged);
+            let noticed = read_all(&damaged).and_then(|read| {
+                assert_eq!(read, expected, "byte {at}");
+                verify_sections(&damaged)
+            });
+            let Err(error) = noticed else { panic!("byte {at} ^ {flip:#x} is not noticed") };
+            assert!(matches!(error.kind(), ErrorKind::Corrupt | ErrorKind::Internal), "{error}");
         }
     }
 }

@@ -96,12 +96,25 @@ def test_the_prober_sees_the_cluster_from_outside(cluster):
 
 
 def test_a_pod_that_stops_says_so_before_it_stops(cluster):
-    """Not ready at once, still serving for the delay, then a clean end within the grace period."""
+    """Not ready at once, then a clean end within the grace period."""
     pod = cluster.of("querier")[1]
     pod.process.terminate()
     wait_until(lambda: not pod.probe("readinessProbe"), "not ready")
     assert pod.process.wait(pod.spec["terminationGracePeriodSeconds"]) == 0
     pod.start().wait_ready()
+
+
+def test_a_pod_that_stops_still_serves_during_the_delay():
+    """Load balancers take a while to notice. The delay outlasts the test, so the test does not race with it."""
+    nodes = Nodes(render({"shutdownDelay": "600s", "single": {"terminationGracePeriodSeconds": 700}}))
+    try:
+        (pod,) = nodes.start().of("single")
+        pod.process.terminate()
+        wait_until(lambda: not pod.probe("readinessProbe"), "not ready")
+        helm_test(nodes)
+        assert not pod.probe("readinessProbe")
+    finally:
+        nodes.close()
 
 
 def test_a_stateful_pod_comes_back_as_itself(cluster):

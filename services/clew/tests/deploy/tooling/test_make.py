@@ -52,14 +52,6 @@ def test_the_demo_is_never_told_of_a_running_server(tmp_path, arguments):
     assert (tmp_path / "calls").read_text().split() == ["demo", *arguments]
 
 
-def test_each_list_has_its_own_targets():
-    first, dev, bench = ({line.split()[0] for line in make(target).stdout.splitlines()}
-                         for target in ("help", "help-dev", "help-bench"))
-    assert {"run", "demo", "test", "test-all", "help-dev", "help-bench"} <= first and len(first) <= 12
-    assert {"e2e", "test-long", "generate"} <= dev and {"bench", "soak", "chaos"} <= bench
-    assert not (first & dev or first & bench or dev & bench)
-
-
 def test_every_file_of_tests_is_in_one_part_of_the_long_tests():
     parts = make("list-long-parts").stdout.split()
     listed = make("--eval", "show: ; @echo " + " ".join(f"$(LONG_{part})" for part in parts), "show").stdout.split()

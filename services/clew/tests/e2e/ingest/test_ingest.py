@@ -582,8 +582,9 @@ def test_grpc_clients_connect_anew_and_lose_nothing(clew):
     while len(seen) < 4:
         assert time.monotonic() < until, "the connection stays"
         # No retry anywhere: not one export may fail.
-        assert ledger.stub.Export(ledger.batch(traces=1, spans=1)).partial_success.rejected_spans == 0
+        assert ledger.send(ledger.batch(traces=1, spans=1))
         seen |= connections_to(server.otlp_grpc)
+    ledger.verify_many()
 
 
 def test_http_clients_connect_anew_and_lose_nothing(clew):
@@ -593,11 +594,14 @@ def test_http_clients_connect_anew_and_lose_nothing(clew):
     with requests.Session() as session:
         while len(seen) < 4:
             assert time.monotonic() < until, "the connection stays"
-            body = ledger.batch(traces=1, spans=1).SerializeToString()
+            message = ledger.batch(traces=1, spans=1)
             # requests does not send a body again whose connection ended under it.
-            answer = session.post(server.otlp_http, data=body, headers=PROTOBUF, timeout=120)
+            answer = session.post(server.otlp_http, data=message.SerializeToString(), headers=PROTOBUF, timeout=120)
             assert answer.status_code == 200
+            (sent,) = message.resource_spans[0].scope_spans[0].spans
+            ledger.acked[sent.trace_id.hex()] = {sent.span_id.hex()}
             seen |= connections_to(server.otlp_grpc.rpartition(":")[0] + f":{server.otlp_http_port}")
+    ledger.verify_many()
 
 
 def raw_grpc(server, body, method="Export", service="TraceService", **more):
