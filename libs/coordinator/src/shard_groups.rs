@@ -88,7 +88,7 @@ pub(crate) fn take_undeferred(candidates: &mut Vec<TraceId>, deferred: &SplitSet
     candidates.extract_if(.., |id| !deferred.contains(id)).collect()
 }
 
-/// Some shards, and the querier that evaluates them, unless it is this one.
+/// Shards that one querier evaluates together. Without a `peer`, this process does.
 struct ShardGroup {
     peer: Option<PeerQuerier>,
     snapshot: TenantSnapshot,

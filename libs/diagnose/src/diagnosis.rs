@@ -127,9 +127,9 @@ pub struct CauseExtent {
     pub request_share: f64,
     /// The entry endpoints that suffer most, the worst first.
     pub endpoints: Vec<AffectedRequests>,
-    /// Its service, and those that depend on it.
+    /// The service at fault, and the services that depend on it.
     pub upstream: Vec<Arc<str>>,
-    /// Its service, and those that it depends on.
+    /// The service at fault, and the services that it depends on.
     pub downstream: Vec<Arc<str>>,
     /// Whether the sums tell which endpoints it harms. Totals do not.
     pub has_endpoints: bool,

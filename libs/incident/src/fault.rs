@@ -44,7 +44,7 @@ pub struct TrackedFault {
     pub relapses: u32,
     pub description: FaultDescription,
     pub requests_hit: u64,
-    /// A diagnosis has counted the requests up to this minute, which may be after the last known one.
+    /// `requests_hit` is counted up to this minute, which may be later than the end of `minutes`.
     pub counted_until: Minute,
     /// What it did in its latest bad minutes.
     pub harm: HarmLevel,

@@ -85,7 +85,8 @@ pub struct Incident {
     /// The most that it has done.
     #[serde(default)]
     pub harm: HarmLevel,
-    /// That of its most urgent fault, like the next two. After its end, the highest that it had.
+    /// The severity of the most urgent fault, which the next two fields describe, too. Once the
+    /// incident has ended, the highest severity that it had.
     #[serde(default)]
     pub severity: AlertSeverity,
     /// Empty if it has none.

@@ -145,8 +145,8 @@ impl SeriesLoader {
         reads
     }
 
-    /// The consumers and the time, in milliseconds since 1970, for which the query needs a
-    /// [sample](SeriesLoader::set_queue_waits). It has to name the metric of waits for that.
+    /// The services and times (in milliseconds since 1970) whose queue waits must be
+    /// [sampled](SeriesLoader::set_queue_waits). `None` unless the query names that metric.
     pub fn required_queue_waits(&self) -> Option<(ServiceSet, Range<i64>)> {
         let selections = self.series_sets.iter().zip(&self.plan.selections);
         let required =

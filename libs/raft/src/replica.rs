@@ -129,7 +129,7 @@ pub(crate) struct ReplicaParts {
 #[derive(Default)]
 struct ReadIndexRounds {
     begun: AtomicU64,
-    /// The last one that ended; its lock is held while one runs.
+    /// The number and result of the latest finished round. A running round holds this lock.
     ended: tokio::sync::Mutex<Option<(u64, Result<u64, RaftGroupError>)>>,
 }
 

@@ -12,8 +12,7 @@ const HASH_VALUES: f64 = 18_446_744_073_709_551_616.0;
 pub struct TraceHash(pub(crate) u64);
 
 impl TraceHash {
-    /// Must be the same in all releases, or traces that one has kept would be sampled again
-    /// independently by the next.
+    /// Never change this hash, or kept traces would be sampled a second time.
     pub fn from_trace_id(id: &TraceId) -> TraceHash {
         let half = |from: usize| u64::from_be_bytes(std::array::from_fn(|at| id.0[from + at]));
         TraceHash(splitmix64(splitmix64(half(0)).wrapping_add(half(8))))

@@ -16,7 +16,7 @@ use crate::encoding::hash::hash64;
 
 const GRAM_BYTES: usize = 8;
 
-/// A word of ten characters has one indexed gram, and wherever it is in a longer one, it contains one.
+/// Every third gram of a word is indexed, so any ten characters of the word contain an indexed gram.
 const GRAM_STRIDE: usize = 3;
 
 /// The seeds of the kinds of terms.

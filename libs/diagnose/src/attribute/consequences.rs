@@ -25,7 +25,7 @@ const MISSING_REQUESTS_SHARE_MIN: f64 = 0.4;
 /// A circuit breaker opens when this share of the calls fails.
 const BREAKER_FAILURE_RATE_MIN: f64 = 0.4;
 
-/// The calls that it prevents explain failures if they are this share of them.
+/// An open breaker explains a caller's failures if it has prevented this many calls per failure.
 const BREAKER_SHARE_MIN: f64 = 0.4;
 
 /// Fewer retries than a storm still count if they multiply both the calls and the time by this.
@@ -34,7 +34,7 @@ const COSTLY_RETRIES_GROWTH: f64 = 1.5;
 /// Retries succeed if less than this share of the failures reaches users.
 const RETRIED_IMPACT_MAX: f64 = 0.25;
 
-/// Calls that hang explain the failures of their caller if they are this share of them.
+/// Hanging calls explain a caller's failures if this many calls hang per failure.
 const CANCELLED_SHARE_MIN: f64 = 0.4;
 
 /// Calls may time out if their mean has grown by this factor.

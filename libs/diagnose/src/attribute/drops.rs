@@ -15,7 +15,7 @@ const NEW_CALLS_GROWTH: f64 = 4.0;
 /// A service is the main caller of another if its missing calls are this share of that one's visits.
 const MAIN_CALLER_SHARE_MIN: f64 = 0.4;
 
-/// That one is as busy as ever if it has lost less than this share of them.
+/// The called service is as busy as ever if it has lost fewer visits than this per missing call.
 const STILL_BUSY_LOSS_MAX: f64 = 0.4;
 
 /// A service works without spans if this share of its calls succeeds without one.

@@ -63,7 +63,7 @@ const PREFERRED_ATTRIBUTES: [&str; 9] = [
     "k8s.cluster.name",
 ];
 
-/// The positions of those among them that name one machine or process.
+/// The positions in the list above of the attributes that name one machine or process.
 const INSTANCE_RANKS: std::ops::Range<usize> = 1..5;
 
 /// The values that explain which requests are affected.

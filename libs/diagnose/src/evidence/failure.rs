@@ -43,7 +43,7 @@ pub(super) struct SpanFailure {
     pub(super) exception: Arc<str>,
     /// The TraceQL condition for its exception or, without any, for its status code.
     pub(super) type_condition: Option<String>,
-    /// The one for its message, whatever values that has in it.
+    /// The TraceQL condition for its message. It also matches if IDs and numbers in the message differ.
     pub(super) message_condition: Option<String>,
     /// Whether these two may be about another span than the failed one.
     pub(super) is_on_inner_span: bool,

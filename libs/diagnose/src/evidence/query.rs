@@ -55,7 +55,7 @@ fn root_conditions(cause: &Cause, service: &str, operation: &str) -> Vec<String>
 struct SpanQuery {
     /// The conditions for the measured span.
     span: Vec<String>,
-    /// Those for the span of the server below it, if it is a call that has one.
+    /// If the measured span is a call, the conditions for the server's span below it.
     server: Vec<String>,
     /// The fewest matching spans in a trace.
     count_min: u64,

@@ -387,7 +387,7 @@ async fn post_changes(
 
 fn describe((_, identity): &AlertKey, alert: &PostedAlert) -> WebhookMessage {
     let PostedAlert { labels, severity, state, .. } = alert;
-    // It has no time in it, so that it is the same after a restart.
+    // The ID depends on no time, so it is the same after a restart.
     let alert_id = clew_ring::hash::hash(0, json!(identity).to_string().as_bytes());
     let (status, title) = match state.resolved_at {
         Some(_) => ("resolved", "The alert has ended"),

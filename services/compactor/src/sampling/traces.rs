@@ -47,7 +47,7 @@ pub(super) enum TraceStatus {
     /// A list of removed traces seems to contain it, but it looks complete, so that may be a hash
     /// collision. It is dropped, unless the rules keep all traces like it.
     ProbablyRemoved,
-    /// It is kept, because it has a fragment that would not be dropped with it.
+    /// The trace is kept, because one of its other fragments could not be dropped as well.
     Waiting,
     /// It is kept, because another job has kept a fragment of it at the same age.
     KeptElsewhere,

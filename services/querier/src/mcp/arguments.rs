@@ -35,7 +35,7 @@ const PLAUSIBLE_SECONDS: std::ops::Range<u64> = 100_000_000..1 << 32;
 pub(super) struct TimeWindow {
     pub(super) start: u64,
     pub(super) end: u64,
-    /// What queries get, because the rounded range could exceed a limit that this one does not.
+    /// Queries use this range, because rounding could push it over a limit.
     pub(super) exact: TimeRange,
 }
 

@@ -122,7 +122,7 @@ impl MigratedSpanMetrics {
     }
 }
 
-/// Adds the attributes that Clew accepts, so that one that it refuses does not cost the others.
+/// Adds only the attributes that Clew accepts, because one invalid name would fail the whole list.
 fn add_dimensions(dimensions: &mut Vec<String>, attributes: &[Value]) -> KeyOutcome {
     let (mut refusals, mut has_accepted) = (Vec::new(), false);
     for attribute in attributes {

@@ -22,7 +22,7 @@ const COUNTED_SPANS_FACTOR: u64 = 20;
 /// If a sample exceeds the limits of a query, the next one decodes this many times less.
 const THINNING_FACTOR: u32 = 10;
 
-/// No further attempt follows one that decodes one in this many traces.
+/// A sample is thinned no further once it decodes only one in this many traces.
 const ONE_IN_MAX: u32 = 10_000;
 
 /// A sample with too few matches is followed by one with this many times the spans.

@@ -45,7 +45,7 @@ struct TenantHeadSums {
 /// Where the head sums are listed.
 #[derive(Default)]
 pub(crate) struct HeadSumsDirectory {
-    /// The querier that writes checkpoints, unless it is this one.
+    /// The querier that writes checkpoints. `None` if this process does.
     pub(in crate::rollup_cache) writer: Mutex<Option<PeerQuerier>>,
     /// The tenants for which this querier writes checkpoints.
     tenants: Mutex<BTreeMap<String, TenantHeadSums>>,

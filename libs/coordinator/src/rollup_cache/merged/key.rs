@@ -31,7 +31,7 @@ impl MergedRollupKey {
         MergedRollupKey { tenant: tenant_hash(tenant), period, fingerprint }
     }
 
-    /// Those of some keys that are of the [parts](RollupPeriod::parts) of this one.
+    /// Selects the `keys` whose period is a [part](RollupPeriod::parts) of this key's period.
     pub(super) fn parts_among<T>(
         self,
         keys: &BTreeMap<MergedRollupKey, T>,
