@@ -11,7 +11,7 @@
 //!
 //! Pure and synchronous: everything works on buffers that the caller provides. Stored bytes are
 //! verified before use, so damage is [`BlockError::Corrupt`] and never a panic or a wrong result.
-//! The format is specified in `docs/design/block-format.md`.
+//! `docs/design/block-format.md` explains the format, and each module specifies its bytes.
 //!
 //! Invariants:
 //! - The row of a span in a block is its position among all spans sorted by (trace ID, start, span

@@ -1,5 +1,5 @@
 //! Skip indexes: which of many blocks may contain a trace, or a value. See
-//! `docs/design/trace-index.md` and `docs/design/value-index.md`.
+//! `docs/design/skip-indexes.md`.
 //!
 //! An index consists of [pages](page) of one size, each for an equal share of the hashes. A page names
 //! all covered blocks, so one read answers a look-up, and no header is needed. A large index is stored

@@ -1,5 +1,23 @@
 //! Sends the metrics of the Prometheus API to a receiver by remote write. For each tenant, one
-//! querier at a time does this. See `docs/design/remote-write.md`.
+//! querier at a time does this.
+//!
+//! A receiver expects counters that never decrease, one sample per minute, a single sender for each
+//! series, and no changes to samples that it already has. So:
+//!
+//! - The sender holds the tenant's lease in the catalog. Each renewal records the last minute that
+//!   the receiver has confirmed, and the next holder continues from there. If two believe that they
+//!   hold the lease, the receiver rejects the second copy of a minute. A request has a single minute,
+//!   so nothing else is rejected with it.
+//! - Rollups are the queue, and there is no write-ahead log of samples. If a minute stays partial,
+//!   it is sent as it is, and the missing spans later count like late ones.
+//! - Requests are repeated, except after a 4xx other than 429, which the specification forbids.
+//! - Counters are only in memory. A new sender starts each series with a zero, one millisecond after
+//!   the last confirmed sample. Without it, `rate` would not notice the restart if the new value is
+//!   higher than the old one.
+//!
+//! Counters in the catalog would send megabytes per minute through the log of the metastore. Counters
+//! that are computed from all rollups would decrease with retention and deletions, and receivers
+//! would take that for a restart and count everything again.
 
 mod batch;
 mod counters;

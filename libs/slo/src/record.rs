@@ -1,5 +1,16 @@
 //! The history of an SLO that is counted from spans. It is stored, because it has to outlive them.
-//! See `docs/design/slo-records.md`.
+//!
+//! Rollups know few attributes, so an SLO with a filter on any other is counted by TraceQL metrics
+//! queries. An SLO on rollups gets a record for the steps in which they lack the detail. The key is
+//! the same in both cases, so an SLO keeps its past when rollups gain a dimension.
+//!
+//! Records are in the catalog, which gives them replication, backups and the removal of tenants. A
+//! record says how far back it was counted, so any querier can go on with it. Nothing is stored while
+//! a shard is missing. Any querier answers from the record and the spans since then.
+//!
+//! Recent steps are counted again for late spans. A step is replaced, never added to, so nothing
+//! counts twice. It is only replaced by a count from more stored spans than before, so neither
+//! retention nor sampling lowers it.
 
 mod codec;
 #[cfg(test)]

@@ -2,8 +2,9 @@
 //! the end of the footer; a block without it has the default.
 //!
 //! Stored as varints: level, arrival time, number of objects of the merge, number of log ranges,
-//! then incarnation, start and length of each range; then 1 if the block was downsampled, omitted
-//! otherwise. Later releases may append fields.
+//! then incarnation, start and length of each range; then 1 if the block was downsampled, the ID
+//! of the latest deletion that the merge has applied, and 1 if the rollup of an input was counted by
+//! other rules. Trailing zeros among these three are omitted. Later releases may append fields.
 
 use clew_model::wire::put_varint;
 

@@ -1,5 +1,5 @@
 //! The requests that were counted for SLOs which rollups cannot answer. The catalog keeps each
-//! record as bytes, and queriers know what they mean. See `docs/design/slo-records.md`.
+//! record as bytes, and queriers know what they mean.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use crate::network::HostName;
 
 /// An invariant, checked against the catalog of each metastore member.
 pub(super) trait Invariant: Send {
-    /// The ID in docs/design/simulation.md.
+    /// The ID by which a failure names the invariant.
     fn id(&self) -> &'static str;
 
     /// Whether it depends only on the catalog, so that an unchanged revision needs no new check.
