@@ -295,7 +295,7 @@ async fn traces_are_counted_again_if_the_options_of_rollups_change() {
         writer.keep_rollup(&rollup, TimeInterval { start, end: start + 1_000 }).unwrap();
         writer.finish().unwrap()
     };
-    fixture.flush_block(write_sampled).await;
+    fixture.flush_block(ShardId(0), write_sampled).await;
     let before = read_bucket(&fixture).await;
     assert_eq!((before.counted, before.calls, &before.options), (100, 0, &vec![legacy]));
 
