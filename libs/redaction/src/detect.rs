@@ -1,10 +1,13 @@
-//! Recognizes the secrets that rules would remove, in spans that no rule has covered.
+//! Recognizes the secrets that rules would remove, and the places where they have masked one.
 
 use std::ops::Range;
 
 use crate::mask::{CARD_NUMBERS, MASKED, TOKENS, URL_PASSWORDS};
 use crate::presets::{SecretAttribute, is_placeholder};
 use crate::rewrite::HASH_BYTES;
+
+/// A text that every pattern takes for a secret: it looks generated, and is the Base64 of `user:password`.
+const SAMPLE_SECRET: &str = "c3RhbmQtaW46c2VjcmV0MTIz";
 
 /// Why a text looks like a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +53,17 @@ pub fn find_secret(name: &str, text: &str) -> Option<SecretKind> {
     })
 }
 
+/// The secret that was masked in a text in which [`find_secret`] finds none. Only its place shows that
+/// it was one, as in `password=***`.
+pub fn find_masked_secret(name: &str, text: &str) -> Option<SecretKind> {
+    // More stars are the sender's own mask.
+    if !text.contains(MASKED) || text.contains("****") {
+        return None;
+    }
+    find_secret(name, &text.replace(MASKED, SAMPLE_SECRET))
+        .filter(|kind| *kind != SecretKind::CardNumber)
+}
+
 fn has_secret(text: &str, ranges: Vec<Range<usize>>) -> bool {
     ranges.into_iter().filter_map(|range| text.get(range)).any(|secret| !is_harmless(secret))
 }
@@ -93,6 +107,23 @@ mod tests {
             ("password.policy", "strict", None),
         ] {
             assert_eq!(find_secret(name, text), kind, "{name}: {text}");
+        }
+    }
+
+    #[test]
+    fn a_mask_in_the_place_of_a_secret_is_found() {
+        for (name, text, kind) in [
+            ("process.command_args", "--spring.datasource.password=***", Some(UrlPassword)),
+            ("db.url", "postgres://shop:***@db", Some(UrlPassword)),
+            ("http.request.header.authorization", "Bearer ***", Some(Token)),
+            ("user.password", "***", Some(Token)),
+            ("", "GET /login?token=***", Some(Token)),
+            ("user.password", "********", None),
+            ("db.dsn", "user=shop password=xxx dbname=shop", None),
+            ("message", "*** starting ***", None),
+            ("user.email", "***", None),
+        ] {
+            assert_eq!(find_masked_secret(name, text), kind, "{name}: {text}");
         }
     }
 }

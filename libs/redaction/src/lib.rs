@@ -24,7 +24,7 @@ mod rule;
 mod rules;
 mod translated;
 
-pub use detect::{SecretKind, find_secret, is_secret_name};
+pub use detect::{SecretKind, find_masked_secret, find_secret, is_secret_name};
 pub use mask::mask_secrets_in_json;
 pub use name_pattern::quote_name;
 pub use rewrite::{GROWTH_MAX, PendingRedaction, RedactedRequest, RedactionCounts};

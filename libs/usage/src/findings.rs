@@ -22,17 +22,21 @@ const REPEATS_MIN: u64 = 3;
 /// The labels of a host name that show that it is not a public one.
 const PRIVATE_LABELS: [&str; 5] = ["svc", "local", "internal", "consul", "default"];
 
+const MASKED_SECRET_REMEDY: &str = "Clew masks such secrets on arrival, so they are not stored. Unless the \
+     sender wrote the *** itself, collectors and other backends still see them: stop recording them.";
+
 /// A finding without its service.
 struct ObservedFault {
     kind: InstrumentationFault,
     count: FaultCount,
     summary: String,
+    remedy: &'static str,
     rule: Option<SuggestedRule>,
 }
 
 impl ObservedFault {
     fn new(kind: InstrumentationFault, count: FaultCount, summary: impl Into<String>) -> Self {
-        ObservedFault { kind, count, summary: summary.into(), rule: None }
+        ObservedFault { kind, count, summary: summary.into(), remedy: remedy(kind), rule: None }
     }
 }
 
@@ -54,7 +58,7 @@ impl UsageReport<'_> {
             faults.extend(self.secrets(sample));
             faults.extend(self.unanswered_calls(service, sample));
             faults.extend(skews.remove(service));
-            faults.sort_by_key(|fault| (fault.kind, std::cmp::Reverse(fault.count.faulty)));
+            faults.sort_by_key(|fault| order(fault.kind, fault.remedy, fault.count.faulty));
             let kinds = faults.chunk_by(|a, b| a.kind == b.kind);
             for fault in kinds.flat_map(|faults| faults.iter().take(PER_KIND_MAX)) {
                 let Some((_, trace, span)) = fault.count.example else { continue };
@@ -63,7 +67,7 @@ impl UsageReport<'_> {
                     scope: labels(service),
                     kind: fault.kind,
                     summary: fault.summary.clone(),
-                    remedy: remedy(fault.kind).to_owned(),
+                    remedy: fault.remedy.to_owned(),
                     spans: fault.count.faulty,
                     sampled: !self.sample.has_all(service, sums),
                     example: SpanReference {
@@ -74,7 +78,7 @@ impl UsageReport<'_> {
                 });
             }
         }
-        findings.sort_by_key(|finding| (finding.kind, std::cmp::Reverse(finding.spans)));
+        findings.sort_by_key(|finding| order(finding.kind, &finding.remedy, finding.spans));
         let kinds = findings.chunk_by(|a, b| a.kind == b.kind);
         let mut ranked = Vec::from_iter(kinds.flat_map(|findings| findings.iter().enumerate()));
         ranked.sort_by_key(|(rank, _)| *rank);
@@ -83,7 +87,9 @@ impl UsageReport<'_> {
 
     fn secrets(&self, sample: &ServiceSample) -> Vec<ObservedFault> {
         let mut faults = Vec::new();
-        for (key, (kind, count)) in &sample.secrets {
+        let stored = sample.secrets.iter().map(|secret| (secret, false));
+        let masked = sample.masked_secrets.iter().map(|secret| (secret, true));
+        for ((key, (kind, count)), is_masked) in stored.chain(masked) {
             let Some(kind) = *kind else { continue };
             // One in ten long numbers has the check digit of a card by chance.
             let is_card = || {
@@ -98,16 +104,22 @@ impl UsageReport<'_> {
                 SecretKind::CardNumber if is_card() => "a card number",
                 SecretKind::CardNumber => continue,
             };
-            let summary = match &**key {
-                "" => format!("Span names or status messages seem to hold {what}."),
-                key => format!("The attribute {} seems to hold {what}.", printable(key)),
+            let summary = match (&**key, is_masked) {
+                ("", false) => format!("Span names or status messages seem to hold {what}."),
+                ("", true) => {
+                    format!("Span names or status messages held {what}, which is masked.")
+                }
+                (key, false) => format!("The attribute {} seems to hold {what}.", printable(key)),
+                (key, true) => {
+                    format!("The attribute {} held {what}, which is masked.", printable(key))
+                }
             };
-            let rule = self.rules.map(|rules| rules.hide_secret(kind));
-            faults.push(ObservedFault {
-                kind: InstrumentationFault::Secret,
-                count: *count,
-                summary,
-                rule,
+            let fault = ObservedFault::new(InstrumentationFault::Secret, *count, summary);
+            faults.push(match is_masked {
+                true => ObservedFault { remedy: MASKED_SECRET_REMEDY, ..fault },
+                false => {
+                    ObservedFault { rule: self.rules.map(|rules| rules.hide_secret(kind)), ..fault }
+                }
             });
         }
         faults
@@ -242,6 +254,15 @@ fn is_named_by(service: &ServiceIdentity, address: &str) -> bool {
         rest.is_empty()
             || rest.strip_prefix('.').is_some_and(|rest| rest.split('.').any(is_private))
     })
+}
+
+/// The most frequent findings of a kind come first, but a stored secret before all masked ones.
+fn order(
+    kind: InstrumentationFault,
+    remedy: &str,
+    spans: u64,
+) -> (InstrumentationFault, bool, std::cmp::Reverse<u64>) {
+    (kind, remedy == MASKED_SECRET_REMEDY, std::cmp::Reverse(spans))
 }
 
 const fn remedy(kind: InstrumentationFault) -> &'static str {

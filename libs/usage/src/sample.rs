@@ -71,6 +71,8 @@ pub(crate) struct ServiceSample {
     pub(crate) attributes: AttributeSample,
     /// By the key of the attribute, which is empty for the name and the status of a span.
     pub(crate) secrets: BTreeMap<Arc<str>, (Option<SecretKind>, FaultCount)>,
+    /// The same for secrets of which only the mask is stored.
+    pub(crate) masked_secrets: BTreeMap<Arc<str>, (Option<SecretKind>, FaultCount)>,
     pub(crate) missing_statuses: FaultCount,
     pub(crate) missing_parents: FaultCount,
     pub(crate) id_conflicts: FaultCount,
@@ -218,6 +220,7 @@ impl UsageSample {
             2 + it.operations.len()
                 + it.attributes.key_count()
                 + it.secrets.len()
+                + it.masked_secrets.len()
                 + it.repeated_spans.len()
                 + it.calls.len()
         });

@@ -8,7 +8,7 @@ use clew_model::otlp::view::{
     KeyValueView, array_elements, list_entries, resource_attributes, status,
 };
 use clew_model::semconv::ErrorRole;
-use clew_redaction::{SecretKind, find_secret};
+use clew_redaction::{SecretKind, find_masked_secret, find_secret};
 use clew_ring::hash::hash;
 use clew_rollup::AttributeOwner;
 
@@ -62,6 +62,13 @@ impl AttributeSample {
     }
 }
 
+/// A secret in a value, with its innermost key.
+struct FoundSecret<'a> {
+    key: &'a str,
+    kind: SecretKind,
+    is_masked: bool,
+}
+
 /// The hashes of attributes without a secret. Most values repeat, and the search for secrets takes
 /// longer than everything else in a sample.
 #[derive(Debug, Default)]
@@ -74,7 +81,7 @@ impl HarmlessValues {
         &mut self,
         key: &'a str,
         value: AnyValueView<'a>,
-    ) -> Option<(&'a str, SecretKind)> {
+    ) -> Option<FoundSecret<'a>> {
         let AnyValueView::String(text) = value else { return secret_in(key, value) };
         let pair = hash(hash(0, key.as_bytes()), text.as_bytes());
         if self.0.contains(&pair) {
@@ -128,9 +135,12 @@ impl ServiceSample {
             {
                 owners.values_mut().for_each(|sizes| sizes.text_bytes += text.len());
             }
-            if let Some((key, kind)) = harmless.find_secret(key, value)
-                && let Some((known, count)) = entry(&mut self.secrets, key)
-            {
+            let Some(FoundSecret { key, kind, is_masked }) = harmless.find_secret(key, value)
+            else {
+                continue;
+            };
+            let secrets = if is_masked { &mut self.masked_secrets } else { &mut self.secrets };
+            if let Some((known, count)) = entry(secrets, key) {
                 // A card number is the weakest sign.
                 *known = known.filter(|known| *known != SecretKind::CardNumber).or(Some(kind));
                 count.add(span, true);
@@ -148,17 +158,25 @@ fn is_server_error(pair: &KeyValueView<'_>) -> bool {
     (500..600).contains(&code) && ErrorRole::HttpCode.attributes().any(|name| name == pair.key)
 }
 
-/// The first secret in a value, with its innermost key. The depth of stored values is limited.
-fn secret_in<'a>(key: &'a str, value: AnyValueView<'a>) -> Option<(&'a str, SecretKind)> {
+/// A secret in a value, and if possible one that is not masked. The depth of stored values is limited.
+fn secret_in<'a>(key: &'a str, value: AnyValueView<'a>) -> Option<FoundSecret<'a>> {
+    let in_text = |text: &str| {
+        let found = |kind, is_masked| FoundSecret { key, kind, is_masked };
+        find_secret(key, text)
+            .map(|kind| found(kind, false))
+            .or_else(|| find_masked_secret(key, text).map(|kind| found(kind, true)))
+    };
     match value {
-        AnyValueView::String(text) => Some((key, find_secret(key, text)?)),
-        AnyValueView::Bytes(bytes) => Some((key, find_secret(key, str::from_utf8(bytes).ok()?)?)),
-        AnyValueView::Array(raw) => {
-            array_elements(raw).map_while(Result::ok).find_map(|it| secret_in(key, it))
-        }
-        AnyValueView::KeyValueList(raw) => {
-            list_entries(raw).map_while(Result::ok).find_map(|it| secret_in(it.key, it.value))
-        }
+        AnyValueView::String(text) => in_text(text),
+        AnyValueView::Bytes(bytes) => in_text(str::from_utf8(bytes).ok()?),
+        AnyValueView::Array(raw) => array_elements(raw)
+            .map_while(Result::ok)
+            .filter_map(|it| secret_in(key, it))
+            .min_by_key(|found| found.is_masked),
+        AnyValueView::KeyValueList(raw) => list_entries(raw)
+            .map_while(Result::ok)
+            .filter_map(|it| secret_in(it.key, it.value))
+            .min_by_key(|found| found.is_masked),
         _ => None,
     }
 }

@@ -127,7 +127,7 @@ def add_faults(ledger: UsageLedger) -> set[tuple[str, str]]:
         call("skewed", call("gateway", root("gateway"), "skewed", -2_000 * MILLI), "behind-skewed", 2_001 * MILLI)
 
         request = call("gateway", root("gateway"), "clean", name=f"HTTP {200 + number % 2}",
-                       http__request__header__authorization="Bearer ***", order__id="4111111111111111")
+                       http__request__header__authorization="Bearer REDACTED", order__id="4111111111111111")
         retried = ledger.span(request, name="GET", kind=3, server__address="stock.example.com")
         ledger.add("clean", retried,
                    *(ledger.span(retried, name="GET", kind=3, server__address="stock.example.com") for _ in range(2)),

@@ -120,6 +120,18 @@ async fn secrets_are_found_but_never_shown() {
 }
 
 #[tokio::test]
+async fn a_sender_of_secrets_is_named_although_they_are_masked() {
+    let found = assert_finds(&["leaks secret"], |to, _| {
+        let arguments = serde_json::json!(["java", "--spring.datasource.password=***"]);
+        to.add(to.root("leaks").resource("process.command_args", arguments));
+    });
+    assert_eq!(
+        rows(&found.await["findings"], "summary rule"),
+        ["The attribute process.command_args held a password, which is masked. -"]
+    );
+}
+
+#[tokio::test]
 async fn a_client_that_passes_no_context_on_is_found() {
     assert_finds(&["forgets lost_context"], |to, _| {
         let call = to.child(&to.add(to.root("forgets")), "forgets").client();
@@ -166,7 +178,7 @@ async fn what_only_looks_like_a_fault_is_no_finding() {
         let request = to.call(&to.add(to.root("gateway")), "gateway", "clean");
         let request =
             request.name(format!("HTTP {}", 200 + at % 2)).with("order.id", "4111111111111111");
-        let request = to.add(request.with("http.request.header.authorization", "Bearer ***"));
+        let request = to.add(request.with("http.request.header.authorization", "Bearer REDACTED"));
         let retried = to.add(to.client(&request, "clean", "stock.example.com"));
         to.traffic.add_many(2, || to.client(&retried, "clean", "stock.example.com"));
         to.add(

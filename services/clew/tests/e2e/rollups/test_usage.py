@@ -181,7 +181,9 @@ def test_rules_work_when_they_are_pasted(clew: Starter, tmp_path: Path) -> None:
     ledger = send(clew(*settings, launcher=["sh", "-c", 'exec "$@" --config "$0"', str(tmp_path / "clew.yaml")]))
     after = ledger.usage()
     assert attributes_in(after)["span.body"] < attributes_in(usage)["span.body"] / 3
-    assert faults_in(usage) - faults_in(after) == {("leaks", "secret")}
+    assert faults_in(after) == faults_in(usage)
+    secrets = [finding for finding in after["findings"] if finding["kind"] == "secret"]
+    assert all(finding["summary"].endswith("which is masked.") and "rule" not in finding for finding in secrets)
 
     def count(condition: str) -> int:
         return len(ledger.server.found_ids(f"{{ {condition} }}", limit=500, start=ledger.end - 600, end=ledger.end))
@@ -202,6 +204,7 @@ def test_the_command_shows_rules_and_faults_but_no_secret(server: Clew) -> None:
     tenant = server.headers["x-scope-orgid"]
     text = run_clew("usage", f"--url={server.url}", f"--tenant={tenant}", "--limit=20").stdout
     assert f"distributor.redaction.rules: cut body to 1024 for {tenant}" in text
+    assert "The attribute dsn held a password, which is masked." in text
     assert "skewed (6 spans): Its clock is about 2.0s behind that of" in text
     assert not any(secret in text for secret in [*SECRETS, "\x1b"])
 
