@@ -2,7 +2,6 @@
 
 mod span_versions;
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -10,19 +9,20 @@ use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::Cause;
 use clew_diagnose::changes::{
     ChangeTimeline, Dependency, OperationChanges, PresenceChange, ReleaseComparison,
-    ReleaseVerdict, ServiceOperation, ServiceRelease, ServiceTraffic, VersionTable, find_releases,
-    operation_stats,
+    ReleaseVerdict, ServiceOperation, ServiceRelease, ServiceTraffic, VersionTable,
+    continue_canary, find_releases, find_undated_versions, operation_stats,
 };
 use clew_model::semconv::SERVICE_VERSION;
-use clew_model::time::HOUR_MINUTES;
+use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_rollup::{
     FamilySet, Minute, Rollup, RollupSelection, SHORT_STEP_MINUTES, SeriesFamily, ServiceIdentity,
     ServiceScope, ServiceSet,
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
+use clew_traceql::conditions::{all_of, equals};
 
-use self::span_versions::SpanVersionReader;
+use self::span_versions::{SpanVersionReader, request_filter};
 use crate::reader::TenantReader;
 use crate::services::suggest;
 
@@ -39,6 +39,9 @@ const SERVICES_AT_ONCE: usize = 25;
 
 /// The release of a cause is looked for this many minutes before its onset, and this many after it.
 const ONSET_MARGINS: (u32, u32) = (60, 30);
+
+/// How long before the baseline the start of a canary is looked for.
+const CANARY_MINUTES_MAX: u32 = 7 * DAY_MINUTES;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangesRequest {
@@ -198,7 +201,7 @@ pub(crate) async fn releases_near(
         VersionTable::from_rollup(timeline, rollup, |_| true)
     };
     let versions = changes.evaluate(version_selection(ServiceSet::Named(services)), count).await?;
-    let releases = changes.find_releases(versions).await?;
+    let (releases, _) = changes.find_releases(versions).await?;
     missing.merge(changes.missing);
     Ok(releases)
 }
@@ -355,9 +358,10 @@ impl<'a> ChangeReader<'a> {
         let timeline = ChangeTimeline::with_step(window, baseline, SHORT_STEP_MINUTES);
         let mut coarse = ChangeReader::new(self.reader, &timeline, self.scope);
         let versions = coarse.read_versions(request, ServiceSet::All).await?;
-        let releases = coarse.find_releases(versions).await?;
+        let (releases, versions) = coarse.find_releases(versions).await?;
         self.missing.merge(coarse.missing);
-        let names = BTreeSet::from_iter(releases.into_iter().map(|release| release.service.name));
+        let mut names = find_undated_versions(&timeline, &versions, &releases);
+        names.extend(releases.into_iter().map(|release| release.service.name));
         Ok(ServiceSet::Named(Vec::from_iter(names)))
     }
 
@@ -377,8 +381,10 @@ impl<'a> ChangeReader<'a> {
         &mut self,
         versions: VersionTable,
     ) -> Result<ComparedReleases, ServiceError> {
-        let (window, mut releases) =
-            (self.timeline.window.clone(), self.find_releases(versions).await?);
+        let window = self.timeline.window.clone();
+        let (mut releases, versions) = self.find_releases(versions).await?;
+        let older = Box::pin(self.find_older_canaries(&versions, &releases)).await?;
+        releases.extend(older);
         let cut = releases.split_off(releases.len().min(RELEASES_MAX));
         let mut entries = self.compare_releases(releases).await?;
         entries.retain(|(release, comparison)| release.matters_in(&window, comparison.verdict));
@@ -386,14 +392,52 @@ impl<'a> ChangeReader<'a> {
         Ok(BoundedList { total: entries.len() + others, entries })
     }
 
-    /// The releases, after spans have told the versions that rollups lack.
+    /// The releases, and the table after spans have told the versions that rollups lack.
     async fn find_releases(
         &mut self,
         mut versions: VersionTable,
-    ) -> Result<Vec<ServiceRelease>, ServiceError> {
+    ) -> Result<(Vec<ServiceRelease>, VersionTable), ServiceError> {
         self.spans.fill_in(&mut versions, &mut self.missing).await;
         let timeline = self.timeline.clone();
-        self.reader.compute(move || find_releases(&timeline, &versions)).await
+        self.reader.compute(move || (find_releases(&timeline, &versions), versions)).await
+    }
+
+    /// The canaries that began before the baseline. Only the hours before it tell which of two
+    /// versions is the new one.
+    async fn find_older_canaries(
+        &mut self,
+        versions: &VersionTable,
+        known: &[ServiceRelease],
+    ) -> Result<Vec<ServiceRelease>, ServiceError> {
+        let ChangeTimeline { baseline, window, step } = self.timeline.clone();
+        let names = find_undated_versions(self.timeline, versions, known);
+        if names.is_empty() || baseline.end != window.start {
+            return Ok(Vec::new());
+        }
+        let earlier = baseline.start.saturating_sub(CANARY_MINUTES_MAX)..baseline.end;
+        let timeline = ChangeTimeline::with_step(window, earlier, step.max(HOUR_MINUTES));
+        let mut longer = ChangeReader::new(self.reader, &timeline, self.scope);
+        let find = |timeline: &ChangeTimeline, rollup: &Rollup| {
+            find_releases(timeline, &VersionTable::from_rollup(timeline, rollup, |_| true))
+        };
+        let selection = version_selection(ServiceSet::Named(Vec::from_iter(names)));
+        let mut found = longer.evaluate(selection, find).await?;
+        self.missing.merge(longer.missing);
+        found.retain(|release| {
+            !known.iter().any(|of| of.service == release.service && of.version == release.version)
+        });
+        let continued = |release| continue_canary(self.timeline, versions, release);
+        Ok(found.into_iter().filter_map(continued).collect())
+    }
+
+    /// The condition for the requests that the released version handled.
+    fn new_requests(&self, release: &ServiceRelease) -> Option<String> {
+        if !release.is_in_rollups {
+            return self.spans.version_filter(release, &release.version);
+        }
+        let version = equals(&release.attribute.field(), &release.version);
+        let scope = release.service.scope().condition();
+        Some(all_of([request_filter(release), version].into_iter().chain(scope)))
     }
 
     async fn compare_releases(
@@ -421,6 +465,14 @@ impl<'a> ChangeReader<'a> {
         for release in in_spans {
             let comparison = self.spans.compare(&release, &mut self.missing).await;
             compared.push((release, comparison));
+        }
+        // A canary that is older than the baseline is only compared from there on.
+        let first = self.timeline.baseline.start.min(self.timeline.window.start);
+        for (release, comparison) in &mut compared {
+            if let Some(requests) = self.new_requests(release) {
+                let minutes = release.minutes.start.max(first)..release.minutes.end;
+                comparison.link_requests(&requests, &minutes);
+            }
         }
         compared.sort_by_key(|(release, _)| std::cmp::Reverse(release.minutes.start));
         Ok(compared)

@@ -1,16 +1,39 @@
-//! Counts spans by service, for what rollups do not have, such as the owners of services.
+//! Counts spans in steps or by service, for what rollups do not have, such as the owners of services.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use clew_coordinator::QueryConfig;
+use clew_block::StepGrid;
 use clew_coordinator::request::metrics::MetricsParams;
+use clew_coordinator::{PartialResult, QueryConfig};
 use clew_rollup::{MINUTE_NANOS, Minute, ServiceIdentity, truncate_text};
 use clew_runtime::ServiceError;
 use clew_traceql::Static;
 use clew_traceql::conditions::{NAMESPACE_FIELD, SERVICE_FIELD, environment_fields};
+use clew_traceql::series::StepSeries;
 
 use crate::TenantReader;
+
+/// Counts the spans of a TraceQL query in each step of `grid`, with a series for each value of `by`.
+pub(crate) async fn count_in_steps(
+    reader: TenantReader<'_>,
+    query: &str,
+    by: Option<&str>,
+    grid: StepGrid,
+) -> Result<PartialResult<Vec<StepSeries>>, ServiceError> {
+    let by = by.map(|field| format!(" by ({field})")).unwrap_or_default();
+    let parameters = MetricsParams {
+        query: format!("{query} | count_over_time(){by}"),
+        start: Some(grid.after()),
+        end: Some(grid.until()),
+        instant: true,
+        ..MetricsParams::default()
+    };
+    let mut request = parameters.check(reader.limits(), reader.now())?;
+    (request.grid, request.window) = (grid, grid.step());
+    let PartialResult { value, missing } = reader.metrics(&request).await?;
+    Ok(PartialResult { value: value.series, missing })
+}
 
 /// A count of the spans that meet a TraceQL condition.
 pub(crate) struct ServiceCountQuery<'a> {

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::figure::Figure;
 use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery};
 
 /// List releases, and what appeared or vanished
@@ -102,6 +103,9 @@ pub struct ComparedRelease {
     /// Its share in each step from `start`. Null without traffic.
     pub series: Vec<Option<f64>>,
     pub verdict: ReleaseVerdict,
+    /// The verdict in words, such as `no clear difference`.
+    #[serde(default)]
+    pub verdict_text: String,
     /// Those that differ first, then the busiest.
     #[cfg_attr(test, schemars(length(max = 50)))]
     pub operations: Vec<ComparedOperation>,
@@ -115,6 +119,10 @@ pub struct ComparedOperation {
     pub verdict: ReleaseVerdict,
     pub old: VersionStats,
     pub new: VersionStats,
+    /// The requests of the new version. Absent if it had none, or if no query can find them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub spans: Option<Figure>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -127,6 +135,20 @@ pub enum ReleaseVerdict {
     Faster,
     Same,
     TooFewRequests,
+}
+
+impl ReleaseVerdict {
+    /// The words for it, on pages and on the command line.
+    pub const fn text(self) -> &'static str {
+        match self {
+            ReleaseVerdict::MoreErrors => "more errors",
+            ReleaseVerdict::Slower => "slower",
+            ReleaseVerdict::FewerErrors => "fewer errors",
+            ReleaseVerdict::Faster => "faster",
+            ReleaseVerdict::Same => "no clear difference",
+            ReleaseVerdict::TooFewRequests => "too few requests to compare",
+        }
+    }
 }
 
 /// The requests that one version handled.

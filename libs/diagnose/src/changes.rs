@@ -17,7 +17,7 @@ pub use comparison::{
     RequestCounts, RequestStats, operation_stats,
 };
 pub use presence::{PresenceChange, PresenceTransition};
-pub use releases::{ServiceRelease, find_releases};
+pub use releases::{ServiceRelease, continue_canary, find_releases, find_undated_versions};
 pub use timeline::{ChangeTimeline, StepCounts};
 pub use topology::{Dependency, OperationChanges, ServiceOperation, ServiceTraffic};
 pub use versions::{VersionTable, VersionTraffic};

@@ -1,8 +1,7 @@
 //! `clew changes`: requests the releases and other changes of a window, and formats them as text.
 
 use clew_api::changes::{
-    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, Release, ReleaseVerdict,
-    VersionStats,
+    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, Release, VersionStats,
 };
 use clew_api::figure::format_percentage;
 use clew_api::{ESTIMATE_NOTE, ScopeLabels, variant_name};
@@ -102,11 +101,7 @@ fn format_release(compared: &ComparedRelease, link: &dyn Fn(&Release) -> String)
     let what = if release.rollback { "Rollback" } else { "Release" };
     let service = escape(&release.scope().describe(&release.service));
     let previous = Some(escape(&release.previous_version)).filter(|version| !version.is_empty());
-    let verdict = match compared.verdict {
-        ReleaseVerdict::Same => "no clear difference".to_owned(),
-        ReleaseVerdict::TooFewRequests => "too few requests to compare".to_owned(),
-        other => variant_name(other).replace('_', " "),
-    };
+    let verdict = compared.verdict.text();
     let mut out = format!(
         "{what} of {service}, {} -> {}: {verdict}\n  since {}, now {} % of its traffic\n",
         previous.as_deref().unwrap_or("no version"),

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_coordinator::request::metrics::MetricsParams;
+use clew_block::StepGrid;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::{
     Diagnosis, DiagnosisInput, DiagnosisQuery, FailureRule, SegmentRollup, Symptom, TimeSegment,
     diagnose,
 };
+use clew_model::otlp::round_count;
 use clew_model::time::HOUR_MINUTES;
 use clew_rollup::{
     Dimensions, MINUTE_NANOS, Minute, RequestClass, RequestKind, Rollup, RollupSeries,
@@ -25,6 +26,7 @@ use futures::FutureExt;
 use super::evidence::{EvidenceSampleSize, count};
 use super::rollups::STEPS_MAX;
 use crate::reader::TenantReader;
+use crate::span_counts::count_in_steps;
 
 /// Finds the services in which the share of bad requests has risen, and since when.
 pub(super) async fn diagnose_counts(
@@ -96,38 +98,29 @@ async fn count_spans(
     TimeSegment { minutes, step }: &TimeSegment,
     missing: &mut MissingSources,
 ) -> Result<BTreeMap<(Arc<str>, Minute), u64>, ServiceError> {
+    // Of a segment that is longer than a query may be, the last steps are counted.
+    let longest = u32::try_from(reader.limits().metrics_range_max.0.as_secs() / 60).ok();
+    let steps_max =
+        longest.filter(|longest| *longest > 0).map_or(u32::MAX, |of| (of / step).max(1));
+    let end = minutes.end.div_ceil(*step);
+    let steps = end.saturating_sub(minutes.start / step).min(steps_max);
+    let first = (end - steps) * step;
     let nanos = |minutes: u32| u64::from(minutes) * MINUTE_NANOS;
-    let (start, end, longest) =
-        (nanos(minutes.start), nanos(minutes.end), reader.limits().metrics_range_max.0);
-    let longest = u64::try_from(longest.as_nanos()).ok().filter(|longest| *longest > 0);
-    let scope = scope.condition().map(|scope| format!(" && {scope}")).unwrap_or_default();
-    let parameters = MetricsParams {
-        query: format!(
-            "{{ ({condition}){scope} }} | count_over_time() by ({SERVICE_FIELD}) with (exemplars = false)"
-        ),
-        start: Some(start.max(end.saturating_sub(longest.unwrap_or(end)))),
-        end: Some(end),
-        step: Some(nanos(*step)),
-        ..MetricsParams::default()
-    };
-    let request = parameters.check(reader.limits(), reader.now())?;
-    let counted = reader.metrics(&request).await?;
-    missing.merge(counted.missing);
     let mut counts = BTreeMap::new();
-    for series in &counted.value.series {
+    let Some(grid) = StepGrid::new(nanos(first), nanos(*step), steps) else { return Ok(counts) };
+    let scope = scope.condition().map(|scope| format!(" && {scope}")).unwrap_or_default();
+    let query = format!("{{ ({condition}){scope} }}");
+    let counted = count_in_steps(reader, &query, Some(SERVICE_FIELD), grid).await?;
+    missing.merge(counted.missing);
+    for series in &counted.value {
         let name = series.labels.iter().find_map(|(field, value)| match &value.0 {
             Static::String(name) if **field == *SERVICE_FIELD => Some(truncate_text(name)),
             _ => None,
         });
         let name = Arc::<str>::from(name.unwrap_or_default());
-        let first = (request.grid.after() + 1) / MINUTE_NANOS;
-        let firsts = (Minute::try_from(first).unwrap_or(Minute::MAX)..).step_by(*step as usize);
+        let firsts = (first..).step_by(*step as usize);
         for (minute, count) in firsts.zip(&series.values).filter(|(_, count)| **count >= 1.0) {
-            #[allow(clippy::cast_possible_truncation, reason = "the conversion saturates")]
-            let count = count.round() as u64;
-            if minute + step > minutes.start && minute < minutes.end {
-                *counts.entry((Arc::clone(&name), minute)).or_default() += count;
-            }
+            *counts.entry((Arc::clone(&name), minute)).or_default() += round_count(*count);
         }
     }
     Ok(counts)

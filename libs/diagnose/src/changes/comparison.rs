@@ -9,9 +9,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 pub use clew_api::changes::ReleaseVerdict;
+use clew_api::figure::Figure;
 use clew_model::otlp::view::status::ERROR;
 use clew_model::semconv::SERVICE_VERSION;
-use clew_rollup::{Minute, Rollup, RollupSeries, SeriesStats};
+use clew_rollup::{Minute, OVERFLOW_NAME, Rollup, RollupSeries, SeriesStats, id_pattern};
+use clew_traceql::Static;
+use clew_traceql::conditions::equals;
 
 use super::releases::ServiceRelease;
 use super::timeline::weight_of;
@@ -193,6 +196,8 @@ pub struct OperationComparison {
     pub old: RequestStats,
     pub new: RequestStats,
     pub verdict: ReleaseVerdict,
+    /// The requests of the new version.
+    pub spans: Option<Figure>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -216,12 +221,36 @@ impl ReleaseComparison {
         let together = judge(&all, threshold);
         let compare = |(operation, [old, new]): (Arc<str>, [RequestStats; 2])| {
             let verdict = judge(&[[&old, &new]], threshold);
-            OperationComparison { operation, old, new, verdict }
+            OperationComparison { operation, old, new, verdict, spans: None }
         };
         let mut operations = Vec::from_iter(pairs.into_iter().map(compare));
         operations.sort_by_key(|each| (each.verdict, std::cmp::Reverse(each.new.requests)));
         let verdict = operations.first().map_or(together, |worst| worst.verdict.min(together));
         ReleaseComparison { verdict, operations }
+    }
+
+    /// Gives each operation the query for its requests in the new version. `requests` is the condition
+    /// for those of all operations, which were counted in `minutes`.
+    pub fn link_requests(&mut self, requests: &str, minutes: &Range<Minute>) {
+        let [start, end] = [minutes.start, minutes.end].map(|minute| u64::from(minute) * 60);
+        for each in &mut self.operations {
+            // A `*` stands for an ID or for itself. The route `GET /*` must not find all others.
+            let name = match id_pattern(&each.operation) {
+                Some(pattern) => {
+                    let pattern = pattern.replace(".+", "[^/ ]*[0-9*][^/ ]*");
+                    format!("name =~ {}", Static::string(&pattern))
+                }
+                None => equals("name", &each.operation),
+            };
+            let has_spans = each.new.requests > 0 && *each.operation != *OVERFLOW_NAME;
+            each.spans = has_spans.then(|| Figure {
+                count: Some(each.new.requests),
+                q: format!("{{ {requests} && {name} }}"),
+                start,
+                end,
+                ..Figure::default()
+            });
+        }
     }
 }
 

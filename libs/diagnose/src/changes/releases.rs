@@ -1,6 +1,6 @@
 //! Finds releases: the moments at which a version began to get traffic that others had before.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -110,6 +110,50 @@ pub fn find_releases(timeline: &ChangeTimeline, table: &VersionTable) -> Vec<Ser
     }
     releases.sort_by_key(|release| std::cmp::Reverse(release.minutes.start));
     releases
+}
+
+/// The services in which two versions without a release run side by side in the window. One may be a
+/// canary that is older than the baseline. Versions that rollups lack cost too much to trace back.
+pub fn find_undated_versions(
+    timeline: &ChangeTimeline,
+    table: &VersionTable,
+    releases: &[ServiceRelease],
+) -> BTreeSet<Arc<str>> {
+    let has_two = |service: &ServiceIdentity, traffic: &VersionTraffic| {
+        let undated = traffic.versions.iter().filter(|(version, counts)| {
+            counts.range(timeline.window_steps()).next().is_some()
+                && !releases.iter().any(|of| of.service == *service && of.version == **version)
+        });
+        traffic.is_in_rollups && undated.count() > 1
+    };
+    let services = table.services.iter().filter(|(service, traffic)| has_two(service, traffic));
+    services.map(|(service, _)| Arc::clone(&service.name)).collect()
+}
+
+/// A release that a longer timeline has, as it appears in `timeline`. `None` unless it began before
+/// the baseline, and still runs beside its predecessor in the window.
+pub fn continue_canary(
+    timeline: &ChangeTimeline,
+    table: &VersionTable,
+    release: ServiceRelease,
+) -> Option<ServiceRelease> {
+    let traffic = table.services.get(&release.service)?;
+    let last_step = |version: &Arc<str>| {
+        let (step, _) =
+            traffic.versions.get(version)?.range(timeline.window_steps()).next_back()?;
+        Some(*step)
+    };
+    let last = last_step(&release.version)?.min(last_step(&release.previous_version)?);
+    if release.minutes.start > timeline.baseline.start {
+        return None;
+    }
+    let seen = observe(&traffic.versions[&release.version], &sum_counts(traffic.versions.values()));
+    let history = VersionHistory { timeline, service: &release.service, traffic };
+    let share_in = |steps| history.shares(steps).get(&release.version).copied();
+    let share = share_in(latest_steps(&seen)).unwrap_or(0.0);
+    let shares = timeline.window_steps().map(|step| share_in(step..step + 1)).collect();
+    let minutes = release.minutes.start..timeline.minutes_of(last).end;
+    Some(ServiceRelease { previous_minutes: minutes.clone(), minutes, share, shares, ..release })
 }
 
 /// The threshold for a version that takes over, given that for one that appears.

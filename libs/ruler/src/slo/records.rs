@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use clew_block::StepGrid;
 use clew_coordinator::{MissingSources, RecountBounds, SpanCountQuery, StoredRecords};
+use clew_model::otlp::round_count;
 use clew_model::time::HOUR_MINUTES;
 use clew_model::{ErrorKind, TenantId};
 use clew_promql::SeriesLoader;
@@ -93,11 +94,6 @@ impl SloRecordUpdate<'_> {
         };
         Ok((0..steps as usize).map(step).collect())
     }
-}
-
-#[allow(clippy::cast_possible_truncation, reason = "saturates, and no value becomes 0")]
-fn round_count(count: f64) -> u64 {
-    count.round() as u64
 }
 
 /// One SLO for each record that `slos` need: those without a complete history from rollups.

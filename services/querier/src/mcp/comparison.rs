@@ -146,7 +146,9 @@ pub(super) async fn list_changes(call: &ToolCall) -> Result<ToolReport, ApiError
         "baseline_end": found.baseline_end,
     });
     let release = |release: &ComparedRelease| {
-        let mut row = json!(ComparedRelease { series: Vec::new(), ..release.clone() });
+        let mut release = ComparedRelease { series: Vec::new(), ..release.clone() };
+        release.operations.iter_mut().for_each(|operation| operation.spans = None);
+        let mut row = json!(release);
         // With a service, there is room for all operations of its releases.
         if is_overview {
             row["operations"] = first_entries(&release.operations);

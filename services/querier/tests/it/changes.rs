@@ -203,6 +203,50 @@ async fn the_service_the_window_and_the_baseline_can_be_chosen() {
 }
 
 #[tokio::test]
+async fn each_operation_of_a_release_has_the_query_for_its_requests() {
+    in_head_and_block(async |traffic, _| {
+        let found = traffic.get(PATH, &[]).await;
+        assert_eq!(rows(&found["releases"], "verdict_text")[2], "no clear difference");
+        for operation in items(&found["releases"]).iter().flat_map(|of| items(&of["operations"])) {
+            let spans = &operation["spans"];
+            assert_eq!(spans["count"], operation["new"]["requests"], "{operation}");
+            let query = format!("{} | count_over_time()", text(&spans["q"]));
+            let counted = traffic
+                .get(
+                    "/api/metrics/query",
+                    &[("q", &query), ("start", &spans["start"]), ("end", &spans["end"])],
+                )
+                .await;
+            assert_eq!(number(&counted["series"][0]["value"]), number(&spans["count"]), "{query}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_canary_that_is_older_than_the_baseline_is_found() {
+    // The hour of the tests begins at half past, so the canary begins with an hour.
+    const RELEASED: i64 = -210;
+    let traffic = Traffic::new();
+    for (minute, at) in (-450..60).flat_map(|minute| (0..5).map(move |at| (minute, at))) {
+        let (version, ms) = if minute >= RELEASED && at == 0 { ("2", 100) } else { ("1", 20) };
+        traffic.add(traffic.root("cart", minute).ms(ms).resource("service.version", version));
+        let twin = traffic.root("twins", minute);
+        traffic.add(twin.resource("service.version", (at % 2).to_string()));
+    }
+    traffic.flush().await;
+    for releases_only in [false, true] {
+        let found = traffic
+            .get_hour(PATH, &[("start", &(END - 600)), ("releases_only", &releases_only)])
+            .await;
+        let expected = format!("cart - 1 2 0.2 slower at {}", RELEASED - FIRST_MINUTE);
+        assert_eq!(releases(&found), [expected]);
+        let compared = &found["releases"][0]["operations"][0];
+        assert_eq!(row(compared, "old/requests new/requests spans/count"), "280 70 70");
+    }
+}
+
+#[tokio::test]
 async fn a_diagnosis_names_the_release() {
     in_head_and_block(async |traffic, _| {
         let (start, end) = (BASE + 30 * 60, BASE + 40 * 60);

@@ -4,15 +4,16 @@ use std::ops::Range;
 
 use clew_api::figure::Figure;
 use clew_block::StepGrid;
-use clew_coordinator::request::metrics::MetricsParams;
 use clew_diagnose::{AffectedRequests, Cause, CauseKind, candidate_query};
 use clew_model::ErrorKind;
+use clew_model::otlp::round_count;
 use clew_model::time::SECOND_NANOS;
 use clew_runtime::ServiceError;
 use futures::FutureExt;
 use futures::future::try_join_all;
 
 use crate::reader::TenantReader;
+use crate::span_counts::count_in_steps;
 
 /// Counts the spans of queries. It fails unless it has read all of them.
 #[derive(Clone, Copy)]
@@ -33,7 +34,8 @@ pub(super) async fn count_figures(
     let Some(spans) = spans else { return Ok(cause) };
     let (count, seconds) = counter.find_seconds(&cause, &spans).boxed().await?;
     let Range { start, end } = seconds.exact;
-    cause.found.figures.spans = Some(Figure { count: Some(to_count(count)), start, end, ..spans });
+    cause.found.figures.spans =
+        Some(Figure { count: Some(round_count(count)), start, end, ..spans });
     // Sentences name whole minutes, for which the rate of a few seconds that are over would be untrue.
     let is_spike = cause.is_over && end - start < 60;
     if cause.kind == CauseKind::Error && seconds.exact != seconds.whole && !is_spike {
@@ -48,14 +50,9 @@ pub(super) async fn count_figures(
         let count = counter.count(&harmed.q, harmed.start..harmed.end).boxed().await?;
         cause.found.figures.requests = Some(all);
         cause.found.figures.harmed_requests =
-            Some(Figure { count: Some(to_count(count)), ..harmed });
+            Some(Figure { count: Some(round_count(count)), ..harmed });
     }
     Ok(cause)
-}
-
-#[allow(clippy::cast_possible_truncation, reason = "a sum of weights")]
-fn to_count(count: f64) -> u64 {
-    count.round() as u64
 }
 
 impl FigureCounter<'_> {
@@ -74,8 +71,8 @@ impl FigureCounter<'_> {
         let (all, usual, first, last) = futures::try_join!(
             self.count(q, whole.clone()).boxed(),
             self.count(q, normal.clone()).boxed(),
-            self.count_in_steps(q, *start..(start + 60).min(*end), 1).boxed(),
-            self.count_in_steps(q, last..*end, 1).boxed(),
+            self.count_per_step(q, *start..(start + 60).min(*end), 1).boxed(),
+            self.count_per_step(q, last..*end, 1).boxed(),
         )?;
         let usual = usual / normal.end.saturating_sub(normal.start).max(1) as f64;
         let present = all / length.max(1) as f64;
@@ -140,7 +137,7 @@ impl FigureCounter<'_> {
         )?;
         if inside > 0.0 {
             let figures = [(all, total), (bad, inside + bad_outside)]
-                .map(|(figure, count)| Figure { count: Some(to_count(count)), ..figure });
+                .map(|(figure, count)| Figure { count: Some(round_count(count)), ..figure });
             cause.found.figures.set_requests(figures, &seconds.exact, (outside, bad_outside));
         }
         Ok(())
@@ -154,11 +151,11 @@ impl FigureCounter<'_> {
 
     async fn count(self, q: &str, seconds: Range<u64>) -> Result<f64, ServiceError> {
         let step = seconds.end.saturating_sub(seconds.start);
-        Ok(self.count_in_steps(q, seconds, step).await?.into_iter().sum())
+        Ok(self.count_per_step(q, seconds, step).await?.into_iter().sum())
     }
 
     /// `step` is in seconds, too.
-    async fn count_in_steps(
+    async fn count_per_step(
         self,
         q: &str,
         seconds: Range<u64>,
@@ -169,21 +166,12 @@ impl FigureCounter<'_> {
         let Some(grid) = steps.and_then(|steps| StepGrid::new(start, step, steps)) else {
             return Ok(Vec::new());
         };
-        let parameters = MetricsParams {
-            query: format!("{q} | count_over_time()"),
-            start: Some(start),
-            end: Some(end),
-            instant: true,
-            ..MetricsParams::default()
-        };
-        let mut request = parameters.check(self.0.limits(), self.0.now())?;
-        (request.grid, request.window) = (grid, step);
-        let found = self.0.metrics(&request).await?;
+        let found = count_in_steps(self.0, q, None, grid).await?;
         if let Some(message) = found.missing.message() {
             return Err(ServiceError::new(ErrorKind::Unavailable, "incomplete", message));
         }
         let mut counts = vec![0.0; grid.count() as usize];
-        for series in &found.value.series {
+        for series in &found.value {
             let known = counts.iter_mut().zip(&series.values).filter(|(_, count)| !count.is_nan());
             known.for_each(|(sum, count)| *sum += count);
         }
