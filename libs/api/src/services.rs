@@ -22,7 +22,7 @@ pub struct ServiceHealthQuery {
     pub range: TimeRangeParams,
     #[serde(flatten)]
     pub scope: ScopeQuery,
-    /// Only this service, with its operations.
+    /// Only this service, with its operations. `<none>` selects the spans without one.
     pub service: Option<String>,
     /// Only the services of this owner. `<none>` selects those without one.
     pub owner: Option<String>,

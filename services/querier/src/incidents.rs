@@ -164,7 +164,9 @@ fn is_selected(incident: &Incident, query: &IncidentsQuery, scope: &ServiceScope
     let Incident { causes, endpoints, slos, faults, .. } = incident;
     let involves = |name: &String| {
         if name == ScopeQuery::NONE {
-            return causes.iter().any(|cause| cause.service.is_empty());
+            // An empty caller is none, and a fault without a service may be a silence.
+            return causes.iter().any(|cause| cause.service.is_empty())
+                || endpoints.iter().any(|endpoint| endpoint.service.is_empty());
         }
         causes.iter().any(|cause| cause.service == *name || cause.caller == *name)
             || faults.iter().any(|fault| fault.description.service == *name)

@@ -1,6 +1,7 @@
 import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { verdictDetails } from '../src/diagnose/diagnosis.ts';
 import type { DiagnoseResponse, IncidentReport } from '../src/generated/api.ts';
 import { causeSource, withoutExpected } from '../src/home/causes.ts';
 import { closestName } from '../src/shell/tenants.ts';
@@ -40,4 +41,11 @@ test('Home does not lead with a cause that is muted or routine', () => {
     verdict: cart.summary,
     causes: [cart],
   });
+});
+
+test('an incident without a cause does not repeat its headline', () => {
+  const headline = 'all traffic stopped';
+  assert.equal(verdictDetails({ causes: [], headline, verdict: headline }), '');
+  const details = verdictDetails({ causes: [], headline, verdict: `${headline}; check the collectors` });
+  assert.ok(details.startsWith('Check the collectors'), details);
 });

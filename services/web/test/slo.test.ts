@@ -2,7 +2,7 @@ import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SloReport } from '../src/generated/api.ts';
-import { byConcern, objectiveText, stateOf } from '../src/slos/slo.ts';
+import { badRequests, byConcern, objectiveText, stateOf } from '../src/slos/slo.ts';
 
 const fine: SloReport = {
   name: 'fine',
@@ -51,4 +51,11 @@ test('an SLO says what it measures', () => {
     'Over 30d, 99% of the spans that match the filter for requests must succeed.',
   );
   assert.ok(says(`{ ${own} }`, '{ span.code < 500 }').endsWith('must match the filter for good ones.'));
+});
+
+test('the link to bad requests covers the time in which they were counted', () => {
+  const slo = { ...fine, good: 93, query: { ...fine.query, bad: '{ status = error }' } };
+  const [now, end] = [3_000_010_000, 3_000_060];
+  assert.deepEqual(badRequests({ ...slo, since: 600 }, now), { count: 7, q: slo.query.bad, start: 600, end });
+  assert.equal(badRequests(slo, now).start, end - slo.windowSeconds);
 });

@@ -34,6 +34,24 @@ fn a_nightly_delay_is_routine_also_in_summer_time() {
 }
 
 #[test]
+fn the_cause_of_a_routine_is_expected_so_home_leaves_it_out() {
+    let mut watched = with_days(&[(BACKUP, 10..50), (BACKUP, 10..50)]);
+    watched.run_until(DAY + 30);
+    let query = clew_diagnose::DiagnosisQuery::new(START + DAY..START + DAY + 30);
+    let diagnosing = watched.system.diagnose(query);
+    let Poll::Ready(Ok((diagnosis, _))) =
+        pin!(diagnosing).poll(&mut Context::from_waker(Waker::noop()))
+    else {
+        panic!("the simulated system never waits");
+    };
+    let is_expected = |routines: &RoutineLog| {
+        TriagePolicy::default().expects(&diagnosis.causes[0], &[], routines, watched.system.now())
+    };
+    assert!(is_expected(&watched.routines));
+    assert!(!is_expected(&RoutineLog::default()));
+}
+
+#[test]
 fn a_routine_pages_when_it_is_worse_or_longer() {
     assert!(matches!(pages(&[(BACKUP, 10..50), (SlowerByMs(2_000.0), 10..50)])[..], [12..=13]));
     assert!(matches!(pages(&[(BACKUP, 10..50), (BACKUP, 10..200)])[..], [60..=70]));

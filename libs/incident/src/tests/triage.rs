@@ -39,6 +39,26 @@ fn severity_follows_the_harm_and_the_environment() {
 }
 
 #[test]
+fn open_incidents_come_first_by_mute_severity_and_harm_and_ended_ones_by_their_end() {
+    let incident = |severity, harm: f64, end| {
+        let mut incident = Incident { severity, end, ..Incident::default() };
+        incident.harm.per_minute = harm;
+        incident
+    };
+    let mut watched = WatchedSystem::new(1, &[]);
+    let mute = watched.mute(json!({"filter": {"service": "a"}, "duration": "1h"})).mutes.pop();
+    let ordered = [
+        incident(Page, 20.0, None),
+        Incident { onset: 5, ..incident(Page, 10.0, None) },
+        incident(Ticket, 30.0, None),
+        Incident { mute, ..incident(Page, 40.0, None) },
+        incident(Ticket, 1.0, Some(9)),
+        incident(Page, 50.0, Some(8)),
+    ];
+    assert!(ordered.is_sorted_by(|a, b| a.urgency() > b.urgency()));
+}
+
+#[test]
 fn an_outage_in_a_service_with_a_lasting_incident_is_news() {
     let faults = [(1..2, Failing(0.1), 2..200), (1..2, Failing(0.9), 100..200)];
     let mut watched = WatchedSystem::new(4, &faults);

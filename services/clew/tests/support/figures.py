@@ -45,6 +45,12 @@ def figures_in(value: object, path: str = "") -> Iterator[tuple[str, Json]]:
             yield from figures_in(each, f"{path}[{at}]")
 
 
+def query_of(edge: Json) -> str:
+    """The query of an edge's link. Of the layers of spans of one call to a database, it finds the innermost."""
+    innermost = " | { true } !< { true }" if edge["to"]["kind"] == "database" else ""
+    return f"{{ {edge['filter']} }}{innermost}"
+
+
 class LinkCheck:
     """Collects the links that lead to other spans than were counted. `start` and `end` are whole minutes."""
 
@@ -100,7 +106,8 @@ class LinkCheck:
             self.follow_filter("service", service["filter"], service["requests"])
             self.follow_filter("service", f"{service['filter']} && status = error", service["failures"])
         for edge in get(self.server, "/api/service-graph", **self.range)["edges"]:
-            self.follow_filter("map", edge["filter"], edge["requests"], CALLS_AT_THE_EDGES)
+            figure = {"count": round(edge["requests"]), "q": query_of(edge), **self.range}
+            self.follow("map", "", figure, CALLS_AT_THE_EDGES)
 
     def usage(self) -> None:
         for item in get(self.server, "/api/usage", **self.range)["services"]:
@@ -118,8 +125,6 @@ class LinkCheck:
 
     def changes(self) -> None:
         for release in get(self.server, "/api/changes", **self.range)["releases"]:
-            version = 'resource.service.name = "{service}" && {attribute} = "{version}"'.format(**release)
             for operation in release["operations"]:
-                figure = {"q": f'{{ {version} && name = "{operation["operation"]}" }}', **self.range}
                 if operation["new"]["requests"] > 0:
-                    self.follow("changes", release["version"], figure | {"environment": release["environment"]})
+                    self.follow("changes", release["version"], operation["spans"])

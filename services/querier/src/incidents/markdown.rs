@@ -92,3 +92,22 @@ fn format_facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> Strin
     let given = facts.into_iter().filter(|(_, value)| !value.is_empty());
     Vec::from_iter(given.map(|(label, value)| format!("- **{label}:** {value}"))).join("\n")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_incident_without_a_cause_says_everything_once() {
+        let report = serde_json::json!({
+            "id": "1", "environment": "prod", "state": "open", "headline": "all traffic stopped",
+            "verdict": "all traffic stopped; check the collectors", "onset": "T1",
+            "duration_seconds": 60, "baseline_start": "T0", "baseline_end": "T1", "causes": [],
+            "endpoints": [], "requests_hit": 0, "slos": [], "timeline": [], "notes": []
+        });
+        let markdown = format_markdown(&serde_json::from_value(report).unwrap(), "");
+        for text in ["all traffic stopped", "check the collectors"] {
+            assert_eq!(markdown.matches(text).count(), 1, "{markdown}");
+        }
+    }
+}

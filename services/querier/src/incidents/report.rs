@@ -135,3 +135,23 @@ fn describe_event(event: &IncidentEvent, incident: &Incident) -> IncidentTimelin
 fn entry(at: String, kind: &str, text: &str) -> IncidentTimelineEntry {
     IncidentTimelineEntry { at, kind: kind.to_owned(), text: text.to_owned() }
 }
+
+#[cfg(test)]
+mod tests {
+    use clew_incident::{FaultDescription, TriagePolicy};
+
+    use super::*;
+
+    #[test]
+    fn the_timeline_of_an_incident_without_a_cause_does_not_repeat_its_verdict() {
+        let verdict = "all traffic stopped".to_owned();
+        let description = FaultDescription { verdict: verdict.clone(), ..Default::default() };
+        let faults = vec![TrackedFault { description, burns_slo: true, ..Default::default() }];
+        let mut incident = Incident { onset: 8, verdict, faults, ..Incident::default() };
+        incident.triage(TriagePolicy::default(), UnixNanos::from_seconds(600));
+        let last_text = |incident: &Incident| build_timeline(incident).pop().unwrap().text;
+        assert_eq!(last_text(&incident), "Incident opened");
+        incident.verdict = "some traffic is back".to_owned();
+        assert_eq!(last_text(&incident), "Incident opened: all traffic stopped");
+    }
+}

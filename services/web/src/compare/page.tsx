@@ -1,6 +1,7 @@
 // Two traces side by side: where the difference in time comes from.
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
+import type { ScopeLabels } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { go, href, place, tenant } from '../route.ts';
 import { Badge, Card, PageHeader, ServiceName, Skeleton } from '../shell/components.tsx';
@@ -8,6 +9,7 @@ import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { duration } from '../time.ts';
 import { loadTrace, type Trace } from '../trace/outline.ts';
 import { CompactWaterfall, type TimeScale, useTimeScale } from '../trace/preview.tsx';
+import { type ServiceScopes, useServiceScopes } from '../trace/service-link.tsx';
 import { asViewed, SkewNotice } from '../trace/skew-notice.tsx';
 import { counted, TraceSummary } from '../trace/summary.tsx';
 import { type Change, changesOf, findSpanOf, verdict } from './changes.ts';
@@ -32,6 +34,11 @@ export function ComparePage() {
 function Comparison({ loaded }: { loaded: [Trace, Trace] }) {
   const [before, after] = [asViewed(loaded[0]), asViewed(loaded[1])];
   const scale = useTimeScale();
+  // The second trace is the one in question, so its scopes win.
+  const scopes: ServiceScopes = new Map([
+    ...(useServiceScopes(before) ?? []),
+    ...(useServiceScopes(after) ?? []),
+  ]);
   const changes = useMemo(() => changesOf(before, after), [before, after]);
   const largest = changes[0]?.longer ? changes[0] : undefined;
   const difference = after.duration - before.duration;
@@ -55,7 +62,7 @@ function Comparison({ loaded }: { loaded: [Trace, Trace] }) {
         <TraceCard title="First" trace={before} change={largest} scale={scale} />
         <TraceCard title="Second" trace={after} change={largest} scale={scale} />
       </div>
-      <Changes changes={changes} longest={Math.max(before.duration, after.duration)} />
+      <Changes changes={changes} scopes={scopes} longest={Math.max(before.duration, after.duration)} />
     </div>
   );
 }
@@ -81,7 +88,15 @@ function TraceCard({ title, trace, change, scale }: TraceCardProps) {
   );
 }
 
-function Changes({ changes, longest }: { changes: Change[]; longest: number }) {
+function Changes({
+  changes,
+  scopes,
+  longest,
+}: {
+  changes: Change[];
+  scopes: ServiceScopes;
+  longest: number;
+}) {
   const all = useSignal(false);
   const telling = changes.filter(
     change =>
@@ -114,7 +129,12 @@ function Changes({ changes, longest }: { changes: Change[]; longest: number }) {
           </thead>
           <tbody>
             {shown.map(change => (
-              <Row key={`${change.service}/${change.name}`} change={change} most={most} />
+              <Row
+                key={`${change.service}/${change.name}`}
+                change={change}
+                scope={scopes.get(change.service)}
+                most={most}
+              />
             ))}
           </tbody>
         </table>
@@ -123,14 +143,14 @@ function Changes({ changes, longest }: { changes: Change[]; longest: number }) {
   );
 }
 
-function Row({ change, most }: { change: Change; most: number }) {
+function Row({ change, scope, most }: { change: Change; scope: ScopeLabels | undefined; most: number }) {
   const { service, name, before, after, longer } = change;
   const word = verdict(change);
   const counts = (a: number, b: number) => (a === b ? String(a) : `${a} → ${b}`);
   return (
     <tr>
       <td class="compare-operation">
-        <ServiceName name={service} /> {name}{' '}
+        <ServiceName name={service} {...(scope && { scope })} /> {name}{' '}
         {word && <Badge tone={word === 'new' || word === 'more calls' ? 'warn' : 'neutral'}>{word}</Badge>}
       </td>
       <td class="number nowrap wide">

@@ -223,21 +223,13 @@ export function RecentReleases({ range }: { range: Span }) {
   const isWorse = ({ verdict }: ComparedRelease) => Number(verdict === 'slower' || verdict === 'more_errors');
   const releases = [...(load.value?.releases ?? [])].sort((a, b) => isWorse(b) - isWorse(a));
   const items = releases.map(release => {
-    const {
-      service,
-      namespace = '',
-      environment,
-      version,
-      previous_version: previous,
-      since,
-      verdict,
-    } = release;
+    const { service, namespace = '', environment, version, previous_version: previous, since } = release;
     return (
       <Item
         key={[service, scopeKey(release), version, since].join('|')}
         link={serviceHref(service, release)}
         title={`${serviceLabel(service, { namespace })} ${version}`}
-        badge={badgeOf(verdict)}
+        badge={badgeOf(release)}
       >
         <Since time={since} />
         {environment && ` · ${environment}`}

@@ -7,6 +7,7 @@ import { exactCount } from '../search/metrics.ts';
 import { ErrorRate, useRowLimit } from '../service/table.tsx';
 import { Badge } from '../shell/components.tsx';
 import { formatRate } from '../time.ts';
+import { innermostCalls } from '../traceql/syntax.ts';
 import { formatMillis } from './format.ts';
 import { compareEdges, edgeIdOf, isFailing } from './graph.ts';
 import { NodeName } from './node-name.tsx';
@@ -21,6 +22,9 @@ interface Props {
   /** How long the messages of an edge wait, if that has risen. */
   lagOf?: (edge: ServiceEdge) => number | undefined;
 }
+
+const queryOf = ({ to, filter }: ServiceEdge) =>
+  to.kind === 'database' ? innermostCalls(filter) : `{ ${filter} }`;
 
 function LagBadge({ ms }: { ms: number | undefined }) {
   if (ms === undefined) return null;
@@ -69,7 +73,7 @@ export function CallTable({ edges, seconds, ends, hasP99, lagOf }: Props) {
               )}
               <td class={minor}>
                 <a
-                  href={figureHref({ ...counted, q: `{ ${edge.filter} }` })}
+                  href={figureHref({ ...counted, q: queryOf(edge) })}
                   title={`${exactCount(edge.requests)} calls. Show their traces`}
                 >
                   {formatRate(edge.requests / seconds)}

@@ -92,7 +92,7 @@ export function BreakdownCard(props: Props) {
           <tbody>
             {rows.map(group => {
               const search = (condition = '', view?: string) =>
-                figureHref(figureOf(subject, allOf(group.condition, condition, filter)), { view });
+                figureHref(figureOf(subject, filter, allOf(group.condition, condition)), { view });
               return (
                 <tr key={group.key}>
                   <td>{nameOf(group, search('', rankBy === 'p99' ? 'spans' : undefined))}</td>

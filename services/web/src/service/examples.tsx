@@ -6,7 +6,7 @@ import { figureHref, href } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Card } from '../shell/components.tsx';
 import { duration } from '../time.ts';
-import { allOf, inScope } from '../traceql/syntax.ts';
+import { inScope } from '../traceql/syntax.ts';
 import { Since } from '../when.tsx';
 import { figureOf, type Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
@@ -34,7 +34,7 @@ interface CardProps {
 }
 
 function ExampleCard({ title, hint, condition, subject }: CardProps) {
-  const figure = figureOf(subject, allOf(condition, subject.filter));
+  const figure = figureOf(subject, subject.filter, condition);
   const q = `${figure.q} | select(name, ${inScope('span', STATEMENT).join(', ')})`;
   const load = useLoad(
     JSON.stringify([q, subject.range]),

@@ -5,14 +5,14 @@ import { useLoad } from '../load.ts';
 import { MuteNotice } from '../mutes/button.tsx';
 import { hasBegun, loadMutes } from '../mutes/mutes.ts';
 import { href, NONE } from '../route.ts';
-import { exactScope, type Subject } from './subject.ts';
+import { exactScope, nameParameter, type Subject } from './subject.ts';
 
 /** Undefined while it loads, and if there is none. */
 export function useOwner(subject: Subject | undefined): string | undefined {
-  const service = subject?.kind === 'service' && subject.name ? subject : undefined;
+  const service = subject?.kind === 'service' ? subject : undefined;
   const { value } = useLoad(service, async signal => {
     if (!service) return undefined;
-    const query = { service: service.name, ...exactScope(service) };
+    const query = { service: nameParameter(service), ...exactScope(service) };
     const found = await analysis<ServiceHealthResponse>('api/service-health', query, service.range, signal);
     return found.services[0]?.owner;
   });

@@ -21,7 +21,7 @@ import { Card, PageHeader, Skeleton, Tabs } from '../shell/components.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import type { Span } from '../time.ts';
 import { LogsButton } from '../trace/logs-button.tsx';
-import { allOf, equals, ofService } from '../traceql/syntax.ts';
+import { equals, ofService } from '../traceql/syntax.ts';
 import { BreakdownCard } from './breakdown.tsx';
 import { ErrorGroupsCard } from './error-groups.tsx';
 import { Examples } from './examples.tsx';
@@ -123,7 +123,7 @@ function Links({ subject }: { subject: Subject }) {
   const spans = kind === 'service' ? ofService(name) : filter;
   const scope = linkScope(subject);
   const search = (condition = '', about?: string) =>
-    figureHref(figureOf(subject, allOf(condition, spans)), { about });
+    figureHref(figureOf(subject, spans, condition), { about });
   return (
     <>
       <a

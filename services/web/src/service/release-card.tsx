@@ -2,11 +2,9 @@
 import type { ComparedRelease, VersionStats } from '../generated/api.ts';
 import { formatMillis } from '../map/format.ts';
 import { errorRateOf } from '../map/graph.ts';
-import { change, href, place } from '../route.ts';
-import { scopeOf } from '../scope.ts';
+import { change, figureHref, place } from '../route.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { percent, short } from '../time.ts';
-import { allOf, equals, ofService } from '../traceql/syntax.ts';
 import { Since } from '../when.tsx';
 import { badgeOf } from './releases.ts';
 import { useRowLimit } from './table.tsx';
@@ -44,8 +42,8 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
   const release = releases.find(each => labelOf(each) === place.value.query.get('release')) ?? releases[0];
   const [operations, more] = useRowLimit(release?.operations ?? []);
   if (!release) return null;
-  const { service, version, previous_version: previous, attribute, since, share } = release;
-  const [tone, label] = badgeOf(release.verdict);
+  const { previous_version: previous, since, share } = release;
+  const [tone, label] = badgeOf(release);
   const picker = releases.length > 1 && (
     <select
       aria-label="Release"
@@ -63,11 +61,6 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
       {previous && `, compared with ${previous}`}
     </>
   );
-  const search = (operation: string) =>
-    href('search', {
-      q: `{ ${allOf(ofService(service), equals(attribute, version), equals('name', operation))} }`,
-      ...scopeOf(release),
-    });
   return (
     <Card title={`Release ${labelOf(release)}`} hint={hint} actions={picker} flush>
       {operations.length > 0 && (
@@ -82,12 +75,18 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
             </tr>
           </thead>
           <tbody>
-            {operations.map(({ operation, verdict, old, new: current }) => (
+            {operations.map(({ operation, verdict, old, new: current, spans }) => (
               <tr key={operation}>
                 <td>
-                  <a class="service-label" href={search(operation)} title={operation}>
-                    {operation}
-                  </a>
+                  {spans ? (
+                    <a class="service-label" href={figureHref(spans)} title={operation}>
+                      {operation}
+                    </a>
+                  ) : (
+                    <span class="service-label" title={operation}>
+                      {operation}
+                    </span>
+                  )}
                 </td>
                 {/* The periods differ in length, so this is no change of traffic. */}
                 <td class="number wide faint">

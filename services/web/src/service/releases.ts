@@ -1,6 +1,6 @@
 // The releases that `/api/changes` reports.
 import { analysis, hourlyIfLong } from '../api.ts';
-import type { ChangesQuery, ChangesResponse, ReleaseVerdict } from '../generated/api.ts';
+import type { ChangesQuery, ChangesResponse, ComparedRelease, ReleaseVerdict } from '../generated/api.ts';
 import type { Tone } from '../shell/components.tsx';
 import type { Span } from '../time.ts';
 
@@ -9,14 +9,13 @@ export function loadReleases(filter: ChangesQuery, range: Span, signal: AbortSig
   return analysis<ChangesResponse>('api/changes', parameters, range, signal);
 }
 
-const VERDICT_BADGES: Record<ReleaseVerdict, [Tone, string]> = {
-  slower: ['warn', 'slower'],
-  more_errors: ['bad', 'more errors'],
-  faster: ['good', 'faster'],
-  fewer_errors: ['good', 'fewer errors'],
-  same: ['neutral', 'no clear difference'],
-  too_few_requests: ['neutral', 'too few requests to compare'],
+const VERDICT_TONES: Partial<Record<ReleaseVerdict, Tone>> = {
+  slower: 'warn',
+  more_errors: 'bad',
+  faster: 'good',
+  fewer_errors: 'good',
 };
 
-export const badgeOf = (verdict: ReleaseVerdict): [Tone, string] =>
-  VERDICT_BADGES[verdict] ?? ['neutral', verdict];
+export function badgeOf({ verdict, verdict_text: text }: ComparedRelease): [Tone, string] {
+  return [VERDICT_TONES[verdict] ?? 'neutral', text || verdict];
+}

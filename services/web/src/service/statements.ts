@@ -4,7 +4,7 @@ import type { InstantSeries } from '../generated/api.ts';
 import { STATEMENT } from '../generated/attributes.ts';
 import { incompleteOf, labelOf, queryInstant } from '../search/metrics.ts';
 import type { Span } from '../time.ts';
-import { allOf, anyOf, equals, escapeRegex, inScope, quote } from '../traceql/syntax.ts';
+import { allOf, anyOf, equals, escapeRegex, innermostCalls, inScope, quote } from '../traceql/syntax.ts';
 import type { Group } from './breakdown.tsx';
 
 export interface Statement extends Group {
@@ -46,15 +46,12 @@ function identify({ labels }: InstantSeries): Pick<Group, 'key' | 'name' | 'cond
 /** TraceQL for the queries that meet a condition, which may be empty. */
 type Selector = (condition: string) => string;
 
-/**
- * A query builder and its driver both report a query, and only the inner span counts. Comparing spans with each
- * other is slow, so that is only done if there are such layers.
- */
+/** Comparing spans with each other is slow, so that is only done if there are layers of spans. */
 async function chooseSelector(filter: string, range: Span, signal: AbortSignal): Promise<Selector> {
   const isInner = anyOf(...inScope('parent.span', STATEMENT).map(field => `${field} != ""`));
   const inner = await queryInstant(`{ ${allOf(filter, isInner)} } | count_over_time()`, range, signal);
   return inner.series.some(series => Number(series.value ?? 0) > 0)
-    ? condition => `{ ${filter} } | { true } !< { ${condition || 'true'} }`
+    ? condition => innermostCalls(filter, condition)
     : condition => `{ ${allOf(filter, condition)} }`;
 }
 

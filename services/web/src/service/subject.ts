@@ -6,6 +6,7 @@ import { NONE } from '../route.ts';
 import { scopeOf, scopeQuery } from '../scope.ts';
 import { exactCount } from '../search/metrics.ts';
 import type { Span } from '../time.ts';
+import { allOf, innermostCalls } from '../traceql/syntax.ts';
 
 export type Subject = GraphNode & {
   /** The range in which it was found. */
@@ -39,10 +40,12 @@ export const countedRange = ({ range: { from, to } }: Subject): Span => ({
   to: Math.ceil(to / 6e4) * 6e4,
 });
 
-/** The spans of it that a filter selects. */
-export function figureOf(subject: Subject, filter: string): Figure {
+/** The spans of it that a filter selects, and that meet a further condition. */
+export function figureOf(subject: Subject, filter: string, condition = ''): Figure {
   const { environment = '', namespace = '' } = { ...scopeQuery(), ...definedScope(subject) };
-  return { q: `{ ${filter} }`, environment, namespace, ...seconds(countedRange(subject)) };
+  const q =
+    subject.kind === 'database' ? innermostCalls(filter, condition) : `{ ${allOf(condition, filter)} }`;
+  return { q, environment, namespace, ...seconds(countedRange(subject)) };
 }
 
 const definedScope = (subject: Subject) =>

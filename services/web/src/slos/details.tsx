@@ -6,6 +6,7 @@ import type { SloReport } from '../generated/api.ts';
 import { loadIncidents } from '../incidents/incident.ts';
 import { IncidentList } from '../incidents/list.tsx';
 import { useLoad, useRange } from '../load.ts';
+import { figureHref } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Card, Fact, PageHeader, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
@@ -13,7 +14,7 @@ import { percent, short } from '../time.ts';
 import { SloEditor } from './form.tsx';
 import { loadHistory, type SloHistory } from './history.ts';
 import {
-  badRequestsHref,
+  badRequests,
   budgetText,
   diagnosisHref,
   exactPercent,
@@ -44,7 +45,7 @@ export function SloDetails({ slo }: { slo: SloReport }) {
         <a class="button" href={diagnosisHref(slo)}>
           Why?
         </a>
-        <a class="button" href={badRequestsHref(slo, wholeWindow(slo))}>
+        <a class="button" href={figureHref(badRequests(slo))}>
           Bad requests
         </a>
         <button type="button" disabled={isEditing.value} onClick={toggle}>

@@ -1,9 +1,9 @@
 // What `/api/slos` answers, and which of them need attention.
 import { json, Refusal, request } from '../api.ts';
 import { maxAge } from '../freshness.ts';
-import type { SloDefinition, SloHealth, SloReport, SlosResponse } from '../generated/api.ts';
+import type { Figure, SloDefinition, SloHealth, SloReport, SlosResponse } from '../generated/api.ts';
 import { href, type Query } from '../route.ts';
-import { ALL_SCOPES, scopeQuery, serviceLabel } from '../scope.ts';
+import { scopeQuery, serviceLabel } from '../scope.ts';
 import type { Tone } from '../shell/components.tsx';
 import { percent, period } from '../time.ts';
 
@@ -80,9 +80,14 @@ export const sloHref = ({ name, service }: Pick<SloReport, 'name' | 'service'>, 
 export const diagnosisHref = ({ name, service }: SloReport, query: Query = {}) =>
   href('diagnose', { service, slo: name, ...query });
 
-/** The spans of the SLO's bad requests. Its filter has its scope, so the viewer's must not narrow it. */
-export const badRequestsHref = ({ query }: SloReport, range: Query = {}) =>
-  href('search', { q: query.bad, ...ALL_SCOPES, ...range });
+/** The bad requests that count for the budget. The SLO's filter has its scope. */
+export function badRequests(
+  { query, good, total, since, windowSeconds }: SloReport,
+  now = Date.now(),
+): Figure {
+  const end = Math.ceil(now / 6e4) * 60;
+  return { count: total - good, q: query.bad, start: since ?? end - windowSeconds, end };
+}
 
 export const LAST_HOUR = { from: 'now-1h', to: 'now' };
 

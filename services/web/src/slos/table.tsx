@@ -1,11 +1,12 @@
 // SLOs with what is left of their error budgets, the worst first.
 import type { SloReport, SlosResponse } from '../generated/api.ts';
+import { figureHref } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { Lacking } from '../shell/notices.tsx';
 import { short } from '../time.ts';
 import {
-  badRequestsHref,
+  badRequests,
   budgetText,
   byConcern,
   diagnosisHref,
@@ -13,7 +14,6 @@ import {
   LAST_HOUR,
   sloHref,
   stateOf,
-  wholeWindow,
   windowText,
 } from './slo.ts';
 
@@ -76,7 +76,7 @@ function Row({ slo }: { slo: SloReport }) {
       <td class="number nowrap wide">
         <a href={diagnosisHref(slo, LAST_HOUR)}>Why?</a>
         {' · '}
-        <a href={badRequestsHref(slo, wholeWindow(slo))}>Bad requests</a>
+        <a href={figureHref(badRequests(slo))}>Bad requests</a>
       </td>
     </tr>
   );

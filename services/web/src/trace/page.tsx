@@ -5,7 +5,7 @@ import { CompareWith } from '../compare/choose.tsx';
 import { useLoad } from '../load.ts';
 import { PinButton } from '../pins/button.tsx';
 import { change, href, place, refreshed, tenant } from '../route.ts';
-import { Badge, Card, PageHeader, ServiceName, Skeleton, Tabs } from '../shell/components.tsx';
+import { Badge, Card, PageHeader, Skeleton, Tabs } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { traceIdOf } from '../traceql/keys.ts';
@@ -16,6 +16,7 @@ import { LogList, LogsTabLabel } from './log-list.tsx';
 import { LogsButton } from './logs-button.tsx';
 import { loadTrace, nameOf, serviceOf, type Trace } from './outline.ts';
 import { Raw } from './raw.tsx';
+import { RootServiceLink } from './service-link.tsx';
 import { asViewed, SkewNotice } from './skew-notice.tsx';
 import { Statistics } from './statistics.tsx';
 import { TraceSummary } from './summary.tsx';
@@ -93,7 +94,7 @@ function LoadedTrace({ loaded, isPart }: { loaded: Trace; isPart: boolean }) {
       <PageHeader
         title={
           <span class="trace-title" title={nameOf(trace, 0)}>
-            <ServiceName name={trace.services[trace.service[0] ?? 0] ?? ''} /> {nameOf(trace, 0)}
+            <RootServiceLink trace={trace} /> {nameOf(trace, 0)}
           </span>
         }
         subtitle={

@@ -66,3 +66,10 @@ export const allOf = (...conditions: string[]) => conditions.filter(Boolean).joi
 export const anyOf = (...conditions: string[]) =>
   `(${conditions.map(each => (each.includes(' && ') ? `(${each})` : each)).join(' || ')})`;
 export const escapeRegex = (text: string) => text.replace(/[\\.+*?()|[\]{}^$]/g, '\\$&');
+
+/**
+ * The query for the calls to a database that meet a condition, which may be empty. A query builder and its
+ * driver may both report a call, and only the inner span counts.
+ */
+export const innermostCalls = (filter: string, condition = '') =>
+  `{ ${filter} } | { true } !< { ${condition || 'true'} }`;

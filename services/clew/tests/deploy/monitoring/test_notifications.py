@@ -10,6 +10,7 @@ import yaml
 
 from chart import BUCKET, merged, named, pod_specs, refusal, render, settings
 from cluster import wait_until
+from figures import measure
 from harness import Clew, free_ports, http
 from proxy import Proxy
 from storefront import MARKUP, PRODUCTS, Storefront
@@ -45,6 +46,13 @@ def test_every_receiver_learns_of_an_incident_and_its_end_once(
         assert "POST /checkout" in alerts[0]["annotations"]["description"]
         opened = bodies(webhook)[1]
         assert (opened["labels"], opened["link"]) == (labels, link)
+        for spans_link in (opened["spans_link"], alerts[0]["annotations"]["spans"]):
+            page, _, query = spans_link.partition("?")
+            figure = dict(parse_qsl(query))
+            figure |= {"start": figure.pop("from"), "end": figure.pop("to")}
+            of_cause = f'{figure["q"]} | {{ resource.service.name = "payments" && status = error }}'
+            assert page == "https://clew.example/#/search"
+            assert measure(server, figure) == measure(server, figure | {"q": of_cause}) > 0
         assert MARKUP in opened["verdict"] and f"{opened['requests_hit']} requests were hit" in opened["impact"]
         [message] = bodies(slack)
         *plain, button = (block["text"] for block in message["blocks"])

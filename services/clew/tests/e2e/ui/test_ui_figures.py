@@ -5,7 +5,7 @@ import urllib.parse
 import pytest
 
 from demo_data import load_demo
-from figures import figures_in, get, parameters_of, seconds
+from figures import figures_in, get, parameters_of, query_of, seconds
 from watched_service import list_incidents, wait_judged
 
 
@@ -33,7 +33,7 @@ def test_every_link_to_spans_is_a_figure_of_the_response(demo, use):
         f"#/diagnose?{window}": get(server, "/api/diagnose", **minutes),
         f"#/errors?group={errors['groups'][0]['id']}&{window}": errors,
         f"#/incidents/{incident['id']}": get(server, f"/api/incidents/{incident['id']}"),
-        f"#/map?{window}": [{"q": f"{{ {edge['filter']} }}", **minutes} for edge in edges],
+        f"#/map?{window}": [{"q": query_of(edge), **minutes} for edge in edges],
     }
     for page, links in use("links", server, pages=list(expected)).items():
         figures = [parameters_of(figure) for _, figure in figures_in(expected[page])]

@@ -106,6 +106,9 @@ async function services(page) {
   for (const link of await page.locator('main a[href^="#/search"]').all())
     assert.match(await link.getAttribute('href'), /staging/);
 
+  await card(page, 'Slow examples').locator('a.item').first().click();
+  await page.locator('.trace-title a[href*="of=shop%40staging"]').waitFor();
+
   await open(page, 'usage');
   await page.getByRole('link', { name: 'shop/api in staging' }).first().click();
   await button(page, 'All services').click();
