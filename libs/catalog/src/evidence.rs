@@ -1,6 +1,20 @@
 //! Evidence: copies of traces and the texts of incidents, in objects of their own that sampling does
 //! not touch. The catalog only lists them, because its log and its backups keep what was deleted.
-//! See `docs/design/evidence.md`.
+//!
+//! A trace is copied, not exempted in its block. So retention still drops whole blocks, and sampling
+//! weights stay unbiased. Each trace is one object, so a deletion rewrites none. Keys name the tenant,
+//! the subject and a revision, so a restore finds all evidence by listing the bucket.
+//!
+//! A querier announces a key, uploads the object, and commits it. The command that records a deletion
+//! drops the copies of its traces, and cancels the tenant's uploads. So a pin is either committed
+//! before the deletion and dropped by it, or reads the trace again and finds nothing. A deletion by
+//! query cancels the uploads before it evaluates the query on the copies.
+//!
+//! The catalog cannot read texts, so the querier does, and names in the command those that stay. All
+//! others go, so a querier that fails at any point leaves no deleted text behind.
+//!
+//! If the store completes a cancelled upload only after the grace period, the object is an orphan. No
+//! query reads it, but it can outlast the deletion by `compactor.orphan_interval`.
 
 mod key;
 

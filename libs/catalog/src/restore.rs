@@ -13,6 +13,14 @@
 //!
 //! The bucket does not show which settings have changed since the backup, so the restored catalog
 //! begins with a [`RetentionPause`].
+//!
+//! These designs were rejected:
+//!
+//! - The backup as a raft command: that would limit its size, and its revision would start at 1.
+//! - A manifest object for each job: it would be one more kind of object to look after.
+//! - Listing all ancestors of an object: the list would grow with every merge.
+//! - Guessing the times of a gap: spans arrive late and with wrong clocks, so a guess could hide a loss.
+//! - Asking the ingesters first: they report anyway when they lead, and some may be down.
 
 mod listing;
 mod lost_merges;

@@ -8,7 +8,9 @@
 //! operator confirms it.
 //!
 //! Each member of the metastore has a timeline of its own, on its disk. Unknown time counts as no
-//! time at all, so data stays too long rather than too short.
+//! time at all, so data stays too long rather than too short. A count in the catalog would need
+//! commands while nothing else happens. Timestamps of spans cannot measure age, because they are
+//! whatever the sender believes.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Keeps copies of traces and the texts of incidents, for pins and for the ruler. Only look-ups by ID
-//! and deletions read the copies, so nothing counts them. See `docs/design/evidence.md`.
+//! and deletions read the copies, so nothing counts them.
 
 mod deletion;
 pub(crate) mod quotes;
