@@ -49,12 +49,6 @@ soak-production: RATE = 2000
 soak-production: $(PRODUCTION_BUILD) ## Send production traffic to three nodes, kill two, add shards, and check all counts (MINUTES=20 RATE=2000)
 	$(LOADTEST) soak --profile production --server $(SERVER) --nodes 3 --add-shards 2 --duration $(MINUTES)m --rate $(RATE) $(ARGS)
 
-.PHONY: bench-production
-bench-production: RATE = 10000
-bench-production: BASELINE_RATE = 2500
-bench-production: $(PRODUCTION_BUILD) ## Compare the cost of dashboards and SLOs at two rates (MINUTES=10 RATE=10000 BASELINE_RATE=2500)
-	$(LOADTEST) scaling --server $(SERVER) --minutes $(MINUTES) --rate $(RATE) --baseline-rate $(BASELINE_RATE) $(ARGS)
-
 .PHONY: bench-cost
 bench-cost: $(PRODUCTION_BUILD) python ## Measure what a span of production traffic costs (ARGS="--nodes 3 --live")
 	$(BENCH_SCRIPT)/span_cost.py $(ARGS)
@@ -104,8 +98,8 @@ incidents: bench-build python ## Score diagnoses of simulated incidents, with te
 	$(PYTHON) loadtest/diagnose/incidents.py --binary $(BENCH_PROGRAMS)/clew --seeds 1 --services 1000 $(ARGS)
 
 .PHONY: bench-compare
-bench-compare: bench-build ## Compare the cost of two commits (A=main B=HEAD)
-	loadtest/bench-compare $(BENCH_PROGRAMS) $(BENCH_PROFILE) $(A) $(B) $(ARGS)
+bench-compare: bench-build python ## Compare the cost of two commits (A=main B=HEAD)
+	loadtest/bench-compare $(PYTHON) $(BENCH_PROGRAMS) $(BENCH_PROFILE) $(A) $(B) $(ARGS)
 
 .PHONY: bench-weeks
 bench-weeks: system ## Count reads and round trips with the blocks of 96 shards and 14 days

@@ -27,33 +27,6 @@ pub(crate) struct ProfileArgs {
     /// The kind of workload, which also sets the defaults of other options
     #[arg(long, value_enum, default_value_t = WorkloadProfile::Default)]
     profile: WorkloadProfile,
-    #[command(flatten)]
-    size: SystemSizeArgs,
-}
-
-impl ProfileArgs {
-    pub(crate) fn is_production(&self) -> bool {
-        self.profile == WorkloadProfile::Production
-    }
-
-    pub(crate) fn services(&self) -> usize {
-        self.size.services.unwrap_or(if self.is_production() {
-            production::SERVICES_DEFAULT
-        } else {
-            20
-        })
-    }
-
-    pub(crate) fn production(&self) -> Result<Option<SystemSize>, LoadtestError> {
-        if self.size.pods.is_some() && !self.is_production() {
-            return Err(LoadtestError::Usage("--pods needs --profile production".to_owned()));
-        }
-        Ok(self.is_production().then(|| self.size.production()))
-    }
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct SystemSizeArgs {
     /// Number of services, 10 to 2000 (default: 20; in the profile production: 1000)
     #[arg(long)]
     services: Option<usize>,
@@ -62,11 +35,26 @@ pub(crate) struct SystemSizeArgs {
     pods: Option<usize>,
 }
 
-impl SystemSizeArgs {
-    pub(crate) fn production(&self) -> SystemSize {
-        let services = self.services.unwrap_or(production::SERVICES_DEFAULT);
+impl ProfileArgs {
+    pub(crate) fn is_production(&self) -> bool {
+        self.profile == WorkloadProfile::Production
+    }
+
+    pub(crate) fn services(&self) -> usize {
+        self.services.unwrap_or(if self.is_production() {
+            production::SERVICES_DEFAULT
+        } else {
+            20
+        })
+    }
+
+    pub(crate) fn production(&self) -> Result<Option<SystemSize>, LoadtestError> {
+        if self.pods.is_some() && !self.is_production() {
+            return Err(LoadtestError::Usage("--pods needs --profile production".to_owned()));
+        }
+        let services = self.services();
         let pods = self.pods.unwrap_or(services.saturating_mul(production::PODS_PER_SERVICE));
-        SystemSize { services, pods }
+        Ok(self.is_production().then_some(SystemSize { services, pods }))
     }
 }
 

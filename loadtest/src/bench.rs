@@ -5,16 +5,11 @@
 //! until every span is in blocks, the bytes in the bucket, the memory, and queries of blocks. The
 //! second keeps all spans in memory. It shows how soon a span is found, and queries of recent data.
 
-mod baseline;
-mod cache;
 mod clickhouse;
 mod compare;
-mod diagnose;
 mod goals;
-mod nodes;
 mod report;
 mod results;
-mod sampling;
 mod scrape;
 mod table;
 
@@ -25,19 +20,13 @@ use std::time::Duration;
 use clew_runtime::Deps;
 use clew_workload::{DataSet, GENERATOR_VERSION};
 
-pub use self::baseline::{BaselineReport, CostRatio, IngestCost, run_baseline};
-pub use self::cache::{CacheCost, CacheReport, run_cache};
 pub use self::clickhouse::{ClickHouseReport, run_clickhouse};
 pub use self::compare::compare;
-pub use self::diagnose::{DiagnoseCost, DiagnoseReport, run_diagnose};
-pub use self::nodes::{NodesCost, NodesReport, run_nodes};
 pub use self::report::{BenchReport, Measurement, QueryMeasurement};
 use self::results::{FlushedResults, UnflushedResults};
-pub use self::sampling::{SamplingCost, SamplingReport, run_sampling};
 pub use self::table::to_table;
 use crate::check::{Mismatches, SearchOrder};
 use crate::error::LoadtestError;
-use crate::ledger::Ledger;
 use crate::local_server::{LocalServer, ServerSetup};
 use crate::measure::{ReadKind, ResourceUsage, RunStats};
 use crate::queries::{QueryClassCost, QueryTimer, RepeatCounts, measure, measure_drilldown};
@@ -50,7 +39,7 @@ pub const REFERENCE_TRACES: u64 = 50_000;
 /// Timestamps are fixed, so that every run sends the same bytes.
 const BASE_UNIX_NANOS: u64 = 1_750_000_000_000_000_000;
 const INTERVAL_NANOS: u64 = 12_000_000;
-/// Requests in flight, unless a scenario says otherwise.
+/// Requests in flight.
 const SENDERS: usize = 16;
 /// Reads per second while fresh data is sent.
 const READS_PER_SECOND: f64 = 20.0;
@@ -140,7 +129,7 @@ impl BenchRun<'_> {
         let spans = stats.totals().spans_acked;
         progress("computing the expected responses");
         let seconds = outcome.elapsed.as_secs_f64().max(1e-9);
-        let truth = self.ground_truth(outcome.ledger).await?;
+        let truth = GroundTruth::new(outcome.ledger, &self.deps.tasks).await?;
         let (costs, findings) = self.run_queries(&server, &truth, "blocks", progress).await?;
         server.kill().await;
         Ok(FlushedResults {
@@ -223,33 +212,14 @@ impl BenchRun<'_> {
         reads_per_second: f64,
         stats: &Arc<RunStats>,
     ) -> Result<SendOutcome, LoadtestError> {
-        self.send_to_all(server, &[], SENDERS, pace, reads_per_second, stats).await
-    }
-
-    /// Sends with `senders` requests in flight, spread evenly over `server` and `others`.
-    async fn send_to_all(
-        &self,
-        server: &LocalServer,
-        others: &[LocalServer],
-        senders: usize,
-        pace: SendRate,
-        reads_per_second: f64,
-        stats: &Arc<RunStats>,
-    ) -> Result<SendOutcome, LoadtestError> {
         const CONNECTIONS: usize = 4;
-        let connect = |server: &LocalServer| {
-            server.otlp(CONNECTIONS, request_options(), self.deps.clock.clone())
-        };
-        let mut otlp = connect(server)?;
-        for other in others {
-            otlp = otlp.with_connections_of(connect(other)?);
-        }
+        let otlp = server.otlp(CONNECTIONS, request_options(), self.deps.clock.clone())?;
         let plan = SendPlan {
             data_set: self.data_set.clone(),
             send_limit: SendLimit::Traces,
             pace,
             connections: CONNECTIONS,
-            in_flight: senders / CONNECTIONS,
+            in_flight: SENDERS / CONNECTIONS,
             make_ahead: true,
             generators: 2,
             retry_for: Duration::from_secs(120),
@@ -265,10 +235,6 @@ impl BenchRun<'_> {
             interrupted: Arc::new(AtomicBool::new(false)),
         };
         crate::send::run(&plan, context, self.deps, |_, _| {}).await
-    }
-
-    async fn ground_truth(&self, ledger: Ledger) -> Result<GroundTruth, LoadtestError> {
-        GroundTruth::new(ledger, &self.deps.tasks).await
     }
 
     async fn run_queries(

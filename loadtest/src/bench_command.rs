@@ -22,27 +22,9 @@ pub(crate) struct BenchArgs {
     /// Give some spans long SQL statements, and others LLM prompts of a few kilobytes
     #[arg(long)]
     long_texts: bool,
-    /// Only measure the cost of ingest with this number of nodes, compared with one
-    #[arg(long, value_parser = clap::value_parser!(u8).range(2..=9))]
-    nodes: Option<u8>,
-    /// Only measure the cost of queries with a smaller cache, compared with everything cached: 10
-    /// means a tenth of the indexes. The full size is `--traces 500000`, 10 million spans
-    #[arg(long, value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "nodes")]
-    cache_share: Option<u64>,
-    /// Only measure what sampling rules keep, and what compaction costs with them and without;
-    /// takes five minutes longer than sending twice
-    #[arg(long, conflicts_with_all = ["nodes", "cache_share"])]
-    sampling: bool,
-    /// Only measure the cost of diagnosing a fault that lasts for all these traces
-    #[arg(long, conflicts_with_all = ["nodes", "cache_share", "sampling"])]
-    diagnose: bool,
     /// Only compare text searches and aggregations with ClickHouse, on the same data
-    #[arg(long, conflicts_with_all = ["nodes", "cache_share", "sampling", "diagnose"])]
+    #[arg(long)]
     clickhouse: bool,
-    /// Only measure the main costs, also with many shards and nodes, as ratios to those of this
-    /// other program with one shard
-    #[arg(long, conflicts_with_all = ["nodes", "cache_share", "sampling", "diagnose", "clickhouse"])]
-    baseline: Option<PathBuf>,
     /// A Python interpreter that has the package `chdb`, for --clickhouse
     #[arg(long, default_value = "python3")]
     python: PathBuf,
@@ -86,22 +68,7 @@ pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Loadtes
     };
     let progress = ProgressLine::new(args.quiet);
     let (on_progress, json) = (|what: &str| progress.show(what), args.json.as_deref());
-    let (text, is_clean, written) = if let Some(nodes) = args.nodes {
-        let report = bench::run_nodes(&options, nodes.into(), deps, on_progress).await?;
-        (report.to_string(), report.is_clean(), write_json(json, &report))
-    } else if let Some(share) = args.cache_share {
-        let report = bench::run_cache(&options, share, deps, on_progress).await?;
-        (report.to_string(), report.is_clean(), write_json(json, &report))
-    } else if let Some(baseline) = &args.baseline {
-        let report = Box::pin(bench::run_baseline(&options, baseline, deps, on_progress)).await?;
-        (report.to_string(), report.is_clean(), write_json(json, &report))
-    } else if args.sampling {
-        let report = bench::run_sampling(&options, deps, on_progress).await?;
-        (report.to_string(), report.is_clean(), write_json(json, &report))
-    } else if args.diagnose {
-        let report = bench::run_diagnose(&options, deps, on_progress).await?;
-        (report.to_string(), report.is_clean(), write_json(json, &report))
-    } else if args.clickhouse {
+    let (text, is_clean, written) = if args.clickhouse {
         let report = bench::run_clickhouse(&options, &args.python, deps, on_progress).await?;
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else {

@@ -13,7 +13,7 @@ use clew_workload::{
 use crate::args::{CheckArgs, ProfileArgs, ReportArgs, TargetArgs, duration, positive};
 use crate::bench_command::{BenchArgs, CompareArgs};
 use crate::fleet_command::FleetArgs;
-use crate::trial_commands::{OverloadArgs, ScalingArgs, SoakArgs};
+use crate::trial_commands::{OverloadArgs, SoakArgs};
 use clew_loadtest::LoadtestError;
 use clew_loadtest::ledger::Ledger;
 use clew_loadtest::production;
@@ -52,8 +52,6 @@ pub(crate) enum LoadtestCommand {
     Overload(OverloadArgs),
     /// Check span metrics, the service map and SLOs with thousands of services
     Fleet(FleetArgs),
-    /// Start two servers, send the profile production at two rates, and compare what queries cost
-    Scaling(ScalingArgs),
     /// Show two results of `bench` side by side
     Compare(CompareArgs),
 }

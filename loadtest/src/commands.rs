@@ -29,7 +29,6 @@ pub(crate) async fn run(cli: LoadtestCli) -> Result<bool, LoadtestError> {
         LoadtestCommand::Compare(args) => bench_command::compare(&args),
         LoadtestCommand::Fleet(args) => fleet_command::run(&args, &deps).await,
         LoadtestCommand::Soak(args) => trial_commands::soak(&args, &deps).await,
-        LoadtestCommand::Scaling(args) => trial_commands::scaling(&args, &deps).await,
         LoadtestCommand::Overload(args) => trial_commands::overload(&args, &deps).await,
     }
 }

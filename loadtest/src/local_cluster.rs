@@ -60,10 +60,6 @@ impl LocalCluster {
         Ok(cluster)
     }
 
-    pub(crate) fn servers(&self) -> impl Iterator<Item = &LocalServer> {
-        std::iter::once(&self.first).chain(&self.others)
-    }
-
     /// Waits until every shard has a leader and a replica on as many nodes as it should.
     pub(crate) async fn wait_until_healthy(&self) -> Result<(), LoadtestError> {
         let until = self.clock.monotonic() + HEALTHY_TIMEOUT;
@@ -100,24 +96,6 @@ impl LocalCluster {
         let request_options =
             RequestOptions { headers: Vec::new(), timeout: HEALTHY_TIMEOUT, tenant_header: false };
         TempoClient::new(&self.first.query_url(), request_options, self.clock.clone())
-    }
-
-    /// CPU time of all nodes so far.
-    pub(crate) fn cpu(&self) -> Result<Duration, LoadtestError> {
-        self.servers().map(|server| Ok(server.process().usage()?.cpu)).sum()
-    }
-
-    /// Bytes that all nodes have written to disk so far.
-    pub(crate) fn written_bytes(&self) -> Result<u64, LoadtestError> {
-        self.servers().map(|server| server.process().written_bytes()).sum()
-    }
-
-    /// The highest peak memory of any node.
-    pub(crate) fn peak_rss_bytes(&self) -> Result<u64, LoadtestError> {
-        let peaks = self.servers().map(|server| Ok(server.process().usage()?.peak_rss_bytes));
-        peaks
-            .collect::<Result<Vec<u64>, LoadtestError>>()
-            .map(|peaks| peaks.into_iter().max().unwrap_or(0))
     }
 
     /// Fails if a node has exited.

@@ -3,7 +3,6 @@
 //! A count must include what was acknowledged before its query, and cannot include more than was
 //! sent before the response. Once everything is acknowledged, both bounds are the same.
 
-mod cost;
 mod counts;
 mod dashboard;
 mod panels;
@@ -14,7 +13,6 @@ use std::time::Duration;
 use clew_model::UnixNanos;
 use clew_workload::{DataSet, ProductionTraffic, TRACE_SPANS_MEAN};
 
-pub use self::cost::{ScalingOptions, ScalingReport, measure_scaling};
 pub use self::counts::CountBounds;
 pub(crate) use self::counts::{CountIncrement, LiveCounts, increments_by_request};
 pub use self::dashboard::DashboardReport;

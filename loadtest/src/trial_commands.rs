@@ -1,18 +1,14 @@
-//! The subcommands `soak`, `overload` and `scaling`.
+//! The subcommands `soak` and `overload`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use clew_runtime::Deps;
 
-use crate::args::{
-    CheckArgs, LocalServerArgs, ProfileArgs, ReportArgs, SystemSizeArgs, duration, positive,
-};
-use crate::output::{ProgressLine, emit_report, print, write_json};
-use clew_loadtest::production::{self, ScalingOptions};
+use crate::args::{CheckArgs, LocalServerArgs, ProfileArgs, ReportArgs, duration, positive};
+use crate::output::{ProgressLine, emit_report};
 use clew_loadtest::soak::{self, TrialProgress};
-use clew_loadtest::{LoadtestError, overload};
+use clew_loadtest::{LoadtestError, overload, production};
 
 #[derive(Debug, Args)]
 pub(crate) struct SoakArgs {
@@ -42,35 +38,6 @@ pub(crate) struct SoakArgs {
     /// Number of shards to add after the first crash
     #[arg(long, default_value_t = 0)]
     add_shards: u8,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ScalingArgs {
-    #[command(flatten)]
-    server: LocalServerArgs,
-    #[command(flatten)]
-    size: SystemSizeArgs,
-    /// Spans per second
-    #[arg(long, default_value_t = production::RATE_DEFAULT, value_parser = positive)]
-    rate: f64,
-    /// Spans per second to compare with
-    #[arg(long, default_value = "2500", value_parser = positive)]
-    baseline_rate: f64,
-    /// Minutes of traffic
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1440))]
-    minutes: u32,
-    /// Send in real time (default: back-dated, as fast as the servers accept)
-    #[arg(long)]
-    live: bool,
-    /// How often to repeat each query after its first execution
-    #[arg(long, default_value_t = 9, value_parser = clap::value_parser!(u32).range(1..))]
-    repeat: u32,
-    /// Write the result as JSON to this file
-    #[arg(long)]
-    json: Option<PathBuf>,
-    /// Show no progress
-    #[arg(long)]
-    quiet: bool,
 }
 
 #[derive(Debug, Args)]
@@ -125,24 +92,6 @@ pub(crate) async fn overload(args: &OverloadArgs, deps: &Deps) -> Result<bool, L
         overload::run(&options, deps, |update| show_progress(&mut progress, update)).await?;
     progress.end();
     emit_report(&report, &args.report)
-}
-
-/// Returns true if every response was right.
-pub(crate) async fn scaling(args: &ScalingArgs, deps: &Deps) -> Result<bool, LoadtestError> {
-    let options = ScalingOptions {
-        setup: args.server.setup()?,
-        size: args.size.production(),
-        rates: [args.baseline_rate, args.rate],
-        minutes: args.minutes,
-        live: args.live,
-        repeats: args.repeat,
-    };
-    let progress = ProgressLine::new(args.quiet);
-    let report = production::measure_scaling(&options, deps, |step| progress.show(step)).await?;
-    progress.end();
-    print(&report.to_string())?;
-    write_json(args.json.as_deref(), &report)?;
-    Ok(report.findings.total() == 0)
 }
 
 fn show_progress(progress: &mut ProgressLine, update: TrialProgress<'_>) {

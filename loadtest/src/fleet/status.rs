@@ -113,40 +113,17 @@ pub(crate) async fn wait_for_compaction(
     .await
 }
 
-/// Waits until the rollups of all hours and days are merged.
+/// Waits until the rollups of all hours and days are merged: for two rounds with nothing left to
+/// do, because the first may have started with an outdated view of the catalog.
 pub(super) async fn wait_for_merged_rollups(
     client: &TempoClient,
     clock: &Clock,
 ) -> Result<(), LoadtestError> {
-    const ROUNDS: &str = "clew_querier_rollup_merge_rounds_total";
-    wait_for_empty_backlog(client, "clew_querier_unmerged_rollup_periods", ROUNDS, clock).await
-}
-
-/// Waits until all flushed blocks are summed, unless the server is of a release without such sums.
-pub(crate) async fn wait_for_summed_blocks(
-    client: &TempoClient,
-    clock: &Clock,
-) -> Result<(), LoadtestError> {
-    const ROUNDS: &str = "clew_querier_rollup_checkpoint_rounds_total";
-    if !scrape(client).await?.contains(ROUNDS) {
-        return Ok(());
-    }
-    wait_for_empty_backlog(client, "clew_querier_unsummed_blocks", ROUNDS, clock).await
-}
-
-/// Waits for two rounds of a background task during which it has nothing left to do. The first may
-/// have started with an outdated view of the catalog.
-async fn wait_for_empty_backlog(
-    client: &TempoClient,
-    backlog_gauge: &str,
-    rounds_counter: &str,
-    clock: &Clock,
-) -> Result<(), LoadtestError> {
     let mut first_round: Option<f64> = None;
-    wait_until(clock, &format!("{backlog_gauge} to be 0"), BACKGROUND_TIMEOUT, async || {
+    wait_until(clock, "merged rollups", BACKGROUND_TIMEOUT, async || {
         let metrics = scrape(client).await?;
-        let rounds = metric_total(&metrics, rounds_counter);
-        let has_caught_up = metric_total(&metrics, backlog_gauge) == 0.0;
+        let rounds = metric_total(&metrics, "clew_querier_rollup_merge_rounds_total");
+        let has_caught_up = metric_total(&metrics, "clew_querier_unmerged_rollup_periods") == 0.0;
         first_round = has_caught_up.then(|| first_round.unwrap_or(rounds));
         Ok(first_round.is_some_and(|first| rounds >= first + 2.0))
     })

@@ -71,32 +71,6 @@ impl ProcessMonitor {
         Ok(ResourceUsage { cpu, rss_bytes, peak_rss_bytes })
     }
 
-    /// The bytes read so far from files and sockets, including those from the page cache.
-    ///
-    /// # Errors
-    /// [`LoadtestError::File`] as for [`ProcessMonitor::usage`].
-    pub fn read_bytes(&self) -> Result<u64, LoadtestError> {
-        self.read_io_counter("rchar:")
-    }
-
-    /// The bytes that the process has caused to be written to disk so far.
-    ///
-    /// # Errors
-    /// [`LoadtestError::File`] as for [`ProcessMonitor::usage`].
-    pub fn written_bytes(&self) -> Result<u64, LoadtestError> {
-        self.read_io_counter("write_bytes:")
-    }
-
-    fn read_io_counter(&self, name: &str) -> Result<u64, LoadtestError> {
-        let path = self.directory().join("io");
-        let text = read(&path)?;
-        let read = text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
-        read.ok_or_else(|| LoadtestError::File {
-            path: path.display().to_string(),
-            reason: "unexpected format".to_owned(),
-        })
-    }
-
     /// CPU time of the threads that are alive, added up by name.
     ///
     /// # Errors

@@ -65,18 +65,6 @@ impl OtlpExporter {
         Ok(OtlpExporter { pool, compression, request_options, clock })
     }
 
-    /// Adds the connections of `other`, if it has the same protocol, so that requests are spread
-    /// over several servers.
-    #[must_use]
-    pub fn with_connections_of(mut self, other: OtlpExporter) -> OtlpExporter {
-        match (&mut self.pool, other.pool) {
-            (OtlpConnections::Grpc(own), OtlpConnections::Grpc(more)) => own.extend(more),
-            (OtlpConnections::Http(own), OtlpConnections::Http(more)) => own.extend(more),
-            _ => {}
-        }
-        self
-    }
-
     /// Turns a request into the body for [`Self::send`]. Compression takes CPU time, so it happens
     /// when requests are generated, not when they are sent.
     pub fn prepare(&self, body: Vec<u8>) -> Bytes {

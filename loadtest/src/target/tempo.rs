@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_api::ApiQuery as _;
-use clew_api::diagnose::DiagnoseQuery;
 use clew_model::TraceId;
 use clew_runtime::Clock;
 use http::{Method, StatusCode};
@@ -206,20 +204,6 @@ impl TempoClient {
     ) -> Result<TempoResponse, LoadtestError> {
         let query = utf8_percent_encode(query, NON_ALPHANUMERIC);
         let path = format!("/prometheus/api/v1/query?query={query}&time={time}");
-        self.get(tenant, &path, "application/json").await
-    }
-
-    /// A diagnosis of slow or failed requests.
-    ///
-    /// # Errors
-    /// [`LoadtestError::NoResponse`].
-    pub async fn diagnose(
-        &self,
-        tenant: u64,
-        range: SecondsRange,
-    ) -> Result<TempoResponse, LoadtestError> {
-        let SecondsRange { start, end } = range;
-        let path = format!("{}?start={start}&end={end}", DiagnoseQuery::PATH);
         self.get(tenant, &path, "application/json").await
     }
 

@@ -47,23 +47,6 @@ def test_the_benchmark_measures_and_checks_everything(tmp_path):
 
 
 @pytest.mark.long
-def test_many_shards_and_nodes_are_compared_with_a_baseline(tmp_path):
-    report = loadtest(tmp_path, "bench", "--baseline", BINARY, "--traces", "200", "--repeat", "1", "--sample", "10",
-                      timeout=900)
-    runs = report["runs"]
-    assert [run["name"] for run in runs[1::2]] == ["1 shard", "96 shards", "3 nodes, 12 shards"]
-    assert {run["name"] for run in runs[::2]} == {"baseline, 1 shard"}
-    [spans] = {run["spans"] for run in runs}
-    assert spans > 200
-    ratios = {ratio["name"]: ratio for ratio in report["ratios"]}
-    assert len(ratios) == 7
-    # The same program stores the same spans in about the same bytes.
-    stored = ratios["bytes per span after compaction"]
-    assert stored["baseline"] > 0
-    assert stored["measured"] == pytest.approx(stored["baseline"], rel=0.2)
-
-
-@pytest.mark.long
 def test_long_statements_and_prompts_are_stored_and_found(tmp_path):
     report = loadtest(tmp_path, "bench", "--long-texts", "--traces", "64", "--repeat", "1", "--class-time", "1ms")
     assert report["data_set"]["long_texts"]

@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 
+from cluster import Cluster, wait_until
 from harness import BINARY, clean_env
 
 LOADTEST = os.environ.get("CLEW_LOADTEST", "")
@@ -59,10 +60,20 @@ def test_three_nodes_count_exactly_despite_crashes_and_added_shards(tmp_path):
 
 
 @pytest.mark.long
-def test_costs_are_measured_at_two_rates(tmp_path):
-    command = "scaling --services 20 --minutes 2 --baseline-rate 10 --rate 40 --repeat 1"
-    report = loadtest(tmp_path, command, "--server", BINARY)
-    costs = {cost["query"]: cost for cost in report["costs"]}
-    assert len(costs) == 5 and all(min(cost["median_cpu_ms"]) > 0 for cost in costs.values())
-    few, many = costs["service map"]["series"]
-    assert 0 < few < many
+@pytest.mark.xdist_group("load")
+@pytest.mark.parametrize(("nodes", "shards"), [(1, 96), (3, 12)])
+def test_many_shards_count_exactly_in_heads_and_in_blocks(clew, tmp_path, nodes, shards):
+    settings = [f"metastore.shards={shards}", "querier.leader_wait=25s"]
+    if nodes == 1:
+        entry = querier = clew(*settings)
+    else:
+        cluster = Cluster(clew, settings=settings)
+        cluster.wait_healthy()
+        entry, _, querier = cluster.nodes
+    target = ["--ledger", tmp_path / "ledger.json", "--query-url", querier.url, "--sample", "10", "--timeout", "2m"]
+    command = "run --profile production --services 10 --rate 200 --spread 20s --in-flight 16 --reads 0"
+    sent = loadtest(tmp_path, command, *target, "--otlp-url", f"http://{entry.otlp_grpc}")["sending"]["totals"]
+    wait_until(lambda: entry.flush() or True, "a flush")
+    verified = loadtest(tmp_path, "verify", *target)["verified"]
+    assert verified["closed"] and verified["spans"] == sent["spans_acked"] > 0
+    assert all(verified["exact_counts"].values())
