@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Sends simulated incidents of a web shop to Clew, each to a tenant of its own, and scores the diagnoses.
 
-    incidents.py --binary target/debug/clew                  starts a server, and tries every incident
-    incidents.py pool rollout --seeds 5 --minutes 3          uses a running server with `multitenancy_enabled`
-    incidents.py --binary clew --keep DIRECTORY              sends only what DIRECTORY does not have yet
+    incidents.py --own-server                      starts the program in CLEW_BINARY, and tries every incident
+    incidents.py pool rollout --seeds 5            uses a running server with `multitenancy_enabled`
+    incidents.py --own-server --keep DIRECTORY     sends only what DIRECTORY does not have yet
 
 Each incident has an hour of history that ends now. Clew is asked with no parameter but the tenant, then as of a minute
 earlier, and as of a minute later with no further spans. Incidents that were sent before are asked with `end`.
@@ -24,8 +24,6 @@ import contextlib
 import dataclasses
 import json
 import random
-import socket
-import subprocess
 import sys
 import tempfile
 import time
@@ -131,33 +129,17 @@ def judge(scenario: Scenario, affected: list[int], diagnosis: Json) -> tuple[str
 
 
 @contextlib.contextmanager
-def run_server(binary: str, directory: Path) -> Iterator[tuple[str, str]]:
+def run_server(directory: Path) -> Iterator[tuple[str, str]]:
     """Yields the URLs for OTLP and for queries."""
-    with contextlib.ExitStack() as stack:
-        listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(4)]
-        http, otlp_http, otlp_grpc, rpc = (f"127.0.0.1:{each.getsockname()[1]}" for each in listeners)
-    command = [
-        binary, "serve", "--data-dir", str(directory / "data"), "--http-addr", http, "--otlp-http-addr", otlp_http,
-        "--otlp-grpc-addr", otlp_grpc, "--rpc-addr", rpc,
-        "--set", "multitenancy_enabled=true", "--set", "querier.leader_wait=25s",
-    ]
-    with (directory / "log").open("wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as server:
-        try:
-            while not is_ready(f"http://{http}"):
-                if server.poll() is not None:
-                    sys.exit(f"the server stopped:\n{(directory / 'log').read_text()}")
-                time.sleep(0.1)
-            yield f"http://{otlp_http}", f"http://{http}"
-        finally:
-            server.terminate()
+    sys.path.append(str(Path(__file__).parents[2] / "services/clew/tests/support"))
+    from harness import Clew  # type: ignore[import-not-found]
 
-
-def is_ready(query_url: str) -> bool:
-    try:
-        with urllib.request.urlopen(f"{query_url}/ready", timeout=10):
-            return True
-    except OSError:
-        return False
+    with contextlib.closing(Clew(["multitenancy_enabled=true", "querier.leader_wait=25s"])) as server:
+        (directory / "data").mkdir(exist_ok=True)
+        server.data.symlink_to(directory.resolve() / "data")
+        server.start().wait_formed()
+        yield server.otlp_http.removesuffix("/v1/traces"), server.url
+        server.stop()
 
 
 def list_cases(options: argparse.Namespace) -> Iterator[Case]:
@@ -206,7 +188,7 @@ def score(options: argparse.Namespace, otlp_url: str, query_url: str, directory:
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("incidents", nargs="*", help=f"by default, all: {', '.join(SCENARIOS)}")
-    parser.add_argument("--binary", help="start this program as the server, on free ports")
+    parser.add_argument("--own-server", action="store_true", help="start the program in CLEW_BINARY, on free ports")
     parser.add_argument("--otlp", default="http://127.0.0.1:4318", help="OTLP over HTTP of a running server")
     parser.add_argument("--query", default="http://127.0.0.1:3200", help="the API of a running server")
     parser.add_argument("--keep", type=Path, metavar="DIRECTORY", help="keep what was sent, and the server's data")
@@ -232,8 +214,8 @@ def main() -> int:
         directory = options.keep or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="clew-incidents-")))
         directory.mkdir(parents=True, exist_ok=True)
         urls = options.otlp, options.query
-        if options.binary:
-            urls = stack.enter_context(run_server(options.binary, directory))
+        if options.own_server:
+            urls = stack.enter_context(run_server(directory))
         try:
             return 0 if score(options, urls[0], urls[1], directory) else 1
         except urllib.error.HTTPError as error:

@@ -1,7 +1,8 @@
-"""Runs the published benchmarks, and writes their medians to docs/reference/performance.json.
+"""Runs benchmarks, and writes the medians of the published ones to docs/reference/performance.json.
 
 The file only ever has the results of one commit on one machine. Once it has all parts, the figures of the manual are
-generated from it.
+generated from it. A part only prints its results if it is not published, if it is given options after `--`, or if the
+programs are not those of the profile `release`.
 """
 
 import argparse
@@ -24,6 +25,9 @@ BENCH = Path(__file__).parent
 # What the measured programs are built from. A change to anything else leaves the results valid.
 SOURCES = ["*.rs", "*.proto", "Cargo.lock", "*Cargo.toml", "services/web/dist", ":!*/tests/*"]
 
+# For programs that pass their environment on to servers, which refuse variables that are not settings.
+PLAIN_ENV = ["env", "-u", "CLEW_BINARY", "-u", "CLEW_LOADTEST"]
+
 Figures = dict[str, Any]
 
 
@@ -44,17 +48,20 @@ def summarize_comparison(report: Figures) -> Figures:
     return kept | {"queries": {each["class"]: medians(each["queries"]) for each in report["classes"]}}
 
 
-def list_benchmarks() -> dict[str, Benchmark]:
-    server, loadtest = os.environ["CLEW_BINARY"], os.environ["CLEW_LOADTEST"]
+def script(name: str, *arguments: str) -> list[str]:
+    return [sys.executable, str(BENCH / name), *arguments]
 
-    def script(name: str, *arguments: str) -> list[str]:
-        return [sys.executable, str(BENCH / name), *arguments]
 
+def pinned_loadtest(command: str, *arguments: str) -> list[str]:
+    programs = Path(os.environ["CLEW_LOADTEST"]).parent
+    return [*PLAIN_ENV, str(ROOT / "loadtest/pinned"), str(programs), command, f"--server={os.environ['CLEW_BINARY']}",
+            *arguments]
+
+
+def list_published() -> dict[str, Benchmark]:
     span_cost = script("span_cost.py", "--seconds=240")
-    # These two pass their environment on to the servers, which refuse variables that are not settings.
-    plain = ["env", "-u", "CLEW_BINARY", "-u", "CLEW_LOADTEST"]
-    comparison = [*plain, str(ROOT / "loadtest/pinned"), str(Path(loadtest).parent), "bench", f"--server={server}",
-                  "--quiet", "--clickhouse", "--repeat=3", f"--python={os.environ['CLICKHOUSE_PYTHON']}"]
+    comparison = pinned_loadtest("bench", "--quiet", "--clickhouse", "--repeat=3",
+                                 f"--python={os.environ['CLICKHOUSE_PYTHON']}")
     return {
         "one-node": Benchmark(span_cost, runs=3),
         "three-nodes": Benchmark([*span_cost, "--no-shop", "--nodes=3"], runs=3),
@@ -62,8 +69,27 @@ def list_benchmarks() -> dict[str, Benchmark]:
         "small-tenants": Benchmark(script("block_sizes.py")),
         "live": Benchmark([*span_cost, "--no-shop", "--live"]),
         "clickhouse": Benchmark(comparison, summarize=summarize_comparison),
-        "shards": Benchmark([*plain, sys.executable, str(ROOT / "loadtest/scale_out.py"), server, loadtest]),
+        "shards": Benchmark(script("scale_out.py")),
         "two-hours": Benchmark(script("page_cost.py")),
+    }
+
+
+def list_unpublished(profile: str) -> dict[str, list[str]]:
+    cargo_test = [*PLAIN_ENV, "cargo", "test", "--locked", f"--profile={profile}"]
+    drill_size = {"DRILL_SERVICES": "1000", "DRILL_RATE": "2000", "DRILL_BACKFILL_SECONDS": "360"}
+    return {
+        "refresh": script("refresh_cost.py"),
+        "long-run": script("long_run.py", "--minio=.ci/conda minio:minio-server=2025.01"),
+        "watch": script("watch_cost.py"),
+        "incident-drill": [
+            "env", "THOROUGH=1", *(f"{name}={os.environ.get(name, size)}" for name, size in drill_size.items()),
+            sys.executable, "-m", "pytest", "-qs", str(BENCH.parent / "deploy/monitoring/test_incident_drill.py")],
+        "incidents": [sys.executable, str(ROOT / "loadtest/diagnose/incidents.py"), "--own-server", "--seeds=10"],
+        "overload": pinned_loadtest("overload"),
+        "fleet": [*PLAIN_ENV, os.environ["CLEW_LOADTEST"], "fleet", "run", f"--server={os.environ['CLEW_BINARY']}"],
+        "weeks": [*cargo_test, "-p", "clew-sim", "--test", "it", "two_weeks", "--", "--ignored", "--nocapture"],
+        "false-alarms": [*cargo_test, "-p", "clew-incident", "a_healthy_day", "--", "--ignored", "--nocapture"],
+        "pieces": ["cargo", "bench", "--locked", f"--profile={profile}", "--workspace", "--bench=pieces", "--"],
     }
 
 
@@ -104,13 +130,8 @@ def describe_machine() -> str:
     return f"{processor}, {len(os.sched_getaffinity(0))} cores, {gibibytes:.0f} GiB"
 
 
-def main() -> None:
-    benchmarks = list_benchmarks()
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("parts", nargs="*", help=f"of {', '.join(benchmarks)}; by default those that the file lacks")
-    asked = parser.parse_args().parts
-    if unknown := set(asked) - set(benchmarks):
-        parser.error(f"there is no part {min(unknown)}")
+def publish(benchmarks: dict[str, Benchmark], asked: list[str]) -> None:
+    """Runs the parts that are asked for, or else those that the file lacks."""
     origin = {"commit": source_commit(), "machine": describe_machine()}
     earlier = json.loads(RESULTS.read_text()) if RESULTS.exists() else {}
     parts = earlier["parts"] if origin.items() <= earlier.items() else {}
@@ -123,6 +144,29 @@ def main() -> None:
     else:
         write_pages()
         print(f"{RESULTS.relative_to(ROOT)} has all parts, and the manual has its figures.")
+
+
+def main() -> None:
+    profile, published = os.environ["BENCH_PROFILE"], list_published()
+    commands = {name: benchmark.command for name, benchmark in published.items()} | list_unpublished(profile)
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("parts", nargs="*", help=f"of {', '.join(commands)}; by default those that the file lacks")
+    words = [*sys.argv[1:], "--"]
+    separator = words.index("--")
+    asked, options = parser.parse_args(words[:separator]).parts, words[separator + 1:-1]
+    if unknown := set(asked) - set(commands):
+        parser.error(f"there is no part {min(unknown)}; use {', '.join(commands)}")
+    is_as_published = profile == "release" and not options
+    if not asked and not is_as_published:
+        parser.error("the manual has the figures of the profile release, without options. For others, name the parts")
+    recorded = [name for name in asked if is_as_published and name in published]
+    if recorded or not asked:
+        publish(published, recorded)
+    for name in asked:
+        if name not in recorded:
+            print(f"\npart {name}", flush=True)
+            if code := subprocess.run([*commands[name], *options], check=False).returncode:
+                raise SystemExit(code)
 
 
 if __name__ == "__main__":

@@ -1,13 +1,12 @@
 """Production traffic of some hours, and the requests that the pages of the web UI make about it."""
 
-import os
-import subprocess
 import time
 from dataclasses import dataclass
 
 import browser
 from cluster import wait_until
-from harness import Clew, clean_env
+from harness import Clew
+from production_traffic import send_backdated
 
 PAGES = ["", "incidents", "diagnose", "errors", "search", "map", "service/checkout", "slos", "usage"]
 
@@ -26,15 +25,7 @@ def send_hours(server: Clew, hours: int, rate: int, *options: str) -> int:
     seconds = 3_600 * hours
     # Not at a multiple of five minutes, as the ranges of pages rarely are.
     end = int(time.time()) // 300 * 300 - 420
-    ledger = server.data / "ledger.json"
-    command = [os.environ["CLEW_LOADTEST"], "run", "--profile=production", f"--rate={rate}", f"--base={end - seconds}",
-               f"--spread={seconds}s", "--reads=0", "--settle=1h", "--retry-for=10m", "--quiet", f"--ledger={ledger}",
-               f"--otlp-url=http://{server.otlp_grpc}", f"--query-url={server.url}", *options]
-    with subprocess.Popen(command, env=clean_env(), stdout=subprocess.DEVNULL) as sender:
-        while not ledger.exists():
-            assert sender.poll() is None, "the load test has failed"
-            time.sleep(0.2)
-        sender.kill()
+    send_backdated(server, server, end - seconds, seconds, rate, *options)
     server.flush()
     return end
 

@@ -1,6 +1,6 @@
 """From a fault in production traffic to Alertmanager and back, while the node that watches is killed.
 
-It runs in real time, for about a quarter of an hour. `make incident-drill` sets the full size.
+It runs in real time, for about a quarter of an hour. `make bench-report PARTS=incident-drill` sets the full size.
 """
 
 import os

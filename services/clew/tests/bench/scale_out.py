@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures how the cost of queries grows with the cluster, at the same traffic per shard.
 
 Every role runs as a process of its own, so that CPU time can be read for each. A shard gets five
@@ -9,18 +8,16 @@ like a dashboard, with a few new spans in between: first without `max_age`, and 
 import argparse
 import contextlib
 import json
-import os
 import secrets
-import socket
 import statistics
-import subprocess
-import tempfile
 import time
-import urllib.parse
-import urllib.request
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from pathlib import Path
+
+from cluster import wait_until
+from harness import Clew, assert_ok, http
+from production_traffic import send_backdated
+from watch_cost import cpu_seconds
 
 TRAFFIC_SECONDS = 300
 FAULT_SECONDS = 120
@@ -34,54 +31,20 @@ FLUSH_SPANS = 400_000
 Query = tuple[str, dict[str, str | int]]
 
 
-def free_address() -> str:
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{listener.getsockname()[1]}"
+class SplitCluster:
+    """A cluster whose nodes have one role each."""
 
-
-def wait_until(is_done: Callable[[], bool], what: str, seconds: float) -> None:
-    deadline = time.monotonic() + seconds
-    while not is_done():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"gave up waiting for {what}")
-        time.sleep(0.2)
-
-
-@dataclass
-class Node:
-    role: str
-    http: str
-    otlp_grpc: str
-    otlp_http: str
-    process: subprocess.Popen[bytes]
-
-    def cpu_seconds(self) -> float:
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-    def is_ready(self) -> bool:
-        if self.process.poll() is not None:
-            raise SystemExit(f"a {self.role} has ended with status {self.process.returncode}")
-        try:
-            with urllib.request.urlopen(f"http://{self.http}/ready", timeout=5):
-                return True
-        except OSError:
-            return False
-
-
-class Cluster:
-    def __init__(self, nodes: list[Node]) -> None:
+    def __init__(self, nodes: list[Clew]) -> None:
         self.nodes = nodes
-        self.distributor = next(node for node in nodes if node.role == "distributor")
+        self.distributor = next(node for node in nodes if node.roles == ["distributor"])
         # The last querier is not the one that plans checkpoints.
         self.querier = nodes[-1]
 
     def measure(self, work: Callable[[], object]) -> list[float]:
         """The CPU seconds of each node during `work`."""
-        before = [node.cpu_seconds() for node in self.nodes]
+        before = [cpu_seconds(node) for node in self.nodes]
         work()
-        return [node.cpu_seconds() - earlier for node, earlier in zip(self.nodes, before, strict=True)]
+        return [cpu_seconds(node) - earlier for node, earlier in zip(self.nodes, before, strict=True)]
 
     def wait_for_rest(self) -> None:
         wait_until(lambda: max(self.measure(lambda: time.sleep(7))) < 0.4, "the cluster to come to rest", 1_800)
@@ -92,63 +55,45 @@ class Cluster:
                  for _ in range(count)]
         resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "checkout"}}]}
         body = json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]}).encode()
-        request = urllib.request.Request(f"http://{self.distributor.otlp_http}/v1/traces", body,
-                                         {"Content-Type": "application/json"})
-        urllib.request.urlopen(request, timeout=60).close()
+        assert_ok(http("POST", self.distributor.otlp_http, body, {"Content-Type": "application/json"}), "new spans")
 
     def query_cost(self, query: Query, max_age: dict[str, str]) -> float:
         """The CPU seconds of all nodes for a query, which has to be complete."""
-        url = f"http://{self.querier.http}{query[0]}?{urllib.parse.urlencode(query[1] | max_age)}"
+        path, parameters = query
 
         def fetch() -> None:
-            with urllib.request.urlopen(url, timeout=300) as response:
-                response.read()
-                if missing := response.headers["X-Clew-Partial"]:
-                    raise SystemExit(f"incomplete: {query[0]}: {missing}")
+            response = self.querier.get(path, timeout=300, **parameters, **max_age)
+            assert_ok(response, path)
+            if missing := response.headers["X-Clew-Partial"]:
+                raise SystemExit(f"incomplete: {path}: {missing}")
 
         return sum(self.measure(fetch))
 
 
 @contextlib.contextmanager
-def run_cluster(server: str, folder: Path, shards: int, rate: int) -> Iterator[Cluster]:
-    metastore = free_address()
-    settings = [f"metastore.members=[{metastore}]", f"bucket.url={folder}/bucket", f"metastore.shards={shards}",
-                f"ingester.flush.spans_max={FLUSH_SPANS * rate // FULL_RATE}", "ingester.flush.age_target=30m",
-                "ingester.flush.age_max=30m", "querier.incidents.enabled=false",
-                # So many processes on one machine would otherwise miss heartbeats.
-                "ingester.raft_heartbeat=500ms", "metastore.raft_heartbeat=500ms"]
+def run_cluster(shards: int, rate: int) -> Iterator[SplitCluster]:
     roles = ["metastore", "distributor", "compactor"]
     roles += ["ingester"] * max(3, shards) + ["querier"] * max(1, shards // 2)
-    (folder / "bucket").mkdir()
     with contextlib.ExitStack() as stack:
-        nodes = []
-        for number, role in enumerate(roles):
-            name, (http, otlp_grpc, otlp_http) = f"{role}-{number:02}", (free_address() for _ in range(3))
-            command = [server, "serve", "--role", role, "--data-dir", str(folder / name), "--http-addr", http,
-                       "--rpc-addr", metastore if role == "metastore" else free_address(),
-                       "--otlp-grpc-addr", otlp_grpc, "--otlp-http-addr", otlp_http,
-                       *(f"--set={each}" for each in [f"node.name={name}", *settings])]
-            log = stack.enter_context((folder / f"{name}.log").open("wb"))
-            process = stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
-            stack.callback(process.kill)
-            nodes.append(Node(role, http, otlp_grpc, otlp_http, process))
-        wait_until(lambda: all(node.is_ready() for node in nodes), "the nodes to start", 180)
-        yield Cluster(nodes)
+        nodes = [stack.enter_context(contextlib.closing(Clew(roles=[role]))) for role in roles]
+        bucket = nodes[0].dir / "bucket"
+        bucket.mkdir()
+        settings = [f"metastore.members=[{nodes[0].rpc_addr}]", f"bucket.url={bucket}", f"metastore.shards={shards}",
+                    f"ingester.flush.spans_max={FLUSH_SPANS * rate // FULL_RATE}", "ingester.flush.age_target=30m",
+                    "ingester.flush.age_max=30m", "querier.incidents.enabled=false",
+                    # So many processes on one machine would otherwise miss heartbeats.
+                    "ingester.raft_heartbeat=500ms", "metastore.raft_heartbeat=500ms"]
+        for number, node in enumerate(nodes):
+            node.settings = [f"node.name={roles[number]}-{number:02}", *settings]
+            node.start(wait=False)
+        for node in nodes:
+            node.wait_ready(180)
+        yield SplitCluster(nodes)
 
 
-def ingest(cluster: Cluster, loadtest: str, ledger: Path, start: int, rate: int) -> None:
+def ingest(cluster: SplitCluster, start: int, rate: int) -> None:
     fault = f"slow-service,service=checkout,delay=300ms,from={TRAFFIC_SECONDS - FAULT_SECONDS}s,for={FAULT_SECONDS}s"
-    command = [loadtest, "run", "--profile=production", f"--rate={rate}", f"--base={start}", f"--fault={fault}",
-               f"--spread={TRAFFIC_SECONDS}s", "--reads=0", "--settle=1h", "--retry-for=10m", f"--ledger={ledger}",
-               f"--otlp-url=http://{cluster.distributor.otlp_grpc}", f"--query-url=http://{cluster.querier.http}"]
-    # The ledger is written once everything is acknowledged. The checks after that would count as ingest.
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as sender:
-        try:
-            wait_until(lambda: ledger.exists() or sender.poll() is not None, "the load test", 7_200)
-        finally:
-            sender.kill()
-    if not ledger.exists():
-        raise SystemExit("the load test failed")
+    send_backdated(cluster.distributor, cluster.querier, start, TRAFFIC_SECONDS, rate, f"--fault={fault}")
     cluster.wait_for_rest()
 
 
@@ -177,13 +122,12 @@ def dashboard(start: int) -> dict[str, Query]:
 def measure_cluster(arguments: argparse.Namespace, shards: int) -> dict[str, float]:
     """One column of the report."""
     column = {}
-    with tempfile.TemporaryDirectory(prefix="clew-scale-out-") as name, \
-            run_cluster(arguments.server, Path(name), shards, arguments.rate) as cluster:
+    with run_cluster(shards, arguments.rate) as cluster:
         cluster.wait_for_rest()
         start, rate = (int(time.time()) - 3 * TRAFFIC_SECONDS) // 60 * 60, arguments.rate * shards
-        used = cluster.measure(lambda: ingest(cluster, arguments.loadtest, Path(name, "ledger.json"), start, rate))
+        used = cluster.measure(lambda: ingest(cluster, start, rate))
         for role in "distributor", "ingester", "querier", "compactor":
-            own = [seconds for node, seconds in zip(cluster.nodes, used, strict=True) if node.role == role]
+            own = [seconds for node, seconds in zip(cluster.nodes, used, strict=True) if node.roles == [role]]
             column[f"{role}s: CPU s per million spans"] = sum(own) / (rate * TRAFFIC_SECONDS) * 1e6
             column[f"{role}s: the busiest against the mean"] = max(own) / statistics.mean(own)
         for label, max_age in ("fresh", {}), ("max_age", {"max_age": f"{MAX_AGE_SECONDS}s"}):
@@ -202,8 +146,6 @@ def measure_cluster(arguments: argparse.Namespace, shards: int) -> dict[str, flo
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("server", help="the program clew")
-    parser.add_argument("loadtest", help="the program clew-loadtest")
     parser.add_argument("--shards", type=int, nargs="+", default=[1, 8], help="the sizes to compare")
     parser.add_argument("--rate", type=int, default=FULL_RATE,
                         help="spans per second and shard; flushes shrink with it")
