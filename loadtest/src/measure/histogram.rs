@@ -1,17 +1,17 @@
-//! A histogram of latencies with logarithmic buckets: any quantile to within 2 %, in constant
-//! memory.
+//! A histogram of latencies, and its summary for reports.
 
 use std::time::Duration;
 
-use clew_model::log_buckets::{integer_bounds, integer_bucket};
+use hdrhistogram::Histogram;
 use serde::Serialize;
 
+const SIGNIFICANT_DIGITS: u8 = 3;
+
 /// A histogram of durations.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct LatencyHistogram {
-    counts: Vec<u64>,
-    count: u64,
-    sum_nanos: u128,
+    nanos: Histogram<u64>,
+    /// Exact, unlike the maximum of the histogram, which is the end of a bucket.
     max_nanos: u64,
 }
 
@@ -27,47 +27,29 @@ pub struct LatencySummary {
     pub max_ms: f64,
 }
 
+impl Default for LatencyHistogram {
+    #[allow(clippy::expect_used, reason = "only more than five digits are refused")]
+    fn default() -> LatencyHistogram {
+        let nanos = Histogram::new(SIGNIFICANT_DIGITS).expect("a supported precision");
+        LatencyHistogram { nanos, max_nanos: 0 }
+    }
+}
+
 impl LatencyHistogram {
     pub fn record(&mut self, duration: Duration) {
         let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-        let bucket = usize::from(integer_bucket(nanos));
-        if self.counts.len() <= bucket {
-            self.counts.resize(bucket + 1, 0);
-        }
-        self.counts[bucket] += 1;
-        self.count += 1;
-        self.sum_nanos += u128::from(nanos);
+        // The histogram grows to fit any value, so this does not fail.
+        let _ = self.nanos.record(nanos);
         self.max_nanos = self.max_nanos.max(nanos);
     }
 
-    pub fn count(&self) -> u64 {
-        self.count
-    }
-
-    /// The quantile at `fraction`; zero if the histogram is empty.
-    #[allow(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "a fraction of a count"
-    )]
-    pub fn quantile(&self, fraction: f64) -> Duration {
-        let expected = ((self.count as f64 * fraction).ceil() as u64).clamp(1, self.count.max(1));
-        let mut seen = 0;
-        for (bucket, count) in (0..).zip(&self.counts) {
-            seen += count;
-            if seen >= expected {
-                return Duration::from_nanos(integer_bounds(bucket).1.min(self.max_nanos));
-            }
-        }
-        Duration::ZERO
-    }
-
+    /// All zero if the histogram is empty.
     pub fn summary(&self) -> LatencySummary {
-        let quantile_ms = |fraction| millis(self.quantile(fraction));
-        let mean = self.sum_nanos as f64 / self.count.max(1) as f64;
+        let quantile_ms =
+            |fraction| self.nanos.value_at_quantile(fraction).min(self.max_nanos) as f64 / 1e6;
         LatencySummary {
-            count: self.count,
-            mean_ms: mean / 1e6,
+            count: self.nanos.len(),
+            mean_ms: self.nanos.mean() / 1e6,
             p50_ms: quantile_ms(0.5),
             p90_ms: quantile_ms(0.9),
             p99_ms: quantile_ms(0.99),
@@ -75,10 +57,6 @@ impl LatencyHistogram {
             max_ms: self.max_nanos as f64 / 1e6,
         }
     }
-}
-
-fn millis(duration: Duration) -> f64 {
-    duration.as_secs_f64() * 1e3
 }
 
 #[cfg(test)]
@@ -93,10 +71,13 @@ mod tests {
         }
         let summary = histogram.summary();
         assert_eq!((summary.count, summary.max_ms), (1000, 1000.0));
-        for (found, expected) in
-            [(summary.p50_ms, 500.0), (summary.p90_ms, 900.0), (summary.p99_ms, 990.0)]
-        {
-            assert!((found / expected - 1.0).abs() < 0.02, "{found} instead of {expected}");
+        for (found, expected) in [
+            (summary.mean_ms, 500.5),
+            (summary.p50_ms, 500.0),
+            (summary.p90_ms, 900.0),
+            (summary.p99_ms, 990.0),
+        ] {
+            assert!((found / expected - 1.0).abs() < 0.002, "{found} instead of {expected}");
         }
         assert_eq!(LatencyHistogram::default().summary(), LatencySummary::default());
     }

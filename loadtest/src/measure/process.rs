@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+
+use procfs_core::FromRead;
+use procfs_core::process::{Io, Schedstat, Stat, Status};
 
 use crate::error::LoadtestError;
 
@@ -59,16 +63,23 @@ impl ProcessMonitor {
     /// [`LoadtestError::File`] when there is no such process or `/proc` is not Linux's.
     pub fn usage(&self) -> Result<ResourceUsage, LoadtestError> {
         let directory = self.directory();
-        let (stat, status) = (read(&directory.join("stat"))?, read(&directory.join("status"))?);
-        let file_error = || LoadtestError::File {
-            path: directory.display().to_string(),
-            reason: "unexpected format".to_owned(),
-        };
-        let cpu = parse_stat(&stat).ok_or_else(file_error)?;
+        let (stat, status): (Stat, Status) =
+            (read(&directory.join("stat"))?, read(&directory.join("status"))?);
         // A process that is ending has no memory left.
-        let rss_bytes = parse_status(&status, "VmRSS:").unwrap_or(0);
-        let peak_rss_bytes = parse_status(&status, "VmHWM:").unwrap_or(0);
-        Ok(ResourceUsage { cpu, rss_bytes, peak_rss_bytes })
+        let bytes = |kibibytes: Option<u64>| kibibytes.unwrap_or(0) * 1024;
+        Ok(ResourceUsage {
+            cpu: cpu_time(&stat),
+            rss_bytes: bytes(status.vmrss),
+            peak_rss_bytes: bytes(status.vmhwm),
+        })
+    }
+
+    /// The bytes read so far from files and sockets, including those from the page cache.
+    ///
+    /// # Errors
+    /// [`LoadtestError::File`] as for [`ProcessMonitor::usage`].
+    pub fn read_bytes(&self) -> Result<u64, LoadtestError> {
+        read(&self.directory().join("io")).map(|io: Io| io.rchar)
     }
 
     /// CPU time of the threads that are alive, added up by name.
@@ -76,16 +87,10 @@ impl ProcessMonitor {
     /// # Errors
     /// [`LoadtestError::File`] as for [`ProcessMonitor::usage`].
     pub fn threads(&self) -> Result<BTreeMap<String, Duration>, LoadtestError> {
-        let directory = self.directory().join("task");
-        let threads =
-            std::fs::read_dir(&directory).map_err(|error| file_error(&directory, &error))?;
         let mut found = BTreeMap::new();
-        for thread in threads.flatten() {
-            // A thread may end meanwhile.
-            let Ok(stat) = read(&thread.path().join("stat")) else { continue };
-            if let Some((name, cpu)) = parse_name(&stat).zip(parse_stat(&stat)) {
-                *found.entry(name.to_owned()).or_default() += cpu;
-            }
+        for stat in self.read_threads::<Stat>("stat")?.into_values() {
+            let cpu = cpu_time(&stat);
+            *found.entry(stat.comm).or_default() += cpu;
         }
         Ok(found)
     }
@@ -95,53 +100,41 @@ impl ProcessMonitor {
     /// # Errors
     /// [`LoadtestError::File`] as for [`ProcessMonitor::usage`], or if the kernel has no `schedstat`.
     pub fn thread_times(&self) -> Result<ThreadCpuTimes, LoadtestError> {
+        let threads = self.read_threads::<Schedstat>("schedstat")?;
+        if threads.values().all(|stat| stat.sum_exec_runtime == 0) {
+            return Err(file_error(&self.directory(), "no schedstat"));
+        }
+        let times =
+            threads.into_iter().map(|(id, stat)| (id, Duration::from_nanos(stat.sum_exec_runtime)));
+        Ok(ThreadCpuTimes(times.collect()))
+    }
+
+    /// The file `name` of each thread, by thread ID.
+    fn read_threads<T: FromRead>(
+        &self,
+        name: &str,
+    ) -> Result<BTreeMap<OsString, T>, LoadtestError> {
         let directory = self.directory().join("task");
         let threads =
-            std::fs::read_dir(&directory).map_err(|error| file_error(&directory, &error))?;
+            std::fs::read_dir(&directory).map_err(|error| file_error(&directory, error))?;
         // A thread may end meanwhile.
-        let times = threads.flatten().filter_map(|thread| {
-            let schedstat = read(&thread.path().join("schedstat")).ok()?;
-            let nanos = schedstat.split(' ').next()?.parse().ok()?;
-            Some((thread.file_name(), Duration::from_nanos(nanos)))
+        let files = threads.flatten().filter_map(|thread| {
+            Some((thread.file_name(), T::from_file(thread.path().join(name)).ok()?))
         });
-        let times: BTreeMap<_, _> = times.collect();
-        if times.values().all(Duration::is_zero) {
-            let (path, reason) = (directory.display().to_string(), "no schedstat".to_owned());
-            return Err(LoadtestError::File { path, reason });
-        }
-        Ok(ThreadCpuTimes(times))
+        Ok(files.collect())
     }
 }
 
-fn read(path: &Path) -> Result<String, LoadtestError> {
-    std::fs::read_to_string(path).map_err(|error| file_error(path, &error))
+fn read<T: FromRead>(path: &Path) -> Result<T, LoadtestError> {
+    T::from_file(path).map_err(|error| file_error(path, error))
 }
 
-fn file_error(path: &Path, error: &std::io::Error) -> LoadtestError {
-    LoadtestError::File { path: path.display().to_string(), reason: error.to_string() }
+fn file_error(path: &Path, reason: impl Display) -> LoadtestError {
+    LoadtestError::File { path: path.display().to_string(), reason: reason.to_string() }
 }
 
-/// The name of a thread or program from its `stat`.
-fn parse_name(stat: &str) -> Option<&str> {
-    let (_, rest) = stat.split_once('(')?;
-    rest.rsplit_once(')').map(|(name, _)| name)
-}
-
-/// User and system time from `/proc/PID/stat`.
-fn parse_stat(stat: &str) -> Option<Duration> {
-    // The program's name is in parentheses, and may itself contain parentheses.
-    let (_, rest) = stat.rsplit_once(')')?;
-    let mut fields = rest.split_ascii_whitespace().skip(11);
-    let user: u64 = fields.next()?.parse().ok()?;
-    let system: u64 = fields.next()?.parse().ok()?;
-    Some(Duration::from_millis((user + system) * 1000 / TICKS_PER_SECOND))
-}
-
-/// A line of `/proc/PID/status` that gives kilobytes, in bytes.
-fn parse_status(status: &str, name: &str) -> Option<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-    let kilobytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kilobytes * 1024)
+fn cpu_time(stat: &Stat) -> Duration {
+    Duration::from_millis((stat.utime + stat.stime) * 1000 / TICKS_PER_SECOND)
 }
 
 #[cfg(test)]
@@ -149,15 +142,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stat_and_status_are_read() {
-        let stat = "77 (a) b (c) S 1 77 77 0 -1 4194560 900 0 0 0 150 50 0 0 20 0 9 0 12345 0 0";
-        assert_eq!(parse_stat(stat), Some(Duration::from_secs(2)));
-        assert_eq!(parse_stat("77 (a) S 1"), None);
-        assert_eq!(parse_name(stat), Some("a) b (c"));
-        let status = "Name:\ta\nVmHWM:\t  2048 kB\nVmRSS:\t    12 kB\n";
-        assert_eq!(parse_status(status, "VmHWM:"), Some(2 << 20));
-        assert_eq!(parse_status(status, "VmRSS:"), Some(12 << 10));
-        assert_eq!(parse_status(status, "VmSwap:"), None);
+    fn cpu_time_is_that_of_user_and_system() {
+        let stat =
+            format!("77 (a) b (c) S 1 77 77 0 -1 4194560 900 0 0 0 150 50{}", " 0".repeat(37));
+        assert_eq!(cpu_time(&Stat::from_read(stat.as_bytes()).unwrap()), Duration::from_secs(2));
+    }
+
+    #[test]
+    fn memory_is_in_bytes() {
+        let touched = std::hint::black_box(vec![1_u8; 16 << 20]);
+        let usage = ProcessMonitor::new(std::process::id()).usage().unwrap();
+        assert!(usage.rss_bytes.min(usage.peak_rss_bytes) >= touched.len() as u64 / 2, "{usage:?}");
     }
 
     #[test]
