@@ -1,4 +1,4 @@
-"""Measures the CPU time, memory and bytes that production traffic costs (loadtest/README.md#the-cost-of-a-span)."""
+"""Measures the CPU time, memory and bytes that production traffic costs."""
 
 import argparse
 import contextlib
