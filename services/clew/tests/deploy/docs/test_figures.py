@@ -1,6 +1,7 @@
 """The figures of the manual are those of the result file, and its advice on zones works."""
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -10,7 +11,7 @@ import pytest
 import yaml
 
 from chart import BUCKET, ROOT, merged, pod_specs, render
-from manual import blocks
+from manual import PAGES, blocks
 
 BENCH = "services/clew/tests/bench"
 RESULTS = "docs/reference/performance.json"
@@ -67,6 +68,28 @@ def test_an_unfinished_report_changes_no_page(checkout):
     done = generate(checkout)
     assert done.returncode != 0 and "make bench-report" in done.stderr
     assert (checkout / PERFORMANCE).read_text() == (ROOT / PERFORMANCE).read_text()
+
+
+def run_report(*arguments):
+    programs = dict.fromkeys(["CLEW_BINARY", "CLEW_LOADTEST", "CLICKHOUSE_PYTHON"], "unused")
+    env = {**os.environ, **programs, "BENCH_PROFILE": "release", "PYTHONPATH": str(ROOT / BENCH / "../support")}
+    command = [sys.executable, ROOT / BENCH / "report.py", *arguments]
+    return subprocess.run(command, env=env, capture_output=True, text=True)
+
+
+def test_the_manual_names_every_part_of_the_report_and_no_other():
+    parts = set(run_report("unknown").stderr.partition("; use ")[2].strip().split(", "))
+    readme = (ROOT / "loadtest/README.md").read_text()
+    rows = readme[readme.index("| published part |"):].partition("\n#")[0]
+    assert parts == {name for cell in re.findall(r"(?m)^\| (`.*?) \|", rows) for name in re.findall("`(.*?)`", cell)}
+    assert {name for page in PAGES for name in re.findall(r"PARTS=([a-z-]+)", page.read_text())} <= parts
+
+
+def test_a_part_with_options_is_not_published():
+    before = (ROOT / RESULTS).read_text()
+    done = run_report("small-tenants", "--", "--help")
+    assert done.returncode == 0 and "usage: block_sizes.py" in done.stdout, done
+    assert (ROOT / RESULTS).read_text() == before
 
 
 def test_the_values_for_one_zone_keep_every_pod_there():
