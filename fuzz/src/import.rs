@@ -52,7 +52,8 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         "sep=;\r\ntraceID;spanID;operationName;startTime;duration;tags\r\na1;b2;get;1.5;2;\"[{\"\"key\"\":1}]\"",
     ];
     let mut seeds: Vec<Vec<u8>> = texts.map(Vec::from).into();
-    seeds.push(texts[0].encode_utf16().flat_map(u16::to_le_bytes).collect());
+    let marked = format!("\u{feff}{}", texts[0]);
+    seeds.push(marked.encode_utf16().flat_map(u16::to_le_bytes).collect());
     for request in
         seeds::otlp_json().into_iter().chain(seeds::otlp_protobuf()).chain(crate::logs::seeds())
     {

@@ -5,7 +5,8 @@ use clew_config::yaml::{self, YamlNode, YamlValue};
 use crate::seeds::from_texts;
 
 pub(crate) fn check(data: &[u8]) {
-    let Ok(documents) = yaml::read_all(data) else { return };
+    let Ok(text) = clew_config::read_text(data) else { return };
+    let Ok(documents) = yaml::read_all(&text) else { return };
     documents.iter().for_each(|document| check_node(&document.root, 0));
     let values = Vec::from_iter(documents.iter().map(|document| document.root.to_json()));
     let _ = clew_slo::read_files(std::slice::from_ref(&values), true);

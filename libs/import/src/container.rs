@@ -4,10 +4,10 @@
 use std::cell::Cell;
 use std::io::{self, Read};
 
+use clew_model::utf8;
 use flate2::read::MultiGzDecoder;
 
 use crate::collector::{FilePosition, SpanCollector};
-use crate::encoding::{Utf8Transcoder, WideEncoding};
 use crate::error::ReadError;
 use crate::{json, protobuf, table};
 
@@ -21,8 +21,6 @@ const LAYERS_MAX: u32 = 5;
 /// The windows of zstd that its own command accepts by default, as powers of two.
 const ZSTD_WINDOW_LOGS: (u32, u32) = (23, 27);
 
-const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
-
 pub(crate) const UNKNOWN_FORMAT: &str = "the format is unknown: use OTLP in JSON or protobuf, the \
     output of the console exporters of Python and Go, a download from Tempo, Grafana, Jaeger or Zipkin, \
     or a table of `clew export` or ClickHouse with the names of its columns";
@@ -34,7 +32,6 @@ enum FileLayer {
     Gzip,
     Zstd,
     LengthPrefixed,
-    WideText(WideEncoding),
     Json,
     Csv,
     Parquet,
@@ -58,14 +55,15 @@ fn read_layer(
     if depth > LAYERS_MAX {
         return Err(ReadError::UnknownFormat("it is compressed or framed too many times"));
     }
-    let input = &mut CancellableReader { input, is_cancelled: collector.is_cancelled };
+    let input = CancellableReader { input, is_cancelled: collector.is_cancelled };
+    let mut input = utf8::decode_stream(input);
     let mut head = Vec::new();
-    (&mut *input).take(HEAD_BYTES).read_to_end(&mut head)?;
+    input.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
     if head.is_empty() {
         return Ok(());
     }
     let layer = detect_layer(&head).map_err(ReadError::UnknownFormat)?;
-    let mut input = head.strip_prefix(UTF8_BOM).unwrap_or(&head).chain(input);
+    let mut input = head.as_slice().chain(input);
     let bytes_max = collector.limits.decompressed_bytes_max;
     match layer {
         FileLayer::Gzip => {
@@ -80,10 +78,6 @@ fn read_layer(
             let mut input = LimitedDecoder { decoder, decompressed, bytes_max };
             read_layer(&mut input, depth + 1, decompressed, collector)
         }
-        FileLayer::WideText(encoding) => {
-            let mut input = Utf8Transcoder::new(&mut input, encoding);
-            read_layer(&mut input, depth + 1, decompressed, collector)
-        }
         FileLayer::LengthPrefixed => read_messages(&mut input, depth + 1, decompressed, collector),
         FileLayer::Json => json::read_documents(&mut input, collector),
         FileLayer::Csv => table::read_csv(&mut input, collector),
@@ -96,10 +90,7 @@ fn detect_layer(head: &[u8]) -> Result<FileLayer, &'static str> {
     // Protobuf also starts with a line feed, but soon has a tag that is a control character.
     let is_text =
         head.iter().all(|byte| matches!(*byte, ESCAPE | b' '..) || byte.is_ascii_whitespace());
-    let text = head.strip_prefix(UTF8_BOM).unwrap_or(head).trim_ascii_start();
-    if let Some(encoding) = WideEncoding::detect(head) {
-        return Ok(FileLayer::WideText(encoding));
-    }
+    let text = head.trim_ascii_start();
     match head {
         [0x1f, 0x8b, ..] => Ok(FileLayer::Gzip),
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Ok(FileLayer::Zstd),
@@ -115,6 +106,10 @@ fn detect_layer(head: &[u8]) -> Result<FileLayer, &'static str> {
             Ok(FileLayer::LengthPrefixed)
         }
         [b'\n', ..] if !is_text => Ok(FileLayer::Protobuf),
+        // The NULs of UTF-32 and of unmarked UTF-16.
+        [b'\t'.., 0, _, 0, ..] | [0, _, 0, b'\t'.., 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
+            Err(utf8::UNKNOWN_ENCODING)
+        }
         _ if json::is_json(text) => Ok(FileLayer::Json),
         _ if table::is_csv(text) => Ok(FileLayer::Csv),
         _ if text.starts_with(b"<") => Err("it is a web page or XML, such as a login page"),

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use clew_model::utf8::UNKNOWN_ENCODING;
+
 /// An error after which the position in the input is no longer that of a record.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
@@ -14,6 +16,8 @@ pub(crate) enum ReadError {
     Truncated,
     #[error("{0}")]
     Malformed(String),
+    #[error("{UNKNOWN_ENCODING}")]
+    NotUtf8,
     #[error("{0}")]
     UnknownFormat(&'static str),
 }
@@ -25,6 +29,7 @@ impl ReadError {
             ReadError::Stopped | ReadError::Io(_) => "unreadable",
             ReadError::Truncated => "truncated",
             ReadError::Malformed(_) => "malformed",
+            ReadError::NotUtf8 => "not_utf8",
             ReadError::UnknownFormat(_) => "unknown_format",
         }
     }

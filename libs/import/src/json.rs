@@ -23,7 +23,6 @@ use self::record::JsonRecord;
 use self::scanner::{JsonScanner, is_comment};
 use crate::collector::SpanCollector;
 use crate::container::UNKNOWN_FORMAT;
-use crate::encoding::{NOT_UTF8, decode_text};
 use crate::error::ReadError;
 use crate::table::{TableLayout, TableRow};
 
@@ -92,8 +91,10 @@ impl JsonReader<'_, '_, '_> {
         self.is_log |= std::mem::take(&mut self.scanner.is_in_log_line);
         let Err(error) = result else { return Ok(()) };
         self.collector.position.line = self.scanner.error_line();
-        let ReadError::Malformed(message) = error else { return Err(error) };
-        self.collector.skip("malformed", 0, message);
+        if !matches!(error, ReadError::Malformed(_) | ReadError::NotUtf8) {
+            return Err(error);
+        }
+        self.collector.skip(error.reason(), 0, error);
         Ok(self.scanner.skip_damaged_document()?)
     }
 
@@ -196,11 +197,8 @@ impl JsonReader<'_, '_, '_> {
     fn read_text(&mut self, bytes_max: usize) -> Result<Option<String>, ReadError> {
         self.scanner.peek()?;
         self.collector.position.line = self.scanner.line;
-        let Some(bytes) = self.scanner.read_value(bytes_max)? else { return Ok(None) };
-        Ok(Some(String::from_utf8(bytes).unwrap_or_else(|error| {
-            self.collector.warn("not_utf8", NOT_UTF8);
-            decode_text(error.as_bytes()).into_owned()
-        })))
+        let bytes = self.scanner.read_value(bytes_max)?;
+        bytes.map(String::from_utf8).transpose().map_err(|_| ReadError::NotUtf8)
     }
 }
 

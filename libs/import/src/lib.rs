@@ -1,13 +1,12 @@
 //! Reads files of traces and their logs, and turns them into OTLP requests of a moderate size.
 //!
-//! Compression, text encoding and format are recognised by content. A file is read as a stream, so
+//! Compression and format are recognised by content. A file is read as a stream, so
 //! the memory that is needed depends on its largest record, and not on its size. What cannot be
 //! read is skipped, as narrowly as possible, and reported with its position.
 
 mod batch;
 mod collector;
 mod container;
-mod encoding;
 mod error;
 mod grafana;
 mod json;

@@ -103,9 +103,29 @@ fn a_file_that_is_cut_off_anywhere_says_so() {
 fn surrogate_pairs_may_span_chunks() {
     let name = "🚀".repeat(900);
     for indent in ["", " "] {
-        let text = format!("{indent}{}", request(&[name.as_str(); 10]));
+        let text = format!("\u{feff}{indent}{}", request(&[name.as_str(); 10]));
         let bytes: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
         assert_reads(&bytes, &[name.as_str(); 10], &[]);
+    }
+}
+
+#[test]
+fn text_in_another_encoding_is_refused_and_never_guessed() {
+    let lines = [request(&["a"]), request(&["grün"]), request(&["b"])].join("\n");
+    let latin1 = |text: &str| Vec::from_iter(text.chars().map(|c| u8::try_from(c).unwrap()));
+    assert_reads(&latin1(&lines), &["a", "b"], &["not_utf8"]);
+    let table = "traceID,spanID,operationName,startTime,duration\n\
+                 a1,b1,grün,1700000000000,2\na1,b2,b,1700000000000,2\n";
+    assert_reads(&latin1(table), &["b"], &["not_utf8"]);
+    let marked = format!("\u{feff}{lines}");
+    let files: [Vec<u8>; 4] = [
+        lines.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        lines.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        marked.chars().flat_map(|c| u32::from(c).to_le_bytes()).collect(),
+        marked.chars().flat_map(|c| u32::from(c).to_be_bytes()).collect(),
+    ];
+    for file in files {
+        assert_reads(&file, &[], &["unknown_format"]);
     }
 }
 

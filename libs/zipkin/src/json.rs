@@ -24,8 +24,8 @@ const MESSAGE_CHARS_MAX: usize = 300;
 /// [`ZipkinError`] if the JSON is something else, or the result would exceed `bytes_max`.
 pub fn json_to_otlp(json: &[u8], bytes_max: usize) -> Result<OtlpRequest, ZipkinError> {
     // One bad byte in a tag must not cost the whole batch.
-    let text = utf8::repair(json, bytes_max).ok_or(ZipkinError::TooLarge)?;
-    let mut reader = serde_json::Deserializer::from_str(text.trim_start_matches('\u{feff}'));
+    let text = utf8::decode_lossy(json, bytes_max).ok_or(ZipkinError::TooLarge)?;
+    let mut reader = serde_json::Deserializer::from_str(&text);
     let mut builder = RequestBuilder::new(bytes_max);
     match SpanSink(&mut builder).deserialize(&mut reader).and_then(|()| reader.end()) {
         Ok(()) => Ok(builder.finish()),

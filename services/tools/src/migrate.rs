@@ -13,19 +13,15 @@ mod rules;
 mod source;
 
 use std::fmt::Write as _;
-use std::io::Read as _;
 use std::path::Path;
 
-use clew_config::{ConfigError, LoadedConfig};
+use clew_config::{ConfigError, LoadedConfig, read_text, read_text_file};
 use clew_wiring::Config;
 use serde_json::{Map, Value};
 
 use self::outcome::KeyOutcome;
 use self::rules::MigrationRule;
 use self::source::TempoConfig;
-
-/// The largest file that is read, in bytes.
-const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The converted configuration.
 #[derive(Debug)]
@@ -48,19 +44,14 @@ struct MigratedKey {
 /// If it cannot be read, or holds no configuration of Tempo.
 pub fn run(file: &Path) -> Result<MigratedConfig, String> {
     let name = file.display();
-    let unreadable = |error: std::io::Error| format!("cannot read {name}: {error}");
-    let mut bytes = Vec::new();
-    if file == Path::new("-") {
-        std::io::stdin().take(FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(unreadable)?;
-    } else {
-        let file = std::fs::File::open(file).map_err(unreadable)?;
-        file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).map_err(unreadable)?;
-    }
-    migrate(&bytes).map_err(|error| format!("{name}: {error}"))
+    let is_standard_input = file == Path::new("-");
+    let text = if is_standard_input { read_text(std::io::stdin()) } else { read_text_file(file) };
+    let text = text.map_err(|error| format!("cannot read {name}: {error}"))?;
+    migrate(&text).map_err(|error| format!("{name}: {error}"))
 }
 
-fn migrate(bytes: &[u8]) -> Result<MigratedConfig, String> {
-    let TempoConfig { tempo, found_in, chart_keys } = source::find(bytes)?;
+fn migrate(text: &str) -> Result<MigratedConfig, String> {
+    let TempoConfig { tempo, found_in, chart_keys } = source::find(text)?;
     let storage = bucket::migrate_bucket(&tempo);
     let listeners = listen::listeners(&tempo);
     let mut leaves = leaves(&tempo);
@@ -289,7 +280,7 @@ no_such_thing: 1
 
     #[test]
     fn a_tempo_file_is_converted_and_every_key_is_reported() {
-        let migrated = migrate(TEMPO.as_bytes()).unwrap();
+        let migrated = migrate(TEMPO).unwrap();
         let yaml: Value = serde_yaml_ng::from_str(&migrated.yaml).unwrap();
         assert_eq!(yaml["multitenancy_enabled"], true);
         assert_eq!(yaml["http_addr"], "0.0.0.0:3100");
@@ -308,7 +299,7 @@ no_such_thing: 1
     }
 
     fn converted(text: &str) -> (Value, String) {
-        let MigratedConfig { yaml, report } = migrate(text.as_bytes()).unwrap();
+        let MigratedConfig { yaml, report } = migrate(text).unwrap();
         (serde_yaml_ng::from_str(&yaml).unwrap(), report)
     }
 
@@ -335,9 +326,10 @@ no_such_thing: 1
         let text = "limits: &limits {rate_limit_bytes: '5', burst_size_bytes: 1_0}\n\
                     multitenancy_enabled: yes\noverrides: {defaults: {ingestion: {<<: *limits}}}\n\
                     storage: {trace: {backend: s3, s3: {bucket: 0123, endpoint: m:9, insecure: on}}}\n";
-        let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let wide: Vec<u8> =
+            format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [text.as_bytes().to_vec(), [b"\xef\xbb\xbf", text.as_bytes()].concat(), wide] {
-            let yaml = migrate(&bytes).unwrap().yaml;
+            let yaml = migrate(&read_text(bytes.as_slice()).unwrap()).unwrap().yaml;
             let yaml: Value = serde_yaml_ng::from_str(&yaml).unwrap();
             assert_eq!(yaml["multitenancy_enabled"], true);
             assert_eq!(yaml["distributor"]["tenant_rate_bytes"], 5);

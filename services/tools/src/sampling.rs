@@ -42,7 +42,7 @@ fn has_bucket(options: &TryRulesArgs) -> bool {
 
 /// The rules in a file: one on each line, apart from empty lines and comments.
 pub(crate) fn read_rules(file: &Path) -> Result<Vec<String>, String> {
-    let text = std::fs::read_to_string(file);
+    let text = clew_config::read_text_file(file);
     Ok(split_rules(&text.map_err(|error| format!("{}: {error}", file.display()))?))
 }
 

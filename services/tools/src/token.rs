@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use clew_access::{ApiToken, CredentialEntry};
+use clew_config::read_text;
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
 use clew_runtime::{Clock, Rng};
@@ -33,7 +34,7 @@ fn create(new: &NewTokenArgs) -> Result<String, String> {
         }
         None => {
             // Validate now, or an error would only show when the file is loaded.
-            parse_entries(entry.as_bytes())?;
+            parse_entries(&entry)?;
             eprint!("add this to the file that access.file names:\n\n{entry}\n");
         }
     }
@@ -59,14 +60,16 @@ fn generate_token(new: &NewTokenArgs, rng: &Rng, now: UnixNanos) -> (ApiToken, C
 
 /// Appends an entry to a file, which is left alone if it would not be valid then.
 fn add(file: &Path, entry: &str) -> Result<(), String> {
-    let text = match std::fs::read_to_string(file) {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-        Err(error) => return Err(format!("cannot read it: {error}")),
+    let unreadable = |error: std::io::Error| format!("cannot read it: {error}");
+    let bytes = match std::fs::read(file) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+        read => read.map_err(unreadable)?,
     };
-    let gap = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-    let known = parse_entries(text.as_bytes())?;
-    let after = parse_entries(format!("{text}{gap}{entry}").as_bytes());
+    let parse = |bytes: &[u8]| parse_entries(&read_text(bytes).map_err(unreadable)?);
+    let gap = if bytes.is_empty() || bytes.ends_with(b"\n") { "" } else { "\n" };
+    let known = parse(&bytes)?;
+    // This also fails for a file in UTF-16, because the entry is UTF-8.
+    let after = parse(&[bytes.as_slice(), gap.as_bytes(), entry.as_bytes()].concat());
     if after.map_or(0, |after| after.len()) != known.len() + 1 {
         return Err(format!("cannot extend a list that is written like this, add:\n\n{entry}"));
     }
@@ -104,11 +107,13 @@ mod tests {
         add("a").unwrap();
         add("b").unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
-        assert_eq!(
-            Credentials::new(&parse_entries(text.as_bytes()).unwrap(), false).unwrap().len(),
-            2
-        );
+        assert_eq!(Credentials::new(&parse_entries(&text).unwrap(), false).unwrap().len(), 2);
         assert!(text.contains("expires: 2027-01-15T08:01:00Z"), "{text}");
+        let utf16 =
+            Vec::from_iter(format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes));
+        std::fs::write(&path, &utf16).unwrap();
+        assert!(add("c").unwrap_err().contains("name: c"));
+        assert_eq!(std::fs::read(&path).unwrap(), utf16);
         for odd in ["[]", "a: 1", "- {", "[{name: a, hash: 1}]"] {
             std::fs::write(&path, odd).unwrap();
             add("c").unwrap_err();

@@ -7,8 +7,8 @@ use clew_config::yaml::{self, DuplicateKey};
 ///
 /// # Errors
 /// What is wrong with the file, and where.
-pub fn parse_entries(bytes: &[u8]) -> Result<Vec<CredentialEntry>, String> {
-    let document = yaml::read(bytes).map_err(|error| format!("invalid YAML: {error}"))?;
+pub fn parse_entries(text: &str) -> Result<Vec<CredentialEntry>, String> {
+    let document = yaml::read(text).map_err(|error| format!("invalid YAML: {error}"))?;
     // Elsewhere the later key wins. Here, that could give a token the permissions of the next
     // entry.
     if let Some(DuplicateKey { key, first, second }) = document.repeated.first() {
@@ -45,7 +45,8 @@ mod tests {
     }
 
     fn parse(text: &str) -> Result<Vec<CredentialEntry>, String> {
-        parse_entries(text.replace("HASH", &TokenHash::from_token("abc").to_string()).as_bytes())
+        let file = text.replace("HASH", &TokenHash::from_token("abc").to_string());
+        parse_entries(&clew_config::read_text(file.as_bytes()).unwrap())
     }
 
     #[test]

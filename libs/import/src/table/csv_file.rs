@@ -1,6 +1,5 @@
 //! A table in CSV. Its delimiter depends on the language of the browser or spreadsheet that saved it.
 
-use std::borrow::Cow;
 use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Read};
 
@@ -9,7 +8,6 @@ use serde_json::Value;
 
 use super::{TableLayout, TableRow, clickhouse};
 use crate::collector::SpanCollector;
-use crate::encoding::{NOT_UTF8, decode_text};
 use crate::error::ReadError;
 use crate::json::raw::VALUE_BYTES_MAX;
 
@@ -54,7 +52,8 @@ pub(crate) fn read_csv(
     builder.delimiter(delimiter).quoting(!has_escapes).flexible(true);
     let mut rows = builder.from_reader(header.chain(input));
     let names = rows.byte_headers().map_err(io::Error::from)?.iter();
-    let columns = Vec::from_iter(names.map(|name| layout.signature().find_key(&decode_text(name))));
+    let find_key = |name: &[u8]| layout.signature().find_key(str::from_utf8(name).ok()?);
+    let columns = Vec::from_iter(names.map(find_key));
     collector.position.line = lines_before + 1;
     let names = Vec::from_iter(columns.iter().flatten().copied());
     layout.check_columns(&names, collector).map_err(ReadError::Malformed)?;
@@ -69,9 +68,13 @@ pub(crate) fn read_csv(
         // Files that were joined repeat the header, and ClickHouse may put the types below it.
         let is_header = |(column, cell): (&Option<&str>, &[u8])| {
             *column == layout.signature().required.first().copied()
-                && (cell == b"String" || layout.signature().find_key(&decode_text(cell)) == *column)
+                && (cell == b"String" || find_key(cell) == *column)
         };
         if columns.iter().zip(&record).any(is_header) {
+            continue;
+        }
+        if record.iter().any(|cell| str::from_utf8(cell).is_err()) {
+            collector.skip(ReadError::NotUtf8.reason(), 1, ReadError::NotUtf8);
             continue;
         }
         let has_extra_cell = record.iter().skip(columns.len()).any(|cell| !cell.is_empty());
@@ -86,17 +89,14 @@ pub(crate) fn read_csv(
             collector.warn("cell_count", message);
         }
         let cells = columns.iter().zip(&record).filter_map(|(name, cell)| {
-            let (name, text) =
-                ((*name)?, decode_text(if is_padded { cell.trim_ascii() } else { cell }));
-            if let Cow::Owned(_) = text {
-                collector.warn("not_utf8", NOT_UTF8);
-            }
+            let cell = if is_padded { cell.trim_ascii() } else { cell };
+            let (name, text) = ((*name)?, str::from_utf8(cell).ok()?);
             let cell = match layout {
                 TableLayout::Grafana => Value::from(text.trim_ascii()),
                 // The apostrophe keeps a spreadsheet from running the text as a formula.
-                TableLayout::Export => Value::from(text.strip_prefix('\'').unwrap_or(&text)),
+                TableLayout::Export => Value::from(text.strip_prefix('\'').unwrap_or(text)),
                 TableLayout::ClickHouse if has_escapes => {
-                    clickhouse::unescape_cell(name, &text).into()
+                    clickhouse::unescape_cell(name, text).into()
                 }
                 TableLayout::ClickHouse => text.into(),
             };

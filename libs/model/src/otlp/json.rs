@@ -9,7 +9,6 @@
 //! written unchanged, so that the scan rejects that span, and not the whole request. JSON that is
 //! nested deeper than 127 levels is refused (about 29 levels of attribute values).
 
-mod encoding;
 mod message;
 mod number;
 mod presence;
@@ -22,9 +21,8 @@ use self::message::TranscodeOutput;
 use self::request::{JsonEnvelope, RequestSeed};
 use super::request::ScanLimits;
 use super::{IgnoredFields, Signal};
-use crate::ModelError;
+use crate::{ModelError, utf8};
 
-pub use self::encoding::json_copy_len;
 pub use self::text::quoted_excerpt;
 
 /// The longest error message; parser messages may quote the input.
@@ -42,20 +40,35 @@ pub fn transcode_json(
     body: &[u8],
     limits: &ScanLimits,
 ) -> Result<(Vec<u8>, IgnoredFields), ModelError> {
-    if body.len() > limits.request_bytes_max {
-        let bytes_max = limits.request_bytes_max;
+    let bytes_max = limits.request_bytes_max;
+    if body.len() > bytes_max {
         return Err(ModelError::TooLarge { bytes: body.len(), bytes_max });
     }
-    let body = encoding::as_utf8(body, limits)?;
+    // The parser would only call the NUL of unmarked UTF-16 an unexpected character.
+    if matches!(body, [b'{', 0, ..] | [0, b'{', ..]) {
+        return Err(ModelError::OtherFormat(utf8::UNKNOWN_ENCODING.to_owned()));
+    }
+    let text = utf8::decode_lossy(body, bytes_max)
+        .ok_or(ModelError::TooLarge { bytes: body.len().saturating_mul(3), bytes_max })?;
+    let body = text.as_bytes();
     // Protobuf is shorter than the JSON of the same data.
     let mut out = TranscodeOutput {
         signal,
         bytes: Vec::with_capacity(body.len() / 2),
         ..TranscodeOutput::default()
     };
-    match transcode_requests(&body, &mut out).map_err(|error| json_error(&error))? {
+    match transcode_requests(body, &mut out).map_err(|error| json_error(&error))? {
         JsonEnvelope::Other(advice) => Err(ModelError::OtherFormat(advice.to_owned())),
         JsonEnvelope::Otlp | JsonEnvelope::Unknown => Ok((out.bytes, out.ignored)),
+    }
+}
+
+/// An upper bound for the size of the copy that [`transcode_json`] makes of a body that is not UTF-8.
+pub fn json_copy_len(body: &[u8], limits: &ScanLimits) -> usize {
+    match str::from_utf8(body) {
+        Ok(_) => 0,
+        // A replaced byte becomes three; two of UTF-16 become three at most.
+        Err(_) => body.len().saturating_mul(3).min(limits.request_bytes_max),
     }
 }
 

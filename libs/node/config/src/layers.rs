@@ -58,7 +58,7 @@ impl ConfigLayers {
             Some(Value::Array(_)) => text.trim_start().starts_with('['),
             _ => text.trim_start().starts_with(['"', '\'']),
         };
-        let parsed = if is_yaml { yaml::read(text.as_bytes()).ok() } else { None };
+        let parsed = if is_yaml { yaml::read(text).ok() } else { None };
         let plain = || YamlNode { line: 1, content: YamlValue::Text(text.trim().to_owned()) };
         let node = parsed.map_or_else(plain, |document| document.root);
         self.add(key, &node, &|_| from.to_owned())

@@ -8,12 +8,12 @@ mod error;
 mod layers;
 mod maps;
 mod secret;
+mod text_file;
 mod variables;
 pub mod watched_file;
 pub mod yaml;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Read as _;
 use std::path::Path;
 
 use serde::de::{DeserializeOwned, IntoDeserializer as _};
@@ -23,18 +23,14 @@ use serde_json::Value;
 pub use self::error::ConfigError;
 use self::layers::{ConfigLayers, closest_key};
 pub use self::secret::{Secret, hide_password, redact_tree};
+pub use self::text_file::{read_text, read_text_file};
 use self::variables::VariableExpander;
-use clew_runtime::units::ByteSize;
-
 use crate::yaml::{YamlDocument, YamlError, YamlValue};
 
 /// The prefix of environment variables that set a key: `CLEW_INGESTER_FLUSH_AGE_MAX` sets
 /// `ingester.flush.age_max`. Because keys contain underscores themselves, a variable is matched
 /// against the known keys, not split.
 pub const ENV_PREFIX: &str = "CLEW_";
-
-/// The largest file that is read, in bytes: more is not a configuration.
-const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// A configuration, with the warnings from loading it.
 #[derive(Debug)]
@@ -96,15 +92,9 @@ where
 /// [`ConfigError`] naming the file and the line.
 fn read_file(path: &Path) -> Result<YamlDocument, ConfigError> {
     let name = path.display().to_string();
-    let unreadable = |source| ConfigError::Read { path: name.clone(), source };
-    let file = std::fs::File::open(path).map_err(unreadable)?;
-    let mut bytes = Vec::new();
-    file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(unreadable)?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        let message = format!("larger than {}", ByteSize(FILE_BYTES_MAX));
-        return Err(unreadable(std::io::Error::new(std::io::ErrorKind::FileTooLarge, message)));
-    }
-    let read = yaml::read(&bytes).and_then(|document| match document.root.content {
+    let text =
+        read_text_file(path).map_err(|source| ConfigError::Read { path: name.clone(), source })?;
+    let read = yaml::read(&text).and_then(|document| match document.root.content {
         YamlValue::Map(_) | YamlValue::Null => Ok(document),
         _ => Err(YamlError::new(document.root.line, "write settings as `key: value`")),
     });

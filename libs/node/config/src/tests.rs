@@ -206,6 +206,16 @@ fn service_links_of_kubernetes_are_passed_over() {
 }
 
 #[test]
+fn a_file_in_another_encoding_is_refused_with_the_way_to_convert_it() {
+    let error = load_all(b"flush: {count: 1}\nhttp_addr: gr\xfcn\n", &[], &[]).unwrap_err();
+    let error = error.to_string();
+    assert!(
+        error.contains("line 2: the text is neither UTF-8") && error.contains("iconv"),
+        "{error}"
+    );
+}
+
+#[test]
 fn missing_and_oversized_files_are_refused() {
     let read = |path: &str| read_file(Path::new(path)).unwrap_err().to_string();
     assert!(read("/nowhere/clew.yaml").contains("cannot read the config file /nowhere/clew.yaml"));

@@ -1,7 +1,6 @@
 //! A file that is reloaded when it changes. While it is invalid, the last valid contents stay in
 //! effect.
 
-use std::io::Read as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,13 +8,10 @@ use clew_runtime::{Clock, StopToken};
 use parking_lot::{Mutex, RwLock};
 use prometheus::IntGauge;
 
-use crate::ConfigError;
+use crate::{ConfigError, read_text_file};
 
 /// How often the file is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-
-/// The largest file, in bytes.
-const BYTES_MAX: u64 = 16 << 20;
 
 /// Parses the contents of a file, or returns a message for the operator.
 type FileParser<T> = Box<dyn Fn(&str) -> Result<T, String> + Send + Sync>;
@@ -89,19 +85,12 @@ impl<T> WatchedFile<T> {
     }
 }
 
-/// Reads a text file that must not be large.
+/// Like [`read_text_file`], with an error that can be compared with the previous one.
 ///
 /// # Errors
 /// A message for the operator.
 pub fn read_small_file(path: &str) -> Result<String, String> {
-    let unreadable = |error: std::io::Error| format!("cannot read it: {error}");
-    let file = std::fs::File::open(path).map_err(unreadable)?;
-    let mut text = String::new();
-    let length = file.take(BYTES_MAX + 1).read_to_string(&mut text).map_err(unreadable)?;
-    if length as u64 > BYTES_MAX {
-        return Err(format!("larger than {} MiB", BYTES_MAX >> 20));
-    }
-    Ok(text)
+    read_text_file(path).map_err(|error| format!("cannot read it: {error}"))
 }
 
 #[cfg(test)]
@@ -132,10 +121,15 @@ mod tests {
             [after("1"), after("2"), after("x"), after("3")],
             [(1, 0), (2, 0), (2, 1), (3, 0)]
         );
+        for (bytes, expected) in [(&b"4 \xfc"[..], (3, 1)), (&b"\xff\xfe5\0"[..], (5, 0))] {
+            std::fs::write(&path, bytes).unwrap();
+            file.reload();
+            assert_eq!((*file.current(), failed.get()), expected);
+        }
         std::fs::remove_file(&path).unwrap();
         file.reload();
-        assert_eq!((*file.current(), failed.get()), (3, 1));
+        assert_eq!((*file.current(), failed.get()), (5, 1));
         std::fs::write(&path, " ".repeat(17 << 20)).unwrap();
-        assert!(read_small_file(&shown).unwrap_err().contains("larger than 16 MiB"));
+        assert!(read_small_file(&shown).unwrap_err().contains("larger than 16MiB"));
     }
 }

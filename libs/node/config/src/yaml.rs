@@ -10,7 +10,6 @@
 
 mod build;
 mod document;
-mod encoding;
 mod hints;
 
 use serde_json::Number;
@@ -20,20 +19,20 @@ pub use self::document::{DuplicateKey, YamlDocument, YamlError, YamlNode, YamlVa
 /// The memory that the values of a file may take with their aliases resolved.
 const FILE_BYTES_MAX: usize = 64 << 20;
 
-/// Reads the one document in `bytes`, which may be UTF-8 or UTF-16.
+/// Reads the one document in `text`.
 ///
 /// # Errors
 /// [`YamlError`] names the line.
-pub fn read(bytes: &[u8]) -> Result<YamlDocument, YamlError> {
-    read_limited(bytes, FILE_BYTES_MAX)
+pub fn read(text: &str) -> Result<YamlDocument, YamlError> {
+    read_limited(text, FILE_BYTES_MAX)
 }
 
 /// Like [`read`], for the body of a request: its values may take about `bytes_max` bytes of memory.
 ///
 /// # Errors
 /// [`YamlError`] names the line.
-pub fn read_limited(bytes: &[u8], bytes_max: usize) -> Result<YamlDocument, YamlError> {
-    let mut documents = build::parse_documents(&encoding::decode(bytes)?, bytes_max)?;
+pub fn read_limited(text: &str, bytes_max: usize) -> Result<YamlDocument, YamlError> {
+    let mut documents = build::parse_documents(text, bytes_max)?;
     documents.retain(|document| document.root.content != YamlValue::Null);
     if let Some(second) = documents.get(1) {
         let message = "a second document begins here: put everything into one, without `---`";
@@ -42,12 +41,12 @@ pub fn read_limited(bytes: &[u8], bytes_max: usize) -> Result<YamlDocument, Yaml
     Ok(documents.pop().unwrap_or_else(YamlDocument::empty))
 }
 
-/// Reads every document in `bytes`, such as the objects in a manifest of Kubernetes.
+/// Reads every document in `text`, such as the objects in a manifest of Kubernetes.
 ///
 /// # Errors
 /// [`YamlError`] names the line.
-pub fn read_all(bytes: &[u8]) -> Result<Vec<YamlDocument>, YamlError> {
-    build::parse_documents(&encoding::decode(bytes)?, FILE_BYTES_MAX)
+pub fn read_all(text: &str) -> Result<Vec<YamlDocument>, YamlError> {
+    build::parse_documents(text, FILE_BYTES_MAX)
 }
 
 /// The truth value that a scalar spells: `true`, `yes`, `on`, `y` or `1` and their opposites, in

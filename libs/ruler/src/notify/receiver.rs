@@ -1,20 +1,15 @@
 //! Where notifications go, and which of them each receiver gets.
 
-use std::io::Read as _;
-
 use clew_api::incidents::AlertSeverity;
 use clew_api::mutes::matches_pattern;
 use clew_api::receivers::ReceiverKind;
-use clew_config::Secret;
+use clew_config::{Secret, read_text_file};
 use clew_model::TenantId;
 use http::{HeaderMap, header};
 
 use super::pagerduty;
 use crate::config::{IncidentsConfig, ReceiverConfig, RulerConfig, SloConfig};
 use crate::http_client::{request_headers, sensitive_value};
-
-/// Maximum size of a file with a URL or a header.
-const SECRET_BYTES_MAX: u64 = 16 << 10;
 
 /// The name under which `slo.alertmanagers` is listed. No other receiver can have a dot in its name.
 pub(super) const SLO_ALERTMANAGER: &str = "slo.alertmanagers";
@@ -31,10 +26,7 @@ pub(crate) struct NotificationRoute<'a> {
 }
 
 fn read_secret(path: &str) -> Result<Secret, String> {
-    let mut text = String::new();
-    let read = std::fs::File::open(path)
-        .and_then(|file| file.take(SECRET_BYTES_MAX).read_to_string(&mut text));
-    read.map(|_| text.into()).map_err(|error| format!("cannot read {path}: {error}"))
+    read_text_file(path).map(Secret::from).map_err(|error| format!("cannot read {path}: {error}"))
 }
 
 impl ReceiverConfig {

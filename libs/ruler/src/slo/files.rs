@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use clew_config::yaml;
+use clew_config::{read_text_file, yaml};
 use clew_slo::{Slo, SloFileDiagnostic};
 use serde_json::Value;
 
@@ -101,7 +101,7 @@ fn read_documents(path: &Path, bytes_left: &mut u64) -> Result<Vec<Value>, Strin
     }
     *bytes_left = (bytes_left.checked_sub(size))
         .ok_or_else(|| format!("the files have more than {TOTAL_BYTES_MAX} bytes together"))?;
-    let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
-    let documents = yaml::read_all(&bytes).map_err(|error| error.to_string())?;
+    let text = read_text_file(path).map_err(|error| error.to_string())?;
+    let documents = yaml::read_all(&text).map_err(|error| error.to_string())?;
     Ok(documents.iter().map(|document| document.root.to_json()).collect())
 }

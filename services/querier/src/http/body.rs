@@ -1,5 +1,6 @@
 //! Receives the bodies of requests, and parses the documents in them.
 
+use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use clew_config::yaml;
+use clew_model::utf8;
 use futures::stream::{self, StreamExt as _};
 use http::StatusCode;
 use serde_json::Value;
@@ -67,11 +69,12 @@ pub(crate) fn parse_document(body: &[u8], what: &str) -> Result<Value, ApiError>
         let message = format!("{what} too long: at most {BODY_BYTES_MAX} bytes");
         return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message));
     }
+    let invalid = |error: &dyn Display| ApiError::bad_request(format!("invalid body: {error}"));
+    let text = utf8::decode(body).map_err(|error| invalid(&error))?;
     // JSON is also valid YAML, but the YAML reader returns numbers as strings.
-    if let Ok(value) = serde_json::from_slice(body) {
+    if let Ok(value) = serde_json::from_str(&text) {
         return Ok(value);
     }
-    let read = yaml::read_limited(body, VALUE_BYTES_MAX);
-    let read = read.map_err(|error| ApiError::bad_request(format!("invalid body: {error}")))?;
+    let read = yaml::read_limited(&text, VALUE_BYTES_MAX).map_err(|error| invalid(&error))?;
     Ok(read.root.to_json())
 }

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use clew_config::read_text;
 use http::{StatusCode, header};
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value, json};
@@ -57,9 +58,9 @@ impl JaegerUi {
         let mut files = read_files(&root)?;
         let page =
             files.remove(PAGE_FILE).ok_or_else(|| JaegerUiError::NoPage(directory.to_owned()))?;
-        let config = files.remove(CONFIG_FILE).map(|text| {
-            serde_json::from_slice(text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text))
-        });
+        let config = files.remove(CONFIG_FILE).map(|bytes| read_text(&*bytes)).transpose();
+        let config = config.map_err(read_error(&root.join(CONFIG_FILE)))?;
+        let config = config.map(|text| serde_json::from_str(&text));
         let config = config.transpose().map_err(JaegerUiError::Config)?.unwrap_or_default();
         Ok(JaegerUi { page, config, files })
     }

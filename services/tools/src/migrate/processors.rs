@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     fn converted(text: &str) -> (Value, String) {
-        let MigratedConfig { yaml, report } = migrate(text.as_bytes()).unwrap();
+        let MigratedConfig { yaml, report } = migrate(text).unwrap();
         (serde_yaml_ng::from_str::<Value>(&yaml).unwrap()["span_metrics"].take(), report)
     }
 
@@ -202,7 +202,7 @@ overrides:
     fn the_multiplier_key_becomes_the_weight_attribute() {
         let text = "metrics_generator: {processor: {span_metrics: {span_multiplier_key: X-SampleRatio}, \
                     service_graphs: {span_multiplier_key: other}}}";
-        let MigratedConfig { yaml, report } = migrate(text.as_bytes()).unwrap();
+        let MigratedConfig { yaml, report } = migrate(text).unwrap();
         let yaml: Value = serde_yaml_ng::from_str(&yaml).unwrap();
         assert_eq!(yaml["querier"]["query"]["weight_attribute"], "X-SampleRatio");
         assert!(report.contains("takes one attribute"), "{report}");

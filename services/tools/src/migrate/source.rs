@@ -3,7 +3,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use clew_config::yaml;
+use clew_config::{read_text, yaml};
 use serde_json::Value;
 
 use super::chart::{ChartKeys, config_from_values};
@@ -39,8 +39,8 @@ pub(super) struct TempoConfig {
 
 /// # Errors
 /// A message that says what the file is, and what to do.
-pub(super) fn find(bytes: &[u8]) -> Result<TempoConfig, String> {
-    let documents = yaml::read_all(bytes).map_err(|error| error.to_string())?;
+pub(super) fn find(text: &str) -> Result<TempoConfig, String> {
+    let documents = yaml::read_all(text).map_err(|error| error.to_string())?;
     let documents: Vec<Value> = documents.iter().map(|document| document.root.to_json()).collect();
     let manifests = documents.iter().flat_map(|document| match document["items"].as_array() {
         Some(items) => items.iter().collect(),
@@ -86,7 +86,7 @@ fn is_helm_values(file: &Value) -> bool {
 }
 
 pub(super) fn parse_yaml(text: &str) -> Result<Value, String> {
-    let document = yaml::read(text.as_bytes()).map_err(|error| error.to_string())?;
+    let document = yaml::read(text).map_err(|error| error.to_string())?;
     let tempo = document.root.to_json();
     if tempo.is_object() { Ok(tempo) } else { Err("it has no keys".to_owned()) }
 }
@@ -99,7 +99,7 @@ fn config_from_manifest(manifest: &Value) -> Option<String> {
         return Some(plain.to_owned());
     }
     let bytes = BASE64.decode(plain.split_whitespace().collect::<String>()).ok()?;
-    String::from_utf8(bytes).ok()
+    read_text(bytes.as_slice()).ok()
 }
 
 #[cfg(test)]
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     fn find_config(text: &str) -> Value {
-        find(text.as_bytes()).unwrap().tempo
+        find(text).unwrap().tempo
     }
 
     #[test]
@@ -124,7 +124,7 @@ mod tests {
         for text in [map, &secret, &list, &rendered] {
             assert_eq!(find_config(text), expected, "{text}");
         }
-        let other = find(b"kind: Service\napiVersion: v1\n").unwrap_err();
+        let other = find("kind: Service\napiVersion: v1\n").unwrap_err();
         assert!(other.contains("no ConfigMap or Secret"), "{other}");
     }
 
@@ -144,14 +144,14 @@ mod tests {
         assert_eq!(find_config(&nested), expected);
         let literal = "config: |\n  multitenancy_enabled: on\nreplicas: 1\n";
         assert_eq!(find_config(literal), json!({"multitenancy_enabled": "on"}));
-        let none = find(b"serviceAccount: {create: true}\n").unwrap_err();
+        let none = find("serviceAccount: {create: true}\n").unwrap_err();
         assert!(none.contains("helm template"), "{none}");
     }
 
     #[test]
     fn files_without_a_tempo_configuration_are_refused() {
         for text in ["", "- a\n", "a: [", "just text", "a: 1\n---\nb: 2\n"] {
-            assert!(find(text.as_bytes()).is_err(), "{text}");
+            assert!(find(text).is_err(), "{text}");
         }
     }
 }

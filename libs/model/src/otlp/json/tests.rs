@@ -177,3 +177,13 @@ fn deep_nesting_is_an_error() {
         format!(r#"{{"resourceSpans":[{{"resource":{{"attributes":[{{"key":"k","value":{value}"#);
     assert!(matches!(convert(&deep), Err(ModelError::Json { .. })));
 }
+
+#[test]
+fn utf16_needs_its_byte_order_mark() {
+    let convert = |text: &str| {
+        let body = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+        json_to_protobuf(&body, &ScanLimits::default())
+    };
+    assert!(convert("\u{feff}{}").unwrap().is_empty());
+    assert!(convert("{}").unwrap_err().to_string().contains("UTF-16 with a byte order mark"));
+}

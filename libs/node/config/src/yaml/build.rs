@@ -5,7 +5,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use libyaml_safer::{Event, EventData, Parser, STR_TAG, ScalarStyle};
 
-use super::encoding::REPLACEMENT;
 use super::{DuplicateKey, YamlDocument, YamlError, YamlNode, YamlValue, hints};
 
 /// Values nested deeper are refused, also through aliases: everything that reads them recurses.
@@ -20,6 +19,8 @@ pub(super) fn parse_documents(
     text: &str,
     bytes_max: usize,
 ) -> Result<Vec<YamlDocument>, YamlError> {
+    // The parser relies on the end of the last line.
+    let text = &format!("{text}\n");
     let mut parser = Parser::new();
     parser.set_input(text.as_bytes());
     let mut builder = YamlTreeBuilder {
@@ -79,7 +80,6 @@ impl YamlTreeBuilder<'_> {
         let (content, anchor) = match event.data {
             EventData::Scalar { anchor, tag, value, style, .. } => {
                 self.take(value.len(), line)?;
-                check_text(&value, line)?;
                 let is_text = is_text(tag.as_deref(), line)? || style != ScalarStyle::Plain;
                 let is_null = !is_text && matches!(&*value, "" | "~" | "null" | "Null" | "NULL");
                 (if is_null { YamlValue::Null } else { YamlValue::Text(value) }, anchor)
@@ -220,13 +220,6 @@ fn tag_len(event: &EventData) -> usize {
 /// Whether the event is the merge key `<<`.
 fn is_merge(event: &EventData) -> bool {
     matches!(event, EventData::Scalar { value, style: ScalarStyle::Plain, .. } if value == "<<")
-}
-
-fn check_text(text: &str, line: usize) -> Result<(), YamlError> {
-    if text.contains(REPLACEMENT) {
-        return Err(YamlError::new(line, "invalid UTF-8: save the file as UTF-8"));
-    }
-    Ok(())
 }
 
 /// The entries of a mapping, each key once.

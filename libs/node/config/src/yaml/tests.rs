@@ -5,41 +5,19 @@ use serde_json::{Value, json};
 use super::*;
 
 fn value(text: &str) -> Value {
-    read(text.as_bytes()).unwrap().root.to_json()
+    read(text).unwrap().root.to_json()
 }
 
 fn error(text: &str) -> String {
-    read(text.as_bytes()).unwrap_err().to_string()
+    read(text).unwrap_err().to_string()
 }
 
 #[test]
-fn every_ordinary_encoding_is_read() {
-    let text = "name: Zoë 😀\r\nlist:\r\n- 'a'\r\n";
-    let expected = json!({"name": "Zoë 😀", "list": ["a"]});
-    let wide = |unit: fn(u16) -> [u8; 2], mark: &[u8]| {
-        let units = text.encode_utf16().flat_map(unit);
-        mark.iter().copied().chain(units).collect::<Vec<u8>>()
-    };
-    let files = [
-        text.as_bytes().to_vec(),
-        [b"\xef\xbb\xbf", text.as_bytes()].concat(),
-        wide(u16::to_le_bytes, b"\xff\xfe"),
-        wide(u16::to_be_bytes, b"\xfe\xff"),
-        wide(u16::to_le_bytes, b""),
-        wide(u16::to_be_bytes, b""),
-        text.replace("\r\n", "\r").into_bytes(),
-    ];
-    for file in files {
-        assert_eq!(read(&file).unwrap().root.to_json(), expected, "{file:?}");
+fn lines_may_end_as_on_any_system() {
+    for end in ["\n", "\r\n", "\r"] {
+        let text = "name: Zoë 😀\nlist:\n- 'a'\n".replace('\n', end);
+        assert_eq!(value(&text), json!({"name": "Zoë 😀", "list": ["a"]}), "{end:?}");
     }
-}
-
-#[test]
-fn text_of_another_encoding_is_refused_where_it_matters() {
-    assert_eq!(read(b"a: 1 # gr\xfcn\n").unwrap().root.to_json(), json!({"a": "1"}));
-    let refused = read(b"a: 1\nb: gr\xfcn\n").unwrap_err().to_string();
-    assert_eq!(refused, "line 2: invalid UTF-8: save the file as UTF-8");
-    assert!(read(&[0, 0, 0, b'a']).is_err());
 }
 
 #[test]
@@ -72,7 +50,7 @@ fn aliases_and_merges_are_resolved() {
 
 #[test]
 fn of_repeated_keys_the_last_counts_and_both_lines_are_named() {
-    let document = read(b"a: {x: 1}\nb: 2\na: {y: 3}\n").unwrap();
+    let document = read("a: {x: 1}\nb: 2\na: {y: 3}\n").unwrap();
     assert_eq!(document.root.to_json(), json!({"a": {"y": "3"}, "b": "2"}));
     let messages: Vec<String> = document.repeated.iter().map(ToString::to_string).collect();
     assert_eq!(messages, ["\"a\" is set on line 1 and again on line 3: line 3 wins"]);
@@ -112,8 +90,8 @@ fn a_small_text_cannot_fill_the_memory() {
     }
     assert!(error(&bomb).contains("too large"));
     assert!(error(&"[".repeat(100)).contains("levels deep"));
-    assert!(read("[".repeat(100_000).as_bytes()).is_err());
-    assert!(read("- ".repeat(100_000).as_bytes()).is_err());
+    assert!(read(&"[".repeat(100_000)).is_err());
+    assert!(read(&"- ".repeat(100_000)).is_err());
 }
 
 #[test]
@@ -135,7 +113,7 @@ fn aliases_count_towards_the_depth() {
 #[test]
 fn every_copy_counts_towards_the_size() {
     let long = "x".repeat(10_000);
-    let fits = |text: String| match read_limited(text.as_bytes(), 100_000) {
+    let fits = |text: String| match read_limited(&text, 100_000) {
         Ok(_) => true,
         Err(error) => {
             assert!(error.message.contains("too large"), "{error}");

@@ -22,8 +22,7 @@ SAVED_AS = {
     "sorted_keys": lambda value: b"\n" + dump(value, sort_keys=True),
     "pasted": lambda value: b"// from the incident\n```json\n" + dump(value, indent="\t") + b"\n```",
     "utf16": lambda value: dump(value, indent=1).decode().encode("utf-16"),
-    "utf16_be_gzip": lambda value: gzip.compress(dump(value).decode().encode("utf-16-be")),
-    "windows_1252": lambda value: dump(value).decode().encode("cp1252"),
+    "utf16_be_gzip": lambda value: gzip.compress(b"\xfe\xff" + dump(value).decode().encode("utf-16-be")),
     "zstd": lambda value: zstandard.compress(dump(value)),
 }
 
@@ -53,9 +52,15 @@ def test_json_gives_the_same_spans_however_it_was_saved(server, tmp_path, name):
     done = run_clew("import", "--url", server.url, *SAVED_AS, cwd=tmp_path)
     assert done.returncode == 0, done.stderr
     assert done.stdout.startswith(f"imported {2 * len(ids)} spans of {len(ids)} traces\n")
-    assert "windows_1252: warning: " in done.stderr
     for saved, trace_id in ids.items():
         assert stored(server, trace_id) == expected(), saved
+
+
+@pytest.mark.parametrize("encoding", ["cp1252", "utf-16-le", "utf-32"])
+@pytest.mark.parametrize("name", files.TEXT_FORMATS)
+def test_other_encodings_are_refused_with_the_way_to_convert_them(server, name, encoding):
+    code, _, errors = run_import(server, dump(files.TEXT_FORMATS[name](next(IDS))).decode().encode(encoding))
+    assert code != 0 and "neither UTF-8 nor UTF-16" in errors and "iconv" in errors, errors
 
 
 @pytest.mark.parametrize("name", files.OTHER_FORMATS)
