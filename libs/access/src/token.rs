@@ -5,6 +5,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use clew_model::id::{from_hex, to_hex};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest as _, Sha256};
 
@@ -61,22 +62,13 @@ impl TokenHash {
     /// [`TokenHashError`] for anything else.
     pub fn parse(text: &str) -> Result<TokenHash, TokenHashError> {
         let digits = text.trim().strip_prefix(ALGORITHM).ok_or(TokenHashError)?;
-        if digits.len() != 64 || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return Err(TokenHashError);
-        }
-        let mut hash = [0; 32];
-        for (at, byte) in hash.iter_mut().enumerate() {
-            *byte =
-                u8::from_str_radix(&digits[2 * at..2 * at + 2], 16).map_err(|_| TokenHashError)?;
-        }
-        Ok(TokenHash(hash))
+        from_hex(digits).and_then(|hash| hash.try_into().ok()).map(TokenHash).ok_or(TokenHashError)
     }
 }
 
 impl std::fmt::Display for TokenHash {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(ALGORITHM)?;
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "{ALGORITHM}{}", to_hex(&self.0))
     }
 }
 

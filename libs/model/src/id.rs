@@ -53,15 +53,9 @@ impl TraceId {
                 return Err(IdError::NotHex { character, position: at + 1 });
             }
         }
-        if text.len() > 32 {
-            return Err(IdError::TooLong { digits: text.len() });
-        }
-        let mut id = [0u8; 16];
-        for (from_right, digit) in text.bytes().rev().enumerate() {
-            let nibble = hex_value(digit);
-            id[15 - from_right / 2] |= nibble << (4 * (from_right % 2));
-        }
-        Ok(TraceId(id))
+        let too_long = IdError::TooLong { digits: text.len() };
+        let number = u128::from_str_radix(text, 16).ok().filter(|_| text.len() <= 32);
+        Ok(TraceId(number.ok_or(too_long)?.to_be_bytes()))
     }
 
     /// The hexadecimal digits without leading zeros, as the Tempo search API prints them.
@@ -81,31 +75,15 @@ impl SpanId {
     }
 }
 
-fn hex_value(digit: u8) -> u8 {
-    match digit {
-        b'0'..=b'9' => digit - b'0',
-        b'a'..=b'f' => digit - b'a' + 10,
-        b'A'..=b'F' => digit - b'A' + 10,
-        _ => 0,
-    }
-}
-
 /// `bytes` as lower-case hexadecimal digits.
 pub fn to_hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digits = |byte: &u8| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]];
-    let pairs: Vec<[u8; 2]> = bytes.iter().map(digits).collect();
-    // The digits are ASCII, so this cannot fail.
-    String::from_utf8(pairs.into_flattened()).unwrap_or_default()
+    const_hex::encode(bytes)
 }
 
 /// Decodes hexadecimal text. Returns `None` unless it is an even number of hex digits.
 pub fn from_hex(text: &str) -> Option<Vec<u8>> {
-    if !text.len().is_multiple_of(2) || !text.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return None;
-    }
-    let digits = text.as_bytes();
-    Some(digits.chunks_exact(2).map(|pair| hex_value(pair[0]) << 4 | hex_value(pair[1])).collect())
+    // The library skips a prefix `0x`, with which an ID in base64 may also begin.
+    const_hex::decode(text).ok().filter(|bytes| 2 * bytes.len() == text.len())
 }
 
 macro_rules! hex_display {
@@ -143,6 +121,15 @@ mod tests {
         );
         assert_eq!(TraceId::parse_padded(&"1".repeat(33)), Err(IdError::TooLong { digits: 33 }));
         assert_eq!(TraceId::parse_padded(""), Err(IdError::Empty));
+    }
+
+    #[test]
+    fn hex_is_pairs_of_digits_and_nothing_else() {
+        assert_eq!(from_hex("00aBff"), Some(vec![0, 0xab, 0xff]));
+        assert_eq!(to_hex(&[0, 0xab, 0xff]), "00abff");
+        for text in ["a", "0xab", "+1", "zz", "é"] {
+            assert_eq!(from_hex(text), None, "{text}");
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clew_api::ScopeQuery;
 use clew_api::params::{self, LimitBounds, ParamError, TimeExpr, TimeRangeParams};
 use http::{HeaderMap, Uri, header};
-use percent_encoding::percent_decode;
+use percent_encoding::percent_decode_str;
 
 use super::error::ApiError;
 
@@ -23,15 +23,14 @@ impl QueryParams {
     /// Decodes a query string. `+` is a space, and a `%` that is not part of an escape stands for
     /// itself.
     pub(crate) fn parse(query: &str) -> Result<QueryParams, ApiError> {
-        let mut pairs = Vec::new();
-        for part in query.split('&').filter(|part| !part.is_empty()) {
-            if pairs.len() == PARAMETERS_MAX {
-                return Err(ApiError::bad_request(format!(
-                    "more than {PARAMETERS_MAX} parameters"
-                )));
-            }
-            let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            pairs.push((decode(name)?, decode(value)?));
+        // The parser would replace invalid bytes, and so change what is searched for.
+        if percent_decode_str(query).decode_utf8().is_err() {
+            return Err(ApiError::bad_request("the query string is not valid UTF-8"));
+        }
+        let pairs = form_urlencoded::parse(query.as_bytes()).into_owned();
+        let pairs = Vec::from_iter(pairs.take(PARAMETERS_MAX + 1));
+        if pairs.len() > PARAMETERS_MAX {
+            return Err(ApiError::bad_request(format!("more than {PARAMETERS_MAX} parameters")));
         }
         Ok(QueryParams(pairs))
     }
@@ -126,13 +125,6 @@ impl QueryParams {
         let since = if start.is_none() { self.duration("since")? } else { None };
         Ok(TimeRangeParams { start, end, since })
     }
-}
-
-fn decode(text: &str) -> Result<String, ApiError> {
-    let spaced = text.replace('+', " ");
-    let bytes: Vec<u8> = percent_decode(spaced.as_bytes()).collect();
-    String::from_utf8(bytes)
-        .map_err(|_| ApiError::bad_request("the query string is not valid UTF-8".to_owned()))
 }
 
 #[cfg(test)]

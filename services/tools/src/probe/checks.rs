@@ -9,6 +9,7 @@ use clew_api::PartialNotice;
 use clew_api::metrics::MetricsRangeResponse;
 use clew_api::search::SearchResponse;
 use clew_api::tags::TagValuesV2;
+use clew_model::id::to_hex;
 use clew_runtime::Clock;
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -217,7 +218,7 @@ fn span_id_hex(id: &str) -> String {
         return id.to_ascii_lowercase();
     }
     match BASE64_STANDARD.decode(id) {
-        Ok(bytes) => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
+        Ok(bytes) => to_hex(&bytes),
         Err(_) => id.to_owned(),
     }
 }
