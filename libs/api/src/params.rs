@@ -21,11 +21,8 @@ pub struct ParamError(String);
 impl ParamError {
     /// The parameter `name` cannot have the value `text`.
     pub fn invalid(name: &str, text: &str, advice: &str) -> ParamError {
-        let (shown, cut) = match text.char_indices().nth(QUOTED_CHARS_MAX) {
-            Some((end, _)) => (&text[..end], "…"),
-            None => (text, ""),
-        };
-        ParamError(format!("invalid {name}: \"{}{cut}\"; {advice}", shown.escape_debug()))
+        let shown = clew_model::text::shorten(text, QUOTED_CHARS_MAX);
+        ParamError(format!("invalid {name}: \"{}\"; {advice}", shown.escape_debug()))
     }
 }
 

@@ -14,6 +14,7 @@
 mod block;
 pub mod byte_reader;
 pub mod error;
+pub mod hash;
 pub mod id;
 mod injected_bug;
 pub mod log_buckets;
@@ -21,6 +22,7 @@ pub mod logs;
 pub mod otlp;
 pub mod semconv;
 pub mod tenant;
+pub mod text;
 pub mod time;
 pub mod trace;
 pub mod translated;

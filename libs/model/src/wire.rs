@@ -213,6 +213,18 @@ pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     out.push((value & 0x7f) as u8);
 }
 
+/// Maps small positive and negative numbers to small varints.
+#[inline]
+pub const fn zigzag(value: i64) -> u64 {
+    ((value << 1) ^ (value >> 63)).cast_unsigned()
+}
+
+/// The inverse of [`zigzag`].
+#[inline]
+pub const fn unzigzag(coded: u64) -> i64 {
+    (coded >> 1).cast_signed() ^ -((coded & 1).cast_signed())
+}
+
 /// How many bytes [`put_varint`] writes for `value`.
 #[inline]
 pub const fn varint_len(value: u64) -> usize {

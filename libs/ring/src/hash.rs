@@ -8,30 +8,23 @@
 //! keyed and gives no protection against chosen inputs: a sender can choose trace IDs to pick their
 //! shard.
 
-const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
+use clew_model::hash::fmix64;
 
-/// The 64-bit finaliser of MurmurHash3, a bijection whose every input bit reaches every output bit.
-pub const fn mix(mut word: u64) -> u64 {
-    word ^= word >> 33;
-    word = word.wrapping_mul(0xff51_afd7_ed55_8ccd);
-    word ^= word >> 33;
-    word = word.wrapping_mul(0xc4ce_b9fe_1a85_ec53);
-    word ^ (word >> 33)
-}
+const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The stable hash of `bytes` under `seed`.
 pub fn hash(seed: u64, bytes: &[u8]) -> u64 {
-    let mut state = mix(seed.wrapping_add(GOLDEN));
+    let mut state = fmix64(seed.wrapping_add(GOLDEN));
     let (words, rest) = bytes.as_chunks::<8>();
     for word in words {
-        state = mix(state ^ u64::from_le_bytes(*word)).wrapping_add(GOLDEN);
+        state = fmix64(state ^ u64::from_le_bytes(*word)).wrapping_add(GOLDEN);
     }
     if !rest.is_empty() {
         let mut last = [0u8; 8];
         last[..rest.len()].copy_from_slice(rest);
-        state = mix(state ^ u64::from_le_bytes(last)).wrapping_add(GOLDEN);
+        state = fmix64(state ^ u64::from_le_bytes(last)).wrapping_add(GOLDEN);
     }
-    mix(state ^ bytes.len() as u64)
+    fmix64(state ^ bytes.len() as u64)
 }
 
 #[cfg(test)]

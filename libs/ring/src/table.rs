@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 
+use clew_model::hash::fmix64;
 use consistent_hash::{Node, RingHash, StaticHashRing};
 
-use crate::hash::{hash, mix};
+use crate::hash::hash;
 use crate::map::{MapShard, ShardId};
 
 /// Points of each shard on the ring. More points balance better: the shares of shards differ by
@@ -52,7 +53,7 @@ impl RingHash for RingPoints {
 }
 
 fn point(key: u64, sequence: u64) -> u64 {
-    mix(key ^ mix(sequence.wrapping_add(POINT_SEED)))
+    fmix64(key ^ fmix64(sequence.wrapping_add(POINT_SEED)))
 }
 
 /// A hasher that returns the last word written to it: [`RingKey`] is hashed already.

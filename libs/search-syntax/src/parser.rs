@@ -64,10 +64,7 @@ pub(crate) fn parse<'a>(
 
 /// The beginning of a text, for a message.
 pub(crate) fn shorten(text: &str) -> String {
-    match text.char_indices().nth(QUOTED_CHARACTERS_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
+    clew_model::text::shorten(text, QUOTED_CHARACTERS_MAX)
 }
 
 struct Parser<'a> {

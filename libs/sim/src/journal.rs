@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use clew_model::hash::{FNV_OFFSET_BASIS, fnv1a};
 use clew_runtime::Clock;
 use parking_lot::Mutex;
 
@@ -53,7 +54,7 @@ impl EventJournal {
     /// An empty journal; `print_events` prints every event as it comes.
     pub(crate) fn new(clock: Clock, polls: PollCounter, print_events: bool) -> EventJournal {
         let state = EventJournalState {
-            hash: 0xcbf2_9ce4_8422_2325,
+            hash: FNV_OFFSET_BASIS,
             count: 0,
             kept: VecDeque::new(),
             violations: Vec::new(),
@@ -134,9 +135,7 @@ struct HashingWriter<'a>(&'a mut u64);
 
 impl HashingWriter<'_> {
     fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            *self.0 = (*self.0 ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
-        }
+        *self.0 = fnv1a(*self.0, bytes);
     }
 }
 

@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use clew_model::text::truncate_bytes;
 use clew_model::{ErrorKind, ModelError, TenantError};
 use clew_runtime::ServiceError;
 use clew_runtime::error::{grpc_code, http_status};
@@ -293,8 +294,7 @@ pub(crate) fn shorten(mut text: String, bytes_max: usize) -> String {
     const MARK: &str = "…";
     if text.len() > bytes_max {
         let room = bytes_max.saturating_sub(MARK.len());
-        let cut = (0..=room).rev().find(|at| text.is_char_boundary(*at));
-        text.truncate(cut.unwrap_or(0));
+        text.truncate(truncate_bytes(&text, room).len());
         text.push_str(MARK);
     }
     text

@@ -20,6 +20,7 @@ mod write;
 use std::ops::Range;
 
 use bytes::Bytes;
+use clew_model::hash::fmix64;
 use clew_model::wire::put_varint;
 
 pub(crate) use self::write::LocatorWriter;
@@ -44,14 +45,7 @@ pub(crate) trait LocatorChunkSource {
 
 /// Mixes the hash of a value with that of its key.
 pub(crate) const fn locator_hash(key: u64, value: u64) -> u64 {
-    mix(value ^ key.rotate_left(32))
-}
-
-/// The finaliser of MurmurHash3.
-const fn mix(hash: u64) -> u64 {
-    let hash = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
-    let hash = (hash ^ (hash >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
-    hash ^ (hash >> 33)
+    fmix64(value ^ key.rotate_left(32))
 }
 
 /// The parameters that map a hash to its slots.
@@ -263,7 +257,7 @@ impl RareValueLocator {
         let listed = listed[from..].iter().take_while(|(listed, _)| *listed == hash);
         let mut pages: Vec<u32> = listed.map(|(_, page)| *page).collect();
         if let Some(layout) = layout {
-            let mixed = mix(hash.wrapping_add(layout.seed));
+            let mixed = fmix64(hash.wrapping_add(layout.seed));
             let bits = slot_bits(*all);
             // Read all three slots, so that all missing chunks are requested in one pass.
             let slots = layout.slots(mixed).map(|slot| self.slot_at(slot, bits, parts));
@@ -381,7 +375,7 @@ mod tests {
             values in proptest::collection::vec((0u64..500, 0u32..9), 0..300),
         ) {
             let values: Vec<LocatorEntry> =
-                values.into_iter().map(|(hash, page)| (mix(hash), page)).collect();
+                values.into_iter().map(|(hash, page)| (fmix64(hash), page)).collect();
             assert_all_located(&values, 9);
         }
 
@@ -422,10 +416,10 @@ mod tests {
     #[test]
     fn false_positives_are_rare_and_a_value_takes_few_bits() {
         let values: Vec<LocatorEntry> =
-            (0..200_000u32).map(|at| (mix(u64::from(at)), at / 700)).collect();
+            (0..200_000u32).map(|at| (fmix64(u64::from(at)), at / 700)).collect();
         let locator = assert_all_located(&values, 286);
         let absent_values = (1_000_000..1_100_000u64).filter(|at| {
-            !locator.candidate_pages(mix(*at), &LoadedIndexParts::default()).is_empty()
+            !locator.candidate_pages(fmix64(*at), &LoadedIndexParts::default()).is_empty()
         });
         let located = absent_values.count();
         assert!(located < 600, "{located} of 100,000");

@@ -1,12 +1,11 @@
 //! Decodes the value columns of a page. See [`super::values`] for their encodings.
 
 use bytes::Bytes;
-use clew_model::wire::put_varint;
+use clew_model::wire::{put_varint, unzigzag};
 
 use super::value_dictionary::FieldDictionary;
 use super::values::{
     FORM_ALL, FORM_DISTINCT, FORM_FEW, FORM_HEX, FORM_ONE, FORM_PLANES, FORM_SHARED, ordinal_width,
-    unzigzag,
 };
 use crate::encoding::codec::{SectionReader, to_u32};
 use crate::error::BlockError;

@@ -24,7 +24,7 @@
 
 use std::hint::select_unpredictable;
 
-use clew_model::wire::put_varint;
+use clew_model::wire::{put_varint, zigzag};
 
 use crate::encoding::codec::to_u32;
 
@@ -54,14 +54,6 @@ pub(crate) const FORM_PLANES: u8 = 2;
 
 /// Numbering mostly distinct values pays only if the value dictionary has this many bytes per value.
 const SHARED_BYTES_MIN: usize = 4;
-
-pub(crate) const fn zigzag(value: i64) -> u64 {
-    ((value << 1) ^ (value >> 63)).cast_unsigned()
-}
-
-pub(crate) const fn unzigzag(coded: u64) -> i64 {
-    (coded >> 1).cast_signed() ^ -((coded & 1).cast_signed())
-}
 
 /// A column of byte strings, as a dictionary and the ordinal of each value.
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 //! The crate `thrift` allocates every string, at the length that the message announces. This
 //! reader borrows them instead.
 
-use clew_model::wire::ProtobufReader;
+use clew_model::wire::{ProtobufReader, unzigzag};
 
 use crate::JaegerError;
 
@@ -119,10 +119,7 @@ impl<'a> ThriftReader<'a> {
     /// Reads an `I16`, `I32` or `I64`.
     pub(super) fn read_integer(&mut self, width: ThriftType) -> Result<i64, JaegerError> {
         Ok(match (self.protocol, width) {
-            (ThriftProtocol::Compact, _) => {
-                let zigzag = self.read_varint()?;
-                (zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed()
-            }
+            (ThriftProtocol::Compact, _) => unzigzag(self.read_varint()?),
             (_, ThriftType::I16) => i16::from_be_bytes(self.take_array()?).into(),
             (_, ThriftType::I32) => i32::from_be_bytes(self.take_array()?).into(),
             _ => i64::from_be_bytes(self.take_array()?),

@@ -21,6 +21,7 @@ use self::message::TranscodeOutput;
 use self::request::{JsonEnvelope, RequestSeed};
 use super::request::ScanLimits;
 use super::{IgnoredFields, Signal};
+use crate::text::truncate_bytes;
 use crate::{ModelError, utf8};
 
 pub use self::text::quoted_excerpt;
@@ -109,8 +110,7 @@ fn json_error(error: &serde_json::Error) -> ModelError {
         message.truncate(stripped.len());
     }
     if message.len() > MESSAGE_BYTES_MAX {
-        let cut = (0..=MESSAGE_BYTES_MAX).rev().find(|at| message.is_char_boundary(*at));
-        message.truncate(cut.unwrap_or_default());
+        message.truncate(truncate_bytes(&message, MESSAGE_BYTES_MAX).len());
         message.push('…');
     }
     ModelError::Json { message, line, column }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::{ParentLink, ParentResolver, SpanParent, SpanRecord, Trace};
 use crate::SpanId;
+use crate::hash::{GOLDEN_GAMMA, splitmix64};
 use crate::otlp::view::{SpanView, kind};
 use crate::wire::{ProtobufReader, put_bytes_field};
 
@@ -65,15 +66,10 @@ fn parent_link(record: &SpanRecord) -> ParentLink {
 
 /// The endless sequence of IDs from which the server spans that share `id` get theirs.
 pub fn unshared_ids(id: SpanId) -> impl Iterator<Item = SpanId> {
-    let mut state = u64::from_be_bytes(id.0) ^ u64::from(kind::SERVER.unsigned_abs());
-    let numbers = std::iter::repeat_with(move || {
-        // SplitMix64: a bijection, so it reaches every ID before it repeats one.
-        state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = state;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    });
+    let seed = u64::from_be_bytes(id.0) ^ u64::from(kind::SERVER.unsigned_abs());
+    // SplitMix64 reaches every ID before it repeats one.
+    let states = std::iter::successors(Some(seed), |state| Some(state.wrapping_add(GOLDEN_GAMMA)));
+    let numbers = states.map(splitmix64);
     numbers.filter(|number| *number != 0).map(|number| SpanId(number.to_be_bytes()))
 }
 

@@ -10,6 +10,7 @@ use clew_model::logs::{
 use clew_model::otlp::plain_json::{format_attributes, format_value};
 use clew_model::otlp::{AnyValueView, EventView, SpanView};
 use clew_model::semconv::ErrorRole;
+use clew_model::text::shorten;
 use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
 
@@ -138,12 +139,5 @@ impl LoggedEvent<'_> {
             AnyValueView::String(text) => Some(shorten(text, chars_max)),
             other => Some(shorten(&format_value(other).ok()?, chars_max)),
         }
-    }
-}
-
-fn shorten(text: &str, chars_max: usize) -> String {
-    match text.char_indices().nth(chars_max) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
     }
 }

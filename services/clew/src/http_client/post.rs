@@ -150,5 +150,5 @@ fn without_secrets(url: &Url) -> String {
 }
 
 fn truncate(text: &str) -> &str {
-    (0..=TEXT_BYTES_MAX).rev().find_map(|end| text.get(..end)).unwrap_or_default()
+    clew_model::text::truncate_bytes(text, TEXT_BYTES_MAX)
 }

@@ -1,8 +1,9 @@
 //! Builds the function of a locator, and writes the section.
 
+use clew_model::hash::fmix64;
 use clew_model::wire::put_varint;
 
-use super::{LocatorEntry, LocatorLayout, mix, slot_bits, slot_target};
+use super::{LocatorEntry, LocatorLayout, slot_bits, slot_target};
 use crate::encoding::codec::to_u32;
 
 /// The number of seeds to try before falling back to a list. A seed fails once in thousands.
@@ -35,7 +36,7 @@ impl LocatorWriter {
 
     /// A value may occur on several pages.
     pub(crate) fn add(&mut self, (hash, page): LocatorEntry) {
-        let group = usize::from(mix(hash).to_be_bytes()[0]);
+        let group = usize::from(fmix64(hash).to_be_bytes()[0]);
         self.groups[group].push(PackedEntry { hash: hash.to_ne_bytes(), page });
     }
 
@@ -116,7 +117,7 @@ impl LocatorFunctionBuilder {
     fn peel(values: &[PackedEntry], layout: LocatorLayout) -> Option<LocatorFunctionBuilder> {
         let with_seed = |entry: PackedEntry| {
             let (hash, page) = entry.unpack();
-            (mix(hash.wrapping_add(layout.seed)), page)
+            (fmix64(hash.wrapping_add(layout.seed)), page)
         };
         let slot_count = layout.slot_count();
         // For each slot, the number of remaining values and the XOR of their indexes.

@@ -7,6 +7,7 @@ use std::fmt;
 
 use super::stack::ApplicationStack;
 use super::template::MessageTemplate;
+use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 
 /// Only this many words at the start of a template can turn out to be values.
 const WORDS_MAX: u32 = 24;
@@ -30,8 +31,7 @@ pub struct ErrorFingerprint {
 
 /// FNV-1a, with a last step that spreads the high bits.
 fn hash(seed: u64, bytes: &[u8]) -> u64 {
-    let step = |state: u64, byte: &u8| (state ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-    let state = bytes.iter().fold(seed.rotate_left(32) ^ 0xcbf2_9ce4_8422_2325, step);
+    let state = fnv1a(seed.rotate_left(32) ^ FNV_OFFSET_BASIS, bytes);
     (state ^ state >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
