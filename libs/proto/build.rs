@@ -4,7 +4,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Relative, because several checkouts may share one build folder.
     let root = "../../proto";
     let files = [
-        "clew/catalog/v1/catalog.proto",
         "clew/metastore/v1/metastore.proto",
         "clew/query/v1/query.proto",
         "clew/raft/v1/raft.proto",

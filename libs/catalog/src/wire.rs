@@ -5,7 +5,7 @@
 //! encoded ([`WireField`]), unless `with` names a module that has its own `put` and `get`.
 //!
 //! Field numbers are never reused. If a new field is missing, the message must mean the same as
-//! before. `proto/clew/catalog/v1/catalog.proto` describes commands and snapshots.
+//! before.
 
 pub(crate) mod adapters;
 mod codec;

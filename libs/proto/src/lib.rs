@@ -7,8 +7,6 @@
 #![allow(unreachable_pub, clippy::all, reason = "generated; documented in /proto")]
 #![allow(rust_2018_idioms, reason = "generated")]
 
-#[cfg(test)]
-mod catalog_schema;
 mod service_stats;
 
 /// Messages and services between the roles.
