@@ -49,11 +49,7 @@ use crate::span::{RollupSpan, ServiceId, StringId};
 
 /// Cuts a name where rollups do.
 pub fn truncate_text(text: &str) -> &str {
-    if text.len() <= TEXT_BYTES_MAX {
-        return text;
-    }
-    let end = (0..=TEXT_BYTES_MAX).rev().find(|end| text.is_char_boundary(*end));
-    &text[..end.unwrap_or(0)]
+    clew_model::text::truncate_bytes(text, TEXT_BYTES_MAX)
 }
 
 /// A series with numbers instead of names.

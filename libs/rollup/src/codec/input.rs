@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use clew_model::byte_reader::{ByteReader, DecodeContext};
-use clew_model::wire::put_varint;
+use clew_model::wire::{self, put_varint};
 
 /// A rollup that cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -41,14 +41,13 @@ pub(crate) fn reader(bytes: &[u8]) -> RollupInput<'_> {
     RollupInput::new(RollupContext, bytes)
 }
 
-/// Maps small positive and negative differences to small numbers (zigzag encoding).
+/// [`wire::zigzag`] for a difference that has wrapped around.
 pub(crate) const fn zigzag(difference: u64) -> u64 {
-    let difference = difference.cast_signed();
-    ((difference << 1) ^ (difference >> 63)).cast_unsigned()
+    wire::zigzag(difference.cast_signed())
 }
 
 pub(crate) const fn unzigzag(number: u64) -> u64 {
-    (number >> 1) ^ (number & 1).wrapping_neg()
+    wire::unzigzag(number).cast_unsigned()
 }
 
 /// Reads `count` varints.
