@@ -5,7 +5,7 @@
 //! encoded ([`WireField`]), unless `with` names a module that has its own `put` and `get`.
 //!
 //! Field numbers are never reused. If a new field is missing, the message must mean the same as
-//! before.
+//! before. Golden files in `tests/golden` pin the bytes.
 
 pub(crate) mod adapters;
 mod codec;

@@ -107,7 +107,7 @@ fn detect_layer(head: &[u8]) -> Result<FileLayer, &'static str> {
         }
         [b'\n', ..] if !is_text => Ok(FileLayer::Protobuf),
         // The NULs of UTF-32 and of unmarked UTF-16.
-        [b'\t'.., 0, _, 0, ..] | [0, _, 0, b'\t'.., 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
+        [9..=126, 0, _, 0, ..] | [0, _, 0, 9..=126, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
             Err(utf8::UNKNOWN_ENCODING)
         }
         _ if json::is_json(text) => Ok(FileLayer::Json),

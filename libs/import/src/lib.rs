@@ -1,8 +1,8 @@
 //! Reads files of traces and their logs, and turns them into OTLP requests of a moderate size.
 //!
-//! Compression and format are recognised by content. A file is read as a stream, so
-//! the memory that is needed depends on its largest record, and not on its size. What cannot be
-//! read is skipped, as narrowly as possible, and reported with its position.
+//! Compression and format are recognised by content. A file is read as a stream, so the memory that
+//! is needed depends on its largest record, and not on its size. What cannot be read is skipped,
+//! as narrowly as possible, and reported with its position.
 
 mod batch;
 mod collector;
