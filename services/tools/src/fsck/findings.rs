@@ -9,6 +9,10 @@ use clew_model::time::format_rfc3339;
 
 use crate::blocks::QuarantineRow;
 
+const INCONSISTENT: &str = "the catalog is inconsistent";
+const QUARANTINED: &str = "some blocks are quarantined, so queries lack their spans: restore their \
+                           objects, and run `clew fsck --verify --repair`";
+
 /// What is wrong with an object or a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ObjectDamage {
@@ -141,7 +145,7 @@ impl FsckReport {
     /// A message for users.
     pub(super) fn verdict(&self) -> Result<(), String> {
         if !self.violations.is_empty() {
-            return Err("the catalog is inconsistent".to_owned());
+            return Err(INCONSISTENT.to_owned());
         }
         if self.is_wrong_bucket() {
             return Err(self.describe_foreign());
@@ -153,26 +157,33 @@ impl FsckReport {
             return Err("some quarantined blocks are intact: --repair releases them".to_owned());
         }
         if !self.suspects.is_empty() {
-            return Err("some blocks are quarantined, so queries lack their spans".to_owned());
+            return Err(QUARANTINED.to_owned());
         }
         Ok(())
     }
 
-    /// Checks that they agree after the repair.
+    /// Checks that the repair has left nothing wrong. A quarantine brings no spans back.
     ///
     /// # Errors
     /// A message for users.
     pub(super) fn verdict_after_repair(&self) -> Result<(), String> {
-        match self.missing() {
-            0 if !self.broken_evidence.is_empty() => {
-                Err("some evidence is broken: restore its objects, or unpin or delete its traces"
-                    .to_owned())
-            }
-            0 => Ok(()),
-            missing => Err(format!(
-                "{missing} objects are missing from the bucket: once restored, queries read them again"
-            )),
+        if !self.violations.is_empty() {
+            return Err(INCONSISTENT.to_owned());
         }
+        let missing = self.missing();
+        if missing > 0 {
+            return Err(format!(
+                "{missing} objects are missing from the bucket: once restored, queries read them again"
+            ));
+        }
+        if !self.broken_evidence.is_empty() {
+            let advice = "restore its objects, or unpin or delete its traces";
+            return Err(format!("some evidence is broken: {advice}"));
+        }
+        if !self.broken.is_empty() || self.suspects.iter().any(|suspect| !suspect.is_intact) {
+            return Err(QUARANTINED.to_owned());
+        }
+        Ok(())
     }
 
     pub(super) fn report(&self, print: &mut dyn FnMut(&str)) {
@@ -309,11 +320,14 @@ mod tests {
         let damaged: Vec<_> = report.damaged().collect();
         assert_eq!(damaged, [(key(2), Some(&of_a), "checksum")], "what is missing may come back");
         assert!(report.verdict().is_err() && report.verdict_after_repair().is_err());
+        report.broken.pop();
+        assert_eq!(report.verdict_after_repair(), Err(QUARANTINED.to_owned()));
         report.broken.clear();
         assert!(report.verdict().is_err(), "a block that is whole is left out");
         assert!(report.verdict_after_repair().is_ok());
         report.suspects[0].is_intact = false;
         assert!(report.verdict().is_err(), "a quarantined block is still damaged");
+        assert_eq!(report.verdict_after_repair(), Err(QUARANTINED.to_owned()));
         report.suspects.clear();
         assert!(report.verdict().is_ok());
     }

@@ -49,8 +49,8 @@ def test_checks_fail_as_long_as_a_damaged_block_is_quarantined(clew):
     damage.flip(second, [10])
     server.start()
     where = ["--addr", server.rpc_addr, "--data-dir", str(server.data)]
-    assert run_clew("fsck", "--verify", "--repair", *where).returncode == 0
-    for command in (["fsck", "--verify"], ["fsck"], ["block", "verify"]):
+    repair = ["fsck", "--verify", "--repair"]
+    for command in (repair, repair, ["fsck", "--verify"], ["fsck"], ["block", "verify"]):
         done = run_clew(*command, *where)
         assert done.returncode == 1 and second.name in done.stdout, done
 

@@ -313,14 +313,14 @@ def test_fsck_finds_and_repairs(clew):
     assert f"broken {second}" in found.stdout and "checksum" in found.stdout
     assert command(server, "block", "verify", "--data-dir", str(server.data)).returncode == 1
     repaired = command(server, *check, "--repair")
-    assert repaired.returncode == 0, repaired.stderr
+    assert repaired.returncode == 1 and "queries lack their spans" in repaired.stderr, repaired
     assert not orphan.exists() and (root / "notes.txt").exists()
     assert [block["object"] for block in blocks(server)] == [first]
     # What is damaged is said to be missing, not silently left out.
     answer = server.get("/api/search", q="{}")
     assert "X-Clew-Partial" in answer.headers, answer.headers
     still = command(server, *check, "--repair")
-    assert still.returncode == 0 and f"quarantined {second} of " in still.stdout, still
+    assert still.returncode == 1 and f"quarantined {second} of " in still.stdout, still
     assert "0 broken" in still.stdout and "1 quarantined blocks" in still.stdout, still
     [known] = json.loads(command(server, "block", "quarantined", "--json").stdout)
     assert (known["object"], known["tenant"]) == (second, "single-tenant")
