@@ -36,6 +36,27 @@ pub enum TenantError {
     Several,
 }
 
+/// A rule is for a tenant that cannot have data, so it would silently do nothing.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "a rule is for the tenant {0}, but multitenancy_enabled is off: turn it on, or remove `for {0}`"
+)]
+pub struct RuleTenantError(TenantId);
+
+/// Checks the tenants that redaction or sampling rules are for.
+///
+/// # Errors
+/// [`RuleTenantError`] if multitenancy is off, and one is not the single tenant.
+pub fn check_rule_tenants<'a>(
+    tenants: impl IntoIterator<Item = &'a TenantId>,
+    multitenancy_enabled: bool,
+) -> Result<(), RuleTenantError> {
+    match tenants.into_iter().find(|tenant| tenant.as_str() != SINGLE_TENANT) {
+        Some(other) if !multitenancy_enabled => Err(RuleTenantError(other.clone())),
+        _ => Ok(()),
+    }
+}
+
 /// A checked tenant ID, cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TenantId(Arc<str>);
@@ -95,6 +116,15 @@ impl std::fmt::Display for TenantId {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rules_for_other_tenants_need_multitenancy() {
+        let tenants = [TenantId::single(), TenantId::parse("shop").unwrap()];
+        assert_eq!(check_rule_tenants(&tenants, true), Ok(()));
+        assert_eq!(check_rule_tenants(&tenants[..1], false), Ok(()));
+        let error = check_rule_tenants(&tenants, false).unwrap_err().to_string();
+        assert!(error.ends_with("remove `for shop`"), "{error}");
+    }
 
     #[test]
     fn hostile_ids_are_refused() {

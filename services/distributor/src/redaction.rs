@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clew_config::watched_file::WatchedFile;
 use clew_config::yaml::{self, YamlValue};
-use clew_model::TenantId;
+use clew_model::tenant::check_rule_tenants;
 use clew_redaction::{RedactedRequest, RedactionRuleError, RedactionRuleSet, rule_label};
 use clew_runtime::{Clock, MetricsRegistry, StopToken};
 use parking_lot::Mutex;
@@ -122,13 +122,7 @@ fn reload(
         }
     };
     let all = parse_rule_set(settings, &rules).map_err(|error| error.to_string())?;
-    let other = all.tenants().find(|tenant| **tenant != TenantId::single());
-    if let Some(other) = other.filter(|_| !multitenancy_enabled) {
-        return Err(format!(
-            "a rule is for the tenant {other}, but multitenancy_enabled is off: turn it on, or remove \
-             `for {other}`"
-        ));
-    }
+    check_rule_tenants(all.tenants(), multitenancy_enabled).map_err(|error| error.to_string())?;
     // A file that was cut between two rules is valid, so only the log can show what happened.
     let removed = removed_rules(in_effect, &rules);
     if !removed.is_empty() {

@@ -7,6 +7,7 @@ use clew_access::{JwtIssuer, Permission};
 use clew_config::ConfigError;
 use clew_model::TenantId;
 use clew_model::semconv::CountingRules;
+use clew_model::tenant::check_rule_tenants;
 use clew_net::http_server::ListenerLimits;
 use clew_rollup::RollupOptions;
 use clew_runtime::Clock;
@@ -377,7 +378,7 @@ impl Config {
             return Err(config_error("compactor.grace", &message));
         }
         self.check_sampling()?;
-        self.check_tenants("distributor.redaction.rules", self.distributor.redaction.tenants())?;
+        self.check_tenants("distributor.redaction.rules", &self.distributor.redaction.tenants())?;
         let members = &self.metastore.members;
         if !self.runs(Role::Metastore) && members.is_empty() {
             let message = "empty, but this process does not run the metastore: list the internal \
@@ -425,21 +426,15 @@ impl Config {
     /// applies.
     pub(crate) fn check_sampling(&self) -> Result<(), ConfigError> {
         let rules = self.compactor.rules().unwrap_or_default();
-        self.check_tenants("compactor.sampling.rules", rules.tenants())?;
+        self.check_tenants("compactor.sampling.rules", &rules.tenants())?;
         let has_budget = self.compactor.sampling.bytes_per_day.0 > 0;
         let checked = rules.check(self.ingester.trace_horizon.0, has_budget);
         checked.map_err(|error| config_error("compactor.sampling.rules", &error.to_string()))
     }
 
-    /// Refuses rules for a tenant that cannot have data. They would silently do nothing.
-    fn check_tenants(&self, key: &str, tenants: Vec<TenantId>) -> Result<(), ConfigError> {
-        let other = tenants.into_iter().find(|tenant| *tenant != TenantId::single());
-        let Some(other) = other.filter(|_| !self.multitenancy_enabled) else { return Ok(()) };
-        let message = format!(
-            "a rule is for the tenant {other}, but multitenancy_enabled is off: turn it on, or remove \
-             `for {other}`"
-        );
-        Err(config_error(key, &message))
+    fn check_tenants(&self, key: &str, tenants: &[TenantId]) -> Result<(), ConfigError> {
+        check_rule_tenants(tenants, self.multitenancy_enabled)
+            .map_err(|error| config_error(key, &error.to_string()))
     }
 
     /// The first invalid setting of any section, as `key: message`.
