@@ -18,17 +18,9 @@ const PROXY_HEADERS: [&str; 5] =
 pub struct AnonymousAccess {
     /// What clients on other machines may do.
     pub permissions: Vec<Permission>,
-    pub admin_token: Option<TokenHash>,
 }
 
 impl AnonymousAccess {
-    /// Whether a request has the admin token. Other credentials are ignored, because they may be
-    /// meant for a proxy.
-    pub fn is_admin(&self, head: &Parts) -> bool {
-        let presented = bearer_token(&head.headers).map(|token| TokenHash::from_token(&token));
-        presented.is_some() && presented == self.admin_token
-    }
-
     /// Checks a request without the admin token that has come from `peer`.
     ///
     /// # Errors
@@ -50,6 +42,12 @@ impl AnonymousAccess {
         }
         Err(AccessDenial::NeedsAdminToken { permission })
     }
+}
+
+/// Whether a request has the admin token. Other credentials are ignored, because they may be meant
+/// for a proxy.
+pub fn has_admin_token(head: &Parts, admin_token: &TokenHash) -> bool {
+    bearer_token(&head.headers).is_some_and(|token| TokenHash::from_token(&token) == *admin_token)
 }
 
 fn is_from_this_machine(peer: IpAddr, head: &Parts) -> bool {
@@ -75,7 +73,7 @@ mod tests {
 
     #[test]
     fn only_direct_requests_from_this_machine_may_do_everything() {
-        let access = AnonymousAccess { permissions: vec![Permission::Read], admin_token: None };
+        let access = AnonymousAccess { permissions: vec![Permission::Read] };
         let local = ("host", "localhost:3200");
         for (peer, headers, expected) in [
             ("127.0.0.1", vec![local], true),
@@ -97,17 +95,14 @@ mod tests {
 
     #[test]
     fn only_the_admin_token_makes_an_admin() {
-        let without = AnonymousAccess { permissions: Vec::new(), admin_token: None };
-        let with =
-            AnonymousAccess { admin_token: Some(TokenHash::from_token("abc")), ..without.clone() };
+        let admin_token = TokenHash::from_token("abc");
         for (headers, expected) in [
             (vec![("authorization", "Bearer abc")], true),
             (vec![("authorization", "Bearer abd")], false),
             (vec![("authorization", "Bearer ")], false),
             (vec![], false),
         ] {
-            let head = head(&headers);
-            assert_eq!([with.is_admin(&head), without.is_admin(&head)], [expected, false]);
+            assert_eq!(has_admin_token(&head(&headers), &admin_token), expected, "{headers:?}");
         }
     }
 }

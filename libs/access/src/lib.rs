@@ -24,7 +24,7 @@ mod routes;
 mod site;
 mod token;
 
-pub use anonymous::AnonymousAccess;
+pub use anonymous::{AnonymousAccess, has_admin_token};
 pub use authentication::Authenticator;
 pub use credentials::{Credential, Credentials, TenantScope};
 pub use denial::AccessDenial;

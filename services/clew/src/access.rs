@@ -21,9 +21,11 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use clew_access::{
     AccessDenial, AccessRequirement, AllowedHosts, AnonymousAccess, Authenticator, Credential,
-    Credentials, JwtIssuer, RouteTable, SigningKeys, TokenHash, WRITE, check_site, requested_host,
+    Credentials, JwtIssuer, RouteTable, SigningKeys, TokenHash, WRITE, check_site, has_admin_token,
+    requested_host,
 };
 use clew_config::ConfigError;
+use clew_config::watched_file::WatchedFile;
 use clew_metastore_client::MetastoreClient;
 use clew_net::http_server::ConnectionId;
 use clew_net::tls::ClientNames;
@@ -55,6 +57,8 @@ struct AccessGuard {
     metadata: Option<ProtectedResourceMetadata>,
     /// The rules that apply if there is neither a file nor a provider.
     anonymous: Option<AnonymousAccess>,
+    /// Only together with `anonymous`.
+    admin_token: Option<WatchedFile<TokenHash>>,
     /// `None` with TLS, where a browser already refuses a name that the certificate lacks.
     hosts: Option<AllowedHosts>,
     /// Whether other machines can reach a public port.
@@ -84,7 +88,8 @@ impl AccessControl {
     ) -> Result<AccessControl, ConfigError> {
         let issuer = config.access.issuer(config.multitenancy_enabled)?;
         let is_off = config.access.file.is_empty() && issuer.is_none();
-        let anonymous = is_off.then(|| load_anonymous_access(config, deps)).transpose()?;
+        let admin_token = if is_off { load_admin_token(config, deps)? } else { None };
+        let anonymous = is_off.then(|| load_anonymous_access(config));
         let (is_exposed, ui_url) = (exposed_address(config).is_some(), &config.querier.slo.ui_url);
         let names = config.access.allowed_hosts.iter().chain([ui_url]).map(String::as_str);
         let hosts = (!config.server.tls.is_on()?).then(|| AllowedHosts::new(names, is_exposed));
@@ -112,6 +117,7 @@ impl AccessControl {
             issuer: issuer.transpose()?,
             metadata: ProtectedResourceMetadata::new(config),
             anonymous,
+            admin_token,
             hosts,
             is_exposed,
             ui_url: ui_url.clone(),
@@ -135,11 +141,16 @@ impl AccessControl {
         self.0.single_tenant.get_or_init(|| SingleTenantGuard { topology, catalog });
     }
 
-    /// Reloads the access file and the identity provider's keys, until `stop`.
+    /// Reloads the access file, the admin token and the identity provider's keys, until `stop`.
     pub(crate) async fn watch(self, stop: StopToken) {
         let AccessControl(guard) = self;
         let file = async {
             if let Some(file) = &guard.file {
+                file.watch(&guard.clock, &stop).await;
+            }
+        };
+        let admin_token = async {
+            if let Some(file) = &guard.admin_token {
                 file.watch(&guard.clock, &stop).await;
             }
         };
@@ -148,7 +159,7 @@ impl AccessControl {
                 source.watch(&stop).await;
             }
         };
-        futures::join!(file, keys);
+        futures::join!(file, admin_token, keys);
     }
 
     /// Wraps the routes of a port in the authorization middleware.
@@ -157,15 +168,19 @@ impl AccessControl {
     }
 }
 
-fn load_anonymous_access(config: &Config, deps: &Deps) -> Result<AnonymousAccess, ConfigError> {
-    let token = match config.create_admin_token(&deps.rng) {
-        Ok(()) => Some(config.admin_token()?),
-        // A process without data may have no disk that it can write to.
-        Err(error) => {
-            tracing::warn!("there is no admin token: {error}");
-            None
-        }
-    };
+fn load_admin_token(
+    config: &Config,
+    deps: &Deps,
+) -> Result<Option<WatchedFile<TokenHash>>, ConfigError> {
+    // A process without data may have no disk that it can write to.
+    if let Err(error) = config.create_admin_token(&deps.rng) {
+        tracing::warn!("there is no admin token: {error}");
+        return Ok(None);
+    }
+    config.watch_admin_token(file::failure_gauge(&deps.metrics)).map(Some)
+}
+
+fn load_anonymous_access(config: &Config) -> AnonymousAccess {
     let permissions = config.access.anonymous.clone();
     let needs_certificate = !config.server.tls.client_ca_file.is_empty();
     if let Some(addr) = exposed_address(config).filter(|_| !needs_certificate) {
@@ -180,7 +195,7 @@ fn load_anonymous_access(config: &Config, deps: &Deps) -> Result<AnonymousAccess
             config.admin_token_path().display()
         );
     }
-    Ok(AnonymousAccess { permissions, admin_token: token.as_deref().map(TokenHash::from_token) })
+    AnonymousAccess { permissions }
 }
 
 /// The first public port that other machines can reach.
@@ -254,7 +269,9 @@ impl AccessGuard {
         requirement: Option<AccessRequirement>,
         head: &Parts,
     ) -> Result<&'static str, AccessDenial> {
-        if anonymous.is_admin(head) || head.extensions.get::<ClientNames>().is_some() {
+        let is_admin =
+            self.admin_token.as_ref().is_some_and(|file| has_admin_token(head, &file.current()));
+        if is_admin || head.extensions.get::<ClientNames>().is_some() {
             return Ok("admin");
         }
         // Collectors on other machines may use any name. For pages, the receivers check the origin.

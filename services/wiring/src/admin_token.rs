@@ -3,12 +3,16 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use clew_access::ApiToken;
+use clew_access::{ApiToken, TokenHash};
 use clew_config::ConfigError;
+use clew_config::watched_file::{WatchedFile, read_small_file};
 use clew_runtime::Rng;
 use clew_runtime::disk::write_synced;
+use prometheus::IntGauge;
 
 use crate::config::{Config, config_error};
+
+const SETTING: &str = "access.admin_token_file";
 
 /// A new token.
 pub fn generate_token(rng: &Rng) -> ApiToken {
@@ -32,12 +36,21 @@ impl Config {
     /// # Errors
     /// [`ConfigError`] if its file cannot be read, or is empty.
     pub fn admin_token(&self) -> Result<String, ConfigError> {
-        let text = std::fs::read_to_string(self.admin_token_path());
-        match text.as_deref().map(str::trim) {
-            Ok("") => Err(self.admin_token_error("is empty")),
-            Ok(token) => Ok(token.to_owned()),
-            Err(error) => Err(self.admin_token_error(&format!("cannot be read: {error}"))),
-        }
+        let text = read_small_file(&self.admin_token_path().to_string_lossy());
+        text.and_then(|text| parse_admin_token(&text).map(str::to_owned))
+            .map_err(|problem| self.admin_token_error(&problem))
+    }
+
+    /// The hash of the admin token, which follows the file. `failed` is 1 while that cannot be used.
+    ///
+    /// # Errors
+    /// [`ConfigError`] if its file cannot be read, or is empty.
+    pub fn watch_admin_token(
+        &self,
+        failed: IntGauge,
+    ) -> Result<WatchedFile<TokenHash>, ConfigError> {
+        let parse = |text: &str| parse_admin_token(text).map(TokenHash::from_token);
+        WatchedFile::open(SETTING, &self.admin_token_path().to_string_lossy(), failed, parse)
     }
 
     /// Creates the admin token in `data_dir`, unless it exists or the settings name a file.
@@ -51,11 +64,15 @@ impl Config {
             return Ok(());
         }
         let written = write_synced(&path, format!("{}\n", generate_token(rng).reveal()).as_bytes());
-        written.map_err(|error| self.admin_token_error(&format!("cannot be written: {error}")))
+        written.map_err(|error| self.admin_token_error(&format!("cannot write it: {error}")))
     }
 
     fn admin_token_error(&self, problem: &str) -> ConfigError {
-        let message = format!("{} {problem}", self.admin_token_path().display());
-        config_error("access.admin_token_file", &message)
+        let message = format!("{}: {problem}", self.admin_token_path().display());
+        config_error(SETTING, &message)
     }
+}
+
+fn parse_admin_token(text: &str) -> Result<&str, String> {
+    Some(text.trim()).filter(|token| !token.is_empty()).ok_or_else(|| "it is empty".to_owned())
 }

@@ -6,6 +6,7 @@ import stat
 
 import pytest
 
+from cluster import wait_until
 from harness import run_clew
 from ledger import Ledger
 
@@ -104,6 +105,22 @@ def test_the_admin_token_lets_another_machine_delete_and_survives_a_restart(clew
         assert send(server.http_port, *DELETE_ALL, headers, NEIGHBOUR)[0] == expected
         assert len(server.found_ids("{}")) == left
     assert token not in server.log_text() + server.get("/status/config").text
+
+
+def test_a_changed_admin_token_counts_without_a_restart(clew):
+    server = clew()
+    file = server.data / "admin-token"
+    old, new = file.read_text().strip(), "another-token"
+
+    def status(token):
+        return send(server.http_port, *DELETE_ALL, {**FORM, "Authorization": f"Bearer {token}"}, NEIGHBOUR)[0]
+
+    file.write_text("\n")
+    wait_until(lambda: server.metric("clew_access_file_failed") == 1, "the refusal of an empty file")
+    assert [status(token) for token in (old, new)] == [200, 401]
+    file.write_text(f"{new}\n")
+    wait_until(lambda: status(old) == 401, "the end of the old token")
+    assert status(new) == 200 and server.metric("clew_access_file_failed") == 0
 
 
 def test_anonymous_permissions_can_be_narrowed(clew):
