@@ -229,7 +229,7 @@ impl CompactionWorker {
         let mut current = Cow::Borrowed(spec);
         for tenant_spec in &spec.tenants {
             if spec.level == ROLLUP_LEVEL {
-                keep_rollups(&context, spec, tenant_spec, &inputs, &mut output).await?;
+                keep_rollups(&context, spec, topology, tenant_spec, &inputs, &mut output).await?;
                 continue;
             }
             let (tenant, output, removed) = (&tenant_spec.tenant, &mut output, &mut removed);

@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clew_block::BlockError;
-use clew_catalog::JobSpec;
+use clew_catalog::{JobSpec, Topology};
 use clew_model::{TenantId, Trace, TraceId};
 use clew_query::count_trace;
+use clew_ring::ShardId;
 use clew_rollup::{Rollup, RollupBuilder, RollupOptions};
 
 use crate::CompactorError;
@@ -40,12 +41,16 @@ struct TraceFragments {
 pub(crate) async fn count_retries_once(
     context: &MergeContext<'_>,
     spec: &JobSpec,
+    topology: &Topology,
     tenant: &TenantId,
     expired: &[CountedBlock],
     mut sum: Box<RollupAccumulator>,
 ) -> Result<Box<RollupAccumulator>, CompactorError> {
     let marked = expired.iter().flat_map(|block| block.input.block.split_ids().ids());
     let mut ids = BTreeSet::from_iter(marked.copied());
+    // The copy in a fallback shard has the mark even if it came first. That in the home then has none.
+    let mut homes = find_homes(context, topology, tenant, ids.clone()).await?;
+    homes.insert(spec.shard);
     let mut later = Vec::new();
     for object in spec.around.iter().flatten() {
         let Some(entry) = object.block(tenant) else { continue };
@@ -53,7 +58,7 @@ pub(crate) async fn count_retries_once(
             let marked = context.splits.split_ids(context.bucket, object.key, entry).await?;
             let is_shared = |id: &&TraceId| expired.iter().any(|it| may_hold(&it.input, id));
             let shared = Vec::from_iter(marked.iter().filter(is_shared).copied());
-            if shared.is_empty() && object.shard() != spec.shard {
+            if shared.is_empty() && !homes.contains(&object.shard()) {
                 return Ok(None);
             }
             ids.extend(shared);
@@ -89,6 +94,27 @@ pub(crate) async fn count_retries_once(
         sum = compute(context, correct).await??;
     }
     Ok(sum)
+}
+
+/// The home shards of the traces, under any generation of the shard map.
+async fn find_homes(
+    context: &MergeContext<'_>,
+    topology: &Topology,
+    tenant: &TenantId,
+    ids: BTreeSet<TraceId>,
+) -> Result<BTreeSet<ShardId>, CompactorError> {
+    let mut rings = Vec::new();
+    for generation in &topology.generations {
+        rings.push(context.rings.for_generation(&generation.map).tenant(tenant, 0));
+    }
+    compute(context, move || {
+        let mut homes = BTreeSet::new();
+        for id in ids {
+            homes.extend(rings.iter().map(|ring| ring.candidate_shards(id).home));
+        }
+        homes
+    })
+    .await
 }
 
 fn may_hold(input: &InputBlock, id: &TraceId) -> bool {

@@ -133,12 +133,14 @@ impl CatalogState {
             for object in objects.filter(|it| !it.is_rollup_only() && order(it) > order(last)) {
                 let Some(later) = object.block(tenant).filter(|it| it.spans > 0) else { continue };
                 let may_share_spans = |block: &&TenantBlock| {
-                    (later.splits > 0 || block.splits > 0 && object.shard() == last.shard())
+                    (later.splits > 0 || block.splits > 0)
                         && later.min_time <= block.time_bound()
                         && block.min_time <= later.time_bound()
                 };
                 if blocks.iter().any(may_share_spans) {
-                    let rank = (object.shard() != last.shard(), order(object));
+                    // A copy in another shard is only unmarked if an input had it as a fallback.
+                    let is_elsewhere = object.shard() != last.shard();
+                    let rank = (is_elsewhere, is_elsewhere && later.splits == 0, order(object));
                     let reduced = || ObjectMeta { tenants: Vec::new(), ..**object };
                     found.entry(rank).or_insert_with(reduced).tenants.push(later.clone());
                 }

@@ -202,11 +202,13 @@ pub(crate) struct Fixture {
     faulty: Bucket,
     plan: FaultPlan,
     expected: BTreeSet<[u8; 8]>,
-    watermark: u64,
+    watermarks: BTreeMap<ShardId, u64>,
     /// How flushes are written.
     pub(crate) blocks: BlockOptions,
     /// The level that a compactor finds in its topology.
     pub(crate) feature_level: FeatureLevel,
+    /// The shard maps that it finds there.
+    pub(crate) generations: Vec<Generation>,
 }
 
 fn traces_data(spans: &[(u8, u64)], now: UnixNanos) -> Bytes {
@@ -226,6 +228,10 @@ impl Fixture {
     }
 
     pub(crate) fn with(options: CompactionOptions) -> Fixture {
+        Fixture::with_shards(options, 1)
+    }
+
+    pub(crate) fn with_shards(options: CompactionOptions, shard_count: u8) -> Fixture {
         let deps = Deps { rng: Rng::seeded(7), ..Deps::system(2) };
         let plan = FaultPlan::new();
         let policy = RetryPolicy {
@@ -240,7 +246,10 @@ impl Fixture {
         let (state, clock) = (Arc::new(Mutex::new(CatalogState::new())), deps.clock.clone());
         let metastore = FakeMetastore { state, clock, options, ahead: Arc::default() };
         let node = NodeId::parse("node-0").unwrap();
-        metastore.propose(CreateCluster { cluster: ClusterId([1; 16]), shard_count: 1 });
+        metastore.propose(CreateCluster {
+            cluster: ClusterId([1; 16]),
+            shard_count: shard_count.into(),
+        });
         metastore.propose(RegisterNode {
             node: node.clone(),
             addr: "127.0.0.1:9095".to_owned(),
@@ -250,28 +259,34 @@ impl Fixture {
             features: FeatureRange::default(),
         });
         metastore.propose(IssueReplicaId { disk: DiskId([1; 16]), node, holds: None });
-        metastore.propose(OpenShardLog {
-            shard: ShardId(0),
-            replicas: vec![ReplicaId(1)],
-            replaces: None,
-            request: RequestId([1; 16]),
-        });
-        let (expected, watermark) = (BTreeSet::new(), 0);
+        for shard in 0..shard_count {
+            metastore.propose(OpenShardLog {
+                shard: ShardId(shard.into()),
+                replicas: vec![ReplicaId(1)],
+                replaces: None,
+                request: RequestId([shard + 1; 16]),
+            });
+        }
         Fixture {
             metastore,
             deps,
             healthy,
             faulty,
             plan,
-            expected,
-            watermark,
+            expected: BTreeSet::new(),
+            watermarks: BTreeMap::new(),
+            generations: Vec::new(),
             blocks: BlockOptions::default(),
             feature_level: FeatureLevel::FIRST,
         }
     }
 
+    fn watermark(&self, shard: ShardId) -> u64 {
+        self.watermarks.get(&shard).copied().unwrap_or(0)
+    }
+
     async fn flush(&mut self) {
-        let number = self.watermark;
+        let number = self.watermark(ShardId(0));
         let spans: Vec<(u8, u64)> =
             (0..40u8).map(|n| (n % 13 + 1, 1_000 * (number + 1) + u64::from(n))).collect();
         self.expected.extend(spans.iter().map(|(_, id)| id.to_be_bytes()));
@@ -279,20 +294,30 @@ impl Fixture {
     }
 
     pub(crate) async fn flush_data(&mut self, data: &Bytes) {
-        let number = self.watermark;
         let mut table = SpanTable::new(1);
         table.push(data).unwrap();
+        self.flush_table(ShardId(0), &table).await;
+    }
+
+    pub(crate) async fn flush_table(&mut self, shard: ShardId, table: &SpanTable) {
+        let number = self.watermark(shard);
+        let incarnation = self.metastore.state.lock().topology().shards[&shard].incarnation;
         let tenant = TenantId::single();
         let meta = BlockMeta {
             tenant: tenant.clone(),
-            origin: BlockOrigin { shard: 0, incarnation: 1, from: number, through: number + 1 },
+            origin: BlockOrigin {
+                shard: shard.0.into(),
+                incarnation: incarnation.0,
+                from: number,
+                through: number + 1,
+            },
             lineage: vec![],
             compaction_meta: CompactionMeta::default(),
         };
-        let rows = TablePrefix { table: &table, rows_max: u32::MAX };
+        let rows = TablePrefix { table, rows_max: u32::MAX };
         let block = write_block(&[rows], &self.blocks, meta).unwrap();
         let (bytes, tenants) = pack(vec![(tenant, block)]).unwrap();
-        let key = ObjectKey::flush(ShardId(0), Incarnation(1), number + 1, number);
+        let key = ObjectKey::flush(shard, incarnation, number + 1, number);
         let size = bytes.len() as u64;
         self.healthy.put_new(&key.to_string(), bytes.into()).await.unwrap();
         let object = ObjectMeta {
@@ -307,7 +332,7 @@ impl Fixture {
             tenants,
         };
         assert_eq!(self.metastore.propose(CommitFlush { object }), FlushOutcome::Applied);
-        self.watermark += 1;
+        self.watermarks.insert(shard, number + 1);
     }
 
     fn inject_fault(&self) {
@@ -399,6 +424,7 @@ impl Fixture {
             node: NodeId::parse("compactor-0").unwrap(),
             topology: watch::Sender::new(Arc::new(Topology {
                 feature_level: self.feature_level,
+                generations: self.generations.clone(),
                 ..Topology::default()
             }))
             .subscribe(),
