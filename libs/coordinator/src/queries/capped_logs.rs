@@ -1,4 +1,5 @@
-//! Marks a search or a count that may have missed a trace, because the cap has dropped log records of it.
+//! Marks a search or a count that may have missed a trace, because log records of it were dropped:
+//! by the cap, or while it had no span.
 
 use async_trait::async_trait;
 use clew_model::logs::DROPPED_MARK;
@@ -41,8 +42,8 @@ impl QueryCoordinator {
         })
     }
 
-    /// Marks the result as partial if the query reads log records, and the cap has dropped records of
-    /// a trace that might match.
+    /// Marks the result as partial if the query reads log records, and a trace that might match has
+    /// lost some.
     pub(super) async fn mark_capped_counts(
         &self,
         tenants: &[TenantId],
@@ -81,11 +82,12 @@ impl QueryCoordinator {
         let mut traces = capped.iter().flat_map(|capped| &capped.response.traces);
         let why = match traces.find(|trace| !found.contains(&trace.trace_id.as_str())) {
             Some(trace) => format!(
-                "traces such as {} have more than trace_logs_max, and the dropped ones may match",
+                "traces such as {} have lost some that may match: they had more than trace_logs_max, \
+                 or no span and no record for trace_horizon",
                 trace.trace_id
             ),
             None if capped.as_ref().is_some_and(|it| it.searched_after.is_none()) => return,
-            None => "the search for traces with more than trace_logs_max did not finish".into(),
+            None => "the search for traces that have lost some did not finish".into(),
         };
         missing.add("cut", "log records".to_owned(), why);
     }

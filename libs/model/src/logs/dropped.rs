@@ -7,7 +7,7 @@ use crate::Trace;
 use crate::otlp::view::{AnyValueView, SpanView, status};
 use crate::wire::{ProtobufReader, put_bytes_field, put_fixed64_field};
 
-/// The name of the event that a capped trace has in the place of one dropped record, so that indexes
+/// The name of the event that a trace has in the place of one of its dropped records, so that indexes
 /// find such traces. Readers do not get it.
 pub const DROPPED_MARK: &str = "clew.dropped_logs";
 
@@ -87,7 +87,7 @@ pub fn cap_records(carriers: &mut Trace, mut records_max: usize, mut bytes_max: 
     });
 }
 
-/// Gives the first of the carriers that [`cap_records`] has emptied the [`DROPPED_MARK`].
+/// Gives the first of the carriers without a record the [`DROPPED_MARK`].
 pub fn mark_dropped(carriers: &mut Trace) {
     let mut all = carriers.spans.iter_mut();
     if let Some(first) = all.find(|it| empty_carrier(&it.bytes).len() == it.bytes.len()) {
@@ -96,7 +96,8 @@ pub fn mark_dropped(carriers: &mut Trace) {
 }
 
 /// Drops the records of a trace without spans, unless they are errors or their sender has sampled the
-/// trace. Their carriers stay, in case a span comes after all. Returns how many were dropped.
+/// trace. Their carriers stay, one of them [marked](mark_dropped), in case a span comes after all. Returns
+/// how many were dropped.
 pub fn drop_orphans(carriers: &mut Trace) -> usize {
     let mut dropped = 0;
     for carrier in carriers.spans.iter_mut().filter(|it| !is_error(it) && !is_sampled(it)) {
@@ -105,6 +106,9 @@ pub fn drop_orphans(carriers: &mut Trace) -> usize {
             carrier.bytes.truncate(length);
             dropped += 1;
         }
+    }
+    if dropped > 0 {
+        mark_dropped(carriers);
     }
     dropped
 }

@@ -42,6 +42,10 @@ def test_a_silent_job_keeps_its_records_or_their_number(clew):
     assert server.found_ids('{ "line 0001" }') == [trace_id(1)]
     assert only_span(server, 2)["droppedEventsCount"] == 3
     assert other["status"] == "PARTIAL" and "3 log records were dropped" in other["message"]
+    assert server.found_ids(CAPPED) == [trace_id(2)]
+    missed = server.get("/api/search", q='{ "line 0001" }').json()
+    assert missed["status"] == "PARTIAL" and "trace_horizon" in missed["message"], missed
+    assert "status" not in server.get("/api/search", q='{ "line 0001" && name = "other" }').json()
 
 
 def test_the_cap_keeps_the_highest_levels_and_both_ends(clew):
