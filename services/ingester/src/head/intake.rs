@@ -68,6 +68,7 @@ impl EntryDestination<'_> {
 
     fn apply_batch(&self, batch: &Batch) -> Result<(), IngesterError> {
         let decode = |reason: String| IngesterError::Decode { what: "a batch of the log", reason };
+        fail::fail_point!("head::damaged", |_| Err(decode("a test has damaged it".to_owned())));
         let tenant = TenantId::parse(&batch.tenant).map_err(|error| decode(error.to_string()))?;
         if batch.raw_bytes > BATCH_BYTES_MAX {
             return Err(decode(format!("{} bytes decompressed", batch.raw_bytes)));

@@ -1,9 +1,9 @@
 """A node whose log ends in zeros names the way out, and that way works."""
 
-from cluster import Cluster, when_complete
+from cluster import Cluster, wait_until, when_complete
 from compaction import FAST, wait_for_deletions
-from harness import run_clew
-from ledger import Ledger
+from harness import http, run_clew
+from ledger import Ledger, request, span
 
 
 def cut_power(node):
@@ -20,6 +20,30 @@ def run_log(node, *arguments, code=0):
     done = run_clew("log", *arguments, "--data-dir", str(node.data))
     assert done.returncode == code, done
     return done.stdout + done.stderr
+
+
+def test_queries_name_the_gap_of_an_entry_that_cannot_be_read(clew):
+    node = clew("metastore.shards=1", env={"FAILPOINTS": "head::damaged=1*off->1*return"})
+    node.errors_expected = True
+    ledger, traces = Ledger(node), [bytes([0xA0 + number]) * 16 for number in range(3)]
+    for trace in traces:
+        assert ledger.send(request([span(trace, b"the-span")]))
+    kept = {traces[0].hex(), traces[2].hex()}
+
+    def search():
+        response = node.get("/api/search", q="{}").json()
+        assert {each["traceID"] for each in response["traces"]} == kept
+        return response.get("message", "")
+
+    wait_until(lambda: "spans were lost" in search(), "the gap")
+    node.flush()
+    node.kill9()
+    node.start(env={"FAILPOINTS": "head::damaged=off"})
+    assert "spans were lost" in search()
+    strict = http("GET", f"{node.url}/api/search?q=%7B%7D", headers={"X-Clew-Allow-Partial": "false"})
+    assert strict.status >= 400 and "spans were lost" in strict.text, strict
+    assert run_clew("catalog", "forget", "--addr", node.rpc_addr).returncode == 0
+    wait_until(lambda: not search(), "the end of the notice")
 
 
 def test_a_single_node_drops_the_damaged_end(clew):
