@@ -163,7 +163,10 @@ impl QueryCoordinator {
         wanted: &BTreeSet<String>,
     ) -> Result<BTreeSet<String>, ServiceError> {
         let mut names = BTreeSet::new();
-        for chunk in ids.chunks(CONCURRENT_LOOKUPS).filter(|_| !wanted.is_empty()) {
+        if wanted.is_empty() {
+            return Ok(names);
+        }
+        for chunk in ids.chunks(CONCURRENT_LOOKUPS) {
             let lookups = Vec::from_iter(chunk.iter().map(|id| self.names_of_trace(tenant, *id)));
             for of_trace in try_join_all(lookups).await? {
                 names.extend(of_trace.intersection(wanted).cloned());
@@ -181,12 +184,12 @@ impl QueryCoordinator {
         let found = self.trace(std::slice::from_ref(tenant), id, None, None).await?.value;
         let options = self.rollup_options();
         let count = move || {
-            // The whole result moves here, so that its memory stays reserved.
-            let found = found;
             let mut builder = RollupBuilder::new(RollupSelection::STORED).with_options(options);
             if let Some(trace) = &found.trace {
                 count_trace(trace, &mut builder).ok()?;
             }
+            // Its memory has to stay reserved up to here.
+            drop(found);
             Some(BTreeSet::from_iter(
                 builder.take().series().iter().flat_map(DeletedNames::names_in),
             ))
