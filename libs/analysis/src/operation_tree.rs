@@ -12,6 +12,7 @@ use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::encode::{rounded, time};
 use clew_diagnose::operation_tree::{EndpointSelector, OperationTree, SampledPeriod};
 use clew_model::Trace;
+use clew_model::otlp::round_count;
 use clew_rollup::{
     FamilySet, Minute, OVERFLOW_NAME, RollupSelection, RollupSeries, SeriesFamily, SeriesStats,
     ServiceScope, ServiceSet, id_pattern, without_ids,
@@ -43,8 +44,41 @@ pub struct OperationTreeRequest {
     pub is_slowest: bool,
 }
 
-/// The sums of the operations of a service, and whether they are requests.
-type OperationTotals = BTreeMap<Arc<str>, (bool, SeriesStats)>;
+/// The sums of one operation of a service.
+#[derive(Debug, Clone, Default)]
+struct OperationTotal {
+    /// Whether its spans handle requests.
+    is_served: bool,
+    /// By the bits of their sampling weight.
+    parts: BTreeMap<u64, SeriesStats>,
+}
+
+impl OperationTotal {
+    /// The sum of a field, with weights.
+    fn sum(&self, field: fn(&SeriesStats) -> u64) -> f64 {
+        self.parts.iter().map(|(bits, stats)| field(stats) as f64 * f64::from_bits(*bits)).sum()
+    }
+
+    /// The least duration of the slowest requests. It is the lower end of a bucket, so that a sample of
+    /// equal durations is not empty.
+    fn slowest_nanos(&self) -> Option<u64> {
+        let mut buckets = BTreeMap::<u64, f64>::new();
+        for (bits, stats) in &self.parts {
+            for (low, _, count) in stats.durations.buckets() {
+                *buckets.entry(low).or_default() += count as f64 * f64::from_bits(*bits);
+            }
+        }
+        let rank = (buckets.values().sum::<f64>() * (1.0 - SLOWEST_SHARE)).floor();
+        let mut seen = 0.0;
+        let slowest = buckets.into_iter().find(|(_, count)| {
+            seen += count;
+            seen > rank
+        });
+        slowest.map(|(low, _)| low)
+    }
+}
+
+type OperationTotals = BTreeMap<Arc<str>, OperationTotal>;
 
 /// # Errors
 /// [`ServiceError`] if a limit is exceeded, or if nothing can be read.
@@ -55,7 +89,8 @@ pub async fn read_operation_tree(
     let mut scan = EndpointScan { reader, request, missing: MissingSources::default() };
     let totals = scan.read_totals(&request.window).await?;
     let named = totals.iter().filter(|(name, _)| ***name != *OVERFLOW_NAME);
-    let longest = named.max_by_key(|(_, (is_request, stats))| (*is_request, stats.nanos));
+    let longest =
+        named.max_by_key(|(_, total)| (total.is_served, round_count(total.sum(|of| of.nanos))));
     let operation: Arc<str> = match &request.operation {
         Some(name) => without_ids(name).into(),
         None => longest.map(|(name, _)| Arc::clone(name)).unwrap_or_default(),
@@ -119,13 +154,13 @@ impl EndpointScan<'_> {
         let mut totals = OperationTotals::new();
         for (series, stats) in read.value.rollup.minutes().flat_map(|(_, cells)| cells) {
             if let RollupSeries::Operation { name, kind, .. } = series {
-                let (is_served, sum) = totals.entry(without_ids(name).into()).or_default();
+                let total = totals.entry(without_ids(name).into()).or_default();
                 // A client's span may have the name of the request that it serves.
-                if is_request(*kind) && !*is_served {
-                    (*is_served, *sum) = (true, SeriesStats::default());
+                if is_request(*kind) && !total.is_served {
+                    *total = OperationTotal { is_served: true, parts: BTreeMap::new() };
                 }
-                if is_request(*kind) == *is_served {
-                    sum.merge(stats);
+                if is_request(*kind) == total.is_served {
+                    total.parts.entry(series.multiplier().to_bits()).or_default().merge(stats);
                 }
             }
         }
@@ -141,15 +176,9 @@ impl EndpointScan<'_> {
         is_baseline: bool,
     ) -> Result<(OperationTree, RequestSample), ServiceError> {
         let EndpointScan { reader, request, .. } = *self;
-        let (is_served, stats) = totals.get(operation).cloned().unwrap_or_default();
-        let rank = (stats.durations.total() as f64 * (1.0 - SLOWEST_SHARE)).floor();
-        let mut seen = 0.0;
-        // The lower end of the bucket, so that a sample of equal durations is not empty.
-        let slowest = stats.durations.buckets().find(|(.., count)| {
-            seen += *count as f64;
-            seen > rank
-        });
-        let nanos_min = slowest.map(|(low, ..)| low).filter(|_| request.is_slowest);
+        let total = totals.get(operation).cloned().unwrap_or_default();
+        let nanos_min = total.slowest_nanos().filter(|_| request.is_slowest);
+        let stored: u64 = total.parts.values().map(|stats| stats.count).sum();
         let name = match id_pattern(operation) {
             Some(pattern) => format!("name =~ {}", Static::string(&pattern)),
             None => equals("name", operation),
@@ -162,11 +191,16 @@ impl EndpointScan<'_> {
         );
         let range = time_range(minutes.start, minutes.end);
         let starts = range.start.0..range.end.0.saturating_add(1);
-        let period =
-            SampledPeriod { is_baseline, is_served, starts, nanos_min: nanos_min.unwrap_or(0) };
+        let period = SampledPeriod {
+            is_baseline,
+            is_served: total.is_served,
+            starts,
+            nanos_min: nanos_min.unwrap_or(0),
+            policy: reader.sampling_policy().cloned(),
+        };
         let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
         let (mut cursor, mut spans) = (reader.start_sample(&search, TRACES_MAX)?, 0);
-        if stats.count >= FREQUENT_REQUESTS
+        if stored >= FREQUENT_REQUESTS
             && !request.is_slowest
             && reader.has_many_spans(minutes).await?
         {
@@ -184,8 +218,10 @@ impl EndpointScan<'_> {
             let (period, options) = (period.clone(), reader.rollup_options());
             let add = move || {
                 for (id, spans) in batch.traces {
+                    // That of the span that was sampled least, as in search results.
+                    let weight = spans.iter().map(|span| span.weight).reduce(f64::min);
                     let spans = spans.into_iter().map(|span| span.span).collect();
-                    tree.add(&Trace { id, spans }, &period, &options);
+                    tree.add(&Trace { id, spans }, weight.unwrap_or(1.0), &period, &options);
                 }
                 tree
             };
@@ -198,7 +234,7 @@ impl EndpointScan<'_> {
             start: time(minutes.start),
             end: time(minutes.end),
             requests,
-            total_requests: stats.count.max(requests),
+            total_requests: round_count(total.sum(|of| of.count)).max(requests),
             mean_ms,
             min_ms: nanos_min.map(|nanos| rounded(nanos as f64 / 1e6, 3)),
         };

@@ -18,7 +18,7 @@ use clew_model::{TenantId, TimeRange, Trace, TraceId, UnixNanos};
 use clew_promql::QueueWaitSample;
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{
-    Minute, Rollup, RollupOptions, RollupSelection, ServiceSet, TailSampler, TailWeights,
+    Minute, Rollup, RollupOptions, RollupSelection, ServiceSet, TailSamplingPolicy, TailWeights,
 };
 use clew_runtime::{Clock, ServiceError, memory_budget};
 use clew_usage::{RetentionPolicy, StoredTotals};
@@ -35,18 +35,23 @@ const RETENTION_WAIT: Duration = Duration::from_secs(3);
 pub struct TenantReader<'a> {
     coordinator: &'a QueryCoordinator,
     tenants: &'a [TenantId],
-    sampler: Option<&'a Arc<TailSampler>>,
+    policy: Option<&'a Arc<TailSamplingPolicy>>,
 }
 
 impl<'a> TenantReader<'a> {
     pub const fn new(coordinator: &'a QueryCoordinator, tenants: &'a [TenantId]) -> Self {
-        TenantReader { coordinator, tenants, sampler: None }
+        TenantReader { coordinator, tenants, policy: None }
     }
 
     /// A reader whose rollups have the weights that a tail sampler did not record.
     #[must_use]
-    pub fn with_tail_sampling(self, sampling: Option<&'a impl AsRef<Arc<TailSampler>>>) -> Self {
-        TenantReader { sampler: sampling.map(AsRef::as_ref), ..self }
+    pub fn with_sampler(self, sampler: Option<&'a impl AsRef<Arc<TailSamplingPolicy>>>) -> Self {
+        TenantReader { policy: sampler.map(AsRef::as_ref), ..self }
+    }
+
+    /// What the sampler keeps, for the figures that do not come from rollups.
+    pub(crate) const fn sampling_policy(self) -> Option<&'a Arc<TailSamplingPolicy>> {
+        self.policy
     }
 
     pub(crate) const fn tenants(self) -> &'a [TenantId] {
@@ -98,18 +103,18 @@ impl TenantReader<'_> {
         self,
         selection: &RollupSelection,
     ) -> Result<PartialResult<TenantRollups>> {
-        let Some((sampler, [own, requests])) =
-            self.sampler.cloned().zip(TailSampler::selections(selection))
+        let Some((policy, [own, requests])) =
+            self.policy.cloned().zip(TailSamplingPolicy::selections(selection))
         else {
             return self.coordinator.rollups(self.tenants, selection).await;
         };
         let read = self.coordinator.rollups(self.tenants, &own).await?;
-        Box::pin(self.weigh(sampler, requests, read)).await
+        Box::pin(self.weigh(policy, requests, read)).await
     }
 
     async fn weigh(
         self,
-        sampler: Arc<TailSampler>,
+        policy: Arc<TailSamplingPolicy>,
         requests: RollupSelection,
         PartialResult { mut value, missing }: PartialResult<TenantRollups>,
     ) -> Result<PartialResult<TenantRollups>> {
@@ -120,7 +125,7 @@ impl TenantReader<'_> {
         let weigh = move || {
             let empty = Rollup::default();
             let counted = read.as_ref().map_or(&empty, |read| &read.rollup);
-            value.rollup = TailWeights::new(&sampler, &requests, counted).apply(&value.rollup);
+            value.rollup = TailWeights::new(&policy, &requests, counted).apply(&value.rollup);
             value
         };
         let mut value = self.compute(weigh).await?;
@@ -133,9 +138,9 @@ impl TenantReader<'_> {
         self,
         pending: &mut Vec<RollupSelection>,
     ) -> Result<Option<(RollupSelection, PartialResult<TenantRollups>)>> {
-        if self.sampler.is_some()
+        if self.policy.is_some()
             && let Some(next) = pending.last_mut()
-            && let Some([own, _]) = TailSampler::selections(next)
+            && let Some([own, _]) = TailSamplingPolicy::selections(next)
         {
             *next = own;
         }
@@ -144,10 +149,10 @@ impl TenantReader<'_> {
         else {
             return Ok(None);
         };
-        if let Some((sampler, [_, requests])) =
-            self.sampler.cloned().zip(TailSampler::selections(&selection))
+        if let Some((policy, [_, requests])) =
+            self.policy.cloned().zip(TailSamplingPolicy::selections(&selection))
         {
-            read = Box::pin(self.weigh(sampler, requests, read)).await?;
+            read = Box::pin(self.weigh(policy, requests, read)).await?;
         }
         Ok(Some((selection, read)))
     }

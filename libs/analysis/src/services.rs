@@ -36,4 +36,4 @@ pub use graph_response::ServiceGraph;
 pub use history::{ServiceHistoryRequest, service_history};
 pub use list::{CallSummary, ServiceHealthRequest, list_calls, service_health};
 pub use suggestion::suggest;
-pub use tail_sampling::{TailSampling, tail_sampling_warning};
+pub use tail_sampling::DetectedSampler;

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use clew_api::operation_tree::{OperationFigures, OperationNode};
 use clew_model::Trace;
 use clew_model::otlp::view::kind;
-use clew_rollup::{RollupOptions, ServiceScope, stands_for, without_ids};
+use clew_rollup::{
+    RollupOptions, ServiceScope, TailSamplingPolicy, stands_for, to_minute, without_ids,
+};
 
 use self::critical_path::critical_parts;
 pub use self::critical_path::outline_path;
@@ -44,6 +46,8 @@ pub struct SampledPeriod {
     pub starts: Range<u64>,
     /// Quicker requests are left out.
     pub nanos_min: u64,
+    /// What a tail sampler keeps that records no weights.
+    pub policy: Option<Arc<TailSamplingPolicy>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +57,7 @@ struct OperationKey {
     callee: Option<Arc<str>>,
 }
 
+/// Each span counts with the sampling weight of its trace.
 #[derive(Debug, Clone, Copy, Default)]
 struct OperationSums {
     spans: f64,
@@ -77,6 +82,8 @@ struct TreeNode {
 pub struct OperationTree {
     endpoint: EndpointSelector,
     nodes: Vec<TreeNode>,
+    /// How many requests were added to the period, and to its baseline.
+    samples: [u64; 2],
     /// Whether some spans count for their parents.
     pub is_truncated: bool,
 }
@@ -86,12 +93,20 @@ impl OperationTree {
         let (service, operation) = (Arc::clone(&endpoint.service), Arc::clone(&endpoint.operation));
         let key = OperationKey { service, operation, callee: None };
         let root = TreeNode { key, depth: 0, children: BTreeMap::new(), sums: Default::default() };
-        OperationTree { endpoint, nodes: vec![root], is_truncated: false }
+        OperationTree { endpoint, nodes: vec![root], samples: [0; 2], is_truncated: false }
     }
 
-    /// Adds the requests that a trace has in a period.
-    pub fn add(&mut self, trace: &Trace, period: &SampledPeriod, options: &RollupOptions) {
+    /// Adds the requests that a trace has in a period. Its recorded sampling weight is `weight`.
+    pub fn add(
+        &mut self,
+        trace: &Trace,
+        weight: f64,
+        period: &SampledPeriod,
+        options: &RollupOptions,
+    ) {
         let tree = SpanTree::new(trace, options);
+        let policy = period.policy.as_deref().filter(|_| weight <= 1.0);
+        let weight = policy.map_or(weight, |policy| estimate_weight(&tree, policy));
         let EndpointSelector { service, scope, operation } = self.endpoint.clone();
         let is_named = |at: usize| {
             let span = &tree.spans[at];
@@ -108,11 +123,12 @@ impl OperationTree {
                 && !tree.ancestors(*at).take(DEPTH_MAX).any(is_named)
         });
         for request in requests.take(TRACE_REQUESTS_MAX) {
-            self.add_request(&tree, request, usize::from(period.is_baseline));
+            self.add_request(&tree, request, usize::from(period.is_baseline), weight);
         }
     }
 
-    fn add_request(&mut self, tree: &SpanTree<'_>, request: usize, side: usize) {
+    fn add_request(&mut self, tree: &SpanTree<'_>, request: usize, side: usize, weight: f64) {
+        self.samples[side] += 1;
         let (mut critical, start) = (vec![0; tree.spans.len()], tree.spans[request].period.start);
         for part in critical_parts(tree, request, |_| true) {
             critical[part.span] += part.period.end - part.period.start;
@@ -121,12 +137,12 @@ impl OperationTree {
         let mut pending = vec![(request, 0, true)];
         while let Some((at, node, is_own)) = pending.pop() {
             let (span, sums) = (&tree.spans[at], &mut self.nodes[node].sums[side]);
-            sums.critical_nanos += to_f64(critical[at]);
+            sums.critical_nanos += weight * to_f64(critical[at]);
             if is_own {
-                sums.spans += 1.0;
-                sums.failed += f64::from(span.failed());
-                sums.nanos += to_f64(span.period.nanos());
-                sums.offset_nanos += to_f64(span.period.start.saturating_sub(start));
+                sums.spans += weight;
+                sums.failed += weight * f64::from(span.failed());
+                sums.nanos += weight * to_f64(span.period.nanos());
+                sums.offset_nanos += weight * to_f64(span.period.start.saturating_sub(start));
             }
             for &child in &span.children {
                 let own = is_own.then(|| self.child_node(node, key_of(tree, child))).flatten();
@@ -154,10 +170,11 @@ impl OperationTree {
         Some(node)
     }
 
-    /// The number of requests in a period, and their mean duration in milliseconds.
+    /// The number of requests that were added to a period, and their mean duration in milliseconds.
     pub fn requests(&self, is_baseline: bool) -> (u64, f64) {
-        let OperationSums { spans, nanos, .. } = self.nodes[0].sums[usize::from(is_baseline)];
-        (crate::stats::to_count(spans), rounded(ratio(nanos, spans) / NANOS_PER_MS, 3))
+        let side = usize::from(is_baseline);
+        let OperationSums { spans, nanos, .. } = self.nodes[0].sums[side];
+        (self.samples[side], rounded(ratio(nanos, spans) / NANOS_PER_MS, 3))
     }
 
     /// Depth first. Empty if no request was added.
@@ -204,6 +221,17 @@ impl OperationTree {
         }
         listed
     }
+}
+
+/// The weight that a tail sampler did not record for a trace.
+fn estimate_weight(tree: &SpanTree<'_>, policy: &TailSamplingPolicy) -> f64 {
+    let has_failed = tree.spans.iter().any(|span| span.failed());
+    let root = tree.spans.iter().find(|span| span.parent.is_none()).filter(|_| !has_failed);
+    root.map_or(1.0, |root| {
+        let minute = to_minute(root.period.start);
+        let endpoint = (&*root.identity.name, root.name());
+        policy.success_weight(endpoint, root.period.nanos(), minute..minute.saturating_add(1))
+    })
 }
 
 fn key_of(tree: &SpanTree<'_>, at: usize) -> OperationKey {

@@ -78,5 +78,5 @@ pub use store::chunk::{decode_chunks, verify_chunks};
 pub use store::directory::{DIRECTORY_READ_BYTES, RollupDirectory};
 pub use store::table::SHORT_STEP_MINUTES;
 pub use store::writer::RollupWriter;
-pub use tail_sampling::{TailSampler, TailWeights};
+pub use tail_sampling::{TailSamplingPolicy, TailWeights};
 pub use usage::{AttributeOwner, UsageItem};

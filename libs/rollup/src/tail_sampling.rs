@@ -29,7 +29,7 @@ const WEIGHTED_FAMILIES: [SeriesFamily; 5] = [
 
 /// What a tail sampler keeps, as far as its traces show it.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct TailSampler {
+pub struct TailSamplingPolicy {
     /// The share of traces that it chooses by their ID, from each of these minutes on.
     pub rates: BTreeMap<Minute, f64>,
     /// It keeps all traces that take at least this long.
@@ -41,7 +41,7 @@ pub struct TailSampler {
     pub spared_endpoints: BTreeSet<(Arc<str>, Arc<str>)>,
 }
 
-impl TailSampler {
+impl TailSamplingPolicy {
     pub fn rate_at(&self, minute: Minute) -> f64 {
         self.rates.range(..=minute).next_back().map_or(1.0, |(_, rate)| *rate)
     }
@@ -59,6 +59,23 @@ impl TailSampler {
             from = to;
         }
         sum / f64::from(end - start)
+    }
+
+    /// The weight of a fast and successful trace through a service, in some minutes.
+    fn usual_weight(&self, service: &str, minutes: Range<Minute>) -> f64 {
+        self.services.get(service).map_or(1.0, |chosen| (chosen / self.mean_rate(minutes)).max(1.0))
+    }
+
+    /// The weight of a successful request to an endpoint, which took so long in some minutes.
+    pub fn success_weight(
+        &self,
+        (service, operation): (&str, &str),
+        nanos: u64,
+        minutes: Range<Minute>,
+    ) -> f64 {
+        let is_kept = self.slow_nanos.is_some_and(|slow| nanos >= slow)
+            || self.spared_endpoints.iter().any(|of| (&*of.0, &*of.1) == (service, operation));
+        if is_kept { 1.0 } else { self.usual_weight(service, minutes) }
     }
 
     /// What to read so that a selection can be [weighted](TailWeights): the selection with the
@@ -207,7 +224,7 @@ impl EventGroup {
 /// The weights for the rollup of one selection.
 #[derive(Debug)]
 pub struct TailWeights<'a> {
-    sampler: &'a TailSampler,
+    policy: &'a TailSamplingPolicy,
     selection: &'a RollupSelection,
     /// How many events were kept, and how many there were.
     totals: HashMap<(Minute, TraceGroup), (f64, f64)>,
@@ -216,15 +233,15 @@ pub struct TailWeights<'a> {
 }
 
 impl<'a> TailWeights<'a> {
-    /// `requests` has the second of the [selections](TailSampler::selections). If it is empty, every
+    /// `requests` has the second of the [selections](TailSamplingPolicy::selections). If it is empty, every
     /// fast and successful event is taken to be in such a trace.
     pub fn new(
-        sampler: &'a TailSampler,
+        policy: &'a TailSamplingPolicy,
         selection: &'a RollupSelection,
         requests: &Rollup,
     ) -> TailWeights<'a> {
         let mut weights = TailWeights {
-            sampler,
+            policy,
             selection,
             totals: HashMap::new(),
             slow_failures: HashMap::new(),
@@ -254,7 +271,7 @@ impl<'a> TailWeights<'a> {
                 _ if stats.errors > 0 => {
                     let sums =
                         self.slow_failures.entry((minute, Arc::clone(&group.service))).or_default();
-                    *sums = (sums.0 + self.sampler.count_slow(stats), sums.1 + stats.count);
+                    *sums = (sums.0 + self.policy.count_slow(stats), sums.1 + stats.count);
                 }
                 _ => {}
             }
@@ -264,10 +281,11 @@ impl<'a> TailWeights<'a> {
             let TraceGroup::Endpoint(service, operation) = endpoint else { continue };
             requests.errors = requests.errors.max(failures);
             let is_spared = self
-                .sampler
+                .policy
                 .spared_endpoints
                 .contains(&(Arc::clone(service), Arc::clone(operation)));
-            let weight = if is_spared { 1.0 } else { self.usual_weight(minute, service) };
+            let weight =
+                if is_spared { 1.0 } else { self.policy.usual_weight(service, self.step(minute)) };
             let (all, kept) =
                 (requests.count as f64, self.count_kept(minute, service, &requests) as f64);
             if all > 0.0 {
@@ -283,22 +301,15 @@ impl<'a> TailWeights<'a> {
         }
     }
 
-    fn rate(&self, minute: Minute) -> f64 {
+    /// The selected minutes of the step that begins with a minute.
+    fn step(&self, minute: Minute) -> Range<Minute> {
         let (Range { start, end }, step) = (self.selection.minutes.clone(), self.selection.step);
-        self.sampler.mean_rate(minute.max(start)..minute.saturating_add(step).min(end))
-    }
-
-    /// The weight of a fast and successful trace through a service.
-    fn usual_weight(&self, minute: Minute, service: &str) -> f64 {
-        self.sampler
-            .services
-            .get(service)
-            .map_or(1.0, |chosen| (chosen / self.rate(minute)).max(1.0))
+        minute.max(start)..minute.saturating_add(step).min(end)
     }
 
     /// How many events were kept for being slow or for having failed.
     fn count_kept(&self, minute: Minute, service: &Arc<str>, stats: &SeriesStats) -> u64 {
-        let slow = self.sampler.count_slow(stats);
+        let slow = self.policy.count_slow(stats);
         let failures = self.slow_failures.get(&(minute, Arc::clone(service)));
         let both = failures.map_or(0, |(slow, all)| share(stats.errors, *slow, *all));
         (slow.saturating_add(stats.errors) - both.min(slow)).min(stats.count)
@@ -309,10 +320,10 @@ impl<'a> TailWeights<'a> {
         let totals = group.traces.iter().find_map(|of| self.totals.get(&(minute, of.clone())));
         let weight = match totals.filter(|(arrived, _)| *arrived > 0.0) {
             Some((arrived, sent)) => (all * sent / arrived - kept) / (all - kept).max(1.0),
-            None => self.usual_weight(minute, &group.service),
+            None => self.policy.usual_weight(&group.service, self.step(minute)),
         };
         // Each weight is a series, so there must not be many different ones.
-        let weight = weight.min(self.rate(minute).recip()).max(1.0);
+        let weight = weight.min(self.policy.mean_rate(self.step(minute)).recip()).max(1.0);
         let scale = if weight < 20.0 { 10.0 } else { 1.0 };
         (weight * scale).round() / scale
     }
@@ -336,7 +347,7 @@ impl<'a> TailWeights<'a> {
             }
             for (series, group, stats, kept) in sampled {
                 let weights = [1.0, self.weight(minute, group, sums[group])];
-                let parts = self.sampler.split(series, stats, kept).into_iter().zip(weights);
+                let parts = self.policy.split(series, stats, kept).into_iter().zip(weights);
                 for (part, weight) in parts.filter(|(part, _)| part.count > 0) {
                     weighted.stats_mut(minute, &with_weight(series, weight)).merge(&part);
                 }
@@ -367,8 +378,8 @@ mod tests {
 
     const MILLI: u64 = 1_000_000;
 
-    fn sampler() -> TailSampler {
-        TailSampler {
+    fn policy() -> TailSamplingPolicy {
+        TailSamplingPolicy {
             rates: BTreeMap::from([(0, 0.1), (100, 0.01)]),
             slow_nanos: Some(1_000 * MILLI),
             services: BTreeMap::from([("web".into(), 1.0)]),
@@ -409,7 +420,7 @@ mod tests {
                 });
             }
         }
-        let weighted = TailWeights::new(&sampler(), &RollupSelection::ALL, &rollup).apply(&rollup);
+        let weighted = TailWeights::new(&policy(), &RollupSelection::ALL, &rollup).apply(&rollup);
         let sum = |(wanted, counts): &(RollupSeries, [u64; 3])| {
             let (mut samples, mut count, mut errors) = (0, 0.0, 0.0);
             let cells = weighted.minutes().flat_map(|(_, cells)| cells);
@@ -431,7 +442,16 @@ mod tests {
             .map(|(service, operation)| (requests(service, operation), [10, 5, 3]));
         assert_eq!(weigh(99, &cells), [(108.0, 5.0), (18.0, 5.0), (18.0, 5.0)]);
         assert_eq!(weigh(100, &cells)[0], (1_008.0, 5.0));
-        assert!((sampler().mean_rate(90..110) - 0.055).abs() < 1e-9);
+        assert!((policy().mean_rate(90..110) - 0.055).abs() < 1e-9);
+    }
+
+    #[test]
+    fn a_single_request_gets_the_weight_of_its_series() {
+        let weight =
+            |endpoint, millis: u64| policy().success_weight(endpoint, millis * MILLI, 99..100);
+        assert_eq!(weight(("web", "get"), 20), 10.0);
+        assert_eq!(weight(("web", "get"), 1_500), 1.0);
+        assert_eq!([weight(("web", "pay"), 20), weight(("batch", "get"), 20)], [1.0; 2]);
     }
 
     #[test]

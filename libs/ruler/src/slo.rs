@@ -20,10 +20,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use clew_analysis::TenantReader;
-use clew_analysis::services::TailSampling;
+use clew_analysis::services::DetectedSampler;
 use clew_coordinator::MissingSources;
 use clew_coordinator::queries::promql::SloProvider;
-use clew_model::TenantId;
+use clew_model::{ErrorKind, TenantId};
 use clew_promql::{Indicator, IndicatorCounts, SeriesLoader, SloObjective};
 use clew_rollup::{Minute, RollupSelection, RollupSeries, SeriesStats, ServiceSet};
 use clew_runtime::ServiceError;
@@ -33,6 +33,16 @@ use clew_slo::{
 
 use self::state::LoadedSlos;
 use crate::ruler::Ruler;
+
+/// Whether the counts of an SLO make up for a tail sampler that records no weights.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TailWeighting {
+    /// There is no such sampler, or the SLO looks fine even without the weights.
+    Unneeded,
+    Estimated,
+    /// A search has failed, so the SLO may look far worse than it is.
+    Unknown,
+}
 
 /// An SLO and its current state.
 #[derive(Debug, Clone)]
@@ -52,6 +62,7 @@ pub struct SloStatus {
     /// The same, but also once that no longer alerts.
     pub silent_since: Option<Minute>,
     pub(crate) history: SloHistory,
+    pub(crate) weighting: TailWeighting,
 }
 
 /// All SLOs of some tenants.
@@ -114,38 +125,63 @@ impl Ruler {
                     .and_then(|_| slo.indicator().effective_threshold(&options)),
                 absent_since: history.absent_since().filter(|_| missing.is_empty()),
                 silent_since: history.silent_since().filter(|_| missing.is_empty()),
+                weighting: TailWeighting::Unneeded,
                 history,
                 slo,
             })
         };
         let mut statuses = Vec::from_iter(slos.into_iter().filter_map(status));
-        Box::pin(self.undo_tail_sampling(tenant, &mut statuses)).await;
+        if let Err(error) = Box::pin(self.undo_tail_sampling(tenant, &mut statuses)).await {
+            DetectedSampler::mark_unknown(&error, missing);
+        }
         Ok(statuses)
     }
 
     /// Weights the SLOs that look bad, if a tail sampler has dropped their good requests without
     /// saying so. That takes searches, and can only make an SLO look better.
-    async fn undo_tail_sampling(&self, tenant: &TenantId, statuses: &mut [SloStatus]) {
+    async fn undo_tail_sampling(
+        &self,
+        tenant: &TenantId,
+        statuses: &mut [SloStatus],
+    ) -> Result<(), ServiceError> {
         let looks_bad = |of: &&mut SloStatus| {
             of.state.burning.page || of.state.burning.ticket || of.state.budget_left < 0.5
         };
         let mut statuses = Vec::from_iter(statuses.iter_mut().filter(looks_bad));
         if statuses.is_empty() {
-            return;
+            return Ok(());
+        }
+        for status in &mut statuses {
+            status.weighting = TailWeighting::Unknown;
         }
         let reader = TenantReader::new(&self.coordinator, std::slice::from_ref(tenant));
         let end = self.next_minute();
         let minutes = end - 1..end;
-        let Some(sampling) = TailSampling::find_or_none(reader, minutes).await else { return };
+        let Some(sampler) = DetectedSampler::find(reader, minutes).await? else {
+            for status in statuses {
+                status.weighting = TailWeighting::Unneeded;
+            }
+            return Ok(());
+        };
         statuses.sort_by_key(|of| (!of.state.burning.page, !of.state.burning.ticket));
         let deadline = self.deps.clock.monotonic() + self.coordinator.query_timeout() / 3;
+        let mut result = Ok(());
         for status in statuses {
             let left = deadline.saturating_sub(self.deps.clock.monotonic());
-            let weigh = Box::pin(sampling.weigh_history(reader, &status.slo, &status.history));
-            let Some(Ok(history)) = self.deps.clock.timeout(left, weigh).await else { return };
-            status.state = BudgetState::from_history(&status.slo, &history);
-            status.history = history;
+            let weigh = Box::pin(sampler.weigh_history(reader, &status.slo, &status.history));
+            let too_slow =
+                || ServiceError::new(ErrorKind::Unavailable, "timeout", "the search took too long");
+            let weighed = self.deps.clock.timeout(left, weigh).await.ok_or_else(too_slow)?;
+            match weighed {
+                Ok(history) => {
+                    status.state = BudgetState::from_history(&status.slo, &history);
+                    (status.history, status.weighting) = (history, TailWeighting::Estimated);
+                }
+                // One filter that exceeds a limit must not hold back the alerts of the others.
+                Err(error) => result = Err(error),
+            }
         }
+        result
     }
 
     /// The filters of an SLO for rollups, unless these lack a field that it needs.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_model::TraceId;
-use clew_rollup::{Minute, TailSampler};
+use clew_rollup::{Minute, TailSamplingPolicy};
 
 /// A log-likelihood ratio that chance reaches about once in 100,000 times.
 const EVIDENCE_MIN: f64 = 14.0;
@@ -16,9 +16,15 @@ const EVIDENCE_MIN: f64 = 14.0;
 /// No rate is estimated from fewer traces.
 const TRACES_MIN: usize = 8;
 
-/// A sampler that chooses more hardly distorts anything. Up to this rate, it chooses few traces in the
-/// upper half of the IDs.
-const RATE_MAX: f64 = 0.55;
+/// A sampler that chooses more makes no share more than a fifth too high.
+const RATE_MAX: f64 = 0.85;
+
+/// The lowest position from which a trace is taken to be kept by a policy. Just above a low rate, it may
+/// have been chosen at an earlier, higher one.
+const SPARED_POSITION_MIN: f64 = 0.55;
+
+/// A chi-square of 16 bins that few unsampled tenants reach with any of the 256 kinds of salt.
+const UNEVENNESS_MIN: f64 = 50.0;
 
 /// Rates that differ by less than this factor are taken to be the same.
 const RATE_CHANGE_MIN: f64 = 1.5;
@@ -53,6 +59,24 @@ impl LatestRate {
 
 fn are_near(a: f64, b: f64) -> bool {
     a.max(b) < RATE_CHANGE_MIN * a.min(b)
+}
+
+/// The position beyond which only a policy can have kept a trace.
+fn spared_position(rate: f64) -> f64 {
+    // The rate is an estimate.
+    (rate * 1.05).max(SPARED_POSITION_MIN)
+}
+
+/// Continues a 64-bit FNV-1a hash.
+fn fnv(state: u64, bytes: &[u8]) -> u64 {
+    bytes.iter().fold(state, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3))
+}
+
+/// Pearson's chi-square of some hashes in 16 equal bins.
+fn unevenness(hashes: impl ExactSizeIterator<Item = u64>) -> f64 {
+    let (all, mut bins) = (hashes.len() as f64, [0.0f64; 16]);
+    hashes.for_each(|hash| bins[usize::from(hash.to_be_bytes()[0] >> 4)] += 1.0);
+    bins.iter().map(|count| count * count).sum::<f64>() * 16.0 / all.max(1.0) - all
 }
 
 /// The rate that explains some IDs best.
@@ -93,6 +117,14 @@ pub enum SamplingScheme {
     Randomness,
     /// Keeps the lowest FNV-1a hashes, as the collector's policy `probabilistic` with its default salt.
     SaltedHash,
+    /// The same with another `hash_salt`. FNV-1a mixes its input only into the lowest byte of its state,
+    /// so the rest of the state after the salt just adds a constant to all hashes.
+    CustomSaltHash {
+        /// The lowest byte of that state.
+        state: u8,
+        /// The hash from this byte alone at which the chosen ones begin.
+        start: u64,
+    },
 }
 
 impl SamplingScheme {
@@ -103,10 +135,10 @@ impl SamplingScheme {
                 !id.0[9..].iter().fold(0u64, |bits, byte| (bits | u64::from(*byte)) << 8)
             }
             SamplingScheme::SaltedHash => {
-                let bytes = b"default-hash-seed".iter().chain(&id.0);
-                let step =
-                    |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-                bytes.fold(0xcbf2_9ce4_8422_2325, step)
+                fnv(fnv(0xcbf2_9ce4_8422_2325, b"default-hash-seed"), &id.0)
+            }
+            SamplingScheme::CustomSaltHash { state, start } => {
+                fnv(u64::from(state), &id.0).wrapping_sub(start)
             }
         };
         (rank as f64 + 1.0) / u64::MAX as f64
@@ -116,9 +148,34 @@ impl SamplingScheme {
         traces.iter().map(|trace| self.position(trace.id)).collect()
     }
 
-    /// Whether only a policy can have kept a trace, whatever the rate was.
-    fn is_spared(self, trace: &KeptTrace) -> bool {
-        self.position(trace.id) > RATE_MAX
+    /// Whether only a policy can have kept a trace.
+    fn is_spared(self, rate: f64, trace: &KeptTrace) -> bool {
+        self.position(trace.id) > spared_position(rate)
+    }
+
+    /// The salt under which the hashes of many of some traces lie side by side.
+    fn fit_salt(traces: &[KeptTrace]) -> Option<SamplingScheme> {
+        let hashes = |state: u8| traces.iter().map(move |of| fnv(u64::from(state), &of.id.0));
+        let (_, state) = (0..=u8::MAX)
+            .map(|state| (unevenness(hashes(state)), state))
+            .filter(|(unevenness, _)| *unevenness >= UNEVENNESS_MIN)
+            .max_by(|a, b| a.0.total_cmp(&b.0))?;
+        let fit_from = |start: u64| {
+            (
+                RateFit::new(&SamplingScheme::CustomSaltHash { state, start }.positions(traces)),
+                start,
+            )
+        };
+        let (fit, first) =
+            hashes(state).map(fit_from).max_by(|a, b| a.0.evidence.total_cmp(&b.0.evidence))?;
+        // The range begins a little before its first trace, by about the gaps between the next ones.
+        let mut offsets = Vec::from_iter(hashes(state).map(|hash| hash.wrapping_sub(first)));
+        offsets.sort_unstable();
+        let gap = offsets.get(TRACES_MIN - 1)? / (TRACES_MIN as u64 - 1);
+        // Every state and every start was another chance of a fit.
+        let evidence_min = EVIDENCE_MIN + (256.0 * traces.len() as f64).ln();
+        (fit.evidence >= evidence_min)
+            .then_some(SamplingScheme::CustomSaltHash { state, start: first.wrapping_sub(gap) })
     }
 
     /// The scheme by which many of some successful traces were chosen, and its rate. The newest come first.
@@ -128,7 +185,7 @@ impl SamplingScheme {
         if values.len() < traces.len().min(100) / 2 {
             return None;
         }
-        [SamplingScheme::Randomness, SamplingScheme::SaltedHash].into_iter().find_map(|scheme| {
+        let fit = |scheme: SamplingScheme| {
             let rate = RateFit::new(&scheme.positions(traces)).rate;
             if rate >= 1.0 {
                 return None;
@@ -136,7 +193,10 @@ impl SamplingScheme {
             // The newest traces may all have been kept for being slow.
             let latest = scheme.latest_rate(traces).filter(|latest| latest.rate < 1.0);
             Some((scheme, latest.unwrap_or(LatestRate { rate, since: None, traces: traces.len() })))
-        })
+        };
+        fit(SamplingScheme::Randomness)
+            .or_else(|| fit(SamplingScheme::SaltedHash))
+            .or_else(|| fit(SamplingScheme::fit_salt(traces)?))
     }
 
     /// `None` if there are too few traces to tell. The newest come first.
@@ -159,24 +219,43 @@ impl SamplingScheme {
         (whole.rate < 1.0 || traces.len() >= 4 * TRACES_MIN).then_some(latest)
     }
 
-    /// Whether traces like these are kept whatever their ID. Head sampling spares none.
-    pub fn spares<'a>(self, traces: impl IntoIterator<Item = &'a KeptTrace>) -> bool {
-        let (spared, all) = traces.into_iter().fold((0, 0), |(spared, all), trace| {
-            (spared + usize::from(self.is_spared(trace)), all + 1)
+    /// How many of some traces only a policy can have kept. `None` if that is far less than if it kept
+    /// all traces like these.
+    fn count_spared<'a>(
+        self,
+        rate: f64,
+        traces: impl IntoIterator<Item = &'a KeptTrace>,
+    ) -> Option<u32> {
+        let (spared, all) = traces.into_iter().fold((0u32, 0u32), |(spared, all), trace| {
+            (spared + u32::from(self.is_spared(rate, trace)), all + 1)
         });
-        spared >= 3 && spared * 5 >= all
+        let expected = f64::from(all) * (1.0 - spared_position(rate));
+        (f64::from(spared) * 2.25 >= expected).then_some(spared)
+    }
+
+    /// Whether a sampler decides after the traces have ended, which one trace that it kept for having
+    /// failed shows, or a threshold for slow ones. Head sampling spares none. If it drops failed traces
+    /// like all others, weights would hide failures.
+    pub fn is_tail_sampler(self, policy: &TailSamplingPolicy, failed: &[KeptTrace]) -> bool {
+        let rate = policy.rate_at(Minute::MAX);
+        // So few may all lie among the chosen ones, although they would have been kept anyway.
+        let is_inconclusive = failed.len() < 3;
+        match self.count_spared(rate, failed) {
+            Some(1..) => true,
+            Some(0) | None => is_inconclusive && policy.slow_nanos.is_some(),
+        }
     }
 
     /// The share of some traces that were chosen by their ID. `None` if chance explains it, so that
     /// traces like these are not sampled.
     pub fn chosen_share<'a>(
         self,
-        sampler: &TailSampler,
+        policy: &TailSamplingPolicy,
         traces: impl IntoIterator<Item = &'a KeptTrace>,
     ) -> Option<f64> {
         let (mut all, mut chosen, mut expected, mut variance) = (0.0, 0.0, 0.0, 0.0);
         for trace in traces {
-            let rate = sampler.rate_at(trace.start);
+            let rate = policy.rate_at(trace.start);
             if rate < 1.0 {
                 all += 1.0;
                 chosen += f64::from(u8::from(self.position(trace.id) <= rate));
@@ -190,13 +269,17 @@ impl SamplingScheme {
     }
 
     /// The shortest duration from which on some successful traces were kept whatever their ID.
-    pub fn slow_nanos<'a>(self, traces: impl IntoIterator<Item = &'a KeptTrace>) -> Option<u64> {
+    pub fn slow_nanos<'a>(
+        self,
+        rate: f64,
+        traces: impl IntoIterator<Item = &'a KeptTrace>,
+    ) -> Option<u64> {
         let mut traces = Vec::from_iter(traces);
         traces.sort_by_key(|trace| std::cmp::Reverse(trace.nanos));
         // The log-likelihood ratio of that, if other policies keep one in twenty of the faster traces.
         let (mut evidence, mut best) = (0.0, (4.0, None));
         for trace in traces {
-            evidence += if self.is_spared(trace) { 3.0 } else { -0.6 };
+            evidence += if self.is_spared(rate, trace) { 3.0 } else { spared_position(rate).ln() };
             if evidence > best.0 {
                 best = (evidence, Some(trace.nanos));
             }
@@ -205,7 +288,7 @@ impl SamplingScheme {
     }
 
     /// What the traces of [`SamplingScheme::detect`] show of a sampler. It has no services yet.
-    pub fn describe(self, latest: LatestRate, traces: &[KeptTrace]) -> TailSampler {
+    pub fn describe(self, latest: LatestRate, traces: &[KeptTrace]) -> TailSamplingPolicy {
         let traces = &traces[..latest.traces.min(traces.len())];
         // Those that were chosen by their ID are a fair sample of all traffic.
         let chosen = traces.iter().filter(|trace| self.position(trace.id) <= latest.rate);
@@ -217,35 +300,41 @@ impl SamplingScheme {
             endpoints.entry(&trace.endpoint).or_default().push(trace);
         }
         let is_sampled = |of: &[&KeptTrace]| {
-            of.iter().filter(|trace| self.position(trace.id) <= latest.rate).count() * 2 > of.len()
+            let chosen = of.iter().filter(|trace| self.position(trace.id) <= latest.rate).count();
+            chosen as f64 > of.len() as f64 * latest.rate.midpoint(1.0)
         };
-        endpoints.retain(|_, of| self.spares(of.iter().copied()) && !is_sampled(of));
+        endpoints.retain(|_, of| {
+            let spared = self.count_spared(latest.rate, of.iter().copied());
+            spared.is_some_and(|spared| spared >= 3) && !is_sampled(of)
+        });
         let spared_endpoints = BTreeSet::from_iter(endpoints.into_keys().cloned());
         let longer = traces.iter().filter(|trace| trace.nanos > usual);
-        TailSampler {
+        TailSamplingPolicy {
             rates: BTreeMap::from([(0, latest.rate)]),
-            slow_nanos: self
-                .slow_nanos(longer.filter(|of| !spared_endpoints.contains(&of.endpoint))),
+            slow_nanos: self.slow_nanos(
+                latest.rate,
+                longer.filter(|of| !spared_endpoints.contains(&of.endpoint)),
+            ),
             services: BTreeMap::new(),
             spared_endpoints,
         }
     }
 
-    /// The [services](TailSampler::services) of a sampler, from some successful traces.
+    /// The [services](TailSamplingPolicy::services) of a sampler, from some successful traces.
     pub fn sampled_services(
         self,
-        sampler: &TailSampler,
+        policy: &TailSamplingPolicy,
         traces: &[KeptTrace],
     ) -> BTreeMap<Arc<str>, f64> {
         let is_usual = |trace: &&KeptTrace| {
-            sampler.slow_nanos.is_none_or(|slow| trace.nanos < slow)
-                && !sampler.spared_endpoints.contains(&trace.endpoint)
+            policy.slow_nanos.is_none_or(|slow| trace.nanos < slow)
+                && !policy.spared_endpoints.contains(&trace.endpoint)
         };
         let mut services = BTreeMap::<_, Vec<&KeptTrace>>::new();
         for trace in traces.iter().filter(is_usual) {
             trace.services.iter().for_each(|name| services.entry(name).or_default().push(trace));
         }
-        let shares = services.into_iter().map(|(name, of)| (name, self.chosen_share(sampler, of)));
+        let shares = services.into_iter().map(|(name, of)| (name, self.chosen_share(policy, of)));
         shares.filter_map(|(name, share)| Some((Arc::clone(name), share?))).collect()
     }
 }
@@ -296,17 +385,54 @@ mod tests {
             let (found, latest) = SamplingScheme::detect(&traces).unwrap();
             assert_eq!((found, latest.since), (scheme, None), "seed {seed}");
             assert!((latest.rate / 0.05 - 1.0).abs() < 0.1, "seed {seed}: {latest:?}");
-            let sampler = scheme.describe(latest, &traces);
+            let policy = scheme.describe(latest, &traces);
             assert_eq!(
-                sampler.slow_nanos.map(|nanos| nanos / 1_000_000),
+                policy.slow_nanos.map(|nanos| nanos / 1_000_000),
                 Some(1_000),
                 "seed {seed}"
             );
-            assert_eq!(sampler.spared_endpoints, BTreeSet::from([("batch".into(), "get".into())]));
-            let services = scheme.sampled_services(&sampler, &traces);
+            assert_eq!(policy.spared_endpoints, BTreeSet::from([("batch".into(), "get".into())]));
+            let services = scheme.sampled_services(&policy, &traces);
             assert_eq!(Vec::from_iter(services.keys().map(|name| &**name)), ["web"]);
-            assert!(scheme.spares(&all));
-            assert!(!scheme.spares(&kept(seed, |trace| scheme.position(trace.id) <= 0.5)));
+            assert!(scheme.is_tail_sampler(&policy, &all));
+            let head_sampled = kept(seed, |trace| scheme.position(trace.id) <= 0.5);
+            assert!(!scheme.is_tail_sampler(&policy, &head_sampled));
+        }
+    }
+
+    #[test]
+    fn the_rate_shows_with_any_salt_and_up_to_three_quarters() {
+        for (seed, salt) in (0..).zip(["default-hash-seed", "eu-1", "another salt"]) {
+            let state = fnv(0xcbf2_9ce4_8422_2325, salt.as_bytes());
+            for rate in [0.05, 0.5, 0.75] {
+                let is_chosen = |id: TraceId| fnv(state, &id.0) as f64 <= rate * u64::MAX as f64;
+                let traces = kept(seed, |trace| is_chosen(trace.id) || trace.nanos > 1_000_000);
+                let (scheme, latest) = SamplingScheme::detect(&traces).unwrap();
+                assert!((latest.rate / rate - 1.0).abs() < 0.1, "{salt} {rate}: {latest:?}");
+                let policy = scheme.describe(latest, &traces);
+                assert!(scheme.is_tail_sampler(&policy, &kept(9, |_| true)), "{salt} {rate}");
+                let head_sampled = kept(9, |trace| is_chosen(trace.id));
+                assert!(!scheme.is_tail_sampler(&policy, &head_sampled), "{salt} {rate}");
+            }
+        }
+    }
+
+    #[test]
+    fn one_failed_trace_or_the_slow_ones_show_a_tail_sampler() {
+        let scheme = SamplingScheme::Randomness;
+        let rates = BTreeMap::from([(0, 0.1)]);
+        let policy = TailSamplingPolicy { rates, ..TailSamplingPolicy::default() };
+        let keeps_slow = TailSamplingPolicy { slow_nanos: Some(1_000_000), ..policy.clone() };
+        let spared = kept(0, |trace| scheme.position(trace.id) > 0.6);
+        let chosen = kept(0, |trace| scheme.position(trace.id) <= 0.1);
+        for (failed, expected) in [
+            (&spared[..1], [true, true]),
+            (&chosen[..0], [false, true]),
+            (&chosen[..2], [false, true]),
+            (&chosen[..3], [false, false]),
+        ] {
+            let found = [&policy, &keeps_slow].map(|of| scheme.is_tail_sampler(of, failed));
+            assert_eq!(found, expected, "{failed:?}");
         }
     }
 

@@ -20,6 +20,7 @@ use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
+use crate::tail_sampler::find_sampler;
 
 impl QueryHandler for ChangesQuery {
     const ROUTE: &str = "changes";
@@ -47,7 +48,10 @@ impl QueryHandler for ChangesQuery {
             is_hourly: self.hourly == Some(true),
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
-        let PartialResult { value, missing } = find_changes(reader, &request).await?;
+        let sampler = find_sampler(api, tenants, &request.window).await?;
+        let reader = reader.with_sampler(sampler.value.as_ref());
+        let PartialResult { value, mut missing } = find_changes(reader, &request).await?;
+        missing.merge(sampler.missing);
         Ok(PartialResult {
             value: build_response(&value, PartialNotice::new(missing.message())),
             missing,

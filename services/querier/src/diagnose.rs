@@ -7,7 +7,6 @@ use clew_analysis::diagnose::{
     BadRequestSample, DiagnoseRequest, DiagnosisQuery, PreliminaryDiagnosis, begin_diagnosis,
     finish_diagnosis,
 };
-use clew_analysis::services::TailSampling;
 use clew_api::diagnose::{DEFAULT_QUANTILE, DiagnoseQuery, DiagnoseResponse, Symptom};
 use clew_api::params::ParamError;
 use clew_api::{PartialNotice, parse_variant};
@@ -25,6 +24,7 @@ use crate::http::results_cache::{CacheableResult, ResultKey};
 use crate::incidents::mark_expected_causes;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
+use crate::tail_sampler::find_sampler;
 
 impl QueryHandler for DiagnoseQuery {
     const ROUTE: &str = "diagnose";
@@ -54,12 +54,13 @@ impl QueryHandler for DiagnoseQuery {
             }
             Some(name) => {
                 let slo = find_slo(api, tenants, &name, request.query.service.as_deref()).await?;
-                let sampling =
-                    TailSampling::find_or_none(reader, request.query.window.clone()).await;
-                let reader = reader.with_tail_sampling(sampling.as_ref());
+                let sampler = find_sampler(api, tenants, &request.query.window).await?;
+                let reader = reader.with_sampler(sampler.value.as_ref());
                 let mut sample =
                     BadRequestSample::read(reader, &slo, &request.query.window).await?;
-                Box::pin(sample.diagnose(reader, &slo, request.query)).await?
+                let mut diagnosis = Box::pin(sample.diagnose(reader, &slo, request.query)).await?;
+                diagnosis.missing.merge(sampler.missing);
+                diagnosis
             }
         };
         let mut response = build_response(&value, PartialNotice::new(missing.message()));
@@ -79,9 +80,10 @@ async fn begin_shared(
     let key = ResultKey::of_request(DiagnoseQuery::ROUTE, tenants, request);
     let read = Box::pin(async {
         let reader = TenantReader::new(&api.coordinator, tenants);
-        let sampling = TailSampling::find_or_none(reader, request.query.window.clone()).await;
-        let reader = reader.with_tail_sampling(sampling.as_ref());
-        let PartialResult { value, missing } = begin_diagnosis(reader, request).await?;
+        let sampler = find_sampler(api, tenants, &request.query.window).await?;
+        let reader = reader.with_sampler(sampler.value.as_ref());
+        let PartialResult { value, mut missing } = begin_diagnosis(reader, request).await?;
+        missing.merge(sampler.missing);
         Ok(PartialResult { value: Arc::new(value), missing })
     });
     Ok(api.diagnoses.get_or_run(key, clock, &freshness, read).await?.body)

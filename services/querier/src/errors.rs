@@ -14,6 +14,7 @@ use clew_api::{PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
 use clew_coordinator::PartialResult;
 use clew_diagnose::encode::time;
 use clew_diagnose::errors::ErrorGroup;
+use clew_model::otlp::round_count;
 use clew_model::time::format_rfc3339_with;
 use clew_model::{TenantId, UnixNanos};
 use clew_rollup::ServiceIdentity;
@@ -25,6 +26,7 @@ use crate::http::query_string::QueryParams;
 use crate::mutes::mark_muted_groups;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
+use crate::tail_sampler::find_sampler;
 
 /// Number of versions, and of entry points, that a group lists.
 const BREAKDOWN_MAX: usize = 10;
@@ -67,7 +69,16 @@ impl QueryHandler for ErrorsQuery {
             has_only_growing: self.growing_only == Some(true),
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
-        let PartialResult { value, missing } = group_errors(reader, &request).await?;
+        let mut report = group_errors(reader, &request).await?;
+        if report.value.has_frequent_rejections() {
+            let sampler = find_sampler(api, tenants, &request.window).await?;
+            if sampler.value.is_some() {
+                report =
+                    group_errors(reader.with_sampler(sampler.value.as_ref()), &request).await?;
+            }
+            report.missing.merge(sampler.missing);
+        }
+        let PartialResult { value, missing } = report;
         // It may have been widened to whole hours.
         request.window = value.window.clone();
         let mut response = build_response(&request, &value, PartialNotice::new(missing.message()));
@@ -82,11 +93,6 @@ impl QueryHandler for ErrorsQuery {
 
 fn format_millis(nanos: u64) -> String {
     format_rfc3339_with(UnixNanos(nanos), Duration::from_millis(1))
-}
-
-#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a sum of weights")]
-fn round_count(count: f64) -> u64 {
-    count.round() as u64
 }
 
 fn build_response(

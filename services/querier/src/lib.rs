@@ -36,6 +36,7 @@ mod scope;
 mod search_syntax;
 mod services;
 mod state;
+mod tail_sampler;
 mod tempo;
 mod trace_reader;
 mod ui;

@@ -2,6 +2,7 @@
 
 use clew_analysis::TenantReader;
 use clew_analysis::operation_tree::{OperationTreeRequest, read_operation_tree};
+use clew_api::PartialNotice;
 use clew_api::operation_tree::OperationTreeQuery;
 use clew_model::TenantId;
 use clew_rollup::truncate_text;
@@ -12,6 +13,7 @@ use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
+use crate::tail_sampler::find_sampler;
 
 impl QueryHandler for OperationTreeQuery {
     const ROUTE: &str = "operation_tree";
@@ -46,7 +48,12 @@ impl QueryHandler for OperationTreeQuery {
             operation: self.operation.map(|name| truncate_text(&name).to_owned()),
             is_slowest: self.slowest == Some(true),
         };
-        Ok(Box::pin(read_operation_tree(TenantReader::new(&api.coordinator, tenants), &request))
-            .await?)
+        let sampler = find_sampler(api, tenants, &request.window).await?;
+        let reader =
+            TenantReader::new(&api.coordinator, tenants).with_sampler(sampler.value.as_ref());
+        let mut tree = Box::pin(read_operation_tree(reader, &request)).await?;
+        tree.missing.merge(sampler.missing);
+        tree.value.partial = PartialNotice::new(tree.missing.message());
+        Ok(tree)
     }
 }

@@ -80,6 +80,7 @@ impl QuerierConfig {
         let results = ResultsCache::new(caches, CacheKind::Responses);
         let diagnoses = ResultsCache::new(caches, CacheKind::Diagnoses);
         let graphs = ResultsCache::new(caches, CacheKind::Graphs);
+        let samplers = ResultsCache::new(caches, CacheKind::Samplers);
         let usage_samples = UsageSampleCache::new(caches);
         let api = Arc::new(QuerierState {
             config: self,
@@ -92,6 +93,7 @@ impl QuerierConfig {
             results,
             diagnoses,
             graphs,
+            samplers,
             usage_samples,
             ruler,
         });

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use clew_analysis::TenantReader;
 use clew_analysis::services::{
     ExcerptRequest, ServiceGraph, ServiceGraphRequest, ServiceHealthRequest, ServiceHistoryRequest,
-    TailSampling, list_scopes, service_graph, service_health, service_history,
+    list_scopes, service_graph, service_health, service_history,
 };
 use clew_api::params::{DEFAULT_LOOKBACK, ParamError, TimeRangeParams};
-use clew_api::parse_variant;
 use clew_api::services::{
     HISTORY_NAMES_MAX, HISTORY_STEPS, NodeKind, ScopesQuery, ServiceGraphQuery, ServiceHealthQuery,
     ServiceHealthResponse, ServiceHistoryQuery,
 };
+use clew_api::{PartialNotice, parse_variant};
 use clew_coordinator::request::metrics::check_range;
 use clew_coordinator::{PartialResult, ReadFreshness};
 use clew_model::{TenantId, TimeRange};
@@ -28,6 +28,7 @@ use crate::http::results_cache::{CacheableResult, ResultKey};
 use crate::owners::add_owners;
 use crate::scope::resolve_scope;
 use crate::state::QuerierState;
+use crate::tail_sampler::find_sampler;
 
 /// Maximum number of names that add to the overview of a graph.
 const EXCERPT_NAMES_MAX: usize = 100;
@@ -55,12 +56,15 @@ impl QueryHandler for ServiceHealthQuery {
         let mut health = service_health(reader, request.clone()).await?;
         let ServiceHealthResponse { services, estimated, .. } = &health.value;
         let has_failures = services.iter().any(|of| of.summary.traffic.failures > 0.0);
-        if has_failures
-            && !*estimated
-            && let Some(sampling) = TailSampling::find_or_none(reader, minutes.clone()).await
-        {
-            health = service_health(reader.with_tail_sampling(Some(&sampling)), request).await?;
-            health.value.partial.message.get_or_insert_with(|| sampling.warning());
+        if has_failures && !*estimated {
+            let PartialResult { value, missing } = find_sampler(api, tenants, &minutes).await?;
+            if let Some(sampler) = value {
+                health = service_health(reader.with_sampler(Some(&sampler)), request).await?;
+                health.value.partial.message.get_or_insert_with(|| sampler.warning());
+            } else {
+                health.missing.merge(missing);
+                health.value.partial = PartialNotice::new(health.missing.message());
+            }
         }
         add_owners(api, tenants, minutes, self.owner.as_deref(), &mut health.value).await?;
         Ok(health)
@@ -135,12 +139,13 @@ async fn shared_graph(
     let read = Box::pin(async {
         let reader = TenantReader::new(&api.coordinator, tenants);
         let mut graph = service_graph(reader, request.clone(), &limits, clock).await?;
-        if graph.value.has_unweighted_failures()
-            && let Some(sampling) =
-                TailSampling::find_or_none(reader, request.minutes.clone()).await
-        {
-            let reader = reader.with_tail_sampling(Some(&sampling));
-            graph = service_graph(reader, request, &limits, clock).await?;
+        if graph.value.has_unweighted_failures() {
+            let sampler = find_sampler(api, tenants, &request.minutes).await?;
+            if sampler.value.is_some() {
+                let reader = reader.with_sampler(sampler.value.as_ref());
+                graph = service_graph(reader, request, &limits, clock).await?;
+            }
+            graph.missing.merge(sampler.missing);
         }
         let PartialResult { value, missing } = graph;
         Ok(PartialResult { value: Arc::new(value), missing })
@@ -186,8 +191,12 @@ impl QueryHandler for ServiceHistoryQuery {
             steps_max: self.steps.unwrap_or(HISTORY_STEPS.default).clamp(1, HISTORY_STEPS.max),
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
-        let sampling = TailSampling::find_or_none(reader, request.minutes.clone()).await;
-        Ok(service_history(reader.with_tail_sampling(sampling.as_ref()), request).await?)
+        let sampler = find_sampler(api, tenants, &request.minutes).await?;
+        let mut history =
+            service_history(reader.with_sampler(sampler.value.as_ref()), request).await?;
+        history.missing.merge(sampler.missing);
+        history.value.partial = PartialNotice::new(history.missing.message());
+        Ok(history)
     }
 }
 

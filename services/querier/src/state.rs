@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::response::Response;
 use bytes::Bytes;
 use clew_analysis::diagnose::PreliminaryDiagnosis;
-use clew_analysis::services::ServiceGraph;
+use clew_analysis::services::{DetectedSampler, ServiceGraph};
 use clew_analysis::usage::UsageSampleCache;
 use clew_coordinator::{ESTIMATED, EXPIRED, MissingSources, QueryCoordinator, THINNED};
 use clew_ruler::Ruler;
@@ -38,6 +38,7 @@ pub(crate) struct QuerierState {
     pub(crate) results: ResultsCache<Bytes>,
     pub(crate) graphs: ResultsCache<Arc<ServiceGraph>>,
     pub(crate) diagnoses: ResultsCache<Arc<PreliminaryDiagnosis>>,
+    pub(crate) samplers: ResultsCache<Option<DetectedSampler>>,
     pub(crate) usage_samples: UsageSampleCache,
     pub(crate) ruler: Arc<Ruler>,
 }

@@ -1,7 +1,6 @@
 //! `GET /api/usage`: who sends how much, and whose instrumentation is broken.
 
 use clew_analysis::TenantReader;
-use clew_analysis::services::tail_sampling_warning;
 use clew_analysis::usage::{RuleWriter, UsageRequest, report_usage};
 use clew_api::usage::{USAGE_LIMIT, UsageQuery};
 use clew_model::TenantId;
@@ -13,6 +12,7 @@ use crate::http::query_string::QueryParams;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::services::resolve_minutes;
 use crate::state::QuerierState;
+use crate::tail_sampler::find_sampler;
 
 impl QueryHandler for UsageQuery {
     const ROUTE: &str = "usage";
@@ -45,7 +45,9 @@ impl QueryHandler for UsageQuery {
         let reader = TenantReader::new(&api.coordinator, tenants);
         let mut usage = report_usage(reader, &request, &api.usage_samples).await?;
         if usage.value.partial.message.is_none() {
-            usage.value.partial.message = tail_sampling_warning(reader, request.minutes).await;
+            // Its figures are those that arrived, so they are complete even if the search fails.
+            let sampler = find_sampler(api, tenants, &request.minutes).await?.value;
+            usage.value.partial.message = sampler.map(|sampler| sampler.warning());
         }
         Ok(usage)
     }

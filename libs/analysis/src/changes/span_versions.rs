@@ -13,6 +13,7 @@ use clew_diagnose::changes::{
     RequestStats, ServiceRelease, StepCounts, VersionTable, VersionTraffic,
 };
 use clew_model::ErrorKind;
+use clew_model::otlp::round_count;
 use clew_model::semconv::{VERSION_ATTRIBUTES, VersionAttribute};
 use clew_rollup::{MINUTE_NANOS, Minute, ServiceIdentity, ServiceScope};
 use clew_runtime::ServiceError;
@@ -121,7 +122,7 @@ impl<'a> SpanVersionReader<'a> {
                     let counted = starts.zip(&series.values).filter(|(_, count)| **count >= 1.0);
                     let counts: StepCounts = counted
                         .filter_map(|(at, count)| {
-                            Some((self.timeline.step_at(at)?, to_count(*count)))
+                            Some((self.timeline.step_at(at)?, round_count(*count)))
                         })
                         .collect();
                     let traffic = found
@@ -258,8 +259,15 @@ impl<'a> SpanVersionReader<'a> {
         for (name, seconds, _) in by_name(&self.run(&query, minutes, whole, mode, missing).await?) {
             durations.entry(name).or_default().push(seconds * 1e3);
         }
-        for (name, ms) in durations {
-            let stats = stats.entry(name).or_default();
+        for (name, mut ms) in durations {
+            let stats = stats.entry(Arc::clone(&name)).or_default();
+            if let Some(policy) = self.reader.sampling_policy() {
+                let endpoint = (&*release.service.name, &*name);
+                let weight = |ms: f64| {
+                    policy.success_weight(endpoint, round_count(ms * 1e6), minutes.clone())
+                };
+                weigh_successes(stats, &mut ms, weight);
+            }
             let observed =
                 stats.sample.map_or(stats.requests - stats.errors, |sample| sample.successes);
             stats.successes = DurationDistribution::from_quantiles(ms, observed);
@@ -350,6 +358,28 @@ impl<'a> SpanVersionReader<'a> {
     }
 }
 
+/// Gives the successful requests of an operation the `weight` that a tail sampler did not record for their
+/// duration. `ms` has their durations at evenly spaced quantiles, before and after.
+fn weigh_successes(stats: &mut RequestStats, ms: &mut Vec<f64>, weight: impl Fn(f64) -> f64) {
+    ms.sort_by(f64::total_cmp);
+    let (mut total, mut ranks) = (0.0, Vec::new());
+    for ms in ms.iter() {
+        total += weight(*ms);
+        ranks.push((total, *ms));
+    }
+    let points = ms.len() as f64;
+    if total <= points {
+        return;
+    }
+    let (successes, errors) = (stats.requests - stats.errors, stats.errors);
+    stats.sample.get_or_insert(RequestCounts { successes, errors });
+    stats.requests = errors + round_count(successes as f64 * total / points);
+    let quantile =
+        |share: f64| ranks.iter().find(|(rank, _)| *rank >= share * total).map(|of| of.1);
+    (stats.p50_ms, stats.p99_ms) = (quantile(0.5), quantile(0.99));
+    *ms = Vec::from_iter((0..ms.len()).filter_map(|at| quantile((at as f64 + 0.5) / points)));
+}
+
 /// The condition for the requests of the released service, in all versions and scopes. Rollups
 /// could not answer one for an absent namespace.
 fn request_filter(release: &ServiceRelease) -> String {
@@ -374,8 +404,8 @@ fn request_counts(output: &MetricsOutput) -> BTreeMap<Arc<str>, RequestCounts> {
     for (name, count, series) in by_name(output) {
         let counts = all.entry(name).or_default();
         match label_text(series, "status").as_deref() {
-            Some("error") => counts.errors += to_count(count),
-            _ => counts.successes += to_count(count),
+            Some("error") => counts.errors += round_count(count),
+            _ => counts.successes += round_count(count),
         }
     }
     all
@@ -403,9 +433,4 @@ fn text(value: &Static) -> Arc<str> {
         Static::String(text) => Arc::clone(text),
         other => other.to_string().into(),
     }
-}
-
-#[allow(clippy::cast_possible_truncation, reason = "a number of spans")]
-fn to_count(value: f64) -> u64 {
-    value.round() as u64
 }

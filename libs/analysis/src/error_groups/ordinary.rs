@@ -10,12 +10,20 @@ use clew_model::semconv::is_rejection_type;
 use clew_rollup::{FamilySet, RollupSelection, RollupSeries, SeriesFamily, ServiceSet};
 use clew_runtime::ServiceError;
 
-use super::{ErrorScan, ReportedGroup};
+use super::{ErrorScan, ErrorsReport, ReportedGroup};
 
 fn may_be_ordinary(reported: &ReportedGroup) -> bool {
     let error_type = reported.error().and_then(|error| error.error_type.as_deref());
     error_type.is_some_and(is_rejection_type)
         && !matches!(reported.trend, ErrorTrend::New | ErrorTrend::Rising)
+}
+
+impl ErrorsReport {
+    /// Whether some rejections are only unusual because of their share of the calls. A tail sampler keeps
+    /// all failures, so this share is the only thing that it distorts here.
+    pub fn has_frequent_rejections(&self) -> bool {
+        self.groups.iter().any(|reported| may_be_ordinary(reported) && !reported.is_ordinary)
+    }
 }
 
 impl ErrorScan<'_> {

@@ -3,12 +3,17 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clew_coordinator::request::SearchRequest;
+use clew_coordinator::{MissingSources, PartialResult};
 use clew_model::time::HOUR_MINUTES;
 use clew_model::{ErrorKind, TraceId};
 use clew_proto::tempopb::TraceSearchMetadata;
-use clew_rollup::{Minute, TailSampler, to_minute, truncate_text};
+use clew_rollup::{
+    FamilySet, Minute, RollupSelection, SeriesFamily, ServiceScope, TailSamplingPolicy, to_minute,
+    truncate_text,
+};
 use clew_runtime::ServiceError;
 use clew_sampling::{KeptTrace, LatestRate, SamplingScheme};
 use clew_slo::{Slo, SloHistory};
@@ -24,84 +29,116 @@ const LOOKBACK: u32 = 360;
 
 const SUCCESSFUL: &str = "nestedSetParent < 0 && status != error";
 
-/// A tail sampler whose traces have no weights. A [reader](TenantReader::with_tail_sampling) estimates them.
+/// A tail sampler whose traces have no weights: how it chooses by ID, and what it keeps. A
+/// [reader](TenantReader::with_sampler) estimates the weights from it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct TailSampling {
+pub struct DetectedSampler {
     scheme: SamplingScheme,
-    sampler: Arc<TailSampler>,
+    policy: Arc<TailSamplingPolicy>,
 }
 
-impl AsRef<Arc<TailSampler>> for TailSampling {
-    fn as_ref(&self) -> &Arc<TailSampler> {
-        &self.sampler
+impl AsRef<Arc<TailSamplingPolicy>> for DetectedSampler {
+    fn as_ref(&self) -> &Arc<TailSamplingPolicy> {
+        &self.policy
     }
 }
 
-impl TailSampling {
+impl DetectedSampler {
     /// Detects a tail sampler that is active at the end of `minutes`, and infers its rates in that
     /// range and in the hours before. Without a sampler, this costs one small search.
     ///
     /// # Errors
-    /// If a search fails or takes too long.
+    /// If a search fails or takes too long. Shares of failed or slow requests may then be far too high.
     pub async fn find(
         reader: TenantReader<'_>,
         minutes: Range<Minute>,
-    ) -> Result<Option<TailSampling>, ServiceError> {
-        let (began, timeout) = (reader.monotonic(), reader.timeout());
-        let too_slow = || {
-            let message = "looking for a tail sampler took too long";
-            ServiceError::new(ErrorKind::Unavailable, "timeout", message)
-        };
-        // Any traces will do to rule it out, and these are much cheaper to find than the newest.
-        let recent = minutes.start.min(minutes.end.saturating_sub(HOUR_MINUTES))..minutes.end;
-        let any = Box::pin(search(reader, format!("{{ {SUCCESSFUL} }}"), recent, true));
-        let any = reader.until(began + timeout / 6, any).await.ok_or_else(too_slow)??;
-        if SamplingScheme::detect(&unweighted(&any, true)).is_none() {
-            return Ok(None);
-        }
-        let infer = Box::pin(TailSampling::infer(reader, minutes));
-        reader.until(began + timeout / 2, infer).await.ok_or_else(too_slow)?
+    ) -> Result<Option<DetectedSampler>, ServiceError> {
+        DetectedSampler::find_within(reader, minutes, reader.timeout() / 2).await
     }
 
-    /// The same for an answer that is better without the weights than not given.
-    pub async fn find_or_none(
+    /// The same for a response, which is partial if the search fails.
+    pub async fn find_or_mark(
         reader: TenantReader<'_>,
         minutes: Range<Minute>,
-    ) -> Option<TailSampling> {
-        TailSampling::find(reader, minutes).await.ok().flatten()
+    ) -> PartialResult<Option<DetectedSampler>> {
+        let mut missing = MissingSources::default();
+        let found = DetectedSampler::find_within(reader, minutes, reader.timeout() / 6).await;
+        let value = found.unwrap_or_else(|error| {
+            DetectedSampler::mark_unknown(&error, &mut missing);
+            None
+        });
+        PartialResult { value, missing }
+    }
+
+    /// Marks a response whose weights could not be estimated.
+    pub fn mark_unknown(error: &ServiceError, missing: &mut MissingSources) {
+        let source = "the search for a tail sampler, which would make error rates too high";
+        missing.add("sampler", source.to_owned(), error.message.as_str());
+    }
+
+    /// The minutes whose traces rule a sampler out. Ranges for which they are equal can share a search.
+    pub fn searched_minutes(minutes: &Range<Minute>) -> Range<Minute> {
+        minutes.start.min(minutes.end.saturating_sub(HOUR_MINUTES))..minutes.end
+    }
+
+    /// `patience` is the time for the first search, which is the only one in most tenants.
+    async fn find_within(
+        reader: TenantReader<'_>,
+        minutes: Range<Minute>,
+        patience: Duration,
+    ) -> Result<Option<DetectedSampler>, ServiceError> {
+        let began = reader.monotonic();
+        let too_slow = || search_error("the search took too long".to_owned());
+        // Any traces will do to rule it out, and these are much cheaper to find than the newest.
+        let recent = DetectedSampler::searched_minutes(&minutes);
+        let any = Box::pin(search(reader, format!("{{ {SUCCESSFUL} }}"), recent, true));
+        let any =
+            unweighted(&reader.until(began + patience, any).await.ok_or_else(too_slow)??, true);
+        if reader.compute(move || SamplingScheme::detect(&any)).await?.is_none() {
+            return Ok(None);
+        }
+        let infer = Box::pin(DetectedSampler::infer(reader, minutes));
+        reader.until(began + reader.timeout() / 2, infer).await.ok_or_else(too_slow)?
     }
 
     async fn infer(
         reader: TenantReader<'_>,
         minutes: Range<Minute>,
-    ) -> Result<Option<TailSampling>, ServiceError> {
+    ) -> Result<Option<DetectedSampler>, ServiceError> {
         let traces = successful(reader, "true", minutes.end).await?;
         let Some((scheme, latest)) = SamplingScheme::detect(&traces) else { return Ok(None) };
-        if !scheme.spares(&newest(reader, "{ status = error }".to_owned(), minutes.end).await?) {
+        if let Some(last) = traces.first()
+            && Box::pin(has_small_weights(reader, last.start)).await?
+        {
             return Ok(None);
         }
-        let mut sampler = scheme.describe(latest, &traces);
+        let mut policy = scheme.describe(latest, &traces);
         // Few of these traces are slow, so a sample of longer ones shows the threshold much better.
         let mut durations = Vec::from_iter(traces.iter().map(|trace| trace.nanos));
         durations.sort_unstable();
         let median = durations.get(durations.len() / 2).copied().unwrap_or(0);
-        let long = sampler.slow_nanos.map_or(median.saturating_mul(4), |slow| slow / 3 * 2);
+        let long = policy.slow_nanos.map_or(median.saturating_mul(4), |slow| slow / 3 * 2);
         let longer = successful(reader, &format!("trace:duration > {long}ns"), minutes.end).await?;
-        sampler.slow_nanos = scheme.slow_nanos(&longer).into_iter().chain(sampler.slow_nanos).min();
-        let is_fast = sampler.slow_nanos.map(|slow| format!("trace:duration < {slow}ns"));
+        policy.slow_nanos =
+            scheme.slow_nanos(latest.rate, &longer).into_iter().chain(policy.slow_nanos).min();
+        let failed = newest(reader, "{ status = error }".to_owned(), minutes.end).await?;
+        if !scheme.is_tail_sampler(&policy, &failed) {
+            return Ok(None);
+        }
+        let is_fast = policy.slow_nanos.map(|slow| format!("trace:duration < {slow}ns"));
         let is_fast = is_fast.unwrap_or_else(|| "true".to_owned());
         let minutes = minutes.start.saturating_sub(LOOKBACK)..minutes.end;
-        sampler.rates = RateSearch { reader, scheme, is_fast }.rates(latest, minutes).await?;
-        sampler.services = scheme.sampled_services(&sampler, &traces);
-        Ok(Some(TailSampling { scheme, sampler: Arc::new(sampler) }))
+        policy.rates = RateSearch { reader, scheme, is_fast }.rates(latest, minutes).await?;
+        policy.services = scheme.sampled_services(&policy, &traces);
+        Ok(Some(DetectedSampler { scheme, policy: Arc::new(policy) }))
     }
 
     /// Says which figures are estimates and which are distorted, and how to end that.
     pub fn warning(&self) -> String {
-        let one_in = self.sampler.rate_at(Minute::MAX).recip();
+        let percent = (self.policy.rate_at(Minute::MAX) * 10_000.0).round() / 100.0;
         format!(
             "These traces look tail-sampled, but do not say at what rate. Their IDs show that about \
-             one in {one_in:.0} is kept, apart from errors. Health, the map, diagnoses and alerts \
+             {percent} % are kept, apart from errors. Health, the map, changes, diagnoses and alerts \
              are estimates based on that. TraceQL and PromQL count what has arrived, so their error \
              rates and percentiles are too high. Start the sampling collector (0.162 or later) with \
              --feature-gates=processor.tailsamplingprocessor.usetracestate."
@@ -124,21 +161,31 @@ impl TailSampling {
         for (share, query) in shares.iter_mut().zip([format!("{{ {good} }}"), slo.bad_filter()]) {
             *share = self
                 .scheme
-                .chosen_share(&self.sampler, &newest(reader, query, history.until()).await?);
+                .chosen_share(&self.policy, &newest(reader, query, history.until()).await?);
         }
         Ok(history.weighted(|minutes| {
-            let rate = self.sampler.mean_rate(minutes);
+            let rate = self.policy.mean_rate(minutes);
             shares.map(|share| share.map_or(1.0, |share: f64| (share / rate).max(1.0)))
         }))
     }
 }
 
-/// The [warning](TailSampling::warning) of a sampler in some minutes, if there is one.
-pub async fn tail_sampling_warning(
-    reader: TenantReader<'_>,
-    minutes: Range<Minute>,
-) -> Option<String> {
-    Some(TailSampling::find_or_none(reader, minutes).await?.warning())
+/// Whether senders have recorded weights in a minute that search results round to 1.
+async fn has_small_weights(reader: TenantReader<'_>, minute: Minute) -> Result<bool, ServiceError> {
+    let selection = RollupSelection {
+        minutes: minute..minute.saturating_add(1),
+        families: FamilySet::from_slice(&[SeriesFamily::Operations]),
+        histograms: FamilySet::NONE,
+        names: false,
+        dimensions: Some(Vec::new()),
+        ..RollupSelection::ALL
+    };
+    let read = reader.rollups(&selection.in_scope(&ServiceScope::ALL)).await?.value;
+    Ok(read.rollup.series().iter().any(|of| of.multiplier() > 1.0 && of.multiplier() < 1.5))
+}
+
+fn search_error(message: String) -> ServiceError {
+    ServiceError::new(ErrorKind::Unavailable, "sampler", message)
 }
 
 /// Looks for the times at which the rate of a sampler has changed.
@@ -227,7 +274,17 @@ async fn search(
         exemplars_only,
         ..SearchRequest::default()
     };
-    Ok(Box::pin(reader.search(&request)).await?.value.response.traces)
+    let PartialResult { value, missing } = Box::pin(reader.search(&request)).await?;
+    let traces = value.response.traces;
+    // Each shard has a fair sample, so the others can speak for one that is missing. The traces of a
+    // missing block may be all that there are of some time.
+    let lacks_block = missing.temporary_reasons().any(|reason| reason == "block");
+    let is_too_few = (lacks_block && traces.len() < TRACES as usize)
+        || (exemplars_only && missing.is_temporary() && traces.is_empty());
+    match missing.causes().filter(|_| is_too_few) {
+        Some(causes) => Err(search_error(causes)),
+        None => Ok(traces),
+    }
 }
 
 /// The traces that have no weight, the newest first.

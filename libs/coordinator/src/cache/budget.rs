@@ -25,6 +25,7 @@ pub enum CacheKind {
     Responses,
     Graphs,
     Diagnoses,
+    Samplers,
     UsageSamples,
 }
 
@@ -43,6 +44,7 @@ impl CacheKind {
             CacheKind::Responses => "responses",
             CacheKind::Graphs => "graphs",
             CacheKind::Diagnoses => "diagnoses",
+            CacheKind::Samplers => "samplers",
             CacheKind::UsageSamples => "usage_samples",
         }
     }
@@ -119,6 +121,7 @@ impl CacheBudget {
             CacheKind::TagDirectories => self.memory / 512,
             CacheKind::RollupFingerprints => 16 * MIB,
             CacheKind::Responses | CacheKind::Graphs | CacheKind::Diagnoses => 32 * MIB,
+            CacheKind::Samplers => 8 * MIB,
             CacheKind::UsageSamples => 64 * MIB,
         }
     }

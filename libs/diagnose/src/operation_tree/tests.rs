@@ -33,8 +33,14 @@ fn new_tree(service: &str, operation: &str) -> OperationTree {
 }
 
 fn add(tree: &mut OperationTree, trace: &Trace, is_baseline: bool) {
-    let period = SampledPeriod { is_baseline, is_served: false, starts: 0..u64::MAX, nanos_min: 0 };
-    tree.add(trace, &period, &RollupOptions::DEFAULT);
+    let period = SampledPeriod {
+        is_baseline,
+        is_served: false,
+        starts: 0..u64::MAX,
+        nanos_min: 0,
+        policy: None,
+    };
+    tree.add(trace, 1.0, &period, &RollupOptions::DEFAULT);
 }
 
 #[test]
@@ -162,4 +168,29 @@ fn a_handler_beside_its_queries_does_not_hide_them() {
         ("web", "INSERT", kind::CLIENT, Some(0), 10..990),
     ];
     assert_eq!(path(&rows, 3), [(0, 0, 5), (1, 0, 5), (2, 0, 980), (1, 985, 10)]);
+}
+
+#[test]
+fn a_request_counts_with_its_recorded_or_estimated_weight() {
+    let policy = TailSamplingPolicy {
+        rates: BTreeMap::from([(0, 0.25)]),
+        slow_nanos: Some(100_000_000),
+        services: BTreeMap::from([("web".into(), 1.0)]),
+        ..TailSamplingPolicy::default()
+    };
+    let fast = trace(&[("web", "buy", kind::SERVER, None, 0..10)]);
+    let slow = trace(&[
+        ("web", "buy", kind::SERVER, None, 0..110),
+        ("web", "query", kind::CLIENT, Some(0), 0..100),
+    ]);
+    let policy = Some(Arc::new(policy));
+    for (weight, policy) in [(4.0, None), (1.0, policy.clone()), (4.0, policy)] {
+        let (starts, mut tree) = (0..u64::MAX, new_tree("web", "buy"));
+        let period =
+            SampledPeriod { is_baseline: false, is_served: false, starts, nanos_min: 0, policy };
+        tree.add(&fast, weight, &period, &RollupOptions::DEFAULT);
+        tree.add(&slow, 1.0, &period, &RollupOptions::DEFAULT);
+        assert_eq!(tree.requests(false), (2, 30.0));
+        assert_eq!(tree.to_nodes()[1].figures.calls_per_request, 0.2);
+    }
 }

@@ -4,20 +4,20 @@ use std::ops::Range;
 use std::time::Duration;
 
 use clew_analysis::diagnose::are_unrelated;
-use clew_analysis::services::TailSampling;
+use clew_analysis::services::DetectedSampler;
 use clew_api::diagnose::{CauseReport, Symptom};
 use clew_api::incidents::AlertSeverity;
 use clew_incident::{
     FaultAlert, Incident, IncidentUpdate, RoutineLog, TenantWatcher, TrackedFault, WatchedRecords,
 };
-use clew_model::UnixNanos;
+use clew_model::{ErrorKind, UnixNanos};
 use clew_rollup::Minute;
 use clew_runtime::ServiceError;
 
 use super::source::WatcherReader;
 use super::store::{IncidentSnapshot, WRITE_ATTEMPTS, conflict_error};
 use super::triage::add_owners;
-use crate::slo::SloStatus;
+use crate::slo::{SloStatus, TailWeighting};
 
 /// Maximum number of SLOs that an incident names.
 const SLOS_MAX: usize = 20;
@@ -43,7 +43,7 @@ pub(super) struct TenantEvaluator {
     routines: Option<RoutineLog>,
     check_filters_at: UnixNanos,
     /// The sampler whose weights the watcher's sums have.
-    sampling: Option<TailSampling>,
+    sampling: Option<DetectedSampler>,
 }
 
 impl TenantEvaluator {
@@ -115,7 +115,7 @@ impl TenantEvaluator {
     ) -> Result<(Vec<IncidentUpdate>, RoutineLog), ServiceError> {
         let mut has_looked = self.sampling.is_some();
         if has_looked {
-            self.update_sampling(source, minutes.clone()).await;
+            self.update_sampling(source, minutes.clone()).await?;
         }
         loop {
             let mut routines = self.routines.as_ref().unwrap_or(&known.routines).clone();
@@ -126,7 +126,7 @@ impl TenantEvaluator {
             let updates = Box::pin(self.watcher.judge(&weighted, records, minutes.clone())).await?;
             if has_looked
                 || updates.is_empty()
-                || !self.update_sampling(source, minutes.clone()).await
+                || !self.update_sampling(source, minutes.clone()).await?
             {
                 return Ok((updates, routines));
             }
@@ -134,22 +134,28 @@ impl TenantEvaluator {
         }
     }
 
-    /// Returns whether the sampler has changed. If that cannot be found out, it stays as it was.
+    /// Returns whether the sampler has changed. If the search fails, a known sampler stays as it was.
+    /// Otherwise the evaluation fails and is repeated, because its faults may only be those of a sampler.
+    /// A bucket that is down may not be back for hours, so that is not waited for.
     async fn update_sampling(
         &mut self,
         source: &WatcherReader<'_>,
         minutes: Range<Minute>,
-    ) -> bool {
+    ) -> Result<bool, ServiceError> {
         if source.ruler.coordinator.is_bucket_down().await {
-            return false;
+            return Ok(false);
         }
-        match source.run(Box::pin(TailSampling::find(source.reader(), minutes))).await {
+        match source.run(Box::pin(DetectedSampler::find(source.reader(), minutes))).await {
             Ok(found) if found != self.sampling => {
                 self.sampling = found;
                 self.watcher.forget_sums();
-                true
+                Ok(true)
             }
-            _ => false,
+            Err(error) if self.sampling.is_none() => {
+                let message = format!("cannot look for a tail sampler: {}", error.message);
+                Err(ServiceError { message, ..error })
+            }
+            _ => Ok(false),
         }
     }
 }
@@ -237,7 +243,13 @@ async fn add_slos(
     let deadline = clock.monotonic() + SLO_TIME_MAX;
     let minutes = update.incident.onset..update.incident.bad_until();
     let mut involved = Vec::new();
-    for status in source.run(Box::pin(source.ruler.slo_statuses(tenants))).await?.slos {
+    let statuses = source.run(Box::pin(source.ruler.slo_statuses(tenants))).await?.slos;
+    // A fault that burns a budget pages.
+    if statuses.iter().any(|status| status.weighting == TailWeighting::Unknown) {
+        let message = "the weights of a tail sampler are not known";
+        return Err(ServiceError::new(ErrorKind::Unavailable, "sampler", message));
+    }
+    for status in statuses {
         let (Incident { slos, faults, .. }, slo) = (&update.incident, &status.slo);
         let name = format!("{}/{}", slo.service, slo.name);
         let may_be_burnt = |of: &TrackedFault| burns(&status, update, of, of.minutes.clone());

@@ -9,7 +9,7 @@ use clew_analysis::TenantReader;
 use clew_analysis::diagnose::{
     DiagnoseRequest, read_history, read_sums, run_diagnosis, sample_lags,
 };
-use clew_analysis::services::TailSampling;
+use clew_analysis::services::DetectedSampler;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::{CauseUnit, Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup};
 use clew_incident::{IncidentId, WatchSource};
@@ -32,13 +32,13 @@ pub(super) struct WatcherReader<'a> {
     /// Whether to go on without the shards and blocks that cannot be read at the moment.
     pub(super) allows_partial: bool,
     /// A sampler whose missing weights the sums get.
-    pub(super) sampling: Option<&'a TailSampling>,
+    pub(super) sampling: Option<&'a DetectedSampler>,
 }
 
 impl WatcherReader<'_> {
     pub(super) fn reader(&self) -> TenantReader<'_> {
         TenantReader::new(&self.ruler.coordinator, std::slice::from_ref(self.tenant))
-            .with_tail_sampling(self.sampling)
+            .with_sampler(self.sampling)
     }
 
     pub(super) async fn run<T>(

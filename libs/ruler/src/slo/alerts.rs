@@ -22,7 +22,7 @@ use super::alert_rules::{ABSENT_ALERT, BURN_ALERT, absent_alert, alert_summary};
 use super::alert_senders::{EvaluationGaps, FiringAlert, FiringAlerts, SloAlertSender};
 use super::causes::{BurnCause, BurnCauseCache};
 use super::open_alerts::OpenAlertStore;
-use super::{SloStatus, SloStatuses};
+use super::{SloStatus, SloStatuses, TailWeighting};
 use crate::config::{ReceiverConfig, RulerConfig};
 use crate::http_client::HttpClient;
 use crate::notify::alert::{AlertLabels, complete_labels};
@@ -55,6 +55,7 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
         taken_over_at: Duration::ZERO,
         firing: BTreeMap::new(),
         unrouted: BTreeSet::new(),
+        tail_sampled: BTreeSet::new(),
         causes: BurnCauseCache::default(),
     };
     let mut rounds = LeasedRounds::new(ruler, LEASE, EVALUATION_INTERVAL, stop);
@@ -83,6 +84,8 @@ struct AlertEvaluator<'a> {
     firing: FiringAlerts,
     /// The firing pages that no receiver takes. Each is logged once.
     unrouted: BTreeSet<AlertLabels>,
+    /// The tenants whose SLOs have needed estimated weights.
+    tail_sampled: BTreeSet<TenantId>,
     causes: BurnCauseCache,
 }
 
@@ -97,6 +100,7 @@ impl AlertEvaluator<'_> {
         let mut gaps = EvaluationGaps { lacks_slos, tenants: BTreeSet::new() };
         let tenants = self.ruler.tenants_with_slos().await;
         self.firing.retain(|tenant, _| tenants.contains(tenant));
+        self.tail_sampled.retain(|tenant| tenants.contains(tenant));
         for tenant in tenants {
             match self.firing_alerts(&tenant, &mut gaps).await {
                 Ok(firing) => drop(self.firing.insert(tenant, firing)),
@@ -174,6 +178,9 @@ impl AlertEvaluator<'_> {
         if missing.is_temporary() && now < self.taken_over_at + MISSING_SPANS_WAIT {
             gaps.tenants.insert(tenant.clone());
         }
+        if slos.iter().any(|status| status.weighting == TailWeighting::Estimated) {
+            self.tail_sampled.insert(tenant.clone());
+        }
         // Pages get the time for diagnoses first.
         slos.sort_by_key(|status| !status.state.burning.page);
         let mut firing = Vec::new();
@@ -183,11 +190,20 @@ impl AlertEvaluator<'_> {
             if !burning.page && !burning.ticket {
                 continue;
             }
+            let severities =
+                [(AlertSeverity::Page, burning.page), (AlertSeverity::Ticket, burning.ticket)];
+            if status.weighting == TailWeighting::Unknown && self.waits_for_weights(tenant).await {
+                // Weights only make an SLO look better, so its other alerts do end.
+                gaps.tenants.insert(tenant.clone());
+                for (severity, fires) in severities {
+                    let labels = self.labels(tenant, &status.slo, BURN_ALERT, severity);
+                    firing.extend(self.previous_alert(tenant, &labels).filter(|_| fires));
+                }
+                continue;
+            }
             let cause = self.causes.get(self.ruler, tenant, status).await;
             let annotations = annotations(&self.ruler.config, tenant, status, cause);
-            for (severity, fires) in
-                [(AlertSeverity::Page, burning.page), (AlertSeverity::Ticket, burning.ticket)]
-            {
+            for (severity, fires) in severities {
                 let labels = self.labels(tenant, &status.slo, BURN_ALERT, severity);
                 firing.extend(
                     fires.then(|| {
@@ -200,6 +216,17 @@ impl AlertEvaluator<'_> {
             Box::pin(self.triage(tenant, &mut firing)).await;
         }
         Ok(firing)
+    }
+
+    /// Whether alerts stay as they are while the search for a tail sampler fails. It fails for as long as
+    /// the bucket is down, which must not silence the tenants that have never shown a sampler.
+    async fn waits_for_weights(&self, tenant: &TenantId) -> bool {
+        self.tail_sampled.contains(tenant) || !self.ruler.coordinator.is_bucket_down().await
+    }
+
+    /// An alert as it fired in the last round.
+    fn previous_alert(&self, tenant: &TenantId, labels: &AlertLabels) -> Option<FiringAlert> {
+        self.firing.get(tenant)?.iter().find(|alert| alert.labels == *labels).cloned()
     }
 
     /// Finds the environments and owners of alerts, and mutes them. What cannot be read stays as in
@@ -275,7 +302,7 @@ impl AlertEvaluator<'_> {
         let (_, summary) = absent_alert(&status.slo);
         let labels = self.labels(tenant, &status.slo, ABSENT_ALERT, AlertSeverity::Ticket);
         if !is_complete {
-            return self.firing.get(tenant)?.iter().find(|alert| alert.labels == labels).cloned();
+            return self.previous_alert(tenant, &labels);
         }
         let since = format_rfc3339(UnixNanos::from_seconds(u64::from(status.absent_since?) * 60));
         let annotations = json!({"summary": summary, "description": format!("There was no request since {since}.")});

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clew_analysis::TenantReader;
 use clew_analysis::diagnose::{BadRequestSample, DiagnosisQuery};
 use clew_analysis::error_groups::{ErrorsRequest, group_errors};
-use clew_analysis::services::TailSampling;
+use clew_analysis::services::DetectedSampler;
 use clew_api::diagnose::Symptom;
 use clew_model::TenantId;
 use clew_rollup::Minute;
@@ -88,8 +88,8 @@ impl BurnCause {
     /// The sample stays if the diagnosis fails or is cancelled.
     async fn refresh(&mut self, reader: TenantReader<'_>, slo: &Slo) -> Result<(), ServiceError> {
         self.verdict = None;
-        let sampling = TailSampling::find_or_none(reader, self.minutes.clone()).await;
-        let reader = reader.with_tail_sampling(sampling.as_ref());
+        let sampler = DetectedSampler::find(reader, self.minutes.clone()).await?;
+        let reader = reader.with_sampler(sampler.as_ref());
         self.sample = BadRequestSample::read(reader, slo, &self.minutes).await?;
         let Some(symptom) = self.sample.symptom else { return Ok(()) };
         let query = DiagnosisQuery::new(self.minutes.clone());

@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use clew_analysis::TenantReader;
-use clew_analysis::services::{list_services, tail_sampling_warning};
+use clew_analysis::services::list_services;
 use clew_api::params::TimeRangeParams;
 use clew_api::slos::{
     SloFilters, SloHealth, SloReport, SloSource, SloWindow, SlosQuery, SlosResponse,
@@ -34,6 +34,7 @@ use crate::http::tenant::single_tenant;
 use crate::scope::resolve_scope;
 use crate::services::resolve_minutes;
 use crate::state::QuerierState;
+use crate::tail_sampler::find_sampler;
 
 impl QueryHandler for SlosQuery {
     const ROUTE: &str = "slos";
@@ -54,7 +55,8 @@ impl QueryHandler for SlosQuery {
         let is_complete = statuses.missing.message().is_none();
         if let Some(minutes) = last_hour().ok().filter(|_| is_complete && !statuses.slos.is_empty())
         {
-            statuses.warnings.extend(tail_sampling_warning(reader, minutes).await);
+            let sampler = find_sampler(api, tenants, &minutes).await?.value;
+            statuses.warnings.extend(sampler.map(|sampler| sampler.warning()));
         }
         let value = SlosResponse {
             slos: statuses

@@ -1,7 +1,7 @@
 //! The tools that read span metrics: `service_health` and `dependencies`.
 
 use clew_analysis::TenantReader;
-use clew_analysis::services::{CallSummary, TailSampling, list_calls, suggest};
+use clew_analysis::services::{CallSummary, list_calls, suggest};
 use clew_api::services::{
     Health, RequestHealth, ServiceGraphQuery, ServiceHealthQuery, TrafficFigures,
 };
@@ -17,6 +17,7 @@ use crate::http::error::ApiError;
 use crate::http::query::QueryHandler;
 use crate::scope::resolve_scope;
 use crate::services::resolve_minutes;
+use crate::tail_sampler::find_sampler;
 
 const SLO_WARNINGS_MAX: usize = 3;
 
@@ -105,9 +106,11 @@ pub(super) async fn list_dependencies(call: &ToolCall) -> Result<ToolReport, Api
         let minutes = resolve_minutes(window.range(), &call.api, &call.tenants)?;
         let reader = TenantReader::new(&call.api.coordinator, &call.tenants);
         let scope = resolve_scope(&call.arguments.scope())?;
-        let sampling = TailSampling::find_or_none(reader, minutes.clone()).await;
-        let reader = reader.with_tail_sampling(sampling.as_ref());
-        Ok(list_calls(reader, minutes, call.arguments.text("service"), &scope).await?)
+        let sampler = find_sampler(&call.api, &call.tenants, &minutes).await?;
+        let reader = reader.with_sampler(sampler.value.as_ref());
+        let mut calls = list_calls(reader, minutes, call.arguments.text("service"), &scope).await?;
+        calls.missing.merge(sampler.missing);
+        Ok(calls)
     };
     let (mut edges, note) = call.run(ServiceGraphQuery::ROUTE, read).await?;
     edges.sort_by(|CallSummary { traffic: a, .. }, CallSummary { traffic: b, .. }| {

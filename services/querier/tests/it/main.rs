@@ -21,6 +21,7 @@ mod shard;
 mod slos;
 mod spans;
 mod stream;
+mod tail_sampling;
 mod traffic;
 mod ui;
 mod usage;

@@ -47,6 +47,8 @@ pub(crate) struct FakeShard {
     pub(crate) flushes_before_fetch: Arc<AtomicUsize>,
     /// How often the head was searched.
     pub(crate) searches: Arc<AtomicUsize>,
+    /// While set, searches exceed a limit, and all other reads work.
+    pub(crate) refuses_searches: Arc<AtomicBool>,
     /// While set, every flush is followed by an entry of trace 1.
     pub(crate) grows: Arc<AtomicBool>,
     /// While set, flushed objects reach the bucket damaged.
@@ -127,6 +129,7 @@ impl FakeShard {
             flushes_before_read: Arc::default(),
             flushes_before_fetch: Arc::default(),
             searches: Arc::default(),
+            refuses_searches: Arc::default(),
             grows: Arc::default(),
             damages: Arc::default(),
             recent_max: Arc::new(AtomicUsize::new(64)),
@@ -289,6 +292,9 @@ impl FakeShard {
         self.maybe_flush(&self.flushes_before_read).await;
         self.searches
             .fetch_add(usize::from(matches!(question, Question::Search(_))), Ordering::SeqCst);
+        if matches!(question, Question::Search(_)) && self.refuses_searches.load(Ordering::SeqCst) {
+            return Err(to_status(QueryError::LimitExceeded { what: "spans", limit: 1 }));
+        }
         if let Question::Fetch(request) = &question {
             self.maybe_flush(&self.flushes_before_fetch).await;
             for id in clew_query::decode_ids(&request.trace_ids).unwrap() {

@@ -15,21 +15,30 @@ from watched_service import list_incidents, wait_judged
 GATE = "processor.tailsamplingprocessor.usetracestate"
 
 
-def by_randomness(trace_id):
-    return int.from_bytes(trace_id[9:], "big") >= 0.875 * 2**56
+def by_randomness(rate):
+    return lambda trace_id: int.from_bytes(trace_id[9:], "big") >= (1 - rate) * 2**56
 
 
-def by_salted_hash(trace_id):
-    value = 0xCBF29CE484222325
-    for byte in b"default-hash-seed" + trace_id:
-        value = (value ^ byte) * 0x100000001B3 % 2**64
-    return value < 0.125 * 2**64
+def by_hash(salt):
+    def is_chosen(trace_id):
+        value = 0xCBF29CE484222325
+        for byte in salt + trace_id:
+            value = (value ^ byte) * 0x100000001B3 % 2**64
+        return value < 0.125 * 2**64
+
+    return is_chosen
 
 
 @pytest.mark.parametrize(("is_chosen", "keeps_errors", "trace_state", "warns"), [
-    (by_salted_hash, True, "", True), (by_randomness, True, "", True), (by_randomness, True, "ot=th:e", False),
-    (by_randomness, False, "", False), (lambda _: True, True, "", False),
-], ids=["collector", "tail", "tail with weights", "head", "all"])
+    pytest.param(by_hash(b"default-hash-seed"), True, "", True, id="collector"),
+    pytest.param(by_hash(b"eu-west"), True, "", True, id="own salt"),
+    pytest.param(by_randomness(0.125), True, "", True, id="tail"),
+    pytest.param(by_randomness(0.75), True, "", True, id="high rate"),
+    pytest.param(by_randomness(0.125), True, "ot=th:e", False, id="tail with weights"),
+    pytest.param(by_randomness(0.75), True, "ot=th:4", False, id="high rate with weights"),
+    pytest.param(by_randomness(0.125), False, "", False, id="head"),
+    pytest.param(by_randomness(1), True, "", False, id="all"),
+])
 def test_only_tail_sampling_without_weights_is_warned_of(server, is_chosen, keeps_errors, trace_state, warns):
     dice, start, spans = random.Random(1), time.time_ns() - 300 * 10**9, []
     for number in range(3000):
@@ -45,8 +54,15 @@ def test_only_tail_sampling_without_weights_is_warned_of(server, is_chosen, keep
     health, usage, slos = (server.get(f"/api/{path}").json() for path in ("service-health", "usage", "slos"))
     printed = run_clew("usage", "--url", server.url, "--tenant", server.headers["x-scope-orgid"]).stdout
     texts = [health.get("message", ""), usage.get("message", ""), " ".join(slos.get("warnings", [])), printed]
-    assert [GATE in text for text in texts] == [warns] * 4
+    assert [GATE in text and "0.162 or later" in text for text in texts] == [warns] * 4
     assert "status" not in health
+    if warns:
+        # Queries count what has arrived.
+        now = int(time.time())
+        traceql = server.get("/api/metrics/query", q="{} | count_over_time()", start=now - 3600, end=now).json()
+        query = "round(sum(increase(traces_spanmetrics_calls_total[1h])))"
+        promql = server.get("/prometheus/api/v1/query", query=query).json()["data"]
+        assert traceql["series"][0]["value"] == float(promql["result"][0]["value"][1]) == len(spans)
     if keeps_errors:
         [service], [slo] = health["services"], slos["slos"]
         [node] = server.get("/api/service-graph").json()["nodes"]
