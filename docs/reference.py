@@ -39,7 +39,7 @@ Settings come from four sources. Later ones override earlier ones:
 
 `clew config` checks them and prints the result, with secrets hidden; `/status/config` shows those of a running
 process. An unknown key or an invalid value is an error that names the key and where it was set. If the file sets a
-key twice, the last one counts and Clew warns about it.
+key twice, the last one counts and Clew warns about it. Every file is UTF-8, or UTF-16 with a byte order mark.
 
 In the values of the file and of `--set`, `${NAME}` and `${env:NAME}` stand for an environment variable, and
 `${NAME:-default}` has a default for one that is unset or empty. Without a default, an unset variable is an error.

@@ -378,7 +378,7 @@ fn parameter(name: &str, default: u32) -> u32 {
 }
 
 #[test]
-#[ignore = "a benchmark: make bench-false-alarms"]
+#[ignore = "a benchmark: make bench-report PARTS=false-alarms"]
 fn a_healthy_day_of_a_thousand_services_opens_at_most_one() {
     assert_false_alarms(parameter("FIRST_SEED", 2), 1_000, 24, 1);
 }

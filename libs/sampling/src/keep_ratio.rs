@@ -1,7 +1,7 @@
 //! Keep ratios, and the hash of a trace ID that is compared with them.
 
 use clew_model::TraceId;
-use clew_model::otlp::sampled::splitmix64;
+use clew_model::hash::splitmix64;
 
 /// The number of possible hashes, 2^64.
 const HASH_VALUES: f64 = 18_446_744_073_709_551_616.0;

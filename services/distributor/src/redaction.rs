@@ -81,7 +81,7 @@ impl RedactionSource {
     }
 }
 
-/// Gives every rule a series before its first match, so that one that never matches shows.
+/// Creates the series of every rule at once, so that a rule without matches shows as 0.
 fn replace_series(matches: &IntCounterVec, before: &[String], now: &[String]) {
     for label in before.iter().filter(|label| !now.contains(label)) {
         // This only fails if the series is gone already.
@@ -143,7 +143,7 @@ fn removed_rules(before: &[String], now: &[String]) -> Vec<String> {
 
 /// The texts in a YAML list, or `None` if there are only blanks and comments.
 fn parse_rules(text: &str) -> Result<Option<Vec<String>>, String> {
-    let items = match yaml::read(text.as_bytes()).map_err(|error| error.to_string())?.root.content {
+    let items = match yaml::read(text).map_err(|error| error.to_string())?.root.content {
         YamlValue::List(items) => items,
         YamlValue::Null => return Ok(None),
         _ => return Err("not a list of rules, such as `- drop user.email`".to_owned()),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// Maximum number of shards per metastore member in a new cluster, if the number is not set: there
 /// is one shard per core, but not more than this. With more shards, a request is divided into more
-/// and smaller log entries, which is the cost of replication (`loadtest/README.md`). With fewer
+/// and smaller log entries, which is the cost of replication. With fewer
 /// shards, more of the load goes to a single node when a leader dies.
 const SHARDS_PER_MEMBER_MAX: usize = 4;
 

@@ -115,6 +115,7 @@ fn compared_release(
         verdict: each.verdict,
         old: stats(&each.old),
         new: stats(&each.new),
+        spans: each.spans.clone(),
     };
     let operations = &comparison.operations;
     ComparedRelease {
@@ -122,6 +123,7 @@ fn compared_release(
         share: rounded(release.share),
         series: release.shares.iter().map(|share| share.map(rounded)).collect(),
         verdict: comparison.verdict,
+        verdict_text: comparison.verdict.text().to_owned(),
         operations: operations.iter().take(RELEASE_OPERATIONS_MAX).map(operation).collect(),
         operations_total: operations.len(),
     }

@@ -199,14 +199,11 @@ const BUCKET_DOWN_WARNING: &str = "The bucket does not respond. Clew watches onl
 
 /// Without this, an empty list would say that all is well.
 async fn watch_warning(api: &QuerierState) -> Option<String> {
-    let reason = match (api.config.incidents.enabled, api.coordinator.supports_incidents()) {
-        (true, true) => {
-            return api.coordinator.is_bucket_down().await.then(|| BUCKET_DOWN_WARNING.to_owned());
-        }
-        (false, _) => "querier.incidents.enabled is false",
-        (true, false) => "the upgrade of the cluster is not complete",
-    };
-    Some(format!("Clew is not watching for incidents: {reason}."))
+    if !api.config.incidents.enabled {
+        let warning = "Clew is not watching for incidents: querier.incidents.enabled is false.";
+        return Some(warning.to_owned());
+    }
+    api.coordinator.is_bucket_down().await.then(|| BUCKET_DOWN_WARNING.to_owned())
 }
 
 /// An incident of any of the tenants, with its texts from spans.

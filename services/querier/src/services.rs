@@ -26,7 +26,7 @@ use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::http::results_cache::{CacheableResult, ResultKey};
 use crate::owners::add_owners;
-use crate::scope::resolve_scope;
+use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
 use crate::tail_sampler::find_sampler;
 
@@ -48,7 +48,7 @@ impl QueryHandler for ServiceHealthQuery {
     async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<Self::Response> {
         let request = ServiceHealthRequest {
             minutes: resolve_minutes(self.range, api, tenants)?,
-            service: self.service.as_deref().map(stored_name),
+            service: self.service.as_deref().map(resolve_service),
             scope: resolve_scope(&self.scope)?,
         };
         let minutes = request.minutes.clone();

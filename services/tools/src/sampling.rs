@@ -72,12 +72,6 @@ async fn forecast(
         Ok(response) => response,
         Err(unreachable) => return Ok(Err(unreachable)),
     };
-    if response.status == 404 {
-        let message = format!(
-            "this server has no {FORECAST_PATH}: upgrade it, or read its bucket with --addr and --config"
-        );
-        return Err(client.with_address(&message).into());
-    }
     let text = match options.json {
         true => format_pretty_json(&client.decode(&response)?),
         false => format_forecast(&client.decode(&response)?, api, options.file.is_none()),

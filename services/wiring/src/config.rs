@@ -76,7 +76,7 @@ pub struct Config {
     pub read_memory_max: AutoBytes,
     /// The longest gap between the parts of a trace that ingesters keep track of. Queries find parts
     /// that are further apart by look-ups, which cost more. Use the same value on all nodes.
-    pub trace_horizon: Option<HumanDuration>,
+    pub trace_horizon: HumanDuration,
     /// The most log records that a trace keeps: those of the highest levels and, within a level,
     /// the first and the last. Responses say how many were dropped. Use the same value on all nodes.
     pub trace_logs_max: u32,
@@ -209,7 +209,7 @@ impl Default for Config {
             shutdown_delay: HumanDuration::seconds(0),
             multitenancy_enabled: false,
             read_memory_max: AutoBytes::Auto,
-            trace_horizon: None,
+            trace_horizon: HumanDuration::seconds(3_600),
             trace_logs_max: clew_model::logs::TraceLogCap::default().0,
             node: NodeConfig {
                 name: String::new(),
@@ -428,7 +428,7 @@ impl Config {
         let rules = self.compactor.rules().unwrap_or_default();
         self.check_tenants("compactor.sampling.rules", &rules.tenants())?;
         let has_budget = self.compactor.sampling.bytes_per_day.0 > 0;
-        let checked = rules.check(self.ingester.trace_horizon.0, has_budget);
+        let checked = rules.check(self.trace_horizon.0, has_budget);
         checked.map_err(|error| config_error("compactor.sampling.rules", &error.to_string()))
     }
 

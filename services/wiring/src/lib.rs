@@ -11,7 +11,6 @@ mod data_dir;
 mod disk_check;
 mod error;
 mod heartbeat;
-mod horizon;
 mod internal_router;
 mod listen;
 mod ownership;

@@ -313,7 +313,7 @@ impl<'a> SpanVersionReader<'a> {
     }
 
     /// The condition for the requests that a version of the released service handled.
-    fn version_filter(&self, release: &ServiceRelease, version: &str) -> Option<String> {
+    pub(super) fn version_filter(&self, release: &ServiceRelease, version: &str) -> Option<String> {
         let versions = self.conditions.get(&(release.service.clone(), version.into()))?;
         let versions = any_of(versions.iter().cloned());
         Some(all_of(
@@ -382,7 +382,7 @@ fn weigh_successes(stats: &mut RequestStats, ms: &mut Vec<f64>, weight: impl Fn(
 
 /// The condition for the requests of the released service, in all versions and scopes. Rollups
 /// could not answer one for an absent namespace.
-fn request_filter(release: &ServiceRelease) -> String {
+pub(super) fn request_filter(release: &ServiceRelease) -> String {
     let service = service_equals(&release.service.name);
     if release.has_entry_spans { format!("{service} && {ENTRY_SPANS}") } else { service }
 }

@@ -13,7 +13,6 @@ use super::compaction::PlannedJob;
 use super::neighbours::OBJECTS_MAX;
 use super::options::{CompactionOptions, nanos};
 use crate::compaction::JOB_INPUTS_MAX;
-use crate::feature::FeatureLevel;
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, ROLLUP_LEVEL, TenantBlock};
 use crate::object_map::ChunkBounds;
@@ -70,8 +69,7 @@ impl CatalogState {
         now: impl AgeSource,
     ) -> bool {
         let age = now.age(object.data_at);
-        self.feature_level >= FeatureLevel::ROLLUP_RETENTION
-            && options.rollups.is_some_and(|kept| age < kept)
+        options.rollups.is_some_and(|kept| age < kept)
             && !object.is_rollup_only()
             && object.tenants.iter().all(|block| self.is_expired(object, block, options, now))
             && !self.is_parked(&object.key)

@@ -156,7 +156,7 @@ pub fn continue_canary(
     Some(ServiceRelease { previous_minutes: minutes.clone(), minutes, share, shares, ..release })
 }
 
-/// The threshold for a version that takes over, given that for one that appears.
+/// Turns the threshold for a new version into the threshold for a version that replaces another.
 fn lenient(threshold: f64) -> f64 {
     threshold * SIGNIFICANCE_OF_REPLACEMENT / SIGNIFICANCE
 }

@@ -85,8 +85,8 @@ fn none_of_a_thousand_services_drops_by_chance() {
         for number in 0..1_000 {
             state.set(state.get() + 1);
             // Binomial, with a mean of 8.
-            let bits = [0, 1 << 40, 2 << 40]
-                .map(|salt| clew_model::otlp::sampled::splitmix64(state.get() + salt));
+            let bits =
+                [0, 1 << 40, 2 << 40].map(|salt| clew_model::hash::splitmix64(state.get() + salt));
             let count = (bits[0] & bits[1] & bits[2]).count_ones();
             minute.visits(&format!("service-{number}"), count.into(), 5);
         }

@@ -75,7 +75,7 @@ pub fn round_count(count: f64) -> u64 {
 pub fn round_weight(weight: f64, salt: u64) -> u64 {
     let is_whole = (weight - weight.round()).abs() < 1e-6;
     #[allow(clippy::cast_precision_loss, reason = "a chance")]
-    let chance = splitmix64(salt) as f64 / 18_446_744_073_709_551_616.0;
+    let chance = crate::hash::splitmix64(salt) as f64 / 18_446_744_073_709_551_616.0;
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -83,14 +83,6 @@ pub fn round_weight(weight: f64, salt: u64) -> u64 {
     )]
     let whole = if is_whole { weight.round() } else { (weight + chance).floor() }.max(1.0) as u64;
     whole
-}
-
-/// The finaliser of SplitMix64: every output bit depends on every input bit.
-pub const fn splitmix64(number: u64) -> u64 {
-    let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    number ^ (number >> 31)
 }
 
 #[cfg(test)]

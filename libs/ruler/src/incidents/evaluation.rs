@@ -93,7 +93,7 @@ impl TenantEvaluator {
         }
         let is_changed = routines != known.routines;
         let routines = self.routines.insert(routines);
-        if is_changed && ruler.coordinator.supports_routines() {
+        if is_changed {
             // After a conflict, the next evaluation tries again.
             ruler.put_routines(tenant, routines, known.revision).await?;
         }

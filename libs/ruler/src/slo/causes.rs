@@ -21,7 +21,7 @@ use crate::ruler::Ruler;
 /// The time that all diagnoses of a round may take. An alert without its cause is better than a late one.
 const ROUND_DURATION: Duration = Duration::from_secs(15);
 
-/// The time between two diagnoses of an SLO doubles from the first of these to the second.
+/// An SLO is diagnosed again after 30 seconds. The pause doubles, up to 15 minutes.
 const REFRESH_MIN: Duration = Duration::from_secs(30);
 const REFRESH_MAX: Duration = Duration::from_secs(900);
 

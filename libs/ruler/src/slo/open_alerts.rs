@@ -1,5 +1,5 @@
 //! Keeps the alerts that webhooks have been told of in the catalog, so that the next holder of the
-//! lease ends them, and does not repeat them. See `docs/design/slo-records.md`.
+//! lease ends them, and does not repeat them.
 
 use std::time::Duration;
 

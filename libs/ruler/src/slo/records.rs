@@ -1,5 +1,5 @@
 //! Counts the requests that rollups do not know: from stored records, and from the spans that have
-//! arrived since. See `docs/design/slo-records.md`.
+//! arrived since.
 
 use std::collections::BTreeMap;
 

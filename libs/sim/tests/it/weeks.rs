@@ -46,7 +46,7 @@ fn three_days_of_six_shards() {
 
 /// A million spans per second: 24 flushes of 100,000 spans make three blocks.
 #[test]
-#[ignore = "make bench-weeks"]
+#[ignore = "make bench-report PARTS=weeks"]
 fn two_weeks_of_96_shards() {
     run(96, 14, 375);
 }

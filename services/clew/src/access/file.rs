@@ -18,8 +18,7 @@ pub(super) fn open(
     metrics: &MetricsRegistry,
 ) -> Result<AccessFile, ConfigError> {
     let parse = move |text: &str| {
-        Credentials::new(&parse_entries(text.as_bytes())?, multitenancy)
-            .map_err(|error| error.to_string())
+        Credentials::new(&parse_entries(text)?, multitenancy).map_err(|error| error.to_string())
     };
     let file = WatchedFile::open("access.file", path, failure_gauge(metrics), parse)?;
     if file.current().is_empty() {

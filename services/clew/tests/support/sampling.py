@@ -7,7 +7,7 @@ from compaction import FAST
 
 
 def sampled(*rules, least=2):
-    return [*FAST, "ingester.trace_horizon=2s", f"compactor.sampling.rules={json.dumps(rules)}",
+    return [*FAST, "trace_horizon=2s", f"compactor.sampling.rules={json.dumps(rules)}",
             f"compactor.sampling.traces_per_hour_min={least}"]
 
 

@@ -92,7 +92,7 @@ class Soak:
         if not young:
             return
         trace = self.random.choice(young)
-        done = run_clew("delete", "--api", self.server.url, "--trace-id", trace)
+        done = run_clew("delete", "--url", self.server.url, "--trace-id", trace)
         assert done.returncode == 0, done
         self.deleted.add(trace)
         self.ledger.acked.pop(trace)

@@ -205,9 +205,7 @@ pub(crate) struct Fixture {
     watermarks: BTreeMap<ShardId, u64>,
     /// How flushes are written.
     pub(crate) blocks: BlockOptions,
-    /// The level that a compactor finds in its topology.
-    pub(crate) feature_level: FeatureLevel,
-    /// The shard maps that it finds there.
+    /// The shard maps that a compactor finds in its topology.
     pub(crate) generations: Vec<Generation>,
 }
 
@@ -256,9 +254,10 @@ impl Fixture {
             zone: String::new(),
             capacity: 1,
             roles: RoleSet::ALL,
-            features: FeatureRange::default(),
+            features: FeatureRange::SUPPORTED,
         });
         metastore.propose(IssueReplicaId { disk: DiskId([1; 16]), node, holds: None });
+        metastore.propose(RaiseFeatureLevel { to: FeatureLevel::OLDEST });
         for shard in 0..shard_count {
             metastore.propose(OpenShardLog {
                 shard: ShardId(shard.into()),
@@ -277,7 +276,6 @@ impl Fixture {
             watermarks: BTreeMap::new(),
             generations: Vec::new(),
             blocks: BlockOptions::default(),
-            feature_level: FeatureLevel::FIRST,
         }
     }
 
@@ -300,6 +298,16 @@ impl Fixture {
     }
 
     pub(crate) async fn flush_table(&mut self, shard: ShardId, table: &SpanTable) {
+        let (rows, options) = ([TablePrefix { table, rows_max: u32::MAX }], self.blocks.clone());
+        self.flush_block(shard, |meta| write_block(&rows, &options, meta).unwrap()).await;
+    }
+
+    /// Registers the block that `write` returns as the next flush of a shard.
+    pub(crate) async fn flush_block(
+        &mut self,
+        shard: ShardId,
+        write: impl FnOnce(BlockMeta) -> Vec<u8>,
+    ) {
         let number = self.watermark(shard);
         let incarnation = self.metastore.state.lock().topology().shards[&shard].incarnation;
         let tenant = TenantId::single();
@@ -314,9 +322,7 @@ impl Fixture {
             lineage: vec![],
             compaction_meta: CompactionMeta::default(),
         };
-        let rows = TablePrefix { table, rows_max: u32::MAX };
-        let block = write_block(&[rows], &self.blocks, meta).unwrap();
-        let (bytes, tenants) = pack(vec![(tenant, block)]).unwrap();
+        let (bytes, tenants) = pack(vec![(tenant, write(meta))]).unwrap();
         let key = ObjectKey::flush(shard, incarnation, number + 1, number);
         let size = bytes.len() as u64;
         self.healthy.put_new(&key.to_string(), bytes.into()).await.unwrap();
@@ -423,7 +429,7 @@ impl Fixture {
             bucket: self.faulty.clone(),
             node: NodeId::parse("compactor-0").unwrap(),
             topology: watch::Sender::new(Arc::new(Topology {
-                feature_level: self.feature_level,
+                feature_level: FeatureLevel::OLDEST,
                 generations: self.generations.clone(),
                 ..Topology::default()
             }))
@@ -466,7 +472,6 @@ async fn a_faulty_bucket_causes_no_loss_or_duplicates() {
     };
     assert!(parked.len() < 20, "some of the objects were merged");
     // Once unparked, they are merged like all others.
-    fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::LEVEL_ENFORCEMENT });
     fixture.metastore.propose(Unpark { objects: parked });
     fixture.settle().await;
     fixture.check().await;

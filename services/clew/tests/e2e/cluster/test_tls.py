@@ -188,7 +188,7 @@ def test_public_ports_speak_tls(clew, authority, tmp_path):
     otlp_url = f"https://127.0.0.1:{server.otlp_http_port}"
     probed = run_clew("probe", "--once", "--query-url", url, "--otlp-url", otlp_url, env=env)
     assert probed.returncode == 0, probed
-    for command in (["explain", "{ }", "--url", url], ["delete", "--list", "--api", url]):
+    for command in (["explain", "{ }", "--url", url], ["delete", "--list", "--url", url]):
         done = run_clew(*command, env=env)
         assert done.returncode == 0, (command, done)
     credentials = grpc.ssl_channel_credentials(authority.pem)

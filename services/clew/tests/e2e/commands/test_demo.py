@@ -109,7 +109,7 @@ def test_its_own_server_gets_live_traffic_and_leaves_nothing_behind(clew: Starte
 
 
 def test_a_server_that_takes_nothing_is_explained(clew: Starter, process: Clew) -> None:
-    done = run_clew("demo", "--http", clew(run=False).otlp_http)
+    done = run_clew("demo", "--otlp-url", clew(run=False).otlp_http)
     assert done.returncode == 1 and "starts a server of its own" in done.stderr, done
     done = run_clew("demo", "--url", process.url)
     assert done.returncode == 1 and "--tenant" in done.stderr, done

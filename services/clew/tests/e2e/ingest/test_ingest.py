@@ -354,11 +354,11 @@ def test_text_that_is_no_utf8_is_stored_with_replacements(server, ledger, form, 
     assert trace_id in server.found_ids(f'{{ span.{name} = "{mended}" }}')
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
 def test_json_in_other_encodings(server, ledger, encoding):
     trace_id, span_id = ledger.random.randbytes(16).hex(), ledger.random.randbytes(8).hex()
     text = json.dumps(json_body(json_span(trace_id, span_id, name="naïve 🚀")), ensure_ascii=False)
-    assert post(server, text.encode(encoding), JSON).status == 200
+    assert post(server, f"\ufeff{text}".encode(encoding), JSON).status == 200
     assert trace_id in server.found_ids('{ name = "naïve 🚀" }', limit=100)
 
 

@@ -18,7 +18,7 @@ def test_only_an_exact_copy_is_dropped_and_only_until_a_deletion(clew):
         return server.metric("clew_ingester_duplicate_spans_total")
 
     assert [send("pay"), send("pay"), send("paid"), send("pay", service="other")] == [0, 1, 1, 1]
-    assert run_clew("delete", "--api", server.url, "--trace-id", TRACE.hex()).returncode == 0
+    assert run_clew("delete", "--url", server.url, "--trace-id", TRACE.hex()).returncode == 0
     assert server.get(f"/api/traces/{TRACE.hex()}").status == 404
     assert ledger.send(ledger.batch())
     assert send("pay") == 1

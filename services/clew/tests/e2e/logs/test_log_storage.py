@@ -74,7 +74,7 @@ def test_without_spans_only_errors_stay_and_deletions_reach_them(clew: Start) ->
     assert server.found_ids("{}") == [trace_id(1)]
 
     for selection in (["--query", '{ "alice" }'], ["--trace-id", trace_id(3)]):
-        done = run_clew("delete", "--api", server.url, *selection)
+        done = run_clew("delete", "--url", server.url, *selection)
         assert done.returncode == 0, done
     assert [shown(server, trace) for trace in (1, 2, 3, 4)] == [[], [], [], ["EVE"]]
     wait_until(lambda: stored(server) == 2, "the rewrite")

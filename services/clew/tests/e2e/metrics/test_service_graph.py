@@ -158,7 +158,7 @@ def test_traceql_metrics_from_rollups_count_the_traces_that_sampling_dropped(
         clew: Start, rule: str, block_spans: int) -> None:
     # With one span per block, the last block of the merge has none.
     count = 201 if block_spans > 1 else 15
-    server = clew(*FAST, "ingester.trace_horizon=2s",
+    server = clew(*FAST, "trace_horizon=2s",
                   "compactor.sampling.traces_per_hour_min=0", f"compactor.block_spans_max={block_spans}")
     sender = Sender(server)
     # Only merged blocks are sampled.

@@ -8,7 +8,7 @@ from ledger import Ledger, request, span
 from span_counts import counted
 
 NAME = "GET /user/jo@example.org"
-SAMPLING = ["ingester.trace_horizon=2s", "compactor.window=1s", "compactor.sampling.traces_per_hour_min=0",
+SAMPLING = ["trace_horizon=2s", "compactor.window=1s", "compactor.sampling.traces_per_hour_min=0",
             'compactor.sampling.rules=["keep all when { status = error }", "keep none after 4s"]']
 
 
@@ -35,7 +35,7 @@ def count_by_name(server):
 
 
 def delete(server, *arguments):
-    return run_clew("delete", "--api", server.url, *arguments)
+    return run_clew("delete", "--url", server.url, *arguments)
 
 
 def find_on_disk(server, text):

@@ -170,7 +170,7 @@ def test_rules_work_when_they_are_pasted(clew: Starter, tmp_path: Path) -> None:
             ledger.add("second", failed)
         return ledger
 
-    settings = [*FAST, "multitenancy_enabled=true", "ingester.trace_horizon=1s", "compactor.window=1s", UNMASKED]
+    settings = [*FAST, "multitenancy_enabled=true", "trace_horizon=1s", "compactor.window=1s", UNMASKED]
     usage = send(clew(*settings)).usage()
     thinning = [usage["operations"][0], usage["services"][1]]
     redacting = [usage["attributes"][0], *(finding for finding in usage["findings"] if "rule" in finding)]

@@ -174,7 +174,7 @@ def test_late_spans_follow_their_trace(clew):
 
 
 def test_rules_are_set_while_the_server_runs(clew):
-    server = clew(*sampled("keep none after 4s", least=0), "querier.trace_horizon=2s")
+    server = clew(*sampled("keep none after 4s", least=0))
 
     def ask(method, body=None):
         body = None if body is None else json.dumps(body).encode()

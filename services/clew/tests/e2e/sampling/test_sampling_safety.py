@@ -13,7 +13,7 @@ from harness import http, run_clew
 from ledger import Ledger
 
 WINDOW = 3
-SETTINGS = ["ingester.trace_horizon=2s", "querier.trace_horizon=2s", f"compactor.window={WINDOW}s",
+SETTINGS = ["trace_horizon=2s", f"compactor.window={WINDOW}s",
             "compactor.settle=1s", "compactor.poll_interval=200ms", "compactor.cpu_share=1"]
 ERRORS = "keep all when { status = error }"
 ROOT, CHILD = b"\x01" * 8, b"\x02" * 8

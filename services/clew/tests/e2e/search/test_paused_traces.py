@@ -87,7 +87,7 @@ def test_exports_tags_and_deletions_see_the_whole_trace(paused):
     names = server.get("/api/v2/search/tag/name/values", q=query, **ranges["job"]).json()["tagValues"]
     assert [name["value"] for name in names] == ["job"]
     both = '{ .customer.id = "c-7" } && { status = error }'
-    assert "would delete 1 trace" in run_clew("delete", "--api", server.url, "--query", both, "--dry-run").stdout
+    assert "would delete 1 trace" in run_clew("delete", "--url", server.url, "--query", both, "--dry-run").stdout
 
 
 def test_paused_traces_are_ranked_by_their_roots_and_are_on_one_page_each(clew):

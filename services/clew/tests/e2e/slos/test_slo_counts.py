@@ -52,7 +52,7 @@ def test_what_rollups_cannot_decide_is_counted_from_spans_or_incomplete(clew):
 
 
 def test_estimates_do_not_replace_recorded_counts(clew):
-    server = clew(*sampled(least=0), "querier.trace_horizon=2s")
+    server = clew(*sampled(least=0))
     ledger = Ledger(server)
     for minutes_ago in range(2, 12):
         send(ledger, 40, minutes_ago=minutes_ago)
@@ -73,7 +73,7 @@ def test_a_deletion_does_not_lower_counts(clew):
     send(ledger, 30)
     send(ledger, 10, status=ERROR)
     assert counts(server) == {"gold": (30, 40)}
-    done = run_clew("delete", "--api", server.url, "--query", "{ status = error }")
+    done = run_clew("delete", "--url", server.url, "--query", "{ status = error }")
     assert done.returncode == 0 and "deleted 10 traces" in done.stdout, done
     assert counts(server) == {"gold": (30, 40)}
     send(ledger, 5)

@@ -30,7 +30,7 @@ def test_a_blocks_life(clew, store):
     ledger = Ledger(server)
     life.fill(ledger, server, 6)
     gone = sorted(ledger.acked)[0]
-    done = run_clew("delete", "--api", server.url, "--trace-id", gone)
+    done = run_clew("delete", "--url", server.url, "--trace-id", gone)
     assert done.returncode == 0, done.stderr
     del ledger.acked[gone]
     assert server.get(f"/api/traces/{gone}").status == 404

@@ -178,10 +178,10 @@ def test_deleted_traces_are_gone_at_once_and_later_from_the_bucket(clew):
     ids = sorted(ledger.acked)
     gone = [ids[0], ids[-1]]
     names = [argument for id in gone for argument in ("--trace-id", id)]
-    would = run_clew("delete", "--api", server.url, "--dry-run", *names)
+    would = run_clew("delete", "--url", server.url, "--dry-run", *names)
     assert would.returncode == 0 and "would delete 2 traces" in would.stdout, would
     assert server.get(f"/api/traces/{gone[0]}").status == 200
-    done = run_clew("delete", "--api", server.url, *names)
+    done = run_clew("delete", "--url", server.url, *names)
     assert done.returncode == 0 and "deleted 2 traces" in done.stdout, done
     for trace in gone:
         assert server.get(f"/api/traces/{trace}").status == 404
@@ -196,7 +196,7 @@ def test_deleted_traces_are_gone_at_once_and_later_from_the_bucket(clew):
     wait_for_deletions(server)
     assert server.trace_spans(gone[0]) == ["77" * 8]
     ledger.verify()
-    listed = run_clew("delete", "--api", server.url, "--list")
+    listed = run_clew("delete", "--url", server.url, "--list")
     deletion = listed.stdout.splitlines()[1].split("\t")
     assert deletion[2] != "-" and deletion[3] == "2" and int(deletion[4]) >= 2, listed.stdout
     server.flush()
@@ -218,7 +218,7 @@ def test_deleting_by_query_takes_what_matches(clew):
     assert secret.send(books.request(spans[:20]))
     server.flush()
     assert secret.send(books.request(spans[20:]))
-    done = run_clew("delete", "--api", server.url, "--query", '{ span.nickname = "x" }')
+    done = run_clew("delete", "--url", server.url, "--query", '{ span.nickname = "x" }')
     assert done.returncode == 0 and "deleted 30 traces" in done.stdout, done
     assert server.found_ids('{ span.nickname = "x" }') == []
     answer = server.get("/api/v2/search/tag/span.nickname/values").json()
@@ -227,7 +227,7 @@ def test_deleting_by_query_takes_what_matches(clew):
     ledger.verify_search()
     wait_for_deletions(server)
     ledger.verify()
-    wrong = run_clew("delete", "--api", server.url, "--query", "{ nonsense")
+    wrong = run_clew("delete", "--url", server.url, "--query", "{ nonsense")
     assert wrong.returncode == 1 and "400" in wrong.stderr, wrong
 
 
@@ -250,7 +250,7 @@ def test_a_deletion_that_is_not_clear_deletes_nothing(clew):
 
 def test_deleting_can_be_switched_off(clew):
     server = clew(*FAST, "querier.deletions_enabled=false")
-    refused = run_clew("delete", "--api", server.url, "--trace-id", "11" * 16)
+    refused = run_clew("delete", "--url", server.url, "--trace-id", "11" * 16)
     assert refused.returncode == 1 and "deletions_enabled" in refused.stderr
 
 
@@ -263,7 +263,7 @@ def test_a_tenant_is_removed_whole(clew):
         assert goes.send(goes.batch(number=number))
         server.flush()
     assert goes.send(goes.batch(number=5))
-    removed = run_clew("tenant", "remove", "goes", "--api", server.url)
+    removed = run_clew("tenant", "remove", "goes", "--url", server.url)
     assert removed.returncode == 0, removed.stderr
     headers = {"X-Scope-OrgID": "goes"}
     assert server.found_ids("{}", headers=headers, limit=1_000) == []

@@ -40,7 +40,7 @@ def send_address(ledger):
 
 
 def delete(server, *arguments):
-    done = run_clew("delete", "--api", server.url, *arguments)
+    done = run_clew("delete", "--url", server.url, *arguments)
     assert done.returncode == 0, done
     return done
 

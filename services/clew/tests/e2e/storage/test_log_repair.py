@@ -70,7 +70,7 @@ def test_a_single_node_drops_the_damaged_end(clew):
     kept.verify()
 
     # The copy has spans, and cannot be rewritten without them.
-    assert run_clew("delete", "--api", node.url, "--series", "unknown").returncode == 0
+    assert run_clew("delete", "--url", node.url, "--series", "unknown").returncode == 0
     node.stop()
     node.settings += FAST
     node.start()

@@ -9,7 +9,7 @@ from harness import http
 from ledger import Ledger, request, span
 from separate_metastore import Apart
 
-SETTINGS = ["multitenancy_enabled=true", "ingester.trace_horizon=2s", "compactor.window=1s", "compactor.settle=0s",
+SETTINGS = ["multitenancy_enabled=true", "trace_horizon=2s", "compactor.window=1s", "compactor.settle=0s",
             "compactor.cpu_share=1", "compactor.retention.age=5s", "compactor.sampling.traces_per_hour_min=0",
             'compactor.sampling.rules=["keep none after 4s"]', "metastore.backups_kept=50"]
 TRACES = 20

@@ -131,7 +131,7 @@ def test_metrics_exports_and_deletions_find_a_value(shop):
     assert "find traces by value index" in [step["step"] for step in counted.json()["explain"]["steps"]], counted.text
     exported = shop.get("/api/export", q=query, **RANGE, whole_traces="true")
     assert sorted(json.loads(line)["name"] for line in exported.text.splitlines()) == ["checkout", "checkout", "ship"]
-    would = run_clew("delete", "--api", shop.url, "--query", query, "--dry-run")
+    would = run_clew("delete", "--url", shop.url, "--query", query, "--dry-run")
     assert "would delete 2 traces" in would.stdout, would
 
 
@@ -151,9 +151,9 @@ def test_names_and_values_of_a_long_range_come_from_summaries(shop):
 def test_only_a_search_for_a_value_may_exceed_the_longest_range(shop):
     assert shop.get("/api/search", q='{ resource.service.name = "shop" }', since="14d").status == 400
     assert shop.get("/api/search", q='{ span.order.id = "ord-1" }', since="14d").status == 200
-    recent = run_clew("search", "--api", shop.url, "--since", "1h", "order.id=ord-45")
+    recent = run_clew("search", "--url", shop.url, "--since", "1h", "order.id=ord-45")
     assert "leave out --since" in recent.stderr, recent
-    assert trace_id(45).hex() in run_clew("search", "--api", shop.url, "order.id=ord-45").stdout
+    assert trace_id(45).hex() in run_clew("search", "--url", shop.url, "order.id=ord-45").stdout
 
 
 def test_a_missing_or_damaged_index_only_costs_time(clew):
@@ -188,7 +188,7 @@ def test_deleted_values_leave_the_indexes(clew):
     wait_for_indexes(server)
     before = set(index_objects(server))
     query = '{ resource.k8s.pod.name = "pod-2" && .order.number != 40 }'
-    done = run_clew("delete", "--api", server.url, "--query", query)
+    done = run_clew("delete", "--url", server.url, "--query", query)
     assert "deleted 19 traces" in done.stdout, done
     wait_for_deletions(server)
     assert before - set(index_objects(server)), "the index with that day is replaced"
