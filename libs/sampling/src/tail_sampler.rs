@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_model::TraceId;
+use clew_model::hash::{FNV_OFFSET_BASIS, fnv1a};
 use clew_rollup::{Minute, TailSamplingPolicy};
 
 /// A log-likelihood ratio that chance reaches about once in 100,000 times.
@@ -65,11 +66,6 @@ fn are_near(a: f64, b: f64) -> bool {
 fn spared_position(rate: f64) -> f64 {
     // The rate is an estimate.
     (rate * 1.05).max(SPARED_POSITION_MIN)
-}
-
-/// Continues a 64-bit FNV-1a hash.
-fn fnv(state: u64, bytes: &[u8]) -> u64 {
-    bytes.iter().fold(state, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3))
 }
 
 /// Pearson's chi-square of some hashes in 16 equal bins.
@@ -135,10 +131,10 @@ impl SamplingScheme {
                 !id.0[9..].iter().fold(0u64, |bits, byte| (bits | u64::from(*byte)) << 8)
             }
             SamplingScheme::SaltedHash => {
-                fnv(fnv(0xcbf2_9ce4_8422_2325, b"default-hash-seed"), &id.0)
+                fnv1a(fnv1a(FNV_OFFSET_BASIS, b"default-hash-seed"), &id.0)
             }
             SamplingScheme::CustomSaltHash { state, start } => {
-                fnv(u64::from(state), &id.0).wrapping_sub(start)
+                fnv1a(u64::from(state), &id.0).wrapping_sub(start)
             }
         };
         (rank as f64 + 1.0) / u64::MAX as f64
@@ -155,7 +151,7 @@ impl SamplingScheme {
 
     /// The salt under which the hashes of many of some traces lie side by side.
     fn fit_salt(traces: &[KeptTrace]) -> Option<SamplingScheme> {
-        let hashes = |state: u8| traces.iter().map(move |of| fnv(u64::from(state), &of.id.0));
+        let hashes = |state: u8| traces.iter().map(move |of| fnv1a(u64::from(state), &of.id.0));
         let (_, state) = (0..=u8::MAX)
             .map(|state| (unevenness(hashes(state)), state))
             .filter(|(unevenness, _)| *unevenness >= UNEVENNESS_MIN)
@@ -403,9 +399,9 @@ mod tests {
     #[test]
     fn the_rate_shows_with_any_salt_and_up_to_three_quarters() {
         for (seed, salt) in (0..).zip(["default-hash-seed", "eu-1", "another salt"]) {
-            let state = fnv(0xcbf2_9ce4_8422_2325, salt.as_bytes());
+            let state = fnv1a(FNV_OFFSET_BASIS, salt.as_bytes());
             for rate in [0.05, 0.5, 0.75] {
-                let is_chosen = |id: TraceId| fnv(state, &id.0) as f64 <= rate * u64::MAX as f64;
+                let is_chosen = |id: TraceId| fnv1a(state, &id.0) as f64 <= rate * u64::MAX as f64;
                 let traces = kept(seed, |trace| is_chosen(trace.id) || trace.nanos > 1_000_000);
                 let (scheme, latest) = SamplingScheme::detect(&traces).unwrap();
                 assert!((latest.rate / rate - 1.0).abs() < 0.1, "{salt} {rate}: {latest:?}");
