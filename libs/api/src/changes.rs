@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::figure::Figure;
+use crate::figure::LinkedCount;
 use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery};
 
 /// List releases, and what appeared or vanished
@@ -122,7 +122,7 @@ pub struct ComparedOperation {
     /// The requests of the new version. Absent if it had none, or if no query can find them.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, ts(optional))]
-    pub spans: Option<Figure>,
+    pub spans: Option<LinkedCount>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

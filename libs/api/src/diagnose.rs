@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::changes::Release;
-use crate::figure::Figure;
+use crate::figure::LinkedCount;
 use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
 
 pub const DEFAULT_QUANTILE: f64 = 0.99;
@@ -284,10 +284,10 @@ pub struct CauseReport {
     pub query: String,
     /// These spans, from the second at which the cause began.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub spans: Option<Figure>,
+    pub spans: Option<LinkedCount>,
     /// The failed, rejected or slow requests whose share `headline` gives to this cause.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub harmed_requests: Option<Figure>,
+    pub harmed_requests: Option<LinkedCount>,
     #[serde(default)]
     pub examples: CauseExamples,
     pub slow_traces: Vec<String>,
@@ -350,11 +350,11 @@ pub struct CauseImpact {
     /// The spans of which `to` is the figure. Absent if no query selects them, as in a sample.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, ts(optional))]
-    pub spans: Option<Figure>,
+    pub spans: Option<LinkedCount>,
     /// For a rate, those of them that failed or were rejected.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, ts(optional))]
-    pub bad_spans: Option<Figure>,
+    pub bad_spans: Option<LinkedCount>,
 }
 
 /// A number that describes requests.
@@ -439,7 +439,7 @@ pub struct DistinctiveValue {
     pub to_share: Option<f64>,
     /// The affected spans that go with this value.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub spans: Option<Figure>,
+    pub spans: Option<LinkedCount>,
 }
 
 /// Which span of an affected request has an attribute.

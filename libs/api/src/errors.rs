@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::figure::Figure;
+use crate::figure::LinkedCount;
 use crate::mutes::MuteReport;
 use crate::params::LimitBounds;
 use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
@@ -118,7 +118,7 @@ pub struct ErrorGroupSummary {
     pub query: String,
     /// Those of them that `count` has: in the time range, and not only passing a failure on.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub spans: Option<Figure>,
+    pub spans: Option<LinkedCount>,
     /// The server without spans that the failed call went to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,

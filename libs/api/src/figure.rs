@@ -9,7 +9,7 @@ use crate::ScopeQuery;
 /// Its other fields are parameters of `/api/search` and of `/api/metrics/query`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
-pub struct Figure {
+pub struct LinkedCount {
     /// Each span counts with its weight. Absent if they were not counted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,

@@ -2,7 +2,7 @@
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::figure::Figure;
+use crate::figure::LinkedCount;
 
 /// What is left means nothing in a URL, in Markdown or in a chat.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
@@ -31,12 +31,12 @@ impl UiAddress {
         link
     }
 
-    pub fn spans(&self, figure: &Figure) -> String {
+    pub fn spans(&self, figure: &LinkedCount) -> String {
         figure.link(|page, parameters| self.page(page, parameters))
     }
 }
 
-impl Figure {
+impl LinkedCount {
     /// A link to exactly its spans. `page` makes an address from a page and its parameters.
     pub fn link<T>(&self, page: impl FnOnce(&str, &[(&str, &str)]) -> T) -> T {
         let [start, end] = [self.start, self.end].map(|seconds| seconds.to_string());
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn a_link_has_the_filter_the_range_and_the_scope_of_its_figure() {
         let ui = UiAddress { url: "http://ui/a/".to_owned(), tenant: Some("x|y".to_owned()) };
-        let figure = Figure {
+        let figure = LinkedCount {
             count: Some(3),
             q: "({})".to_owned(),
             scope: ScopeQuery { environment: Some("a&b".to_owned()), namespace: None },

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 pub use clew_api::diagnose::{CauseKind, CauseUnit, RequestMetric, Symptom};
-use clew_api::figure::Figure;
+use clew_api::figure::LinkedCount;
 use clew_rollup::{Minute, RequestClass, RequestKind, ServiceIdentity};
 use serde::{Deserialize, Serialize};
 
@@ -47,9 +47,9 @@ pub struct AffectedRequests {
     /// How many of them failed, if the figure is their error rate.
     pub failed: Option<u64>,
     /// These requests. `None` if no query selects them.
-    pub spans: Option<Figure>,
+    pub spans: Option<LinkedCount>,
     /// Those that failed or were rejected, if the figure is a rate.
-    pub bad_spans: Option<Figure>,
+    pub bad_spans: Option<LinkedCount>,
 }
 
 /// A figure over time.

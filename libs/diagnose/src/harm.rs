@@ -20,16 +20,16 @@ pub fn lag_harm(messages: f64, added_ms: f64) -> f64 {
 /// The harm for each request of the users who suffer most: those of an endpoint, or a cohort. It says what
 /// they notice, whatever the cause: calls that hang may make requests fail, and retries make them slow.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub struct Harm {
+pub struct UserHarm {
     pub failures: f64,
     pub delays: f64,
 }
 
-impl Harm {
-    pub const fn new(symptom: Symptom, amount: f64) -> Harm {
+impl UserHarm {
+    pub const fn new(symptom: Symptom, amount: f64) -> UserHarm {
         match symptom {
-            Symptom::Errors => Harm { failures: amount, delays: 0.0 },
-            Symptom::Latency | Symptom::Traffic => Harm { failures: 0.0, delays: amount },
+            Symptom::Errors => UserHarm { failures: amount, delays: 0.0 },
+            Symptom::Latency | Symptom::Traffic => UserHarm { failures: 0.0, delays: amount },
         }
     }
 
@@ -43,31 +43,35 @@ impl Harm {
 
     /// The higher of each part.
     #[must_use]
-    pub const fn max(self, other: Harm) -> Harm {
-        Harm { failures: self.failures.max(other.failures), delays: self.delays.max(other.delays) }
+    pub const fn max(self, other: UserHarm) -> UserHarm {
+        UserHarm {
+            failures: self.failures.max(other.failures),
+            delays: self.delays.max(other.delays),
+        }
     }
 }
 
 /// The key by which causes, incidents and services are sorted. The greatest comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Urgency(u64);
+pub struct HarmSortKey(u64);
 
-impl Urgency {
+impl HarmSortKey {
     /// From all harm in some time. Keys are only comparable if their times are equally long.
-    pub fn new(harm: f64) -> Urgency {
+    pub fn new(harm: f64) -> HarmSortKey {
         // Positive floats are ordered like their bits.
-        Urgency(if harm > 0.0 { harm.to_bits() } else { 0 })
+        HarmSortKey(if harm > 0.0 { harm.to_bits() } else { 0 })
     }
 }
 
 impl UserImpact {
-    fn harm(&self) -> Harm {
+    fn harm(&self) -> UserHarm {
         match self.effect {
-            UserEffect::Failed => Harm::new(Symptom::Errors, self.share),
-            UserEffect::Rejected => Harm::new(Symptom::Errors, INDIRECT_HARM * self.share),
-            UserEffect::Slow { usual_ms, ms, .. } => {
-                Harm::new(Symptom::Latency, self.share * delay_harm(1.0, (ms - usual_ms).max(0.0)))
-            }
+            UserEffect::Failed => UserHarm::new(Symptom::Errors, self.share),
+            UserEffect::Rejected => UserHarm::new(Symptom::Errors, INDIRECT_HARM * self.share),
+            UserEffect::Slow { usual_ms, ms, .. } => UserHarm::new(
+                Symptom::Latency,
+                self.share * delay_harm(1.0, (ms - usual_ms).max(0.0)),
+            ),
         }
     }
 }
@@ -79,19 +83,19 @@ impl Cause {
     }
 
     /// Lost traffic is none, because only history tells an outage from a quiet hour.
-    pub fn harm_to_users(&self) -> Harm {
+    pub fn harm_to_users(&self) -> UserHarm {
         let own = match (self.kind, self.unit) {
-            (CauseKind::Traffic, _) => return Harm::default(),
+            (CauseKind::Traffic, _) => return UserHarm::default(),
             (CauseKind::Queue, CauseUnit::Ms) => lag_harm(1.0, self.each.1),
             (CauseKind::Queue, _) => f64::from(u8::from(self.has_stopped())),
             _ => self.extent.harm.per_endpoint_request.max(self.harm_to_cohort()),
         };
         let impact = self.impact.as_ref().map(UserImpact::harm).unwrap_or_default();
-        Harm::new(self.about(), own).max(impact)
+        UserHarm::new(self.about(), own).max(impact)
     }
 
     /// The same, but where the endpoints are unknown, the worst is assumed: that one of them depends on it.
-    pub fn possible_harm(&self) -> Harm {
+    pub fn possible_harm(&self) -> UserHarm {
         let added = (self.each.1 - self.each.0).max(0.0);
         let assumed = match (self.kind, self.unit) {
             _ if self.extent.has_endpoints => 0.0,
@@ -102,7 +106,7 @@ impl Cause {
             (CauseKind::MoreCalls, _) => self.extent.harm.per_request,
             _ => 0.0,
         };
-        self.harm_to_users().max(Harm::new(self.about(), assumed))
+        self.harm_to_users().max(UserHarm::new(self.about(), assumed))
     }
 
     /// The harm for each request of a slow cohort, if the evidence shows one. The same users then wait every
@@ -154,14 +158,14 @@ mod tests {
             (0.04, None, 0.02),
             (0.004, Some("span.customer.id"), 0.002),
         ] {
-            let Harm { failures, delays } = slow(share, attribute).harm_to_users();
+            let UserHarm { failures, delays } = slow(share, attribute).harm_to_users();
             assert!(failures == 0.0 && (delays - expected).abs() < 1e-9, "{attribute:?}: {delays}");
         }
     }
 
     #[test]
     fn urgency_follows_harm() {
-        let keys = [f64::NAN, 0.001, 0.5, 3.0, 1e9].map(Urgency::new);
-        assert!(keys.is_sorted_by(|a, b| a < b) && Urgency::new(-1.0) == keys[0]);
+        let keys = [f64::NAN, 0.001, 0.5, 3.0, 1e9].map(HarmSortKey::new);
+        assert!(keys.is_sorted_by(|a, b| a < b) && HarmSortKey::new(-1.0) == keys[0]);
     }
 }

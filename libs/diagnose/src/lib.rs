@@ -39,7 +39,7 @@ pub use evidence::{
     AttributeOwner, DistinguishingAttribute, EvidenceSample, SpanEvidence, SpanLocation,
     SpanObservation, add_evidence, candidate_query, note_shared_hosts, observe, suspect_query,
 };
-pub use harm::{Harm, Urgency, delay_harm, lag_harm};
+pub use harm::{HarmSortKey, UserHarm, delay_harm, lag_harm};
 pub use input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 pub use report::headline_of;
 pub use segments::{COARSE_STEPS_MAX, TimeSegment};

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use crate::detect::CauseCandidate;
-use crate::harm::Urgency;
+use crate::harm::HarmSortKey;
 use crate::stats::largest;
 use crate::table::DiagnosisTable;
 
@@ -62,7 +62,7 @@ pub(crate) fn rank_all(
     table: &DiagnosisTable<'_>,
     mut causes: Vec<CauseCandidate>,
 ) -> Vec<CauseCandidate> {
-    causes.sort_by_key(|cause| Reverse(Urgency::new(urgency(table, cause))));
+    causes.sort_by_key(|cause| Reverse(HarmSortKey::new(urgency(table, cause))));
     let environment = |of: &CauseCandidate| &table.identity(of.culprit).environment;
     // A fault loads its neighbours, so there are nearly always some lesser delays beside it.
     let is_overshadowed = |cause: &CauseCandidate| {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use clew_api::incidents::{AlertSeverity, FaultState};
-use clew_diagnose::{Cause, CauseKind, Harm, HarmLevel, Symptom};
+use clew_diagnose::{Cause, CauseKind, HarmLevel, Symptom, UserHarm};
 use clew_rollup::Minute;
 use serde::{Deserialize, Serialize};
 
@@ -173,7 +173,8 @@ impl TrackedFault {
 
     /// Charges the budget for the bad minutes that it has not counted yet.
     pub(crate) fn charge(&mut self, cause: &Cause) {
-        let learnt = Harm::new(self.symptom, self.endpoint_factor * cause.extent.harm.per_request);
+        let learnt =
+            UserHarm::new(self.symptom, self.endpoint_factor * cause.extent.harm.per_request);
         let harm = cause.harm_to_users().max(learnt);
         for minute in &cause.extent.bad_minutes {
             self.budget.charge(self.symptom, *minute, harm);

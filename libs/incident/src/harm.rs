@@ -2,7 +2,7 @@
 //! it lasts.
 
 use clew_diagnose::thresholds::UNHEALTHY_RATE;
-use clew_diagnose::{Cause, Harm, HarmLevel, Symptom};
+use clew_diagnose::{Cause, HarmLevel, Symptom, UserHarm};
 use clew_rollup::Minute;
 use serde::{Deserialize, Serialize};
 
@@ -37,13 +37,13 @@ const fn limits_of(symptom: Symptom) -> BudgetLimits {
 }
 
 /// The share of a budget that a minute spends by one symptom. It is negative if that is tolerated.
-fn excess(harm: Harm, symptom: Symptom) -> f64 {
+fn excess(harm: UserHarm, symptom: Symptom) -> f64 {
     let BudgetLimits { tolerated, size } = limits_of(symptom);
     (harm.of(symptom) - tolerated) / size
 }
 
 /// The same by the worse symptom. `None` if both are tolerated.
-fn spending(harm: Harm) -> Option<f64> {
+fn spending(harm: UserHarm) -> Option<f64> {
     Some(excess(harm, Symptom::Errors).max(excess(harm, Symptom::Latency))).filter(|of| *of > 0.0)
 }
 
@@ -78,7 +78,7 @@ impl HarmBudget {
     }
 
     /// Counts the harm of a minute, unless it was counted before. The minutes in between had none.
-    pub(crate) fn charge(&mut self, symptom: Symptom, minute: Minute, harm: Harm) {
+    pub(crate) fn charge(&mut self, symptom: Symptom, minute: Minute, harm: UserHarm) {
         // An outage lasts until its traffic is back.
         if minute < self.counted_until || symptom == Symptom::Traffic {
             return;
@@ -113,16 +113,17 @@ mod tests {
                     budget.is_exhausted
                 })
             };
-            let failing = |share| minutes_to_page(Harm::new(Symptom::Errors, share));
+            let failing = |share| minutes_to_page(UserHarm::new(Symptom::Errors, share));
             assert_eq!([0.5, 0.1, 0.05, 0.01].map(failing), [Some(1), Some(3), Some(7), None]);
-            let slow = |ms| minutes_to_page(Harm::new(Symptom::Latency, delay_harm(1.0, ms)));
+            let slow = |ms| minutes_to_page(UserHarm::new(Symptom::Latency, delay_harm(1.0, ms)));
             assert_eq!([1_000.0, 300.0, 100.0].map(slow), [Some(3), Some(8), None]);
         }
     }
 
     #[test]
     fn a_page_ends_when_the_budget_is_whole_again() {
-        let (mut budget, slight) = (HarmBudget::exhausted(0), Harm::new(Symptom::Latency, 0.01));
+        let (mut budget, slight) =
+            (HarmBudget::exhausted(0), UserHarm::new(Symptom::Latency, 0.01));
         budget.charge(Symptom::Latency, 5, slight);
         assert!(budget.is_exhausted);
         budget.charge(Symptom::Latency, 20, slight);

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use clew_api::changes::Release;
 use clew_api::diagnose::{CauseImpact, CauseReport};
 use clew_api::incidents::{AlertSeverity, FaultState};
-use clew_diagnose::{HarmLevel, Urgency};
+use clew_diagnose::{HarmLevel, HarmSortKey};
 use clew_model::id::from_hex;
 use clew_model::{TraceId, UnixNanos};
 use clew_rollup::{Minute, to_minute, truncate_text};
@@ -203,7 +203,7 @@ impl Incident {
             true => lead.harm,
             false => lead.description.harm,
         });
-        let open = (self.mute.is_none(), self.severity, Urgency::new(harm.per_minute));
+        let open = (self.mute.is_none(), self.severity, HarmSortKey::new(harm.per_minute));
         (self.is_open().then_some(open), self.end, self.onset, self.id)
     }
 

@@ -9,7 +9,7 @@ use clew_api::errors::{
     EntryPointCount, ErrorGroupSummary, ErrorTrend, ErrorsQuery, ErrorsResponse, GROUPS_LIMIT,
     VersionCount,
 };
-use clew_api::figure::Figure;
+use clew_api::figure::LinkedCount;
 use clew_api::{PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
 use clew_coordinator::PartialResult;
 use clew_diagnose::encode::time;
@@ -145,7 +145,7 @@ fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> Er
     // The filter tells services of one name apart, so the scope only keeps the viewer in the environment.
     let environment = request.scope.environment.as_deref().filter(|name| !name.is_empty());
     let query = reported.query(request);
-    let spans = Figure {
+    let spans = LinkedCount {
         count: Some(round_count(stats.count())),
         q: format!("{FAILED_CALLS_AND_VISITS} !<< ({query})"),
         scope: ScopeQuery { environment: environment.map(str::to_owned), namespace: None },

@@ -1,7 +1,7 @@
 // Where the viewer is. Everything that a page shows follows from the address, so that it can be sent to a
 // colleague. It is in the part behind `#`, which makes the UI work below any path that a proxy puts it.
 import { computed, signal } from '@preact/signals';
-import type { Figure, ScopeLabels } from './generated/api.ts';
+import type { LinkedCount, ScopeLabels } from './generated/api.ts';
 import { moment } from './moment.ts';
 import { lastRange, ownTenant, zone } from './settings.ts';
 import type { Span, Written } from './time.ts';
@@ -110,17 +110,17 @@ export function href(path: string, query: Query = {}): string {
 }
 
 /** The spans of a figure: its filter, its scope and its range, and nothing of what the viewer has chosen. */
-export function figureHref(figure: Figure, view?: Query): string {
+export function figureHref(figure: LinkedCount, view?: Query): string {
   const { q, environment = '', namespace = '' } = figure;
   return href('search', { ...view, q, environment, namespace, ...linkRange(figure) });
 }
 
-export function linkRange({ start, end }: Figure): Written {
+export function linkRange({ start, end }: LinkedCount): Written {
   return { from: new Date(start * 1e3).toISOString(), to: new Date(end * 1e3).toISOString() };
 }
 
 /** The figure of a response that only gives the filter `q`. It was counted in the chosen scope. */
-export function figureIn(response: { start: string; end: string }, q: string): Figure {
+export function figureIn(response: { start: string; end: string }, q: string): LinkedCount {
   const [start, end] = [Date.parse(response.start) / 1e3, Date.parse(response.end) / 1e3];
   return { q, environment: environment.value, namespace: namespace.value, start, end };
 }

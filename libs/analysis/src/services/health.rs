@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use clew_api::services::{Health, LatencyShift};
 use clew_diagnose::thresholds::{TRACES_MIN, UNHEALTHY_RATE};
-use clew_diagnose::{Urgency, delay_harm, is_significant_rise, lag_harm};
+use clew_diagnose::{HarmSortKey, delay_harm, is_significant_rise, lag_harm};
 use clew_model::time::HOUR_MINUTES;
 use clew_rollup::{SeriesFamily, ServiceIdentity};
 use clew_runtime::ServiceError;
@@ -203,7 +203,7 @@ impl HealthAssessment {
 
     /// Those with the most harm come first, then the busiest.
     pub(super) fn by_concern(&self, other: &HealthAssessment) -> Ordering {
-        let by_harm = Urgency::new(other.harm).cmp(&Urgency::new(self.harm));
+        let by_harm = HarmSortKey::new(other.harm).cmp(&HarmSortKey::new(self.harm));
         by_harm.then(other.requests.total_cmp(&self.requests))
     }
 }

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 pub use clew_api::changes::ReleaseVerdict;
-use clew_api::figure::Figure;
+use clew_api::figure::LinkedCount;
 use clew_model::otlp::view::status::ERROR;
 use clew_model::semconv::SERVICE_VERSION;
 use clew_rollup::{Minute, OVERFLOW_NAME, Rollup, RollupSeries, SeriesStats, id_pattern};
@@ -197,7 +197,7 @@ pub struct OperationComparison {
     pub new: RequestStats,
     pub verdict: ReleaseVerdict,
     /// The requests of the new version.
-    pub spans: Option<Figure>,
+    pub spans: Option<LinkedCount>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -243,12 +243,12 @@ impl ReleaseComparison {
                 None => equals("name", &each.operation),
             };
             let has_spans = each.new.requests > 0 && *each.operation != *OVERFLOW_NAME;
-            each.spans = has_spans.then(|| Figure {
+            each.spans = has_spans.then(|| LinkedCount {
                 count: Some(each.new.requests),
                 q: format!("{{ {requests} && {name} }}"),
                 start,
                 end,
-                ..Figure::default()
+                ..LinkedCount::default()
             });
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clew_api::diagnose::AttributeOwner;
-use clew_api::figure::Figure;
+use clew_api::figure::LinkedCount;
 use clew_rollup::{OVERFLOW_NAME, RequestClass, ServiceIdentity, id_pattern};
 use clew_traceql::conditions::{any_of, equals, is_rejected, service_equals};
 use clew_traceql::{AttributeScope, Static};
@@ -301,7 +301,7 @@ impl Cause {
     /// The requests whose share a headline gives for what users notice or an SLO counts: all, and the bad
     /// ones.
     #[allow(clippy::cast_possible_truncation, reason = "it saturates")]
-    pub fn headline_requests(&self) -> Option<[Figure; 2]> {
+    pub fn headline_requests(&self) -> Option<[LinkedCount; 2]> {
         let Some(impact) = &self.impact else {
             let (rule, site) = (self.rule.as_ref()?, SpanQuery::for_site(self, &[]).span);
             return Some([&rule.total, &rule.bad].map(|condition| {
@@ -323,8 +323,8 @@ impl Cause {
     }
 
     /// Those of some `requests` that have an affected span.
-    pub fn harmed_among(&self, requests: &Figure) -> Figure {
+    pub fn harmed_among(&self, requests: &LinkedCount) -> LinkedCount {
         let q = format!("({}) && ({}) | {}", self.found.query, requests.q, roots(&[]));
-        Figure { count: None, q, ..requests.clone() }
+        LinkedCount { count: None, q, ..requests.clone() }
     }
 }

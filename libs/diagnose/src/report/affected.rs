@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_api::figure::Figure;
+use clew_api::figure::LinkedCount;
 use clew_rollup::{Minute, OVERFLOW_NAME};
 
 use super::figures::uncounted;
@@ -104,7 +104,7 @@ impl<'a> RequestGroup<'a> {
     ) -> AffectedRequests {
         let [_, totals] = self.totals(period);
         let minutes = self.table.timeline.minutes_of(&period.steps);
-        let counted = |q: String, count: f64| Figure {
+        let counted = |q: String, count: f64| LinkedCount {
             count: Some(to_count(count)),
             ..uncounted(q, &minutes)
         };

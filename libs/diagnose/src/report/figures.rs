@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use clew_api::ScopeQuery;
-use clew_api::figure::Figure;
+use clew_api::figure::LinkedCount;
 use clew_rollup::Minute;
 
 use crate::diagnosis::{AffectedRequests, Cause, CauseUnit};
@@ -14,23 +14,23 @@ use crate::thresholds::{DRASTIC_TRACES_MIN, SIGNIFICANCE};
 /// The spans and requests of a cause. They have no counts until the caller has run their queries.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct CauseFigures {
-    pub spans: Option<Figure>,
+    pub spans: Option<LinkedCount>,
     /// For each distinguishing attribute and value, the query for the affected spans that go with it.
     pub(crate) values: Vec<(String, String, String)>,
     /// The requests that a headline is about, and those of them that this cause harms.
-    pub requests: Option<Figure>,
-    pub harmed_requests: Option<Figure>,
+    pub requests: Option<LinkedCount>,
+    pub harmed_requests: Option<LinkedCount>,
     /// The failures that rollups found beyond the usual ones, whatever their reason.
     pub(crate) added_failures: f64,
 }
 
 /// A figure that has not been counted.
-pub(crate) fn uncounted(q: String, minutes: &Range<Minute>) -> Figure {
+pub(crate) fn uncounted(q: String, minutes: &Range<Minute>) -> LinkedCount {
     let [start, end] = [minutes.start, minutes.end].map(|minute| u64::from(minute) * 60);
-    Figure { count: None, q, scope: ScopeQuery::default(), start, end }
+    LinkedCount { count: None, q, scope: ScopeQuery::default(), start, end }
 }
 
-fn count_of(figure: &Option<Figure>) -> Option<f64> {
+fn count_of(figure: &Option<LinkedCount>) -> Option<f64> {
     figure.as_ref()?.count.map(to_f64)
 }
 
@@ -62,7 +62,7 @@ impl CauseFigures {
     /// Sets the requests of a headline from their counts, in all and outside of `seconds`.
     pub fn set_requests(
         &mut self,
-        figures: [Figure; 2],
+        figures: [LinkedCount; 2],
         seconds: &Range<u64>,
         outside: (f64, f64),
     ) {
@@ -115,26 +115,26 @@ impl Cause {
     }
 
     /// The affected spans. `None` without evidence, and if they turned out not to exist.
-    pub fn affected_spans(&self) -> Option<Figure> {
+    pub fn affected_spans(&self) -> Option<LinkedCount> {
         let query = Some(&self.found.query).filter(|query| !query.is_empty());
         let whole = || Some(self.figure(query?.clone(), &self.minutes));
         self.found.figures.spans.clone().or_else(whole).filter(|spans| spans.count != Some(0))
     }
 
     /// The affected spans that go with a distinguishing value.
-    pub(crate) fn spans_with(&self, attribute: &str, value: &str) -> Option<Figure> {
+    pub(crate) fn spans_with(&self, attribute: &str, value: &str) -> Option<LinkedCount> {
         let values = &self.found.figures.values;
         let (.., q) = values.iter().find(|of| of.0 == attribute && of.1 == value)?;
-        Some(Figure { count: None, q: q.clone(), ..self.affected_spans()? })
+        Some(LinkedCount { count: None, q: q.clone(), ..self.affected_spans()? })
     }
 
     /// Its filter tells services of one name apart, so the scope only keeps the viewer in the environment.
-    pub(crate) fn figure(&self, q: String, minutes: &Range<Minute>) -> Figure {
+    pub(crate) fn figure(&self, q: String, minutes: &Range<Minute>) -> LinkedCount {
         let is_within = !self.environment.is_empty()
             && !self.ambiguous.is_empty()
             && self.ambiguous.iter().all(|of| of.environment == self.environment);
         let environment = is_within.then(|| self.environment.to_string());
-        Figure { scope: ScopeQuery { environment, namespace: None }, ..uncounted(q, minutes) }
+        LinkedCount { scope: ScopeQuery { environment, namespace: None }, ..uncounted(q, minutes) }
     }
 
     /// Leaves the visits or calls before and after the fault out of the failure rates of its site.

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use clew_api::incidents::FaultState;
 use clew_diagnose::{
-    Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisQuery, Symptom, TrafficLoss, Urgency,
+    Cause, CauseKind, CauseUnit, Diagnosis, DiagnosisQuery, HarmSortKey, Symptom, TrafficLoss,
 };
 use clew_rollup::Minute;
 
@@ -115,7 +115,8 @@ impl<S: WatchSource> WatchStep<'_, S> {
         candidates.retain(|(severity, candidate)| {
             self.may_open_incident(*severity) || self.incident_of(&candidate.cause, all).is_some()
         });
-        candidates.sort_by_key(|(severity, of)| Reverse((*severity, Urgency::new(of.cause.harm))));
+        candidates
+            .sort_by_key(|(severity, of)| Reverse((*severity, HarmSortKey::new(of.cause.harm))));
         candidates.truncate(EXAMINED_MAX);
         candidates.sort_by_key(|(_, candidate)| candidate.cause.minutes.start);
         Ok(candidates.into_iter().map(|(_, candidate)| candidate).collect())

@@ -1,6 +1,6 @@
 // What speaks for a cause.
 import type { ComponentChildren } from 'preact';
-import type { CauseReport, DistinctiveValue, Figure } from '../generated/api.ts';
+import type { CauseReport, DistinctiveValue, LinkedCount } from '../generated/api.ts';
 import { figureHref, serviceHref } from '../route.ts';
 import { environmentOf } from '../scope.ts';
 import { countOf } from '../search/metrics.ts';
@@ -137,6 +137,6 @@ function Value({ common }: { common: DistinctiveValue }) {
   );
 }
 
-function FigureLink({ of: figure, children }: { of: Figure | undefined; children: ComponentChildren }) {
+function FigureLink({ of: figure, children }: { of: LinkedCount | undefined; children: ComponentChildren }) {
   return figure ? <a href={figureHref(figure)}>{children}</a> : <span>{children}</span>;
 }

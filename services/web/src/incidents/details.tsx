@@ -12,7 +12,7 @@ import {
 } from '../diagnose/diagnosis.ts';
 import { Examples } from '../diagnose/examples.tsx';
 import { Affected } from '../errors/affected.tsx';
-import type { Figure, IncidentReport } from '../generated/api.ts';
+import type { IncidentReport, LinkedCount } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { MuteButton, MuteNotice } from '../mutes/button.tsx';
 import { PinButton } from '../pins/button.tsx';
@@ -149,7 +149,7 @@ function Timeline({ incident }: { incident: IncidentReport }) {
   );
 }
 
-function SpansLink({ figure, text }: { figure: Figure | undefined; text: string }) {
+function SpansLink({ figure, text }: { figure: LinkedCount | undefined; text: string }) {
   return figure ? <a href={figureHref(figure)}>{text}</a> : <span>{text}</span>;
 }
 

@@ -1,6 +1,6 @@
 // What a name stands for: a service, or a database, queue or host that is known from the spans of its callers.
 import { seconds } from '../api.ts';
-import type { Figure, TrafficUnit } from '../generated/api.ts';
+import type { LinkedCount, TrafficUnit } from '../generated/api.ts';
 import type { GraphNode } from '../map/graph.ts';
 import { NONE } from '../route.ts';
 import { scopeOf, scopeQuery } from '../scope.ts';
@@ -41,7 +41,7 @@ export const countedRange = ({ range: { from, to } }: Subject): Span => ({
 });
 
 /** The spans of it that a filter selects, and that meet a further condition. */
-export function figureOf(subject: Subject, filter: string, condition = ''): Figure {
+export function figureOf(subject: Subject, filter: string, condition = ''): LinkedCount {
   const { environment = '', namespace = '' } = { ...scopeQuery(), ...definedScope(subject) };
   const q =
     subject.kind === 'database' ? innermostCalls(filter, condition) : `{ ${allOf(condition, filter)} }`;

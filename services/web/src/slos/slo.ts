@@ -1,7 +1,7 @@
 // What `/api/slos` answers, and which of them need attention.
 import { json, Refusal, request } from '../api.ts';
 import { maxAge } from '../freshness.ts';
-import type { Figure, SloDefinition, SloHealth, SloReport, SlosResponse } from '../generated/api.ts';
+import type { LinkedCount, SloDefinition, SloHealth, SloReport, SlosResponse } from '../generated/api.ts';
 import { href, type Query } from '../route.ts';
 import { scopeQuery, serviceLabel } from '../scope.ts';
 import type { Tone } from '../shell/components.tsx';
@@ -84,7 +84,7 @@ export const diagnosisHref = ({ name, service }: SloReport, query: Query = {}) =
 export function badRequests(
   { query, good, total, since, windowSeconds }: SloReport,
   now = Date.now(),
-): Figure {
+): LinkedCount {
   const end = Math.ceil(now / 6e4) * 60;
   return { count: total - good, q: query.bad, start: since ?? end - windowSeconds, end };
 }

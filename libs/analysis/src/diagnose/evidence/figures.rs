@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use clew_api::figure::Figure;
+use clew_api::figure::LinkedCount;
 use clew_block::StepGrid;
 use clew_diagnose::{AffectedRequests, Cause, CauseKind, candidate_query};
 use clew_model::ErrorKind;
@@ -35,7 +35,7 @@ pub(super) async fn count_figures(
     let (count, seconds) = counter.find_seconds(&cause, &spans).boxed().await?;
     let Range { start, end } = seconds.exact;
     cause.found.figures.spans =
-        Some(Figure { count: Some(round_count(count)), start, end, ..spans });
+        Some(LinkedCount { count: Some(round_count(count)), start, end, ..spans });
     // Sentences name whole minutes, for which the rate of a few seconds that are over would be untrue.
     let is_spike = cause.is_over && end - start < 60;
     if cause.kind == CauseKind::Error && seconds.exact != seconds.whole && !is_spike {
@@ -50,7 +50,7 @@ pub(super) async fn count_figures(
         let count = counter.count(&harmed.q, harmed.start..harmed.end).boxed().await?;
         cause.found.figures.requests = Some(all);
         cause.found.figures.harmed_requests =
-            Some(Figure { count: Some(round_count(count)), ..harmed });
+            Some(LinkedCount { count: Some(round_count(count)), ..harmed });
     }
     Ok(cause)
 }
@@ -60,7 +60,7 @@ impl FigureCounter<'_> {
     async fn find_seconds(
         self,
         cause: &Cause,
-        Figure { q, start, end, .. }: &Figure,
+        LinkedCount { q, start, end, .. }: &LinkedCount,
     ) -> Result<(f64, FaultSeconds), ServiceError> {
         let (whole, in_seconds) = (*start..*end, |minute: u32| u64::from(minute) * 60);
         let (length, normal_end) = (end - start, in_seconds(cause.normal_minutes.end));
@@ -127,7 +127,7 @@ impl FigureCounter<'_> {
     async fn count_requests(
         self,
         cause: &mut Cause,
-        [all, bad]: [Figure; 2],
+        [all, bad]: [LinkedCount; 2],
     ) -> Result<(), ServiceError> {
         let (inside, seconds) = self.find_seconds(cause, &bad).boxed().await?;
         let (total, outside, bad_outside) = futures::try_join!(
@@ -137,7 +137,7 @@ impl FigureCounter<'_> {
         )?;
         if inside > 0.0 {
             let figures = [(all, total), (bad, inside + bad_outside)]
-                .map(|(figure, count)| Figure { count: Some(round_count(count)), ..figure });
+                .map(|(figure, count)| LinkedCount { count: Some(round_count(count)), ..figure });
             cause.found.figures.set_requests(figures, &seconds.exact, (outside, bad_outside));
         }
         Ok(())
