@@ -38,7 +38,7 @@ use crate::term::store::TermStore;
 
 /// The writer's state for one input block of a merge.
 #[derive(Debug, Default)]
-struct CopySource {
+struct MergeInputState {
     copier: RowCopier,
     /// Maps its resource and scope ordinals to those of the output block.
     resources: Vec<u32>,
@@ -52,7 +52,7 @@ pub struct BlockWriter {
     predictor: KeyPredictor,
     span_bytes: u64,
     /// Indexed by merge input.
-    inputs: Vec<CopySource>,
+    inputs: Vec<MergeInputState>,
     options: BlockOptions,
     seed: u64,
     /// Writes the block with the log records, once there are any.

@@ -151,7 +151,10 @@ impl ObjectMap {
     }
 
     pub(crate) fn values(&self) -> impl ExactSizeIterator<Item = &Arc<ObjectMeta>> {
-        CountedIter { items: self.chunks.iter().flat_map(|chunk| &chunk.objects), left: self.len }
+        KnownLengthIter {
+            items: self.chunks.iter().flat_map(|chunk| &chunk.objects),
+            left: self.len,
+        }
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &ObjectKey> {
@@ -223,12 +226,12 @@ impl PartialEq for ObjectMap {
 
 impl Eq for ObjectMap {}
 
-struct CountedIter<I> {
+struct KnownLengthIter<I> {
     items: I,
     left: usize,
 }
 
-impl<I: Iterator> Iterator for CountedIter<I> {
+impl<I: Iterator> Iterator for KnownLengthIter<I> {
     type Item = I::Item;
 
     fn next(&mut self) -> Option<I::Item> {
@@ -241,4 +244,4 @@ impl<I: Iterator> Iterator for CountedIter<I> {
     }
 }
 
-impl<I: Iterator> ExactSizeIterator for CountedIter<I> {}
+impl<I: Iterator> ExactSizeIterator for KnownLengthIter<I> {}

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use clew_model::{TenantId, TimeRange};
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::query::v1::block_service_server::{BlockService, BlockServiceServer};
-use clew_proto::query::v1::leaf_request::{Place, Question};
+use clew_proto::query::v1::leaf_request::{LeafOperation, LeafSources};
 use clew_proto::query::v1::shard_group_request::Head;
 use clew_proto::query::v1::{
     HeadSumsRequest, HeadSumsResponse, LeafRequest, LeafResponse, ShardGroupRequest,
@@ -102,7 +102,8 @@ impl BlockService for LeafService {
         let group = context.decode_shard_group(request.sources.take().unwrap_or_default()).await?;
         let reader = RollupReader { store, scope: group.scope(context) };
         let writer = RunWriter { reader, rng };
-        let written = Box::pin(writer.serve(group.question.clone(), &group.deferred, &request));
+        let written =
+            Box::pin(writer.serve(group.leaf_operation.clone(), &group.deferred, &request));
         Ok(Response::new(written.await?))
     }
 
@@ -119,7 +120,7 @@ impl BlockService for LeafService {
 /// A query of another querier, with the sources that it reads.
 struct RemoteQuery {
     snapshot: TenantSnapshot,
-    question: Question,
+    leaf_operation: LeafOperation,
     range: TimeRange,
     deferred: SplitSet,
     is_last_attempt: bool,
@@ -142,7 +143,11 @@ impl QueryContext {
     ) -> Result<RemoteQuery, ServiceError> {
         let ShardGroupRequest { query, heads, range, deferred_ids, is_last_attempt } = request;
         let Some((
-            LeafRequest { tenant, place: Some(Place::Blocks(blocks)), question: Some(question) },
+            LeafRequest {
+                tenant,
+                leaf_sources: Some(LeafSources::Blocks(blocks)),
+                leaf_operation: Some(leaf_operation),
+            },
             range,
         )) = query.zip(range)
         else {
@@ -161,7 +166,7 @@ impl QueryContext {
             snapshot.cuts.push(cut);
         }
         let (range, deferred) = (decode_range(range), decode_set(&deferred_ids)?);
-        Ok(RemoteQuery { snapshot, question, range, deferred, is_last_attempt })
+        Ok(RemoteQuery { snapshot, leaf_operation, range, deferred, is_last_attempt })
     }
 
     async fn serve_shard_group(
@@ -171,17 +176,21 @@ impl QueryContext {
         let group = self.decode_shard_group(request).await?;
         let (scope, deferred) = (group.scope(self), &group.deferred);
         self.metrics.shard_groups.inc();
-        match group.question.clone() {
-            Question::SplitIds(_) => scope.respond(&CrossShardQuery, deferred).await,
-            Question::Search(request) => {
+        match group.leaf_operation.clone() {
+            LeafOperation::SplitIds(_) => scope.respond(&CrossShardQuery, deferred).await,
+            LeafOperation::Search(request) => {
                 scope.respond(&SearchScan::new(self, request)?, deferred).await
             }
-            Question::TagNames(request) => scope.respond(&TagScan::new(request), deferred).await,
-            Question::TagValues(request) => scope.respond(&TagScan::new(request), deferred).await,
-            Question::Metrics(request) => {
+            LeafOperation::TagNames(request) => {
+                scope.respond(&TagScan::new(request), deferred).await
+            }
+            LeafOperation::TagValues(request) => {
+                scope.respond(&TagScan::new(request), deferred).await
+            }
+            LeafOperation::Metrics(request) => {
                 scope.respond(&MetricsScan::new(self, request)?, deferred).await
             }
-            Question::Rollup(request) => {
+            LeafOperation::Rollup(request) => {
                 scope
                     .respond(
                         &RollupPlan::from_request(&request).map_err(to_service_error)?,
@@ -189,7 +198,7 @@ impl QueryContext {
                     )
                     .await
             }
-            Question::Fetch(_) | Question::CopyPeriod(_) | Question::Extents(_) => {
+            LeafOperation::Fetch(_) | LeafOperation::CopyPeriod(_) | LeafOperation::Extents(_) => {
                 Err(invalid_request("only leaves answer this query"))
             }
         }

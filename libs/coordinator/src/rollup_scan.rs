@@ -16,8 +16,8 @@ use async_trait::async_trait;
 use clew_model::time::HOUR_NANOS;
 use clew_model::{TimeRange, inject_bug};
 use clew_proto::query::v1::Inspected;
-use clew_proto::query::v1::leaf_request::Question;
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::LeafOperation;
+use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_query::{PartialRollup, RollupPlan, SplitSet};
 use clew_rollup::{RollupFormat, to_minute};
 use clew_runtime::{ServiceError, memory_budget};
@@ -142,15 +142,15 @@ impl ShardQuery for RollupPlan {
         partial.bytes()
     }
 
-    fn message(&self) -> Question {
-        Question::Rollup(self.request())
+    fn message(&self) -> LeafOperation {
+        LeafOperation::Rollup(self.request())
     }
 
-    fn encode(partial: Self::Partial) -> Result<Answer, ServiceError> {
-        Ok(Answer::Rollup(partial.encode(RollupFormat::Current)))
+    fn encode(partial: Self::Partial) -> Result<LeafResult, ServiceError> {
+        Ok(LeafResult::Rollup(partial.encode(RollupFormat::Current)))
     }
 
-    fn decode(&self, answer: Option<Answer>) -> Result<Self::Partial, ServiceError> {
+    fn decode(&self, answer: Option<LeafResult>) -> Result<Self::Partial, ServiceError> {
         decode_leaf_response(&RollupLeafQuery(self), answer)
     }
 }

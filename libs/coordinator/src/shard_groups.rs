@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use clew_model::time::HOUR_NANOS;
 use clew_model::{TimeRange, TraceId};
-use clew_proto::query::v1::leaf_request::Question;
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::LeafOperation;
+use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_query::{LogPlan, SplitSet};
 use clew_runtime::{ServiceError, memory_budget};
 use futures::stream::{self, StreamExt};
@@ -27,7 +27,7 @@ use crate::partial::missing::MissingSources;
 use crate::routing::PeerQuerier;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
-use crate::split::detached::DetachedTraces;
+use crate::split::detached::TracesWithLogsElsewhere;
 
 /// A query whose results for groups of shards can be merged.
 #[async_trait]
@@ -55,11 +55,11 @@ pub(crate) trait ShardQuery: Sync {
     /// Approximate size of a result in memory.
     fn bytes(partial: &Self::Partial) -> u64;
 
-    fn message(&self) -> Question;
+    fn message(&self) -> LeafOperation;
 
-    fn encode(partial: Self::Partial) -> Result<Answer, ServiceError>;
+    fn encode(partial: Self::Partial) -> Result<LeafResult, ServiceError>;
 
-    fn decode(&self, answer: Option<Answer>) -> Result<Self::Partial, ServiceError>;
+    fn decode(&self, answer: Option<LeafResult>) -> Result<Self::Partial, ServiceError>;
 }
 
 /// A query that looks at each trace as a whole.
@@ -71,7 +71,7 @@ pub(crate) trait TraceQuery: ShardQuery {
     }
 
     /// Lists traces as split in `partial`. No leaf can tell whether they count.
-    fn add_detached(&self, _partial: &mut Self::Partial, _traces: DetachedTraces) {}
+    fn add_detached(&self, _partial: &mut Self::Partial, _traces: TracesWithLogsElsewhere) {}
 
     /// Gathers and evaluates the split traces that `partial` lists, except for the `deferred` ones.
     async fn join(

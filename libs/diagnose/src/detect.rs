@@ -16,7 +16,7 @@ use crate::diagnosis::{CauseKind, CauseUnit, SlowTail, TrafficLoss};
 use crate::input::DiagnosisInput;
 use crate::parallel::search_each;
 use crate::stats::{FaultPeriod, Proportion, ratio};
-use crate::table::{DiagnosisTable, FaultSite, Outcome, SeriesTotals};
+use crate::table::{BadOutcome, DiagnosisTable, FaultSite, SeriesTotals};
 use crate::thresholds::{STEPS_ENOUGH, TRACES_ENOUGH, TRACES_MIN};
 
 /// Below this factor, the samples per trace have only varied by chance.
@@ -27,7 +27,7 @@ const REPETITION_GROWTH_MIN: f64 = 1.5;
 pub(crate) struct CauseCandidate {
     pub(crate) kind: CauseKind,
     /// Only matters for [`CauseKind::Error`].
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: BadOutcome,
     pub(crate) site: FaultSite,
     /// The service to blame. It is the site's service until attribution changes it.
     pub(crate) culprit: usize,
@@ -74,7 +74,7 @@ impl CauseCandidate {
     fn new(kind: CauseKind, unit: CauseUnit, site: FaultSite, period: FaultPeriod) -> Self {
         CauseCandidate {
             kind,
-            outcome: Outcome::Failed,
+            outcome: BadOutcome::Failed,
             site,
             culprit: site.service,
             operation: Arc::default(),

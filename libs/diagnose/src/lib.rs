@@ -44,7 +44,7 @@ pub use input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
 pub use report::headline_of;
 pub use segments::{COARSE_STEPS_MAX, TimeSegment};
 pub use stats::is_significant_rise;
-pub use suspects::{DiagnosisSuspects, LastingFailure, VagueChange, find_suspects};
+pub use suspects::{DiagnosisSuspects, LastingFailure, UndatedChange, find_suspects};
 pub use table::requests::is_background;
 pub use watch::{VisitsByMinute, count_visits, find_linked_queues, screen};
 

@@ -36,7 +36,9 @@ use crate::input::DiagnosisInput;
 use crate::parallel::join;
 use crate::segments::COARSE_BASELINE_STEPS;
 use crate::stats::{FaultPeriod, largest, median, poisson_deviance, ratio, score_needed, to_count};
-use crate::table::{DiagnosisTable, Outcome, SelectedRequests, SeriesTotals, added_ms, durations};
+use crate::table::{
+    BadOutcome, DiagnosisTable, SelectedRequests, SeriesTotals, added_ms, durations,
+};
 use crate::thresholds::{
     BRIEF_STEPS, CLEAR_SCORE, DRASTIC_TRACES_MIN, SIGNIFICANCE, STEPS_ENOUGH, VISIBLE_GROWTH,
 };
@@ -233,7 +235,7 @@ pub(crate) fn describe(
         is_traced: table.is_traced(culprit),
         is_server_unknown: site.is_call && site.caller.is_none(),
         background_kinds: table.filter.background_kinds(table.identity(site.observer())),
-        is_rejection: candidate.outcome == Outcome::Rejected,
+        is_rejection: candidate.outcome == BadOutcome::Rejected,
         operation: if *candidate.operation == *OVERFLOW_NAME {
             Arc::default()
         } else {

@@ -50,19 +50,19 @@ pub struct DiagnosisSuspects {
     pub doubtful: Vec<Arc<str>>,
     pub lasting: Vec<LastingFailure>,
     /// The most urgent changes that began or ended in a step of several minutes.
-    pub vague: Vec<VagueChange>,
+    pub vague: Vec<UndatedChange>,
 }
 
 /// A change whose first or last minute is not known.
 #[derive(Debug, Clone)]
-pub struct VagueChange {
+pub struct UndatedChange {
     /// The service at which it shows, and the caller if it is in calls.
     pub services: Vec<Arc<str>>,
     /// Its steps, and the one on either side.
     minutes: Range<Minute>,
 }
 
-impl VagueChange {
+impl UndatedChange {
     /// Its minutes and a baseline, in up to `steps_max` steps.
     pub fn segment(&self, steps_max: u32) -> TimeSegment {
         let Range { start, end } = self.minutes;
@@ -87,11 +87,11 @@ impl VagueChange {
         [start].into_iter().chain(table.timeline.is_over(&worst.period).then_some(end)).collect()
     }
 
-    fn of(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> Option<VagueChange> {
+    fn of(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> Option<UndatedChange> {
         let (timeline, Range { start, end }) = (&table.timeline, candidate.period.steps.clone());
         let steps = start.saturating_sub(1)..timeline.len().min(end + 1);
         let ends = [candidate.site.service, candidate.site.observer()];
-        timeline.steps[steps.clone()].iter().any(|step| step.len() > 1).then(|| VagueChange {
+        timeline.steps[steps.clone()].iter().any(|step| step.len() > 1).then(|| UndatedChange {
             services: Vec::from(ends.map(|end| Arc::clone(&table.identity(end).name))),
             minutes: timeline.minutes_of(&steps),
         })
@@ -161,7 +161,7 @@ pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> Diagnosi
     if input.is_coarse {
         let rated = found.iter().map(|candidate| (candidate, urgency(table, candidate)));
         let most_urgent = top(rated, VAGUE_CHANGES_MAX);
-        suspects.vague = most_urgent.filter_map(|of| VagueChange::of(table, of)).collect();
+        suspects.vague = most_urgent.filter_map(|of| UndatedChange::of(table, of)).collect();
     }
     if is_large {
         let mut harm = BTreeMap::<usize, f64>::new();

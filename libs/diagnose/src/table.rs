@@ -13,7 +13,7 @@ use clew_rollup::{Minute, ServiceIdentity, ServiceSet};
 use self::requests::RequestFilter;
 pub(crate) use self::timeline::DiagnosisTimeline;
 pub(crate) use self::totals::{
-    Outcome, SeriesTotals, StepStats, added_failures, added_ms, durations, sample_weight,
+    BadOutcome, SeriesTotals, StepStats, added_failures, added_ms, durations, sample_weight,
     test_weight,
 };
 use crate::input::DiagnosisQuery;

@@ -14,7 +14,7 @@ use crate::rank::rank_all;
 use crate::report::describe;
 use crate::stats::{ratio, to_f64};
 use crate::table::requests::is_background;
-use crate::table::{DiagnosisTable, FaultSite, Outcome, SeriesTotals};
+use crate::table::{BadOutcome, DiagnosisTable, FaultSite, SeriesTotals};
 use crate::thresholds::{JITTER_MS, TRACES_MIN};
 
 /// A site is searched at once if its mean has grown by this factor.
@@ -107,7 +107,7 @@ fn has_changed(table: &DiagnosisTable<'_>, site: FaultSite) -> bool {
     now.samples >= TRACES_MIN
         && (now.mean_ms() >= MEAN_GROWTH_MIN * before.mean_ms() + JITTER_MS
             || now.count >= COUNT_GROWTH_MIN * usual_count
-            || [Outcome::Failed, Outcome::Rejected].into_iter().any(|outcome| {
+            || [BadOutcome::Failed, BadOutcome::Rejected].into_iter().any(|outcome| {
                 let [before, now] = totals.map(|of| of.only(outcome));
                 now.failed_samples >= TRACES_MIN
                     && now.failures().rate() >= COUNT_GROWTH_MIN * before.failures().rate()

@@ -56,7 +56,9 @@ pub use self::limits::PromqlLimits;
 pub use self::listing::{LabelListing, ListingKind};
 pub use self::loader::{RollupRead, SeriesLoader};
 pub use self::metric::{CONNECTOR_PREFIX, METADATA, MetricMetadata};
-pub use self::objective::{AlertRule, BurnRateCondition, Indicator, IndicatorCounts, SloObjective};
+pub use self::objective::{
+    AlertRule, BurnRateCondition, IndicatorCounts, ServiceLevelIndicator, SloObjective,
+};
 pub use self::plan::PromqlPlan;
 pub use self::queue_wait::QueueWaitSample;
 pub use self::rollup_selection::halve_selection;

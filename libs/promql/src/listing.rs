@@ -13,7 +13,7 @@ use crate::labels::{Labels, NAME};
 use crate::metric::{MetricDefinition, all_metrics};
 use crate::objective::{SloObjective, selects};
 use crate::plan::Grouping;
-use crate::pushdown::{self, LabelDemand};
+use crate::pushdown::{self, RequiredLabels};
 use crate::rollup_selection::rollups_between;
 use crate::schema::{ExposedMetric, LazySeriesLabels, MetricSchema};
 use crate::selector::SeriesSelector;
@@ -103,7 +103,7 @@ impl LabelListing {
         let mut details = Vec::new();
         for (metric, named_by) in &self.metrics {
             for selector in named_by.iter().map(|position| &self.selectors[*position]) {
-                let demand = LabelDemand { selector, grouping: grouping.as_ref() };
+                let demand = RequiredLabels { selector, grouping: grouping.as_ref() };
                 details.extend(demand.selection(metric.definition, &self.schema));
             }
         }

@@ -8,7 +8,7 @@ use clew_rollup::{NamePrecision, OVERFLOW_NAME, RollupSeries, stored_pattern};
 use crate::histogram::BUCKET_LABEL;
 use crate::labels::NAME;
 use crate::metric::MetricDefinition;
-use crate::pushdown::LabelDemand;
+use crate::pushdown::RequiredLabels;
 use crate::schema::{LazySeriesLabels, OVERFLOW_LABELS, SPAN_NAME, dimensions_of};
 
 /// Number of services that a warning names.
@@ -38,7 +38,7 @@ impl LostDetail {
         &mut self,
         labels: &mut LazySeriesLabels<'_>,
         metric: &MetricDefinition,
-        demand: LabelDemand<'_>,
+        demand: RequiredLabels<'_>,
         is_without_ids: bool,
     ) {
         let (series, schema) = (labels.series, labels.schema);

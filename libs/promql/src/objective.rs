@@ -30,7 +30,7 @@ pub struct IndicatorCounts {
 }
 
 /// Decides which requests count, and which of them are good.
-pub trait Indicator: Send + Sync + Debug {
+pub trait ServiceLevelIndicator: Send + Sync + Debug {
     /// The services whose spans may count.
     fn services(&self) -> ServiceSet;
 
@@ -52,7 +52,7 @@ pub struct SloObjective {
     /// The window of the SLO, in minutes.
     pub minutes: u32,
     /// Counts its requests in rollups. `None` if they lack a field that it needs.
-    pub indicator: Option<Arc<dyn Indicator>>,
+    pub indicator: Option<Arc<dyn ServiceLevelIndicator>>,
     /// The caller [adds](crate::SeriesLoader::add_recorded) the requests that rollups do not know
     /// under this key.
     pub key: u64,
@@ -236,7 +236,7 @@ mod tests {
     #[derive(Debug)]
     struct Spans;
 
-    impl Indicator for Spans {
+    impl ServiceLevelIndicator for Spans {
         fn services(&self) -> ServiceSet {
             ServiceSet::Named(vec!["shop".into()])
         }

@@ -15,7 +15,7 @@ use crate::grid::EvalGrid;
 use crate::labels::Labels;
 use crate::limits::LimitUsage;
 use crate::objective::{
-    Indicator, IndicatorCounts, SloMeasure, SloObjective, names_slo_series, selects,
+    IndicatorCounts, ServiceLevelIndicator, SloMeasure, SloObjective, names_slo_series, selects,
 };
 use crate::plan::SeriesSelection;
 use crate::row::SeriesRow;
@@ -110,11 +110,12 @@ impl ObjectiveSet {
             recorded: BTreeMap::new(),
             is_incomplete: false,
         };
-        let services = match selected.indicator(&self.timelines).map(Indicator::services) {
-            Some(ServiceSet::Named(names)) => names.into_iter().map(Some).collect(),
-            Some(_) => vec![None],
-            None => Vec::new(),
-        };
+        let services =
+            match selected.indicator(&self.timelines).map(ServiceLevelIndicator::services) {
+                Some(ServiceSet::Named(names)) => names.into_iter().map(Some).collect(),
+                Some(_) => vec![None],
+                None => Vec::new(),
+            };
         for service in services {
             self.by_service.entry(service).or_default().push(self.objectives.len());
         }
@@ -300,7 +301,10 @@ impl SelectedObjective {
     }
 
     /// The indicator, if the query needs requests from rollups.
-    fn indicator(&self, timelines: &[TimePartition]) -> Option<&(dyn Indicator + 'static)> {
+    fn indicator(
+        &self,
+        timelines: &[TimePartition],
+    ) -> Option<&(dyn ServiceLevelIndicator + 'static)> {
         self.objective.indicator.as_deref().filter(|_| self.has_windows(timelines))
     }
 

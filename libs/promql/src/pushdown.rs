@@ -11,13 +11,13 @@ use crate::selector::SeriesSelector;
 
 /// The labels on which a result depends.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct LabelDemand<'a> {
+pub(crate) struct RequiredLabels<'a> {
     pub(crate) selector: &'a SeriesSelector,
     /// The labels that are kept, or `None` for all.
     pub(crate) grouping: Option<&'a Grouping>,
 }
 
-impl LabelDemand<'_> {
+impl RequiredLabels<'_> {
     pub(crate) fn keeps(self, label: &str) -> bool {
         self.grouping.is_none_or(|grouping| grouping.keeps(label))
     }

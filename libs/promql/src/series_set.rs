@@ -13,7 +13,7 @@ use crate::labels::{Labels, NAME};
 use crate::limits::LimitUsage;
 use crate::metric::{MetricDefinition, all_metrics};
 use crate::plan::{CounterWindow, Grouping, LOOKBACK_DELTA, SeriesSelection};
-use crate::pushdown::{self, LabelDemand};
+use crate::pushdown::{self, RequiredLabels};
 use crate::reduce::Reducer;
 use crate::row::SeriesRow;
 use crate::schema::{ExposedMetric, MetricSchema, MinuteQuantities};
@@ -107,8 +107,8 @@ impl SeriesSet {
         })
     }
 
-    pub(crate) const fn demand<'a>(&'a self, selector: &'a SeriesSelector) -> LabelDemand<'a> {
-        LabelDemand { selector, grouping: self.grouping.as_ref() }
+    pub(crate) const fn demand<'a>(&'a self, selector: &'a SeriesSelector) -> RequiredLabels<'a> {
+        RequiredLabels { selector, grouping: self.grouping.as_ref() }
     }
 
     /// What to read of each family.

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use clew_model::TraceId;
-use clew_proto::query::v1::leaf_request::Question;
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::LeafOperation;
+use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_proto::query::v1::{CopyPeriodResponse, Period, SplitIdsResponse};
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
@@ -29,8 +29,8 @@ impl QueryEngine {
     pub fn execute<'a>(
         &'a self,
         sources: &'a [Arc<dyn SpanSource>],
-        query: Question,
-    ) -> BoxFuture<'a, Result<LeafOutcome<Answer>, QueryError>> {
+        query: LeafOperation,
+    ) -> BoxFuture<'a, Result<LeafOutcome<LeafResult>, QueryError>> {
         // The futures of some queries are large, and every caller would compile them again.
         Box::pin(self.dispatch(sources, query))
     }
@@ -38,29 +38,33 @@ impl QueryEngine {
     async fn dispatch(
         &self,
         sources: &[Arc<dyn SpanSource>],
-        query: Question,
-    ) -> Result<LeafOutcome<Answer>, QueryError> {
+        query: LeafOperation,
+    ) -> Result<LeafOutcome<LeafResult>, QueryError> {
         Ok(match query {
-            Question::Search(request) => {
+            LeafOperation::Search(request) => {
                 let plan = SearchPlan::from_request(&request)?;
                 let deadline = self.deadline_for(&request);
-                self.search_until(sources, &plan, deadline.as_ref()).await?.map(Answer::Search)
+                self.search_until(sources, &plan, deadline.as_ref()).await?.map(LeafResult::Search)
             }
-            Question::Fetch(request) => self.fetch(sources, &request).await?.map(Answer::Fetch),
-            Question::TagNames(request) => {
-                self.tag_names(sources, &request).await?.map(Answer::TagNames)
+            LeafOperation::Fetch(request) => {
+                self.fetch(sources, &request).await?.map(LeafResult::Fetch)
             }
-            Question::TagValues(request) => {
-                self.tag_values(sources, &request).await?.map(Answer::TagValues)
+            LeafOperation::TagNames(request) => {
+                self.tag_names(sources, &request).await?.map(LeafResult::TagNames)
             }
-            Question::SplitIds(_) => self.split_ids(sources).await.map(|ids| {
-                Answer::SplitIds(SplitIdsResponse { split_ids: encode_ids(&ids).into() })
+            LeafOperation::TagValues(request) => {
+                self.tag_values(sources, &request).await?.map(LeafResult::TagValues)
+            }
+            LeafOperation::SplitIds(_) => self.split_ids(sources).await.map(|ids| {
+                LeafResult::SplitIds(SplitIdsResponse { split_ids: encode_ids(&ids).into() })
             }),
-            Question::Extents(request) => {
-                self.extents(sources, &request).await?.map(Answer::Extents)
+            LeafOperation::Extents(request) => {
+                self.extents(sources, &request).await?.map(LeafResult::Extents)
             }
-            Question::CopyPeriod(_) => self.copy_period(sources).await.map(Answer::CopyPeriod),
-            Question::Metrics(request) => {
+            LeafOperation::CopyPeriod(_) => {
+                self.copy_period(sources).await.map(LeafResult::CopyPeriod)
+            }
+            LeafOperation::Metrics(request) => {
                 let plan = MetricsPlan::from_request(&request, self.limits.samples_max)?;
                 let LeafOutcome { response, failed } = self.metrics(sources, &plan).await?;
                 // Heads often have nothing in the time range.
@@ -68,14 +72,14 @@ impl QueryEngine {
                     true => response.encode()?,
                     false => self.tasks.compute(move || response.encode()).await??,
                 };
-                LeafOutcome { response: Answer::Metrics(response), failed }
+                LeafOutcome { response: LeafResult::Metrics(response), failed }
             }
-            Question::Rollup(request) => {
+            LeafOperation::Rollup(request) => {
                 let plan = RollupPlan::from_request(&request)?;
                 let LeafOutcome { response, failed } = self.roll_up(sources, &plan).await?;
                 let response =
                     self.tasks.compute(move || response.encode(plan.options().format())).await?;
-                LeafOutcome { response: Answer::Rollup(response), failed }
+                LeafOutcome { response: LeafResult::Rollup(response), failed }
             }
         })
     }

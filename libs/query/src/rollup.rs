@@ -181,7 +181,7 @@ impl QueryEngine {
             match answer {
                 Ok(found) => {
                     bytes += found.bytes() as u64;
-                    fetched.skeletons.extend(found.trees);
+                    fetched.span_trees.extend(found.trees);
                     fetched.unjudged.extend(found.undecided);
                 }
                 Err(error) => drop(failed.insert(at, error.into_source_error()?)),

@@ -11,7 +11,7 @@ use crate::selection::{RollupSelection, SpanClock};
 use crate::series::{NamePrecision, OVERFLOW_NAME, SeriesTiming};
 use crate::usage::UsageItem;
 
-pub(crate) struct Projection<'a> {
+pub(crate) struct SeriesProjector<'a> {
     selection: &'a RollupSelection,
     dimensions: NameCache<u32>,
     namespaces: NameCache<u32>,
@@ -36,10 +36,10 @@ impl<T: Copy> NameCache<T> {
     }
 }
 
-impl Projection<'_> {
-    pub(crate) fn new(selection: &RollupSelection) -> Projection<'_> {
+impl SeriesProjector<'_> {
+    pub(crate) fn new(selection: &RollupSelection) -> SeriesProjector<'_> {
         let (dimensions, namespaces, errors, services, servers) = Default::default();
-        Projection {
+        SeriesProjector {
             selection,
             dimensions,
             namespaces,

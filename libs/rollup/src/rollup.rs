@@ -12,7 +12,7 @@ use crate::ids::replace_ids_in;
 use crate::interner::Interner;
 use crate::keys::{SeriesKey, SeriesKeys, SeriesNames, SeriesShape};
 use crate::minute::Minute;
-use crate::projection::{NameCache, Projection};
+use crate::projection::{NameCache, SeriesProjector};
 use crate::selection::{RollupSelection, ServiceSet};
 use crate::series::{CallSide, RollupSeries};
 use crate::stats::SeriesStats;
@@ -90,7 +90,7 @@ impl Rollup {
     /// Keeps the selected series, and adds up those that differ only in what is not selected.
     /// Minutes stay as they are.
     pub fn project(&mut self, selection: &RollupSelection) {
-        let mut projection = Projection::new(selection);
+        let mut projection = SeriesProjector::new(selection);
         self.remap(|key, names| projection.apply(key, names));
     }
 
@@ -174,7 +174,7 @@ impl Rollup {
     /// A copy of what is selected, like the result of decoding this rollup.
     #[must_use]
     pub fn select(&self, selection: &RollupSelection) -> Rollup {
-        let mut projection = Projection::new(selection);
+        let mut projection = SeriesProjector::new(selection);
         let mut names = Interner::from_distinct(self.keys.names().to_vec());
         let (mut keys, mut minutes) = (Interner::default(), BTreeMap::<_, SeriesCells>::new());
         let number = |key: &SeriesKey| {

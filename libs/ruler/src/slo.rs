@@ -24,7 +24,7 @@ use clew_analysis::services::DetectedSampler;
 use clew_coordinator::MissingSources;
 use clew_coordinator::queries::promql::SloProvider;
 use clew_model::{ErrorKind, TenantId};
-use clew_promql::{Indicator, IndicatorCounts, SeriesLoader, SloObjective};
+use clew_promql::{IndicatorCounts, SeriesLoader, ServiceLevelIndicator, SloObjective};
 use clew_rollup::{Minute, RollupSelection, RollupSeries, SeriesStats, ServiceSet};
 use clew_runtime::ServiceError;
 use clew_slo::{
@@ -243,7 +243,7 @@ impl Ruler {
 #[derive(Debug)]
 struct SloIndicator(RollupIndicator);
 
-impl Indicator for SloIndicator {
+impl ServiceLevelIndicator for SloIndicator {
     fn services(&self) -> ServiceSet {
         self.0.services()
     }

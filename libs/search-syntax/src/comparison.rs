@@ -16,11 +16,11 @@ const FOREIGN_OPERATORS: [&str; 6] = ["~=", "~*", "~ ", "^=", "$=", "*="];
 pub(crate) struct Comparison<'a> {
     pub(crate) key: &'a str,
     pub(crate) test: ValueTest,
-    pub(crate) notation: Notation,
+    pub(crate) notation: ComparisonNotation,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Notation {
+pub(crate) enum ComparisonNotation {
     /// `key=value`
     Operator,
     /// `key:value`
@@ -43,7 +43,7 @@ pub(crate) fn split_comparison(text: &str, text_kind: TextKind) -> Parsed<'_, Co
 
 fn with_key<'a>(
     key: &'a str,
-    notation: Notation,
+    notation: ComparisonNotation,
     test: Parsed<'a, ValueTest>,
 ) -> Parsed<'a, Comparison<'a>> {
     Some(test?.map(|(test, rest)| (Comparison { key, test, notation }, rest)))
@@ -74,7 +74,7 @@ fn split_existence(text: &str) -> Parsed<'_, Comparison<'_>> {
         None => (ValueTest::exists(), text.strip_prefix("_exists_:")?),
     };
     let (key, rest) = split_column(rest.trim_start())?;
-    with_key(key, Notation::Operator, Some(Ok((test, rest))))
+    with_key(key, ComparisonNotation::Operator, Some(Ok((test, rest))))
 }
 
 fn split_with_operator(text: &str) -> Parsed<'_, Comparison<'_>> {
@@ -93,7 +93,7 @@ fn split_with_operator(text: &str) -> Parsed<'_, Comparison<'_>> {
     {
         return None;
     }
-    with_key(key, Notation::Operator, split_test(operator, operand))
+    with_key(key, ComparisonNotation::Operator, split_test(operator, operand))
 }
 
 fn split_with_colon(text: &str) -> Parsed<'_, Comparison<'_>> {
@@ -107,7 +107,11 @@ fn split_with_colon(text: &str) -> Parsed<'_, Comparison<'_>> {
         |rest: &str| rest.starts_with('\\') && (key.len() == 1 || !rest.starts_with("\\/"));
     let is_value =
         |rest: &&str| !rest.starts_with("//") && !rest.starts_with(':') && !is_path(rest);
-    with_key(key, Notation::Colon, split_lucene_test(rest.strip_prefix(':').filter(is_value)?))
+    with_key(
+        key,
+        ComparisonNotation::Colon,
+        split_lucene_test(rest.strip_prefix(':').filter(is_value)?),
+    )
 }
 
 /// `service: cart`, but not `TimeoutError: upstream`.
@@ -122,12 +126,12 @@ fn split_with_spaced_colon(text: &str, text_kind: TextKind) -> Parsed<'_, Compar
     let names_error =
         ["error", "exception"].iter().any(|suffix| lower.ends_with(suffix)) && !is_flag;
     (is_short_key(key) || text_kind == TextKind::Conditions && !names_error)
-        .then_some(Ok((Comparison { key, test, notation: Notation::Prose }, rest)))
+        .then_some(Ok((Comparison { key, test, notation: ComparisonNotation::Prose }, rest)))
 }
 
 fn split_with_keyword(text: &str, text_kind: TextKind) -> Parsed<'_, Comparison<'_>> {
     let (key, rest) = split_column(text)?;
-    with_key(key, Notation::Prose, split_sql_test(rest, text_kind, is_known_key(key)))
+    with_key(key, ComparisonNotation::Prose, split_sql_test(rest, text_kind, is_known_key(key)))
 }
 
 /// Takes the unit of `duration > 2 sec` from `rest`.

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use clew_model::logs::{LEVEL, SEVERITY_NUMBER, Severity};
 use clew_traceql::{AttributeScope, FieldRef, Static};
 
-use crate::readings::{Condition, Reading};
+use crate::readings::{FieldComparison, Reading};
 
 pub(crate) fn is_level_key(key: &str) -> bool {
     const KEYS: [&str; 7] =
@@ -34,8 +34,8 @@ pub(crate) fn level_readings(
     let number = FieldRef::attribute(Some(AttributeScope::Event), SEVERITY_NUMBER);
     let by_number = ranges.iter().map(|range| {
         vec![
-            Condition::new(&number, ">=", range.start()),
-            Condition::new(&number, "<=", range.end()),
+            FieldComparison::new(&number, ">=", range.start()),
+            FieldComparison::new(&number, "<=", range.end()),
         ]
     });
     let is_included = |severity: Severity| {
@@ -46,6 +46,8 @@ pub(crate) fn level_readings(
     let pattern = Static::string(&format!("(?i)({names})[1-4]?"));
     let by_name = fields.iter().filter(|_| !names.is_empty());
     Some(
-        by_number.chain(by_name.map(|field| vec![Condition::new(field, "=~", &pattern)])).collect(),
+        by_number
+            .chain(by_name.map(|field| vec![FieldComparison::new(field, "=~", &pattern)]))
+            .collect(),
     )
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use clew_traceql::AttributeScope;
 
-use crate::comparison::{Comparison, Notation, split_comparison};
+use crate::comparison::{Comparison, ComparisonNotation, split_comparison};
 use crate::keys::is_short_key;
 
 /// Anything longer is a word. The translation repeats a key for each reading of each value.
@@ -174,10 +174,11 @@ fn split_token(text: &str, text_kind: TextKind) -> (Option<TokenKind<'_>>, &str)
     // In a message, `"name" is null` has a phrase and no key, and `"a" != "b"` may be either.
     let is_doubtful = quoted.is_some() && text_kind == TextKind::Message;
     match split_comparison(text, text_kind) {
-        Some(Ok((comparison, _))) if is_doubtful && comparison.notation == Notation::Prose => {}
+        Some(Ok((comparison, _)))
+            if is_doubtful && comparison.notation == ComparisonNotation::Prose => {}
         Some(Ok((mut comparison, rest))) => {
             if is_doubtful {
-                comparison.notation = Notation::Prose;
+                comparison.notation = ComparisonNotation::Prose;
             }
             return (Some(TokenKind::Term(Term::Comparison(comparison))), rest);
         }

@@ -26,7 +26,7 @@ pub use self::ids::TraceMention;
 pub use self::keys::{group_fields, is_ambiguous_key};
 use self::lexer::TokenizedText;
 use self::parser::ParsedText;
-pub use self::readings::Condition;
+pub use self::readings::FieldComparison;
 pub use self::stored::{AttributeNames, required_environment, required_service};
 use self::writer::FilterWriter;
 
@@ -55,7 +55,7 @@ pub struct Clause {
     /// In TraceQL, as an operand of `&&`.
     pub expression: String,
     /// For `key=value`: its most likely reading.
-    pub condition: Option<Condition>,
+    pub condition: Option<FieldComparison>,
 }
 
 /// Whether a text is meant as TraceQL, though it may be invalid. Pasted JSON is not.

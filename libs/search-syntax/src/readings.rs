@@ -5,7 +5,7 @@ use clew_model::semconv::ErrorRole;
 use clew_traceql::conditions::{SERVICE_FIELD, all_of, any_of};
 use clew_traceql::{AttributeScope, FieldRef, Intrinsic, SpanKind, SpanStatus, Static, ValueType};
 
-use crate::comparison::{Comparison, Notation, time_unit};
+use crate::comparison::{Comparison, ComparisonNotation, time_unit};
 use crate::ids::{TraceMention, is_span_key, names_trace, span_id};
 use crate::keys::{AttributeReach, fields_of_key, known_fields};
 use crate::levels::{is_level_key, level_readings};
@@ -15,25 +15,29 @@ use crate::values::{ComparedValue, ValueTest};
 
 /// The parts of a comparison in TraceQL.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Condition {
+pub struct FieldComparison {
     pub field: String,
     pub operator: &'static str,
     pub value: String,
 }
 
-impl Condition {
-    pub(crate) fn new(field: &FieldRef, operator: &'static str, value: impl ToString) -> Condition {
-        Condition { field: field.to_string(), operator, value: value.to_string() }
+impl FieldComparison {
+    pub(crate) fn new(
+        field: &FieldRef,
+        operator: &'static str,
+        value: impl ToString,
+    ) -> FieldComparison {
+        FieldComparison { field: field.to_string(), operator, value: value.to_string() }
     }
 }
 
 /// Conditions that must all hold.
-pub(crate) type Reading = Vec<Condition>;
+pub(crate) type Reading = Vec<FieldComparison>;
 
 fn write_reading(reading: &Reading) -> String {
     let parts = reading
         .iter()
-        .map(|Condition { field, operator, value }| format!("{field} {operator} {value}"));
+        .map(|FieldComparison { field, operator, value }| format!("{field} {operator} {value}"));
     all_of(parts)
 }
 
@@ -64,14 +68,14 @@ impl Comparison<'_> {
     /// Whether it may just as well be a part of a message, as in `rpc error: code = Unavailable` and
     /// `redis:6379`.
     pub(crate) fn may_be_text(&self, is_among_words: bool) -> bool {
-        if self.notation == Notation::Prose {
+        if self.notation == ComparisonNotation::Prose {
             return true;
         }
         let is_attribute = known_fields(self.key).is_none_or(|fields| {
             matches!(fields.last(), Some(FieldRef::Attribute { scope: None, .. }))
         });
         let is_plain = |(operator, value)| self.error_flag(operator, value).is_none();
-        (self.notation == Notation::Colon || is_among_words && !self.key.contains('.'))
+        (self.notation == ComparisonNotation::Colon || is_among_words && !self.key.contains('.'))
             && is_attribute
             && self.test.single().map_or(is_among_words, is_plain)
     }
@@ -113,7 +117,7 @@ impl Comparison<'_> {
             }
             ValueTest::Any(_) | ValueTest::All(_) | ValueTest::Not(_) => Vec::new(),
         };
-        if self.notation == Notation::Prose {
+        if self.notation == ComparisonNotation::Prose {
             // `duration: unknown` is a message, not a mistake.
             readings.retain(|reading| {
                 clew_traceql::parse(&format!("{{ {} }}", write_reading(reading))).is_ok()
@@ -152,7 +156,11 @@ impl Comparison<'_> {
             }
             _ => return None,
         };
-        Some(vec![Condition::new(&FieldRef::intrinsic(intrinsic), operator, Static::string(&id))])
+        Some(vec![FieldComparison::new(
+            &FieldRef::intrinsic(intrinsic),
+            operator,
+            Static::string(&id),
+        )])
     }
 
     /// `level>=warn`, and Datadog's `status:warn`.
@@ -165,20 +173,20 @@ impl Comparison<'_> {
         if is_level_key(self.key.trim_start_matches('@')) {
             return level_readings(fields, operator, &value.text);
         }
-        let is_status = self.key == "status" && self.notation == Notation::Colon;
+        let is_status = self.key == "status" && self.notation == ComparisonNotation::Colon;
         let level = FieldRef::attribute(Some(AttributeScope::Event), LEVEL);
         let is_level = ["debug", "info", "warn", "warning"].contains(&value.text.as_str());
         level_readings(&[level], operator, &value.text).filter(|_| is_status && is_level)
     }
 
     /// `error=true`, as in Jaeger.
-    fn error_flag(&self, operator: &str, value: &ComparedValue) -> Option<Condition> {
+    fn error_flag(&self, operator: &str, value: &ComparedValue) -> Option<FieldComparison> {
         let flag = value.text.to_lowercase().parse::<bool>().ok()?;
         let is_flag =
             ["error", "haserror", "has_error"].contains(&self.key.to_lowercase().as_str());
         let wanted = if flag == (operator == "=") { "=" } else { "!=" };
         (is_flag && matches!(operator, "=" | "!="))
-            .then(|| Condition::new(&FieldRef::intrinsic(Intrinsic::Status), wanted, "error"))
+            .then(|| FieldComparison::new(&FieldRef::intrinsic(Intrinsic::Status), wanted, "error"))
     }
 
     fn field_readings(
@@ -204,7 +212,7 @@ impl Comparison<'_> {
             _ => return value_readings(field, operator, value),
         };
         if let Some(literal) = literal {
-            return vec![vec![Condition::new(field, operator, literal)]];
+            return vec![vec![FieldComparison::new(field, operator, literal)]];
         }
         // Not a keyword of the intrinsic, so this is about an attribute.
         let is_code = *intrinsic == Intrinsic::Status
@@ -238,11 +246,12 @@ fn number_literal() -> String {
 /// An attribute may have `42` as a number or as text.
 fn value_readings(field: &FieldRef, operator: &'static str, value: &ComparedValue) -> Vec<Reading> {
     let (text, is_equal) = (value.text.as_str(), operator == "=");
-    let literal = |operator, literal: &str| vec![Condition::new(field, operator, literal)];
-    let string = |operator, text: &str| vec![Condition::new(field, operator, Static::string(text))];
+    let literal = |operator, literal: &str| vec![FieldComparison::new(field, operator, literal)];
+    let string =
+        |operator, text: &str| vec![FieldComparison::new(field, operator, Static::string(text))];
     let pattern = |pattern: String| string(if is_equal { "=~" } else { "!~" }, &pattern);
     let between = |(first, end): (u64, u64)| {
-        vec![Condition::new(field, ">=", first), Condition::new(field, "<", end)]
+        vec![FieldComparison::new(field, ">=", first), FieldComparison::new(field, "<", end)]
     };
     let is_text = field.value_type() == ValueType::String || field.to_string() == SERVICE_FIELD;
     let lower = text.to_lowercase();
@@ -295,9 +304,12 @@ fn value_readings(field: &FieldRef, operator: &'static str, value: &ComparedValu
 fn order_as_text(field: &FieldRef, operator: &str, bound: &str) -> Option<Reading> {
     let above = Static::string(&above_pattern(bound, matches!(operator, ">=" | "<"))?);
     Some(match operator {
-        ">" | ">=" => vec![Condition::new(field, "=~", above)],
+        ">" | ">=" => vec![FieldComparison::new(field, "=~", above)],
         _ => {
-            vec![Condition::new(field, "=~", number_literal()), Condition::new(field, "!~", above)]
+            vec![
+                FieldComparison::new(field, "=~", number_literal()),
+                FieldComparison::new(field, "!~", above),
+            ]
         }
     })
 }

@@ -14,7 +14,7 @@ use crate::keys::AttributeReach;
 use crate::lexer::{Term, Token, TokenKind, trim_punctuation};
 use crate::numbers::is_number;
 use crate::parser::{Node, NodeKind};
-use crate::readings::{ClauseContext, Condition};
+use crate::readings::{ClauseContext, FieldComparison};
 use crate::spellings::url_spelling;
 use crate::values::unescaped_characters;
 
@@ -92,7 +92,7 @@ impl<'a> FilterWriter<'a> {
         }
     }
 
-    fn condition(&self, node: &Node<'a>, context: ClauseContext) -> Option<Condition> {
+    fn condition(&self, node: &Node<'a>, context: ClauseContext) -> Option<FieldComparison> {
         match &node.kind {
             NodeKind::Term(Term::Comparison(comparison)) if comparison.test.single().is_some() => {
                 let readings = comparison.readings(&comparison.test, context);
@@ -101,7 +101,7 @@ impl<'a> FilterWriter<'a> {
             }
             NodeKind::Not(inner) => {
                 let excluded = self.condition(inner, context.negated());
-                Some(Condition {
+                Some(FieldComparison {
                     operator: "!=",
                     ..excluded.filter(|inner| inner.operator == "=")?
                 })

@@ -11,7 +11,7 @@ mod meanings;
 #[path = "translations/pasted_ids.rs"]
 mod pasted_ids;
 
-use clew_search_syntax::{AttributeNames, Condition, Translation, translate};
+use clew_search_syntax::{AttributeNames, FieldComparison, Translation, translate};
 use clew_traceql::parse;
 use proptest::prelude::*;
 
@@ -100,7 +100,7 @@ fn a_space_beside_or_says_how_it_is_read() {
 fn clauses_have_their_text_and_condition() {
     let clauses = translated("slow  NOT kind=client AND (a=1 OR b=2)").clauses;
     let excluded =
-        Condition { field: "kind".to_owned(), operator: "!=", value: "client".to_owned() };
+        FieldComparison { field: "kind".to_owned(), operator: "!=", value: "client".to_owned() };
     assert_eq!(
         Vec::from_iter(
             clauses.iter().map(|clause| (clause.text.as_str(), clause.condition.as_ref()))

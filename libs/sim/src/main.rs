@@ -27,7 +27,7 @@ struct SimArgs {
     seed: Option<u64>,
     /// Injects only the faults with these numbers, such as 3,17, or none.
     #[arg(long, value_name = "NUMBERS", value_parser = parse_fault_numbers)]
-    only: Option<FaultNumbers>,
+    only: Option<SelectedFaults>,
     /// Minimises the faults of a failing seed, as long as the same check still fails.
     #[arg(long, requires = "seed")]
     shrink: bool,
@@ -60,11 +60,11 @@ struct SimArgs {
 
 /// Numbers of faults.
 #[derive(Debug, Clone)]
-struct FaultNumbers(BTreeSet<u64>);
+struct SelectedFaults(BTreeSet<u64>);
 
-fn parse_fault_numbers(text: &str) -> Result<FaultNumbers, std::num::ParseIntError> {
+fn parse_fault_numbers(text: &str) -> Result<SelectedFaults, std::num::ParseIntError> {
     let numbers = text.split(',').filter(|number| *number != "none");
-    Ok(FaultNumbers(numbers.map(|number| number.trim().parse()).collect::<Result<_, _>>()?))
+    Ok(SelectedFaults(numbers.map(|number| number.trim().parse()).collect::<Result<_, _>>()?))
 }
 
 fn main() -> ExitCode {

@@ -22,7 +22,7 @@ use crate::cluster;
 use crate::survey::{ClusterSurvey, SurveyedNode};
 
 /// A survey, with what the rules need to know about its raft groups.
-struct Assessment<'a> {
+struct QuorumSurvey<'a> {
     survey: &'a ClusterSurvey,
     metastore: Quorum,
     shards: Vec<ShardQuorum>,
@@ -35,7 +35,7 @@ pub fn health_report(survey: &ClusterSurvey) -> HealthResponse {
 }
 
 pub fn verdict(survey: &ClusterSurvey) -> ClusterVerdict {
-    let assessment = Assessment {
+    let assessment = QuorumSurvey {
         survey,
         metastore: Quorum::of_metastore(survey),
         shards: ShardQuorum::all(survey),
@@ -72,7 +72,7 @@ pub fn verdict(survey: &ClusterSurvey) -> ClusterVerdict {
     verdict
 }
 
-impl Assessment<'_> {
+impl QuorumSurvey<'_> {
     /// The nodes that can do the work of a role now.
     fn serving(&self, role: RoleSet) -> usize {
         let serves = |node: &&SurveyedNode| {

@@ -22,7 +22,7 @@ use crate::split::RecentFlushes;
 
 /// The generations of the shard map, prepared for look-ups.
 #[derive(Debug)]
-struct MapHistory {
+struct ShardMapHistory {
     generations: Vec<Generation>,
     rings: Vec<Ring>,
     /// When this process first used it, on the monotonic clock.
@@ -32,7 +32,7 @@ struct MapHistory {
 /// Shares the rings between the shards of a process.
 #[derive(Debug, Default)]
 pub(crate) struct MapHistoryCache {
-    latest: Mutex<Option<Arc<MapHistory>>>,
+    latest: Mutex<Option<Arc<ShardMapHistory>>>,
     /// A restore has lost the earlier generations.
     is_guessed: AtomicBool,
 }
@@ -56,7 +56,7 @@ impl MapHistoryCache {
         latest.take_if(|history| history.generations != generations);
         let history = latest.get_or_insert_with(|| {
             let rings = generations.iter().map(|known| Ring::new(known.map.clone())).collect();
-            Arc::new(MapHistory { generations: generations.to_vec(), rings, first_used: now })
+            Arc::new(ShardMapHistory { generations: generations.to_vec(), rings, first_used: now })
         });
         let age = now.saturating_sub(history.first_used);
         Some(MovedTraceDetector {
@@ -77,7 +77,7 @@ pub(crate) struct MovedTraceDetector {
     shard: ShardId,
     /// The newest generation.
     pub(crate) generation: u64,
-    history: Arc<MapHistory>,
+    history: Arc<ShardMapHistory>,
     /// Spans that start later are beyond the horizon of those in former homes.
     until: UnixNanos,
     /// Whether the switch may lie within the horizon. Then `until` is ignored, because it relies on

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clew_catalog::Incarnation;
 use clew_model::{TenantId, inject_bug};
 use clew_proto::query::v1::Cut;
-use clew_proto::query::v1::leaf_request::Question;
+use clew_proto::query::v1::leaf_request::LeafOperation;
 use clew_proto::shard::v1::{Behind, CutLease, TooOld};
 use clew_query::{SpanSource, TableRows};
 use clew_rollup::{FamilySet, SeriesFamily};
@@ -92,10 +92,10 @@ impl Shard {
         &self,
         tables: &[(Arc<TenantTable>, TableRows)],
         cut: &Cut,
-        question: Option<&Question>,
+        leaf_operation: Option<&LeafOperation>,
     ) -> Vec<Arc<dyn SpanSource>> {
         // Usage also counts the log records of a table without spans.
-        let counts_usage = matches!(question, Some(Question::Rollup(request))
+        let counts_usage = matches!(leaf_operation, Some(LeafOperation::Rollup(request))
             if FamilySet::from_bits(request.families).contains(SeriesFamily::Usage));
         let name = format!("head of shard {}", self.shard.0);
         let source = |(table, rows): &(Arc<TenantTable>, TableRows)| {

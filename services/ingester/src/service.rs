@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_model::TenantId;
-use clew_proto::query::v1::leaf_request::{self, Question};
-use clew_proto::query::v1::leaf_response::{Answer, Moved};
+use clew_proto::query::v1::leaf_request::{self, LeafOperation};
+use clew_proto::query::v1::leaf_response::{LeafResult, Moved};
 use clew_proto::query::v1::{Cut, LeafRequest, LeafResponse};
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_proto::shard::v1::{
@@ -99,22 +99,22 @@ impl ShardServer {
         &self,
         tenant: &str,
         cut: Option<Cut>,
-        question: Option<Question>,
-    ) -> Result<Answer, Status> {
-        let method = question.as_ref().map_or("ask", query_label);
+        leaf_operation: Option<LeafOperation>,
+    ) -> Result<LeafResult, Status> {
+        let method = leaf_operation.as_ref().map_or("ask", query_label);
         let answered = self.handle_call(method, async {
-            let question = question.ok_or_else(|| missing("question"))?;
+            let leaf_operation = leaf_operation.ok_or_else(|| missing("leaf_operation"))?;
             let cut = cut.ok_or_else(|| missing("cut"))?;
             let shard = self.shard(cut.shard)?;
             Ok(match shard.head_sources(&parse_tenant(tenant)?, &cut).await? {
                 HeadSources::Tables(tables) => {
-                    let sources = shard.sources(&tables, &cut, Some(&question));
+                    let sources = shard.sources(&tables, &cut, Some(&leaf_operation));
                     let part = async {
-                        require_complete(self.0.engine.execute(&sources, question).await?)
+                        require_complete(self.0.engine.execute(&sources, leaf_operation).await?)
                     };
                     self.read(tenant, part).await?
                 }
-                HeadSources::Behind(_) | HeadSources::TooOld(_) => Answer::Moved(Moved {}),
+                HeadSources::Behind(_) | HeadSources::TooOld(_) => LeafResult::Moved(Moved {}),
             })
         });
         Ok(answered.await?.into_inner())
@@ -164,17 +164,17 @@ fn require_complete<T>(outcome: LeafOutcome<T>) -> Result<T, IngesterError> {
 }
 
 /// The `method` label of a leaf query.
-fn query_label(question: &Question) -> &'static str {
-    match question {
-        Question::Search(_) => "search",
-        Question::Fetch(_) => "fetch",
-        Question::TagNames(_) => "tag_names",
-        Question::TagValues(_) => "tag_values",
-        Question::SplitIds(_) => "split_ids",
-        Question::Metrics(_) => "metrics",
-        Question::Rollup(_) => "rollup",
-        Question::CopyPeriod(_) => "copy_period",
-        Question::Extents(_) => "extents",
+fn query_label(leaf_operation: &LeafOperation) -> &'static str {
+    match leaf_operation {
+        LeafOperation::Search(_) => "search",
+        LeafOperation::Fetch(_) => "fetch",
+        LeafOperation::TagNames(_) => "tag_names",
+        LeafOperation::TagValues(_) => "tag_values",
+        LeafOperation::SplitIds(_) => "split_ids",
+        LeafOperation::Metrics(_) => "metrics",
+        LeafOperation::Rollup(_) => "rollup",
+        LeafOperation::CopyPeriod(_) => "copy_period",
+        LeafOperation::Extents(_) => "extents",
     }
 }
 
@@ -221,29 +221,29 @@ impl ShardService for ShardServer {
                     let split_ids = Bytes::from(encode_ids(&split_ids));
                     let stretch = cut.stretch;
                     let has_logs = tables.iter().any(|(_, rows)| rows.logs > 0);
-                    cut_response::Answer::Taken(cut_response::Taken {
+                    cut_response::CutResult::Taken(cut_response::Taken {
                         upto,
                         split_ids,
                         stretch,
                         has_logs,
                     })
                 }
-                HeadSources::Behind(behind) => cut_response::Answer::Behind(behind),
-                HeadSources::TooOld(too_old) => cut_response::Answer::TooOld(too_old),
+                HeadSources::Behind(behind) => cut_response::CutResult::Behind(behind),
+                HeadSources::TooOld(too_old) => cut_response::CutResult::TooOld(too_old),
             };
-            Ok(CutResponse { answer: Some(answer) })
+            Ok(CutResponse { cut_result: Some(answer) })
         })
         .await
     }
 
     async fn ask(&self, request: Request<LeafRequest>) -> Result<Response<LeafResponse>, Status> {
-        let LeafRequest { tenant, place, question } = request.into_inner();
-        let cut = match place {
-            Some(leaf_request::Place::Head(cut)) => Some(cut),
+        let LeafRequest { tenant, leaf_sources, leaf_operation } = request.into_inner();
+        let cut = match leaf_sources {
+            Some(leaf_request::LeafSources::Head(cut)) => Some(cut),
             _ => None,
         };
-        let answer = Some(self.execute(&tenant, cut, question).await?);
-        Ok(Response::new(LeafResponse { answer, failed: Vec::new() }))
+        let answer = Some(self.execute(&tenant, cut, leaf_operation).await?);
+        Ok(Response::new(LeafResponse { leaf_result: answer, failed: Vec::new() }))
     }
 
     async fn arrivals(

@@ -11,8 +11,8 @@ use clew_coordinator::PartialResult;
 use clew_coordinator::request::{TagNamesQuery, TagScope};
 use clew_model::{TenantId, TimeRange};
 use clew_search_syntax::{
-    AttributeNames, Clause, Condition, TraceMention, Translation, group_fields, is_ambiguous_key,
-    required_environment, required_service,
+    AttributeNames, Clause, FieldComparison, TraceMention, Translation, group_fields,
+    is_ambiguous_key, required_environment, required_service,
 };
 use clew_traceql::{AttributeScope, tag_filter};
 
@@ -116,7 +116,7 @@ async fn suggest_names(
 }
 
 fn encode_clause(Clause { text, expression, condition }: Clause) -> SearchClause {
-    let encode = |Condition { field, operator, value }| SearchCondition {
+    let encode = |FieldComparison { field, operator, value }| SearchCondition {
         field,
         operator: operator.to_owned(),
         value,

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use clew_diagnose::{DiagnosisInput, SegmentRollup, TimeSegment, VagueChange};
+use clew_diagnose::{DiagnosisInput, SegmentRollup, TimeSegment, UndatedChange};
 use clew_rollup::{Minute, Rollup, RollupSelection, ServiceSet, to_minute};
 use clew_runtime::{ServiceError, memory_budget};
 use futures::FutureExt;
@@ -99,7 +99,7 @@ impl RollupReader<'_> {
     pub(super) async fn divide_steps(
         self,
         totals: &mut RollupParts,
-        changes: &[VagueChange],
+        changes: &[UndatedChange],
     ) -> Result<(), ServiceError> {
         let located = Vec::from_iter(changes.iter().map(|change| self.locate(change).boxed()));
         for border in BTreeSet::from_iter(try_join_all(located).await?.concat()) {
@@ -134,7 +134,7 @@ impl RollupReader<'_> {
         Ok(())
     }
 
-    async fn locate(self, change: &VagueChange) -> Result<Vec<Minute>, ServiceError> {
+    async fn locate(self, change: &UndatedChange) -> Result<Vec<Minute>, ServiceError> {
         let segment = change.segment(STEPS_MAX);
         let services = ServiceSet::Named(change.services.clone());
         let selection = RollupSelection { services, ..select_totals() };

@@ -3,7 +3,7 @@
 use clew_model::TraceId;
 use clew_model::trace::Trace;
 
-use super::{BlockWriter, CopySource, TraceFlags};
+use super::{BlockWriter, MergeInputState, TraceFlags};
 use crate::columns::ParentLocation;
 use crate::error::BlockError;
 use crate::merge::{MergedSpans, MergedTrace, StoredTrace};
@@ -48,7 +48,7 @@ impl BlockWriter {
     ) -> Result<bool, BlockError> {
         let StoredTrace { input, page, part, records } = stored;
         if self.inputs.len() <= *input {
-            self.inputs.resize_with(input + 1, CopySource::default);
+            self.inputs.resize_with(input + 1, MergeInputState::default);
         }
         let Self { assembler, terms, predictor, inputs, .. } = self;
         let from = &mut inputs[*input];

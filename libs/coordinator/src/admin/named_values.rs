@@ -31,11 +31,11 @@ pub struct NameDeletionResult {
 }
 
 /// The part of a query that can be decided for a name alone.
-pub struct NameFilter<'a>(Condition<'a>);
+pub struct NameFilter<'a>(NameCondition<'a>);
 
-enum Condition<'a> {
-    All(Vec<Condition<'a>>),
-    Any(Vec<Condition<'a>>),
+enum NameCondition<'a> {
+    All(Vec<NameCondition<'a>>),
+    Any(Vec<NameCondition<'a>>),
     Equals(&'a str),
     Contains(&'a str),
     /// A phrase, or a pattern for the name of a span.
@@ -47,7 +47,7 @@ impl<'a> NameFilter<'a> {
     /// as a status. A name then also stands for traces that would have stayed.
     pub fn new(query: &'a Query) -> Option<NameFilter<'a>> {
         let QueryBody::Search(pipeline) = &query.body else { return None };
-        Condition::of_stages(&pipeline.stages).map(NameFilter)
+        NameCondition::of_stages(&pipeline.stages).map(NameFilter)
     }
 
     pub fn matches(&self, name: &str) -> bool {
@@ -55,15 +55,15 @@ impl<'a> NameFilter<'a> {
     }
 }
 
-impl<'a> Condition<'a> {
+impl<'a> NameCondition<'a> {
     fn all(parts: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
         let parts: Vec<Self> = parts.into_iter().collect::<Option<_>>()?;
-        (!parts.is_empty()).then_some(Condition::All(parts))
+        (!parts.is_empty()).then_some(NameCondition::All(parts))
     }
 
     fn any(parts: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
         let parts = Vec::from_iter(parts.into_iter().flatten());
-        (!parts.is_empty()).then_some(Condition::Any(parts))
+        (!parts.is_empty()).then_some(NameCondition::Any(parts))
     }
 
     fn of_stages(stages: &'a [PipelineStage]) -> Option<Self> {
@@ -95,12 +95,12 @@ impl<'a> Condition<'a> {
                 })
             }
             FieldExpr::Phrase(phrase) => {
-                Some(Condition::Text(Box::new(|name| phrase.find(name).is_some())))
+                Some(NameCondition::Text(Box::new(|name| phrase.find(name).is_some())))
             }
             // A pattern such as `.*` says nothing about the values of its field.
             FieldExpr::Match { negated: false, pattern, .. } if !pattern.is_match("x") => {
                 let is_on_name = filter.fields().iter().all(|field| field.to_string() == "name");
-                is_on_name.then(|| Condition::Text(Box::new(|name| pattern.is_match(name))))
+                is_on_name.then(|| NameCondition::Text(Box::new(|name| pattern.is_match(name))))
             }
             _ => None,
         }
@@ -110,18 +110,20 @@ impl<'a> Condition<'a> {
         // Words such as `GET` or `/cart` are part of many names that have nothing to do with them,
         // unlike addresses and IDs.
         match value.contains(|character: char| character == '@' || character.is_ascii_digit()) {
-            true => Condition::Contains(value),
-            false => Condition::Equals(value),
+            true => NameCondition::Contains(value),
+            false => NameCondition::Equals(value),
         }
     }
 
     fn matches(&self, name: &str) -> bool {
         match self {
-            Condition::All(parts) => parts.iter().all(|part| part.matches(name)),
-            Condition::Any(parts) => parts.iter().any(|part| part.matches(name)),
-            Condition::Equals(value) => name == DeletedNames::truncate_name(value),
-            Condition::Contains(value) => contains_word(name, DeletedNames::truncate_name(value)),
-            Condition::Text(matches) => matches(name),
+            NameCondition::All(parts) => parts.iter().all(|part| part.matches(name)),
+            NameCondition::Any(parts) => parts.iter().any(|part| part.matches(name)),
+            NameCondition::Equals(value) => name == DeletedNames::truncate_name(value),
+            NameCondition::Contains(value) => {
+                contains_word(name, DeletedNames::truncate_name(value))
+            }
+            NameCondition::Text(matches) => matches(name),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::pin::pin;
 use clew_model::ErrorKind;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::query::v1::LeafRequest;
-use clew_proto::query::v1::leaf_request::Place;
+use clew_proto::query::v1::leaf_request::LeafSources;
 use clew_runtime::ServiceError;
 use futures::future::{Either, join_all, select};
 use tonic::{Code, Status};
@@ -147,11 +147,12 @@ impl QueryContext {
         let tenant = blocks.first().map(|block| block.block.tenant.to_string());
         let request = LeafRequest {
             tenant: tenant.unwrap_or_default(),
-            place: Some(Place::Blocks(block_set::encode(blocks))),
-            question: Some(query.message()),
+            leaf_sources: Some(LeafSources::Blocks(block_set::encode(blocks))),
+            leaf_operation: Some(query.message()),
         };
         let response = client.ask(request).await?.into_inner();
-        let value = decode_leaf_response(query, response.answer).map_err(invalid_response_error)?;
+        let value =
+            decode_leaf_response(query, response.leaf_result).map_err(invalid_response_error)?;
         Ok(BlockResults { value, failed: block_set::decode_failures(response.failed) })
     }
 

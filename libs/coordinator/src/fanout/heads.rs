@@ -3,8 +3,8 @@
 use clew_catalog::ShardId;
 use clew_model::ErrorKind;
 use clew_proto::query::v1::LeafRequest;
-use clew_proto::query::v1::leaf_request::Place;
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::LeafSources;
+use clew_proto::query::v1::leaf_response::LeafResult;
 use futures::future::join_all;
 
 use super::context::QueryContext;
@@ -32,14 +32,14 @@ impl QueryContext {
             let call = |client: ShardClient| {
                 let request = LeafRequest {
                     tenant: tenant.to_string(),
-                    place: Some(Place::Head(*cut)),
-                    question: Some(query.message()),
+                    leaf_sources: Some(LeafSources::Head(*cut)),
+                    leaf_operation: Some(query.message()),
                 };
                 client.ask(request)
             };
             let step = match self.shards.call(ShardId(cut.shard), call).await {
-                Ok(answer) => match answer.answer {
-                    Some(Answer::Moved(_)) => Err(ReadError::Restart),
+                Ok(answer) => match answer.leaf_result {
+                    Some(LeafResult::Moved(_)) => Err(ReadError::Restart),
                     answer => decode_leaf_response(query, answer).map_err(ReadError::from),
                 },
                 // The log of the shard was recreated.

@@ -1,7 +1,7 @@
 //! Executes leaf requests from the coordinators of other queriers.
 
 use clew_model::{ErrorKind, TenantId};
-use clew_proto::query::v1::leaf_request::{Place, Question};
+use clew_proto::query::v1::leaf_request::{LeafOperation, LeafSources};
 use clew_proto::query::v1::{LeafRequest, LeafResponse};
 use clew_query::{LeafOutcome, decode_ids};
 use clew_runtime::ServiceError;
@@ -24,26 +24,27 @@ impl QueryContext {
             |message: &str| ServiceError::new(ErrorKind::Invalid, "leaf_request", message);
         let tenant = TenantId::parse(&request.tenant)
             .map_err(|error| ServiceError::new(ErrorKind::Invalid, "tenant", error.to_string()))?;
-        let Some(Place::Blocks(blocks)) = request.place else {
+        let Some(LeafSources::Blocks(blocks)) = request.leaf_sources else {
             return Err(invalid("a querier can only read blocks"));
         };
-        let question = request.question.ok_or_else(|| invalid("the request has no query"))?;
+        let leaf_operation =
+            request.leaf_operation.ok_or_else(|| invalid("the request has no query"))?;
         let blocks = decode(&tenant, Some(blocks))?;
-        let candidates = match &question {
-            Question::Fetch(request) => {
+        let candidates = match &leaf_operation {
+            LeafOperation::Fetch(request) => {
                 let ids = decode_ids(&request.trace_ids).map_err(to_service_error)?;
                 Some(self.blocks.candidate_blocks(&blocks, &ids))
             }
             _ => None,
         };
         let sources = self.blocks.sources(candidates.as_ref().unwrap_or(&blocks));
-        let part = self.blocks.engine().execute(&sources, question);
+        let part = self.blocks.engine().execute(&sources, leaf_operation);
         let outcome = self.reads.run_leaf(tenant.as_str(), part).await;
         if let Some(candidates) = &candidates {
             self.blocks.cache_filters(candidates);
         }
         let LeafOutcome { response, failed } = outcome.map_err(to_service_error)?;
         let failed = encode_failures(block_failures(failed, &blocks));
-        Ok(LeafResponse { answer: Some(response), failed })
+        Ok(LeafResponse { leaf_result: Some(response), failed })
     }
 }

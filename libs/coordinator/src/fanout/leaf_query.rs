@@ -7,8 +7,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use clew_model::{ErrorKind, TraceId};
 use clew_proto::query::v1 as query;
-use clew_proto::query::v1::leaf_request::Question as Message;
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::LeafOperation as Message;
+use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_query::{
     FetchedTraces, LeafOutcome, MetricsPlan, PartialMetrics, PartialRollup, Projection,
     QueryEngine, QueryError, RollupPlan, SearchDeadline, SearchPlan, SpanSource, decode_ids,
@@ -28,7 +28,7 @@ pub(crate) trait LeafQuery: Sync {
     fn message(&self) -> Message;
 
     /// Decodes the response of another process. `None` if it belongs to another kind of query.
-    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError>;
+    fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError>;
 
     /// Runs the query on blocks that this process reads.
     async fn execute(
@@ -106,8 +106,8 @@ impl LeafQuery for SearchLeafQuery<'_> {
         Message::Search(query::SearchRequest { time_limit_nanos, ..self.request.clone() })
     }
 
-    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
-        Ok(if let Answer::Search(answer) = answer { Some(answer) } else { None })
+    fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
+        Ok(if let LeafResult::Search(answer) = answer { Some(answer) } else { None })
     }
 
     async fn execute(
@@ -135,7 +135,7 @@ impl LeafQuery for FetchLeafQuery<'_> {
                 FetchDetail::Projection(projection) => Some(projection.encode()),
                 _ => None,
             },
-            skeletons: matches!(self.detail, FetchDetail::SpanTrees(_)),
+            span_trees: matches!(self.detail, FetchDetail::SpanTrees(_)),
             rollup_options: match self.detail {
                 FetchDetail::SpanTrees(options) => clew_query::encode_rollup_options(options),
                 _ => bytes::Bytes::new(),
@@ -143,8 +143,8 @@ impl LeafQuery for FetchLeafQuery<'_> {
         })
     }
 
-    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
-        let Answer::Fetch(answer) = answer else { return Ok(None) };
+    fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
+        let LeafResult::Fetch(answer) = answer else { return Ok(None) };
         FetchedTraces::decode(answer).map(Some)
     }
 
@@ -179,8 +179,8 @@ impl LeafQuery for TagNamesLeafQuery<'_> {
         Message::TagNames(self.0.clone())
     }
 
-    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
-        Ok(if let Answer::TagNames(answer) = answer { Some(answer) } else { None })
+    fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
+        Ok(if let LeafResult::TagNames(answer) = answer { Some(answer) } else { None })
     }
 
     async fn execute(
@@ -204,8 +204,8 @@ impl LeafQuery for TagValuesLeafQuery<'_> {
         Message::TagValues(self.0.clone())
     }
 
-    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
-        Ok(if let Answer::TagValues(answer) = answer { Some(answer) } else { None })
+    fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
+        Ok(if let LeafResult::TagValues(answer) = answer { Some(answer) } else { None })
     }
 
     async fn execute(
@@ -225,8 +225,8 @@ impl LeafQuery for SplitIdsLeafQuery {
         Message::SplitIds(query::SplitIdsRequest {})
     }
 
-    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
-        let Answer::SplitIds(answer) = answer else { return Ok(None) };
+    fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
+        let LeafResult::SplitIds(answer) = answer else { return Ok(None) };
         decode_ids(&answer.split_ids).map(Some)
     }
 
@@ -251,8 +251,8 @@ impl LeafQuery for MetricsLeafQuery<'_> {
         Message::Metrics(self.request.clone())
     }
 
-    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
-        let Answer::Metrics(answer) = answer else { return Ok(None) };
+    fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
+        let LeafResult::Metrics(answer) = answer else { return Ok(None) };
         PartialMetrics::decode(self.plan, answer).map(Some)
     }
 
@@ -277,8 +277,8 @@ impl LeafQuery for RollupLeafQuery<'_> {
         Message::Rollup(self.0.request())
     }
 
-    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
-        let Answer::Rollup(answer) = answer else { return Ok(None) };
+    fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
+        let LeafResult::Rollup(answer) = answer else { return Ok(None) };
         PartialRollup::decode(&answer).map(Some)
     }
 
@@ -299,8 +299,8 @@ impl LeafQuery for CopyPeriodLeafQuery {
         Message::CopyPeriod(query::CopyPeriodRequest {})
     }
 
-    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
-        Ok(if let Answer::CopyPeriod(answer) = answer { Some(answer) } else { None })
+    fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
+        Ok(if let LeafResult::CopyPeriod(answer) = answer { Some(answer) } else { None })
     }
 
     async fn execute(
@@ -315,7 +315,7 @@ impl LeafQuery for CopyPeriodLeafQuery {
 /// Decodes the response of another process.
 pub(crate) fn decode_leaf_response<Q: LeafQuery>(
     query: &Q,
-    answer: Option<Answer>,
+    answer: Option<LeafResult>,
 ) -> Result<Q::Response, ServiceError> {
     let read = answer.map(|answer| query.decode_response(answer)).transpose();
     let unreadable = |why: String| {

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use clew_model::{TraceId, UnixNanos, inject_bug};
 use clew_proto::query::v1::SplitIdsResponse;
-use clew_proto::query::v1::leaf_request::Question;
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::LeafOperation;
+use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_query::{SplitSet, encode_ids};
 use clew_runtime::ServiceError;
 use futures::stream::{self, StreamExt};
@@ -51,15 +51,15 @@ impl ShardQuery for CrossShardQuery {
         size_of_val(ids.ids()) as u64
     }
 
-    fn message(&self) -> Question {
+    fn message(&self) -> LeafOperation {
         SplitIdsLeafQuery.message()
     }
 
-    fn encode(ids: SplitSet) -> Result<Answer, ServiceError> {
-        Ok(Answer::SplitIds(SplitIdsResponse { split_ids: encode_ids(ids.ids()).into() }))
+    fn encode(ids: SplitSet) -> Result<LeafResult, ServiceError> {
+        Ok(LeafResult::SplitIds(SplitIdsResponse { split_ids: encode_ids(ids.ids()).into() }))
     }
 
-    fn decode(&self, answer: Option<Answer>) -> Result<SplitSet, ServiceError> {
+    fn decode(&self, answer: Option<LeafResult>) -> Result<SplitSet, ServiceError> {
         decode_leaf_response(&SplitIdsLeafQuery, answer).map(SplitSet::from_iter)
     }
 }

@@ -1,8 +1,8 @@
 //! The call by which another querier evaluates a group of shards.
 
 use clew_model::TimeRange;
-use clew_proto::query::v1::leaf_request::{Place, Question};
-use clew_proto::query::v1::leaf_response::{Answer, Moved};
+use clew_proto::query::v1::leaf_request::{LeafOperation, LeafSources};
+use clew_proto::query::v1::leaf_response::{LeafResult, Moved};
 use clew_proto::query::v1::shard_group_request::Head;
 use clew_proto::query::v1::{
     Cut, LeafRequest, LeafResponse, ShardGroupRequest, ShardGroupResponse,
@@ -24,7 +24,7 @@ impl QueryScope<'_> {
     /// The request with which another querier runs a query on the same sources.
     pub(crate) fn encode_sources(
         self,
-        question: Question,
+        leaf_operation: LeafOperation,
         deferred: &SplitSet,
         known: &MissingSources,
     ) -> ShardGroupRequest {
@@ -38,8 +38,8 @@ impl QueryScope<'_> {
         ShardGroupRequest {
             query: Some(LeafRequest {
                 tenant: snapshot.tenant.to_string(),
-                place: Some(Place::Blocks(block_set::encode(&blocks))),
-                question: Some(question),
+                leaf_sources: Some(LeafSources::Blocks(block_set::encode(&blocks))),
+                leaf_operation: Some(leaf_operation),
             }),
             heads: snapshot.cuts.iter().map(head).collect(),
             range: Some(encode_range(self.range)),
@@ -59,8 +59,8 @@ impl QueryScope<'_> {
         let request = self.encode_sources(query.message(), deferred, known);
         let ShardGroupResponse { result, missing, missing_reasons } =
             client.evaluate_shards(request).await?.into_inner();
-        Ok(match result.and_then(|result| result.answer) {
-            Some(Answer::Moved(_)) => None,
+        Ok(match result.and_then(|result| result.leaf_result) {
+            Some(LeafResult::Moved(_)) => None,
             answer => {
                 let partial = query.decode(answer).map_err(invalid_response_error)?;
                 Some((partial, MissingSources::decode(missing, &missing_reasons)))
@@ -80,11 +80,11 @@ impl QueryScope<'_> {
         let answer =
             match context.reads.run_shard_group(self.snapshot.tenant.as_str(), evaluate).await? {
                 Some(partial) => context.compute(move || encode(partial)).await??,
-                None => Answer::Moved(Moved {}),
+                None => LeafResult::Moved(Moved {}),
             };
         let (missing, missing_reasons) = missing.encode();
         Ok(ShardGroupResponse {
-            result: Some(LeafResponse { answer: Some(answer), failed: Vec::new() }),
+            result: Some(LeafResponse { leaf_result: Some(answer), failed: Vec::new() }),
             missing,
             missing_reasons,
         })

@@ -55,10 +55,10 @@ impl ShardClients {
         };
         for _ in 0..BEHIND_MAX {
             match self.request_cut(&request).await? {
-                cut_response::Answer::Taken(taken) => {
+                cut_response::CutResult::Taken(taken) => {
                     return ShardSnapshot::new(&request, &taken, objects);
                 }
-                cut_response::Answer::Behind(behind) => {
+                cut_response::CutResult::Behind(behind) => {
                     let from = request.watermark;
                     let Some(more) = covering_objects(view.shard, view.incarnation, from, &behind)
                     else {
@@ -67,7 +67,7 @@ impl ShardClients {
                     objects.extend(more);
                     request.watermark = behind.watermark;
                 }
-                cut_response::Answer::TooOld(_) => return Err(ShardSnapshotError::TooOld),
+                cut_response::CutResult::TooOld(_) => return Err(ShardSnapshotError::TooOld),
             }
         }
         Err(ShardSnapshotError::TooOld)
@@ -82,7 +82,7 @@ impl ShardClients {
     ) -> Option<ShardSnapshot> {
         let (tenant, upto) = (tenant.to_string(), Some(upto));
         let request = CutRequest { tenant, shard, incarnation, watermark, lease: None, upto };
-        let cut_response::Answer::Taken(taken) = self.request_cut(&request).await.ok()? else {
+        let cut_response::CutResult::Taken(taken) = self.request_cut(&request).await.ok()? else {
             return None;
         };
         ShardSnapshot::new(&request, &taken, Vec::new()).ok()
@@ -91,13 +91,15 @@ impl ShardClients {
     async fn request_cut(
         &self,
         request: &CutRequest,
-    ) -> Result<cut_response::Answer, ShardSnapshotError> {
+    ) -> Result<cut_response::CutResult, ShardSnapshotError> {
         let call = |client: ShardClient| {
             let request = request.clone();
             async move { client.cut(request).await }
         };
         match self.call_with_deadline(ShardId(request.shard), call).await {
-            Ok(response) => response.answer.ok_or_else(|| invalid_response("an empty response")),
+            Ok(response) => {
+                response.cut_result.ok_or_else(|| invalid_response("an empty response"))
+            }
             // The log of the shard was recreated since the view was taken.
             Err(error) if error.kind == ErrorKind::Conflict => Err(ShardSnapshotError::TooOld),
             Err(error) => Err(ShardSnapshotError::Unavailable(error)),

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::extents_request::Traces;
-use clew_proto::query::v1::leaf_request::Question;
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::LeafOperation;
+use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_proto::query::v1::{ExtentsRequest, ExtentsResponse, SplitTraceExtent};
 use clew_query::{LeafOutcome, LogPlan, QueryEngine, QueryError, SpanSource, SplitSet, encode_ids};
 use clew_runtime::memory_budget;
@@ -35,7 +35,7 @@ const PAGE_MAX: u64 = 1 << 18;
 
 /// Traces with spans in the range of a scope, and with records elsewhere that a query depends on.
 #[derive(Debug, Default)]
-pub(crate) struct DetachedTraces {
+pub(crate) struct TracesWithLogsElsewhere {
     pub(crate) ids: SplitSet,
     /// Those of their spans.
     pub(crate) extents: Vec<SplitTraceExtent>,
@@ -46,10 +46,10 @@ impl QueryScope<'_> {
         self,
         plan: Option<&LogPlan>,
         missing: &mut MissingSources,
-    ) -> ReadResult<DetachedTraces> {
+    ) -> ReadResult<TracesWithLogsElsewhere> {
         match plan.filter(|_| self.has_logs()) {
             Some(plan) => Box::pin(self.find_detached(&self.snapshot.logs(), plan, missing)).await,
-            None => Ok(DetachedTraces::default()),
+            None => Ok(TracesWithLogsElsewhere::default()),
         }
     }
 
@@ -59,7 +59,7 @@ impl QueryScope<'_> {
         logs: &TenantSnapshot,
         plan: &LogPlan,
         missing: &mut MissingSources,
-    ) -> ReadResult<DetachedTraces> {
+    ) -> ReadResult<TracesWithLogsElsewhere> {
         let page_size =
             (self.context.reads.query_limit() / MEMORY_PER_LISTED_TRACE).clamp(PAGE_MIN, PAGE_MAX);
         let blocks = self.with_snapshot(logs).marked_blocks();
@@ -96,7 +96,7 @@ impl QueryScope<'_> {
             has_heads = false;
         }
         let ids = found.keys().copied().collect();
-        Ok(DetachedTraces { ids, extents: found.into_values().flatten().collect() })
+        Ok(TracesWithLogsElsewhere { ids, extents: found.into_values().flatten().collect() })
     }
 
     /// The extents of the spans of those traces that overlap the range.
@@ -202,12 +202,12 @@ impl ExtentsLeafQuery<'_> {
 impl LeafQuery for ExtentsLeafQuery<'_> {
     type Response = ExtentsResponse;
 
-    fn message(&self) -> Question {
-        Question::Extents(self.request())
+    fn message(&self) -> LeafOperation {
+        LeafOperation::Extents(self.request())
     }
 
-    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
-        Ok(if let Answer::Extents(answer) = answer { Some(answer) } else { None })
+    fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
+        Ok(if let LeafResult::Extents(answer) = answer { Some(answer) } else { None })
     }
 
     async fn execute(

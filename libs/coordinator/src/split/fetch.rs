@@ -161,7 +161,7 @@ impl FetchedFragments {
         reservation.grow(fetched_bytes(&fetched)).await?;
         self.reservations.push(reservation);
         self.traces.extend(fetched.traces);
-        self.span_trees.extend(fetched.skeletons);
+        self.span_trees.extend(fetched.span_trees);
         self.unevaluated.extend(fetched.unjudged);
         add_weights(&mut self.weights, fetched.weights);
         self.count(fetched.inspected);

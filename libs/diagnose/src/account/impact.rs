@@ -9,7 +9,7 @@ use crate::diagnosis::{CauseKind, UserEffect, UserImpact};
 use crate::harm::delay_harm;
 use crate::stats::{FaultPeriod, largest, ratio};
 use crate::table::{
-    DiagnosisTable, EntryEndpoint, Outcome, SeriesTotals, StepStats, added_failures, added_ms,
+    BadOutcome, DiagnosisTable, EntryEndpoint, SeriesTotals, StepStats, added_failures, added_ms,
     durations,
 };
 use crate::thresholds::{DILUTION_MIN, NARROW_FIGURE_SHARE, TRACES_MIN};
@@ -85,7 +85,7 @@ fn failing_requests(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> Optio
     let gained = |outcome, totals: [SeriesTotals; 2]| {
         added_failures(totals.map(|of| of.only(outcome))) / totals[1].mean_weight()
     };
-    let outcomes = [Outcome::Rejected, Outcome::Failed];
+    let outcomes = [BadOutcome::Rejected, BadOutcome::Failed];
     let outcome = largest(outcomes, |outcome| gained(*outcome, period.totals(&cells)))?;
     let has_enough = |period: &FaultPeriod| gained(outcome, period.totals(&cells)) >= TRACES_MIN;
     let period = Some(settled(period, has_enough)).filter(has_enough)?;
@@ -94,7 +94,11 @@ fn failing_requests(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> Optio
         operation: if is_whole { Arc::default() } else { Arc::clone(&worst.operation) },
         minutes: table.timeline.minutes_of(&period.steps),
         share: period.totals(&cells)[1].only(outcome).failures().rate(),
-        effect: if outcome == Outcome::Failed { UserEffect::Failed } else { UserEffect::Rejected },
+        effect: if outcome == BadOutcome::Failed {
+            UserEffect::Failed
+        } else {
+            UserEffect::Rejected
+        },
     })
 }
 

@@ -7,7 +7,7 @@ use crate::account::lacks_time;
 use crate::detect::CauseCandidate;
 use crate::diagnosis::CauseKind;
 use crate::stats::{FaultPeriod, ratio};
-use crate::table::{DiagnosisTable, FaultSite, Outcome, SeriesTotals, added_failures, added_ms};
+use crate::table::{BadOutcome, DiagnosisTable, FaultSite, SeriesTotals, added_failures, added_ms};
 use crate::thresholds::{BRIEF_STEPS, SHORT_WINDOW_STEPS};
 
 /// A baseline was idle if it has less than this share of the present traffic.
@@ -68,7 +68,7 @@ fn is_recounted(table: &DiagnosisTable<'_>, candidate: &CauseCandidate) -> bool 
         (period.steps.start..table.timeline.len()).filter(|step| !is_new(*step)).count();
     let is_a_count =
         matches!(candidate.kind, CauseKind::MoreCalls | CauseKind::Mix | CauseKind::Traffic)
-            || candidate.outcome == Outcome::Rejected;
+            || candidate.outcome == BadOutcome::Rejected;
     is_renamed || (is_a_count && old_steps <= SHORT_WINDOW_STEPS)
 }
 

@@ -27,19 +27,19 @@ pub struct PresenceChange<T> {
 
 /// Collects changes until it is known how many series were tested.
 #[derive(Debug)]
-pub(super) struct PresenceTests<T> {
+pub(super) struct PresenceCandidates<T> {
     tested: usize,
     /// Each with the probability of such a silence if nothing had changed.
     candidates: Vec<(PresenceChange<T>, f64)>,
 }
 
-impl<T> Default for PresenceTests<T> {
-    fn default() -> PresenceTests<T> {
-        PresenceTests { tested: 0, candidates: Vec::new() }
+impl<T> Default for PresenceCandidates<T> {
+    fn default() -> PresenceCandidates<T> {
+        PresenceCandidates { tested: 0, candidates: Vec::new() }
     }
 }
 
-impl<T: Clone + Ord> PresenceTests<T> {
+impl<T: Clone + Ord> PresenceCandidates<T> {
     /// Tests the silence before and after a series, given the `traffic` that it is a part of.
     /// `weight` is the mean sampling weight of its spans.
     pub(super) fn test(

@@ -7,7 +7,7 @@ use clew_rollup::{
     CallSide, ConnectionType, Minute, Rollup, RollupSeries, SeriesDetail, ServiceIdentity,
 };
 
-use super::presence::PresenceTests;
+use super::presence::PresenceCandidates;
 use super::*;
 use crate::{Cause, CauseKind};
 
@@ -36,7 +36,7 @@ fn noise(seed: u64) -> f64 {
 }
 
 fn presence(series: &[StepCounts], traffic: &StepCounts) -> Vec<(PresenceTransition, u32)> {
-    let mut tests = PresenceTests::default();
+    let mut tests = PresenceCandidates::default();
     series.iter().for_each(|counts| tests.test(&timeline(), &(), counts, 1.0, traffic));
     tests.finish().iter().map(|change| (change.presence, change.at - START)).collect()
 }

@@ -7,7 +7,7 @@ use clew_rollup::{
     CallSide, ConnectionType, NamePrecision, Rollup, RollupSeries, ServiceIdentity, without_ids,
 };
 
-use super::presence::{PresenceChange, PresenceTests, PresenceTransition};
+use super::presence::{PresenceCandidates, PresenceChange, PresenceTransition};
 use super::timeline::{ChangeTimeline, StepCounts, mean_weights, sum_counts};
 use super::versions::is_entry_kind;
 
@@ -47,7 +47,7 @@ impl ServiceTraffic {
         let [by_service, entries] = keys.map(|key| timeline.count_by(operations, key));
         let [span_weight, entry_weight] = keys.map(|key| mean_weights(operations, key));
         let total = sum_counts(by_service.values());
-        let mut tests = PresenceTests::default();
+        let mut tests = PresenceCandidates::default();
         for (service, counts) in &by_service {
             let weight = if entries.contains_key(service) {
                 entry_weight(service)
@@ -102,7 +102,7 @@ impl ServiceTraffic {
         };
         let dependencies = self.timeline.count_by(calls, dependency_of);
         let weight = mean_weights(calls, dependency_of);
-        let mut tests = PresenceTests::default();
+        let mut tests = PresenceCandidates::default();
         for (dependency, counts) in &dependencies {
             // Users and queues have no spans of their own.
             let ends = [&dependency.caller, &dependency.service];
@@ -171,7 +171,7 @@ impl ServiceTraffic {
 /// Finds changes of operations, from rollups of some services at a time.
 #[derive(Debug, Default)]
 pub struct OperationChanges {
-    tests: PresenceTests<ServiceOperation>,
+    tests: PresenceCandidates<ServiceOperation>,
     /// The services with more names than rollups keep. A name that is missing there may only have
     /// been dropped, so they are not tested.
     pub overflowed: BTreeSet<ServiceIdentity>,

@@ -13,7 +13,7 @@ use crate::input::{DiagnosisInput, SegmentRollup};
 use crate::parallel::{SITES_PER_TASK, search_all};
 use crate::stats::{ChangePoint, FaultPeriod, Proportion, largest, ratio, score_needed, to_f64};
 use crate::table::{
-    DiagnosisTable, FaultSite, Outcome, SeriesTotals, added_failures, added_ms, test_weight,
+    BadOutcome, DiagnosisTable, FaultSite, SeriesTotals, added_failures, added_ms, test_weight,
 };
 use crate::thresholds::{
     DOUBTFUL_SCORE, ENDPOINT_REMAINING_MAX, INDIRECT_HARM, MOVED_REQUESTS_SHARE, NOTICEABLE_RATE,
@@ -41,7 +41,7 @@ struct FailureSeries {
     /// In multiples of `weight`.
     counts: Vec<Proportion>,
     weight: f64,
-    outcome: Outcome,
+    outcome: BadOutcome,
 }
 
 impl FailureSeries {
@@ -49,7 +49,7 @@ impl FailureSeries {
     fn new(
         table: &DiagnosisTable<'_>,
         site: FaultSite,
-        outcome: Outcome,
+        outcome: BadOutcome,
         totals: &[SeriesTotals],
     ) -> Option<Self> {
         let totals = Vec::from_iter(totals.iter().map(|of| of.only(outcome)));
@@ -114,7 +114,7 @@ impl FailureSeries {
         found.retain(|ChangePoint { period, .. }| {
             let [before, now] = period.split(&self.counts).map(|of| of.rate() + NOTICEABLE_RATE);
             now >= FAILURE_GROWTH_MIN * before
-                && (self.outcome == Outcome::Failed || now - before >= REJECTED_RISE_MIN)
+                && (self.outcome == BadOutcome::Failed || now - before >= REJECTED_RISE_MIN)
                 && count_traces(&self.counts, &self.totals, period, f64::INFINITY) >= TRACES_MIN
         });
         found
@@ -170,14 +170,14 @@ pub(super) fn find_failures(
         let totals = table.site_totals(site);
         let named = table.operations(site).filter(|(name, _)| ***name != *OVERFLOW_NAME);
         let operations = Vec::from_iter(named.map(|(_, cells)| table.timeline.by_step(cells)));
-        for outcome in [Outcome::Failed, Outcome::Rejected] {
+        for outcome in [BadOutcome::Failed, BadOutcome::Rejected] {
             let Some(whole) = FailureSeries::new(table, site, outcome, &totals) else { continue };
             let mut changes = whole.without_repeats(&operations).search(table, score_min);
             for totals in &operations {
                 let part = FailureSeries::new(table, site, outcome, totals);
                 changes.extend(part.iter().flat_map(|part| part.search(table, score_min)));
             }
-            for (service, failures) in groups.iter().filter(|_| outcome == Outcome::Failed) {
+            for (service, failures) in groups.iter().filter(|_| outcome == BadOutcome::Failed) {
                 if changes.is_empty() && *service == site.observer() {
                     // Groups are only read where all failures together have risen, too.
                     changes = whole.of_group(failures).search(table, score_min - DOUBTFUL_SCORE);
@@ -193,7 +193,7 @@ pub(super) fn find_failures(
 
 /// The score of a rise in failures that their number alone may not prove.
 pub(crate) fn doubtful_score(table: &DiagnosisTable<'_>, site: FaultSite) -> Option<f64> {
-    let changes = FailureSeries::new(table, site, Outcome::Failed, &table.site_totals(site))?
+    let changes = FailureSeries::new(table, site, BadOutcome::Failed, &table.site_totals(site))?
         .search(table, DOUBTFUL_SCORE);
     let best = largest(changes, |change| change.score)?.score;
     (best < score_needed(table.sites.len(), SIGNIFICANCE)).then_some(best)
@@ -244,7 +244,7 @@ fn lost_requests(table: &DiagnosisTable<'_>, site: FaultSite, period: &FaultPeri
 fn measure(
     table: &DiagnosisTable<'_>,
     site: FaultSite,
-    outcome: Outcome,
+    outcome: BadOutcome,
     period: FaultPeriod,
 ) -> Option<CauseCandidate> {
     let only = |totals: [SeriesTotals; 2]| totals.map(|of| of.only(outcome));
@@ -255,7 +255,7 @@ fn measure(
     );
     // The last step is usually incomplete, and then has fewer requests in all.
     let served_scale = scale.min(ratio(whole[1].count, whole[0].count));
-    let lost = match outcome == Outcome::Rejected && !site.is_call {
+    let lost = match outcome == BadOutcome::Rejected && !site.is_call {
         true => lost_requests(table, site, &period),
         false => 0.0,
     };
@@ -264,7 +264,7 @@ fn measure(
             // Requests for what does not exist come from crawlers, however many they are. But a
             // route that is gone leaves its requests without their name.
             [before, now]
-                if outcome == Outcome::Rejected
+                if outcome == BadOutcome::Rejected
                     && !site.is_call
                     && before.errors >= before.count =>
             {
@@ -280,7 +280,7 @@ fn measure(
         }
     }));
     let affected: f64 = operations.iter().map(|(_, added, _)| added).sum();
-    let least = if outcome == Outcome::Rejected { TRACES_MIN } else { 0.0 };
+    let least = if outcome == BadOutcome::Rejected { TRACES_MIN } else { 0.0 };
     let (operation, _, totals) = largest(operations, |of| of.1).filter(|_| affected > least)?;
     let visited = whole[1].traces_with(affected);
     // Those that may be the reason for a failed request and, second, for a failed or rejected one.
@@ -288,14 +288,14 @@ fn measure(
     for (class, cells) in table.cells_by_class(site) {
         let ([_, own], [_, requests]) =
             (only(period.totals(&cells)), table.class_requests(site.service, class, &period));
-        let passed_on = if outcome == Outcome::Rejected { requests.rejected } else { 0.0 };
+        let passed_on = if outcome == BadOutcome::Rejected { requests.rejected } else { 0.0 };
         reaching_users[0] += own.errors.min(requests.errors);
         reaching_users[1] += own.errors.min(requests.errors + passed_on);
     }
     let [failed, felt] = reaching_users.map(|count| count.min(affected).min(whole[1].traces));
     let requests = visited.max(felt);
     let [usual, served] = whole.map(|of| of.count - of.errors);
-    let is_extra_traffic = outcome == Outcome::Rejected
+    let is_extra_traffic = outcome == BadOutcome::Rejected
         && failed < FELT_SHARE_MIN * visited
         && served_scale * usual - served < DISPLACED_SHARE_MIN * affected;
     Some(CauseCandidate {

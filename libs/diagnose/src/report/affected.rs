@@ -14,7 +14,7 @@ use crate::diagnosis::{
 };
 use crate::stats::{FaultPeriod, largest, ratio, to_count};
 use crate::table::{
-    DiagnosisTable, EntryEndpoint, FaultSite, Outcome, SeriesTotals, StepStats, added_failures,
+    BadOutcome, DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepStats, added_failures,
     durations,
 };
 use crate::thresholds::{DRASTIC_TRACES_MIN, HALF_FAILURE_MS, INDIRECT_HARM, VISIBLE_GROWTH};
@@ -189,8 +189,8 @@ impl<'a> RequestGroup<'a> {
 
 /// Whether some requests are rejected because of a cause, rather than fail.
 fn is_passed_on(cause: &CauseCandidate, requests: [SeriesTotals; 2]) -> bool {
-    let failed = added_failures(requests.map(|of| of.only(Outcome::Failed)));
-    cause.outcome == Outcome::Rejected && failed < FAILED_SHARE_MIN * added_failures(requests)
+    let failed = added_failures(requests.map(|of| of.only(BadOutcome::Failed)));
+    cause.outcome == BadOutcome::Rejected && failed < FAILED_SHARE_MIN * added_failures(requests)
 }
 
 /// Computes each value from the minutes of its step, so that percentiles are never averaged.
@@ -321,8 +321,8 @@ fn harmed_endpoints<'a>(
     cause: &CauseCandidate,
 ) -> Vec<(&'a EntryEndpoint<'a>, f64)> {
     let amount = |of: SeriesTotals| match (cause.kind, cause.outcome) {
-        (CauseKind::Error, Outcome::Failed) => of.errors,
-        (CauseKind::Error, Outcome::Rejected) => of.unsuccessful().errors,
+        (CauseKind::Error, BadOutcome::Failed) => of.errors,
+        (CauseKind::Error, BadOutcome::Rejected) => of.unsuccessful().errors,
         _ => of.ms,
     };
     // If callers sample more than this site, most of its spans lack the root that names their class.

@@ -19,7 +19,7 @@ pub(crate) struct StepStats<'a> {
 
 /// How a visit or a call may go wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum BadOutcome {
     Failed,
     /// With a status of 4xx, or the same in an RPC.
     Rejected,
@@ -74,10 +74,10 @@ impl SeriesTotals {
     }
 
     /// The same totals, in which only this outcome is an error.
-    pub(crate) fn only(self, outcome: Outcome) -> SeriesTotals {
+    pub(crate) fn only(self, outcome: BadOutcome) -> SeriesTotals {
         let (errors, failed_samples) = match outcome {
-            Outcome::Failed => (self.errors, self.failed_samples),
-            Outcome::Rejected => (self.rejected, self.rejected_samples),
+            BadOutcome::Failed => (self.errors, self.failed_samples),
+            BadOutcome::Rejected => (self.rejected, self.rejected_samples),
         };
         SeriesTotals { errors, failed_samples, rejected: 0.0, rejected_samples: 0.0, ..self }
     }
@@ -87,7 +87,7 @@ impl SeriesTotals {
         SeriesTotals {
             errors: self.errors + self.rejected,
             failed_samples: self.failed_samples + self.rejected_samples,
-            ..self.only(Outcome::Failed)
+            ..self.only(BadOutcome::Failed)
         }
     }
 
@@ -186,7 +186,7 @@ pub(crate) fn added_failures(totals: [SeriesTotals; 2]) -> f64 {
         let [before, now] = totals.map(|of| of.only(outcome).failures());
         now.excess_over(before).max(0.0)
     };
-    added(Outcome::Failed) + added(Outcome::Rejected)
+    added(BadOutcome::Failed) + added(BadOutcome::Rejected)
 }
 
 /// The time beyond the earlier mean.

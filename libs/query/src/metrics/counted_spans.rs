@@ -23,11 +23,11 @@ const COMPARED_MAX: usize = 32;
 
 /// The span IDs that each source has for some split traces. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct CountedSpanIds(Vec<Arc<CountedFragments>>);
+pub(crate) struct CountedSpanIds(Vec<Arc<SpanIdsByFragment>>);
 
 /// Fragments of traces, each with the number of its spans, which follow each other in `spans`.
 #[derive(Debug, Default)]
-struct CountedFragments {
+struct SpanIdsByFragment {
     ids: Vec<TraceId>,
     counts: Vec<u32>,
     spans: Vec<SpanIdSuffix>,
@@ -47,7 +47,7 @@ impl CountedSpanIds {
     pub(crate) fn from_fragments(
         fragments: impl Iterator<Item = (TraceId, impl Iterator<Item = [u8; 8]>)>,
     ) -> CountedSpanIds {
-        let mut found = CountedFragments::default();
+        let mut found = SpanIdsByFragment::default();
         for (id, spans) in fragments {
             let before = found.spans.len();
             found.spans.extend(spans.map(|[.., a, b, c, d]| [a, b, c, d]));
@@ -67,7 +67,7 @@ impl CountedSpanIds {
 
     /// Size in memory.
     pub(crate) fn bytes(&self) -> usize {
-        let size = |of: &Arc<CountedFragments>| {
+        let size = |of: &Arc<SpanIdsByFragment>| {
             size_of_val(&*of.ids) + size_of_val(&*of.counts) + size_of_val(&*of.spans)
         };
         self.0.iter().map(size).sum()
@@ -108,7 +108,7 @@ impl CountedSpanIds {
             let reason = "its spans do not match its traces";
             return Err(QueryError::bad_request("the response of a leaf", reason));
         }
-        Ok(CountedSpanIds(vec![Arc::new(CountedFragments { ids, counts, spans: spans.to_vec() })]))
+        Ok(CountedSpanIds(vec![Arc::new(SpanIdsByFragment { ids, counts, spans: spans.to_vec() })]))
     }
 }
 

@@ -24,7 +24,7 @@ pub struct FetchedTraces {
     pub traces: Vec<Trace>,
 
     /// Span trees, if the request asked for them.
-    pub skeletons: Vec<Arc<SpanTrees>>,
+    pub span_trees: Vec<Arc<SpanTrees>>,
     /// Traces whose span trees are not sufficient.
     pub unjudged: Vec<TraceId>,
     /// The weights of traces that were kept by downsampling.
@@ -40,7 +40,7 @@ impl FetchedTraces {
             traces: traces.into(),
             inspected: Some(self.inspected),
 
-            skeletons: self.skeletons.iter().map(|of_source| of_source.encode().into()).collect(),
+            span_trees: self.span_trees.iter().map(|of_source| of_source.encode().into()).collect(),
             unjudged: encode_ids(&self.unjudged).into(),
             weights: self.weights.iter().map(weight_message).collect(),
         }
@@ -54,11 +54,11 @@ impl FetchedTraces {
         let unreadable = |error: &dyn Error| {
             QueryError::bad_request("the response of a leaf", error.to_string())
         };
-        let skeletons =
-            response.skeletons.iter().map(|bytes| SpanTrees::decode(bytes).map(Arc::new));
+        let span_trees =
+            response.span_trees.iter().map(|bytes| SpanTrees::decode(bytes).map(Arc::new));
         Ok(FetchedTraces {
             traces: Trace::decode(&response.traces).map_err(|error| unreadable(&error))?,
-            skeletons: skeletons.collect::<Result<_, _>>().map_err(|error| unreadable(&error))?,
+            span_trees: span_trees.collect::<Result<_, _>>().map_err(|error| unreadable(&error))?,
 
             unjudged: decode_ids(&response.unjudged)?,
             weights: response.weights.iter().filter_map(parse_weight).collect(),
@@ -89,9 +89,9 @@ pub fn add_weights(
 
 /// Approximate size in memory.
 pub fn fetched_bytes(fetched: &FetchedTraces) -> u64 {
-    let skeletons = fetched.skeletons.iter().map(|of_source| of_source.bytes() as u64).sum();
+    let span_trees = fetched.span_trees.iter().map(|of_source| of_source.bytes() as u64).sum();
     let traces = traces_bytes(&fetched.traces) + envelope_bytes(&fetched.traces);
-    traces.saturating_add(skeletons)
+    traces.saturating_add(span_trees)
 }
 
 impl QueryEngine {
@@ -189,7 +189,7 @@ impl QueryEngine {
         let ids = decode_ids(&request.trace_ids)?;
         let projection =
             request.projection.as_ref().map(|fields| Arc::new(Projection::decode(fields)));
-        let LeafOutcome { response, failed } = if request.skeletons {
+        let LeafOutcome { response, failed } = if request.span_trees {
             let options = crate::rollup::decode_rollup_options(&request.rollup_options)?;
             self.span_trees(sources, &ids, &options).await?
         } else {

@@ -550,7 +550,7 @@ fn a_block_is_corrected_by_the_rules_that_it_was_counted_with() {
             let found = engine.span_trees(&sources, &split, plan.options()).await.unwrap().response;
             // The root decodes what is undecided, which is only right if it has the same rules.
             let undecided = if rules == plan.options().rules { found.unjudged.len() } else { 0 };
-            let (retracted, _) = count_span_trees(&found.skeletons, &plan, |_| true);
+            let (retracted, _) = count_span_trees(&found.span_trees, &plan, |_| true);
             assert_eq!(calls(&retracted), [(queue.to_owned(), 3 - undecided as u64)], "{rules:?}");
         }
     });

@@ -323,13 +323,13 @@ impl World {
         let trace_ids = encode_ids(&sum.split).into();
         let request = FetchRequest {
             trace_ids,
-            skeletons: true,
+            span_trees: true,
             rollup_options: encode_rollup_options(plan.options()),
             ..FetchRequest::default()
         };
         let found = self.engine.fetch(&self.all, &request).await.unwrap().response;
-        let FetchedTraces { skeletons, unjudged, .. } = FetchedTraces::decode(found).unwrap();
-        let (joined, unjoined) = count_span_trees(&skeletons, &plan, |id| !unjudged.contains(id));
+        let FetchedTraces { span_trees, unjudged, .. } = FetchedTraces::decode(found).unwrap();
+        let (joined, unjoined) = count_span_trees(&span_trees, &plan, |id| !unjudged.contains(id));
         sum.rollup.merge(joined);
         let traces = self.gather(&encode_ids(unjudged.iter().chain(&unjoined))).await;
         sum.merge(self.engine.rollup_from_traces(traces, &plan).await.unwrap());

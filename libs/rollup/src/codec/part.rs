@@ -23,7 +23,7 @@ use crate::interner::Interner;
 use crate::keys::{SeriesKey, SeriesKeys};
 use crate::minute::Minute;
 use crate::options::RollupFormat;
-use crate::projection::Projection;
+use crate::projection::SeriesProjector;
 use crate::selection::RollupSelection;
 use crate::stats::SeriesStats;
 
@@ -305,7 +305,7 @@ impl SeriesRenumbering {
         keys: &mut SeriesKeys,
     ) -> SeriesRenumbering {
         let (mut names, mut projection) =
-            (Interner::from_distinct(names), Projection::new(selection));
+            (Interner::from_distinct(names), SeriesProjector::new(selection));
         let selected = Vec::from_iter(encoded.iter().map(|key| projection.apply(*key, &mut names)));
         let mut numbers = keys.import(names.all(), selected.iter().flatten().copied()).into_iter();
         let number = |(key, selected): (&SeriesKey, Option<SeriesKey>)| {

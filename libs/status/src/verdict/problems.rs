@@ -8,7 +8,7 @@ use clew_catalog::RoleSet;
 use clew_proto::metastore::v1::NodeStatus;
 use clew_runtime::units::HumanDuration;
 
-use super::Assessment;
+use super::QuorumSurvey;
 use crate::clocks;
 
 /// The limits of the alerts ClewCompactionStuck, ClewSumsBehind and ClewDiskAlmostFull.
@@ -19,7 +19,7 @@ const FREE_DISK_PERCENT_MIN: u64 = 10;
 /// A sentence lists at most this many nodes.
 const NAMES_MAX: usize = 5;
 
-impl Assessment<'_> {
+impl QuorumSurvey<'_> {
     /// Causes come before their effects, and what stops Clew before what only threatens to.
     pub(super) fn problems(&self) -> Vec<ClusterProblem> {
         let silent = self.silent_nodes();

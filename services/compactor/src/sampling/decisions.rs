@@ -10,7 +10,7 @@ use clew_sampling::{
 use super::budget::allot_spans;
 use super::fetch::fetch_fragments;
 use super::logs::{fetch_logs, open_log_blocks};
-use super::neighbours::{Neighbours, search_neighbours};
+use super::neighbours::{NeighbourFindings, search_neighbours};
 use super::rule_evaluator::{AgeRules, RuleVerdict};
 use super::split_traces::{SplitTraceCounts, count_split_traces};
 use super::tenant_job::TenantJob;
@@ -96,7 +96,7 @@ fn sampling_floor(job: &TenantJob<'_>) -> SamplingFloor {
 /// Returns the traces and the rule for each. Spans are decoded only where the record is not enough.
 async fn find_rules(
     job: &TenantJob<'_>,
-    neighbours: &Neighbours,
+    neighbours: &NeighbourFindings,
     traces: Vec<TraceRecord>,
 ) -> Result<(Vec<TraceRecord>, Vec<RuleVerdict>), CompactorError> {
     let evaluator = Arc::new(AgeRules::new(job.rules.clone(), job.spec.age));

@@ -34,7 +34,7 @@ const FALSE_HITS_MAX: usize = 8;
 
 /// What a job has found in other blocks.
 #[derive(Default)]
-pub(super) struct Neighbours {
+pub(super) struct NeighbourFindings {
     /// The blocks that have fragments of its traces.
     pub(super) blocks: Vec<InputBlock>,
     /// For each of them, the traces whose fragments its job will drop if this one does, ascending.
@@ -70,7 +70,7 @@ pub(super) async fn search_neighbours(
     job: &TenantJob<'_>,
     around: &[Arc<ObjectMeta>],
     traces: &mut [TraceRecord],
-) -> Result<Neighbours, CompactorError> {
+) -> Result<NeighbourFindings, CompactorError> {
     let ids: Arc<[TraceId]> = traces.iter().map(|trace| trace.id).collect();
     let homes = HomeShards::find(job, Arc::clone(&ids)).await?;
     let with_block = around.iter().filter_map(|o| Some((&**o, o.block(&job.tenant_spec.tenant)?)));
@@ -79,7 +79,7 @@ pub(super) async fn search_neighbours(
     let search = NeighbourSearch { job, ids, homes, late };
     let input_period = job.inputs.iter().map(|input| trace_period(&input.entry));
     let input_period = input_period.fold(TimeInterval::default(), TimeInterval::covering);
-    let (mut found, mut parts) = (Neighbours::default(), Vec::new());
+    let (mut found, mut parts) = (NeighbourFindings::default(), Vec::new());
     let removed = job.removed.clone();
     search.follow_removals(removed, &search.ids, input_period, traces, &mut found).await?;
     for blocks in blocks.chunks(READS_AT_ONCE) {
@@ -211,7 +211,7 @@ impl NeighbourSearch<'_> {
         wanted: &Arc<[TraceId]>,
         period: TimeInterval,
         traces: &mut [TraceRecord],
-        found: &mut Neighbours,
+        found: &mut NeighbourFindings,
     ) -> Result<(), CompactorError> {
         inject_bug!("bug::forget_removed", return Ok(()));
         if removed.is_empty() {

@@ -15,7 +15,7 @@ use clew_rollup::{FamilySet, Rollup, RollupSelection, SeriesFamily};
 use super::decisions::{SamplingOutcome, TraceDecision, into_batches};
 use super::fetch::fetch_fragments;
 use super::logs::fetch_logs;
-use super::neighbours::Neighbours;
+use super::neighbours::NeighbourFindings;
 use super::tenant_job::TenantJob;
 use super::traces::{TraceRecord, TraceStatus};
 use crate::CompactorError;
@@ -52,7 +52,7 @@ struct SplitTraceCounter {
 /// `decisions` has one entry for each of the `traces`.
 pub(super) async fn count_split_traces(
     job: &TenantJob<'_>,
-    neighbours: Neighbours,
+    neighbours: NeighbourFindings,
     traces: &[TraceRecord],
     decisions: &[TraceDecision],
 ) -> Result<SplitTraceCounts, CompactorError> {

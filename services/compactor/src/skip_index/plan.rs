@@ -66,12 +66,12 @@ impl LiveBlock<'_> {
 }
 
 /// An index with the live blocks for which it is needed.
-pub(super) struct UsedIndex<'a> {
+pub(super) struct NeededSkipIndex<'a> {
     pub(super) stored: &'a StoredIndex,
     pub(super) own: Vec<(IndexedBlock, &'a LiveBlock<'a>)>,
 }
 
-impl UsedIndex<'_> {
+impl NeededSkipIndex<'_> {
     /// The number of its blocks that are gone, or that another index covers.
     fn replaced(&self) -> usize {
         self.stored.blocks.len() - self.own.len()
@@ -82,7 +82,7 @@ impl UsedIndex<'_> {
 #[derive(Default)]
 pub(super) struct IndexJob<'a> {
     pub(super) blocks: Vec<&'a LiveBlock<'a>>,
-    pub(super) indexes: Vec<UsedIndex<'a>>,
+    pub(super) indexes: Vec<NeededSkipIndex<'a>>,
 }
 
 pub(super) struct IndexPlan<'a> {
@@ -139,7 +139,8 @@ impl IndexPlanner<'_> {
         let mut used = BTreeSet::new();
         for stored in stored {
             let take = |block: &IndexedBlock| Some((*block, unindexed.remove(&block.digest)?));
-            let index = UsedIndex { stored, own: stored.blocks.iter().filter_map(take).collect() };
+            let index =
+                NeededSkipIndex { stored, own: stored.blocks.iter().filter_map(take).collect() };
             if let Some((_, first)) = index.own.first()
                 && (is_needed || !self.must_be_purged(&index))
             {
@@ -164,7 +165,7 @@ impl IndexPlanner<'_> {
 
     /// Whether the index must be rewritten because it has values of replaced blocks, which may be deleted data.
     /// This is due after half the grace period during a deletion, and otherwise after one window.
-    fn must_be_purged(self, index: &UsedIndex<'_>) -> bool {
+    fn must_be_purged(self, index: &NeededSkipIndex<'_>) -> bool {
         let age_min =
             if self.has_deletion { self.config.grace.0 / 2 } else { self.config.window.0 };
         // An index from a clock that was ahead must not wait for its time.

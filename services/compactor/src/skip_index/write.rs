@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use clew_block::{SkipIndexWriter, TagSummary};
 use clew_catalog::{ListedSkipIndex, ShardId, SkipIndexKey, SkipIndexKind, SkipIndexPart};
 
-use super::plan::{IndexJob, UsedIndex};
+use super::plan::{IndexJob, NeededSkipIndex};
 use super::store::{IndexStore, layout, layout_of};
 use crate::CompactorError;
 
@@ -16,7 +16,7 @@ const PAGES_AT_ONCE: u32 = 16;
 /// An input, and the number of its next page.
 type IndexCursor<'a> = (&'a ListedSkipIndex, u32);
 
-impl UsedIndex<'_> {
+impl NeededSkipIndex<'_> {
     /// About how many entries it has for its live blocks.
     fn live_entries(&self) -> u64 {
         let all = self.stored.entries.saturating_mul(self.own.len() as u64);
@@ -34,7 +34,8 @@ impl IndexStore {
         let unsized_layout = layout(kind, seed, (1, 1));
         let mut new = self.read_blocks((kind, unsized_layout), &blocks).await?;
         // If no block could be read, an index would only be copied, again and again.
-        let has_replaced = |index: &UsedIndex<'_>| index.own.len() < index.stored.blocks.len();
+        let has_replaced =
+            |index: &NeededSkipIndex<'_>| index.own.len() < index.stored.blocks.len();
         if new.live.is_empty() && indexes.len() < 2 && !indexes.iter().any(has_replaced) {
             return Ok(false);
         }
@@ -83,7 +84,7 @@ impl IndexStore {
         &self,
         key: SkipIndexKey,
         mut writer: SkipIndexWriter,
-        inputs: &[UsedIndex<'_>],
+        inputs: &[NeededSkipIndex<'_>],
     ) -> Result<Option<()>, CompactorError> {
         let (layout, mut next) = (layout_of(key), 0);
         let mut cursors = Vec::from_iter(inputs.iter().map(|input| (&input.stored.listed, 0)));
@@ -134,7 +135,7 @@ impl IndexStore {
         &self,
         key: SkipIndexKey,
         of_blocks: TagSummary,
-        inputs: &[UsedIndex<'_>],
+        inputs: &[NeededSkipIndex<'_>],
     ) -> Result<Option<()>, CompactorError> {
         let mut sum = TagSummary::default();
         for input in inputs {

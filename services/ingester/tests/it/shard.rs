@@ -21,8 +21,8 @@ use clew_proto::metastore::v1::metastore_service_server::{
     MetastoreService, MetastoreServiceServer,
 };
 use clew_proto::metastore::v1::{ApplyRequest, ApplyResponse, ViewRequest, ViewResponse};
-use clew_proto::query::v1::leaf_request::{Place, Question};
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::{LeafOperation, LeafSources};
+use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_proto::query::v1::{Cut, FetchRequest, LeafRequest, SearchRequest};
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_proto::shard::v1::{
@@ -177,7 +177,7 @@ impl RunningIngester {
         (log.incarnation.0, log.watermark.index)
     }
 
-    async fn cut(&mut self, tenant: &str, watermark: u64) -> cut_response::Answer {
+    async fn cut(&mut self, tenant: &str, watermark: u64) -> cut_response::CutResult {
         let incarnation = self.watermark().0;
         let lease =
             Some(CutLease { querier: 1, sequence: watermark, watermark, timeout_millis: u64::MAX });
@@ -189,13 +189,13 @@ impl RunningIngester {
             lease,
             upto: None,
         };
-        self.client.cut(request).await.unwrap().into_inner().answer.unwrap()
+        self.client.cut(request).await.unwrap().into_inner().cut_result.unwrap()
     }
 
     /// The traces that the head reports as split.
     async fn split_in_head(&mut self, tenant: &str) -> Vec<u8> {
         let cut = self.cut(tenant, self.watermark().1).await;
-        let cut_response::Answer::Taken(taken) = cut else { panic!("{cut:?}") };
+        let cut_response::CutResult::Taken(taken) = cut else { panic!("{cut:?}") };
         taken.split_ids.iter().step_by(16).copied().collect()
     }
 
@@ -211,7 +211,7 @@ impl RunningIngester {
     }
 
     async fn take_cut(&mut self, tenant: &str, watermark: u64) -> Cut {
-        let cut_response::Answer::Taken(taken) = self.cut(tenant, watermark).await else {
+        let cut_response::CutResult::Taken(taken) = self.cut(tenant, watermark).await else {
             panic!("behind")
         };
         let incarnation = self.watermark().0;
@@ -225,10 +225,10 @@ impl RunningIngester {
         }
     }
 
-    async fn ask(&mut self, tenant: &str, cut: Cut, question: Question) -> Answer {
-        let (place, question) = (Some(Place::Head(cut)), Some(question));
-        let request = LeafRequest { tenant: tenant.to_owned(), place, question };
-        self.client.ask(request).await.unwrap().into_inner().answer.unwrap()
+    async fn ask(&mut self, tenant: &str, cut: Cut, leaf_operation: LeafOperation) -> LeafResult {
+        let (leaf_sources, leaf_operation) = (Some(LeafSources::Head(cut)), Some(leaf_operation));
+        let request = LeafRequest { tenant: tenant.to_owned(), leaf_sources, leaf_operation };
+        self.client.ask(request).await.unwrap().into_inner().leaf_result.unwrap()
     }
 
     async fn fetch(&mut self, tenant: &str, cut: Cut, traces: &[u8]) -> Vec<(u8, u8)> {
@@ -238,8 +238,8 @@ impl RunningIngester {
             trace_ids: Bytes::from(ids),
             ..Default::default()
         };
-        match self.ask(tenant, cut, Question::Fetch(request)).await {
-            Answer::Fetch(found) => decode_span_ids(&found.traces),
+        match self.ask(tenant, cut, LeafOperation::Fetch(request)).await {
+            LeafResult::Fetch(found) => decode_span_ids(&found.traces),
             other => panic!("{other:?}"),
         }
     }
@@ -336,7 +336,7 @@ async fn a_cut_reads_the_same_after_flushes() {
         assert_eq!(running.fetch("a", cut, &[1]).await, [(1, 1)]);
         assert_eq!(running.fetch("a", empty, &[1]).await, []);
     }
-    assert!(matches!(running.cut("a", 0).await, cut_response::Answer::Behind(_)));
+    assert!(matches!(running.cut("a", 0).await, cut_response::CutResult::Behind(_)));
     running.end().await;
 }
 
@@ -354,7 +354,7 @@ async fn a_cut_does_not_wait_for_heavy_work() {
     }
     running.append("a", &[(1, 1)]).await;
     let cut = clock.timeout(Duration::from_secs(120), running.cut("a", 0)).await;
-    assert!(matches!(cut, Some(cut_response::Answer::Taken(_))), "{cut:?}");
+    assert!(matches!(cut, Some(cut_response::CutResult::Taken(_))), "{cut:?}");
     drop(busy);
     running.end().await;
 }
@@ -390,8 +390,8 @@ async fn a_reader_behind_is_given_the_objects_that_cover_the_difference() {
     }
     for (flushed, watermark) in borders.iter().enumerate() {
         match running.cut("a", *watermark).await {
-            cut_response::Answer::Taken(_) => assert_eq!(flushed, 3),
-            cut_response::Answer::Behind(behind) => {
+            cut_response::CutResult::Taken(_) => assert_eq!(flushed, 3),
+            cut_response::CutResult::Behind(behind) => {
                 let objects: Vec<ObjectMeta> = behind
                     .objects
                     .iter()
@@ -401,7 +401,7 @@ async fn a_reader_behind_is_given_the_objects_that_cover_the_difference() {
                 assert_eq!(objects[0].from, *watermark);
                 assert_eq!(behind.watermark, borders[3]);
             }
-            cut_response::Answer::TooOld(_) => panic!("{watermark} is known"),
+            cut_response::CutResult::TooOld(_) => panic!("{watermark} is known"),
         }
     }
     running.end().await;
@@ -415,7 +415,7 @@ async fn a_trace_that_goes_on_after_a_flush_is_named_as_split() {
     running.flush().await;
     running.append("a", &[(1, 2), (7, 1)]).await;
     let watermark = running.watermark().1;
-    let cut_response::Answer::Taken(taken) = running.cut("a", watermark).await else { panic!() };
+    let cut_response::CutResult::Taken(taken) = running.cut("a", watermark).await else { panic!() };
     assert_eq!(taken.split_ids, Bytes::from_static(&[1; 16]));
     let request = SearchRequest {
         tenant: "a".to_owned(),
@@ -433,8 +433,8 @@ async fn a_trace_that_goes_on_after_a_flush_is_named_as_split() {
         stretch,
         ..Cut::default()
     };
-    let answer = running.ask(&request.tenant.clone(), cut, Question::Search(request)).await;
-    let Answer::Search(found) = answer else { panic!("{answer:?}") };
+    let answer = running.ask(&request.tenant.clone(), cut, LeafOperation::Search(request)).await;
+    let LeafResult::Search(found) = answer else { panic!("{answer:?}") };
     let ids: Vec<&[u8]> = found.traces.iter().map(|trace| trace.trace_id.as_ref()).collect();
     assert_eq!(ids, [&[7u8; 16][..]], "what lies here alone is judged here");
     assert_eq!(found.split_candidates, taken.split_ids, "the rest is only named");
@@ -538,7 +538,7 @@ async fn filters_that_could_not_be_read_are_read_later() {
     }
     again.append("a", &[(1, 2), (5, 1)]).await;
     let watermark = again.watermark().1;
-    let cut_response::Answer::Taken(taken) = again.cut("a", watermark).await else { panic!() };
+    let cut_response::CutResult::Taken(taken) = again.cut("a", watermark).await else { panic!() };
     assert_eq!(taken.split_ids, Bytes::from_static(&[1; 16]), "trace 5 lies here alone");
     again.end().await;
 }

@@ -37,7 +37,7 @@ impl PartialMark {
 
 /// What may be missing from a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Tolerance {
+enum AllowedOmissions {
     Anything,
     /// What is removed on purpose, and the older traces of a search that ran out of time.
     NoFailures,
@@ -77,12 +77,12 @@ impl PartialResponsePolicy {
 
     /// Whether a search that runs out of time may return what it has found.
     pub(crate) fn allows_timeout(self) -> bool {
-        self.search_tolerance() != Tolerance::Strict
+        self.search_tolerance() != AllowedOmissions::Strict
     }
 
     /// Whether the client takes any partial search, even an empty one.
     pub(crate) fn allows_any_search(self) -> bool {
-        self.search_tolerance() == Tolerance::Anything
+        self.search_tolerance() == AllowedOmissions::Anything
     }
 
     pub(crate) fn check(self, missing: &MissingSources) -> Result<(), ApiError> {
@@ -103,30 +103,30 @@ impl PartialResponsePolicy {
         Ok(response)
     }
 
-    fn tolerance(self) -> Tolerance {
+    fn tolerance(self) -> AllowedOmissions {
         match (self.is_allowed, self.mark) {
-            (Some(true), _) | (None, PartialMark::Shown) => Tolerance::Anything,
-            (None, PartialMark::Hidden) => Tolerance::NoFailures,
-            (Some(false), _) => Tolerance::Strict,
+            (Some(true), _) | (None, PartialMark::Shown) => AllowedOmissions::Anything,
+            (None, PartialMark::Hidden) => AllowedOmissions::NoFailures,
+            (Some(false), _) => AllowedOmissions::Strict,
         }
     }
 
-    fn search_tolerance(self) -> Tolerance {
+    fn search_tolerance(self) -> AllowedOmissions {
         match self.is_allowed.is_none() && !self.partial_search_enabled {
-            true => Tolerance::Strict,
+            true => AllowedOmissions::Strict,
             false => self.tolerance(),
         }
     }
 }
 
-impl Tolerance {
+impl AllowedOmissions {
     fn check(self, what: &str, missing: &MissingSources) -> Result<(), ApiError> {
         let is_tolerated = match self {
-            Tolerance::Anything => true,
-            Tolerance::NoFailures => {
+            AllowedOmissions::Anything => true,
+            AllowedOmissions::NoFailures => {
                 missing.failure_reasons().all(|reason| reason == SEARCH_TIMEOUT)
             }
-            Tolerance::Strict => {
+            AllowedOmissions::Strict => {
                 missing.reasons().all(|reason| TOLERATED_REASONS.contains(&reason))
             }
         };

@@ -15,7 +15,7 @@ use clew_catalog::{
 };
 use clew_model::trace::merge_traces_marking_conflicts;
 use clew_model::{ErrorKind, TenantId, Trace, TraceId, UnixNanos};
-use clew_proto::query::v1::leaf_request::{self, Question};
+use clew_proto::query::v1::leaf_request::{self, LeafOperation};
 use clew_proto::query::v1::{Cut, LeafRequest, LeafResponse, leaf_response};
 use clew_proto::shard::v1::shard_service_server::ShardService;
 use clew_proto::shard::v1::*;
@@ -286,16 +286,20 @@ impl FakeShard {
         &self,
         tenant: &str,
         cut: &Cut,
-        question: Question,
-    ) -> Result<Result<leaf_response::Answer, HeadLookup>, Status> {
+        leaf_operation: LeafOperation,
+    ) -> Result<Result<leaf_response::LeafResult, HeadLookup>, Status> {
         self.check_available()?;
         self.maybe_flush(&self.flushes_before_read).await;
-        self.searches
-            .fetch_add(usize::from(matches!(question, Question::Search(_))), Ordering::SeqCst);
-        if matches!(question, Question::Search(_)) && self.refuses_searches.load(Ordering::SeqCst) {
+        self.searches.fetch_add(
+            usize::from(matches!(leaf_operation, LeafOperation::Search(_))),
+            Ordering::SeqCst,
+        );
+        if matches!(leaf_operation, LeafOperation::Search(_))
+            && self.refuses_searches.load(Ordering::SeqCst)
+        {
             return Err(to_status(QueryError::LimitExceeded { what: "spans", limit: 1 }));
         }
-        if let Question::Fetch(request) = &question {
+        if let LeafOperation::Fetch(request) = &leaf_operation {
             self.maybe_flush(&self.flushes_before_fetch).await;
             for id in clew_query::decode_ids(&request.trace_ids).unwrap() {
                 *self.fetches.lock().entry(id).or_default() += 1;
@@ -304,7 +308,7 @@ impl FakeShard {
         match self.look_up_head(tenant, cut)? {
             HeadLookup::Source(source, _) => {
                 let outcome =
-                    self.engine().execute(&[source], question).await.map_err(to_status)?;
+                    self.engine().execute(&[source], leaf_operation).await.map_err(to_status)?;
                 assert!(outcome.failed.is_empty());
                 Ok(Ok(outcome.response))
             }
@@ -328,24 +332,26 @@ impl ShardService for FakeShard {
         let answer = match self.look_up_head(&tenant, &cut)? {
             HeadLookup::Source(_, split) => {
                 let split_ids = encode_ids(&split).into();
-                cut_response::Answer::Taken(cut_response::Taken {
+                cut_response::CutResult::Taken(cut_response::Taken {
                     upto,
                     split_ids,
                     ..Default::default()
                 })
             }
-            HeadLookup::Behind(behind) => cut_response::Answer::Behind(behind),
-            HeadLookup::TooOld(too_old) => cut_response::Answer::TooOld(too_old),
+            HeadLookup::Behind(behind) => cut_response::CutResult::Behind(behind),
+            HeadLookup::TooOld(too_old) => cut_response::CutResult::TooOld(too_old),
         };
-        Ok(Response::new(CutResponse { answer: Some(answer) }))
+        Ok(Response::new(CutResponse { cut_result: Some(answer) }))
     }
 
     async fn ask(&self, request: Request<LeafRequest>) -> Result<Response<LeafResponse>, Status> {
-        let LeafRequest { tenant, place, question } = request.into_inner();
-        let Some(leaf_request::Place::Head(cut)) = place else { panic!("a head is asked") };
-        let answer = self.answer(&tenant, &cut, question.unwrap()).await?;
-        let answer = answer.unwrap_or(leaf_response::Answer::Moved(leaf_response::Moved {}));
-        Ok(Response::new(LeafResponse { answer: Some(answer), failed: Vec::new() }))
+        let LeafRequest { tenant, leaf_sources, leaf_operation } = request.into_inner();
+        let Some(leaf_request::LeafSources::Head(cut)) = leaf_sources else {
+            panic!("a head is asked")
+        };
+        let answer = self.answer(&tenant, &cut, leaf_operation.unwrap()).await?;
+        let answer = answer.unwrap_or(leaf_response::LeafResult::Moved(leaf_response::Moved {}));
+        Ok(Response::new(LeafResponse { leaf_result: Some(answer), failed: Vec::new() }))
     }
 
     async fn arrivals(

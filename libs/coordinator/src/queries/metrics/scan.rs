@@ -3,8 +3,8 @@
 
 use async_trait::async_trait;
 use clew_block::StepGrid;
-use clew_proto::query::v1::leaf_request::Question;
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::LeafOperation;
+use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_proto::query::v1::{self as query, Inspected};
 use clew_query::{LogPlan, MetricsPlan, PartialMetrics, SplitSet};
 use clew_runtime::ServiceError;
@@ -23,7 +23,7 @@ use crate::request::metrics::MetricsRequest;
 use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 use crate::snapshot::block_ref::BlockRef;
 use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
-use crate::split::detached::DetachedTraces;
+use crate::split::detached::TracesWithLogsElsewhere;
 use crate::split::paused::PausedTraces;
 
 /// Number of blocks per querier that are read at a time. Their results are merged, and shown to
@@ -281,15 +281,15 @@ impl ShardQuery for MetricsScan<'_> {
         partial.bytes()
     }
 
-    fn message(&self) -> Question {
-        Question::Metrics(self.plan.request(&self.request))
+    fn message(&self) -> LeafOperation {
+        LeafOperation::Metrics(self.plan.request(&self.request))
     }
 
-    fn encode(partial: Self::Partial) -> Result<Answer, ServiceError> {
-        partial.encode().map(Answer::Metrics).map_err(to_service_error)
+    fn encode(partial: Self::Partial) -> Result<LeafResult, ServiceError> {
+        partial.encode().map(LeafResult::Metrics).map_err(to_service_error)
     }
 
-    fn decode(&self, answer: Option<Answer>) -> Result<Self::Partial, ServiceError> {
+    fn decode(&self, answer: Option<LeafResult>) -> Result<Self::Partial, ServiceError> {
         decode_leaf_response(&MetricsLeafQuery { request: &self.request, plan: &self.plan }, answer)
     }
 }
@@ -300,7 +300,7 @@ impl TraceQuery for MetricsScan<'_> {
         self.plan.log_plan()
     }
 
-    fn add_detached(&self, partial: &mut Self::Partial, traces: DetachedTraces) {
+    fn add_detached(&self, partial: &mut Self::Partial, traces: TracesWithLogsElsewhere) {
         partial.split.extend(traces.ids.ids());
     }
 

@@ -3,8 +3,8 @@
 
 use async_trait::async_trait;
 use clew_model::TraceId;
-use clew_proto::query::v1::leaf_request::Question;
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::LeafOperation;
+use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_proto::query::v1::{SearchRequest, SearchResponse};
 use clew_query::{
     LogPlan, SplitCandidateQueue, SplitSet, decode_ids, encode_ids, merge_search, response_bytes,
@@ -23,7 +23,7 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::shard_groups::{ShardQuery, TraceQuery};
 use crate::snapshot::selection::ShardSelection;
-use crate::split::detached::DetachedTraces;
+use crate::split::detached::TracesWithLogsElsewhere;
 
 /// The share of the remaining time after which leaves stop, and the same if split traces are to follow.
 const LEAF_SHARE: f64 = 0.8;
@@ -107,16 +107,16 @@ impl ShardQuery for SearchScan {
         response_bytes(&partial.response)
     }
 
-    fn message(&self) -> Question {
+    fn message(&self) -> LeafOperation {
         let deadline = self.deadline(GROUP_SHARE);
         SearchLeafQuery { deadline: deadline.as_ref(), ..self.leaf_query() }.message()
     }
 
-    fn encode(partial: Self::Partial) -> Result<Answer, ServiceError> {
-        Ok(Answer::Search(partial.response))
+    fn encode(partial: Self::Partial) -> Result<LeafResult, ServiceError> {
+        Ok(LeafResult::Search(partial.response))
     }
 
-    fn decode(&self, answer: Option<Answer>) -> Result<Self::Partial, ServiceError> {
+    fn decode(&self, answer: Option<LeafResult>) -> Result<Self::Partial, ServiceError> {
         Ok(PartialSearch {
             response: decode_leaf_response(&self.leaf_query(), answer)?,
             large: Vec::new(),
@@ -130,7 +130,7 @@ impl TraceQuery for SearchScan {
         self.plan.log_plan()
     }
 
-    fn add_detached(&self, partial: &mut Self::Partial, traces: DetachedTraces) {
+    fn add_detached(&self, partial: &mut Self::Partial, traces: TracesWithLogsElsewhere) {
         // Otherwise, leaves have returned the extents.
         let split_extents =
             if self.plan.page().needs_split_extents() { Vec::new() } else { traces.extents };

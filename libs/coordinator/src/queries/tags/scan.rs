@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use clew_block::TagDirectory;
 use clew_model::{TimeRange, Trace, TraceId};
-use clew_proto::query::v1::leaf_request::Question;
-use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::leaf_request::LeafOperation;
+use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_proto::query::v1::{
     TagNamesRequest, TagNamesResponse, TagValuesRequest, TagValuesResponse,
 };
@@ -30,7 +30,7 @@ use crate::request::leaf_bounds;
 use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 use crate::skip_index::{SummarisedTags, TagSelection};
 use crate::split::batches::PendingSplitTraces;
-use crate::split::detached::DetachedTraces;
+use crate::split::detached::TracesWithLogsElsewhere;
 use crate::split::paused::{PauseQuery, PausedTraces};
 
 /// What differs between a request for names and one for values.
@@ -57,7 +57,7 @@ pub(crate) trait TagRequest: Send + Sync + Clone + 'static {
     ) -> Result<Self::Response, QueryError>;
     fn merge(&self, responses: Vec<Self::Response>) -> Self::Response;
     fn candidates(response: &mut Self::Response) -> &mut Bytes;
-    fn to_answer(response: Self::Response) -> Answer;
+    fn to_leaf_result(response: Self::Response) -> LeafResult;
 }
 
 pub(crate) struct TagScan<R> {
@@ -204,15 +204,15 @@ impl<R: TagRequest> ShardQuery for TagScan<R> {
         partial.encoded_len() as u64
     }
 
-    fn message(&self) -> Question {
+    fn message(&self) -> LeafOperation {
         self.request.leaf_query().message()
     }
 
-    fn encode(partial: Self::Partial) -> Result<Answer, ServiceError> {
-        Ok(R::to_answer(partial))
+    fn encode(partial: Self::Partial) -> Result<LeafResult, ServiceError> {
+        Ok(R::to_leaf_result(partial))
     }
 
-    fn decode(&self, answer: Option<Answer>) -> Result<Self::Partial, ServiceError> {
+    fn decode(&self, answer: Option<LeafResult>) -> Result<Self::Partial, ServiceError> {
         decode_leaf_response(&self.request.leaf_query(), answer)
     }
 }
@@ -223,7 +223,7 @@ impl<R: TagRequest> TraceQuery for TagScan<R> {
         self.logs.as_deref()
     }
 
-    fn add_detached(&self, partial: &mut Self::Partial, traces: DetachedTraces) {
+    fn add_detached(&self, partial: &mut Self::Partial, traces: TracesWithLogsElsewhere) {
         let candidates = R::candidates(partial);
         *candidates = [&candidates[..], &encode_ids(traces.ids.ids())].concat().into();
     }
@@ -305,8 +305,8 @@ impl TagRequest for TagNamesRequest {
         &mut response.split_candidates
     }
 
-    fn to_answer(response: Self::Response) -> Answer {
-        Answer::TagNames(response)
+    fn to_leaf_result(response: Self::Response) -> LeafResult {
+        LeafResult::TagNames(response)
     }
 }
 
@@ -371,7 +371,7 @@ impl TagRequest for TagValuesRequest {
         &mut response.split_candidates
     }
 
-    fn to_answer(response: Self::Response) -> Answer {
-        Answer::TagValues(response)
+    fn to_leaf_result(response: Self::Response) -> LeafResult {
+        LeafResult::TagValues(response)
     }
 }

@@ -30,14 +30,14 @@ const DEMAND_DURATION: Duration = Duration::from_secs(90);
 
 /// What requests have asked of one family.
 #[derive(Debug, Clone, Copy)]
-struct FamilyDemand {
+struct HeadSumsRequirement {
     max_age: Duration,
     until: Duration,
 }
 
 #[derive(Default)]
 struct TenantHeadSums {
-    demands: BTreeMap<SeriesFamily, FamilyDemand>,
+    demands: BTreeMap<SeriesFamily, HeadSumsRequirement>,
     latest: Option<DatedSums>,
 }
 
@@ -64,9 +64,10 @@ impl HeadSumsDirectory {
         let mut tenants = self.tenants.lock();
         let Some(tenant) = tenants.get_mut(&request.tenant) else { return Default::default() };
         let max_age = Duration::from_millis(request.max_age_millis).min(MAX_AGE_LIMIT);
-        let wanted = FamilyDemand { max_age, until: now + DEMAND_DURATION };
+        let wanted = HeadSumsRequirement { max_age, until: now + DEMAND_DURATION };
         for family in FamilySet::from_bits(request.families).iter() {
-            let is_stricter = |known: &FamilyDemand| known.max_age < max_age && known.until > now;
+            let is_stricter =
+                |known: &HeadSumsRequirement| known.max_age < max_age && known.until > now;
             if max_age >= DEMANDED_AGE_MIN && !tenant.demands.get(&family).is_some_and(is_stricter)
             {
                 tenant.demands.insert(family, wanted);

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use clew_model::time::HOUR_MINUTES;
-use clew_proto::query::v1::leaf_request::Question;
+use clew_proto::query::v1::leaf_request::LeafOperation;
 use clew_proto::query::v1::rollup_checkpoint::Run;
 use clew_proto::query::v1::{WriteRunRequest, WriteRunResponse};
 use clew_query::{RollupPlan, SplitSet};
@@ -134,8 +134,8 @@ impl RunWriter<'_> {
             RunInput::Sources(split) => (scope, split, Vec::new()),
             RunInput::Runs(runs) => (scope.with_snapshot(&empty), &none, runs.to_vec()),
         };
-        let question = Question::Rollup(plan.request());
-        let sources = Some(scope.encode_sources(question, split, &MissingSources::default()));
+        let leaf_operation = LeafOperation::Rollup(plan.request());
+        let sources = Some(scope.encode_sources(leaf_operation, split, &MissingSources::default()));
         let request = WriteRunRequest { sources, merged_runs, run: Some(run), passes };
         let call = |mut client: BlockClient| async move {
             Ok(client.write_run(request).await?.into_inner())
@@ -153,11 +153,11 @@ impl RunWriter<'_> {
     /// Writes a partition for the querier that keeps the checkpoints.
     pub(crate) async fn serve(
         self,
-        question: Question,
+        leaf_operation: LeafOperation,
         split: &SplitSet,
         request: &WriteRunRequest,
     ) -> Result<WriteRunResponse, ServiceError> {
-        let (Question::Rollup(plan), Some(run)) = (question, request.run) else {
+        let (LeafOperation::Rollup(plan), Some(run)) = (leaf_operation, request.run) else {
             return Err(invalid_request("a run needs a rollup query and a level"));
         };
         let plan = RollupPlan::from_request(&plan).map_err(to_service_error)?;

@@ -276,13 +276,13 @@ macro_rules! shard_service {
         impl ShardService for EmptyHeads {
             async fn cut(&self, cut: Request<CutRequest>) -> Result<Response<CutResponse>, Status> {
                 let taken = cut_response::Taken { upto: cut.get_ref().watermark, ..Default::default() };
-                Ok(Response::new(CutResponse { answer: Some(cut_response::Answer::Taken(taken)) }))
+                Ok(Response::new(CutResponse { cut_result: Some(cut_response::CutResult::Taken(taken)) }))
             }
 
             async fn ask(&self, ask: Request<LeafRequest>) -> Result<Response<LeafResponse>, Status> {
                 let engine = QueryEngine::new(TaskSpawner::new(1), QueryLimits::default());
-                let outcome = engine.execute(&[], ask.into_inner().question.unwrap()).await.unwrap();
-                Ok(Response::new(LeafResponse { answer: Some(outcome.response), failed: Vec::new() }))
+                let outcome = engine.execute(&[], ask.into_inner().leaf_operation.unwrap()).await.unwrap();
+                Ok(Response::new(LeafResponse { leaf_result: Some(outcome.response), failed: Vec::new() }))
             }
 
             $(async fn $unused(&self, _: Request<$request>) -> Result<Response<$response>, Status> {
