@@ -263,6 +263,12 @@ impl<'a> DiagnosisTable<'a> {
         self.reach(services, CallCells::is_awaited)
     }
 
+    /// Whether the requests of a class only leave work for a site, and do not wait for its outcome.
+    pub(crate) fn is_behind_queue(&self, site: FaultSite, class: u32) -> bool {
+        let (entry, observer) = (self.classes[class as usize].service, site.observer());
+        !self.awaited([entry]).contains(&observer) && self.downstream([entry]).contains(&observer)
+    }
+
     fn reach(
         &self,
         services: impl IntoIterator<Item = usize>,

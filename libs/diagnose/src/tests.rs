@@ -10,6 +10,7 @@ use clew_rollup::{
 use super::*;
 
 mod drops;
+mod failed_calls;
 mod incidents;
 mod lookalikes;
 mod proxies;

@@ -8,7 +8,7 @@ use super::{accounts_for, failed_calls};
 use crate::detect::CauseCandidate;
 use crate::diagnosis::{CauseKind, CauseUnit, TrafficLoss};
 use crate::stats::ratio;
-use crate::table::{CallCells, DiagnosisTable, FaultSite, added_failures, added_ms};
+use crate::table::{BadOutcome, CallCells, DiagnosisTable, FaultSite, added_failures, added_ms};
 use crate::thresholds::{
     BRIEF_STEPS, HALF_FAILURE_MS, NOTICEABLE_MS, OCCUPIED_WORKERS_MIN, STORM_GROWTH, TIMEOUT_MS_MIN,
 };
@@ -58,6 +58,8 @@ enum ConsequenceKind {
     SideEffect,
     /// It is left out, and its harm counts for the cause.
     Symptom,
+    /// It is how the requests that meet the cause end. It is left out, and adds no harm.
+    Outcome,
     /// It is worth knowing, or may be a fault of its own. It is ranked after the cause.
     Secondary,
 }
@@ -105,11 +107,12 @@ pub(super) fn remove_consequences(
                 (other != at && pair.is_concurrent()).then(|| Some((other, rule(&pair)?)))?
             });
             let Some((cause, consequence)) = found else { continue };
-            if consequence != ConsequenceKind::SideEffect {
-                let inherited = effect.harm * (minutes(&all[cause]) / minutes(effect)).max(1.0);
+            if matches!(consequence, ConsequenceKind::Symptom | ConsequenceKind::Secondary) {
+                let scale = (minutes(&all[cause]) / minutes(effect)).max(1.0);
+                let inherited = scale * effect.harm * unharmed_share(&all[cause], effect, scale);
                 candidates[cause].harm += inherited;
             }
-            if consequence == ConsequenceKind::Symptom {
+            if matches!(consequence, ConsequenceKind::Symptom | ConsequenceKind::Outcome) {
                 let mut symptom = candidates[at].clone();
                 candidates[cause].symptoms.append(&mut symptom.symptoms);
                 candidates[cause].symptoms.push(symptom);
@@ -119,6 +122,15 @@ pub(super) fn remove_consequences(
             }
         }
     }
+}
+
+/// The share of an effect's requests, which are `scale` times as many in the time of the cause, that
+/// can still be harmed. A request that fails is no worse off for also being slow, or missing further on.
+fn unharmed_share(cause: &CauseCandidate, effect: &CauseCandidate, scale: f64) -> f64 {
+    if cause.kind != CauseKind::Error || effect.kind == CauseKind::Error {
+        return 1.0;
+    }
+    (1.0 - ratio(cause.harm, scale * effect.requests)).max(0.0)
 }
 
 impl CandidatePair<'_> {
@@ -340,7 +352,12 @@ fn timeouts(pair: &CandidatePair<'_>) -> Option<ConsequenceKind> {
         let gives_up = cause.site.caller == Some(effect.culprit)
             && cause.delay_ms() >= HALF_FAILURE_MS
             && cause.affected >= CANCELLED_SHARE_MIN * effect.affected;
-        return gives_up.then_some(ConsequenceKind::Secondary);
+        // Or it answers a call that failed with a 4xx, which is as bad as any handled failure.
+        let is_answer = cause.kind == CauseKind::Error
+            && effect.outcome == BadOutcome::Rejected
+            && accounts_for(cause.affected, effect.affected);
+        let kind = if is_answer { ConsequenceKind::Outcome } else { ConsequenceKind::Secondary };
+        return gives_up.then_some(kind);
     }
     let [before, now] = effect.period.totals(table.calls(effect.site)?.sent());
     let follows = before.count > 0.0

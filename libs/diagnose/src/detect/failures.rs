@@ -288,6 +288,9 @@ fn measure(
     for (class, cells) in table.cells_by_class(site) {
         let ([_, own], [_, requests]) =
             (only(period.totals(&cells)), table.class_requests(site.service, class, &period));
+        if own.errors == 0.0 || class.is_some_and(|class| table.is_behind_queue(site, class)) {
+            continue;
+        }
         let passed_on = if outcome == BadOutcome::Rejected { requests.rejected } else { 0.0 };
         reaching_users[0] += own.errors.min(requests.errors);
         reaching_users[1] += own.errors.min(requests.errors + passed_on);

@@ -345,8 +345,11 @@ fn harmed_endpoints<'a>(
         let whole = added(requests);
         // The requests may suffer from another cause as well, or not notice this one. Concurrent
         // calls add less to a request than their sum, but not next to nothing.
-        (scale > 0.0 && part > 0.0 && whole >= NOTICED_SHARE_MIN * part)
-            .then(|| (endpoint, whole.min(part * ratio(all.count, rooted.count))))
+        let is_noticed = scale > 0.0
+            && part > 0.0
+            && whole >= NOTICED_SHARE_MIN * part
+            && !(cause.kind == CauseKind::Error && table.is_behind_queue(cause.site, class?));
+        is_noticed.then(|| (endpoint, whole.min(part * ratio(all.count, rooted.count))))
     });
     let mut harmed = Vec::from_iter(harmed);
     harmed.sort_by(|a, b| a.1.total_cmp(&b.1));
