@@ -46,9 +46,13 @@ def figures_in(value: object, path: str = "") -> Iterator[tuple[str, Json]]:
 
 
 def query_of(edge: Json) -> str:
-    """The query of an edge's link. Of the layers of spans of one call to a database, it finds the innermost."""
-    innermost = " | { true } !< { true }" if edge["to"]["kind"] == "database" else ""
-    return f"{{ {edge['filter']} }}{innermost}"
+    """The query of an edge's link, which finds one span of each call however many layers describe it."""
+    query = f"{{ {edge['filter']} }}"
+    if edge["to"]["kind"] == "database":
+        return f"{query} | {{ true }} !< {{ true }}"
+    if edge["from"]["kind"] == edge["to"]["kind"] == "service":
+        return f"{query} | {{ kind != client || status = error }} || ({{ kind = server }} !~ {{ true }})"
+    return query
 
 
 class LinkCheck:

@@ -23,8 +23,13 @@ interface Props {
   lagOf?: (edge: ServiceEdge) => number | undefined;
 }
 
-const queryOf = ({ to, filter }: ServiceEdge) =>
-  to.kind === 'database' ? innermostCalls(filter) : `{ ${filter} }`;
+/** Finds one span of each call, however many layers of spans describe it. */
+function queryOf({ from, to, filter }: ServiceEdge): string {
+  if (to.kind === 'database') return innermostCalls(filter);
+  if (from.kind !== 'service' || to.kind !== 'service') return `{ ${filter} }`;
+  // If the server answers an outer layer, as with MCP, the request that carried the call is its sibling.
+  return `{ ${filter} } | { kind != client || status = error } || ({ kind = server } !~ { true })`;
+}
 
 function LagBadge({ ms }: { ms: number | undefined }) {
   if (ms === undefined) return null;

@@ -6,6 +6,7 @@ import time
 import pytest
 
 from assistant import Assistant
+from figures import measure, query_of
 from harness import Clew
 from ledger import Ledger, request, span
 
@@ -95,3 +96,13 @@ def test_a_rise_of_any_rejection_is_a_cause(server: Clew, key: str, code: int | 
     (cause,) = server.get("/api/diagnose", start=end - 900, end=end).json()["causes"]
     assert (cause["kind"], cause["service"]) == ("error", "shop")
     assert str(code) in cause["summary"]
+
+
+def test_the_link_of_an_edge_finds_one_span_of_each_call(server: Clew) -> None:
+    outer: list[Row] = [("buy", SERVER, None, 0, 100, None), ("MCP send", CLIENT, 0, 10, 90, None)]
+    refused: Row = ("POST", CLIENT, 1, 11, 15, "refused")
+    answered: list[Row] = [("POST", CLIENT, 1, 20, 80, None), ("search", SERVER, 1, 30, 70, None)]
+    for rows in (answered, [refused, *answered], answered[:1]):
+        send(server, outer + rows, {"search": "kb"})
+    (edge,) = server.get("/api/service-graph", **recent_range()).json()["edges"]
+    assert measure(server, {"q": query_of(edge), **recent_range()}) == edge["requests"] == 4
