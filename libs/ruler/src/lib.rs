@@ -11,6 +11,7 @@ mod notify;
 mod owners;
 mod remote_write;
 mod ruler;
+mod sampler_wait;
 mod slo;
 mod tasks;
 

@@ -17,6 +17,7 @@ use clew_runtime::ServiceError;
 use super::source::WatcherReader;
 use super::store::{IncidentSnapshot, WRITE_ATTEMPTS, conflict_error};
 use super::triage::add_owners;
+use crate::sampler_wait::SamplerWait;
 use crate::slo::{SloStatus, TailWeighting};
 
 /// Maximum number of SLOs that an incident names.
@@ -44,6 +45,7 @@ pub(super) struct TenantEvaluator {
     check_filters_at: UnixNanos,
     /// The sampler whose weights the watcher's sums have.
     sampling: Option<DetectedSampler>,
+    sampler_wait: SamplerWait,
 }
 
 impl TenantEvaluator {
@@ -55,6 +57,7 @@ impl TenantEvaluator {
             routines: None,
             check_filters_at,
             sampling: None,
+            sampler_wait: SamplerWait::default(),
         }
     }
 
@@ -88,7 +91,7 @@ impl TenantEvaluator {
         // What may page does not wait for the evidence of others.
         updates.sort_by_key(|of| !of.incident.faults.iter().any(|of| of.announced_harm.is_none()));
         for mut update in updates {
-            Box::pin(complete(source, &mut update, &known)).await;
+            Box::pin(complete(source, &mut update, &known, self.sampling.is_some())).await;
             store(source, &mut known, update.incident).await?;
         }
         let is_changed = routines != known.routines;
@@ -135,7 +138,7 @@ impl TenantEvaluator {
     }
 
     /// Returns whether the sampler has changed. If the search fails, a known sampler stays as it was.
-    /// Otherwise the evaluation fails and is repeated, because its faults may only be those of a sampler.
+    /// Otherwise the evaluation fails and is repeated for a while, because its faults may be those of a sampler.
     /// A bucket that is down may not be back for hours, so that is not waited for.
     async fn update_sampling(
         &mut self,
@@ -145,13 +148,21 @@ impl TenantEvaluator {
         if source.ruler.coordinator.is_bucket_down().await {
             return Ok(false);
         }
-        match source.run(Box::pin(DetectedSampler::find(source.reader(), minutes))).await {
+        let found = source.run(Box::pin(DetectedSampler::find(source.reader(), minutes))).await;
+        if found.is_ok() {
+            self.sampler_wait = SamplerWait::default();
+        }
+        let now = source.ruler.deps.clock.monotonic();
+        let waits = found.is_err()
+            && self.sampling.is_none()
+            && self.sampler_wait.continues_after_failure(now);
+        match found {
             Ok(found) if found != self.sampling => {
                 self.sampling = found;
                 self.watcher.forget_sums();
                 Ok(true)
             }
-            Err(error) if self.sampling.is_none() => {
+            Err(error) if waits => {
                 let message = format!("cannot look for a tail sampler: {}", error.message);
                 Err(ServiceError { message, ..error })
             }
@@ -165,13 +176,15 @@ async fn complete(
     source: &WatcherReader<'_>,
     update: &mut IncidentUpdate,
     known: &IncidentSnapshot,
+    is_tail_sampled: bool,
 ) {
     let WatcherReader { ruler, tenant, .. } = *source;
     let mut result = Box::pin(add_owners(source, &mut update.incident)).await;
     if let Some(texts) = update.texts.take() {
         let keep = ruler.keep_evidence(tenant, &update.incident, &texts, known.revision);
         let kept = source.run(Box::pin(keep)).await;
-        result = result.and(kept).and(add_slos(source, update, &texts.causes).await);
+        result =
+            result.and(kept).and(add_slos(source, update, &texts.causes, is_tail_sampled).await);
     }
     if let Err(error) = result {
         tracing::warn!(%tenant, incident = %update.incident.id, reason = error.message, "an incident lacks its evidence, its owner or its SLOs");
@@ -237,6 +250,7 @@ async fn add_slos(
     source: &WatcherReader<'_>,
     update: &mut IncidentUpdate,
     causes: &[CauseReport],
+    is_tail_sampled: bool,
 ) -> Result<(), ServiceError> {
     let tenants = std::slice::from_ref(source.tenant);
     let (reader, clock) = (source.reader(), &source.ruler.deps.clock);
@@ -245,7 +259,7 @@ async fn add_slos(
     let mut involved = Vec::new();
     let statuses = source.run(Box::pin(source.ruler.slo_statuses(tenants))).await?.slos;
     // A fault that burns a budget pages.
-    if statuses.iter().any(|status| status.weighting == TailWeighting::Unknown) {
+    if is_tail_sampled && statuses.iter().any(|status| status.weighting == TailWeighting::Unknown) {
         let message = "the weights of a tail sampler are not known";
         return Err(ServiceError::new(ErrorKind::Unavailable, "sampler", message));
     }

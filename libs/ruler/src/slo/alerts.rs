@@ -29,6 +29,7 @@ use crate::notify::alert::{AlertLabels, complete_labels};
 use crate::notify::rounds::LeasedRounds;
 use crate::notify::text::{neutralize_markup, ui_link};
 use crate::ruler::Ruler;
+use crate::sampler_wait::SamplerWait;
 
 /// The name of the lease. One querier at a time holds it.
 const LEASE: &str = "slo";
@@ -56,6 +57,7 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
         firing: BTreeMap::new(),
         unrouted: BTreeSet::new(),
         tail_sampled: BTreeSet::new(),
+        sampler_waits: BTreeMap::new(),
         causes: BurnCauseCache::default(),
     };
     let mut rounds = LeasedRounds::new(ruler, LEASE, EVALUATION_INTERVAL, stop);
@@ -86,6 +88,7 @@ struct AlertEvaluator<'a> {
     unrouted: BTreeSet<AlertLabels>,
     /// The tenants whose SLOs have needed estimated weights.
     tail_sampled: BTreeSet<TenantId>,
+    sampler_waits: BTreeMap<TenantId, SamplerWait>,
     causes: BurnCauseCache,
 }
 
@@ -101,6 +104,7 @@ impl AlertEvaluator<'_> {
         let tenants = self.ruler.tenants_with_slos().await;
         self.firing.retain(|tenant, _| tenants.contains(tenant));
         self.tail_sampled.retain(|tenant| tenants.contains(tenant));
+        self.sampler_waits.retain(|tenant, _| tenants.contains(tenant));
         for tenant in tenants {
             match self.firing_alerts(&tenant, &mut gaps).await {
                 Ok(firing) => drop(self.firing.insert(tenant, firing)),
@@ -178,9 +182,7 @@ impl AlertEvaluator<'_> {
         if missing.is_temporary() && now < self.taken_over_at + MISSING_SPANS_WAIT {
             gaps.tenants.insert(tenant.clone());
         }
-        if slos.iter().any(|status| status.weighting == TailWeighting::Estimated) {
-            self.tail_sampled.insert(tenant.clone());
-        }
+        let waits = self.waits_for_weights(tenant, &slos).await;
         // Pages get the time for diagnoses first.
         slos.sort_by_key(|status| !status.state.burning.page);
         let mut firing = Vec::new();
@@ -192,7 +194,7 @@ impl AlertEvaluator<'_> {
             }
             let severities =
                 [(AlertSeverity::Page, burning.page), (AlertSeverity::Ticket, burning.ticket)];
-            if status.weighting == TailWeighting::Unknown && self.waits_for_weights(tenant).await {
+            if waits && status.weighting == TailWeighting::Unknown {
                 // Weights only make an SLO look better, so its other alerts do end.
                 gaps.tenants.insert(tenant.clone());
                 for (severity, fires) in severities {
@@ -218,10 +220,21 @@ impl AlertEvaluator<'_> {
         Ok(firing)
     }
 
-    /// Whether alerts stay as they are while the search for a tail sampler fails. It fails for as long as
-    /// the bucket is down, which must not silence the tenants that have never shown a sampler.
-    async fn waits_for_weights(&self, tenant: &TenantId) -> bool {
-        self.tail_sampled.contains(tenant) || !self.ruler.coordinator.is_bucket_down().await
+    /// Whether the SLOs whose weights are unknown keep their alerts as they are. Unless the tenant has shown a
+    /// sampler, they only do for a while, and not while the bucket is down.
+    async fn waits_for_weights(&mut self, tenant: &TenantId, slos: &[SloStatus]) -> bool {
+        if slos.iter().any(|status| status.weighting == TailWeighting::Estimated) {
+            self.tail_sampled.insert(tenant.clone());
+        }
+        if slos.iter().all(|status| status.weighting != TailWeighting::Unknown) {
+            self.sampler_waits.remove(tenant);
+            return false;
+        }
+        let now = self.ruler.deps.clock.monotonic();
+        let waits =
+            self.sampler_waits.entry(tenant.clone()).or_default().continues_after_failure(now);
+        self.tail_sampled.contains(tenant)
+            || (waits && !self.ruler.coordinator.is_bucket_down().await)
     }
 
     /// An alert as it fired in the last round.

@@ -15,7 +15,7 @@ use clew_rollup::Minute;
 use clew_runtime::ServiceError;
 use clew_slo::{BudgetState, Slo, WINDOWS};
 
-use super::SloStatus;
+use super::{SloStatus, TailWeighting};
 use crate::ruler::Ruler;
 
 /// The time that all diagnoses of a round may take. An alert without its cause is better than a late one.
@@ -57,7 +57,7 @@ impl BurnCauseCache {
         &mut self,
         ruler: &Ruler,
         tenant: &TenantId,
-        SloStatus { slo, state, .. }: &SloStatus,
+        SloStatus { slo, state, weighting, .. }: &SloStatus,
     ) -> &BurnCause {
         let (clock, start) = (&ruler.deps.clock, ruler.deps.clock.monotonic());
         let cause = self.causes.entry((tenant.clone(), slo.key(), state.burning.page)).or_default();
@@ -71,7 +71,7 @@ impl BurnCauseCache {
             return cause;
         }
         let reader = TenantReader::new(&ruler.coordinator, std::slice::from_ref(tenant));
-        let refresh = ruler.read(tenant, Box::pin(cause.refresh(reader, slo)));
+        let refresh = ruler.read(tenant, Box::pin(cause.refresh(reader, slo, *weighting)));
         let outcome = clock.timeout(self.time_left, refresh).await;
         let failure = outcome.map_or(Some("out of time".to_owned()), |of| Some(of.err()?.message));
         if let Some(reason) = failure {
@@ -86,9 +86,17 @@ impl BurnCauseCache {
 
 impl BurnCause {
     /// The sample stays if the diagnosis fails or is cancelled.
-    async fn refresh(&mut self, reader: TenantReader<'_>, slo: &Slo) -> Result<(), ServiceError> {
+    async fn refresh(
+        &mut self,
+        reader: TenantReader<'_>,
+        slo: &Slo,
+        weighting: TailWeighting,
+    ) -> Result<(), ServiceError> {
         self.verdict = None;
-        let sampler = DetectedSampler::find(reader, self.minutes.clone()).await?;
+        let sampler = match weighting {
+            TailWeighting::Estimated => DetectedSampler::find(reader, self.minutes.clone()).await?,
+            TailWeighting::Unneeded | TailWeighting::Unknown => None,
+        };
         let reader = reader.with_sampler(sampler.as_ref());
         self.sample = BadRequestSample::read(reader, slo, &self.minutes).await?;
         let Some(symptom) = self.sample.symptom else { return Ok(()) };

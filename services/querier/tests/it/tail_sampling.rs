@@ -1,8 +1,9 @@
 //! Behind a tail sampler that records no weights, shares are estimates. If the search for it fails,
-//! responses are partial and no alert begins.
+//! responses are partial and alerts wait.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use clew_querier::QuerierConfig;
 use clew_runtime::units::HumanDuration;
@@ -129,7 +130,7 @@ async fn responses_are_partial_if_the_search_fails() {
 }
 
 #[tokio::test]
-async fn an_slo_only_pages_once_a_sampler_is_ruled_out() {
+async fn failing_searches_delay_the_page_of_an_slo_but_do_not_prevent_it() {
     // The clock runs on while a query is computed.
     let mut config =
         QuerierConfig { query_timeout: HumanDuration::seconds(86_400), ..QuerierConfig::default() };
@@ -139,15 +140,16 @@ async fn an_slo_only_pages_once_a_sampler_is_ruled_out() {
     send_outage(&traffic, 0..300);
     define_slo(&traffic).await;
     refuse_searches(&traffic, true);
-    let (cluster, before) = (&traffic.cluster, searches(&traffic));
+    let cluster = &traffic.cluster;
+    let (clock, before) = (cluster.time.clock(), searches(&traffic));
     let has_paged = || {
         let requests = cluster.receiver.requests.lock();
         requests.iter().any(|of| String::from_utf8_lossy(&of.body).contains(r#""page""#))
     };
     cluster.share_blocks("first", &[]);
     cluster.start();
-    advance_until(cluster, || searches(&traffic) >= before + 3).await;
-    assert!(!has_paged());
-    refuse_searches(&traffic, false);
+    let began = clock.monotonic();
     advance_until(cluster, has_paged).await;
+    assert!(searches(&traffic) > before + 1);
+    assert!(clock.monotonic() >= began + Duration::from_secs(120));
 }
