@@ -286,8 +286,9 @@ async fn an_old_catalog_is_raised_once_no_old_member_runs() {
     // A rolling upgrade does not get past its first member, which can be taken back.
     members.remove(0).stop().await;
     let first = open(dirs[0].path(), &addrs[0], &addrs).await;
-    let started = Clock::system().timeout(Duration::from_secs(2), first.metastore.bootstrap());
-    assert!(started.await.is_none(), "two members would not understand the level");
+    let started =
+        Clock::system().timeout(Duration::from_secs(2), first.metastore.bootstrap()).await;
+    assert!(started.is_none(), "two members would not understand the level");
     assert!(members.iter().all(|member| level(member) == FeatureLevel::FIRST));
 
     // A majority is enough once the others have stopped.

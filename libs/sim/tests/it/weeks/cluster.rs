@@ -11,6 +11,7 @@ use clew_block::{
 };
 use clew_catalog::*;
 use clew_metastore::ViewReply;
+use clew_model::hash::fmix64;
 use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_proto::metastore::v1::metastore_service_server::MetastoreService;
@@ -20,7 +21,6 @@ use clew_proto::shard::v1::shard_service_server::ShardService;
 use clew_proto::shard::v1::*;
 use clew_querier::{LeaderConnection, PeerQuerier, ReadRouter};
 use clew_query::{QueryEngine, QueryLimits};
-use clew_ring::hash::mix;
 use clew_runtime::TaskSpawner;
 use clew_storage::simulated::SimulatedStore;
 use tonic::{Request, Response, Status};
@@ -40,7 +40,7 @@ pub(crate) struct TestCluster {
 
 /// A trace ID in one third of the range of IDs.
 pub(crate) fn trace_id(third: u8, number: u64) -> TraceId {
-    let mut id = u128::from(mix(number)).to_be_bytes();
+    let mut id = u128::from(fmix64(number)).to_be_bytes();
     id[0] = third * 85;
     TraceId(id)
 }
@@ -167,7 +167,7 @@ impl TestCluster {
             shard,
             log.incarnation,
             log.watermark.index + 1,
-            mix(at + u64::from(shard.0)),
+            fmix64(at + u64::from(shard.0)),
         );
         let mut object = self.object(key, traces, at);
         if traces.new.is_empty() {
@@ -224,7 +224,7 @@ impl TestCluster {
         let outcome = self.catalog.propose(begin, now).unwrap().response;
         let JobOutcome::Begun { job } = outcome else { panic!("{outcome:?}") };
         let output = |(third, traces): (u8, &BlockTraces)| {
-            let key = ObjectKey::compacted(shard, job, mix(3 * job.0 + u64::from(third)));
+            let key = ObjectKey::compacted(shard, job, fmix64(3 * job.0 + u64::from(third)));
             let (mut object, mut highest) = (self.object(key, traces, at), [0xff; 16]);
             let mut lowest = [0; 16];
             (lowest[0], highest[0]) = (third * 85, third * 85 + 84);
