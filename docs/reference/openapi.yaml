@@ -853,7 +853,7 @@ paths:
         - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
         - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
         - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
-        - {"name":"service","in":"query","required":false,"description":"Only this service, with its operations.","schema":{"type":"string"}}
+        - {"name":"service","in":"query","required":false,"description":"Only this service, with its operations. `<none>` selects the spans without one.","schema":{"type":"string"}}
         - {"name":"owner","in":"query","required":false,"description":"Only the services of this owner. `<none>` selects those without one.","schema":{"type":"string"}}
       responses:
         "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceHealthResponse"}}}}
@@ -2699,8 +2699,8 @@ components:
         to: {"type":"number","format":"double"}
         requests: {"type":"integer","format":"int64","minimum":0,"description":"Their number while the cause lasted, including those that went well."}
         failed: {"type":"integer","format":"int64","minimum":0,"description":"For `error_rate`, how many of them failed."}
-        spans: {"description":"The spans of which `to` is the figure. Absent if no query selects them, as in a sample.","$ref":"#/components/schemas/Figure"}
-        bad_spans: {"description":"For a rate, those of them that failed or were rejected.","$ref":"#/components/schemas/Figure"}
+        spans: {"description":"The spans of which `to` is the figure. Absent if no query selects them, as in a sample.","$ref":"#/components/schemas/LinkedCount"}
+        bad_spans: {"description":"For a rate, those of them that failed or were rejected.","$ref":"#/components/schemas/LinkedCount"}
       required: ["service","operation","figure","unit","from","to","requests"]
       description: "The requests that suffer most from a cause, and a figure of theirs that moved."
     CauseKind:
@@ -2768,8 +2768,8 @@ components:
         only: {"type":"array","items":{"$ref":"#/components/schemas/DistinctiveValue"}}
         combination: {"type":"boolean","description":"Whether the first two values of `only` are needed together."}
         query: {"type":"string","description":"TraceQL that finds the affected spans."}
-        spans: {"description":"These spans, from the second at which the cause began.","$ref":"#/components/schemas/Figure"}
-        harmed_requests: {"description":"The failed, rejected or slow requests whose share `headline` gives to this cause.","$ref":"#/components/schemas/Figure"}
+        spans: {"description":"These spans, from the second at which the cause began.","$ref":"#/components/schemas/LinkedCount"}
+        harmed_requests: {"description":"The failed, rejected or slow requests whose share `headline` gives to this cause.","$ref":"#/components/schemas/LinkedCount"}
         examples: {"$ref":"#/components/schemas/CauseExamples"}
         slow_traces: {"type":"array","items":{"type":"string"}}
         normal_traces: {"type":"array","items":{"type":"string"}}
@@ -2908,6 +2908,7 @@ components:
         verdict: {"$ref":"#/components/schemas/ReleaseVerdict"}
         old: {"$ref":"#/components/schemas/VersionStats"}
         new: {"$ref":"#/components/schemas/VersionStats"}
+        spans: {"description":"The requests of the new version. Absent if it had none, or if no query can find them.","$ref":"#/components/schemas/LinkedCount"}
       required: ["operation","verdict","old","new"]
     ComparedRelease:
       type: "object"
@@ -2923,9 +2924,10 @@ components:
         share: {"type":"number","format":"double","description":"Its share of the latest traffic of the service in this environment."}
         series: {"type":"array","items":{"type":["number","null"],"format":"double"},"description":"Its share in each step from `start`. Null without traffic."}
         verdict: {"$ref":"#/components/schemas/ReleaseVerdict"}
+        verdict_text: {"type":"string","description":"The verdict in words, such as `no clear difference`."}
         operations: {"type":"array","items":{"$ref":"#/components/schemas/ComparedOperation"},"description":"Those that differ first, then the busiest.","maxItems":50}
         operations_total: {"type":"integer","format":"int64","minimum":0}
-      required: ["service","environment","version","previous_version","attribute","rollback","since","share","series","verdict","operations","operations_total"]
+      required: ["service","environment","version","previous_version","attribute","rollback","since","share","series","verdict","verdict_text","operations","operations_total"]
       description: "A release, with the new version compared to the old one."
     ConsumerLag:
       type: "object"
@@ -3029,7 +3031,7 @@ components:
         service: {"type":"string","description":"The service of the span that has it."}
         from_share: {"type":"number","format":"double","description":"Its share of the requests in the baseline. Absent unless that has changed."}
         to_share: {"type":"number","format":"double"}
-        spans: {"description":"The affected spans that go with this value.","$ref":"#/components/schemas/Figure"}
+        spans: {"description":"The affected spans that go with this value.","$ref":"#/components/schemas/LinkedCount"}
       required: ["attribute","value","lift","on","service"]
       description: "An attribute value that affected requests have, and others don't."
     Double:
@@ -3078,7 +3080,7 @@ components:
         entry_points: {"type":"array","items":{"$ref":"#/components/schemas/EntryPointCount"},"description":"The ten most frequent endpoints of the requests that had the failures."}
         examples: {"type":"array","items":{"$ref":"#/components/schemas/SpanReference"},"description":"The newest failures from up to three traces."}
         query: {"type":"string","description":"TraceQL that finds the failed spans."}
-        spans: {"description":"Those of them that `count` has: in the time range, and not only passing a failure on.","$ref":"#/components/schemas/Figure"}
+        spans: {"description":"Those of them that `count` has: in the time range, and not only passing a failure on.","$ref":"#/components/schemas/LinkedCount"}
         peer: {"type":"string","description":"The server without spans that the failed call went to."}
         ordinary: {"type":"boolean","description":"True for occasional rejections, such as 404s, that only the client takes for failures, and that are neither new nor rising."}
         mute: {"description":"The rule that mutes it.","$ref":"#/components/schemas/MuteReport"}
@@ -3158,17 +3160,6 @@ components:
         next: {"type":"integer","format":"int64","minimum":0}
         held_by: {"type":"array","items":{"type":"string"},"description":"The nodes that keep the level from rising."}
       required: ["level","next","held_by"]
-    Figure:
-      type: "object"
-      properties:
-        count: {"type":"integer","format":"int64","minimum":0,"description":"Each span counts with its weight. Absent if they were not counted."}
-        q: {"type":"string","description":"In TraceQL."}
-        environment: {"type":"string","description":"Only this deployment environment. `<none>` selects the services without one."}
-        namespace: {"type":"string","description":"Only this `service.namespace`. `<none>` selects the services without one."}
-        start: {"type":"integer","format":"int64","minimum":0,"description":"The spans start after this time, in seconds since 1970."}
-        end: {"type":"integer","format":"int64","minimum":0,"description":"They start no later than this."}
-      required: ["q","start","end"]
-      description: "A number of spans, and the query that finds exactly these.\n\nIts other fields are parameters of `/api/search` and of `/api/metrics/query`."
     FigureSeries:
       type: "object"
       properties:
@@ -3346,6 +3337,17 @@ components:
         text: {"type":"string","description":"The label of the link, with the same placeholders. Empty: the host of the URL."}
       required: ["type","key","prefix","url","text"]
       description: "A template for links from an attribute or a stack frame to another tool."
+    LinkedCount:
+      type: "object"
+      properties:
+        count: {"type":"integer","format":"int64","minimum":0,"description":"Each span counts with its weight. Absent if they were not counted."}
+        q: {"type":"string","description":"In TraceQL."}
+        environment: {"type":"string","description":"Only this deployment environment. `<none>` selects the services without one."}
+        namespace: {"type":"string","description":"Only this `service.namespace`. `<none>` selects the services without one."}
+        start: {"type":"integer","format":"int64","minimum":0,"description":"The spans start after this time, in seconds since 1970."}
+        end: {"type":"integer","format":"int64","minimum":0,"description":"They start no later than this."}
+      required: ["q","start","end"]
+      description: "A number of spans, and the query that finds exactly these.\n\nIts other fields are parameters of `/api/search` and of `/api/metrics/query`."
     ListenAddresses:
       type: "object"
       properties:

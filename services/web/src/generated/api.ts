@@ -92,11 +92,11 @@ failed?: number,
 /**
  * The spans of which `to` is the figure. Absent if no query selects them, as in a sample.
  */
-spans?: Figure,
+spans?: LinkedCount,
 /**
  * For a rate, those of them that failed or were rejected.
  */
-bad_spans?: Figure, };
+bad_spans?: LinkedCount, };
 
 /**
  * How a cause made requests slower, or fail.
@@ -220,11 +220,11 @@ query: string,
 /**
  * These spans, from the second at which the cause began.
  */
-spans?: Figure,
+spans?: LinkedCount,
 /**
  * The failed, rejected or slow requests whose share `headline` gives to this cause.
  */
-harmed_requests?: Figure, examples: CauseExamples, slow_traces: Array<string>, normal_traces: Array<string>,
+harmed_requests?: LinkedCount, examples: CauseExamples, slow_traces: Array<string>, normal_traces: Array<string>,
 /**
  * Left out if there is none, like `environment`.
  */
@@ -412,7 +412,11 @@ observer: string, checked_at: string,
  */
 topology_age_seconds: number | null, };
 
-export type ComparedOperation = { operation: string, verdict: ReleaseVerdict, old: VersionStats, new: VersionStats, };
+export type ComparedOperation = { operation: string, verdict: ReleaseVerdict, old: VersionStats, new: VersionStats,
+/**
+ * The requests of the new version. Absent if it had none, or if no query can find them.
+ */
+spans?: LinkedCount, };
 
 /**
  * A release, with the new version compared to the old one.
@@ -426,6 +430,10 @@ share: number,
  * Its share in each step from `start`. Null without traffic.
  */
 series: Array<number | null>, verdict: ReleaseVerdict,
+/**
+ * The verdict in words, such as `no clear difference`.
+ */
+verdict_text: string,
 /**
  * Those that differ first, then the busiest.
  */
@@ -673,7 +681,7 @@ from_share?: number, to_share?: number,
 /**
  * The affected spans that go with this value.
  */
-spans?: Figure, };
+spans?: LinkedCount, };
 
 /**
  * A number, or `NaN`, `Infinity` or `-Infinity` as a string.
@@ -754,7 +762,7 @@ query: string,
 /**
  * Those of them that `count` has: in the time range, and not only passing a failure on.
  */
-spans?: Figure,
+spans?: LinkedCount,
 /**
  * The server without spans that the failed call went to.
  */
@@ -921,37 +929,6 @@ export type FeatureLevelStatus = { level: number, next: number,
  * The nodes that keep the level from rising.
  */
 held_by: Array<string>, };
-
-/**
- * A number of spans, and the query that finds exactly these.
- *
- * Its other fields are parameters of `/api/search` and of `/api/metrics/query`.
- */
-export type Figure = {
-/**
- * Each span counts with its weight. Absent if they were not counted.
- */
-count?: number,
-/**
- * In TraceQL.
- */
-q: string,
-/**
- * The spans start after this time, in seconds since 1970.
- */
-start: number,
-/**
- * They start no later than this.
- */
-end: number,
-/**
- * Only this deployment environment. `<none>` selects the services without one.
- */
-environment?: string,
-/**
- * Only this `service.namespace`. `<none>` selects the services without one.
- */
-namespace?: string, };
 
 /**
  * A figure over time.
@@ -1292,6 +1269,37 @@ url: string,
  * The label of the link, with the same placeholders. Empty: the host of the URL.
  */
 text: string, };
+
+/**
+ * A number of spans, and the query that finds exactly these.
+ *
+ * Its other fields are parameters of `/api/search` and of `/api/metrics/query`.
+ */
+export type LinkedCount = {
+/**
+ * Each span counts with its weight. Absent if they were not counted.
+ */
+count?: number,
+/**
+ * In TraceQL.
+ */
+q: string,
+/**
+ * The spans start after this time, in seconds since 1970.
+ */
+start: number,
+/**
+ * They start no later than this.
+ */
+end: number,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
 
 export type ListenAddresses = { http: string, otlp_grpc: string, otlp_http: string, rpc: string, };
 
@@ -2449,7 +2457,7 @@ mean_ms: number | null, };
  */
 export type ServiceHealthQuery = {
 /**
- * Only this service, with its operations.
+ * Only this service, with its operations. `<none>` selects the spans without one.
  */
 service?: string,
 /**
