@@ -231,7 +231,7 @@ def test_the_feature_level_rises_by_itself_and_dead_nodes_can_be_forgotten(clust
 def test_a_cluster_is_held_at_its_level(clew):
     """So that the release before can be gone back to."""
     refused = run_clew("config", "--set", "metastore.feature_level_max=7")
-    assert refused.returncode == 2 and "Set it to 8" in refused.stderr, refused
+    assert refused.returncode == 64 and "Set it to 8" in refused.stderr, refused
     held = Cluster(clew, settings=[*SETTINGS, "metastore.feature_level_max=8"])
     held.wait_healthy()
     assert held.status()["feature_level"] == {"level": 8, "next": 8, "held_by": []}
