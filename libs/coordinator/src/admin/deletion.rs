@@ -31,7 +31,7 @@ pub(crate) const BATCH_TRACES: usize = 20_000;
 pub(crate) const RESPONSE_IDS_MAX: usize = 100;
 
 /// Number of traces that are looked up by their IDs at the same time.
-pub(super) const CONCURRENT_LOOKUPS: usize = 8;
+const CONCURRENT_LOOKUPS: usize = 8;
 
 /// The result of a deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,19 +1,16 @@
 //! Finds the names in rollups and incidents that have the values of a deletion by query. These outlive
-//! their spans, so deleting traces does not reach them. Nor does it reach the names that incidents have
-//! taken from the deleted traces.
+//! their spans, so deleting traces does not reach them.
 
 use std::collections::BTreeSet;
 
 use clew_catalog::DELETION_NAMES_MAX;
-use clew_model::{TenantId, TraceId};
-use clew_query::{DELETED_NAME, DeletedNames, count_trace};
-use clew_rollup::{FamilySet, OVERFLOW_NAME, RollupBuilder, RollupSelection};
+use clew_model::TenantId;
+use clew_query::{DELETED_NAME, DeletedNames};
+use clew_rollup::{FamilySet, OVERFLOW_NAME, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_traceql::ast::{PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::{CompareOp, FieldExpr, Query, Static};
-use futures::future::try_join_all;
 
-use super::deletion::CONCURRENT_LOOKUPS;
 use super::name_query::query_for_name;
 use crate::coordinator::QueryCoordinator;
 use crate::evidence::quotes::contains_word;
@@ -51,7 +48,7 @@ impl<'a> NameFilter<'a> {
     }
 
     pub fn matches(&self, name: &str) -> bool {
-        is_deletable(name) && self.0.matches(name)
+        !["", DELETED_NAME, OVERFLOW_NAME].contains(&name) && self.0.matches(name)
     }
 }
 
@@ -138,12 +135,6 @@ impl QueryCoordinator {
         tenant: &TenantId,
         filter: &NameFilter<'_>,
     ) -> Result<BTreeSet<String>, ServiceError> {
-        let mut names = self.counted_names(tenant).await?;
-        names.retain(|name| filter.matches(name));
-        Ok(names)
-    }
-
-    async fn counted_names(&self, tenant: &TenantId) -> Result<BTreeSet<String>, ServiceError> {
         let all_series = RollupSelection {
             step: RollupSelection::WHOLE_RANGE,
             histograms: FamilySet::NONE,
@@ -151,72 +142,8 @@ impl QueryCoordinator {
         };
         let found = self.rollups(std::slice::from_ref(tenant), &all_series).await?;
         require_complete(&found.missing)?;
-        Ok(found.value.rollup.series().iter().flat_map(DeletedNames::names_in).collect())
-    }
-
-    /// Those of the `wanted` names that the traces bring into rollups.
-    ///
-    /// # Errors
-    /// [`ServiceError`] if a trace cannot be looked up.
-    pub async fn names_of_traces(
-        &self,
-        tenant: &TenantId,
-        ids: &[TraceId],
-        wanted: &BTreeSet<String>,
-    ) -> Result<BTreeSet<String>, ServiceError> {
-        let mut names = BTreeSet::new();
-        if wanted.is_empty() {
-            return Ok(names);
-        }
-        for chunk in ids.chunks(CONCURRENT_LOOKUPS) {
-            let lookups = Vec::from_iter(chunk.iter().map(|id| self.names_of_trace(tenant, *id)));
-            for of_trace in try_join_all(lookups).await? {
-                names.extend(of_trace.intersection(wanted).cloned());
-            }
-        }
-        names.retain(|name| is_deletable(name));
-        Ok(names)
-    }
-
-    async fn names_of_trace(
-        &self,
-        tenant: &TenantId,
-        id: TraceId,
-    ) -> Result<BTreeSet<String>, ServiceError> {
-        let found = self.trace(std::slice::from_ref(tenant), id, None, None).await?.value;
-        let options = self.rollup_options();
-        let count = move || {
-            let mut builder = RollupBuilder::new(RollupSelection::STORED).with_options(options);
-            if let Some(trace) = &found.trace {
-                count_trace(trace, &mut builder).ok()?;
-            }
-            // Its memory has to stay reserved up to here.
-            drop(found);
-            Some(BTreeSet::from_iter(
-                builder.take().series().iter().flat_map(DeletedNames::names_in),
-            ))
-        };
-        // A trace that cannot be counted has brought no names.
-        Ok(self.compute(count).await?.unwrap_or_default())
-    }
-
-    /// Deletes the incidents with those of the names that neither a stored trace nor a series has any
-    /// more, because only deleted traces had them. Returns the IDs of the deletions.
-    ///
-    /// # Errors
-    /// [`ServiceError`] if anything cannot be read.
-    pub async fn delete_vanished_names(
-        &self,
-        tenant: &TenantId,
-        names: BTreeSet<String>,
-    ) -> Result<Vec<u64>, ServiceError> {
-        // Most names are in a recent trace, which is far cheaper to find than all series.
-        let mut vanished = self.unused_names(tenant, names).await?;
-        if !vanished.is_empty() {
-            let counted = self.counted_names(tenant).await?;
-            vanished.retain(|name| !counted.contains(name));
-        }
-        self.delete_in_batches(tenant, &vanished).await
+        let names = found.value.rollup.series().iter().flat_map(DeletedNames::names_in).collect();
+        Ok(BTreeSet::into_iter(names).filter(|name: &String| filter.matches(name)).collect())
     }
 
     /// Deletes the series and incidents with those of the names that no stored trace has.
@@ -228,48 +155,23 @@ impl QueryCoordinator {
         tenant: &TenantId,
         names: BTreeSet<String>,
     ) -> Result<NameDeletionResult, ServiceError> {
-        let count = names.len();
-        let unused = self.unused_names(tenant, names).await?;
-        let deletions = self.delete_in_batches(tenant, &unused).await?;
-        Ok(NameDeletionResult { deletions, kept: count - unused.len() })
-    }
-
-    /// Those of the names that no stored trace has.
-    async fn unused_names(
-        &self,
-        tenant: &TenantId,
-        names: BTreeSet<String>,
-    ) -> Result<Vec<String>, ServiceError> {
-        let mut unused = Vec::new();
+        let (mut result, mut unused) = (NameDeletionResult::default(), Vec::new());
         for name in names {
             let query = query_for_name(&name, &self.context.config.rollups);
             let search = SearchRequest { query, limit: 1, ..SearchRequest::default() };
             let progress = SearchProgress::default();
             let found = self.search(std::slice::from_ref(tenant), &search, &progress).await?;
-            if found.value.response.traces.is_empty() {
-                require_complete(&found.missing)?;
-                unused.push(name);
+            require_complete(&found.missing)?;
+            match found.value.response.traces.is_empty() {
+                true => unused.push(name),
+                false => result.kept += 1,
             }
         }
-        Ok(unused)
-    }
-
-    async fn delete_in_batches(
-        &self,
-        tenant: &TenantId,
-        names: &[String],
-    ) -> Result<Vec<u64>, ServiceError> {
-        let mut deletions = Vec::new();
-        for names in names.chunks(DELETION_NAMES_MAX) {
-            deletions.push(self.delete_names(tenant, names).await?);
+        for names in unused.chunks(DELETION_NAMES_MAX) {
+            result.deletions.push(self.delete_names(tenant, names).await?);
         }
-        Ok(deletions)
+        Ok(result)
     }
-}
-
-/// The other names stand for many, or for none.
-fn is_deletable(name: &str) -> bool {
-    !["", DELETED_NAME, OVERFLOW_NAME].contains(&name)
 }
 
 #[cfg(test)]

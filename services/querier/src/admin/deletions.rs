@@ -1,6 +1,5 @@
 //! Endpoints that delete traces, series and tenants.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -66,7 +65,7 @@ pub(crate) async fn handle_deletions(
                     Some(query) => find_warnings(&api, &tenant, &DeletedValues::Query(query)).await,
                     None => Vec::new(),
                 };
-                let mut deleted = Box::pin(delete_traces(&api, &tenant, &request)).await?;
+                let mut deleted = api.coordinator.delete(&tenant, &request, &*api.ruler).await?;
                 let names = Box::pin(delete_names(&api, &tenant, &request, &mut deleted)).await;
                 warnings.extend(names.map_err(|mut error| {
                     error.message = format!(
@@ -82,39 +81,6 @@ pub(crate) async fn handle_deletions(
     .await
 }
 
-/// Deletes traces. If they are named by their IDs, the incidents with a name that only they had go, too.
-async fn delete_traces(
-    api: &QuerierState,
-    tenant: &TenantId,
-    request: &DeletionRequest,
-) -> Result<DeletionResult, ServiceError> {
-    let coordinator = &api.coordinator;
-    if request.ids.is_empty() || request.dry_run {
-        return coordinator.delete(tenant, request, &*api.ruler).await;
-    }
-    let in_incidents = names_in_incidents(api, tenant).await?;
-    let names = coordinator.names_of_traces(tenant, &request.ids, &in_incidents).await?;
-    let mut deleted = coordinator.delete(tenant, request, &*api.ruler).await?;
-    let of_names = coordinator.delete_vanished_names(tenant, names).await.map_err(|mut error| {
-        error.message = format!(
-            "{}: the traces are deleted, but incidents may still have their names, which you can \
-             delete as series",
-            error.message
-        );
-        error
-    })?;
-    deleted.deletions.extend(of_names);
-    Ok(deleted)
-}
-
-async fn names_in_incidents(
-    api: &QuerierState,
-    tenant: &TenantId,
-) -> Result<BTreeSet<String>, ServiceError> {
-    let incidents = api.ruler.incidents(tenant).await?;
-    Ok(incidents.iter().flat_map(|incident| incident.names()).cloned().collect())
-}
-
 /// Deletes the names in series and incidents that have the values of a query, and returns a warning.
 /// Names have no time, so a deletion with a time range leaves them.
 async fn delete_names(
@@ -127,8 +93,9 @@ async fn delete_names(
     let query = search.and_then(|search| clew_traceql::parse(&search.query).ok());
     let Some(filter) = query.as_ref().and_then(NameFilter::new) else { return Ok(None) };
     let mut names = api.coordinator.find_names(tenant, &filter).await?;
-    let in_incidents = names_in_incidents(api, tenant).await?;
-    names.extend(in_incidents.into_iter().filter(|name| filter.matches(name)));
+    for incident in api.ruler.incidents(tenant).await? {
+        names.extend(incident.names().into_iter().filter(|name| filter.matches(name)).cloned());
+    }
     if request.dry_run {
         let count = names.len();
         let warning = format!("names of series and incidents that have the value go, too: {count}");

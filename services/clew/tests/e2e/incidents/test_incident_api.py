@@ -13,7 +13,6 @@ from tokens import bearer, new_token
 from watched_service import (
     MESSAGE,
     OPERATION,
-    REQUESTS_PER_MINUTE,
     WatchedService,
     accept,
     kinds,
@@ -201,26 +200,6 @@ def test_a_deletion_removes_only_the_texts_that_may_be_taken_from_its_traces(ser
 
     assert delete_one("status != error") == {"orders", "billing"}
     assert delete_one("status = error") == {"billing"}
-
-
-def test_an_incident_goes_with_the_last_trace_that_has_one_of_its_names(server: Any) -> None:
-    tenant, orders = as_tenant(server, "forgetting"), WatchedService()
-    orders.send(tenant, range(25, 50), failing=range(45, 50))
-    wait_judged(tenant)
-    wait_for_states(tenant, "open")
-    found = tenant.get("/api/search", q="{}", limit=1_000, start=orders.start, end=orders.start + 3_600).json()
-    last, *others = (each["traceID"].zfill(32) for each in found["traces"])
-    assert len(others) + 1 == 25 * REQUESTS_PER_MINUTE
-
-    def delete(traces: list[str]) -> None:
-        query = "&".join(f"traceID={trace}" for trace in traces)
-        response = http("POST", f"{server.url}/api/deletions?{query}", headers=tenant.headers)
-        assert response.status == 200 and response.json()["traces"] == len(traces), response
-
-    delete(others)
-    assert len(list_incidents(tenant)) == 1
-    delete([last])
-    assert list_incidents(tenant) == []
 
 
 def test_a_muted_cause_is_expected_and_its_rule_is_described(server: Any) -> None:
