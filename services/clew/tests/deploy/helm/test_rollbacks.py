@@ -78,6 +78,9 @@ def test_a_cluster_outlasts_a_rollback_without_hooks(helm, new_release):
         assert {name, f"{name}-headless"} < set(release.objects("Service")) and name in release.objects("NetworkPolicy")
     assert "runs as a cluster" in release.attempt_upgrade(ONE).stderr
 
+    # The released chart's pod has no certificate, so it takes a second upgrade to refuse plain text again.
+    release.upgrade(CLUSTER)
+    assert "CLEW_RPC_TLS_ALLOW_PLAINTEXT" in str(workloads(release))
     release.upgrade(CLUSTER)
     assert workloads(release) == sets and volumes.items() <= release.volumes().items()
     release.run(documented("kubernetes.md", "Uninstall")[0])
