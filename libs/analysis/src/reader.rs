@@ -49,6 +49,10 @@ impl<'a> TenantReader<'a> {
         TenantReader { policy: sampler.map(AsRef::as_ref), ..self }
     }
 
+    pub(crate) async fn is_bucket_down(self) -> bool {
+        self.coordinator.is_bucket_down().await
+    }
+
     /// What the sampler keeps, for the figures that do not come from rollups.
     pub(crate) const fn sampling_policy(self) -> Option<&'a Arc<TailSamplingPolicy>> {
         self.policy

@@ -56,18 +56,20 @@ impl DetectedSampler {
         DetectedSampler::find_within(reader, minutes, reader.timeout() / 2).await
     }
 
-    /// The same for a response, which is partial if the search fails.
+    /// The same for a response, which is partial if the search fails although the bucket is up.
     pub async fn find_or_mark(
         reader: TenantReader<'_>,
         minutes: Range<Minute>,
     ) -> PartialResult<Option<DetectedSampler>> {
         let mut missing = MissingSources::default();
         let found = DetectedSampler::find_within(reader, minutes, reader.timeout() / 6).await;
-        let value = found.unwrap_or_else(|error| {
-            DetectedSampler::mark_unknown(&error, &mut missing);
-            None
-        });
-        PartialResult { value, missing }
+        // Recent sums do not depend on the bucket, and have to stay usable while it is down.
+        if let Err(error) = &found
+            && !Box::pin(reader.is_bucket_down()).await
+        {
+            DetectedSampler::mark_unknown(error, &mut missing);
+        }
+        PartialResult { value: found.ok().flatten(), missing }
     }
 
     /// Marks a response whose weights could not be estimated.

@@ -10,7 +10,8 @@ await run({
   /** The figures of each service, while all cards but that of the SLOs fail. */
   async figures(page) {
     await page.route(/api\/(diagnose|errors|changes)/, route => route.fulfill({ status: 503, body: 'overloaded' }));
-    const slo = { service: 'cart', target: 0.99, total: 9, sli: 0.9, budgetLeft: 0.25, query: { bad: '{}' } };
+    const counts = { good: 9, total: 10, sli: 0.9, budgetLeft: 0.25, windowSeconds: 86_400 };
+    const slo = { service: 'cart', target: 0.99, ...counts, query: { bad: '{}' } };
     const slos = [{ ...slo, name: 'calm' }, { ...slo, name: 'burning', page: true }];
     await page.route(/api\/slos/, route => route.fulfill({ json: { slos } }));
     await here(page, '');
