@@ -430,7 +430,7 @@ impl<'a> ChangeReader<'a> {
         Ok(found.into_iter().filter_map(continued).collect())
     }
 
-    /// The condition for the requests that the released version handled.
+    /// The TraceQL filter for the requests that the new version served.
     fn new_requests(&self, release: &ServiceRelease) -> Option<String> {
         if !release.is_in_rollups {
             return self.spans.version_filter(release, &release.version);

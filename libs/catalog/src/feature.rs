@@ -60,7 +60,7 @@ impl FeatureLevel {
     pub const MUTES: FeatureLevel = FeatureLevel(7);
     /// The topology tells distributors of deletions.
     pub const DELETIONS_IN_TOPOLOGY: FeatureLevel = FeatureLevel(7);
-    /// The lowest level at which roles work. The metastore raises a catalog to it when it starts.
+    /// The lowest level that this release supports. The metastore raises older catalogs to it.
     pub const OLDEST: FeatureLevel = FeatureLevel(8);
     /// A log that is given up, and a damaged entry, leave a gap.
     pub const LOG_GAPS: FeatureLevel = FeatureLevel(9);

@@ -112,7 +112,7 @@ pub fn find_releases(timeline: &ChangeTimeline, table: &VersionTable) -> Vec<Ser
     releases
 }
 
-/// The services in which two versions without a release run side by side in the window. One may be a
+/// The services that run two versions in the window, neither with a known start. One may be a
 /// canary that is older than the baseline. Versions that rollups lack cost too much to trace back.
 pub fn find_undated_versions(
     timeline: &ChangeTimeline,

@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::receiver::advance_until;
 use crate::traffic::{END, Parameters, START, SpanDraft, Traffic, assert_near, items, number};
 
-/// Adds the root of a trace if the sampler keeps it: if it fails, or for one ID in eight.
+/// Adds a root span as a tail sampler would: every failed one, and one in eight of the others.
 fn sample(traffic: &Traffic, root: SpanDraft, has_failed: bool) -> Option<SpanDraft> {
     (has_failed || root.trace_id[9] >= 224).then(|| traffic.add(root))
 }
