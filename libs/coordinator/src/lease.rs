@@ -48,6 +48,16 @@ impl TaskLease {
         Ok(self.held.map(|(_, stored)| stored))
     }
 
+    /// Renews the lease, and returns once another querier has it. A renewal that fails does not end it.
+    pub async fn keep(&mut self) {
+        loop {
+            self.clock.sleep(self.duration / 3).await;
+            if let Ok(None) = self.hold(0).await {
+                return;
+            }
+        }
+    }
+
     /// Lets another querier continue immediately. If that fails, the lease expires.
     pub async fn release(&mut self, progress: u64) {
         if self.held.take().is_some() {

@@ -6,7 +6,6 @@ use std::ops::Range;
 use std::pin::pin;
 use std::time::Duration;
 
-use clew_coordinator::TaskLease;
 use clew_incident::{TenantWatcher, WatchSchedule};
 use clew_model::TenantId;
 use clew_rollup::{Minute, to_minute};
@@ -21,7 +20,7 @@ use crate::ruler::Ruler;
 const LEASE: &str = "incidents";
 const LEASE_DURATION: Duration = Duration::from_secs(30);
 
-/// How often the lease is renewed, or asked for.
+/// How often the lease is asked for.
 const LEASE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often the shards are asked for arrivals.
@@ -66,24 +65,14 @@ pub(crate) async fn run(ruler: &Ruler, stop: &StopToken) {
                 tenants: BTreeMap::new(),
                 running: FuturesUnordered::new(),
             };
-            select(Box::pin(watcher.run()), Box::pin(keep_lease(ruler, &mut lease))).await;
+            // Writes are compare-and-set, so it is safe to go on after the lease may have expired.
+            select(Box::pin(watcher.run()), Box::pin(lease.keep())).await;
             watcher.tenants.clear();
             watcher.report();
         }
     };
     stop.run_until_stopped(Box::pin(terms)).await;
     ruler.deps.clock.timeout(ROUND_INTERVAL, lease.release(0)).await;
-}
-
-/// Returns when another querier has the lease. Writes are compare-and-set, so it is safe to go on
-/// while the metastore does not respond.
-async fn keep_lease(ruler: &Ruler, lease: &mut TaskLease) {
-    loop {
-        ruler.deps.clock.sleep(LEASE_INTERVAL).await;
-        if let Ok(None) = lease.hold(0).await {
-            return;
-        }
-    }
 }
 
 /// Returns when there are spans that no watcher has taken, or something to follow.

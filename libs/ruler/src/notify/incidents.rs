@@ -9,7 +9,7 @@ use std::time::Duration;
 use clew_api::receivers::ReceiverKind;
 use clew_incident::{Incident, IncidentId};
 use clew_model::TenantId;
-use clew_runtime::StopToken;
+use clew_runtime::{ServiceError, StopToken};
 use futures::future::join_all;
 use serde_json::Value;
 
@@ -63,17 +63,9 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
         if !is_holder {
             continue;
         }
-        let result = match ruler.recent_incidents().await {
-            Ok(mut incidents) => {
-                incidents.retain(|(_, incident)| !incident.is_historical);
-                // After an outage of a receiver, what is wrong now comes first.
-                incidents
-                    .sort_by_key(|(_, incident)| Reverse((incident.is_open(), incident.onset)));
-                let posts = Vec::from_iter(webhooks.iter_mut().map(|of| of.send(&incidents)));
-                let alerts = Vec::from_iter(alertmanagers.iter_mut().map(|of| of.send(&incidents)));
-                futures::join!(join_all(alerts), join_all(posts));
-                "done"
-            }
+        let round = Box::pin(send_incidents(ruler, &mut webhooks, &mut alertmanagers));
+        let result = match rounds.renew_during(round).await {
+            Ok(()) => "done",
             Err(error) => {
                 tracing::info!(reason = %error.message, "cannot read the incidents for notifications");
                 "failed"
@@ -81,6 +73,21 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
         };
         ruler.metrics.notification_rounds.with_label_values(&[result]).inc();
     }
+}
+
+async fn send_incidents(
+    ruler: &Ruler,
+    webhooks: &mut [IncidentEventSender<'_>],
+    alertmanagers: &mut [IncidentAlertSender<'_>],
+) -> Result<(), ServiceError> {
+    let mut incidents = ruler.recent_incidents().await?;
+    incidents.retain(|(_, incident)| !incident.is_historical);
+    // After an outage of a receiver, what is wrong now comes first.
+    incidents.sort_by_key(|(_, incident)| Reverse((incident.is_open(), incident.onset)));
+    let posts = Vec::from_iter(webhooks.iter_mut().map(|of| of.send(&incidents)));
+    let alerts = Vec::from_iter(alertmanagers.iter_mut().map(|of| of.send(&incidents)));
+    futures::join!(join_all(alerts), join_all(posts));
+    Ok(())
 }
 
 struct IncidentAlertSender<'a> {

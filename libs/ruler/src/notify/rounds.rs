@@ -4,11 +4,15 @@ use std::time::Duration;
 
 use clew_coordinator::TaskLease;
 use clew_runtime::StopToken;
+use futures::future::{Either, select};
 
 use crate::ruler::Ruler;
 
 /// A querier that does not renew its lease for this long loses it.
 const LEASE_DURATION: Duration = Duration::from_secs(45);
+
+/// A renewal that fails is repeated after this time, because the lease may not last for another round.
+const RETRY_PAUSE: Duration = Duration::from_secs(3);
 
 pub(crate) struct LeasedRounds<'a> {
     ruler: &'a Ruler,
@@ -40,10 +44,20 @@ impl<'a> LeasedRounds<'a> {
                 Ok(progress) => return Some(progress.is_some()),
                 Err(error) => {
                     tracing::info!(lease, reason = %error.message, "cannot determine which querier holds a lease");
+                    self.next_pause = RETRY_PAUSE;
                 }
             }
         }
         self.lease.release(0).await;
         None
+    }
+
+    /// Renews the lease while a round runs. Otherwise a second querier would start beside a slow round,
+    /// and send the same notifications.
+    pub(crate) async fn renew_during<T>(&mut self, round: impl Future<Output = T> + Unpin) -> T {
+        match select(round, Box::pin(self.lease.keep())).await {
+            Either::Left((outcome, _)) => outcome,
+            Either::Right(((), round)) => round.await,
+        }
     }
 }

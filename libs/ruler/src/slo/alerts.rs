@@ -64,7 +64,8 @@ pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>,
     while let Some(is_holder) = rounds.next().await {
         alerts.causes.start_round();
         if is_holder {
-            let result = if Box::pin(alerts.evaluate()).await { "done" } else { "failed" };
+            let is_done = rounds.renew_during(Box::pin(alerts.evaluate())).await;
+            let result = if is_done { "done" } else { "failed" };
             ruler.metrics.slo_evaluations.with_label_values(&[result]).inc();
         } else {
             // The holder takes over the alerts of webhooks. Those of an Alertmanager expire, unless
