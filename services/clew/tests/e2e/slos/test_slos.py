@@ -166,22 +166,28 @@ def test_the_past_of_a_tenant_with_many_blocks_is_counted_in_the_background(clew
 
 
 def test_one_node_evaluates_slos_for_alerts(clew, tmp_path):
-    path = tmp_path / "slos.yaml"
-    path.write_text(SLOS + BY_ROUTE)
     # Nobody listens there, and nobody has to: there is nothing to tell.
     (port,) = free_ports(1)
     cluster = Cluster(clew, settings=[
-        "metastore.shards=3", f"querier.slo.path={path}", f"querier.slo.alertmanagers=[http://127.0.0.1:{port}]"])
-
+        "metastore.shards=3", f"querier.slo.path={tmp_path}", f"querier.slo.alertmanagers=[http://127.0.0.1:{port}]"])
     cluster.wait_healthy()
 
+    def evaluations(node):
+        return node.metric("clew_querier_slo_evaluations_total")
+
     def busy():
-        return [node for node in cluster.alive() if node.metric("clew_querier_slo_evaluations_total") > 0]
+        return [node for node in cluster.alive() if evaluations(node) > before[node]]
 
     def recording():
         return list(filter(stored_records, cluster.alive()))
 
-    [first] = wait_until(busy, "a node that evaluates SLOs")
+    # The time of a new catalog jumps once the clocks of its nodes agree, which ends the very first leases.
+    [first] = wait_until(lambda: [node for node in cluster.alive() if evaluations(node) >= 2], "a renewed lease")
+    before = {node: evaluations(node) for node in cluster.alive()}
+    (tmp_path / "slos.yaml").write_text(SLOS + BY_ROUTE)
+
+    wait_until(lambda: first in busy(), "the next evaluation")
+    assert busy() == [first]
     [_] = wait_until(recording, "a node that records them")
     first.kill9()
     [second] = wait_until(busy, "another node that does")
