@@ -12,7 +12,7 @@ use clew_coordinator::request::SearchRequest;
 use clew_coordinator::request::metrics::MetricsRequest;
 use clew_coordinator::{
     MetricsOutput, MissingSources, PartialResult, QueryCoordinator, SearchProgress, SearchResult,
-    SeriesProgress, SpanCountQuery, SpanCoverage, TenantRollups,
+    SearchTimeLimit, SeriesProgress, SpanCountQuery, SpanCoverage, TenantRollups,
 };
 use clew_model::{TenantId, TimeRange, Trace, TraceId, UnixNanos};
 use clew_promql::QueueWaitSample;
@@ -227,6 +227,18 @@ impl TenantReader<'_> {
         request: &SearchRequest,
     ) -> Result<PartialResult<SearchResult>> {
         self.coordinator.search(self.tenants, request, &SearchProgress::default()).await
+    }
+
+    /// A search that returns what it has found shortly before `deadline`, on the monotonic clock.
+    pub(crate) async fn search_until(
+        self,
+        request: &SearchRequest,
+        deadline: Duration,
+    ) -> Result<PartialResult<SearchResult>> {
+        let time_left = deadline.saturating_sub(self.monotonic());
+        let limit = SearchTimeLimit::new(self.coordinator.clock(), time_left);
+        let progress = SearchProgress::default();
+        self.coordinator.search_within(self.tenants, request, &progress, Some(&limit)).await
     }
 
     pub(crate) async fn metrics(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_coordinator::request::SearchRequest;
-use clew_coordinator::{MissingSources, PartialResult};
+use clew_coordinator::{MissingSources, PartialResult, SearchResult};
 use clew_model::time::HOUR_MINUTES;
 use clew_model::{ErrorKind, TraceId};
 use clew_proto::tempopb::TraceSearchMetadata;
@@ -17,6 +17,7 @@ use clew_rollup::{
 use clew_runtime::ServiceError;
 use clew_sampling::{KeptTrace, LatestRate, SamplingScheme};
 use clew_slo::{Slo, SloHistory};
+use futures::future::BoxFuture;
 
 use crate::TenantReader;
 use crate::minutes::time_range;
@@ -28,6 +29,8 @@ const TRACES: u32 = 200;
 const LOOKBACK: u32 = 360;
 
 const SUCCESSFUL: &str = "nestedSetParent < 0 && status != error";
+
+const TOO_SLOW: &str = "the search took too long";
 
 /// A tail sampler whose traces have no weights: how it chooses by ID, and what it keeps. A
 /// [reader](TenantReader::with_sampler) estimates the weights from it.
@@ -53,20 +56,30 @@ impl DetectedSampler {
         reader: TenantReader<'_>,
         minutes: Range<Minute>,
     ) -> Result<Option<DetectedSampler>, ServiceError> {
-        DetectedSampler::find_within(reader, minutes, reader.timeout() / 2).await
+        let deadline = reader.monotonic() + reader.timeout() / 2;
+        if !is_sampled_by_id(reader, &minutes, deadline).await? {
+            return Ok(None);
+        }
+        finish_by(reader, deadline, Box::pin(DetectedSampler::infer(reader, minutes))).await
     }
 
-    /// The same for a response, which is partial if the search fails although the bucket is up.
+    /// The same for a response, which is partial if the search fails.
     pub async fn find_or_mark(
         reader: TenantReader<'_>,
         minutes: Range<Minute>,
     ) -> PartialResult<Option<DetectedSampler>> {
+        let (began, timeout) = (reader.monotonic(), reader.timeout());
+        let found = match is_sampled_by_id(reader, &minutes, began + timeout / 6).await {
+            Ok(true) => {
+                let infer = Box::pin(DetectedSampler::infer(reader, minutes));
+                finish_by(reader, began + timeout / 2, infer).await
+            }
+            // Nothing points to a sampler, and recent sums have to stay usable while the bucket is down.
+            Err(_) if Box::pin(reader.is_bucket_down()).await => Ok(None),
+            other => other.map(|_| None),
+        };
         let mut missing = MissingSources::default();
-        let found = DetectedSampler::find_within(reader, minutes, reader.timeout() / 6).await;
-        // Recent sums do not depend on the bucket, and have to stay usable while it is down.
-        if let Err(error) = &found
-            && !Box::pin(reader.is_bucket_down()).await
-        {
+        if let Err(error) = &found {
             DetectedSampler::mark_unknown(error, &mut missing);
         }
         PartialResult { value: found.ok().flatten(), missing }
@@ -81,26 +94,6 @@ impl DetectedSampler {
     /// The minutes whose traces rule a sampler out. Ranges for which they are equal can share a search.
     pub fn searched_minutes(minutes: &Range<Minute>) -> Range<Minute> {
         minutes.start.min(minutes.end.saturating_sub(HOUR_MINUTES))..minutes.end
-    }
-
-    /// `patience` is the time for the first search, which is the only one in most tenants.
-    async fn find_within(
-        reader: TenantReader<'_>,
-        minutes: Range<Minute>,
-        patience: Duration,
-    ) -> Result<Option<DetectedSampler>, ServiceError> {
-        let began = reader.monotonic();
-        let too_slow = || search_error("the search took too long".to_owned());
-        // Any traces will do to rule it out, and these are much cheaper to find than the newest.
-        let recent = DetectedSampler::searched_minutes(&minutes);
-        let any = Box::pin(search(reader, format!("{{ {SUCCESSFUL} }}"), recent, true));
-        let any =
-            unweighted(&reader.until(began + patience, any).await.ok_or_else(too_slow)??, true);
-        if reader.compute(move || SamplingScheme::detect(&any)).await?.is_none() {
-            return Ok(None);
-        }
-        let infer = Box::pin(DetectedSampler::infer(reader, minutes));
-        reader.until(began + reader.timeout() / 2, infer).await.ok_or_else(too_slow)?
     }
 
     async fn infer(
@@ -170,6 +163,38 @@ impl DetectedSampler {
             shares.map(|share| share.map_or(1.0, |share: f64| (share / rate).max(1.0)))
         }))
     }
+}
+
+/// Whether the IDs of successful traces show a sampler. In most tenants, this is the only search.
+async fn is_sampled_by_id(
+    reader: TenantReader<'_>,
+    minutes: &Range<Minute>,
+    deadline: Duration,
+) -> Result<bool, ServiceError> {
+    // Any traces will do, and these are much cheaper to find than the newest.
+    let recent = DetectedSampler::searched_minutes(minutes);
+    let request = SearchRequest {
+        exemplars_only: true,
+        ..traces_request(format!("{{ {SUCCESSFUL} }}"), recent)
+    };
+    // With a time limit, the traces of the heads come back even if blocks do not answer.
+    let found = finish_by(reader, deadline, Box::pin(reader.search_until(&request, deadline)));
+    let found = found.await?;
+    if found.value.response.traces.is_empty() && found.missing.is_temporary() {
+        return Err(search_error(found.missing.causes().unwrap_or_default()));
+    }
+    let any = unweighted(&fair_sample(found)?, true);
+    reader.compute(move || SamplingScheme::detect(&any).is_some()).await
+}
+
+/// `deadline` is on the monotonic clock.
+async fn finish_by<T>(
+    reader: TenantReader<'_>,
+    deadline: Duration,
+    search: BoxFuture<'_, Result<T, ServiceError>>,
+) -> Result<T, ServiceError> {
+    let found = reader.until(deadline, search).await;
+    found.ok_or_else(|| search_error(TOO_SLOW.to_owned()))?
 }
 
 /// Whether senders have recorded weights in a minute that search results round to 1.
@@ -251,7 +276,7 @@ async fn successful(
     end: Minute,
 ) -> Result<Vec<KeptTrace>, ServiceError> {
     let query = format!("{{ {SUCCESSFUL} && {condition} }}");
-    Ok(unweighted(&search(reader, query, end.saturating_sub(LOOKBACK)..end, false).await?, true))
+    Ok(unweighted(&search(reader, query, end).await?, true))
 }
 
 async fn newest(
@@ -259,34 +284,39 @@ async fn newest(
     query: String,
     end: Minute,
 ) -> Result<Vec<KeptTrace>, ServiceError> {
-    Ok(unweighted(&search(reader, query, end.saturating_sub(LOOKBACK)..end, false).await?, false))
+    Ok(unweighted(&search(reader, query, end).await?, false))
 }
 
 async fn search(
     reader: TenantReader<'_>,
     query: String,
-    minutes: Range<Minute>,
-    exemplars_only: bool,
+    end: Minute,
 ) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
-    let request = SearchRequest {
+    let request = traces_request(query, end.saturating_sub(LOOKBACK)..end);
+    fair_sample(Box::pin(reader.search(&request)).await?)
+}
+
+fn traces_request(query: String, minutes: Range<Minute>) -> SearchRequest {
+    SearchRequest {
         query,
         range: Some(time_range(minutes.start, minutes.end.max(minutes.start + 1))),
         limit: TRACES,
         spans_per_spanset: 1,
-        exemplars_only,
         ..SearchRequest::default()
-    };
-    let PartialResult { value, missing } = Box::pin(reader.search(&request)).await?;
-    let traces = value.response.traces;
-    // Each shard has a fair sample, so the others can speak for one that is missing. The traces of a
-    // missing block may be all that there are of some time.
-    let lacks_block = missing.temporary_reasons().any(|reason| reason == "block");
-    let is_too_few = (lacks_block && traces.len() < TRACES as usize)
-        || (exemplars_only && missing.is_temporary() && traces.is_empty());
-    match missing.causes().filter(|_| is_too_few) {
-        Some(causes) => Err(search_error(causes)),
-        None => Ok(traces),
     }
+}
+
+/// The traces of a search, unless too many may be missing. Each shard has a fair sample, so the others
+/// can speak for one that is missing. The traces of a missing block may be all that there are of some time.
+fn fair_sample(
+    PartialResult { value, missing }: PartialResult<SearchResult>,
+) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
+    let lacks_blocks = value.searched_after.is_some()
+        || missing.temporary_reasons().any(|reason| ["block", "timeout"].contains(&reason));
+    if lacks_blocks && value.response.traces.len() < TRACES as usize {
+        return Err(search_error(missing.causes().unwrap_or_else(|| TOO_SLOW.to_owned())));
+    }
+    Ok(value.response.traces)
 }
 
 /// The traces that have no weight, the newest first.

@@ -69,6 +69,28 @@ def test_recent_sums_are_complete_while_the_bucket_is_down(clew: Start, proxy: F
     wait_until(lambda: len(server.get("/api/search", q="{}").json().get("traces", [])) == 8, "the bucket is back")
 
 
+@pytest.mark.parametrize("fault", ["503", "hangs"])
+def test_shares_behind_a_tail_sampler_are_right_or_marked_while_the_bucket_is_down(
+        clew: Start, proxy: FaultyStore, fault: str) -> None:
+    server = start(clew, proxy, *SETTINGS)
+    ledger, now, is_back = Ledger(server), int(time.time()), threading.Event()
+    ids = ledger.random.randbytes
+    assert ledger.send(request([span(ids(16), ids(8), start=(now - 1_800) * 10**9)]))
+    flush_and_sum(server)
+    proxy.throttles = lambda _: fault == "503" or not is_back.wait(120)
+    try:
+        # Of 3,000 requests, 30 fail. The sampler keeps those, and an eighth of the others.
+        sent = [span(ids(16), ids(8), start=(now - 90) * 10**9 + number * 10**7, status=2 * (number % 100 == 0))
+                for number in range(3_000)]
+        assert ledger.send(request([each for each in sent if each.status.code == 2 or each.trace_id[9] >= 224]))
+        health = server.get("/api/service-health", start=now - 120, end=now).json()
+        [service] = health["services"]
+        assert health.get("status") == "PARTIAL" or service["requests"] == pytest.approx(3_000, rel=0.15), health
+    finally:
+        proxy.throttles = lambda _: False
+        is_back.set()
+
+
 @pytest.mark.long
 def test_an_slo_alert_goes_out_while_the_bucket_hangs(clew: Start, proxy: FaultyStore) -> None:
     with contextlib.closing(FaultyStore(0)) as alertmanager:
