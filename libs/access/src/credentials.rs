@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use chrono::DateTime;
 use clew_model::time::parse_timestamp;
 use clew_model::{TenantId, UnixNanos};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue};
+use jiff::fmt::temporal::Pieces;
 
 use crate::claims::NAME_BYTES_MAX;
 use crate::file::AuthMethod;
@@ -284,9 +284,11 @@ fn parse_expiry(text: &str) -> Result<UnixNanos, String> {
         return Ok(end);
     }
     // Times beyond its range, such as the year 9999, are a way to say "never".
-    let end = DateTime::parse_from_rfc3339(text.trim());
-    let end = end.map_err(|_| "invalid expires: use a time such as 2027-01-31T00:00:00Z")?;
-    Ok(UnixNanos::from_seconds(u64::try_from(end.timestamp()).unwrap_or(0)))
+    match Pieces::parse(text.trim()).map(|end| end.date().year()) {
+        Ok(..=1970) => Ok(UnixNanos(0)),
+        Ok(2554..) => Ok(UnixNanos(u64::MAX)),
+        _ => Err("invalid expires: use a time such as 2027-01-31T00:00:00Z".to_owned()),
+    }
 }
 
 /// The tenants among `names`. The rest is ignored: providers list groups that have nothing to do

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use chrono::{DateTime, Datelike, Timelike};
 use clew_model::TenantId;
 use clew_model::id::to_hex;
 use clew_model::otlp::plain_json::{format_attributes, format_value};
@@ -11,6 +10,7 @@ use clew_model::otlp::view::{
 };
 use clew_model::trace::SpanRecord;
 use clew_model::wire::WireError;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::options::{TableOptions, TimestampUnit};
 use crate::plain_json;
@@ -204,13 +204,8 @@ impl ExportValue<'_> {
 
 /// RFC 3339 with all decimals of the unit, so that times sort as text.
 pub(crate) fn format_timestamp(nanos: i64, unit: TimestampUnit) -> String {
-    let at = DateTime::from_timestamp_nanos(nanos);
-    let (year, month, day) = (at.year(), at.month(), at.day());
-    let (hour, minute, second, nanos) = (at.hour(), at.minute(), at.second(), at.nanosecond());
-    let (fraction, decimals) = (unit.truncate(nanos.into()), unit.decimals() as usize);
-    format!(
-        "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{fraction:0decimals$}Z"
-    )
+    let decimals = unit.decimals() as usize;
+    format!("{:.decimals$}", Timestamp::UNIX_EPOCH + SignedDuration::from_nanos(nanos))
 }
 
 fn non_empty_cell(text: &str) -> ExportValue<'_> {

@@ -2,13 +2,15 @@
 
 use std::f64::consts::PI;
 
-use chrono::{DateTime, Datelike, Timelike, Utc};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum MathFunction {
     Unary(fn(f64) -> f64),
     /// A part of the date in UTC. The value is in seconds since 1970.
-    Calendar(fn(DateTime<Utc>) -> f64),
+    Calendar(fn(DateTime) -> f64),
     /// Rounds to the nearest multiple of the parameter.
     Round,
     Clamp,
@@ -45,10 +47,10 @@ impl MathFunction {
             "deg" => Unary(|radians| radians * 180.0 / PI),
             "minute" => Calendar(|date| date.minute().into()),
             "hour" => Calendar(|date| date.hour().into()),
-            "day_of_week" => Calendar(|date| date.weekday().num_days_from_sunday().into()),
+            "day_of_week" => Calendar(|date| date.weekday().to_sunday_zero_offset().into()),
             "day_of_month" => Calendar(|date| date.day().into()),
-            "day_of_year" => Calendar(|date| date.ordinal().into()),
-            "days_in_month" => Calendar(|date| date.num_days_in_month().into()),
+            "day_of_year" => Calendar(|date| date.day_of_year().into()),
+            "days_in_month" => Calendar(|date| date.days_in_month().into()),
             "month" => Calendar(|date| date.month().into()),
             "year" => Calendar(|date| date.year().into()),
             "round" => MathFunction::Round,
@@ -79,8 +81,9 @@ impl MathFunction {
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "it saturates, and then there is no date")]
-fn to_datetime(seconds: f64) -> Option<DateTime<Utc>> {
-    DateTime::from_timestamp(seconds as i64, 0).filter(|_| !seconds.is_nan())
+fn to_datetime(seconds: f64) -> Option<DateTime> {
+    let time = Timestamp::from_second(seconds as i64).ok().filter(|_| !seconds.is_nan())?;
+    Some(Offset::UTC.to_datetime(time))
 }
 
 /// As in Go, this is NaN if either value is, unless the other is `-Inf`.

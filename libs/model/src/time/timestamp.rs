@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use chrono::DateTime;
+use jiff::Timestamp;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 
 use super::UnixNanos;
 use super::duration::scale_decimal;
@@ -44,23 +46,19 @@ fn parse_unix_time(text: &str) -> Option<u128> {
 }
 
 fn parse_rfc3339(text: &str) -> Option<u128> {
-    // The `+` of an offset becomes a space in a URL whose author did not escape it.
-    let with_plus = text.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"));
-    // ISO 8601 also has the offsets `+0100` and `+01`, and a comma before the fraction.
-    let parse = |text: String| {
-        let text = text.replacen(',', ".", 1);
-        let iso = |format| DateTime::parse_from_str(&text, format).ok();
-        let formats = ["%Y-%m-%dT%H:%M:%S%.f%#z", "%Y-%m-%d %H:%M:%S%.f%#z"];
-        DateTime::parse_from_rfc3339(&text).ok().or_else(|| formats.into_iter().find_map(iso))
+    // A time without seconds has probably lost them in a spreadsheet.
+    let (head, rest) = match text.split_at_checked("2026-01-31T12:00:".len()) {
+        Some((head, rest)) if head.ends_with(':') && !rest.contains('[') => (head, rest),
+        None if text.len() == "2026-01-31".len() => (text, ""),
+        _ => return None,
     };
-    let time = [Some(text.to_owned()), with_plus]
-        .into_iter()
-        .flatten()
-        // A time without an offset is in UTC.
-        .chain([format!("{text}Z"), format!("{text}T00:00:00Z")])
-        .find_map(parse)?;
-    let seconds = u128::try_from(time.timestamp()).ok()?;
-    Some(seconds * 1_000_000_000 + u128::from(time.timestamp_subsec_nanos()))
+    // The `+` of an offset becomes a space in a URL whose author did not escape it.
+    let space = if rest.contains(['+', '-', 'Z']) { "" } else { "+" };
+    let text = format!("{head}{}", rest.replace(' ', space));
+    let pieces = Pieces::parse(&text).ok()?;
+    let wall_clock = pieces.date().to_datetime(pieces.time().unwrap_or_default());
+    let time = pieces.to_numeric_offset().unwrap_or(Offset::UTC).to_timestamp(wall_clock).ok()?;
+    u128::try_from(time.as_nanosecond()).ok()
 }
 
 /// Formats a time as in RFC 3339, in UTC and whole seconds.
@@ -71,9 +69,13 @@ pub fn format_rfc3339(at: UnixNanos) -> String {
 /// The same, rounded down to `precision`. The fraction has as few groups of three digits as it needs.
 pub fn format_rfc3339_with(at: UnixNanos, precision: Duration) -> String {
     let precision = u64::try_from(precision.as_nanos()).unwrap_or(u64::MAX).max(1);
-    // Every `UnixNanos` is within chrono's range.
-    let time = DateTime::UNIX_EPOCH + Duration::from_nanos(at.0 - at.0 % precision);
-    format!("{time:?}")
+    let nanos = at.0 - at.0 % precision;
+    let digits = [(0, 1_000_000_000), (3, 1_000_000), (6, 1_000)]
+        .into_iter()
+        .find_map(|(digits, unit)| nanos.is_multiple_of(unit).then_some(digits))
+        .unwrap_or(9);
+    // Every `UnixNanos` is within the range of `Timestamp`.
+    format!("{:.digits$}", Timestamp::UNIX_EPOCH + Duration::from_nanos(nanos))
 }
 
 #[cfg(test)]
@@ -127,6 +129,8 @@ mod tests {
             "18446744073709551616",
             "2023-02-29",
             "01/02/2024",
+            "2024-03-01 01:00",
+            "2024-03-01T01:00:00[Europe/Berlin]",
             "1969-12-31T23:59:59Z",
             "2555-01-01T00:00:00Z",
         ] {
