@@ -202,7 +202,7 @@ fn render(settings: &[(String, Value)]) -> Result<String, String> {
     for (key, value) in settings {
         insert(&mut tree, key, value.clone());
     }
-    serde_yaml_ng::to_string(&tree).map_err(|error| error.to_string())
+    clew_config::yaml::to_string(&tree)
 }
 
 fn insert(tree: &mut Value, key: &str, value: Value) {
@@ -281,7 +281,7 @@ no_such_thing: 1
     #[test]
     fn a_tempo_file_is_converted_and_every_key_is_reported() {
         let migrated = migrate(TEMPO).unwrap();
-        let yaml: Value = serde_yaml_ng::from_str(&migrated.yaml).unwrap();
+        let yaml: Value = serde_saphyr::from_str(&migrated.yaml).unwrap();
         assert_eq!(yaml["multitenancy_enabled"], true);
         assert_eq!(yaml["http_addr"], "0.0.0.0:3100");
         assert_eq!(yaml["otlp_grpc_addr"], "0.0.0.0:14317");
@@ -290,7 +290,7 @@ no_such_thing: 1
         assert_eq!(yaml["bucket"]["endpoint"], "http://minio:9000");
         assert_eq!(yaml["distributor"]["tenant_rate_bytes"], 1_000_000);
         assert!(!migrated.yaml.contains("canary") && !migrated.report.contains("canary"));
-        let tempo: Value = serde_yaml_ng::from_str(TEMPO).unwrap();
+        let tempo: Value = serde_saphyr::from_str(TEMPO).unwrap();
         for (path, _) in leaves(&tempo) {
             assert!(migrated.report.contains(&path), "{path} is not in\n{}", migrated.report);
         }
@@ -300,7 +300,7 @@ no_such_thing: 1
 
     fn converted(text: &str) -> (Value, String) {
         let MigratedConfig { yaml, report } = migrate(text).unwrap();
-        (serde_yaml_ng::from_str(&yaml).unwrap(), report)
+        (serde_saphyr::from_str(&yaml).unwrap(), report)
     }
 
     #[test]
@@ -330,7 +330,7 @@ no_such_thing: 1
             format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [text.as_bytes().to_vec(), [b"\xef\xbb\xbf", text.as_bytes()].concat(), wide] {
             let yaml = migrate(&read_text(bytes.as_slice()).unwrap()).unwrap().yaml;
-            let yaml: Value = serde_yaml_ng::from_str(&yaml).unwrap();
+            let yaml: Value = serde_saphyr::from_str(&yaml).unwrap();
             assert_eq!(yaml["multitenancy_enabled"], true);
             assert_eq!(yaml["distributor"]["tenant_rate_bytes"], 5);
             assert_eq!(yaml["distributor"]["tenant_burst_bytes"], 10);

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use clew_config::{read_text_file, yaml};
+
 use crate::cli::CheckRollbackArgs;
 
 /// Runs `clew check-rollback` and returns what to print.
@@ -12,7 +14,7 @@ use crate::cli::CheckRollbackArgs;
 /// A message with the values that differ, or with why the file cannot be read.
 pub fn check(args: &CheckRollbackArgs) -> Result<String, String> {
     let path = args.current.display();
-    let text = match std::fs::read_to_string(&args.current) {
+    let text = match read_text_file(&args.current) {
         Ok(text) => text,
         // Older charts do not write it.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -20,8 +22,9 @@ pub fn check(args: &CheckRollbackArgs) -> Result<String, String> {
         }
         Err(error) => return Err(format!("{path}: {error}")),
     };
-    let current: BTreeMap<String, String> =
-        serde_yaml_ng::from_str(&text).map_err(|error| format!("{path}: {error}"))?;
+    let document = yaml::read(&text).map_err(|error| format!("{path}: {error}"))?;
+    let current: BTreeMap<String, String> = serde_json::from_value(document.root.to_json())
+        .map_err(|error| format!("{path}: {error}"))?;
     let mut differences = String::new();
     for (key, then) in &args.targets {
         if let Some(now) = current.get(key).filter(|now| *now != then) {

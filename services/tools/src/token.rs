@@ -108,7 +108,7 @@ mod tests {
         add("b").unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
         assert_eq!(Credentials::new(&parse_entries(&text).unwrap(), false).unwrap().len(), 2);
-        assert!(text.contains("expires: 2027-01-15T08:01:00Z"), "{text}");
+        assert!(text.contains("expires: \"2027-01-15T08:01:00Z\""), "{text}");
         let utf16 =
             Vec::from_iter(format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes));
         std::fs::write(&path, &utf16).unwrap();

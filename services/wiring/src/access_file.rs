@@ -24,7 +24,7 @@ pub fn parse_entries(text: &str) -> Result<Vec<CredentialEntry>, String> {
 /// # Errors
 /// Serialization cannot fail for the fields of an entry.
 pub fn format_entry(entry: &CredentialEntry) -> Result<String, String> {
-    serde_yaml_ng::to_string(&[entry]).map_err(|error| error.to_string())
+    yaml::to_string(&[entry])
 }
 
 #[cfg(test)]

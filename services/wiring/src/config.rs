@@ -468,7 +468,7 @@ impl Config {
     /// The settings as YAML, secrets hidden.
     pub fn to_yaml(&self) -> Result<String, ConfigError> {
         let shown = clew_config::redact_tree(self)?;
-        serde_yaml_ng::to_string(&shown).map_err(|error| config_error("config", &error.to_string()))
+        clew_config::yaml::to_string(&shown).map_err(|error| config_error("config", &error))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Reads YAML as people, editors and tools save it.
+//! Reads YAML as people, editors and tools save it, and writes it.
 //!
 //! Scalars stay as they are written. Whether `on`, `0123` or `1.10` is a boolean, a number or a
 //! text depends on the setting, and its reader knows the type ([`as_bool`], [`as_number`]). So
@@ -12,6 +12,7 @@ mod build;
 mod document;
 mod hints;
 
+use serde::Serialize;
 use serde_json::Number;
 
 pub use self::document::{DuplicateKey, YamlDocument, YamlError, YamlNode, YamlValue};
@@ -47,6 +48,15 @@ pub fn read_limited(text: &str, bytes_max: usize) -> Result<YamlDocument, YamlEr
 /// [`YamlError`] names the line.
 pub fn read_all(text: &str) -> Result<Vec<YamlDocument>, YamlError> {
     build::parse_documents(text, FILE_BYTES_MAX)
+}
+
+/// Writes a value so that YAML 1.1 and 1.2 read it alike. Long texts stay on one line.
+///
+/// # Errors
+/// If the value cannot be serialised.
+pub fn to_string(value: &impl Serialize) -> Result<String, String> {
+    let options = serde_saphyr::ser_options! { folded_wrap_chars: usize::MAX };
+    serde_saphyr::to_string_with_options(value, options).map_err(|error| error.to_string())
 }
 
 /// The truth value that a scalar spells: `true`, `yes`, `on`, `y` or `1` and their opposites, in

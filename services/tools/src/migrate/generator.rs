@@ -153,7 +153,7 @@ overrides: {defaults: {metrics_generator: {remote_write_headers: {X-Team: shop}}
     fn converted(text: &str) -> (Value, String) {
         let MigratedConfig { yaml, report } = migrate(text).unwrap();
         assert!(!yaml.contains("canary") && !report.contains("canary"), "{yaml}{report}");
-        (serde_yaml_ng::from_str(&yaml).unwrap(), report)
+        (serde_saphyr::from_str(&yaml).unwrap(), report)
     }
 
     #[test]

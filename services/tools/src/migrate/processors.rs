@@ -159,7 +159,7 @@ mod tests {
 
     fn converted(text: &str) -> (Value, String) {
         let MigratedConfig { yaml, report } = migrate(text).unwrap();
-        (serde_yaml_ng::from_str::<Value>(&yaml).unwrap()["span_metrics"].take(), report)
+        (serde_saphyr::from_str::<Value>(&yaml).unwrap()["span_metrics"].take(), report)
     }
 
     #[test]
@@ -203,7 +203,7 @@ overrides:
         let text = "metrics_generator: {processor: {span_metrics: {span_multiplier_key: X-SampleRatio}, \
                     service_graphs: {span_multiplier_key: other}}}";
         let MigratedConfig { yaml, report } = migrate(text).unwrap();
-        let yaml: Value = serde_yaml_ng::from_str(&yaml).unwrap();
+        let yaml: Value = serde_saphyr::from_str(&yaml).unwrap();
         assert_eq!(yaml["querier"]["query"]["weight_attribute"], "X-SampleRatio");
         assert!(report.contains("takes one attribute"), "{report}");
     }

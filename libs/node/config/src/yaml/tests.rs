@@ -153,3 +153,11 @@ fn words_and_numbers_have_many_spellings() {
         assert_eq!(as_number(text), None, "{text}");
     }
 }
+
+#[test]
+fn texts_that_look_like_other_types_are_written_in_quotes() {
+    let texts = json!(["on", "007", "null", "12:30"]);
+    let written = to_string(&texts).unwrap();
+    assert_eq!(written, "- \"on\"\n- \"007\"\n- \"null\"\n- \"12:30\"\n");
+    assert_eq!(value(&written), texts);
+}
