@@ -82,7 +82,7 @@
 {{- /* Also while the files are empty, so that the first SLO or rule needs no restart. */ -}}
 {{- $_ := set $config.querier "slo" (dict "path" "/etc/clew/slos.yaml") -}}
 {{- $_ := set $config "distributor" (dict "redaction" (dict "file" "/etc/clew/redaction.yaml")) -}}
-{{- /* Only what differs from the defaults, so that the image of an earlier release still starts. */ -}}
+{{- /* Only what differs from the defaults, so that the pods of the last release still start during an upgrade. */ -}}
 {{- $incidents := dict -}}
 {{- with .Values.incidents -}}
 {{- if eq (toString .enabled) "false" }}{{ $_ := set $incidents "enabled" false }}{{ end -}}
@@ -132,8 +132,8 @@
 {{- $roles = ternary $all (list "distributor" "ingester" "querier") (eq .root.Values.mode "single") -}}
 {{- end -}}
 {{- /* What roles read from the sections of others. */ -}}
-{{- $borrowed := dict "ingester" (list "trace_horizon") "querier" (list "trace_horizon") "metastore" (list "members") -}}
-{{- if has .role (list "querier" "compactor") }}{{ $_ := set $borrowed "ingester" (list "trace_horizon" "replace_ids") }}{{ end -}}
+{{- $borrowed := dict "metastore" (list "members") -}}
+{{- if has .role (list "querier" "compactor") }}{{ $_ := set $borrowed "ingester" (list "replace_ids") }}{{ end -}}
 {{- if has "querier" $roles }}{{ $_ := set $borrowed "compactor" (list "retention" "sampling") }}{{ end -}}
 {{- $weight := dig "querier" "query" "weight_attribute" "" $config -}}
 {{- if and $weight (has .role (list "ingester" "compactor")) }}{{ $_ := set $config "weight_attribute" $weight }}{{ end -}}

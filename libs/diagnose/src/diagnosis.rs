@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 pub use clew_api::diagnose::{CauseKind, CauseUnit, RequestMetric, Symptom};
-use clew_api::figure::Figure;
+use clew_api::figure::LinkedCount;
 use clew_rollup::{Minute, RequestClass, RequestKind, ServiceIdentity};
 use serde::{Deserialize, Serialize};
 
@@ -47,9 +47,9 @@ pub struct AffectedRequests {
     /// How many of them failed, if the figure is their error rate.
     pub failed: Option<u64>,
     /// These requests. `None` if no query selects them.
-    pub spans: Option<Figure>,
+    pub spans: Option<LinkedCount>,
     /// Those that failed or were rejected, if the figure is a rate.
-    pub bad_spans: Option<Figure>,
+    pub bad_spans: Option<LinkedCount>,
 }
 
 /// A figure over time.
@@ -127,9 +127,9 @@ pub struct CauseExtent {
     pub request_share: f64,
     /// The entry endpoints that suffer most, the worst first.
     pub endpoints: Vec<AffectedRequests>,
-    /// Its service, and those that depend on it.
+    /// The service at fault, and the services that depend on it.
     pub upstream: Vec<Arc<str>>,
-    /// Its service, and those that it depends on.
+    /// The service at fault, and the services that it depends on.
     pub downstream: Vec<Arc<str>>,
     /// Whether the sums tell which endpoints it harms. Totals do not.
     pub has_endpoints: bool,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clew_config::watched_file::WatchedFile;
 use clew_config::yaml::{self, YamlValue};
-use clew_model::TenantId;
+use clew_model::tenant::check_rule_tenants;
 use clew_redaction::{RedactedRequest, RedactionRuleError, RedactionRuleSet, rule_label};
 use clew_runtime::{Clock, MetricsRegistry, StopToken};
 use parking_lot::Mutex;
@@ -81,7 +81,7 @@ impl RedactionSource {
     }
 }
 
-/// Gives every rule a series before its first match, so that one that never matches shows.
+/// Creates the series of every rule at once, so that a rule without matches shows as 0.
 fn replace_series(matches: &IntCounterVec, before: &[String], now: &[String]) {
     for label in before.iter().filter(|label| !now.contains(label)) {
         // This only fails if the series is gone already.
@@ -122,13 +122,7 @@ fn reload(
         }
     };
     let all = parse_rule_set(settings, &rules).map_err(|error| error.to_string())?;
-    let other = all.tenants().find(|tenant| **tenant != TenantId::single());
-    if let Some(other) = other.filter(|_| !multitenancy_enabled) {
-        return Err(format!(
-            "a rule is for the tenant {other}, but multitenancy_enabled is off: turn it on, or remove \
-             `for {other}`"
-        ));
-    }
+    check_rule_tenants(all.tenants(), multitenancy_enabled).map_err(|error| error.to_string())?;
     // A file that was cut between two rules is valid, so only the log can show what happened.
     let removed = removed_rules(in_effect, &rules);
     if !removed.is_empty() {
@@ -149,7 +143,7 @@ fn removed_rules(before: &[String], now: &[String]) -> Vec<String> {
 
 /// The texts in a YAML list, or `None` if there are only blanks and comments.
 fn parse_rules(text: &str) -> Result<Option<Vec<String>>, String> {
-    let items = match yaml::read(text.as_bytes()).map_err(|error| error.to_string())?.root.content {
+    let items = match yaml::read(text).map_err(|error| error.to_string())?.root.content {
         YamlValue::List(items) => items,
         YamlValue::Null => return Ok(None),
         _ => return Err("not a list of rules, such as `- drop user.email`".to_owned()),

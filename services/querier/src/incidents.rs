@@ -164,7 +164,9 @@ fn is_selected(incident: &Incident, query: &IncidentsQuery, scope: &ServiceScope
     let Incident { causes, endpoints, slos, faults, .. } = incident;
     let involves = |name: &String| {
         if name == ScopeQuery::NONE {
-            return causes.iter().any(|cause| cause.service.is_empty());
+            // An empty caller is none, and a fault without a service may be a silence.
+            return causes.iter().any(|cause| cause.service.is_empty())
+                || endpoints.iter().any(|endpoint| endpoint.service.is_empty());
         }
         causes.iter().any(|cause| cause.service == *name || cause.caller == *name)
             || faults.iter().any(|fault| fault.description.service == *name)
@@ -197,14 +199,11 @@ const BUCKET_DOWN_WARNING: &str = "The bucket does not respond. Clew watches onl
 
 /// Without this, an empty list would say that all is well.
 async fn watch_warning(api: &QuerierState) -> Option<String> {
-    let reason = match (api.config.incidents.enabled, api.coordinator.supports_incidents()) {
-        (true, true) => {
-            return api.coordinator.is_bucket_down().await.then(|| BUCKET_DOWN_WARNING.to_owned());
-        }
-        (false, _) => "querier.incidents.enabled is false",
-        (true, false) => "the upgrade of the cluster is not complete",
-    };
-    Some(format!("Clew is not watching for incidents: {reason}."))
+    if !api.config.incidents.enabled {
+        let warning = "Clew is not watching for incidents: querier.incidents.enabled is false.";
+        return Some(warning.to_owned());
+    }
+    api.coordinator.is_bucket_down().await.then(|| BUCKET_DOWN_WARNING.to_owned())
 }
 
 /// An incident of any of the tenants, with its texts from spans.

@@ -11,7 +11,6 @@ use clew_metastore_client::{MetastoreClient, ViewScope};
 use clew_proto::query::v1::HeadSumsRequest;
 use clew_runtime::{Rng, ServiceError};
 use tokio::sync::Mutex;
-use tonic::Code;
 
 use super::store::{RollupStore, merge_error};
 use crate::fanout::block_placer::BlockClient;
@@ -47,7 +46,7 @@ impl<'a> RollupCacheWriter<'a> {
         let is_writer = other.is_none();
         *self.store.head_sums.writer.lock() = other;
         let mut known = self.cluster_view.lock().await;
-        if !is_writer || self.context.rollup_options().is_legacy() {
+        if !is_writer {
             *known = None;
             return Ok(None);
         }
@@ -65,11 +64,8 @@ impl<'a> RollupCacheWriter<'a> {
         for querier in queriers {
             let mut client = BlockClient::new(querier.channel.clone()?);
             let probe = Box::pin(client.head_sums(HeadSumsRequest::default()));
-            match with_timeout(&self.context.clock, PROBE_TIMEOUT, probe).await {
-                Some(Ok(_)) => return Some(querier),
-                // It runs 0.3.0.
-                Some(Err(status)) if status.code() == Code::Unimplemented => return Some(querier),
-                Some(Err(_)) | None => {}
+            if let Some(Ok(_)) = with_timeout(&self.context.clock, PROBE_TIMEOUT, probe).await {
+                return Some(querier);
             }
         }
         None

@@ -12,7 +12,7 @@ import {
 } from '../diagnose/diagnosis.ts';
 import { Examples } from '../diagnose/examples.tsx';
 import { Affected } from '../errors/affected.tsx';
-import type { Figure, IncidentReport } from '../generated/api.ts';
+import type { IncidentReport, LinkedCount } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { MuteButton, MuteNotice } from '../mutes/button.tsx';
 import { PinButton } from '../pins/button.tsx';
@@ -87,8 +87,7 @@ function Report({ incident, markdown }: { incident: IncidentReport; markdown: st
           {note}
         </p>
       ))}
-      {/* A querier of the previous release sends no faults. */}
-      <FaultsCard faults={incident.faults ?? []} />
+      <FaultsCard faults={incident.faults} />
       {cause && (
         <CauseDetails
           cause={cause}
@@ -150,7 +149,7 @@ function Timeline({ incident }: { incident: IncidentReport }) {
   );
 }
 
-function SpansLink({ figure, text }: { figure: Figure | undefined; text: string }) {
+function SpansLink({ figure, text }: { figure: LinkedCount | undefined; text: string }) {
   return figure ? <a href={figureHref(figure)}>{text}</a> : <span>{text}</span>;
 }
 

@@ -1,11 +1,12 @@
 // What a name stands for: a service, or a database, queue or host that is known from the spans of its callers.
 import { seconds } from '../api.ts';
-import type { Figure, TrafficUnit } from '../generated/api.ts';
+import type { LinkedCount, TrafficUnit } from '../generated/api.ts';
 import type { GraphNode } from '../map/graph.ts';
 import { NONE } from '../route.ts';
 import { scopeOf, scopeQuery } from '../scope.ts';
 import { exactCount } from '../search/metrics.ts';
 import type { Span } from '../time.ts';
+import { allOf, innermostCalls } from '../traceql/syntax.ts';
 
 export type Subject = GraphNode & {
   /** The range in which it was found. */
@@ -39,10 +40,12 @@ export const countedRange = ({ range: { from, to } }: Subject): Span => ({
   to: Math.ceil(to / 6e4) * 6e4,
 });
 
-/** The spans of it that a filter selects. */
-export function figureOf(subject: Subject, filter: string): Figure {
+/** The spans of it that a filter selects, and that meet a further condition. */
+export function figureOf(subject: Subject, filter: string, condition = ''): LinkedCount {
   const { environment = '', namespace = '' } = { ...scopeQuery(), ...definedScope(subject) };
-  return { q: `{ ${filter} }`, environment, namespace, ...seconds(countedRange(subject)) };
+  const q =
+    subject.kind === 'database' ? innermostCalls(filter, condition) : `{ ${allOf(condition, filter)} }`;
+  return { q, environment, namespace, ...seconds(countedRange(subject)) };
 }
 
 const definedScope = (subject: Subject) =>

@@ -2,21 +2,18 @@
 
 import time
 
-import pytest
-
 from compaction import FAST, blocks, command, wait_for, wait_for_deletions
 from harness import http, run_clew
 from ledger import Ledger, request, span
 from span_counts import counted
 
 NAME = "GET /user/jo@example.org"
-SAMPLING = ["ingester.trace_horizon=2s", "compactor.window=1s", "compactor.sampling.traces_per_hour_min=0",
+SAMPLING = ["trace_horizon=2s", "compactor.window=1s", "compactor.sampling.traces_per_hour_min=0",
             'compactor.sampling.rules=["keep all when { status = error }", "keep none after 4s"]']
 
 
 def start(clew, *settings):
     server = clew(*FAST, *settings)
-    wait_for(lambda: server.get("/status/cluster").json()["feature_level"]["level"] >= 5, "the feature level")
     return server, Ledger(server)
 
 
@@ -38,7 +35,7 @@ def count_by_name(server):
 
 
 def delete(server, *arguments):
-    return run_clew("delete", "--api", server.url, *arguments)
+    return run_clew("delete", "--url", server.url, *arguments)
 
 
 def find_on_disk(server, text):
@@ -119,12 +116,10 @@ def test_what_a_deletion_looks_for_is_stored_nowhere(clew):
     assert find_on_disk(server, "span.user != ") and not find_on_disk(server, "kim@example.org")
 
 
-@pytest.mark.parametrize(("setting", "status"),
-                         [("querier.deletions_enabled=false", 403), ("metastore.feature_level_max=4", 409)])
-def test_a_deletion_of_series_is_guarded(clew, setting, status):
-    server = clew(setting)
+def test_a_deletion_of_series_is_guarded(clew):
+    server = clew("querier.deletions_enabled=false")
     send(Ledger(server), 1, name="a")
-    assert http("POST", f"{server.url}/api/deletions?series=a&withTraces=true").status == status
+    assert http("POST", f"{server.url}/api/deletions?series=a&withTraces=true").status == 403
     assert len(server.found_ids("{}")) == 1
 
 

@@ -9,7 +9,7 @@ from harness import http
 from ledger import Ledger, request, span
 from separate_metastore import Apart
 
-SETTINGS = ["multitenancy_enabled=true", "ingester.trace_horizon=2s", "compactor.window=1s", "compactor.settle=0s",
+SETTINGS = ["multitenancy_enabled=true", "trace_horizon=2s", "compactor.window=1s", "compactor.settle=0s",
             "compactor.cpu_share=1", "compactor.retention.age=5s", "compactor.sampling.traces_per_hour_min=0",
             'compactor.sampling.rules=["keep none after 4s"]', "metastore.backups_kept=50"]
 TRACES = 20
@@ -44,7 +44,7 @@ def count_leases(member):
     return sum(int(line.removeprefix(prefix)) for line in lines if line.startswith(prefix))
 
 
-@pytest.mark.parametrize(("command", "level_max"), [("restore", 4), ("rebuild", 0)])
+@pytest.mark.parametrize(("command", "level_max"), [("restore", 8), ("rebuild", 0)])
 def test_nothing_is_removed_until_an_operator_resumes(clew, command, level_max):
     apart = Apart(clew, members=1, ingesters=1, settings=[*SETTINGS, f"metastore.feature_level_max={level_max}"])
     [member] = apart.metastores
