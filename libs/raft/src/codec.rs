@@ -7,13 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, Bytes};
-use openraft::{CommittedLeaderId, EntryPayload, Membership};
+use openraft::{EntryPayload, Membership};
 use prost::Message;
 
 use crate::error::RaftGroupError;
-use crate::ids::NodeAddr;
+use crate::ids::{LogId, NodeAddr};
 use crate::types::{
     LogCommand, RaftEntry, RaftLogId, RaftMembership, RaftVote, SnapshotMeta, StoredMembership,
+    raft_log_id,
 };
 
 const FRAME_VERSION: u8 = 1;
@@ -23,7 +24,6 @@ pub(crate) const NUMBER_MAX: u64 = 1 << 62;
 const MEMBERS_MAX: usize = 1024;
 const CONFIGS_MAX: usize = 8;
 const ADDR_BYTES_MAX: usize = 1024;
-const SNAPSHOT_ID_BYTES_MAX: usize = 256;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct LogIdMsg {
@@ -113,6 +113,7 @@ pub(crate) struct SnapshotMetaMsg {
     last_log_id: Option<LogIdMsg>,
     #[prost(message, optional, tag = "2")]
     membership: Option<StoredMembershipMsg>,
+    /// Only 0.5.0 reads it, to tell the chunks of two snapshots apart.
     #[prost(string, tag = "3")]
     snapshot_id: String,
 }
@@ -162,7 +163,7 @@ pub(crate) fn log_id_to_msg(id: RaftLogId) -> LogIdMsg {
 pub(crate) fn log_id_from_msg(msg: &LogIdMsg) -> Result<RaftLogId, RaftGroupError> {
     let term = check_bound("log id", msg.term)?;
     let index = check_bound("log id", msg.index)?;
-    Ok(RaftLogId::new(CommittedLeaderId::new(term, msg.leader), index))
+    Ok(raft_log_id(term, msg.leader, index))
 }
 
 pub(crate) fn log_id_option(msg: &Option<LogIdMsg>) -> Result<Option<RaftLogId>, RaftGroupError> {
@@ -216,10 +217,8 @@ pub(crate) fn membership_from_msg(msg: MembershipMsg) -> Result<RaftMembership, 
         msg.configs.into_iter().map(|config| config.replicas.into_iter().collect()).collect();
     let members: BTreeMap<u64, NodeAddr> =
         msg.members.into_iter().map(|member| (member.replica, NodeAddr(member.addr))).collect();
-    if configs.iter().flatten().any(|voter| !members.contains_key(voter)) {
-        return Err(RaftGroupError::corrupt("membership", "a voter is not a member"));
-    }
-    Ok(Membership::new(configs, members))
+    Membership::new(configs, members)
+        .map_err(|_| RaftGroupError::corrupt("membership", "a voter is not a member"))
 }
 
 pub(crate) fn stored_membership_to_msg(stored: &StoredMembership) -> StoredMembershipMsg {
@@ -241,18 +240,14 @@ pub(crate) fn snapshot_meta_to_msg(meta: &SnapshotMeta) -> SnapshotMetaMsg {
     SnapshotMetaMsg {
         last_log_id: meta.last_log_id.map(log_id_to_msg),
         membership: Some(stored_membership_to_msg(&meta.last_membership)),
-        snapshot_id: meta.snapshot_id.clone(),
+        snapshot_id: meta.last_log_id.map(|id| LogId::from(id).to_string()).unwrap_or_default(),
     }
 }
 
 pub(crate) fn snapshot_meta_from_msg(msg: SnapshotMetaMsg) -> Result<SnapshotMeta, RaftGroupError> {
-    if msg.snapshot_id.len() > SNAPSHOT_ID_BYTES_MAX {
-        return Err(RaftGroupError::corrupt("snapshot", "its id is too long"));
-    }
     Ok(SnapshotMeta {
         last_log_id: log_id_option(&msg.last_log_id)?,
         last_membership: stored_membership_from_msg(msg.membership.unwrap_or_default())?,
-        snapshot_id: msg.snapshot_id,
     })
 }
 
@@ -310,15 +305,19 @@ pub(crate) mod tests {
     use super::*;
 
     pub(crate) fn log_id() -> impl Strategy<Value = RaftLogId> {
-        (0..=NUMBER_MAX, any::<u64>(), 0..=NUMBER_MAX).prop_map(|(term, node, index)| {
-            RaftLogId::new(CommittedLeaderId::new(term, node), index)
-        })
+        (0..=NUMBER_MAX, any::<u64>(), 0..=NUMBER_MAX)
+            .prop_map(|(term, node, index)| raft_log_id(term, node, index))
     }
 
     pub(crate) fn membership() -> impl Strategy<Value = RaftMembership> {
         let set = prop::collection::btree_set(0u64..9, 1..4);
         let members = prop::collection::btree_map(0u64..9, "[a-z]{0,8}".prop_map(NodeAddr), 0..9);
-        (prop::collection::vec(set, 1..3), members).prop_map(|(c, m)| Membership::new(c, m))
+        (prop::collection::vec(set, 1..3), members).prop_map(|(configs, mut members)| {
+            for voter in configs.iter().flatten() {
+                members.entry(*voter).or_default();
+            }
+            Membership::new(configs, members).unwrap()
+        })
     }
 
     pub(crate) fn entry() -> impl Strategy<Value = RaftEntry> {
@@ -367,7 +366,7 @@ pub(crate) mod tests {
             prop_assert_eq!(removed_from_msg(unframe("removed replica", record).unwrap()).unwrap(), removed);
 
             let last_membership = StoredMembership::new(last_log_id, members);
-            let meta = SnapshotMeta { last_log_id, last_membership, snapshot_id: "s".to_owned() };
+            let meta = SnapshotMeta { last_log_id, last_membership };
             prop_assert_eq!(snapshot_meta_from_msg(snapshot_meta_to_msg(&meta)).unwrap(), meta);
         }
     }
@@ -387,7 +386,7 @@ pub(crate) mod tests {
     #[test]
     fn the_format_is_pinned() {
         let entry = RaftEntry {
-            log_id: RaftLogId::new(CommittedLeaderId::new(3, 7), 300),
+            log_id: raft_log_id(3, 7, 300),
             payload: EntryPayload::Normal(LogCommand::Data(Bytes::from_static(b"abc"))),
         };
         let record = frame(&entry_to_msg(&entry));

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
-use openraft::{CommittedLeaderId, EntryPayload, Membership};
+use openraft::{EntryPayload, Membership};
 
 use crate::codec::{self, EntryMsg};
-use crate::types::{LogCommand, RaftEntry, RaftLogId, RaftVote};
+use crate::types::{LogCommand, RaftEntry, RaftVote, raft_log_id};
 use crate::wire::{RaftCall, RaftRequest, RaftResponse};
 use crate::{RaftGroupError, ReplicaId, ShardState};
 
@@ -43,12 +43,12 @@ fn round_trip(data: &Bytes, recode: fn(Bytes) -> Result<Bytes, RaftGroupError>) 
 
 /// Valid inputs for [`check_codecs`].
 pub fn seeds() -> Vec<Vec<u8>> {
-    let id = |index| RaftLogId::new(CommittedLeaderId::new(4, 2), index);
+    let id = |index| raft_log_id(4, 2, index);
     let payloads = [
         EntryPayload::Blank,
         EntryPayload::Normal(LogCommand::Data(Bytes::from_static(b"data"))),
         EntryPayload::Normal(LogCommand::Flushed(id(1).into())),
-        EntryPayload::Membership(Membership::new(vec![BTreeSet::from([1, 2])], None)),
+        EntryPayload::Membership(Membership::new_with_defaults(vec![BTreeSet::from([1, 2])], None)),
     ];
     let entries = (2..).zip(payloads).map(|(at, payload)| RaftEntry { log_id: id(at), payload });
     let entries: Vec<RaftEntry> = entries.collect();

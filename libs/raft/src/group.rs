@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::EntryPayload;
-use openraft::metrics::RaftDataMetrics;
+use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
@@ -181,7 +181,7 @@ impl<S> RaftGroup<S> {
         self.member.set_voters(voters).await
     }
 
-    /// Transfers leadership to another voter, within `timeout`. Meanwhile, for about a second,
+    /// Transfers leadership to another voter, within `timeout`. Meanwhile,
     /// proposals wait, and then get [`RaftGroupError::NotLeader`]. Nothing is lost if it fails;
     /// this replica may then continue to lead.
     ///
@@ -229,8 +229,7 @@ impl<S> RaftGroup<S> {
         self.member.initialize(voters).await
     }
 
-    /// Starts an election, if this replica is a voter. For a leader transfer, the leader first
-    /// pauses its heartbeats for one lease.
+    /// Starts an election, if this replica is a voter.
     ///
     /// # Errors
     /// [`RaftGroupError::LogMissing`], [`RaftGroupError::Stopped`].
@@ -280,7 +279,7 @@ impl<S: StateMachine> RaftGroup<S> {
         self.wait_applied(index).await?;
         // openraft drops a request while it builds a snapshot, and delays a purge while it replicates.
         while log.store().purged_index(*group)? < index {
-            let snapshot = raft.data_metrics().borrow().snapshot;
+            let snapshot = raft.data_metrics().borrow_watched().snapshot;
             let requested = match snapshot.is_some_and(|last| last.index >= index) {
                 true => raft.trigger().purge_log(index).await,
                 false => raft.trigger().snapshot().await,
@@ -347,7 +346,7 @@ impl RaftGroup<ShardState> {
 /// Makes openraft build a snapshot at each new watermark, which triggers the purge. Returns when
 /// the replica stops.
 pub(crate) async fn purge_to_watermark(raft: Raft, mut watermark: watch::Receiver<Option<LogId>>) {
-    let mut progress: watch::Receiver<RaftDataMetrics<u64>> = raft.data_metrics();
+    let mut progress = raft.data_metrics();
     let mut asked: Option<(LogId, Option<LogId>)> = None;
     loop {
         let wanted = *watermark.borrow_and_update();
@@ -363,11 +362,11 @@ pub(crate) async fn purge_to_watermark(raft: Raft, mut watermark: watch::Receive
                 return;
             }
         }
-        let changed = tokio::select! {
-            changed = watermark.changed() => changed,
-            changed = progress.changed() => changed,
+        let has_stopped = tokio::select! {
+            changed = watermark.changed() => changed.is_err(),
+            changed = progress.changed() => changed.is_err(),
         };
-        if changed.is_err() {
+        if has_stopped {
             return;
         }
     }

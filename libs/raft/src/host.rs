@@ -8,8 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_runtime::Deps;
 use futures::future::BoxFuture;
-use openraft::error::{InitializeError, RaftError};
-use openraft::storage::RaftStateMachine;
+use openraft::errors::{InitializeError, RaftError};
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -19,21 +18,22 @@ use crate::group::{RaftGroup, ShardGroup, purge_to_watermark};
 use crate::ids::{GroupId, NodeAddr, ReplicaId};
 use crate::log::{CommittedIdStorage, GroupLog, LogLimits, LogStorage};
 use crate::machine::{StateMachine, StateMachineAdapter};
+use crate::openraft_machine::{BoxedMachine, GroupMachine};
 use crate::registry::{ReplicaRegistry, ReplicaSlotGuard};
-use crate::replica::{LeaderTransferTimeouts, Replica, ReplicaParts};
+use crate::replica::{Replica, ReplicaParts};
 use crate::shard::ShardMachine;
 use crate::store::LogStore;
 use crate::transport::{PeerClientFactory, Transport};
-use crate::types::{Raft, RaftTypeConfig};
+use crate::types::Raft;
 
 /// The limits and timeouts of a group. They must be the same on every replica.
 #[derive(Debug, Clone)]
 pub struct GroupOptions {
-    /// The heartbeat interval, which is also the timeout of one exchange with a replica.
+    /// The heartbeat interval, which is also the timeout of a heartbeat.
     pub heartbeat: Duration,
     /// Minimum election timeout.
     pub election_min: Duration,
-    /// Maximum election timeout. The actual one is chosen once per replica and start.
+    /// Maximum election timeout.
     pub election_max: Duration,
     /// Maximum size of a payload.
     pub payload_bytes_max: usize,
@@ -169,7 +169,8 @@ impl RaftHost {
             max_in_snapshot_log_to_keep: spec.options.kept_entries,
             ..config(&spec)
         };
-        let member = self.start(&spec, config, machine, reached, CommittedIdStorage::Kept).await?;
+        let member =
+            self.start(&spec, config, Box::new(machine), reached, CommittedIdStorage::Kept).await?;
         slot.fill(&member);
         let joined = self.join(&spec, &member).await;
         self.close_on_error(&member, joined).await?;
@@ -195,8 +196,9 @@ impl RaftHost {
             max_in_snapshot_log_to_keep: 0,
             ..config(&spec)
         };
-        let member =
-            self.start(&spec, config, machine, reached, CommittedIdStorage::NotNeeded).await?;
+        let member = self
+            .start(&spec, config, Box::new(machine), reached, CommittedIdStorage::NotNeeded)
+            .await?;
         slot.fill(&member);
         // A crash may have come between the watermark and the purge; openraft does not resume it.
         let unpurged = *watermark.borrow();
@@ -240,11 +242,11 @@ impl RaftHost {
         Ok(slot)
     }
 
-    async fn start<M: RaftStateMachine<RaftTypeConfig>>(
+    async fn start(
         &self,
         spec: &GroupSpec,
         config: Config,
-        machine: M,
+        machine: Box<dyn GroupMachine>,
         applied: watch::Receiver<u64>,
         committed: CommittedIdStorage,
     ) -> Result<Arc<Replica>, RaftGroupError> {
@@ -261,9 +263,15 @@ impl RaftHost {
         let log = GroupLog::open(Arc::clone(&self.store), group, limits)?;
         let storage = LogStorage::new(Arc::clone(&log), Some(applied.clone()), committed);
         let sent_bytes = self.sent_bytes.clone();
-        let network =
-            PeerClientFactory { transport: Arc::clone(&self.transport), group, sent_bytes };
-        let raft = Raft::new(spec.replica.0, Arc::new(config), network, storage, machine).await;
+        let network = PeerClientFactory {
+            transport: Arc::clone(&self.transport),
+            group,
+            clock: self.deps.clock.clone(),
+            sent_bytes,
+        };
+        let raft =
+            Raft::new(spec.replica.0, Arc::new(config), network, storage, BoxedMachine(machine))
+                .await;
         let raft =
             raft.map_err(|fatal| RaftGroupError::Stopped { group, reason: fatal.to_string() })?;
         let parts = ReplicaParts {
@@ -275,10 +283,7 @@ impl RaftHost {
             applied,
             proposals_max: options.proposals_max,
             transport: Arc::clone(&self.transport),
-            transfer_timeouts: LeaderTransferTimeouts {
-                heartbeat: options.heartbeat,
-                lease: options.election_max,
-            },
+            election_max: options.election_max,
             payload_bytes_max: options.payload_bytes_max,
             snapshot_bytes_max: options.snapshot_bytes_max,
         };
@@ -349,12 +354,10 @@ fn config(spec: &GroupSpec) -> Config {
         heartbeat_interval: millis(spec.options.heartbeat),
         election_timeout_min: millis(spec.options.election_min),
         election_timeout_max: millis(spec.options.election_max),
-        install_snapshot_timeout: 30_000,
         max_payload_entries: 256,
         // The lag at which `add_learner` considers a learner caught up.
         replication_lag_threshold: 64,
         purge_batch_size: 1,
-        snapshot_max_chunk_size: 1 << 20,
         ..Config::default()
     }
 }

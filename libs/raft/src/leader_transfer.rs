@@ -1,15 +1,11 @@
-//! Leader transfer, which openraft does not support. Followers refuse to vote during the lease of
-//! the leader, so the leader pauses its heartbeats for that long, and then the target starts an
-//! election.
-//!
-//! Proposals wait meanwhile. Otherwise, the other replica would be behind when it starts the
-//! election, and each append would renew the lease. If anything fails in between, the group is in
-//! the same state as after a slow leader.
+//! When to let openraft transfer leadership. A transfer that fails costs an election, so the target
+//! must be willing, and must have the whole log. Proposals wait meanwhile, so that it can catch up.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use openraft::error::{InitializeError, RaftError};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::{InitializeError, RaftError};
 
 use crate::error::RaftGroupError;
 use crate::ids::{NodeAddr, ReplicaId};
@@ -43,22 +39,6 @@ impl TransferFailures {
     }
 }
 
-/// Enables heartbeats again when the transfer ends or is cancelled.
-struct HeartbeatPauseGuard<'a>(&'a Replica);
-
-impl<'a> HeartbeatPauseGuard<'a> {
-    fn begin(member: &'a Replica) -> HeartbeatPauseGuard<'a> {
-        member.raft.runtime_config().heartbeat(false);
-        HeartbeatPauseGuard(member)
-    }
-}
-
-impl Drop for HeartbeatPauseGuard<'_> {
-    fn drop(&mut self) {
-        self.0.raft.runtime_config().heartbeat(true);
-    }
-}
-
 impl Replica {
     /// See [`RaftGroup::transfer_leadership`](crate::RaftGroup::transfer_leadership).
     pub(crate) async fn transfer_leadership(
@@ -73,10 +53,10 @@ impl Replica {
             return Err(RaftGroupError::NotLeader { group: self.group, leader: None });
         }
         // Check before blocking any proposals: the target may be down or shutting down.
-        if self.request_campaign(&addr, to, false).await != Some(true) {
+        if !self.can_lead(&addr, to).await {
             return Err(RaftGroupError::Members(format!("{to} cannot take over now")));
         }
-        let handed = self.clock.timeout(timeout, self.step_down_for(to, &addr)).await;
+        let handed = self.clock.timeout(timeout, self.step_down_for(to)).await;
         handed.unwrap_or_else(|| {
             let term = self.leadership().borrow().term;
             self.transfer_failures.lock().record(term, self.clock.monotonic());
@@ -84,47 +64,28 @@ impl Replica {
         })
     }
 
-    async fn step_down_for(&self, to: ReplicaId, addr: &NodeAddr) -> Result<(), RaftGroupError> {
+    async fn step_down_for(&self, to: ReplicaId) -> Result<(), RaftGroupError> {
         // Taking all permits waits for the proposals in flight, and blocks new ones.
         let all = u32::try_from(self.proposals_max).unwrap_or(u32::MAX);
         let paused = self.admission.acquire_many(all).await;
         let _paused = paused.map_err(|_| self.stopped_error("the replica was closed"))?;
         self.wait_until_replicated(to).await?;
-        let _reads = self.pause_reads().await;
-        let _silence = HeartbeatPauseGuard::begin(self);
-        self.clock.sleep(self.transfer_timeouts.lease).await;
-        let mut leadership = self.leadership();
-        loop {
-            if self.request_campaign(addr, to, true).await == Some(false) {
-                return Err(RaftGroupError::Members(format!("{to} cannot take over now")));
-            }
-            let changed = leadership.wait_for(|now| !now.is_leader);
-            match self.clock.timeout(self.transfer_timeouts.heartbeat, changed).await {
-                Some(Ok(_)) => return Ok(()),
-                Some(Err(_)) => return Err(self.stopped_error("the replica was closed")),
-                None => {}
-            }
-        }
+        self.raft
+            .trigger()
+            .transfer_leader(to.0)
+            .await
+            .map_err(|fatal| self.fatal_error(&fatal))?;
+        let ended = self.leadership().wait_for(|now| !now.is_leader).await.map(drop);
+        ended.map_err(|_| self.stopped_error("the replica was closed"))
     }
 
-    /// Asks the target to start an election `now`, or only whether it would. `None` if it does not
-    /// respond.
-    async fn request_campaign(&self, addr: &NodeAddr, to: ReplicaId, now: bool) -> Option<bool> {
-        let request = RaftRequest { to, call: RaftCall::Lead { now } }.encode();
+    async fn can_lead(&self, addr: &NodeAddr, to: ReplicaId) -> bool {
+        let request = RaftRequest { to, call: RaftCall::CanLead }.encode();
         let sent = self.transport.send(addr, self.group, request);
-        match self
-            .clock
-            .timeout(self.transfer_timeouts.lease, sent)
-            .await?
-            .and_then(RaftResponse::decode)
-        {
-            Ok(RaftResponse::Willing(willing)) => Some(willing),
-            Ok(_) => None,
-            Err(error) => {
-                tracing::debug!(group = %self.group, %error, "no response to a hand-over");
-                None
-            }
-        }
+        let response = self.clock.timeout(self.election_max, sent).await;
+        response.is_some_and(|sent| {
+            sent.and_then(RaftResponse::decode) == Ok(RaftResponse::Willing(true))
+        })
     }
 
     /// Waits until the other replica has everything that is in the log here.

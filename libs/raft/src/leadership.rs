@@ -1,9 +1,10 @@
 //! The leader of a group, as one of its replicas sees it.
 
-use openraft::metrics::RaftServerMetrics;
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::watch;
 
-use crate::ids::{NodeAddr, ReplicaId};
+use crate::ids::ReplicaId;
+use crate::types::Raft;
 
 /// Who leads a group, by the vote this replica has saved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -18,10 +19,8 @@ pub struct Leadership {
 }
 
 /// Keeps the published leadership up to date until the replica stops.
-pub(crate) async fn follow_leadership(
-    mut metrics: watch::Receiver<RaftServerMetrics<u64, NodeAddr>>,
-    leadership: watch::Sender<Leadership>,
-) {
+pub(crate) async fn follow_leadership(raft: &Raft, leadership: watch::Sender<Leadership>) {
+    let mut metrics = raft.server_metrics();
     loop {
         let now = {
             let metrics = metrics.borrow_and_update();

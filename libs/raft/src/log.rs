@@ -3,12 +3,13 @@
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
+use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use openraft::storage::{LogFlushed, RaftLogStorage};
+use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -19,7 +20,7 @@ use crate::ids::GroupId;
 use crate::runtime;
 use crate::store::keys::{self, MetaKey};
 use crate::store::{LogStore, SyncMode, WriteOp};
-use crate::types::{RaftEntry, RaftLogId, RaftTypeConfig, RaftVote, StorageError, StorageIOError};
+use crate::types::{RaftEntry, RaftLogId, RaftTypeConfig, RaftVote};
 
 /// The newest entries that all groups of a process keep in memory together, in bytes. Each gets an
 /// equal share.
@@ -219,14 +220,9 @@ impl GroupLog {
         Ok(())
     }
 
-    async fn truncate(self: &Arc<Self>, since: u64) -> Result<(), RaftGroupError> {
-        let last = match since.checked_sub(1) {
-            Some(index) => {
-                let kept = self.entries(index, since, None).await?;
-                kept.last().map(|entry| entry.log_id).or(self.purged())
-            }
-            None => None,
-        };
+    /// Deletes the entries after `last`.
+    async fn truncate(&self, last: Option<RaftLogId>) -> Result<(), RaftGroupError> {
+        let since = last.map_or(0, |last| last.index + 1);
         let start = keys::entry_key(self.group, since);
         let (_, end) = keys::group_range(self.group);
         self.store
@@ -309,7 +305,8 @@ pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<RaftEntry, RaftGroupErr
     Ok(entry)
 }
 
-/// The log storage that openraft's core owns.
+/// The log as openraft writes and reads it.
+#[derive(Clone)]
 pub(crate) struct LogStorage {
     log: Arc<GroupLog>,
     gate: Option<watch::Receiver<u64>>,
@@ -338,131 +335,95 @@ impl LogStorage {
     }
 }
 
-/// Reads a log on behalf of a replication task.
-pub(crate) struct LogReader(Arc<GroupLog>);
-
-fn read_error(error: RaftGroupError) -> StorageError {
-    StorageIOError::read_logs(&error).into()
-}
-
-fn write_error(error: RaftGroupError) -> StorageError {
-    StorageIOError::write_logs(&error).into()
-}
-
-async fn try_entries(
-    log: &Arc<GroupLog>,
-    range: impl RangeBounds<u64>,
-) -> Result<Vec<RaftEntry>, StorageError> {
-    let start = match range.start_bound() {
-        Bound::Included(start) => *start,
-        Bound::Excluded(start) => start.saturating_add(1),
-        Bound::Unbounded => 0,
-    };
-    let end = match range.end_bound() {
-        Bound::Included(end) => end.saturating_add(1),
-        Bound::Excluded(end) => *end,
-        Bound::Unbounded => u64::MAX,
-    };
-    log.entries(start, end, None).await.map_err(read_error)
-}
-
-impl RaftLogReader<RaftTypeConfig> for LogReader {
+impl RaftLogReader<RaftTypeConfig> for LogStorage {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<RaftEntry>, StorageError> {
-        try_entries(&self.0, (range.start_bound().cloned(), range.end_bound().cloned())).await
+    ) -> io::Result<Vec<RaftEntry>> {
+        let start = match range.start_bound() {
+            Bound::Included(start) => *start,
+            Bound::Excluded(start) => start.saturating_add(1),
+            Bound::Unbounded => 0,
+        };
+        let end = match range.end_bound() {
+            Bound::Included(end) => end.saturating_add(1),
+            Bound::Excluded(end) => *end,
+            Bound::Unbounded => u64::MAX,
+        };
+        self.log.entries(start, end, None).await.map_err(io::Error::other)
     }
 
     async fn limited_get_log_entries(
         &mut self,
         start: u64,
         end: u64,
-    ) -> Result<Vec<RaftEntry>, StorageError> {
-        let limit = Some(self.0.limits.replicate_bytes_max);
-        self.0.entries(start, end, limit).await.map_err(read_error)
+    ) -> io::Result<Vec<RaftEntry>> {
+        let limit = Some(self.log.limits.replicate_bytes_max);
+        self.log.entries(start, end, limit).await.map_err(io::Error::other)
     }
-}
 
-impl RaftLogReader<RaftTypeConfig> for LogStorage {
-    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: RB,
-    ) -> Result<Vec<RaftEntry>, StorageError> {
-        try_entries(&self.log, (range.start_bound().cloned(), range.end_bound().cloned())).await
+    async fn read_vote(&mut self) -> io::Result<Option<RaftVote>> {
+        self.log.store.vote(self.log.group).map_err(io::Error::other)
     }
 }
 
 impl RaftLogStorage<RaftTypeConfig> for LogStorage {
-    type LogReader = LogReader;
+    type LogReader = LogStorage;
 
-    async fn get_log_state(&mut self) -> Result<LogState<RaftTypeConfig>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypeConfig>> {
         let state = self.log.state.lock();
         Ok(LogState { last_purged_log_id: state.purged, last_log_id: state.last })
     }
 
-    async fn get_log_reader(&mut self) -> LogReader {
-        LogReader(Arc::clone(&self.log))
+    async fn get_log_reader(&mut self) -> LogStorage {
+        self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), StorageError> {
+    async fn save_vote(&mut self, vote: &RaftVote) -> io::Result<()> {
         let value = codec::frame(&codec::vote_to_msg(vote));
         let op = WriteOp::put_record(self.log.group, MetaKey::Vote, value);
         let written = self.log.store.write(vec![op], SyncMode::Yes).await;
-        written.map_err(|error| StorageIOError::write_vote(&error).into())
+        written.map_err(io::Error::other)
     }
 
-    async fn read_vote(&mut self) -> Result<Option<RaftVote>, StorageError> {
-        self.log
-            .store
-            .vote(self.log.group)
-            .map_err(|error| StorageIOError::read_vote(&error).into())
-    }
-
-    async fn save_committed(&mut self, committed: Option<RaftLogId>) -> Result<(), StorageError> {
+    async fn save_committed(&mut self, committed: Option<RaftLogId>) -> io::Result<()> {
         let (CommittedIdStorage::Kept, Some(id)) = (self.committed, committed) else {
             return Ok(());
         };
         let value = codec::frame(&codec::log_id_to_msg(id));
         let op = WriteOp::put_record(self.log.group, MetaKey::Committed, value);
-        self.log.store.write_unsynced(vec![op]).map_err(write_error)
+        self.log.store.write_unsynced(vec![op]).map_err(io::Error::other)
     }
 
-    async fn read_committed(&mut self) -> Result<Option<RaftLogId>, StorageError> {
+    async fn read_committed(&mut self) -> io::Result<Option<RaftLogId>> {
         match self.committed {
-            CommittedIdStorage::Kept => self.log.committed().map_err(read_error),
+            CommittedIdStorage::Kept => self.log.committed().map_err(io::Error::other),
             CommittedIdStorage::NotNeeded => Ok(None),
         }
     }
 
-    async fn append<I>(
-        &mut self,
-        entries: I,
-        done: LogFlushed<RaftTypeConfig>,
-    ) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, done: IOFlushed<RaftTypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<RaftEntry> = entries.into_iter().collect();
-        self.log.append(entries).await.map_err(write_error)?;
-        done.log_io_completed(Ok(()));
+        self.log.append(entries).await.map_err(io::Error::other)?;
+        done.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, since: RaftLogId) -> Result<(), StorageError> {
-        self.log.truncate(since.index).await.map_err(write_error)
+    async fn truncate_after(&mut self, last: Option<RaftLogId>) -> io::Result<()> {
+        self.log.truncate(last).await.map_err(io::Error::other)
     }
 
-    async fn purge(&mut self, upto: RaftLogId) -> Result<(), StorageError> {
+    async fn purge(&mut self, upto: RaftLogId) -> io::Result<()> {
         if let Some(gate) = &mut self.gate
             && gate.wait_for(|reached| *reached >= upto.index).await.is_err()
         {
-            return Err(write_error(RaftGroupError::Invalid(
-                "the state machine has stopped".to_owned(),
-            )));
+            return Err(io::Error::other("the state machine has stopped"));
         }
-        self.log.purge(upto).await.map_err(write_error)
+        self.log.purge(upto).await.map_err(io::Error::other)
     }
 }
 

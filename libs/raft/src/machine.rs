@@ -1,22 +1,21 @@
 //! In-memory state machines that are persisted as snapshots: the trait that users implement, and
 //! its adapter to openraft.
 
-use std::io::Cursor;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
-use openraft::storage::RaftStateMachine;
-use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use openraft::EntryPayload;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::error::RaftGroupError;
 use crate::ids::{GroupId, LogId};
+use crate::openraft_machine::{GroupMachine, PendingSnapshot};
 use crate::runtime;
 use crate::store::LogStore;
 use crate::types::{
-    ApplyResponse, LogCommand, RaftEntry, RaftLogId, RaftTypeConfig, Snapshot, SnapshotMeta,
-    StorageError, StorageIOError, StoredMembership,
+    ApplyResponse, LogCommand, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StoredMembership,
 };
 
 type SnapshotEncoder = Box<dyn FnOnce() -> Vec<u8> + Send + Sync>;
@@ -100,10 +99,8 @@ impl<S: StateMachine> StateMachineAdapter<S> {
         self.reached.subscribe()
     }
 
-    #[allow(clippy::result_large_err, reason = "what the traits of openraft return")]
-    fn apply_one(&mut self, entry: RaftEntry) -> Result<ApplyResponse, StorageError> {
-        let log_id = entry.log_id;
-        self.applied = Some(log_id);
+    fn apply_one(&mut self, entry: RaftEntry) -> Result<ApplyResponse, RaftGroupError> {
+        self.applied = Some(entry.log_id);
         let reply = match entry.payload {
             EntryPayload::Blank => ApplyResponse::none(),
             EntryPayload::Normal(command) => match command {
@@ -118,117 +115,63 @@ impl<S: StateMachine> StateMachineAdapter<S> {
                 ApplyResponse::none()
             }
         };
-        self.state.read().check().map_err(|error| StorageIOError::apply(log_id, &error))?;
+        self.state.read().check()?;
         Ok(reply)
     }
 }
 
-impl<S: StateMachine> RaftStateMachine<RaftTypeConfig> for StateMachineAdapter<S> {
-    type SnapshotBuilder = MachineSnapshotBuilder;
-
-    async fn applied_state(
-        &mut self,
-    ) -> Result<(Option<RaftLogId>, StoredMembership), StorageError> {
-        Ok((self.applied, self.membership.clone()))
+#[async_trait]
+impl<S: StateMachine> GroupMachine for StateMachineAdapter<S> {
+    fn applied_state(&self) -> (Option<RaftLogId>, StoredMembership) {
+        (self.applied, self.membership.clone())
     }
 
-    #[allow(clippy::result_large_err, reason = "what the traits of openraft return")]
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<ApplyResponse>, StorageError>
-    where
-        I: IntoIterator<Item = RaftEntry> + OptionalSend,
-        I::IntoIter: OptionalSend,
-    {
+    fn apply(&mut self, entries: Vec<RaftEntry>) -> Result<Vec<ApplyResponse>, RaftGroupError> {
         let replies = entries.into_iter().map(|entry| self.apply_one(entry)).collect();
         self.reached.send_replace(self.applied.map_or(0, |id| id.index));
         replies
     }
 
-    /// Captures the state here, between two applies. The builder encodes it and writes it to disk.
-    async fn get_snapshot_builder(&mut self) -> MachineSnapshotBuilder {
+    async fn prepare_snapshot(&self) -> PendingSnapshot {
+        let meta =
+            SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
         let state = Arc::clone(&self.state);
-        let meta = SnapshotMeta {
-            last_log_id: self.applied,
-            last_membership: self.membership.clone(),
-            snapshot_id: snapshot_id(self.applied),
-        };
-        MachineSnapshotBuilder {
-            store: Arc::clone(&self.store),
-            group: self.group,
-            saving: Arc::clone(&self.saving),
-            meta,
-            encoder: runtime::blocking(move || Ok(state.read().prepare_snapshot())).await,
-        }
+        let encoder = runtime::blocking(move || Ok(state.read().prepare_snapshot())).await;
+        let (store, group, saving) =
+            (Arc::clone(&self.store), self.group, Arc::clone(&self.saving));
+        Box::pin(async move {
+            let bytes = runtime::blocking(move || encoder.map(|encode| encode())).await?;
+            let _saving = saving.lock().await;
+            // A newer one may have been installed meanwhile.
+            let current = store.snapshot_meta(group)?.and_then(|meta| meta.last_log_id);
+            if current <= meta.last_log_id {
+                store.save_snapshot(group, &meta, &bytes).await?;
+            }
+            Ok(Snapshot { meta, snapshot: bytes.into() })
+        })
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), StorageError> {
-        let failed =
-            |error: RaftGroupError| StorageIOError::write_snapshot(Some(meta.signature()), &error);
+    async fn install_snapshot(&mut self, snapshot: Snapshot) -> Result<(), RaftGroupError> {
+        let Snapshot { meta, snapshot: bytes } = snapshot;
         let state = Arc::clone(&self.state);
-        let bytes = snapshot.into_inner();
         let restored = runtime::blocking(move || {
             let mut state = state.write();
             state.restore(&bytes)?;
             state.check().map(|()| bytes)
         });
-        let bytes = restored.await.map_err(failed)?;
+        let bytes = restored.await?;
         let saving = self.saving.lock().await;
-        self.store.save_snapshot(self.group, meta, &bytes).await.map_err(failed)?;
+        self.store.save_snapshot(self.group, &meta, &bytes).await?;
         drop(saving);
         self.applied = meta.last_log_id;
-        self.membership = meta.last_membership.clone();
+        self.membership = meta.last_membership;
         self.reached.send_replace(self.applied.map_or(0, |id| id.index));
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
+    async fn current_snapshot(&self) -> Result<Option<Snapshot>, RaftGroupError> {
         let (store, group) = (Arc::clone(&self.store), self.group);
-        let loaded = runtime::blocking(move || store.load_snapshot(group)).await;
-        let loaded = loaded.map_err(|error| StorageIOError::read_snapshot(None, &error))?;
-        Ok(loaded.map(|(meta, bytes)| Snapshot { meta, snapshot: Box::new(Cursor::new(bytes)) }))
-    }
-}
-
-/// Two snapshots with the same last entry have the same content.
-pub(crate) fn snapshot_id(last: Option<RaftLogId>) -> String {
-    last.map_or_else(|| "empty".to_owned(), |id| LogId::from(id).to_string())
-}
-
-/// Saves a state that was taken from a [`StateMachineAdapter`].
-pub(crate) struct MachineSnapshotBuilder {
-    store: Arc<LogStore>,
-    group: GroupId,
-    saving: Arc<tokio::sync::Mutex<()>>,
-    meta: SnapshotMeta,
-    encoder: Result<SnapshotEncoder, RaftGroupError>,
-}
-
-impl MachineSnapshotBuilder {
-    async fn build(&mut self) -> Result<Snapshot, RaftGroupError> {
-        let encode = std::mem::replace(&mut self.encoder, Ok(Box::new(Vec::new)))?;
-        let bytes = runtime::blocking(move || Ok(encode())).await?;
-        let saving = self.saving.lock().await;
-        // A newer one may have been installed meanwhile.
-        let current = self.store.snapshot_meta(self.group)?.and_then(|meta| meta.last_log_id);
-        if current <= self.meta.last_log_id {
-            self.store.save_snapshot(self.group, &self.meta, &bytes).await?;
-        }
-        drop(saving);
-        Ok(Snapshot { meta: self.meta.clone(), snapshot: Box::new(Cursor::new(bytes)) })
-    }
-}
-
-impl RaftSnapshotBuilder<RaftTypeConfig> for MachineSnapshotBuilder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
-        let signature = Some(self.meta.signature());
-        let built = self.build().await;
-        built.map_err(|error| StorageIOError::write_snapshot(signature, &error).into())
+        let loaded = runtime::blocking(move || store.load_snapshot(group)).await?;
+        Ok(loaded.map(|(meta, bytes)| Snapshot { meta, snapshot: bytes.into() }))
     }
 }

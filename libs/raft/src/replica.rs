@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_runtime::{Clock, Deps};
-use openraft::error::{
-    ChangeMembershipError, CheckIsLeaderError, ClientWriteError, Fatal, ForwardToLeader, RaftError,
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::{
+    ChangeMembershipError, ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError,
 };
-use openraft::{ChangeMembers, EntryPayload};
+use openraft::raft::{AppendEntriesRequest, AppendError};
+use openraft::{ChangeMembers, EntryPayload, Instant as _, ReadPolicy};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
@@ -24,10 +26,11 @@ use crate::ids::{GroupId, LogId, NodeAddr, ReplicaId};
 use crate::leader_transfer::TransferFailures;
 use crate::leadership::{Leadership, follow_leadership};
 use crate::log::GroupLog;
+use crate::snapshot_transfer::{SnapshotChunk, SnapshotReceiver};
 use crate::store::RemovedReplica;
 use crate::transport::Transport;
-use crate::types::{LogCommand, Raft, RaftEntry, RaftLogId};
-use crate::wire::{RaftCall, RaftRequest, RaftResponse, snapshot_response};
+use crate::types::{Fatal, LogCommand, Raft, RaftEntry, RaftLogId, RaftTypeConfig};
+use crate::wire::{RaftCall, RaftRequest, RaftResponse};
 
 /// A leader that has not reached a majority for this long is reported as none. Three elections fit
 /// into this time.
@@ -89,24 +92,15 @@ pub(crate) struct Replica {
     pub(crate) admission: Arc<Semaphore>,
     pub(crate) proposals_max: usize,
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) transfer_timeouts: LeaderTransferTimeouts,
+    pub(crate) election_max: Duration,
     pub(crate) transfer_failures: Mutex<TransferFailures>,
     /// Whether this replica may start elections. Locked while openraft is reconfigured.
     elections: Mutex<bool>,
     /// Set if the replica was removed from this disk before, and has been added again.
     removed: Option<RemovedReplica>,
     payload_bytes_max: usize,
-    snapshot_bytes_max: u64,
+    incoming_snapshot: Mutex<SnapshotReceiver>,
     rounds: ReadIndexRounds,
-}
-
-/// The timing of a leader transfer.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct LeaderTransferTimeouts {
-    /// The interval between two election attempts of the target.
-    pub(crate) heartbeat: Duration,
-    /// How long followers refuse to vote after they heard from the leader.
-    pub(crate) lease: Duration,
 }
 
 /// The arguments of [`Replica::new`].
@@ -119,7 +113,7 @@ pub(crate) struct ReplicaParts {
     pub(crate) applied: watch::Receiver<u64>,
     pub(crate) proposals_max: usize,
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) transfer_timeouts: LeaderTransferTimeouts,
+    pub(crate) election_max: Duration,
     pub(crate) payload_bytes_max: usize,
     pub(crate) snapshot_bytes_max: u64,
 }
@@ -138,8 +132,8 @@ impl Replica {
         let (sender, leadership) = watch::channel(Leadership::default());
         let (group, raft) = (parts.group, parts.raft.clone());
         deps.tasks.spawn(async move {
-            follow_leadership(raft.server_metrics(), sender).await;
-            log_exit(group, &raft.metrics().borrow().running_state);
+            follow_leadership(&raft, sender).await;
+            log_exit(group, &raft.metrics().borrow_watched().running_state);
         });
         let member = Arc::new(Replica {
             group: parts.group,
@@ -155,9 +149,9 @@ impl Replica {
             transfer_failures: Mutex::default(),
             elections: Mutex::new(true),
             removed: parts.removed,
-            transfer_timeouts: parts.transfer_timeouts,
+            election_max: parts.election_max,
             payload_bytes_max: parts.payload_bytes_max,
-            snapshot_bytes_max: parts.snapshot_bytes_max,
+            incoming_snapshot: Mutex::new(SnapshotReceiver::new(parts.snapshot_bytes_max)),
             rounds: ReadIndexRounds::default(),
         });
         if member.removed.is_some() {
@@ -190,7 +184,7 @@ impl Replica {
         self.leadership
             .has_changed()
             .is_err()
-            .then(|| ReplicaExit::from_result(&self.raft.metrics().borrow().running_state))
+            .then(|| ReplicaExit::from_result(&self.raft.metrics().borrow_watched().running_state))
     }
 
     pub(crate) fn applied(&self) -> watch::Receiver<u64> {
@@ -217,19 +211,13 @@ impl Replica {
         Ok(index)
     }
 
-    /// Blocks reads, because confirming leadership renews the lease that a leader transfer waits
-    /// out.
-    pub(crate) async fn pause_reads(&self) -> impl Sized + '_ {
-        self.rounds.ended.lock().await
-    }
-
     async fn confirm_leadership(&self) -> Result<u64, RaftGroupError> {
-        match self.raft.get_read_log_id().await {
-            Ok((read, _)) => Ok(read.map_or(0, |id| id.index)),
-            Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(forward))) => {
+        match self.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
+            Ok((read, _)) => Ok(read.index()),
+            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 Err(self.not_leader_error(forward))
             }
-            Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_))) => {
+            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
                 Err(RaftGroupError::NoQuorum { group: self.group })
             }
             Err(RaftError::Fatal(fatal)) => Err(self.fatal_error(&fatal)),
@@ -284,7 +272,7 @@ impl Replica {
 
     pub(crate) fn members(&self) -> GroupMembers {
         let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
         let decided = metrics.membership_config.log_id();
         let (index, term) = decided.map_or((0, 0), |id| (id.index, id.leader_id.term));
@@ -312,7 +300,7 @@ impl Replica {
         let has_it = |all: &BTreeMap<u64, Option<RaftLogId>>| {
             all.get(&id.0).is_some_and(|last| last.is_some_and(|last| last.index >= added))
         };
-        let seen = metrics.wait_for(|now| now.replication.as_ref().is_none_or(has_it)).await;
+        let seen = metrics.wait_until(|now| now.replication.as_ref().is_none_or(has_it)).await;
         match seen {
             Ok(now) if now.replication.is_some() => Ok(()),
             Ok(_) => Err(self.not_leader_error(ForwardToLeader::empty())),
@@ -335,7 +323,9 @@ impl Replica {
 
     async fn change_members<T>(
         &self,
-        change: impl Future<Output = Result<T, RaftError<u64, ClientWriteError<u64, NodeAddr>>>>,
+        change: impl Future<
+            Output = Result<T, RaftError<RaftTypeConfig, ClientWriteError<RaftTypeConfig>>>,
+        >,
     ) -> Result<(), RaftGroupError> {
         let result = ProposalTerm::current(self).wait_for(Box::pin(change)).await;
         match result.ok_or(RaftGroupError::Unconfirmed { group: self.group })? {
@@ -355,20 +345,22 @@ impl Replica {
         if !self.is_caught_up() {
             return Err(RaftGroupError::LogMissing(self.group));
         }
-        self.raft.trigger().elect().await.map_err(|fatal| self.fatal_error(&fatal))
+        self.raft.trigger().elect(false).await.map_err(|fatal| self.fatal_error(&fatal))
     }
 
     pub(crate) fn status(&self) -> GroupStatus {
         let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         let replicated = metrics.replication.iter().flatten();
+        let is_sole_voter = metrics.membership_config.voter_ids().eq([self.replica.0]);
+        let is_acked = metrics
+            .last_quorum_acked
+            .is_some_and(|at| at.into_inner().elapsed() <= QUORUM_ACK_TIMEOUT);
         GroupStatus {
             group: self.group,
             replica: self.replica,
             leadership: *self.leadership.borrow(),
-            has_quorum_ack: metrics
-                .millis_since_quorum_ack
-                .is_some_and(|millis| u128::from(millis) <= QUORUM_ACK_TIMEOUT.as_millis()),
+            has_quorum_ack: is_acked || (is_sole_voter && metrics.state.is_leader()),
             last_index: metrics.last_log_index,
             applied_index: *self.applied.borrow(),
             purged: self.log.purged().map(LogId::from),
@@ -390,35 +382,53 @@ impl Replica {
             let (group, found) = (self.group, self.replica);
             return Err(RaftGroupError::WrongReplica { group, wanted: to, found });
         }
+        let is_willing = || *self.elections.lock() && self.is_caught_up();
+        let fatal = |fatal: Fatal| self.fatal_error(&fatal);
         let response = match call {
-            RaftCall::Append(append) => {
-                self.raft.append_entries(append).await.map(RaftResponse::Append).map_err(into_fatal)
-            }
+            RaftCall::Append(append) => self.append(append).await?,
             RaftCall::Vote(_) if !self.is_caught_up() => {
                 return Err(RaftGroupError::LogMissing(self.group));
             }
             RaftCall::Vote(vote) => {
-                self.raft.vote(vote).await.map(RaftResponse::Vote).map_err(into_fatal)
+                RaftResponse::Vote(self.raft.vote(vote).await.map_err(into_fatal).map_err(fatal)?)
             }
-            RaftCall::Lead { now } => {
-                let willing = *self.elections.lock() && self.is_caught_up();
-                match now && willing {
-                    true => self.raft.trigger().elect().await,
-                    false => Ok(()),
-                }
-                .map(|()| RaftResponse::Willing(willing))
+            RaftCall::CanLead => RaftResponse::Willing(is_willing()),
+            RaftCall::Lead(_) if !is_willing() => RaftResponse::Willing(false),
+            RaftCall::Lead(Some(transfer)) => {
+                let accepted = self.raft.handle_transfer_leader(transfer).await.map_err(fatal)?;
+                RaftResponse::Willing(accepted.is_ok())
             }
-            RaftCall::Snapshot(chunk) => {
-                let end = chunk.offset.saturating_add(chunk.data.len() as u64);
-                if end > self.snapshot_bytes_max {
-                    return Err(RaftGroupError::Invalid(format!(
-                        "the snapshot is too large: {end} bytes"
-                    )));
-                }
-                snapshot_response(self.raft.install_snapshot(chunk).await)
-            }
+            RaftCall::Lead(None) => self.elect().await.map(|()| RaftResponse::Willing(true))?,
+            RaftCall::Snapshot(chunk) => self.receive_snapshot(chunk).await?,
         };
-        response.map(|response| response.encode()).map_err(|fatal| self.fatal_error(&fatal))
+        Ok(response.encode())
+    }
+
+    async fn append(
+        &self,
+        request: AppendEntriesRequest<RaftTypeConfig>,
+    ) -> Result<RaftResponse, RaftGroupError> {
+        let last = request.last_log_id();
+        match self.raft.append_entries(request).await {
+            Ok(Ok(accepted)) if accepted >= last => Ok(RaftResponse::Appended),
+            Ok(Ok(_)) => Err(RaftGroupError::Invalid("not all entries were appended".to_owned())),
+            Ok(Err(AppendError::Conflict { .. })) => Ok(RaftResponse::Conflict),
+            Ok(Err(AppendError::HigherVote(vote))) => Ok(RaftResponse::HigherVote(vote)),
+            Err(error) => Err(self.fatal_error(&into_fatal(error))),
+        }
+    }
+
+    async fn receive_snapshot(&self, chunk: SnapshotChunk) -> Result<RaftResponse, RaftGroupError> {
+        let (vote, metrics) = (chunk.vote, self.raft.server_metrics());
+        let own_vote = metrics.borrow_watched().vote;
+        // A former leader must not disturb the transfer of the current one.
+        if own_vote > vote {
+            return Ok(RaftResponse::Snapshot(own_vote));
+        }
+        let whole = self.incoming_snapshot.lock().add(chunk)?;
+        let Some(snapshot) = whole else { return Ok(RaftResponse::Snapshot(own_vote)) };
+        let installed = self.raft.install_full_snapshot(vote, snapshot).await;
+        Ok(RaftResponse::Snapshot(installed.map_err(|fatal| self.fatal_error(&fatal))?.vote))
     }
 
     pub(crate) async fn shutdown(&self) {
@@ -433,35 +443,35 @@ impl Replica {
     }
 
     fn stop_reason(&self) -> String {
-        match &self.raft.metrics().borrow().running_state {
+        match &self.raft.metrics().borrow_watched().running_state {
             Ok(()) => "the replica is stopping".to_owned(),
             Err(fatal) => fatal.to_string(),
         }
     }
 
-    pub(crate) fn fatal_error(&self, fatal: &Fatal<u64>) -> RaftGroupError {
+    pub(crate) fn fatal_error(&self, fatal: &Fatal) -> RaftGroupError {
         self.stopped_error(fatal)
     }
 
-    fn not_leader_error(&self, forward: ForwardToLeader<u64, NodeAddr>) -> RaftGroupError {
+    fn not_leader_error(&self, forward: ForwardToLeader<RaftTypeConfig>) -> RaftGroupError {
         let leader = forward.leader_id.map(ReplicaId).zip(forward.leader_node);
         RaftGroupError::NotLeader { group: self.group, leader }
     }
 
-    fn write_error(&self, error: ClientWriteError<u64, NodeAddr>) -> RaftGroupError {
+    fn write_error(&self, error: ClientWriteError<RaftTypeConfig>) -> RaftGroupError {
         match error {
-            ClientWriteError::ForwardToLeader(forward) => self.not_leader_error(forward),
+            ClientWriteError::ForwardToLeader(forward)
+            | ClientWriteError::LogEntryDiscarded(forward) => self.not_leader_error(forward),
             ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => {
                 RaftGroupError::Members("another change is in progress".to_owned())
             }
-            ClientWriteError::ChangeMembershipError(error) => {
-                RaftGroupError::Members(error.to_string())
-            }
+            ClientWriteError::ChangeMembershipError(_)
+            | ClientWriteError::PreconditionFailed(_) => RaftGroupError::Members(error.to_string()),
         }
     }
 }
 
-fn into_fatal(error: RaftError<u64>) -> Fatal<u64> {
+fn into_fatal(error: RaftError<RaftTypeConfig>) -> Fatal {
     match error {
         RaftError::Fatal(fatal) => fatal,
         RaftError::APIError(never) => match never {},
@@ -484,7 +494,7 @@ async fn enable_elections_when_caught_up(raft: Raft, member: Weak<Replica>) {
     let mut log = raft.data_metrics();
     loop {
         // Marked before the check, so that any later change wakes this loop.
-        log.mark_unchanged();
+        drop(log.borrow_and_update());
         let Some(member) = member.upgrade() else { return };
         if member.is_caught_up() {
             let elections = member.elections.lock();

@@ -23,8 +23,8 @@ use crate::wire::MESSAGE_BYTES_MAX;
 /// The size of a message in addition to its content.
 const FRAMING_BYTES: usize = 1 << 10;
 
-/// How long a message may take: enough for the largest entry over a slow link. openraft waits for a
-/// shorter time and sends again, but these messages are small.
+/// How long a message may take: enough for the largest entry over a slow link. Heartbeats and
+/// votes are given up sooner.
 pub const MESSAGE_DEADLINE: Duration = Duration::from_secs(30);
 
 /// Finds the `host:port` of a replica's node, if it is known now.

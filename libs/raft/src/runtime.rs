@@ -1,11 +1,13 @@
 //! Threads and tasks: the log writer, blocking reads of the database, and the runtime and RNG of
 //! openraft. In a simulation, all of them belong to the simulated process.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use clew_runtime::{Process, Rng, process};
-use openraft::{AsyncRuntime, OptionalSend, TokioInstant, TokioRuntime};
-use rand_core::RngCore;
+use openraft::{AsyncRuntime, OptionalSend};
+use openraft_rt_tokio::{TokioInstant, TokioRuntime};
+use rand_core::TryRng;
 
 use crate::error::RaftGroupError;
 
@@ -47,8 +49,8 @@ pub(crate) fn detach(future: impl Future<Output = ()> + Send + 'static) {
 
 /// The runtime of openraft: tokio, except that tasks and randomness belong to the current process,
 /// which may be simulated.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct RaftRuntime;
+#[derive(Debug)]
+pub(crate) struct RaftRuntime(TokioRuntime);
 
 impl AsyncRuntime for RaftRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
@@ -59,9 +61,18 @@ impl AsyncRuntime for RaftRuntime {
     type Timeout<R, T: Future<Output = R> + OptionalSend> =
         <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = ElectionRng;
-    type OneshotSender<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotSender<T>;
-    type OneshotReceiverError = <TokioRuntime as AsyncRuntime>::OneshotReceiverError;
-    type OneshotReceiver<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotReceiver<T>;
+    type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
+    type Watch = <TokioRuntime as AsyncRuntime>::Watch;
+    type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
+    type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
+
+    fn new(threads: usize) -> RaftRuntime {
+        RaftRuntime(TokioRuntime::new(threads))
+    }
+
+    fn block_on<F: Future<Output = T>, T>(&mut self, future: F) -> T {
+        self.0.block_on(future)
+    }
 
     fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
     where
@@ -100,33 +111,23 @@ impl AsyncRuntime for RaftRuntime {
     fn thread_rng() -> ElectionRng {
         ElectionRng(Process::current().map_or_else(Rng::from_os, |process| process.rng()))
     }
-
-    fn oneshot<T: OptionalSend>() -> (Self::OneshotSender<T>, Self::OneshotReceiver<T>) {
-        TokioRuntime::oneshot()
-    }
 }
 
-/// The RNG with which openraft chooses an election timeout, once per replica and start.
+/// The RNG with which openraft chooses its election timeouts.
 pub(crate) struct ElectionRng(Rng);
 
-impl RngCore for ElectionRng {
-    fn next_u32(&mut self) -> u32 {
-        u32::try_from(self.0.next_u64() >> 32).unwrap_or(u32::MAX)
+impl TryRng for ElectionRng {
+    type Error = Infallible;
+
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        Ok(u32::try_from(self.0.next_u64() >> 32).unwrap_or(u32::MAX))
     }
 
-    fn next_u64(&mut self) -> u64 {
-        self.0.next_u64()
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        Ok(self.0.next_u64())
     }
 
-    fn fill_bytes(&mut self, dest: &mut [u8]) {
-        for chunk in dest.chunks_mut(8) {
-            let random = self.0.next_u64().to_le_bytes();
-            chunk.iter_mut().zip(random).for_each(|(to, from)| *to = from);
-        }
-    }
-
-    fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), rand_core::Error> {
-        self.fill_bytes(dest);
-        Ok(())
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
+        rand_core::utils::fill_bytes_via_next_word(bytes, || self.try_next_u64())
     }
 }

@@ -7,25 +7,23 @@
 //! applied entry, so it must contain the members at the watermark. With the current members, a
 //! follower that installs it and then receives the entries in between would count wrong majorities.
 
-use std::io::Cursor;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use clew_model::inject_bug;
-use openraft::storage::RaftStateMachine;
-use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use openraft::EntryPayload;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::codec::{self, LogIdMsg, StoredMembershipMsg};
 use crate::error::RaftGroupError;
 use crate::ids::{GroupId, LogId};
-use crate::machine::snapshot_id;
+use crate::openraft_machine::{GroupMachine, PendingSnapshot};
 use crate::store::keys::MetaKey;
 use crate::store::{LogStore, SyncMode, WriteOp};
 use crate::types::{
-    ApplyResponse, LogCommand, RaftEntry, RaftLogId, RaftTypeConfig, Snapshot, SnapshotMeta,
-    StorageError, StorageIOError, StoredMembership,
+    ApplyResponse, LogCommand, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StoredMembership,
 };
 
 /// The applied index, watermark and memberships of a shard replica.
@@ -102,9 +100,8 @@ impl ShardState {
         let meta = SnapshotMeta {
             last_log_id: state.applied,
             last_membership: state.current_membership(),
-            snapshot_id: snapshot_id(state.applied),
         };
-        Some(Snapshot { meta, snapshot: Box::new(Cursor::new(state.encode())) })
+        Some(Snapshot { meta, snapshot: state.encode().into() })
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -191,75 +188,46 @@ impl ShardMachine {
     }
 }
 
-impl RaftStateMachine<RaftTypeConfig> for ShardMachine {
-    type SnapshotBuilder = WatermarkSnapshot;
-
-    async fn applied_state(
-        &mut self,
-    ) -> Result<(Option<RaftLogId>, StoredMembership), StorageError> {
+#[async_trait]
+impl GroupMachine for ShardMachine {
+    fn applied_state(&self) -> (Option<RaftLogId>, StoredMembership) {
         let state = self.state.read();
-        Ok((state.applied, state.current_membership()))
+        (state.applied, state.current_membership())
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<ApplyResponse>, StorageError>
-    where
-        I: IntoIterator<Item = RaftEntry> + OptionalSend,
-        I::IntoIter: OptionalSend,
-    {
+    fn apply(&mut self, entries: Vec<RaftEntry>) -> Result<Vec<ApplyResponse>, RaftGroupError> {
         let replies = {
             let mut state = self.state.write();
             entries.into_iter().map(|entry| state.apply(entry)).collect()
         };
         // A crash may lose it: the entries are applied again then.
-        let queued = self.store.write_unsynced(vec![self.save()]);
-        queued.map_err(|error| StorageIOError::write_state_machine(&error))?;
+        self.store.write_unsynced(vec![self.save()])?;
         self.publish();
         Ok(replies)
     }
 
-    async fn get_snapshot_builder(&mut self) -> WatermarkSnapshot {
-        WatermarkSnapshot(self.state.read().snapshot())
+    async fn prepare_snapshot(&self) -> PendingSnapshot {
+        let snapshot = self.state.read().snapshot();
+        let missing = || RaftGroupError::corrupt("shard state", "purged without a watermark");
+        Box::pin(std::future::ready(snapshot.ok_or_else(missing)))
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), StorageError> {
-        let failed =
-            |error: RaftGroupError| StorageIOError::write_snapshot(Some(meta.signature()), &error);
-        let state = ShardState::decode(snapshot.into_inner().into()).map_err(failed)?;
+    async fn install_snapshot(&mut self, snapshot: Snapshot) -> Result<(), RaftGroupError> {
+        let (meta, state) = (snapshot.meta, ShardState::decode(snapshot.snapshot)?);
         if state.applied != meta.last_log_id || state.current_membership() != meta.last_membership {
-            return Err(failed(RaftGroupError::corrupt(
+            return Err(RaftGroupError::corrupt(
                 "shard state",
                 "it does not match its description",
-            ))
-            .into());
+            ));
         }
         *self.state.write() = state;
-        self.store.write(vec![self.save()], SyncMode::Yes).await.map_err(failed)?;
+        self.store.write(vec![self.save()], SyncMode::Yes).await?;
         self.publish();
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
+    async fn current_snapshot(&self) -> Result<Option<Snapshot>, RaftGroupError> {
         Ok(self.state.read().snapshot())
-    }
-}
-
-/// The snapshot at the watermark, taken between two applies.
-pub(crate) struct WatermarkSnapshot(Option<Snapshot>);
-
-impl RaftSnapshotBuilder<RaftTypeConfig> for WatermarkSnapshot {
-    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
-        self.0.take().ok_or_else(|| {
-            let error = RaftGroupError::corrupt("shard state", "purged without a watermark");
-            StorageIOError::read_snapshot(None, &error).into()
-        })
     }
 }
 

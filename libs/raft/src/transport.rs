@@ -1,31 +1,25 @@
 //! How replicas reach each other: an interface that moves opaque bytes, and the network of openraft
 //! on top of it.
-//!
-//! openraft gives an append the time of one heartbeat interval, and then sends it again. An entry
-//! that takes longer, because it is large or the link or the other disk is slow, would be sent
-//! forever and never arrive. So an append continues after openraft has given up on it, and the next
-//! one waits for its result ([`PeerClient::append_entries`]). In the meantime, an empty append
-//! tells the follower that the leader is alive.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use openraft::RaftNetworkFactory;
-use openraft::error::{InstallSnapshotError, RPCError, RaftError, RemoteError, Unreachable};
-use openraft::network::{Backoff, RPCOption, RaftNetwork};
+use clew_runtime::Clock;
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use prometheus::IntCounter;
-use tokio::sync::oneshot;
 
 use crate::error::RaftGroupError;
 use crate::ids::{GroupId, NodeAddr, ReplicaId};
-use crate::runtime;
-use crate::types::{RaftLogId, RaftTypeConfig, RaftVote};
+use crate::snapshot_transfer::split_snapshot;
+use crate::types::{RaftTypeConfig, RaftVote, Snapshot};
 use crate::wire::{RaftCall, RaftRequest, RaftResponse};
 
 /// The backoff after a failed call: one heartbeat, so that the peer is reached again before it
@@ -66,6 +60,7 @@ impl Transport for NoPeers {
 pub(crate) struct PeerClientFactory {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) group: GroupId,
+    pub(crate) clock: Clock,
     pub(crate) sent_bytes: IntCounter,
 }
 
@@ -78,7 +73,7 @@ impl RaftNetworkFactory<RaftTypeConfig> for PeerClientFactory {
             group: self.group,
             replica: ReplicaId(target),
             addr: addr.clone(),
-            in_flight: None,
+            clock: self.clock.clone(),
             sent_bytes: self.sent_bytes.clone(),
         }
     }
@@ -90,143 +85,119 @@ pub(crate) struct PeerClient {
     group: GroupId,
     replica: ReplicaId,
     addr: NodeAddr,
-    /// An append with entries that has no response yet.
-    in_flight: Option<InFlightAppend>,
+    clock: Clock,
     sent_bytes: IntCounter,
 }
 
-struct InFlightAppend {
-    vote: RaftVote,
-    previous: Option<RaftLogId>,
-    last: Option<RaftLogId>,
-    response: oneshot::Receiver<Result<RaftResponse, RaftGroupError>>,
-}
-
-impl InFlightAppend {
-    /// Whether the response to this append also applies to `request`.
-    fn covers_request(&self, request: &AppendEntriesRequest<RaftTypeConfig>) -> bool {
-        self.vote == request.vote && self.previous == request.prev_log_id
-    }
-}
-
-type CallError<E> = RPCError<u64, NodeAddr, RaftError<u64, E>>;
+type CallError = RPCError<RaftTypeConfig>;
 
 impl PeerClient {
-    fn encode(&self, call: RaftCall) -> Bytes {
+    async fn call(&self, call: RaftCall) -> Result<RaftResponse, CallError> {
         let request = RaftRequest { to: self.replica, call }.encode();
         self.sent_bytes.inc_by(request.len() as u64);
-        request
+        let sent = self.transport.send(&self.addr, self.group, request).await;
+        sent.and_then(RaftResponse::decode)
+            .map_err(|error| self.unreachable_error(&error.to_string()))
     }
 
-    async fn call(&self, call: RaftCall) -> Result<RaftResponse, RaftGroupError> {
-        let request = self.encode(call);
-        RaftResponse::decode(self.transport.send(&self.addr, self.group, request).await?)
-    }
-
-    /// Starts a call that continues even if the receiver is dropped.
-    fn start_call(
+    /// openraft leaves timeouts to the network, and sends no heartbeat while one is unanswered.
+    async fn call_in_time(
         &self,
         call: RaftCall,
-    ) -> oneshot::Receiver<Result<RaftResponse, RaftGroupError>> {
-        let request = self.encode(call);
-        let (transport, addr, group) = (self.transport.clone(), self.addr.clone(), self.group);
-        let (done, response) = oneshot::channel();
-        runtime::detach(async move {
-            let sent = transport.send(&addr, group, request).await;
-            // The receiver may have been dropped.
-            let _ = done.send(sent.and_then(RaftResponse::decode));
-        });
-        response
-    }
-
-    /// Waits for the append in flight, which continues if this future is dropped.
-    async fn wait(&mut self) -> Option<(Option<RaftLogId>, Result<RaftResponse, RaftGroupError>)> {
-        let in_flight = self.in_flight.as_mut()?;
-        let response = (&mut in_flight.response).await;
-        let last = in_flight.last;
-        self.in_flight = None;
-        Some((last, response.unwrap_or(Err(RaftGroupError::Closed))))
+        option: RPCOption,
+    ) -> Result<RaftResponse, CallError> {
+        let response = self.clock.timeout(option.hard_ttl(), self.call(call)).await;
+        response.unwrap_or_else(|| Err(self.unreachable_error("it did not respond in time")))
     }
 
     /// Every failure counts as unreachable: openraft repeats other kinds without a pause.
-    fn unreachable_error<E: std::error::Error>(&self, error: &RaftGroupError) -> CallError<E> {
-        tracing::debug!(group = %self.group, replica = %self.replica, %error, "a peer failed");
-        RPCError::Unreachable(Unreachable::new(error))
+    fn unreachable_error(&self, error: &str) -> CallError {
+        tracing::debug!(group = %self.group, replica = %self.replica, error, "a peer failed");
+        RPCError::Unreachable(Unreachable::from_string(error))
     }
 
-    fn unexpected_response<E: std::error::Error>(&self) -> CallError<E> {
-        self.unreachable_error(&RaftGroupError::corrupt("answer", "it belongs to another request"))
+    fn unexpected_response(&self) -> CallError {
+        self.unreachable_error("its response does not fit the request")
     }
 }
 
-impl RaftNetwork<RaftTypeConfig> for PeerClient {
+impl RaftNetworkV2<RaftTypeConfig> for PeerClient {
+    type SnapshotData = Bytes;
+
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<RaftTypeConfig>,
-        _: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, CallError<openraft::error::Infallible>> {
-        let wanted = request.entries.last().map(|entry| entry.log_id);
-        match self.in_flight.take().filter(|in_flight| in_flight.covers_request(&request)) {
-            Some(in_flight) => {
-                self.in_flight = Some(in_flight);
-                let alive = AppendEntriesRequest { entries: Vec::new(), ..request };
-                drop(self.start_call(RaftCall::Append(alive)));
+        option: RPCOption,
+    ) -> Result<AppendResult<RaftTypeConfig>, CallError> {
+        let (previous, last) = (request.prev_log_id, request.last_log_id());
+        // Entries may take longer than a heartbeat, if they are large or the other disk is slow.
+        // With its timeout, they would be sent for ever and never arrive.
+        let response = match request.entries.is_empty() {
+            true => self.call_in_time(RaftCall::Append(request), option).await?,
+            false => self.call(RaftCall::Append(request)).await?,
+        };
+        match (response, previous) {
+            (RaftResponse::Appended, _) => Ok(Ok(last)),
+            (RaftResponse::Conflict, Some(log_id)) => {
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
             }
-            None if wanted.is_none() => {
-                return match self.call(RaftCall::Append(request)).await {
-                    Ok(RaftResponse::Append(response)) => Ok(response),
-                    Ok(_) => Err(self.unexpected_response()),
-                    Err(error) => Err(self.unreachable_error(&error)),
-                };
-            }
-            None => {
-                let (vote, previous) = (request.vote, request.prev_log_id);
-                let response = self.start_call(RaftCall::Append(request));
-                self.in_flight = Some(InFlightAppend { vote, previous, last: wanted, response });
-            }
-        }
-        match self.wait().await {
-            Some((last, Ok(RaftResponse::Append(response)))) => Ok(match response {
-                // It may have carried fewer entries than are wanted by now.
-                AppendEntriesResponse::Success if wanted.is_some() && last != wanted => {
-                    AppendEntriesResponse::PartialSuccess(last.min(wanted))
-                }
-                other => other,
-            }),
-            Some((_, Ok(_))) | None => Err(self.unexpected_response()),
-            Some((_, Err(error))) => Err(self.unreachable_error(&error)),
+            (RaftResponse::HigherVote(vote), _) => Ok(Err(AppendError::HigherVote(vote))),
+            _ => Err(self.unexpected_response()),
         }
     }
 
-    async fn install_snapshot(
+    async fn full_snapshot(
         &mut self,
-        request: InstallSnapshotRequest<RaftTypeConfig>,
+        vote: RaftVote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
-    ) -> Result<InstallSnapshotResponse<u64>, CallError<InstallSnapshotError>> {
-        match self.call(RaftCall::Snapshot(request)).await {
-            Ok(RaftResponse::Snapshot(Ok(response))) => Ok(response),
-            Ok(RaftResponse::Snapshot(Err(error))) => {
-                let error = RaftError::APIError(error);
-                Err(RPCError::RemoteError(RemoteError::new(self.replica.0, error)))
+    ) -> Result<SnapshotResponse<RaftTypeConfig>, StreamingError<RaftTypeConfig>> {
+        let send = async {
+            let mut vote_there = vote;
+            for chunk in split_snapshot(vote, &snapshot) {
+                match self.call(RaftCall::Snapshot(chunk)).await? {
+                    RaftResponse::Snapshot(higher) if higher > vote => return Ok(higher),
+                    RaftResponse::Snapshot(other) => vote_there = other,
+                    _ => return Err(self.unexpected_response()),
+                }
             }
-            Ok(_) => Err(self.unexpected_response()),
-            Err(error) => Err(self.unreachable_error(&error)),
+            Ok(vote_there)
+        };
+        tokio::select! {
+            biased;
+            closed = cancel => Err(closed.into()),
+            sent = send => Ok(SnapshotResponse::new(sent?)),
         }
     }
 
     async fn vote(
         &mut self,
-        request: VoteRequest<u64>,
-        _: RPCOption,
-    ) -> Result<VoteResponse<u64>, CallError<openraft::error::Infallible>> {
-        match self.call(RaftCall::Vote(request)).await {
-            Ok(RaftResponse::Vote(response)) => Ok(response),
-            Ok(_) => Err(self.unexpected_response()),
-            Err(error) => Err(self.unreachable_error(&error)),
+        request: VoteRequest<RaftTypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<RaftTypeConfig>, CallError> {
+        match self.call_in_time(RaftCall::Vote(request), option).await? {
+            RaftResponse::Vote(response) => Ok(response),
+            _ => Err(self.unexpected_response()),
         }
     }
 
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(RETRY_DELAY))
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<RaftTypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<RaftTypeConfig>, CallError> {
+        // The other voters learn of the transfer from the request for their vote.
+        if *request.to_node_id() != self.replica.0 {
+            return Ok(Ok(()));
+        }
+        match self.call_in_time(RaftCall::Lead(Some(request)), option).await? {
+            RaftResponse::Willing(true) => Ok(Ok(())),
+            _ => Err(self.unreachable_error("it cannot take over now")),
+        }
+    }
+
+    fn backoff(&self) -> Option<Backoff> {
+        Some(Backoff::new(std::iter::repeat(RETRY_DELAY)))
     }
 }

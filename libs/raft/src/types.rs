@@ -5,9 +5,10 @@ use std::any::Any;
 use std::fmt;
 
 use bytes::Bytes;
-use openraft::CommittedLeaderId;
+use openraft::EntryPayload;
 
 use crate::ids::{LogId, NodeAddr, ReplicaId};
+use crate::openraft_machine::BoxedMachine;
 use crate::runtime::RaftRuntime;
 
 openraft::declare_raft_types!(
@@ -17,21 +18,24 @@ openraft::declare_raft_types!(
         R = ApplyResponse,
         NodeId = u64,
         Node = NodeAddr,
-        Entry = openraft::Entry<RaftTypeConfig>,
-        SnapshotData = std::io::Cursor<Vec<u8>>,
         AsyncRuntime = RaftRuntime,
 );
 
-pub(crate) type Raft = openraft::Raft<RaftTypeConfig>;
-pub(crate) type RaftEntry = openraft::Entry<RaftTypeConfig>;
-pub(crate) type RaftLogId = openraft::LogId<u64>;
-pub(crate) type RaftVote = openraft::Vote<u64>;
+type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
+
+pub(crate) type Raft = openraft::Raft<RaftTypeConfig, BoxedMachine>;
+pub(crate) type RaftEntry = openraft::Entry<LeaderId, EntryPayload<LogCommand, RaftMembership>>;
+pub(crate) type RaftLogId = openraft::LogId<LeaderId>;
+pub(crate) type RaftVote = openraft::Vote<LeaderId>;
 pub(crate) type RaftMembership = openraft::Membership<u64, NodeAddr>;
-pub(crate) type StoredMembership = openraft::StoredMembership<u64, NodeAddr>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, NodeAddr>;
-pub(crate) type Snapshot = openraft::Snapshot<RaftTypeConfig>;
-pub(crate) type StorageError = openraft::StorageError<u64>;
-pub(crate) type StorageIOError = openraft::StorageIOError<u64>;
+pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, RaftMembership>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, RaftMembership>;
+pub(crate) type Snapshot = openraft::Snapshot<LeaderId, RaftMembership, Bytes>;
+pub(crate) type Fatal = openraft::errors::Fatal<RaftTypeConfig>;
+
+pub(crate) fn raft_log_id(term: u64, leader: u64, index: u64) -> RaftLogId {
+    RaftLogId::new(LeaderId { term, node_id: leader }, index)
+}
 
 /// What an entry asks the state machine to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +44,16 @@ pub(crate) enum LogCommand {
     Data(Bytes),
     /// Everything up to this entry is in flushed objects.
     Flushed(LogId),
+}
+
+/// For the logs of openraft, which must not show the data.
+impl fmt::Display for LogCommand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            LogCommand::Data(data) => write!(f, "{} bytes", data.len()),
+            LogCommand::Flushed(upto) => write!(f, "flushed up to {upto}"),
+        }
+    }
 }
 
 /// The state machine's response, its type erased on the way through openraft.
@@ -73,6 +87,6 @@ impl From<RaftLogId> for LogId {
 
 impl From<LogId> for RaftLogId {
     fn from(id: LogId) -> RaftLogId {
-        RaftLogId::new(CommittedLeaderId::new(id.term, id.replica.0), id.index)
+        raft_log_id(id.term, id.replica.0, id.index)
     }
 }

@@ -2,16 +2,13 @@
 //! transport moves them as opaque bytes.
 
 use bytes::{Buf, Bytes};
-use openraft::error::{InstallSnapshotError, RaftError, SnapshotMismatch};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use prost::Message;
 
 use crate::codec::{self, EntryMsg, LogIdMsg, SnapshotMetaMsg, VoteMsg};
 use crate::error::RaftGroupError;
 use crate::ids::ReplicaId;
+use crate::snapshot_transfer::SnapshotChunk;
 use crate::types::{RaftTypeConfig, RaftVote};
 
 const WIRE_VERSION: u8 = 1;
@@ -30,18 +27,25 @@ pub(crate) struct RaftRequest {
 #[derive(Debug)]
 pub(crate) enum RaftCall {
     Append(AppendEntriesRequest<RaftTypeConfig>),
-    Vote(VoteRequest<u64>),
-    Snapshot(InstallSnapshotRequest<RaftTypeConfig>),
-    /// Leader transfer: asks the replica to start an election `now`, or only whether it would.
-    Lead {
-        now: bool,
-    },
+    Vote(VoteRequest<RaftTypeConfig>),
+    Snapshot(SnapshotChunk),
+    /// Asks whether the replica would take over as the leader.
+    CanLead,
+    /// Tells it to take over. 0.5.0 sends no request, and has let its lease run out instead.
+    Lead(Option<TransferLeaderRequest<RaftTypeConfig>>),
 }
 
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum RaftResponse {
-    Append(AppendEntriesResponse<u64>),
-    Vote(VoteResponse<u64>),
-    Snapshot(Result<InstallSnapshotResponse<u64>, InstallSnapshotError>),
+    /// The replica has all entries of the request.
+    Appended,
+    /// It does not have the entry before them.
+    Conflict,
+    /// It has refused them for a later vote.
+    HigherVote(RaftVote),
+    Vote(VoteResponse<RaftTypeConfig>),
+    /// The vote of the replica after a chunk.
+    Snapshot(RaftVote),
     /// Whether this replica agrees to start an election.
     Willing(bool),
 }
@@ -52,6 +56,17 @@ struct RequestMsg {
     to: u64,
     #[prost(oneof = "CallMsg", tags = "2, 3, 4, 5")]
     call: Option<CallMsg>,
+    /// Goes with `Lead(true)`. 0.5.0 ignores it, and starts an ordinary election.
+    #[prost(message, optional, tag = "6")]
+    transfer: Option<TransferMsg>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct TransferMsg {
+    #[prost(message, optional, tag = "1")]
+    from: Option<VoteMsg>,
+    #[prost(message, optional, tag = "2")]
+    last: Option<LogIdMsg>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -84,6 +99,9 @@ struct RequestVoteMsg {
     vote: Option<VoteMsg>,
     #[prost(message, optional, tag = "2")]
     last: Option<LogIdMsg>,
+    /// The leader that has asked for this election, and so has given up its lease.
+    #[prost(message, optional, tag = "3")]
+    transfer_from: Option<VoteMsg>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -94,15 +112,16 @@ struct SnapshotChunkMsg {
     meta: Option<SnapshotMetaMsg>,
     #[prost(uint64, tag = "3")]
     offset: u64,
-    #[prost(bytes = "vec", tag = "4")]
-    data: Vec<u8>,
+    #[prost(bytes = "bytes", tag = "4")]
+    data: Bytes,
     #[prost(bool, tag = "5")]
     done: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct ResponseMsg {
-    #[prost(oneof = "ResponseKindMsg", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    /// The tags 2 and 7 are reserved.
+    #[prost(oneof = "ResponseKindMsg", tags = "1, 3, 4, 5, 6, 8")]
     response: Option<ResponseKindMsg>,
 }
 
@@ -110,8 +129,6 @@ struct ResponseMsg {
 enum ResponseKindMsg {
     #[prost(bool, tag = "1")]
     Appended(bool),
-    #[prost(message, tag = "2")]
-    AppendedUpTo(LogIdMsg),
     #[prost(bool, tag = "3")]
     Conflict(bool),
     #[prost(message, tag = "4")]
@@ -120,8 +137,6 @@ enum ResponseKindMsg {
     Vote(VoteResponseMsg),
     #[prost(message, tag = "6")]
     Snapshot(VoteMsg),
-    #[prost(message, tag = "7")]
-    SnapshotMismatch(MismatchMsg),
     #[prost(bool, tag = "8")]
     Willing(bool),
 }
@@ -136,18 +151,9 @@ struct VoteResponseMsg {
     last: Option<LogIdMsg>,
 }
 
-#[derive(Clone, PartialEq, prost::Message)]
-struct MismatchMsg {
-    #[prost(string, tag = "1")]
-    snapshot_id: String,
-    #[prost(uint64, tag = "2")]
-    expected: u64,
-    #[prost(uint64, tag = "3")]
-    got: u64,
-}
-
 impl RaftRequest {
     pub(crate) fn encode(&self) -> Bytes {
+        let mut transfer = None;
         let call = match &self.call {
             RaftCall::Append(append) => CallMsg::Append(AppendMsg {
                 vote: Some(codec::vote_to_msg(&append.vote)),
@@ -158,35 +164,56 @@ impl RaftRequest {
             RaftCall::Vote(vote) => CallMsg::Vote(RequestVoteMsg {
                 vote: Some(codec::vote_to_msg(&vote.vote)),
                 last: vote.last_log_id.map(codec::log_id_to_msg),
+                transfer_from: vote.leadership_transfer_from.as_ref().map(codec::vote_to_msg),
             }),
             RaftCall::Snapshot(chunk) => CallMsg::Snapshot(SnapshotChunkMsg {
                 vote: Some(codec::vote_to_msg(&chunk.vote)),
                 meta: Some(codec::snapshot_meta_to_msg(&chunk.meta)),
                 offset: chunk.offset,
                 data: chunk.data.clone(),
-                done: chunk.done,
+                done: chunk.is_last,
             }),
-            RaftCall::Lead { now } => CallMsg::Lead(*now),
+            RaftCall::CanLead => CallMsg::Lead(false),
+            RaftCall::Lead(request) => {
+                transfer = request.as_ref().map(|request| TransferMsg {
+                    from: Some(codec::vote_to_msg(request.from_leader())),
+                    last: request.last_log_id().copied().map(codec::log_id_to_msg),
+                });
+                CallMsg::Lead(true)
+            }
         };
-        encode(&RequestMsg { to: self.to.0, call: Some(call) })
+        encode(&RequestMsg { to: self.to.0, call: Some(call), transfer })
     }
 
     pub(crate) fn decode(bytes: Bytes) -> Result<RaftRequest, RaftGroupError> {
         let msg: RequestMsg = decode("request", bytes)?;
         let call = match msg.call {
             Some(CallMsg::Append(append)) => RaftCall::Append(append_from_msg(append)?),
-            Some(CallMsg::Vote(request)) => {
-                let last = codec::log_id_option(&request.last)?;
-                RaftCall::Vote(VoteRequest::new(vote(request.vote)?, last))
-            }
-            Some(CallMsg::Snapshot(chunk)) => RaftCall::Snapshot(InstallSnapshotRequest {
+            Some(CallMsg::Vote(request)) => RaftCall::Vote(VoteRequest {
+                vote: vote(request.vote)?,
+                last_log_id: codec::log_id_option(&request.last)?,
+                leadership_transfer_from: request
+                    .transfer_from
+                    .as_ref()
+                    .map(codec::vote_from_msg)
+                    .transpose()?,
+            }),
+            Some(CallMsg::Snapshot(chunk)) => RaftCall::Snapshot(SnapshotChunk {
                 vote: vote(chunk.vote)?,
                 meta: codec::snapshot_meta_from_msg(chunk.meta.unwrap_or_default())?,
                 offset: chunk.offset,
                 data: chunk.data,
-                done: chunk.done,
+                is_last: chunk.done,
             }),
-            Some(CallMsg::Lead(now)) => RaftCall::Lead { now },
+            Some(CallMsg::Lead(false)) => RaftCall::CanLead,
+            Some(CallMsg::Lead(true)) => RaftCall::Lead(match msg.transfer {
+                Some(TransferMsg { from, last }) => Some(TransferLeaderRequest::new(
+                    vote(from)?,
+                    msg.to,
+                    codec::log_id_option(&last)?,
+                )),
+                None => None,
+            }),
             None => return Err(RaftGroupError::corrupt("request", "its kind is unknown")),
         };
         Ok(RaftRequest { to: ReplicaId(msg.to), call })
@@ -216,34 +243,15 @@ fn append_from_msg(msg: AppendMsg) -> Result<AppendEntriesRequest<RaftTypeConfig
 impl RaftResponse {
     pub(crate) fn encode(&self) -> Bytes {
         let response = match self {
-            RaftResponse::Append(AppendEntriesResponse::Success)
-            | RaftResponse::Append(AppendEntriesResponse::PartialSuccess(None)) => {
-                ResponseKindMsg::Appended(true)
-            }
-            RaftResponse::Append(AppendEntriesResponse::PartialSuccess(Some(upto))) => {
-                ResponseKindMsg::AppendedUpTo(codec::log_id_to_msg(*upto))
-            }
-            RaftResponse::Append(AppendEntriesResponse::Conflict) => {
-                ResponseKindMsg::Conflict(true)
-            }
-            RaftResponse::Append(AppendEntriesResponse::HigherVote(vote)) => {
-                ResponseKindMsg::HigherVote(codec::vote_to_msg(vote))
-            }
+            RaftResponse::Appended => ResponseKindMsg::Appended(true),
+            RaftResponse::Conflict => ResponseKindMsg::Conflict(true),
+            RaftResponse::HigherVote(vote) => ResponseKindMsg::HigherVote(codec::vote_to_msg(vote)),
             RaftResponse::Vote(voted) => ResponseKindMsg::Vote(VoteResponseMsg {
                 vote: Some(codec::vote_to_msg(&voted.vote)),
                 granted: voted.vote_granted,
                 last: voted.last_log_id.map(codec::log_id_to_msg),
             }),
-            RaftResponse::Snapshot(Ok(response)) => {
-                ResponseKindMsg::Snapshot(codec::vote_to_msg(&response.vote))
-            }
-            RaftResponse::Snapshot(Err(InstallSnapshotError::SnapshotMismatch(mismatch))) => {
-                ResponseKindMsg::SnapshotMismatch(MismatchMsg {
-                    snapshot_id: mismatch.expect.id.clone(),
-                    expected: mismatch.expect.offset,
-                    got: mismatch.got.offset,
-                })
-            }
+            RaftResponse::Snapshot(vote) => ResponseKindMsg::Snapshot(codec::vote_to_msg(vote)),
             RaftResponse::Willing(willing) => ResponseKindMsg::Willing(*willing),
         };
         encode(&ResponseMsg { response: Some(response) })
@@ -252,52 +260,22 @@ impl RaftResponse {
     pub(crate) fn decode(bytes: Bytes) -> Result<RaftResponse, RaftGroupError> {
         let msg: ResponseMsg = decode("answer", bytes)?;
         let response = match msg.response {
-            Some(ResponseKindMsg::Appended(_)) => {
-                RaftResponse::Append(AppendEntriesResponse::Success)
+            Some(ResponseKindMsg::Appended(_)) => RaftResponse::Appended,
+            Some(ResponseKindMsg::Conflict(_)) => RaftResponse::Conflict,
+            Some(ResponseKindMsg::HigherVote(vote)) => {
+                RaftResponse::HigherVote(codec::vote_from_msg(&vote)?)
             }
-            Some(ResponseKindMsg::AppendedUpTo(upto)) => {
-                let upto = codec::log_id_from_msg(&upto)?;
-                RaftResponse::Append(AppendEntriesResponse::PartialSuccess(Some(upto)))
-            }
-            Some(ResponseKindMsg::Conflict(_)) => {
-                RaftResponse::Append(AppendEntriesResponse::Conflict)
-            }
-            Some(ResponseKindMsg::HigherVote(higher)) => RaftResponse::Append(
-                AppendEntriesResponse::HigherVote(codec::vote_from_msg(&higher)?),
-            ),
             Some(ResponseKindMsg::Vote(voted)) => {
                 let last = codec::log_id_option(&voted.last)?;
                 RaftResponse::Vote(VoteResponse::new(vote(voted.vote)?, last, voted.granted))
             }
             Some(ResponseKindMsg::Snapshot(vote)) => {
-                RaftResponse::Snapshot(Ok(InstallSnapshotResponse {
-                    vote: codec::vote_from_msg(&vote)?,
-                }))
-            }
-            Some(ResponseKindMsg::SnapshotMismatch(mismatch)) => {
-                let segment = |offset| openraft::SnapshotSegmentId {
-                    id: mismatch.snapshot_id.clone(),
-                    offset,
-                };
-                let (expect, got) = (segment(mismatch.expected), segment(mismatch.got));
-                RaftResponse::Snapshot(Err(SnapshotMismatch { expect, got }.into()))
+                RaftResponse::Snapshot(codec::vote_from_msg(&vote)?)
             }
             Some(ResponseKindMsg::Willing(willing)) => RaftResponse::Willing(willing),
             None => return Err(RaftGroupError::corrupt("answer", "its kind is unknown")),
         };
         Ok(response)
-    }
-}
-
-/// Separates the errors of a snapshot chunk that go to the sender from fatal ones.
-#[allow(clippy::result_large_err, reason = "openraft's own error, turned into ours right away")]
-pub(crate) fn snapshot_response(
-    result: Result<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>>,
-) -> Result<RaftResponse, openraft::error::Fatal<u64>> {
-    match result {
-        Ok(response) => Ok(RaftResponse::Snapshot(Ok(response))),
-        Err(RaftError::APIError(error)) => Ok(RaftResponse::Snapshot(Err(error))),
-        Err(RaftError::Fatal(fatal)) => Err(fatal),
     }
 }
 
@@ -334,7 +312,7 @@ mod tests {
 
     use super::*;
     use crate::codec::tests::{entry, log_id};
-    use crate::types::{RaftEntry, RaftLogId};
+    use crate::types::{RaftEntry, RaftLogId, raft_log_id};
 
     fn append(previous: Option<RaftLogId>, entries: Vec<RaftEntry>) -> RaftRequest {
         let append = AppendEntriesRequest {
@@ -377,10 +355,8 @@ mod tests {
 
     #[test]
     fn entries_with_a_gap_are_refused() {
-        let entry = |index| RaftEntry {
-            log_id: RaftLogId::new(openraft::CommittedLeaderId::new(1, 1), index),
-            payload: EntryPayload::Blank,
-        };
+        let entry =
+            |index| RaftEntry { log_id: raft_log_id(1, 1, index), payload: EntryPayload::Blank };
         let previous = Some(entry(4).log_id);
         assert!(RaftRequest::decode(append(previous, vec![entry(5), entry(6)]).encode()).is_ok());
         assert!(RaftRequest::decode(append(previous, vec![entry(5), entry(7)]).encode()).is_err());
@@ -391,32 +367,33 @@ mod tests {
     #[test]
     fn responses_round_trip() {
         let vote = RaftVote::new(3, 1);
-        let id = RaftLogId::new(openraft::CommittedLeaderId::new(1, 1), 5);
-        let through = |response: RaftResponse| RaftResponse::decode(response.encode()).unwrap();
-        for append in [
-            AppendEntriesResponse::Success,
-            AppendEntriesResponse::PartialSuccess(Some(id)),
-            AppendEntriesResponse::Conflict,
-            AppendEntriesResponse::HigherVote(vote),
+        for response in [
+            RaftResponse::Appended,
+            RaftResponse::Conflict,
+            RaftResponse::HigherVote(vote),
+            RaftResponse::Vote(VoteResponse::new(vote, Some(raft_log_id(1, 1, 5)), true)),
+            RaftResponse::Snapshot(vote),
+            RaftResponse::Willing(false),
         ] {
-            let text = append.to_string();
-            let RaftResponse::Append(decoded) = through(RaftResponse::Append(append)) else {
-                panic!("{text}")
-            };
-            assert_eq!(decoded.to_string(), text);
+            assert_eq!(RaftResponse::decode(response.encode()).unwrap(), response);
         }
-        let voted = VoteResponse::new(vote, Some(id), true);
-        let RaftResponse::Vote(decoded) = through(RaftResponse::Vote(voted.clone())) else {
-            panic!()
-        };
-        assert_eq!(decoded, voted);
-        let segment = |offset| openraft::SnapshotSegmentId { id: "s".to_owned(), offset };
-        let mismatch = SnapshotMismatch { expect: segment(0), got: segment(7) };
-        let RaftResponse::Snapshot(Err(InstallSnapshotError::SnapshotMismatch(decoded))) =
-            through(RaftResponse::Snapshot(Err(mismatch.clone().into())))
-        else {
-            panic!()
-        };
-        assert_eq!(decoded, mismatch);
+    }
+
+    #[test]
+    fn a_transfer_only_adds_fields_to_the_messages_of_an_election() {
+        let encode = |call| RaftRequest { to: ReplicaId(9), call }.encode();
+        let (from, last) = (RaftVote::new_committed(4, 2), Some(raft_log_id(4, 2, 7)));
+        let transfer = TransferLeaderRequest::new(from, 9, last);
+        let (plain, extended) =
+            (encode(RaftCall::Lead(None)), encode(RaftCall::Lead(Some(transfer.clone()))));
+        assert_eq!(plain[..], [WIRE_VERSION, 0x08, 9, 0x28, 1]);
+        assert!(extended.starts_with(&plain));
+        let decoded = RaftRequest::decode(extended).unwrap().call;
+        assert!(matches!(decoded, RaftCall::Lead(Some(decoded)) if decoded == transfer));
+
+        let mut request = VoteRequest::<RaftTypeConfig>::new(RaftVote::new(5, 3), last);
+        request.leadership_transfer_from = Some(from);
+        let decoded = RaftRequest::decode(encode(RaftCall::Vote(request.clone()))).unwrap().call;
+        assert!(matches!(decoded, RaftCall::Vote(decoded) if decoded == request));
     }
 }

@@ -19,10 +19,6 @@ use crate::network::HostName;
 use crate::node::{NodeEnvironment, RunningProcess, SimNode};
 use crate::time::ClockSkew;
 
-/// How many superseded leaders openraft may stop in one process. It takes a rare coincidence, so
-/// more point to a bug.
-const SUPERSEDED_MAX: u64 = 2;
-
 /// All nodes of a simulation, running or not.
 pub(crate) struct SimCluster {
     pub(crate) env: NodeEnvironment,
@@ -160,12 +156,12 @@ impl SimCluster {
                 ),
             );
         }
-        let (failed, superseded) = running.replicas_stopped();
-        if failed > 0 || superseded > SUPERSEDED_MAX {
+        let failed = running.replicas_stopped();
+        if failed > 0 {
             let name = &node.name;
             self.journal.violation(
                 "P7",
-                format_args!("{name}: replicas stopped, {failed} times over an error, {superseded} superseded"),
+                format_args!("{name}: replicas stopped {failed} times over an error"),
             );
         }
     }

@@ -157,12 +157,9 @@ impl RunningProcess {
         self.probe.lock().server.as_ref()?.ingester().cloned()
     }
 
-    /// How many replicas stopped unexpectedly: because of an error, and as superseded leaders.
-    pub(crate) fn replicas_stopped(&self) -> (u64, u64) {
-        let count = |cause| {
-            self.count(&format!("clew_ingester_replicas_stopped_total{{cause=\"{cause}\"}}"))
-        };
-        (count("error"), count("superseded"))
+    /// How many replicas stopped because of an error.
+    pub(crate) fn replicas_stopped(&self) -> u64 {
+        self.count("clew_ingester_replicas_stopped_total{cause=\"error\"}")
     }
 
     /// The value of a counter or a gauge, 0 if it has none.

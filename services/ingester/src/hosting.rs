@@ -49,10 +49,6 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 /// leader. If it came back sooner, led and stopped again, the others would wait for ever.
 const REOPEN_DELAY: Duration = Duration::from_secs(10);
 
-/// The same for a replica whose vote is known to be outdated. It comes back as the leader that it
-/// was, and steps down as soon as it hears of the newer vote.
-const REOPEN_DELAY_SUPERSEDED: Duration = Duration::from_secs(1);
-
 /// The shards that have a replica here. Cheap to clone.
 #[derive(Clone, Default)]
 pub(crate) struct HostedShards(Arc<RwLock<BTreeMap<ShardId, Arc<Shard>>>>);
@@ -366,14 +362,11 @@ impl ShardHost {
         async move {
             progress.await;
             let ending = shard.group.exit_reason();
-            let is_superseded = ending == Some(ReplicaExit::Superseded);
             let is_closed = stop.is_stopped() || ending == Some(ReplicaExit::Closed);
             if !is_closed && disk_failed.borrow().is_none() {
-                let cause = if is_superseded { "superseded" } else { "error" };
-                stopped.with_label_values(&[cause]).inc();
+                stopped.with_label_values(&["error"]).inc();
             }
-            let delay = if is_superseded { REOPEN_DELAY_SUPERSEDED } else { REOPEN_DELAY };
-            if stop.run_until_stopped(clock.sleep(delay)).await.is_some() {
+            if stop.run_until_stopped(clock.sleep(REOPEN_DELAY)).await.is_some() {
                 may_reopen.store(true, Ordering::Relaxed);
                 reopen.notify_one();
             }

@@ -6,8 +6,8 @@ use std::path::Path;
 use clew_runtime::Deps;
 use clew_test_features::sampled_cases;
 use openraft::storage::RaftLogStorageExt;
-use openraft::testing::{StoreBuilder, Suite};
-use openraft::{CommittedLeaderId, EntryPayload};
+use openraft::testing::log::{StoreBuilder, Suite};
+use openraft::{EntryPayload, StorageError};
 use parking_lot::RwLock;
 use proptest::prelude::*;
 use tempfile::TempDir;
@@ -15,7 +15,8 @@ use tempfile::TempDir;
 use super::*;
 use crate::LogOptions;
 use crate::machine::{StateMachine, StateMachineAdapter};
-use crate::types::LogCommand;
+use crate::openraft_machine::BoxedMachine;
+use crate::types::{LogCommand, raft_log_id};
 
 const GROUP: GroupId = GroupId::shard(2, 3);
 const LIMITS: LogLimits = LogLimits { tail_bytes_max: 1000, replicate_bytes_max: 1000 };
@@ -30,7 +31,7 @@ fn open_log(store: &Arc<LogStore>) -> LogStorage {
 }
 
 fn id(term: u64, index: u64) -> RaftLogId {
-    RaftLogId::new(CommittedLeaderId::new(term, 1), index)
+    raft_log_id(term, 1, index)
 }
 
 fn entry(term: u64, index: u64) -> RaftEntry {
@@ -54,25 +55,23 @@ impl StateMachine for NoopMachine {
 
 struct TestStoreBuilder;
 
-impl StoreBuilder<RaftTypeConfig, LogStorage, StateMachineAdapter<NoopMachine>, TempDir>
-    for TestStoreBuilder
-{
+impl StoreBuilder<RaftTypeConfig, LogStorage, BoxedMachine, TempDir> for TestStoreBuilder {
     async fn build(
         &self,
-    ) -> Result<(TempDir, LogStorage, StateMachineAdapter<NoopMachine>), StorageError> {
+    ) -> Result<(TempDir, LogStorage, BoxedMachine), StorageError<RaftTypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
         let store = open_store(dir.path());
         let log = open_log(&store);
         let machine = StateMachineAdapter::open(store, GROUP, Arc::new(RwLock::new(NoopMachine)))
             .await
             .unwrap();
-        Ok((dir, log, machine))
+        Ok((dir, log, BoxedMachine(Box::new(machine))))
     }
 }
 
-#[test]
-fn openraft_accepts_the_storage() {
-    Suite::test_all(TestStoreBuilder).unwrap();
+#[tokio::test]
+async fn openraft_accepts_the_storage() {
+    Box::pin(Suite::test_all(TestStoreBuilder)).await.unwrap();
 }
 
 /// Copies a database as a crash would leave it.
@@ -290,8 +289,9 @@ async fn run(steps: Vec<LogStep>) {
             }
             LogStep::Truncate(back) => {
                 let since = model.next().saturating_sub(back).max(model.first());
-                log.truncate(id(model.term, since)).await.unwrap();
                 model.entries.split_off(&since);
+                let last = model.entries.values().next_back().map(|entry| entry.log_id);
+                log.truncate_after(last.or(model.purged)).await.unwrap();
                 model.term += 1;
             }
             LogStep::Purge(ahead) => {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clew_model::inject_bug;
 use clew_runtime::Clock;
+use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use tokio::sync::oneshot::error::RecvError;
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
@@ -38,8 +39,9 @@ impl Replica {
             let admission = waiting.map_err(|_| self.stopped_error("the replica was closed"))?;
             is_submitted = true;
             let term = ProposalTerm::current(self);
-            let outcome = self.raft.client_write_ff(command).await;
-            let outcome = outcome.map_err(|fatal| self.fatal_error(&fatal))?;
+            let (responder, outcome) = ProgressResponder::<RaftTypeConfig, _>::complete_only();
+            let submitted = self.raft.client_write_ff(command, Some(responder)).await;
+            submitted.map_err(|fatal| self.fatal_error(&fatal))?;
             let pending =
                 PendingProposal { outcome: Some(outcome), admission: Some(admission), term };
             let outcome =
@@ -58,8 +60,8 @@ impl Replica {
 
 /// The leadership under which an entry was proposed.
 ///
-/// openraft 0.9 never answers for an entry that a snapshot of a later leader covers. So no wait for an
-/// answer may outlast its term by much.
+/// openraft answers only when a later leader commits or replaces the entry, which may never happen.
+/// So no wait for an answer may outlast its term by much.
 #[derive(Clone)]
 pub(super) struct ProposalTerm {
     proposed_under: Leadership,

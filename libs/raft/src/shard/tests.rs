@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::{CommittedLeaderId, Membership};
+use openraft::Membership;
 use proptest::prelude::*;
 
 use super::*;
 use crate::ids::NodeAddr;
+use crate::types::raft_log_id;
 
 fn id(term: u64, index: u64) -> RaftLogId {
-    RaftLogId::new(CommittedLeaderId::new(term, term % 3), index)
+    raft_log_id(term, term % 3, index)
 }
 
 #[derive(Debug, Clone)]
@@ -39,7 +40,7 @@ fn log(steps: Vec<ShardLogStep>) -> Vec<RaftEntry> {
     let members = |count: u64| {
         let nodes = (0..=count).map(|replica| (replica, NodeAddr::default()));
         let nodes: BTreeMap<_, _> = nodes.collect();
-        EntryPayload::Membership(Membership::new(vec![BTreeSet::from([count])], nodes))
+        EntryPayload::Membership(Membership::new(vec![BTreeSet::from([count])], nodes).unwrap())
     };
     let mut log = vec![RaftEntry { log_id: id(0, 0), payload: members(1) }];
     let (mut term, mut index) = (1, 1u64);
@@ -97,7 +98,7 @@ proptest! {
                 prop_assert_eq!(snapshot.meta.last_log_id, Some(watermark));
                 prop_assert_eq!(&snapshot.meta.last_membership, &membership_at(&log, watermark));
                 // Installing the snapshot and applying the remaining entries gives the same state.
-                let mut other = ShardState::decode(snapshot.snapshot.into_inner().into()).unwrap();
+                let mut other = ShardState::decode(snapshot.snapshot).unwrap();
                 for entry in log.iter().filter(|e| e.log_id > watermark && e.log_id <= entry.log_id) {
                     other.apply(entry.clone());
                 }

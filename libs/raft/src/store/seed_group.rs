@@ -4,17 +4,16 @@
 //! The group starts with one voter and a snapshot, as if everything up to an index had been applied
 //! and purged. Other replicas join with empty disks and receive the snapshot.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use openraft::{CommittedLeaderId, Membership};
+use openraft::Membership;
 
 use super::keys::MetaKey;
 use super::{LogStore, SyncMode, WriteOp};
 use crate::codec;
 use crate::error::RaftGroupError;
 use crate::ids::{GroupId, NodeAddr, ReplicaId};
-use crate::machine::snapshot_id;
-use crate::types::{RaftLogId, RaftVote, SnapshotMeta, StoredMembership};
+use crate::types::{RaftVote, SnapshotMeta, StoredMembership, raft_log_id};
 
 /// The first term of a seeded group. Replicas of an earlier group with the same ID cannot
 /// interfere, because they address replica IDs that no longer exist.
@@ -41,13 +40,11 @@ impl LogStore {
             return Err(RaftGroupError::Invalid(format!("no log reaches index {index}")));
         }
         self.drop_group(group, Vec::new()).await?;
-        let last = RaftLogId::new(CommittedLeaderId::new(FIRST_TERM, replica.0), index);
-        let voters = vec![BTreeSet::from([replica.0])];
-        let members = Membership::new(voters, BTreeMap::from([(replica.0, addr)]));
+        let last = raft_log_id(FIRST_TERM, replica.0, index);
+        let members = Membership::from(BTreeMap::from([(replica.0, addr)]));
         let meta = SnapshotMeta {
             last_log_id: Some(last),
             last_membership: StoredMembership::new(Some(last), members),
-            snapshot_id: snapshot_id(Some(last)),
         };
         self.save_snapshot(group, &meta, snapshot).await?;
         let purged = codec::frame(&codec::log_id_to_msg(last));

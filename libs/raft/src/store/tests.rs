@@ -1,11 +1,11 @@
 //! The store keeps what it has synced, in order, and stops for good at the first failure.
 
-use openraft::{CommittedLeaderId, StoredMembership};
+use openraft::StoredMembership;
 use proptest::prelude::*;
 
 use super::*;
 use crate::codec;
-use crate::types::{RaftLogId, RaftVote, SnapshotMeta};
+use crate::types::{RaftVote, SnapshotMeta, raft_log_id};
 
 fn open(path: &Path) -> Arc<LogStore> {
     LogStore::open(path, &LogOptions::default(), &Deps::system(1)).unwrap()
@@ -13,9 +13,8 @@ fn open(path: &Path) -> Arc<LogStore> {
 
 fn meta(index: u64) -> SnapshotMeta {
     SnapshotMeta {
-        last_log_id: Some(RaftLogId::new(CommittedLeaderId::new(1, 1), index)),
+        last_log_id: Some(raft_log_id(1, 1, index)),
         last_membership: StoredMembership::default(),
-        snapshot_id: format!("s{index}"),
     }
 }
 
@@ -50,9 +49,9 @@ async fn a_removed_replica_keeps_its_vote_and_knows_how_far_it_was() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     let (group, mine) = (GroupId::shard(7, 1), ReplicaId(3));
-    let last = RaftLogId::new(CommittedLeaderId::new(4, 2), 17);
+    let last = raft_log_id(4, 2, 17);
     let ends = |term, index| {
-        let id = RaftLogId::new(CommittedLeaderId::new(term, 2), index);
+        let id = raft_log_id(term, 2, index);
         let marker = codec::frame(&codec::log_id_to_msg(id));
         WriteOp::put_record(group, MetaKey::Purged, marker)
     };
@@ -81,7 +80,7 @@ async fn a_removed_replica_keeps_its_vote_and_knows_how_far_it_was() {
     }
     store.write(vec![ends(6, 2)], SyncMode::Yes).await.unwrap();
     store.remove(group).await.unwrap();
-    let later = RaftLogId::new(CommittedLeaderId::new(6, 2), 2);
+    let later = raft_log_id(6, 2, 2);
     assert_eq!(
         store.removed(group).unwrap(),
         Some(RemovedReplica { replica: mine, last: Some(later) })
