@@ -5,6 +5,8 @@
     incidents.py pool rollout --seeds 5            uses a running server with `multitenancy_enabled`
     incidents.py --own-server --keep DIRECTORY     sends only what DIRECTORY does not have yet
 
+The program in CLEW_LOADTEST simulates them.
+
 Each incident has an hour of history that ends now. Clew is asked with no parameter but the tenant, then as of a minute
 earlier, and as of a minute later with no further spans. Incidents that were sent before are asked with `end`.
 
@@ -23,23 +25,25 @@ import collections
 import contextlib
 import dataclasses
 import json
+import os
 import random
+import subprocess
 import sys
 import tempfile
 import time
 import urllib.error
 import urllib.request
+import zlib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import otlp
 from scenarios import SCENARIOS, ExpectedCause, Scenario
-from simulation import MINUTE, Simulation
-from topology import SHOP_SERVICES, build_other_systems, build_shop
 
 Json = dict[str, Any]
 
+SHOP_SERVICES = 14
 MIN_AFFECTED = 10
 # When Clew is asked, in seconds from the end of the spans.
 OFFSETS = {"now": 0, "earlier": -60, "later": 60}
@@ -53,7 +57,7 @@ class Case:
     scenario: str
     seed: int
     rate: float
-    minutes: float
+    minutes: int
     services: int = SHOP_SERVICES
     other_rate: float = 6
 
@@ -72,17 +76,21 @@ class SentCase:
 
 
 def send_case(case: Case, otlp_url: str, end: int) -> SentCase:
-    scenario, seed = SCENARIOS[case.scenario], f"{case.scenario}/{case.seed}"
-    endpoints = build_shop(case.rate)
-    endpoints += build_other_systems(case.services - SHOP_SERVICES, case.other_rate, random.Random(seed))
-    faults = [dataclasses.replace(fault, onset=end * 1000 - case.minutes * MINUTE) for fault in scenario.faults]
-    simulation = Simulation(endpoints, faults, seed, end * 1000 - 60 * MINUTE, end * 1000)
-    spans = otlp.send(otlp_url, case.tenant, simulation.generate())
-    affected = {
-        when: [simulation.count_affected(cause.effect, (end + offset) * 1000) for cause in scenario.expected]
-        for when, offset in OFFSETS.items()
+    scenario = SCENARIOS[case.scenario]
+    incident = {
+        "seed": zlib.crc32(f"{case.scenario}/{case.seed}".encode()), "end": end, "minutes": case.minutes,
+        "rate": case.rate, "other_services": max(0, case.services - SHOP_SERVICES), "other_rate": case.other_rate,
+        "faults": [dataclasses.asdict(fault) for fault in scenario.faults],
     }
-    return SentCase(end, spans, affected)
+    with tempfile.TemporaryDirectory(prefix="clew-incident-") as folder:
+        command = [os.environ["CLEW_LOADTEST"], "incident", json.dumps(incident), folder]
+        traffic = json.loads(subprocess.check_output(command))
+        for request in sorted(Path(folder).iterdir()):
+            otlp.post(otlp_url.rstrip("/") + "/v1/traces", case.tenant, request.read_bytes())
+    expected = traffic["affected"][:len(scenario.expected)]
+    affected = {when: [sum(second < end + offset for second in seconds) for seconds in expected]
+                for when, offset in OFFSETS.items()}
+    return SentCase(end, traffic["spans"], affected)
 
 
 def diagnose(query_url: str, tenant: str, end: int | None) -> Json:
@@ -195,7 +203,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, default=1, help="the first seed")
     parser.add_argument("--seeds", type=int, default=1, help="how many seeds to try")
     parser.add_argument("--rate", type=float, help="requests a minute; by default 30 to 90, depending on the seed")
-    parser.add_argument("--minutes", type=float, help="since the onset; by default 2 to 20, depending on the seed")
+    parser.add_argument("--minutes", type=int, help="since the onset; by default 2 to 20, depending on the seed")
     parser.add_argument("--services", type=int, default=SHOP_SERVICES, help="add other systems up to this number")
     parser.add_argument("--other-rate", type=float, default=Case.other_rate, help="requests a minute of each of those")
     parser.add_argument("--json", action="store_true", help="also print each diagnosis")

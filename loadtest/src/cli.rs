@@ -13,6 +13,7 @@ use clew_workload::{
 use crate::args::{CheckArgs, ProfileArgs, ReportArgs, TargetArgs, duration, positive};
 use crate::bench_command::{BenchArgs, CompareArgs};
 use crate::fleet_command::FleetArgs;
+use crate::incident_command::IncidentArgs;
 use crate::trial_commands::{OverloadArgs, SoakArgs};
 use clew_loadtest::LoadtestError;
 use clew_loadtest::ledger::Ledger;
@@ -52,6 +53,8 @@ pub(crate) enum LoadtestCommand {
     Overload(OverloadArgs),
     /// Check span metrics, the service map and SLOs with thousands of services
     Fleet(FleetArgs),
+    /// Write the traces of a simulated web shop with an incident to files
+    Incident(IncidentArgs),
     /// Show two results of `bench` side by side
     Compare(CompareArgs),
 }

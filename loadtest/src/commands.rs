@@ -8,7 +8,7 @@ use clew_runtime::Deps;
 use crate::args::TargetArgs;
 use crate::cli::{LoadtestCli, LoadtestCommand, QueriesArgs, RunArgs, VerifyArgs};
 use crate::output::{ProgressLine, emit_report, print_error};
-use crate::{bench_command, fleet_command, trial_commands};
+use crate::{bench_command, fleet_command, incident_command, trial_commands};
 use clew_loadtest::LoadtestError;
 use clew_loadtest::measure::{ProcessMonitor, RunStats};
 use clew_loadtest::queries::{QueryTimer, RepeatCounts, measure};
@@ -28,6 +28,7 @@ pub(crate) async fn run(cli: LoadtestCli) -> Result<bool, LoadtestError> {
         LoadtestCommand::Bench(args) => Box::pin(bench_command::bench(&args, &deps)).await,
         LoadtestCommand::Compare(args) => bench_command::compare(&args),
         LoadtestCommand::Fleet(args) => fleet_command::run(&args, &deps).await,
+        LoadtestCommand::Incident(args) => incident_command::run(&args),
         LoadtestCommand::Soak(args) => trial_commands::soak(&args, &deps).await,
         LoadtestCommand::Overload(args) => trial_commands::overload(&args, &deps).await,
     }

@@ -5,6 +5,7 @@ mod bench_command;
 mod cli;
 mod commands;
 mod fleet_command;
+mod incident_command;
 mod output;
 mod trial_commands;
 

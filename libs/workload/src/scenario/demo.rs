@@ -1,9 +1,11 @@
 //! The traffic of `clew demo`: a web shop whose faults take turns, for as long as it runs.
 //!
 //! Each minute is a [`Scenario`] of its own. Minutes count from the start of the history.
+//! A [`ShopIncident`] is an hour of the same shop with chosen faults, to score diagnoses on.
 
 mod encoder;
 mod faults;
+mod incident;
 mod shop;
 
 use std::collections::BTreeMap;
@@ -15,6 +17,7 @@ use clew_model::otlp::writer::encode_request;
 use clew_model::time::{HOUR_MINUTES, MINUTE_NANOS};
 
 use self::encoder::{ShopEncoder, ShopRecord};
+pub use self::incident::{IncidentTraffic, ShopIncident};
 use super::{RandomSystem, Scenario};
 use crate::WorkloadRng;
 

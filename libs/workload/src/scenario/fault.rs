@@ -43,6 +43,8 @@ pub enum FaultTarget {
     Visits(f64),
     /// All visits of this share of the requests, as for one customer.
     Customer(f64),
+    /// Each visit to the first so many replicas, with this probability.
+    VisitsOfReplicas(u64, f64),
     /// The visits to the first so many replicas.
     Replicas(u64),
     /// The same, because these get a new version when the fault begins.
@@ -120,6 +122,7 @@ impl ScenarioFault {
         let Range { start, end } = self.seconds;
         let is_hit = match self.target {
             FaultTarget::Visits(share) => rng.unit() < share,
+            FaultTarget::VisitsOfReplicas(count, share) => replica < count && rng.unit() < share,
             FaultTarget::Customer(share) => customer < share,
             FaultTarget::Replicas(count) | FaultTarget::Version(count) => replica < count,
         };

@@ -32,7 +32,20 @@ const GLITCH: [&str; 3] = [
     "WorkerPool.submit(WorkerPool.java:31)",
 ];
 
-const FRAMEWORK_FRAMES: &str = "
+/// Attributes with their names in older semantic conventions.
+const OLD_NAMES: [(&str, &str); 9] = [
+    ("db.namespace", "db.name"),
+    ("db.query.text", "db.statement"),
+    ("db.system.name", "db.system"),
+    ("deployment.environment.name", "deployment.environment"),
+    ("http.request.method", "http.method"),
+    ("http.response.status_code", "http.status_code"),
+    ("messaging.operation.type", "messaging.operation"),
+    ("server.address", "net.peer.name"),
+    ("url.full", "http.url"),
+];
+
+pub(super) const FRAMEWORK_FRAMES: &str = "
 \tat io.opentelemetry.context.Context.lambda$wrap$1(Context.java:212)
 \tat java.base/java.util.concurrent.ThreadPoolExecutor.runWorker(ThreadPoolExecutor.java:1144)
 \tat java.base/java.util.concurrent.ThreadPoolExecutor$Worker.run(ThreadPoolExecutor.java:642)
@@ -84,7 +97,7 @@ impl<'a> ShopEncoder<'a> {
             earlier.push((id, delay));
             let (end, mut writer) = (start + span.nanos, SpanWriter::new(trace_id, id));
             writer.parent(parent).kind(span.kind).times(start, end);
-            self.describe(span, &order, &mut writer);
+            self.describe(span, &order, false, &mut writer);
             let is_origin =
                 span.is_error && !trace.iter().any(|of| of.parent == Some(at) && of.is_error);
             let failure = is_origin.then(|| self.fail(span, end, &mut writer));
@@ -113,8 +126,15 @@ impl<'a> ShopEncoder<'a> {
         &self.scenario.system.nodes[span.target.0].operations[span.target.1].name
     }
 
-    /// Writes the name and the attributes, by OpenTelemetry's conventions.
-    fn describe(&self, span: &SkeletonSpan, order: &str, out: &mut SpanWriter) {
+    /// Writes the name and the attributes, by OpenTelemetry's current or old conventions.
+    pub(super) fn describe(
+        &self,
+        span: &SkeletonSpan,
+        order: &str,
+        is_old: bool,
+        out: &mut SpanWriter,
+    ) {
+        let key = |name| attribute_name(name, is_old);
         let (target, operation) =
             (&self.scenario.system.nodes[span.target.0], self.operation(span));
         let (peer, code) = (target.name.as_str(), |ok, failed| {
@@ -126,15 +146,15 @@ impl<'a> ShopEncoder<'a> {
                 let action = if span.kind == kind::PRODUCER { "send" } else { "process" };
                 out.name(format!("{action} {operation}")).attribute("messaging.system", "kafka");
                 out.attribute("messaging.destination.name", operation);
-                out.attribute("messaging.operation.type", action);
+                out.attribute(key("messaging.operation.type"), action);
             }
             (_, NodeKind::Database) => {
-                out.name(format!("{verb} {peer}")).attribute("db.system.name", "postgresql");
-                out.attribute("db.namespace", peer).attribute("db.query.text", operation);
+                out.name(format!("{verb} {peer}")).attribute(key("db.system.name"), "postgresql");
+                out.attribute(key("db.namespace"), peer).attribute(key("db.query.text"), operation);
             }
             (_, NodeKind::Cache) => {
-                out.name(verb).attribute("db.system.name", "redis");
-                out.attribute("db.query.text", operation);
+                out.name(verb).attribute(key("db.system.name"), "redis");
+                out.attribute(key("db.query.text"), operation);
             }
             _ if verb.is_empty() => {
                 let (service, method) = operation.split_once('/').unwrap_or_default();
@@ -143,19 +163,19 @@ impl<'a> ShopEncoder<'a> {
                 out.attribute("rpc.grpc.status_code", code(0, 13));
             }
             (kind::SERVER, _) => {
-                out.name(operation).attribute("http.request.method", verb);
+                out.name(operation).attribute(key("http.request.method"), verb);
                 out.attribute("http.route", path);
-                out.attribute("http.response.status_code", code(200, 500));
+                out.attribute(key("http.response.status_code"), code(200, 500));
             }
             _ => {
-                out.name(verb).attribute("http.request.method", verb);
-                out.attribute("url.full", format!("https://{peer}{path}"));
+                out.name(verb).attribute(key("http.request.method"), verb);
+                out.attribute(key("url.full"), format!("https://{peer}{path}"));
                 let failed = if target.kind.is_traced() { 500 } else { 503 };
-                out.attribute("http.response.status_code", code(200, failed));
+                out.attribute(key("http.response.status_code"), code(200, failed));
             }
         }
         if span.kind == kind::CLIENT {
-            out.attribute("server.address", peer);
+            out.attribute(key("server.address"), peer);
         }
         if span.parent.is_none() {
             let tier = if span.customer.is_multiple_of(7) { "business" } else { "standard" };
@@ -168,7 +188,12 @@ impl<'a> ShopEncoder<'a> {
     }
 
     /// Records why a failure began in this span, and returns the message.
-    fn fail(&self, span: &SkeletonSpan, time: u64, out: &mut SpanWriter) -> &'static str {
+    pub(super) fn fail(
+        &self,
+        span: &SkeletonSpan,
+        time: u64,
+        out: &mut SpanWriter,
+    ) -> &'static str {
         if span.kind == kind::CLIENT {
             return "503 Service Unavailable";
         }
@@ -236,6 +261,10 @@ impl<'a> ShopEncoder<'a> {
         };
         Arc::clone(self.resources.entry((span.node, span.replica)).or_insert_with(encode))
     }
+}
+
+pub(super) fn attribute_name(name: &'static str, is_old: bool) -> &'static str {
+    OLD_NAMES.iter().find(|(new, _)| is_old && *new == name).map_or(name, |names| names.1)
 }
 
 fn describe_chat(span: &SkeletonSpan, order: &str, out: &mut SpanWriter) {

@@ -1,5 +1,6 @@
 """Simulated incidents, diagnosed without hints."""
 
+import os
 import sys
 import time
 
@@ -35,6 +36,7 @@ def recent_end():
     return (int(time.time()) // 60 - 2) * 60 + SECOND_OF_MINUTE
 
 
+@pytest.mark.skipif("CLEW_LOADTEST" not in os.environ, reason="CLEW_LOADTEST names the load test")
 @pytest.mark.parametrize("name", with_sample(scenarios.SCENARIOS, "bad-pod", "pool", "harmless-release"))
 def test_an_incident_is_diagnosed_and_the_verdict_holds(tenants, name):
     scenario = scenarios.SCENARIOS[name]
