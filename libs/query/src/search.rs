@@ -15,6 +15,7 @@ pub(crate) mod highlight;
 mod leaf_search;
 pub(crate) mod merge;
 pub(crate) mod order;
+pub(crate) mod row_results;
 pub(crate) mod trace_match;
 pub(crate) mod value_budget;
 mod waves;

@@ -188,11 +188,12 @@ impl SpanSource for TableSource {
         let name = Arc::clone(&self.info.name);
         let done = self
             .compute(move |table, rows_max| {
-                let results =
-                    search_results::build_results(table, rows_max, &plan, &matches, &ordinals)?;
+                let snapshot = TableSnapshot::new(table, rows_max);
+                let (entries, undecided) =
+                    search_results::build_results(snapshot, &plan, &matches, &ordinals)?;
                 let fetch = |ordinal: &u32| Trace::merge([table.fetch(*ordinal, rows_max)?]);
-                let traces: Vec<Trace> = results.with_duplicates.iter().filter_map(fetch).collect();
-                Ok((results.entries, evaluate_traces(&traces, &plan, &name)))
+                let traces: Vec<Trace> = undecided.iter().filter_map(fetch).collect();
+                Ok((entries, evaluate_traces(&traces, &plan, &name)))
             })
             .await?;
         let (mut entries, evaluated) = done;

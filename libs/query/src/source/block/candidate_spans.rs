@@ -8,9 +8,9 @@ use clew_model::Trace;
 
 use super::pages::{DecodedPages, group_for_decoding};
 use super::reader::BlockSource;
-use super::search_results::sender_weights;
 use crate::QueryError;
 use crate::plan::SearchPlan;
+use crate::search::row_results::sender_weights;
 use crate::source::CandidateSpans;
 
 /// Traces whose spans are being read.

@@ -1,39 +1,26 @@
-//! Creates the entries of a search response from the index of a block. The trace table describes
-//! the trace, and the columns and the dictionary describe its spans. Pages are read only for values
-//! of shown spans that the index does not have.
+//! Describes the traces of a block for a search response. The trace table describes the trace, and
+//! the columns and the dictionary describe its spans. Pages are read only for values of shown spans
+//! that the index does not have.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 
 use clew_block::{Block, BlockError, BlockSearcher, RowSet};
-use clew_model::{Trace, TraceId};
+use clew_model::TraceSummary;
 use clew_proto::query::v1::FoundTrace;
-use clew_proto::tempopb::{Span, SpanSet};
+use clew_proto::tempopb::Span;
 
 use super::pages::{DecodedPages, group_for_decoding};
 use super::reader::BlockSource;
 use super::shown_rows::{ShownRows, ShownValueSource};
 use crate::QueryError;
-use crate::eval::trace_view::{TraceView, span_values};
 use crate::plan::SearchPlan;
-use crate::search::trace_match::{found_trace, multiply_weight, shown_span};
-
-/// A trace that matched, and how many of its rows did.
-struct MatchedTraceRows {
-    /// Its position among the requested traces.
-    position: usize,
-    ordinal: u32,
-    matched: u32,
-    /// The positions of those that are shown, among the shown rows of all traces.
-    shown: Range<usize>,
-    /// The sample weight of the trace.
-    weight: u64,
-}
+use crate::search::row_results::{ResultSource, RowResults, shown_record};
+use crate::select::RowIndex;
 
 /// Entries with the values that the index has.
 struct IndexedResults {
-    traces: Vec<MatchedTraceRows>,
+    traces: RowResults,
     /// The shown rows of all these traces.
     shown: ShownRows,
     /// The spans that were read from pages, by row.
@@ -54,13 +41,15 @@ impl BlockSource {
             let (block, plan) = (Arc::clone(&block), plan.clone());
             let (matches, ordinals) = (Arc::clone(matches), ordinals.to_vec());
             move |index: &BlockSearcher| {
-                let results = build_results(
+                let mut traces =
+                    RowResults::new(&mut BlockResults(index), &plan, &matches, &ordinals)?;
+                let shown = ShownRows::look_up(
                     ShownValueSource { block: &block, index, plan: &plan, texts: &texts },
-                    &matches,
-                    &ordinals,
+                    std::mem::take(&mut traces.shown_rows),
                 )?;
+                let results = IndexedResults { traces, shown, read: BTreeMap::new() };
                 Ok(if results.shown.unknown().is_empty() && !index.is_missing_parts() {
-                    Ok(results.into_entries(index, &plan))
+                    Ok(results.into_entries(index, &plan)?)
                 } else {
                     Err(results)
                 })
@@ -84,57 +73,8 @@ impl BlockSource {
         }
         // These traces were accessed above, so the index parts that this needs are loaded.
         let plan = plan.clone();
-        self.compute(move || Ok(results.into_entries(&index.search, &plan))).await
+        self.compute(move || results.into_entries(&index.search, &plan)).await
     }
-}
-
-fn build_results(
-    source @ ShownValueSource { index, plan, .. }: ShownValueSource<'_>,
-    matches: &RowSet,
-    ordinals: &[u32],
-) -> Result<IndexedResults, BlockError> {
-    let mut ordinals: Vec<(u32, usize)> = ordinals.iter().copied().zip(0..).collect();
-    ordinals.sort_unstable();
-    let mut traces = Vec::with_capacity(ordinals.len());
-    let mut rows: Vec<u32> = Vec::new();
-    for (ordinal, position) in ordinals {
-        let Some(trace) = index.traces().get(ordinal) else { continue };
-        if !plan.admits_duration(trace.duration()) {
-            continue;
-        }
-        let (mut matched, first) = (0, rows.len());
-        for row in matches.range(trace.rows()) {
-            matched += 1;
-            if rows.len() - first < plan.spans_per_spanset() {
-                rows.push(row);
-            }
-        }
-        let weight = index.traces().weight(ordinal);
-        traces.push(MatchedTraceRows {
-            position,
-            ordinal,
-            matched,
-            shown: first..rows.len(),
-            weight,
-        });
-    }
-    let ordinals = traces.iter().map(|matched_trace| matched_trace.ordinal);
-    let sampling_weights = sender_weights(index, plan, ordinals)?;
-    for (matched_trace, weight) in traces.iter_mut().zip(sampling_weights) {
-        matched_trace.weight = matched_trace.weight.saturating_mul(weight);
-    }
-    Ok(IndexedResults { traces, shown: ShownRows::look_up(source, rows)?, read: BTreeMap::new() })
-}
-
-/// The weight of each trace from sampling by its sender. Empty if all are 1.
-pub(super) fn sender_weights(
-    index: &BlockSearcher,
-    plan: &SearchPlan,
-    ordinals: impl Iterator<Item = u32>,
-) -> Result<Vec<u64>, BlockError> {
-    let rows = |ordinal| index.traces().get(ordinal).map(|trace| trace.rows().collect());
-    plan.weight_source()
-        .trace_weights(&index, ordinals.map(|ordinal| rows(ordinal).unwrap_or_default()))
 }
 
 impl IndexedResults {
@@ -148,32 +88,50 @@ impl IndexedResults {
         for row in self.shown.unknown().iter() {
             let page = block.pages().page_of_row(row).and_then(|page| pages.get(&page));
             let Some(page) = page else { continue };
-            let Some(record) = page.span(row, block.records())? else { continue };
-            // A shown span does not depend on the rest of its trace.
-            let trace = Trace { id: TraceId([0; 16]), spans: vec![record] };
-            let view = TraceView::new(&trace)?;
-            self.read.extend(span_values(&view, 0).map(|values| (row, shown_span(&values, plan))));
-            view.check()?;
+            let span = shown_record(page.span(row, block.records())?, plan)?;
+            self.read.extend(span.map(|span| (row, span)));
         }
         Ok(())
     }
 
-    /// Creates the entries in the order in which they were requested, which is that of the response.
-    /// Merging, encoding and freeing them then walks through memory instead of jumping around in it.
-    fn into_entries(self, index: &BlockSearcher, plan: &SearchPlan) -> Vec<FoundTrace> {
+    fn into_entries(
+        self,
+        index: &BlockSearcher,
+        plan: &SearchPlan,
+    ) -> Result<Vec<FoundTrace>, BlockError> {
         let IndexedResults { mut traces, shown, mut read } = self;
-        traces.sort_unstable_by_key(|matched_trace| matched_trace.position);
-        let mut span = |at| shown.span(at, plan).or_else(|| read.remove(shown.rows().get(at)?));
-        let mut entries = Vec::with_capacity(traces.len());
-        for matched_trace in traces {
-            let mut spans = Vec::with_capacity(matched_trace.shown.len());
-            spans.extend(matched_trace.shown.filter_map(&mut span));
-            let Some(trace) = index.traces().get(matched_trace.ordinal) else { continue };
-            let set = SpanSet { spans, matched: matched_trace.matched, attributes: Vec::new() };
-            let mut entry = found_trace(trace.summary(), vec![set]);
-            multiply_weight(&mut entry, matched_trace.weight);
-            entries.push(entry);
+        traces.entries(&mut BlockResults(index), |at| {
+            Ok(shown.span(at, plan).or_else(|| read.remove(shown.rows().get(at)?)))
+        })
+    }
+}
+
+struct BlockResults<'a>(&'a BlockSearcher);
+
+impl ResultSource for BlockResults<'_> {
+    fn index(&self) -> &dyn RowIndex {
+        self.0
+    }
+
+    /// The rows of a block are in canonical order.
+    fn first_matches(
+        &mut self,
+        ordinal: u32,
+        matches: &RowSet,
+        count: usize,
+        rows: &mut Vec<u32>,
+    ) -> usize {
+        let Some(trace) = self.0.traces().get(ordinal) else { return 0 };
+        let mut matched = 0;
+        for row in matches.range(trace.rows()) {
+            rows.extend((matched < count).then_some(row));
+            matched += 1;
         }
-        entries
+        matched
+    }
+
+    fn summary(&mut self, ordinal: u32) -> Option<(TraceSummary, u64)> {
+        let traces = self.0.traces();
+        Some((traces.get(ordinal)?.summary(), traces.weight(ordinal)))
     }
 }

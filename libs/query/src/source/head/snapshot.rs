@@ -13,8 +13,8 @@ use crate::select::{FilterRows, RowIndex, TraceRows};
 
 /// A table up to some row.
 pub(super) struct TableSnapshot<'a> {
-    table: &'a SpanTable,
-    rows_max: u32,
+    pub(super) table: &'a SpanTable,
+    pub(super) rows_max: u32,
     logs: Option<JoinedLogs>,
 }
 
