@@ -64,11 +64,10 @@ pub use search::trace_match::{multiply_weights, to_any_value};
 pub use select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
 pub use source::block::{
     BlockCache, BlockLocation, BlockReader, BlockSource, DiskCache, DiskCacheOptions,
-    MetricsCacheSlot,
 };
 pub use source::head::TableSource;
 pub use source::head::rollup::{SettledRollup, TableRows};
-pub use source::{CandidateSpans, SourceInfo, SourceKind, SpanSource};
+pub use source::{SourceInfo, SpanSource};
 pub use split::fetch::{FetchedTraces, add_weights, fetched_bytes};
 
 pub use split::ranking::SplitCandidateQueue;

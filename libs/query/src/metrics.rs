@@ -38,6 +38,7 @@ use std::sync::Arc;
 use clew_model::{TimeInterval, Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::Inspected;
 use clew_runtime::memory_budget;
+use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -61,8 +62,8 @@ use crate::engine::{
 };
 use crate::memory_size::traces_bytes;
 use crate::search::trace_match::TraceEvalError;
-use crate::source::SpanSource;
-use crate::split::split_set::trace_ids;
+use crate::source::block::MetricsCacheSlot;
+use crate::source::{SpanSource, downsampling_weights};
 
 /// One more source is read at a time for this much memory of a partition.
 const PARTITION_BYTES_PER_SOURCE: usize = 8 << 20;
@@ -248,7 +249,10 @@ impl QueryEngine {
         meter: &Mutex<QueryMeter<'_>>,
         decoding: &Semaphore,
     ) -> Result<(SourceMetrics, Option<TimeInterval>), QueryError> {
-        let partial = match source.metrics_cache_slot(plan).await? {
+        let Some(block) = source.as_block() else {
+            return Ok((self.count_source(source, plan, meter, decoding).await?, None));
+        };
+        let partial = match MetricsCacheSlot::find(block, plan).boxed().await? {
             None => self.count_source(source, plan, meter, decoding).await?,
             Some(slot) => match slot.get(plan).await? {
                 Some(cached) => cached,
@@ -258,7 +262,8 @@ impl QueryEngine {
                     .inspect(|counted| slot.put(plan, counted))?,
             },
         };
-        let thinned = if partial.is_from_rollup { None } else { source.thinned_period().await? };
+        let thinned =
+            if partial.is_from_rollup { None } else { block.thinned_period().boxed().await? };
         Ok((partial, thinned))
     }
 
@@ -284,7 +289,7 @@ impl QueryEngine {
             meter.lock().record_decoded(&traces)?;
             let weights = match plan.is_as_stored() {
                 true => Vec::new(),
-                false => source.weights(&trace_ids(&traces)).await?,
+                false => downsampling_weights(source, &traces).await?,
             };
             let mut part =
                 self.aggregate_traces(traces, weights, plan, &source.info().name).await?;

@@ -11,35 +11,28 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use clew_block::RowSet;
-use clew_model::{TimeInterval, TimeRange, Trace, TraceId, TraceSummary, UnixNanos};
+use clew_model::{TimeRange, Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::FoundTrace;
 use clew_rollup::RollupOptions;
 use clew_traceql::plan::AttributeScope;
 use clew_traceql::value::Static;
+use futures::FutureExt;
 
-use self::block::MetricsCacheSlot;
+use self::block::BlockSource;
 use crate::metrics::{MetricsPlan, SourceMetrics};
 use crate::plan::SearchPlan;
 use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees};
 use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
+use crate::split::split_set::trace_ids;
 use crate::tags::TagField;
 use crate::{QueryError, SplitSet};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SourceKind {
-    /// An immutable block in the bucket.
-    Block,
-    /// Recent spans of a shard, in memory.
-    Head,
-}
 
 /// What is known about a source without reading it.
 #[derive(Debug, Clone)]
 pub struct SourceInfo {
     /// Names the source in errors: the object's key, or the shard.
     pub name: Arc<str>,
-    pub kind: SourceKind,
     pub spans: u64,
     /// Number of traces with spans in the source.
     pub traces: u64,
@@ -56,21 +49,15 @@ impl SourceInfo {
     }
 }
 
-/// The spans of a trace that may match a filter.
-#[derive(Debug, Clone)]
-pub struct CandidateSpans {
-    /// The trace without its other spans.
-    pub spans: Trace,
-    /// Describes the whole trace.
-    pub summary: TraceSummary,
-    /// The sample weight of the whole trace, from its sender and from downsampling.
-    pub weight: u64,
-}
-
 /// The spans of one tenant in a block, or in a head up to some log index.
 #[async_trait]
 pub trait SpanSource: Send + Sync {
     fn info(&self) -> &SourceInfo;
+
+    /// For what only blocks have: caches, a trace table, and weights from downsampling.
+    fn as_block(&self) -> Option<&BlockSource> {
+        None
+    }
 
     /// The [carriers](clew_model::logs) of its log records, as a source of their own. The split
     /// traces of that are the detached ones, which have no span here.
@@ -87,14 +74,6 @@ pub trait SpanSource: Send + Sync {
     fn read_bytes(&self) -> u64 {
         0
     }
-
-    /// Whether the source is already [open](SpanSource::open).
-    fn is_open(&self) -> bool {
-        true
-    }
-
-    /// Reads what [selecting](SpanSource::select) traces begins with. This is only an optimization.
-    async fn open(&self, _selection: &TraceSelection) {}
 
     /// A superset of the matching traces, in no particular order.
     async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError>;
@@ -135,48 +114,9 @@ pub trait SpanSource: Send + Sync {
         self.fetch(ordinals).await
     }
 
-    /// The same for the fragments of split traces, by their IDs in ascending order.
-    async fn project_fragments(
-        &self,
-        ids: &SplitSet,
-        projection: &Arc<Projection>,
-    ) -> Result<Vec<Trace>, QueryError> {
-        let ordinals = Vec::from_iter(self.find(ids.ids()).await?.into_iter().flatten());
-        self.project(&ordinals, projection).await
-    }
-
-    /// Like [`fetch`](SpanSource::fetch), but only the spans in `rows`. `None` if the source cannot
-    /// describe a trace without all its spans.
-    async fn fetch_candidate_spans(
-        &self,
-        _plan: &SearchPlan,
-        _rows: &Arc<RowSet>,
-        _ordinals: &[u32],
-    ) -> Result<Option<Vec<CandidateSpans>>, QueryError> {
-        Ok(None)
-    }
-
-    /// The period from which sampling may have removed traces, if the source was sampled.
-    async fn thinned_period(&self) -> Result<Option<TimeInterval>, QueryError> {
-        Ok(None)
-    }
-
     /// Whether it has spans from Zipkin, whose other parts may have any time or none.
     async fn has_span_parts(&self) -> Result<bool, QueryError> {
         Ok(false)
-    }
-
-    /// Where the source keeps its result of a metrics query. `None` if it does not.
-    async fn metrics_cache_slot(
-        &self,
-        _plan: &MetricsPlan,
-    ) -> Result<Option<MetricsCacheSlot<'_>>, QueryError> {
-        Ok(None)
-    }
-
-    /// The downsampling weight of each trace. Empty if all are 1.
-    async fn weights(&self, _ids: &[TraceId]) -> Result<Vec<u64>, QueryError> {
-        Ok(Vec::new())
     }
 
     /// Those of the traces that it may have, as far as that is cheap to tell.
@@ -210,4 +150,15 @@ pub trait SpanSource: Send + Sync {
         field: &TagField,
         within: Option<&Arc<TraceSelection>>,
     ) -> Result<Option<Vec<Static>>, QueryError>;
+}
+
+/// The downsampling weight of each trace. Empty if all are 1.
+pub(crate) async fn downsampling_weights(
+    source: &dyn SpanSource,
+    traces: &[Trace],
+) -> Result<Vec<u64>, QueryError> {
+    match source.as_block() {
+        Some(block) => block.weights(trace_ids(traces)).boxed().await,
+        None => Ok(Vec::new()),
+    }
 }

@@ -2,6 +2,7 @@
 
 use clew_model::{TenantId, TimeRange};
 use clew_runtime::ServiceError;
+use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
 use crate::coordinator::QueryCoordinator;
@@ -68,7 +69,8 @@ impl QueryCoordinator {
             coverage.merge(snapshot.coverage(range));
             let blocks = snapshot.blocks_in(range, 0, false);
             let sources = self.context.blocks.sources(&blocks);
-            let reads = Vec::from_iter(sources.iter().map(|source| source.thinned_period()));
+            let sources = Vec::from_iter(sources.iter().filter_map(|source| source.as_block()));
+            let reads = Vec::from_iter(sources.iter().map(|it| it.thinned_period().boxed()));
             let periods: Vec<_> = stream::iter(reads).buffered(FOOTERS_AT_ONCE).collect().await;
             for (block, period) in blocks.iter().zip(periods) {
                 match period {

@@ -18,7 +18,6 @@ use crate::eval::pipeline::{DecodedTraceSpans, Spanset};
 use crate::eval::trace_view::{SpanRef, TraceView, any_value_message, span_values};
 use crate::memory_size::measure_found_trace;
 use crate::plan::{ProjectedField, SearchPlan, TraceMatcher};
-use crate::source::CandidateSpans;
 
 /// The Tempo API shows this as the service of a trace whose root has not arrived.
 const NO_ROOT: &str = "<root span not yet received>";
@@ -31,6 +30,16 @@ pub(crate) enum TraceEvalError {
     Evaluate(#[from] EvalError),
     #[error(transparent)]
     Damaged(#[from] clew_model::wire::WireError),
+}
+
+/// The spans of a trace that may match a filter.
+pub(crate) struct CandidateSpans {
+    /// The trace without its other spans.
+    pub(crate) spans: Trace,
+    /// Describes the whole trace.
+    pub(crate) summary: TraceSummary,
+    /// The sample weight of the whole trace, from its sender and from downsampling.
+    pub(crate) weight: u64,
 }
 
 /// Evaluates a search on a whole, merged trace.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_traceql::plan::{AttributeScope, Intrinsic, Prefilter, ScopedField};
+use futures::FutureExt;
 use futures::future::join_all;
 
 use crate::engine::QueryLimits;
@@ -115,14 +116,16 @@ pub(super) async fn open_ahead(
     let selection = plan.selection();
     let is_selective =
         selection.conditions.iter().chain([&selection.fragment.spans]).any(may_be_rare);
-    if !is_selective || newest.is_none_or(|source| source.is_open()) {
+    if !is_selective || newest.and_then(|it| it.as_block()).is_none_or(|block| block.is_open()) {
         return;
     }
     let count = limits.probes_at_once(sources);
     let mut sources =
         Vec::from_iter(sources.iter().filter(|source| source.info().overlaps(plan.range())));
     sources.sort_by_key(|source| Reverse(source.info().max_time));
-    join_all(sources.into_iter().take(count).map(|source| source.open(selection))).await;
+    let blocks = Vec::from_iter(sources.into_iter().take(count).filter_map(|it| it.as_block()));
+    let opened = Vec::from_iter(blocks.into_iter().map(|block| block.open(selection).boxed()));
+    join_all(opened).await;
 }
 
 /// Whether a prefilter tests a field that may have a value of its own in every span.

@@ -48,7 +48,7 @@ use clew_traceql::value::Static;
 pub use self::cache::BlockCache;
 use self::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
 pub use self::disk_cache::{DiskCache, DiskCacheOptions};
-pub use self::metrics_cache::MetricsCacheSlot;
+pub(crate) use self::metrics_cache::MetricsCacheSlot;
 pub use self::reader::{BlockLocation, BlockReader, BlockSource};
 use self::verified::{VerifiedIndex, VerifiedRowsCache};
 use crate::metrics::{MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
@@ -57,7 +57,7 @@ use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, roll_up};
 use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
 use crate::select::{exact_rows, select};
-use crate::source::{CandidateSpans, SourceInfo, SpanSource};
+use crate::source::{SourceInfo, SpanSource};
 use crate::tags::{TagField, collect_long_values};
 use crate::{QueryError, SplitSet};
 
@@ -95,24 +95,16 @@ impl SpanSource for BlockSource {
         &self.info
     }
 
+    fn as_block(&self) -> Option<&BlockSource> {
+        Some(self)
+    }
+
     fn reads(&self) -> u64 {
         self.reads.load(Ordering::Relaxed)
     }
 
     fn read_bytes(&self) -> u64 {
         self.read_bytes.load(Ordering::Relaxed)
-    }
-
-    fn is_open(&self) -> bool {
-        self.cached(CachedPartKind::Block).is_some()
-    }
-
-    async fn open(&self, selection: &TraceSelection) {
-        // The operation that needs the block tries again, and reports the error.
-        match selection.needs_span_values() {
-            true => drop(self.open_around_resources().await),
-            false => drop(self.open_block().await),
-        }
     }
 
     async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError> {
@@ -162,25 +154,8 @@ impl SpanSource for BlockSource {
         aggregate(Some(stored.await?)).await?
     }
 
-    async fn metrics_cache_slot(
-        &self,
-        plan: &MetricsPlan,
-    ) -> Result<Option<MetricsCacheSlot<'_>>, QueryError> {
-        MetricsCacheSlot::find(self, plan).await
-    }
-
     async fn has_span_parts(&self) -> Result<bool, QueryError> {
         Ok(self.open_block().await?.has_zipkin_spans())
-    }
-
-    async fn thinned_period(&self) -> Result<Option<TimeInterval>, QueryError> {
-        // Only merges sample.
-        if self.block.flush.is_some() {
-            return Ok(None);
-        }
-        let block = self.open_block().await?;
-        let meta = &block.footer().compaction_meta;
-        Ok(meta.is_downsampled.then(|| self.block.place.period_until(meta.arrived)))
     }
 
     async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError> {
@@ -232,36 +207,6 @@ impl SpanSource for BlockSource {
         projection: &Arc<Projection>,
     ) -> Result<Vec<Trace>, QueryError> {
         self.project_traces(ordinals, projection).await
-    }
-
-    async fn project_fragments(
-        &self,
-        ids: &SplitSet,
-        projection: &Arc<Projection>,
-    ) -> Result<Vec<Trace>, QueryError> {
-        self.project_split_traces(ids, projection).await
-    }
-
-    async fn fetch_candidate_spans(
-        &self,
-        plan: &SearchPlan,
-        rows: &Arc<RowSet>,
-        ordinals: &[u32],
-    ) -> Result<Option<Vec<CandidateSpans>>, QueryError> {
-        self.read_candidate_spans(plan, rows, ordinals).await.map(Some)
-    }
-
-    async fn weights(&self, ids: &[TraceId]) -> Result<Vec<u64>, QueryError> {
-        if ids.is_empty() || !self.open_block().await?.footer().compaction_meta.is_downsampled {
-            return Ok(Vec::new());
-        }
-        let (index, ids) = (self.borrow_index().await?, ids.to_vec());
-        let weights = move |index: &BlockSearcher| {
-            let table = index.traces();
-            let weight = |id| table.find(id).map_or(1, |ordinal| table.weight(ordinal));
-            Ok(ids.iter().map(weight).collect())
-        };
-        self.look_up(&index, weights).await
     }
 
     async fn possible_traces(&self, ids: &SplitSet) -> Result<SplitSet, QueryError> {
@@ -357,6 +302,47 @@ impl SpanSource for BlockSource {
 }
 
 impl BlockSource {
+    pub(crate) fn is_open(&self) -> bool {
+        self.cached(CachedPartKind::Block).is_some()
+    }
+
+    /// Reads what [selecting](SpanSource::select) traces begins with. This is only an optimization.
+    pub(crate) async fn open(&self, selection: &TraceSelection) {
+        // The operation that needs the block tries again, and reports the error.
+        match selection.needs_span_values() {
+            true => drop(self.open_around_resources().await),
+            false => drop(self.open_block().await),
+        }
+    }
+
+    /// The period from which sampling may have removed traces, if the block was sampled.
+    ///
+    /// # Errors
+    /// [`QueryError`] if its footer cannot be read.
+    pub async fn thinned_period(&self) -> Result<Option<TimeInterval>, QueryError> {
+        // Only merges sample.
+        if self.block.flush.is_some() {
+            return Ok(None);
+        }
+        let block = self.open_block().await?;
+        let meta = &block.footer().compaction_meta;
+        Ok(meta.is_downsampled.then(|| self.block.place.period_until(meta.arrived)))
+    }
+
+    /// The downsampling weight of each trace. Empty if all are 1.
+    pub(super) async fn weights(&self, ids: Vec<TraceId>) -> Result<Vec<u64>, QueryError> {
+        if ids.is_empty() || !self.open_block().await?.footer().compaction_meta.is_downsampled {
+            return Ok(Vec::new());
+        }
+        let index = self.borrow_index().await?;
+        let weights = move |index: &BlockSearcher| {
+            let table = index.traces();
+            let weight = |id| table.find(id).map_or(1, |ordinal| table.weight(ordinal));
+            Ok(ids.iter().map(weight).collect())
+        };
+        self.look_up(&index, weights).await
+    }
+
     /// Values that are too long or too rare to be in the index.
     async fn long_values(
         &self,

@@ -27,7 +27,7 @@ use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_sp
 use crate::search::evaluate_traces;
 use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
 use crate::select::{IndexReader, RowIndex, exact_rows, select};
-use crate::source::{SourceInfo, SourceKind, SpanSource};
+use crate::source::{SourceInfo, SpanSource};
 use crate::tags::{TagField, collect_long_values};
 use crate::{QueryError, SplitSet};
 
@@ -98,7 +98,6 @@ impl TableSource {
                 table.start_end().filter(|(_, end)| *end > 0).unwrap_or((0, u64::MAX));
             SourceInfo {
                 name: Arc::from(name),
-                kind: SourceKind::Head,
                 spans: u64::from(table.row_count().min(rows_max)),
                 traces: u64::from(table.trace_count()),
                 bytes: table.memory_bytes() as u64,

@@ -16,7 +16,6 @@ use super::ranking::SplitExtents;
 use super::split_set::{SplitSet, decode_ids, encode_ids};
 use crate::engine::{LeafOutcome, QueryEngine, failures};
 use crate::select::candidates::{CandidateTrace, TraceSelection};
-use crate::source::SourceKind;
 use crate::{LogPlan, QueryError, SpanSource};
 
 impl QueryEngine {
@@ -127,7 +126,7 @@ impl ExtentSelection {
         source: &dyn SpanSource,
     ) -> Result<Vec<CandidateTrace>, QueryError> {
         let selection = match self {
-            ExtentSelection::Possible(ids) if source.info().kind == SourceKind::Block => {
+            ExtentSelection::Possible(ids) if source.as_block().is_some() => {
                 let without_extent =
                     |&id| CandidateTrace::new(0, &TraceExtent { id, start: 0, end: 0, spans: 0 });
                 return Ok(source

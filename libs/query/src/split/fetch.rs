@@ -8,6 +8,7 @@ use clew_model::trace::merge_traces_marking_conflicts;
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::{FetchRequest, FetchResponse, Inspected, TraceWeight};
 use clew_rollup::SpanTrees;
+use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
 use super::split_set::{SplitSet, decode_ids, encode_ids, trace_ids};
@@ -15,7 +16,7 @@ use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures, trace_bytes};
 use crate::memory_size::{envelope_bytes, traces_bytes};
 use crate::projection::Projection;
-use crate::source::SpanSource;
+use crate::source::{SpanSource, downsampling_weights};
 
 /// The result of a fetch by ID, and its read statistics.
 #[derive(Debug, Clone, Default)]
@@ -218,15 +219,18 @@ async fn fetch_from_source(
     ids: &SplitSet,
     projection: Option<&Arc<Projection>>,
 ) -> Result<(Vec<Trace>, Vec<(TraceId, u64)>), QueryError> {
-    let traces = match projection {
-        Some(projection) => source.project_fragments(ids, projection).await?,
-        None => match Vec::from_iter(source.find(ids.ids()).await?.into_iter().flatten()) {
-            ordinals if ordinals.is_empty() => Vec::new(),
-            ordinals => source.fetch(&ordinals).await?,
-        },
+    let traces = match (projection, source.as_block()) {
+        (Some(projection), Some(block)) => block.project_fragments(ids, projection).boxed().await?,
+        _ => {
+            let ordinals = Vec::from_iter(source.find(ids.ids()).await?.into_iter().flatten());
+            match projection {
+                _ if ordinals.is_empty() => Vec::new(),
+                Some(projection) => source.project(&ordinals, projection).await?,
+                None => source.fetch(&ordinals).await?,
+            }
+        }
     };
-    let ids = trace_ids(&traces);
-    let weights = source.weights(&ids).await?;
-    let weighted = ids.into_iter().zip(weights).filter(|(_, weight)| *weight > 1);
+    let weights = downsampling_weights(source, &traces).await?;
+    let weighted = trace_ids(&traces).into_iter().zip(weights).filter(|(_, weight)| *weight > 1);
     Ok((traces, weighted.collect()))
 }

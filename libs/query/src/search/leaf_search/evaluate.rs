@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::FoundTrace;
+use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
 use super::{LeafSearch, PendingCandidate};
@@ -11,10 +12,10 @@ use crate::QueryError;
 use crate::memory_size::found_trace_bytes;
 use crate::search::to_query_error;
 use crate::search::trace_match::{
-    TraceEvalError, add_attributes, evaluate_candidate_spans, evaluate_trace, multiply_weight,
+    CandidateSpans, TraceEvalError, add_attributes, evaluate_candidate_spans, evaluate_trace,
+    multiply_weight,
 };
-use crate::source::CandidateSpans;
-use crate::split::split_set::trace_ids;
+use crate::source::downsampling_weights;
 
 /// The share of the remaining time in which the sources of a batch must answer. The rest is for
 /// those that have.
@@ -101,8 +102,9 @@ impl LeafSearch<'_> {
             return Ok(CandidateBatchResult::Indexed { found, requested: ordinals.len() });
         }
         if let Some(rows) = self.candidate_rows.get(&at)
-            && let Some(spans) = source.fetch_candidate_spans(self.plan, rows, &ordinals).await?
+            && let Some(block) = source.as_block()
         {
+            let spans = block.fetch_candidate_spans(self.plan, rows, &ordinals).boxed().await?;
             return Ok(CandidateBatchResult::Spans(spans));
         }
         let traces =
@@ -154,7 +156,7 @@ impl LeafSearch<'_> {
         traces: Vec<Trace>,
     ) -> Result<(), QueryError> {
         self.meter.record_decoded(&traces)?;
-        let weights = self.sources[source].weights(&trace_ids(&traces)).await;
+        let weights = downsampling_weights(self.sources[source].as_ref(), &traces).await;
         let weights = weights.unwrap_or_default().into_iter().chain(std::iter::repeat(1));
         let plan = self.plan.clone();
         let evaluate = move |(trace, weight): (&Trace, u64)| {

@@ -11,7 +11,7 @@ use super::reader::BlockSource;
 use crate::QueryError;
 use crate::plan::SearchPlan;
 use crate::search::row_results::sender_weights;
-use crate::source::CandidateSpans;
+use crate::search::trace_match::CandidateSpans;
 
 /// Traces whose spans are being read.
 struct PendingSpans {
@@ -21,7 +21,8 @@ struct PendingSpans {
 }
 
 impl BlockSource {
-    pub(super) async fn read_candidate_spans(
+    /// Of the traces with these ordinals, the spans in `rows`.
+    pub(crate) async fn fetch_candidate_spans(
         &self,
         plan: &SearchPlan,
         rows: &Arc<RowSet>,

@@ -41,14 +41,15 @@ pub(super) struct CachedMetrics {
 
 /// The place of one block's result of one query in the cache.
 #[derive(Debug)]
-pub struct MetricsCacheSlot<'a> {
+pub(crate) struct MetricsCacheSlot<'a> {
     block: &'a BlockSource,
     key: MetricsCacheKey,
     first_step: u32,
 }
 
 impl<'a> MetricsCacheSlot<'a> {
-    pub(super) async fn find(
+    /// `None` if no step of the query overlaps the block.
+    pub(crate) async fn find(
         block: &'a BlockSource,
         plan: &MetricsPlan,
     ) -> Result<Option<MetricsCacheSlot<'a>>, QueryError> {

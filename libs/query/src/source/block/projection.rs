@@ -43,7 +43,7 @@ impl BlockSource {
     }
 
     /// The fragments that the block has of these traces.
-    pub(super) async fn project_split_traces(
+    pub(crate) async fn project_fragments(
         &self,
         ids: &SplitSet,
         projection: &Arc<Projection>,

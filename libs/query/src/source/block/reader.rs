@@ -14,7 +14,7 @@ use super::disk_cache::DiskCache;
 use super::page_budget::PageBudget;
 use super::read_ahead::{AccessPattern, PageWindows};
 use crate::QueryError;
-use crate::source::{SourceInfo, SourceKind};
+use crate::source::SourceInfo;
 
 /// Where the block of a tenant is stored, as listed in the catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -112,7 +112,6 @@ impl BlockReader {
     fn source_in_step(&self, block: BlockLocation, step: Arc<QueryStep>) -> BlockSource {
         let info = SourceInfo {
             name: Arc::from(format!("{}@{}", block.object, block.place.offset)),
-            kind: SourceKind::Block,
             spans: block.place.spans,
             traces: block.place.traces,
             bytes: block.place.length,
